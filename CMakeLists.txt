@@ -41,6 +41,8 @@ repotxn_program(repotxn cli)
 
 if(BUILD_TESTING AND REPOTXN_TESTING)
   add_subdirectory(tests)
+elseif(REPOTXN_FUZZ)
+  add_subdirectory(tests/support)
 endif()
 if(REPOTXN_FUZZ OR (BUILD_TESTING AND REPOTXN_TESTING))
   add_subdirectory(fuzz)

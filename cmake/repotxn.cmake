@@ -55,9 +55,12 @@ if(REPOTXN_FUZZ)
 endif()
 # The faster linker where there is one; it halves the time of a small change.
 find_program(REPOTXN_LLD ld.lld)
-if(REPOTXN_LLD AND NOT REPOTXN_SANITIZE)
+if(REPOTXN_LLD)
   add_link_options(-fuse-ld=lld)
 endif()
+
+include(${CMAKE_CURRENT_LIST_DIR}/precompiled_headers.cmake)
+repotxn_add_pch(repotxn_pch)
 
 # repotxn_library(folder [DEPS folders...] [LINK targets...] [PROTO file])
 # Makes `repotxn_<folder>` from folder/*.cc except folder/main.cc.
@@ -72,6 +75,7 @@ function(repotxn_library folder)
     add_library(repotxn_${folder} STATIC ${sources})
     set(scope PUBLIC)
     target_link_libraries(repotxn_${folder} PRIVATE $<BUILD_INTERFACE:repotxn_flags>)
+    repotxn_use_pch(repotxn_${folder} repotxn_pch)
   endif()
   add_library(repotxn::${folder} ALIAS repotxn_${folder})
   set_target_properties(repotxn_${folder} PROPERTIES EXPORT_NAME ${folder})

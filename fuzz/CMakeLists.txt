@@ -1,17 +1,32 @@
 # Each fuzz/<format>_fuzz.cc defines LLVMFuzzerTestOneInput. With REPOTXN_FUZZ it becomes a libFuzzer
-# program; otherwise a replay program that runs fuzz/corpus/<format>/ as an ordinary test.
+# program; otherwise a part of corpus_replay, which runs fuzz/corpus/<format>/ as an ordinary test.
 file(GLOB targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_fuzz.cc)
-foreach(source ${targets})
-  get_filename_component(name ${source} NAME_WE)
-  string(REPLACE "_fuzz" "" format ${name})
-  if(REPOTXN_FUZZ)
+
+if(REPOTXN_FUZZ)
+  foreach(source ${targets})
+    get_filename_component(name ${source} NAME_WE)
     add_executable(${name} ${source})
     target_link_options(${name} PRIVATE -fsanitize=fuzzer)
-  else()
-    add_executable(${name} ${source} replay_main.cc)
+    target_link_libraries(${name} PRIVATE repotxn_daemon repotxn_txn repotxn_flags)
+    repotxn_use_pch(${name} repotxn_pch)
+  endforeach()
+else()
+  # Conflict scenarios have their own replay program.
+  list(FILTER targets EXCLUDE REGEX "/conflict_scenario[^/]*$")
+  set(formats "")
+  foreach(source ${targets})
+    get_filename_component(name ${source} NAME_WE)
+    string(REPLACE "_fuzz" "" format ${name})
+    set_source_files_properties(${source} PROPERTIES
+      COMPILE_DEFINITIONS LLVMFuzzerTestOneInput=Fuzz_${format})
+    string(APPEND formats "REPOTXN_FUZZ_FORMAT(${format})\n")
     add_test(NAME Fuzz.${format}.CorpusReplays
-      COMMAND ${name} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${format})
+      COMMAND corpus_replay ${format} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${format})
     set_tests_properties(Fuzz.${format}.CorpusReplays PROPERTIES LABELS fuzz TIMEOUT 120)
-  endif()
-  target_link_libraries(${name} PRIVATE repotxn_daemon repotxn_txn repotxn_flags)
-endforeach()
+  endforeach()
+  file(CONFIGURE OUTPUT fuzz_formats.inc CONTENT "${formats}")
+  add_executable(corpus_replay replay_main.cc ${targets})
+  target_include_directories(corpus_replay PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+  target_link_libraries(corpus_replay PRIVATE repotxn_daemon repotxn_txn repotxn_flags)
+  repotxn_use_pch(corpus_replay repotxn_pch)
+endif()

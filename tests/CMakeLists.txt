@@ -6,14 +6,11 @@ include(GoogleTest)
 # none of the warnings that GCC 12 makes up when it inlines strings (its bugs 105329, 105651).
 add_compile_options(-O0)
 
-file(GLOB support_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/*.cc)
-if(support_sources)
-  add_library(repotxn_test_support STATIC ${support_sources})
-  target_link_libraries(repotxn_test_support PUBLIC repotxn_wal GTest::gmock PRIVATE repotxn_flags)
-else()
-  add_library(repotxn_test_support INTERFACE)
-  target_link_libraries(repotxn_test_support INTERFACE repotxn_storage GTest::gmock)
+repotxn_add_pch(repotxn_test_pch <gmock/gmock.h> <gtest/gtest.h>)
+if(TARGET repotxn_test_pch)
+  target_link_libraries(repotxn_test_pch PRIVATE GTest::gmock)
 endif()
+add_subdirectory(support)
 
 # Suites that start a cluster of etcd for all their tests: one run each, not one cluster a test.
 set(cluster_suites OneEtcd ThreeEtcds EtcdSequencerTest)
@@ -28,6 +25,7 @@ foreach(folder storage wal locks refs objects txn cluster admin daemon cli)
       repotxn_flags)
     target_compile_definitions(${folder}_tests PRIVATE
       REPOTXN_SOURCE_DIR="${CMAKE_SOURCE_DIR}" REPOTXN_BINARY_DIR="${CMAKE_BINARY_DIR}")
+    repotxn_use_pch(${folder}_tests repotxn_test_pch)
     gtest_discover_tests(${folder}_tests TEST_FILTER "-${cluster_filter}" DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
       PROPERTIES TIMEOUT 300 LABELS ${folder})
   endif()
@@ -44,15 +42,12 @@ if(TARGET wal_tests)
   target_link_libraries(wal_tests PRIVATE repotxn_wal_proto)
 endif()
 # But where a test works more than what it tests: oracles and models that are asked a million times.
-if(TARGET locks_tests)
+if(TARGET locks_tests AND NOT REPOTXN_SANITIZE)
   target_compile_options(locks_tests PRIVATE -O1)
+  set_target_properties(locks_tests PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
 endif()
 set_source_files_properties(wal/payload_quorum_model_test.cc PROPERTIES
-  COMPILE_OPTIONS -O1)
-if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
-  set_source_files_properties(txn/race_matrix_test.cc txn/serial_history_test.cc PROPERTIES
-    COMPILE_OPTIONS -O1)
-endif()
+  COMPILE_OPTIONS -O1 SKIP_PRECOMPILE_HEADERS ON)
 # The intent queue is for speed alone: what it could change is run without it as well.
 if(TARGET txn_tests)
   gtest_discover_tests(txn_tests TEST_PREFIX IntentQueueOff. TEST_LIST txn_tests_without_intent_queue
