@@ -31,7 +31,8 @@ absl::StatusOr<std::string> ReadAll(const BodyReader& body, size_t bytes_max) {
     REPOTXN_ASSIGN_OR_RETURN(const size_t size, body(absl::MakeSpan(buffer)));
     if (size == 0) return all;
     if (all.size() + size > bytes_max) {
-      return absl::ResourceExhaustedError("the fetch request is too large");
+      return absl::ResourceExhaustedError(
+          absl::StrCat("the fetch request is too large; expected at most ", bytes_max, " bytes"));
     }
     all.append(buffer.data(), size);
   }
@@ -167,6 +168,8 @@ void UploadPack::Serve(const txn::RepositoryPath& path, const HttpRequest& reque
   if (!input.ok()) return ReplyTextError(input.status(), out);
   const absl::StatusOr<std::string> key = PinKey(path);
   if (!key.ok()) return ReplyTextError(key.status(), out);
+  // Git probes with a lone flush packet before it sends a request larger than http.postBuffer.
+  if (*input == "0000") return out.Reply(200, kFetchResultType, "", {{"Cache-Control", "no-cache"}});
   const auto newest = store_->ReadSnapshot(path);
   if (!newest.ok()) return ReplyTextError(newest.status(), out);
 

@@ -266,5 +266,26 @@ TEST_F(PushFetchTest, ServesWhatAVersionZeroClientWasShownThoughItIsNoTipAnyMore
   EXPECT_THAT(want(std::string(40, 'a')), HasSubstr("not our ref"));
 }
 
+// A request larger than http.postBuffer is sent in chunks after a probe. A smaller one is gzipped.
+TEST_F(PushFetchTest, ServesRequestsLargerThanThePostBuffer) {
+  git_.Init("many");
+  {
+    std::ofstream history(git_.Tree("history"));
+    for (int i = 1; i <= 1500; ++i) {
+      history << "commit refs/tags/t" << i << "\ncommitter a <a@example.org> " << i << " +0000\ndata 0\n\n";
+    }
+  }
+  ASSERT_TRUE(git_.RunProgram("many", {"sh", "-c", "git fast-import --quiet <../history"}).ok());
+  git_.Must("many", {"-c", "http.postBuffer=65536", "push", "-q", "--tags", Url("demo")});
+  for (const std::string version : {"0", "1", "2"}) {
+    for (const std::string buffer : {"65536", "1048576"}) {
+      const std::string tree = absl::StrCat("clone", version, "-", buffer);
+      git_.Must("", {"-c", "protocol.version=" + version, "-c", "http.postBuffer=" + buffer, "clone", "-q",
+                     "--mirror", Url("demo"), git_.Tree(tree)});
+      EXPECT_EQ(git_.Must(tree, {"rev-list", "--count", "--all"}), "1500");
+    }
+  }
+}
+
 }  // namespace
 }  // namespace repotxn::daemon
