@@ -9,8 +9,10 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "cluster/peer.grpc.pb.h"
 #include "cluster/pem.h"
+#include "cluster/port_probe.h"
 #include "storage/address_probe.h"
 #include "storage/status_macros.h"
 #include "storage/sync.h"
@@ -215,6 +217,10 @@ class GrpcPeerLink::Impl {
       : name_(options.name), is_proved_(!options.certificates.is_empty()), answering_(name_, is_proved_) {}
 
   absl::Status Listen(const Options& options, const Certificates& pem) {
+    if (ProbePort(options.listen_address) == PortState::kInUse) {
+      return absl::UnavailableError(
+          absl::StrCat("cannot listen on ", options.listen_address, ": the address is already in use"));
+    }
     const int silence_ms = static_cast<int>(absl::ToInt64Milliseconds(options.silence_max));
     grpc::ServerBuilder builder;
     builder.AddListeningPort(options.listen_address, ServerCredentials(pem), &port_);

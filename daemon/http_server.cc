@@ -12,6 +12,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "cluster/port_probe.h"
 #include "daemon/elastic_pool.h"
 #include "daemon/http_exchange.h"
 #include "storage/sync.h"
@@ -154,10 +155,6 @@ void HttpServer::Impl::Configure() {
   server_.set_keep_alive_timeout(kKeepAliveSeconds);
   server_.set_keep_alive_max_count(kKeepAliveRequests);
   server_.set_tcp_nodelay(true);
-  server_.set_socket_options([this](socket_t socket) {
-    httplib::default_socket_options(socket);
-    listen_socket_ = socket;
-  });
 
   // Everything is answered here, or by a handler that streams the body: the library's other ways
   // read bodies into memory without a bound.
@@ -193,6 +190,19 @@ void HttpServer::Impl::Configure() {
 
 absl::Status HttpServer::Impl::Start() {
   Configure();
+  const std::string failure = absl::StrCat("cannot listen on port ", options_.port, " of ", options_.host);
+  const cluster::PortState state = cluster::ProbePort(absl::StrCat(options_.host, ":", options_.port));
+  if (state == cluster::PortState::kInUse) {
+    return absl::UnavailableError(absl::StrCat(failure, ": the address is already in use"));
+  }
+  server_.set_socket_options([this, state](socket_t socket) {
+    const int on = 1;
+    ::setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+    // SO_REUSEPORT, the library's default, lets two servers share a port. It is needed only to take
+    // over from a stopped server that used that default, as the first release does.
+    if (state == cluster::PortState::kLingering) ::setsockopt(socket, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
+    listen_socket_ = socket;
+  });
   bool is_bound = false;
   if (options_.port == 0) {
     port_ = server_.bind_to_any_port(options_.host);
@@ -202,8 +212,7 @@ absl::Status HttpServer::Impl::Start() {
     is_bound = server_.bind_to_port(options_.host, port_);
   }
   if (!is_bound || ::listen(listen_socket_, kListenQueue) != 0) {
-    return absl::UnavailableError(
-        absl::StrCat("cannot listen on port ", options_.port, " of ", options_.host));
+    return absl::UnavailableError(absl::StrCat(failure, ": expected a free port on an address of this machine"));
   }
   listener_ = std::thread([this] { server_.listen_after_bind(); });
   // stop() does nothing before the listener runs.

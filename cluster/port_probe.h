@@ -1,0 +1,31 @@
+// Checks that a TCP port is free before a server listens on it.
+//
+// The HTTP and gRPC libraries both succeed if they can bind any one address of a host name. Without
+// this check, two servers could answer at "localhost:8470", one over IPv4 and one over IPv6.
+//
+// Thread-safe.
+#ifndef REPOTXN_CLUSTER_PORT_PROBE_H_
+#define REPOTXN_CLUSTER_PORT_PROBE_H_
+
+#include <cstdint>
+
+#include "absl/strings/string_view.h"
+
+namespace repotxn::cluster {
+
+// Ordered from least to most restrictive.
+enum class PortState : uint8_t {
+  kFree,
+  // Nothing listens, but SO_REUSEADDR is not enough to bind. A server that set only SO_REUSEPORT
+  // leaves its port in this state until its connections have left TIME_WAIT.
+  kLingering,
+  kInUse,
+};
+
+// Returns the most restrictive state among all addresses of "HOST:PORT". An address that is
+// malformed or not local counts as free; the caller's own bind reports that error.
+PortState ProbePort(absl::string_view host_and_port);
+
+}  // namespace repotxn::cluster
+
+#endif  // REPOTXN_CLUSTER_PORT_PROBE_H_
