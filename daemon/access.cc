@@ -6,14 +6,13 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
-#include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "admin/token_file.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::daemon {
 namespace {
-
-constexpr size_t kTokenBytesMin = 16;
 
 // The secret that a client presented; empty when there is none.
 std::string PresentedToken(absl::string_view authorization) {
@@ -37,33 +36,11 @@ AccessList AccessList::Open() {
 }
 
 absl::StatusOr<AccessList> AccessList::Parse(absl::string_view text) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<admin::TokenEntry> entries, admin::ParseTokenFile(text));
   AccessList list;
-  int number = 0;
-  for (absl::string_view line : absl::StrSplit(text, '\n')) {
-    ++number;
-    const std::vector<std::string> words =
-        absl::StrSplit(line, absl::ByAnyChar(" \t\r"), absl::SkipEmpty());
-    if (words.empty() || words[0][0] == '#') continue;
-    const auto fault = [number](absl::string_view what) {
-      return absl::InvalidArgumentError(absl::StrCat("token file, line ", number, ": ", what));
-    };
-    if (words[0].size() < kTokenBytesMin) return fault("a token has at least 16 bytes");
-    if (words.size() > 3) return fault("more than token, name and right");
-    Token token{words[0], words.size() > 1 ? words[1] : "", Right::kWrite};
-    // A line of two words may leave out the name.
-    const std::string& last = words.back();
-    if (words.size() > 1 && (last == "ro" || last == "rw")) {
-      token.right = last == "ro" ? Right::kRead : Right::kWrite;
-      if (words.size() == 2) token.name.clear();
-    } else if (words.size() == 3) {
-      return fault("the right is ro or rw");
-    }
-    for (const Token& other : list.tokens_) {
-      if (other.token == token.token) return fault("the token stands there twice");
-    }
-    list.tokens_.push_back(std::move(token));
+  for (const admin::TokenEntry& entry : entries) {
+    list.tokens_.push_back({entry.token, entry.name, entry.may_write ? Right::kWrite : Right::kRead});
   }
-  if (list.tokens_.empty()) return absl::InvalidArgumentError("the token file holds no token");
   return list;
 }
 

@@ -31,8 +31,7 @@ class AccessList {
  public:
   // Everybody may write.
   static AccessList Open();
-  // kInvalidArgument with the number of the line: a token shorter than 16 bytes, a third word that
-  // is not ro or rw, a fourth word, a token twice, or no token at all.
+  // Errors: those of admin::ParseTokenFile().
   static absl::StatusOr<AccessList> Parse(absl::string_view text);
   // Reads the file; kNotFound when it cannot be read.
   static absl::StatusOr<AccessList> Load(const std::string& file);
