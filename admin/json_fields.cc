@@ -1,31 +1,12 @@
 #include "admin/json_fields.h"
 
 #include "absl/strings/escaping.h"
+#include "admin/bounded_json.h"
 #include "objects/error_detail.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::admin {
 namespace {
-
-// Watches a parse: fields that stand in one object twice, and depth.
-class Watch {
- public:
-  bool See(int depth, Json::parse_event_t event, const Json& parsed) {
-    if (depth > JsonFields::kDepthMax) fault_ = FieldError("the body is nested too deeply", "");
-    if (event == Json::parse_event_t::object_start) open_.emplace_back();
-    if (event == Json::parse_event_t::object_end) open_.pop_back();
-    if (event == Json::parse_event_t::key) {
-      const std::string name = parsed.get<std::string>();
-      if (!open_.back().insert(name).second) fault_ = FieldError("a field stands there twice", name);
-    }
-    return true;
-  }
-  const absl::Status& fault() const { return fault_; }
-
- private:
-  std::vector<std::set<std::string>> open_;
-  absl::Status fault_;
-};
 
 absl::StatusOr<std::string> AsString(const Json& value, const std::string& name) {
   if (!value.is_string()) return FieldError("a field is no string", name);
@@ -41,14 +22,7 @@ absl::Status FieldError(absl::string_view message, absl::string_view field) {
 
 absl::StatusOr<JsonFields> JsonFields::Parse(absl::string_view text) {
   if (text.size() > kBodyBytesMax) return absl::ResourceExhaustedError("the body is too large");
-  Watch watch;
-  Json value = Json::parse(
-      text.begin(), text.end(),
-      [&watch](int depth, Json::parse_event_t event, Json& parsed) {
-        return watch.See(depth, event, parsed);
-      },
-      /*allow_exceptions=*/false);
-  REPOTXN_RETURN_IF_ERROR(watch.fault());
+  REPOTXN_ASSIGN_OR_RETURN(Json value, ParseBoundedJson(text, kDepthMax));
   if (!value.is_object()) return absl::InvalidArgumentError("the body is not a JSON object");
   return JsonFields(std::move(value));
 }

@@ -139,7 +139,7 @@ void Complain(const Json& body, std::ostream& err) {
     }
     err << (detail.empty() ? "" : ")");
   }
-  if (body.contains("ask")) err << "; ask with `outcome " << Text(body["transaction_id"]) << "`";
+  if (body.contains("ask")) err << "; ask with `outcome " << Text(body.value("transaction_id", Json("ID"))) << "`";
   err << "\n";
 }
 
@@ -187,7 +187,13 @@ Outcome RunAdminVerb(CommandLine command, const std::string& root, std::ostream&
   if (!command.server.empty()) {
     const auto backend = ConnectToServer(command.server, command.token_file);
     if (!backend.ok()) return {ExitCode::kUsage, backend.status()};
-    return Show(command, Send(**backend, command), out, err);
+    try {
+      return Show(command, Send(**backend, command), out, err);
+    } catch (const Json::exception& error) {
+      // Valid JSON with a field of the wrong type, for example from another service.
+      return Outcome::CannotOpen(
+          absl::UnavailableError(absl::StrCat("cannot read the server's answer: ", error.what())));
+    }
   }
   txn::StoreOptions options;
   // A daemon that holds the store will not let go of it while we wait.

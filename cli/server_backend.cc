@@ -1,12 +1,15 @@
 #include <httplib.h>
 
 #include <fstream>
+#include <sstream>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "admin/bounded_json.h"
 #include "admin/error_json.h"
+#include "admin/token_file.h"
 #include "cli/backend.h"
 #include "storage/status_macros.h"
 
@@ -16,6 +19,7 @@ namespace {
 constexpr time_t kConnectSeconds = 10;
 // Unlinking from a pool and making one copy objects before they answer, and housekeeping does its work.
 constexpr time_t kAnswerSeconds = 3600;
+constexpr size_t kAnswerDepthMax = 32;
 
 // Everything but letters, digits, "-._~" and, in a path, '/' as %XX.
 std::string Escaped(const std::string& bytes, bool keeps_slash) {
@@ -49,7 +53,8 @@ admin::Reply Foreign(int status, const std::string& text) {
                                 : status == 403 ? absl::StatusCode::kPermissionDenied
                                                 : absl::StatusCode::kUnavailable;
   admin::Reply reply = admin::ErrorReply(absl::Status(code, text.empty() ? "no reason given" : text));
-  reply.status = status;
+  // An unreadable answer is a failure even if its HTTP status says success.
+  if (status >= 300) reply.status = status;
   return reply;
 }
 
@@ -78,9 +83,12 @@ class ServerBackend final : public Backend {
       return absl::UnavailableError(
           absl::StrCat("the server gave no answer: ", httplib::to_string(result.error())));
     }
-    admin::Json body = admin::Json::parse(result->body, nullptr, /*allow_exceptions=*/false);
-    if (!body.is_object()) return Foreign(result->status, result->body);
-    return admin::Reply{result->status, std::move(body)};
+    absl::StatusOr<admin::Json> body = admin::ParseBoundedJson(result->body, kAnswerDepthMax);
+    if (!body.ok() && absl::StartsWith(result->body, "{")) {
+      return Foreign(result->status, absl::StrCat("cannot read the server's answer: ", body.status().message()));
+    }
+    if (!body.ok() || !body->is_object()) return Foreign(result->status, result->body);
+    return admin::Reply{result->status, *std::move(body)};
   }
 
  private:
@@ -92,9 +100,9 @@ absl::StatusOr<std::string> ReadToken(const std::string& file) {
   if (file.empty()) return "";
   std::ifstream stream(file);
   if (!stream) return absl::NotFoundError("the token file cannot be read");
-  std::string token;
-  if (!(stream >> token)) return absl::InvalidArgumentError("the token file holds no token");
-  return token;
+  std::ostringstream text;
+  text << stream.rdbuf();
+  return admin::FirstToken(text.str());
 }
 
 }  // namespace

@@ -15,6 +15,8 @@ namespace {
 
 using Json = nlohmann::json;
 
+constexpr int kNodeFileDepthMax = 8;
+
 absl::Status Wrong(absl::string_view what) {
   return absl::InvalidArgumentError(absl::StrCat("configuration of the node: ", what));
 }
@@ -85,7 +87,16 @@ std::vector<wal::NodeName> NodeOptions::names() const {
 }
 
 absl::StatusOr<NodeOptions> ParseNodeOptions(absl::string_view text) {
-  const Json json = Json::parse(text.begin(), text.end(), nullptr, /*allow_exceptions=*/false);
+  // Parsing an unordered Json does not recurse, but copying parts of it below does.
+  int deepest = 0;
+  const auto note_depth = [&deepest](int depth, Json::parse_event_t, Json&) {
+    deepest = std::max(deepest, depth);
+    return true;
+  };
+  const Json json = Json::parse(text.begin(), text.end(), note_depth, /*allow_exceptions=*/false);
+  if (deepest > kNodeFileDepthMax) {
+    return Wrong(absl::StrCat("it is nested too deeply; expected at most ", kNodeFileDepthMax, " levels"));
+  }
   if (json.is_discarded()) return Wrong("it is no JSON");
   REPOTXN_RETURN_IF_ERROR(CheckFields(json, "the file", {"store", "node", "nodes", "etcd", "certificates", "lease"}));
   NodeOptions options;

@@ -6,6 +6,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "admin/bounded_json.h"
 #include "admin/call.h"
 #include "admin/json_fields.h"
 #include "daemon/error_reply.h"
@@ -127,7 +128,9 @@ void ClusterApi::ShowStatus(bool asks_others, ResponseWriter& out) {
 void ClusterApi::Transfer(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
   const absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);
   if (!text.ok()) return ReplyJsonError(text.status(), out);
-  const Json json = Json::parse(*text, nullptr, /*allow_exceptions=*/false);
+  const absl::StatusOr<Json> parsed = admin::ParseBoundedJson(*text, admin::JsonFields::kDepthMax);
+  if (!parsed.ok()) return ReplyJsonError(parsed.status(), out);
+  const Json& json = *parsed;
   if (!json.is_object() || !json.contains("to") || !json["to"].is_string()) {
     return ReplyJsonError(absl::InvalidArgumentError("the body is {\"to\": NODE}"), out);
   }

@@ -116,5 +116,24 @@ TEST(CommitReplyTest, TellsWhomAConflictWasLostAgainst) {
   EXPECT_FALSE(detail["rule"].get<std::string>().empty());
 }
 
+TEST(JsonFieldsTest, StopsAtTheDepthLimit) {
+  // The later fields make the object grow, which copies the first one recursively.
+  const auto nested = [](size_t arrays) {
+    return "{\"a\":" + std::string(arrays, '[') + std::string(arrays, ']') + ",\"b\":1,\"c\":2}";
+  };
+  EXPECT_OK(JsonFields::Parse(nested(7)).status());
+  for (const size_t arrays : {8u, 200'000u}) {
+    EXPECT_EQ(JsonFields::Parse(nested(arrays)).status(),
+              absl::InvalidArgumentError("the body is nested too deeply; expected at most 8 levels"));
+  }
+}
+
+TEST(JsonFieldsTest, StopsAtTheFieldLimit) {
+  std::string text = "{\"0\":0";
+  for (int i = 1; i < 256; ++i) text += ",\"" + std::to_string(i) + "\":0";
+  EXPECT_OK(JsonFields::Parse(text + "}").status());
+  EXPECT_THAT(JsonFields::Parse(text + ",\"more\":0}"), StatusIs(kInvalid));
+}
+
 }  // namespace
 }  // namespace repotxn::admin

@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "cli/commands.h"
+#include "daemon/http_server.h"
 #include "daemon/server.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -337,6 +338,20 @@ TEST_P(LogCommandTest, ShowsWhatACrashedStoreRetains) {
   EXPECT_EQ(RunJson({"log", "show", "9"}, ExitCode::kRefused)["error"]["code"], "not_found");
 
   EXPECT_OK((*server)->Stop());
+}
+
+TEST(ServerAnswerTest, MalformedAnswerIsAnError) {
+  const std::string deep = std::string(200'000, '[') + std::string(200'000, ']');
+  for (const std::string& body : Words{"{\"a\":" + deep + ",\"b\":1,\"c\":2}", R"({"next":1})", "{"}) {
+    const auto reply = [&body](const daemon::HttpRequest&, const daemon::BodyReader&, daemon::ResponseWriter& out) {
+      out.Reply(200, "application/json", body);
+    };
+    ASSERT_OK_AND_ASSIGN(const auto server, daemon::HttpServer::Start({}, reply));
+    std::ostringstream out, err;
+    EXPECT_NE(Main({"--server", "http://127.0.0.1:" + std::to_string(server->port()), "repo", "list"}, out, err),
+              ExitCode::kOk);
+    EXPECT_THAT(err.str(), HasSubstr("cannot read the server's answer"));
+  }
 }
 
 }  // namespace

@@ -50,5 +50,11 @@ TEST(NodeOptionsTest, RefusesWhatItDoesNotUnderstand) {
   }
 }
 
+TEST(NodeOptionsTest, RefusesDeepNesting) {
+  const std::string deep = std::string(100'000, '[') + std::string(100'000, ']');
+  const auto options = ParseNodeOptions(absl::StrReplaceAll(kValid, {{"[\"10.0.0.1:2379\"]", deep}}));
+  EXPECT_THAT(options.status().ToString(), ::testing::HasSubstr("nested too deeply"));
+}
+
 }  // namespace
 }  // namespace repotxn::cluster

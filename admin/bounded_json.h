@@ -1,0 +1,26 @@
+// Parsing of JSON from an untrusted source.
+//
+// Copying or printing a Json value recurses once per level of nesting, and inserting a field takes
+// time linear in the size of its object. Both are limited here before any value is built.
+//
+// Thread-safe.
+#ifndef REPOTXN_ADMIN_BOUNDED_JSON_H_
+#define REPOTXN_ADMIN_BOUNDED_JSON_H_
+
+#include <cstddef>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "admin/call.h"
+
+namespace repotxn::admin {
+
+inline constexpr size_t kObjectFieldsMax = 256;
+
+// Returns kInvalidArgument if `text` is malformed, nests more than `depth_max` arrays and objects,
+// or contains an object with a duplicate field or more than kObjectFieldsMax fields.
+absl::StatusOr<Json> ParseBoundedJson(absl::string_view text, size_t depth_max);
+
+}  // namespace repotxn::admin
+
+#endif  // REPOTXN_ADMIN_BOUNDED_JSON_H_
