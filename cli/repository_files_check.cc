@@ -94,7 +94,7 @@ absl::Status CheckPacks(storage::FileSystem& fs, const StorePath& repository, Fi
       }
     }
     for (const absl::string_view suffix : {".idx", ".rev", ".bitmap", ".mtimes"}) {
-      const bool of_pack = absl::StartsWith(name, "pack-") && absl::EndsWith(name, suffix);
+      const bool of_pack = !absl::StartsWith(name, "multi-pack-index") && absl::EndsWith(name, suffix);
       if (of_pack && names.count(WithoutSuffix(name, suffix) + ".pack") == 0) {
         findings.Add("packs", (directory / name).text(), "has no .pack");
       }

@@ -77,6 +77,8 @@ absl::Status Materializer::PutBack(const storage::StorePath& directory, const st
   if (absl::IsNotFound(entries.status())) return absl::OkStatus();
   if (!entries.ok()) return entries.status();
   for (const storage::DirectoryEntry& entry : *entries) {
+    // It may name packs that housekeeping has removed since, which `git fsck` reports as damage.
+    if (trash.Name() == "pack" && entry.name == "multi-pack-index") continue;
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath from, trash.Child(entry.name));
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath to, directory.Child(entry.name));
     const auto there = fs_->Stat(to);

@@ -157,7 +157,7 @@ absl::Status Store::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOp
   REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(staging));
   for (size_t i = 0; i < group.size(); ++i) {
     const Survey& survey = group[i]->survey;
-    if (survey.split_packs.empty() && survey.packs_without_rev.empty()) continue;
+    if (survey.split_packs.empty() && survey.packs_without_rev.empty() && survey.renamed_packs.empty()) continue;
     const StorePath snapshot = staging / absl::StrCat(i);
     objects::ObjectSnapshotOptions make;
     make.format = survey.report.format;
@@ -166,6 +166,12 @@ absl::Status Store::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOp
     for (const std::string& name : survey.packs_without_rev) {
       REPOTXN_ASSIGN_OR_RETURN(wal::AddPack pack, StageReverseIndex(fs, survey, name, snapshot, options.timeout,
                                                                     lock_descriptor(), payload.get()));
+      group[i]->packs.push_back(std::move(pack));
+    }
+    for (const auto& [new_name, old_name] : survey.renamed_packs) {
+      REPOTXN_ASSIGN_OR_RETURN(wal::AddPack pack, StageReverseIndex(fs, survey, old_name, snapshot, options.timeout,
+                                                                    lock_descriptor(), payload.get()));
+      pack.name = new_name;
       group[i]->packs.push_back(std::move(pack));
     }
     if (survey.split_packs.empty()) continue;

@@ -30,12 +30,6 @@ bool IsLock(absl::string_view path) {
   return absl::EndsWith(path, ".lock") && !absl::StartsWith(path, "hooks/");
 }
 
-// Files of a pack share a stem; this is the part before the first dot of the name.
-std::string StemOf(absl::string_view name) {
-  const absl::string_view stem = name.substr(0, name.find('.'));
-  return std::string(stem.data(), stem.size());
-}
-
 class Planner {
  public:
   Planner(const AdoptionListing& listing, absl::Time now, absl::Duration lock_age_min)
@@ -45,11 +39,11 @@ class Planner {
     JudgeShape();
     JudgeConfig();
     JudgeHead();
+    FindPacks();
     for (const AdoptionEntry& entry : listing_.entries) {
       if (!whole_.empty() && absl::StartsWith(entry.path, whole_)) continue;
       JudgeEntry(entry);
     }
-    JudgePacks();
     std::sort(plan_.set_aside.begin(), plan_.set_aside.end(),
               [](const auto& a, const auto& b) { return a.path < b.path; });
     return std::move(plan_);
@@ -139,6 +133,14 @@ class Planner {
 
   void JudgeObjectFile(const AdoptionEntry& entry) {
     const absl::string_view name = NameOf(entry.path);
+    const std::optional<std::string> stem = PackStemOf(entry.path);
+    if (stem && plan_.packs.contains(*stem)) {
+      // Object lookup uses the stem as a path component.
+      if (stem->empty() || *stem == "." || *stem == "..") {
+        Refuse(entry.path, "the pack has no name; rename its files to NAME.pack and NAME.idx");
+      }
+      return;
+    }
     if (absl::StartsWith(name, "tmp_") || absl::StartsWith(name, ".tmp-") ||
         absl::StartsWith(name, "incoming-")) {
       return SetAside(entry, "temporary file");
@@ -151,20 +153,17 @@ class Planner {
     if (absl::StartsWith(name, "multi-pack-index")) return;
     if (absl::EndsWith(name, ".promisor")) return Refuse(entry.path, "partial clone");
     if (absl::EndsWith(name, ".keep")) return SetAside(entry, "keep file");
-    if (!absl::StartsWith(name, "pack-")) return SetAside(entry, "not a pack");
-    packs_[StemOf(name)].push_back(&entry);
+    SetAside(entry, stem ? "incomplete pack" : "not a pack");
   }
 
-  // A pack is pack and index; what stands alone is invisible to Git.
-  void JudgePacks() {
-    for (const auto& [stem, files] : packs_) {
-      const auto has = [&files = files, name = absl::StrCat(kPackPrefix, stem)](absl::string_view suffix) {
-        return std::any_of(files.begin(), files.end(), [&](const AdoptionEntry* file) {
-          return file->path == absl::StrCat(name, suffix);
-        });
-      };
-      if (has(".pack") && has(".idx")) continue;
-      for (const AdoptionEntry* file : files) SetAside(*file, "incomplete pack");
+  // Git reads every pair of NAME.pack and NAME.idx, even if NAME looks like a temporary file.
+  void FindPacks() {
+    std::map<std::string, int> halves;
+    for (const AdoptionEntry& entry : listing_.entries) {
+      const std::optional<std::string> stem = PackStemOf(entry.path);
+      if (!stem || entry.kind != storage::FileKind::kRegular) continue;
+      const bool is_half = absl::EndsWith(entry.path, ".pack") || absl::EndsWith(entry.path, ".idx");
+      if (is_half && ++halves[*stem] == 2) plan_.packs.insert(*stem);
     }
   }
 
@@ -173,7 +172,6 @@ class Planner {
   const absl::Duration lock_age_min_;
   AdoptionPlan plan_;
   std::string whole_;  // prefix of a directory that is set aside whole
-  std::map<std::string, std::vector<const AdoptionEntry*>> packs_;
 };
 
 }  // namespace
@@ -182,6 +180,14 @@ bool IsLooseObjectName(absl::string_view name) {
   return (name.size() == 38 || name.size() == 62) && std::all_of(name.begin(), name.end(), [](char c) {
            return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
          });
+}
+
+std::optional<std::string> PackStemOf(absl::string_view path) {
+  if (!absl::ConsumePrefix(&path, kPackPrefix) || absl::StrContains(path, '/')) return std::nullopt;
+  for (const absl::string_view suffix : {".pack", ".idx", ".rev", ".bitmap", ".mtimes"}) {
+    if (absl::ConsumeSuffix(&path, suffix)) return std::string(path);
+  }
+  return std::nullopt;
 }
 
 AdoptionPlan PlanAdoption(const AdoptionListing& listing, absl::Time now, absl::Duration lock_age_min) {

@@ -12,6 +12,8 @@
 #ifndef REPOTXN_TXN_ADOPTION_PLAN_H_
 #define REPOTXN_TXN_ADOPTION_PLAN_H_
 
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -49,6 +51,7 @@ struct AdoptionPlan {
   std::string head_target = "refs/heads/main";
   std::vector<AdoptionFinding> set_aside;  // sorted by path; nothing below a directory that is set aside whole
   std::vector<AdoptionFinding> refusals;
+  std::set<std::string> packs;  // stems of all packs that Git reads
 };
 
 // `now` and `lock_age_min`: locks and pid files younger than this are refused instead of set aside.
@@ -56,6 +59,9 @@ AdoptionPlan PlanAdoption(const AdoptionListing& listing, absl::Time now, absl::
 
 // Whether `name` in objects/<2 hex>/ is a loose object of either format.
 bool IsLooseObjectName(absl::string_view name);
+
+// Returns NAME if `path` is objects/pack/NAME.pack, or the .idx, .rev, .bitmap or .mtimes file of that pack.
+std::optional<std::string> PackStemOf(absl::string_view path);
 
 }  // namespace repotxn::txn
 

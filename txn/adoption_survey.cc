@@ -2,12 +2,15 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "objects/alternates.h"
 #include "objects/error_detail.h"
 #include "objects/git_stream.h"
@@ -77,6 +80,7 @@ class Surveyor {
     if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(ReadAlternates());
     if (!IsRefused() && options_.verify_content) REPOTXN_RETURN_IF_ERROR(VerifyContent());
     if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(WalkObjects());
+    if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(RenamePacks());
     FindPacksWithoutRev();
     auto& set_aside = survey_.report.set_aside;
     std::sort(set_aside.begin(), set_aside.end(), [](const auto& a, const auto& b) { return a.path < b.path; });
@@ -106,6 +110,7 @@ class Surveyor {
     survey_.report.set_aside = std::move(plan.set_aside);
     survey_.report.refusals = std::move(plan.refusals);
     survey_.head_target = std::move(plan.head_target);
+    packs_ = std::move(plan.packs);
     for (AdoptionEntry& entry : listing.entries) files_.push_back(std::move(entry.path));
     return absl::OkStatus();
   }
@@ -243,12 +248,10 @@ class Surveyor {
       if (is_loose) SetAside(loose, "leads to a missing object");
     }
     REPOTXN_ASSIGN_OR_RETURN(survey_.split_packs, PacksWithOpenObjects());
+    for (const std::string& stem : survey_.split_packs) {
+      SetAsidePack(stem, "holds objects that lead to a missing one; the others are packed anew");
+    }
     for (const std::string& file : files_) {
-      for (const std::string& stem : survey_.split_packs) {
-        if (absl::StartsWith(file, absl::StrCat("objects/pack/", stem, "."))) {
-          SetAside(file, "holds objects that lead to a missing one; the others are packed anew");
-        }
-      }
       // Both may answer for what is set aside.
       if (absl::StartsWith(file, "objects/pack/multi-pack-index") || file == "objects/info/commit-graph" ||
           file == "objects/info/commit-graphs") {
@@ -264,12 +267,56 @@ class Surveyor {
                        [&](const AdoptionFinding& finding) { return finding.path == file; });
   }
 
-  void FindPacksWithoutRev() {
+  void SetAsidePack(const std::string& stem, absl::string_view reason) {
     for (const std::string& file : files_) {
-      absl::string_view stem = file;
-      if (!absl::ConsumePrefix(&stem, "objects/pack/pack-") || !absl::ConsumeSuffix(&stem, ".pack")) continue;
-      if (IsSetAside(file)) continue;
-      const std::string name = absl::StrCat("pack-", stem);
+      if (PackStemOf(file) == stem) SetAside(file, reason);
+    }
+    packs_.erase(stem);
+  }
+
+  absl::StatusOr<std::unique_ptr<objects::PackIndex>> OpenIndex(const std::string& stem) const {
+    return objects::PackIndex::Open(*fs_, survey_.source / absl::StrCat("objects/pack/", stem, ".idx"),
+                                    survey_.report.format);
+  }
+
+  bool IsStandardPackName(const std::string& stem) const {
+    const auto hash = ObjectId::FromHex(absl::StripPrefix(stem, "pack-"), survey_.report.format);
+    return hash.ok() && stem == absl::StrCat("pack-", hash->ToHex());
+  }
+
+  absl::StatusOr<std::string> NameFromChecksum(const std::string& stem) const {
+    REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndex(stem));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string checksum, index->PackChecksum());
+    return absl::StrCat("pack-", absl::BytesToHexString(checksum));
+  }
+
+  // A log entry can only add or remove a pack named pack-<hash>, so every other pack gets such a name.
+  absl::Status RenamePacks() {
+    std::set<std::string> stems = packs_;
+    std::erase_if(stems, [this](const std::string& stem) { return IsStandardPackName(stem); });
+    if (stems.empty()) return absl::OkStatus();
+    for (const std::string& stem : stems) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::string name, NameFromChecksum(stem));
+      if (packs_.contains(name)) {
+        REPOTXN_ASSIGN_OR_RETURN(const std::string existing, NameFromChecksum(name));
+        if (existing != name) {
+          Refuse(absl::StrCat("objects/pack/", stem, ".pack"),
+                 absl::StrCat("needs the name ", name, ", which a different pack has; run `git repack -ad` first"));
+          continue;
+        }
+      } else {
+        survey_.renamed_packs.emplace(name, stem);
+      }
+      SetAsidePack(stem, absl::StrCat("the pack is kept under the name ", name));
+    }
+    for (const std::string& file : files_) {
+      if (absl::StartsWith(file, "objects/pack/multi-pack-index")) SetAside(file, "may name packs that are renamed");
+    }
+    return absl::OkStatus();
+  }
+
+  void FindPacksWithoutRev() {
+    for (const std::string& name : packs_) {
       if (!std::binary_search(files_.begin(), files_.end(), absl::StrCat("objects/pack/", name, ".rev"))) {
         survey_.packs_without_rev.push_back(name);
       }
@@ -278,16 +325,12 @@ class Surveyor {
 
   absl::StatusOr<std::vector<std::string>> PacksWithOpenObjects() {
     std::vector<std::string> stems;
-    for (const std::string& file : files_) {
-      absl::string_view stem = file;
-      if (!absl::ConsumePrefix(&stem, "objects/pack/") || !absl::ConsumeSuffix(&stem, ".idx")) continue;
-      if (IsSetAside(file)) continue;
-      REPOTXN_ASSIGN_OR_RETURN(
-          const auto index, objects::PackIndex::Open(*fs_, survey_.source / file, survey_.report.format));
+    for (const std::string& stem : packs_) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndex(stem));
       for (const ObjectId& oid : survey_.report.open_objects) {
         REPOTXN_ASSIGN_OR_RETURN(const auto offset, index->Find(oid));
         if (!offset) continue;
-        stems.emplace_back(stem.data(), stem.size());
+        stems.push_back(stem);
         break;
       }
     }
@@ -299,6 +342,7 @@ class Surveyor {
   const int lock_descriptor_;
   Survey survey_;
   std::vector<std::string> files_;
+  std::set<std::string> packs_;  // stems of the packs that are not set aside
   std::vector<std::pair<std::string, ObjectId>> tips_;
 };
 

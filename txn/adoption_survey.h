@@ -4,6 +4,7 @@
 #ifndef REPOTXN_TXN_ADOPTION_SURVEY_H_
 #define REPOTXN_TXN_ADOPTION_SURVEY_H_
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,8 @@ struct Survey {
   std::vector<std::string> split_packs;
   // Packs (stems) without a reverse index, which every pack of a store has: they get one.
   std::vector<std::string> packs_without_rev;
+  // Packs not named pack-<hash>, as new stem -> old stem. They are linked under the new stem, and the old names set aside.
+  std::map<std::string, std::string> renamed_packs;
 };
 
 // What stands in the way of the adoption is in report.refusals; the dear steps (content, closure) are left out once

@@ -111,7 +111,7 @@ class Differ {
       const size_t dot = name.rfind('.');
       const absl::string_view stem = name.substr(0, dot);
       const absl::string_view suffix = dot == absl::string_view::npos ? "" : name.substr(dot);
-      const bool is_named = absl::StartsWith(stem, "pack-") && stem.size() == 5 + hex_size_ && IsHex(stem.substr(5));
+      const bool is_named = !absl::StrContains(stem, '/');  // Git reads packs of any name
       if (is_named && (suffix == ".pack" || suffix == ".idx" || suffix == ".rev")) {
         pack_files_[std::string(stem.data(), stem.size())].insert(std::string(suffix.data(), suffix.size()));
         return;

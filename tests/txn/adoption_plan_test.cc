@@ -146,5 +146,11 @@ TEST_F(AdoptionPlanTest, TakesADetachedHeadAndRefusesAMalformedOne) {
   EXPECT_THAT(Refused(), ElementsAre("HEAD: HEAD is malformed"));
 }
 
+TEST_F(AdoptionPlanTest, RefusesAPackWithoutAName) {
+  File("objects/pack/.idx");
+  File("objects/pack/.pack");
+  EXPECT_THAT(Refused(), ::testing::Contains(::testing::HasSubstr(".pack: the pack has no name")));
+}
+
 }  // namespace
 }  // namespace repotxn::txn

@@ -311,5 +311,37 @@ TEST_F(GitAdoptionTest, RefusesDamagedContent) {
   EXPECT_TRUE(git_.Line("ls store/incoming") == "a.git");
 }
 
+TEST_F(GitAdoptionTest, KeepsTheObjectsOfPacksWithAnyName) {
+  git_.Run("cd store/incoming/a.git && n=0 && "
+           "for name in loose-1 pack-1 pack-1.old 'a b' .tmp-1-pack-2 tmp_x incoming-x multi-pack-index-x; do "
+           "n=$((n + 1)) && b=$(echo $n | git hash-object -w --stdin) && git tag blob$n $b && "
+           "h=$(echo $b | git pack-objects -q new) && mv new-$h.pack \"objects/pack/$name.pack\" && "
+           "mv new-$h.idx \"objects/pack/$name.idx\" || exit 1; done && git prune-packed && "
+           "for s in pack idx; do cp objects/pack/loose-1.$s objects/pack/copy.$s; done && git multi-pack-index write");
+  const auto objects_of = [&](const std::string& directory) {
+    return git_.Run("cd " + directory + " && git fsck --full --no-progress --no-dangling && git rev-list --objects --all");
+  };
+  const std::string before = objects_of("store/incoming/a.git");
+
+  // The second round finds each pack under both of its names.
+  for (const bool repacks : {false, true}) {
+    ASSERT_OK_AND_ASSIGN(const AdoptionReport report, store_->Adopt("incoming/a.git", Path("a"), {}));
+    EXPECT_EQ(objects_of(DirectoryOf(report)), before);
+    EXPECT_EQ(git_.Run("ls -A " + DirectoryOf(report) + "/objects/pack | sed -E '/^pack-[0-9a-f]{40}[.]/d'"), "");
+    if (repacks) {
+      ASSERT_OK_AND_ASSIGN(const auto results, store_->RunHousekeeping(Path("a"), {.all = true}));
+      for (const txn::TaskResult& result : results) EXPECT_OK(result.status);
+    }
+    ASSERT_THAT(store_->Unadopt(report.id, "incoming/a.git"), IsOk());
+    EXPECT_EQ(objects_of("store/incoming/a.git"), before);
+  }
+}
+
+TEST_F(GitAdoptionTest, RefusesToReplaceADifferentPackWhenRenaming) {
+  git_.Run("cd store/incoming/a.git && h=$(echo x | git hash-object -w --stdin | git pack-objects -q objects/pack/loose) && "
+           "cd objects/pack && rm -f *.bitmap *.rev && mv pack-*.pack pack-$h.pack && mv pack-*.idx pack-$h.idx");
+  EXPECT_THAT(store_->Adopt("incoming/a.git", Path("a"), {}).status().ToString(), HasSubstr("a different pack"));
+}
+
 }  // namespace
 }  // namespace repotxn::testing

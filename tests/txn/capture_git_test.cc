@@ -175,6 +175,13 @@ TEST_F(CaptureGitTest, FetchesPacks) {
            {{"commit-tree", "main^{tree}", "-m", "loose"}, "", {}}});
 }
 
+TEST_F(CaptureGitTest, TakesAPackWithAnyName) {
+  const CapturedChanges captured = Compare({{{"commit-tree", "main^{tree}", "-m", "loose"}, "", {}},
+                                            {{"maintenance", "run", "--quiet", "--task=loose-objects"}, "", {}},
+                                            {{"prune-packed"}, "", {}}});
+  EXPECT_EQ(captured.new_objects, 1);
+}
+
 TEST_F(CaptureGitTest, FetchesOnePackAsItIs) {
   const std::string remote = world_.MakePlain("remote", "theirs");
   Compare({{{"fetch", "-q", "--prune", remote, "+refs/heads/*:refs/heads/*"}, "", {"fetch.unpackLimit=1"}}});
