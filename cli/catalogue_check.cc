@@ -78,13 +78,17 @@ absl::Status ReadGroup(storage::FileSystem& fs, const std::string& group, int de
   return absl::OkStatus();
 }
 
-// One row against the tree; takes what belongs to it out of the tree.
-void MatchRow(const txn::RepositoryInfo& row, Tree& tree, Findings& findings) {
+void MatchDirectory(const txn::RepositoryInfo& row, Tree& tree, Findings& findings) {
   findings.Looked(kCatalogue);
   const StorePath directory = txn::layout::RepositoryDirectory(row.id);
   if (tree.directories.erase(directory.text()) == 0) {
     findings.Add(kCatalogue, row.path, absl::StrCat("has no directory ", directory.text()));
   }
+}
+
+// One row against the tree; takes what belongs to it out of the tree.
+void MatchRow(const txn::RepositoryInfo& row, Tree& tree, Findings& findings) {
+  MatchDirectory(row, tree, findings);
   const auto link = tree.links.find(row.path);
   if (link == tree.links.end()) {
     findings.Add(kCatalogue, row.path, absl::StrCat("has no symlink repositories/", row.path, ".git"));
@@ -101,15 +105,15 @@ void MatchRow(const txn::RepositoryInfo& row, Tree& tree, Findings& findings) {
 }  // namespace
 
 absl::Status CheckCatalogue(storage::FileSystem& fs, const std::vector<txn::RepositoryInfo>& rows,
-                            Findings& findings) {
+                            Findings& findings, const std::vector<txn::RepositoryInfo>& deleted) {
   Tree tree;
   REPOTXN_RETURN_IF_ERROR(ReadIdDirectories(fs, tree, findings));
   REPOTXN_RETURN_IF_ERROR(ReadGroup(fs, "", 1, tree, findings));
   findings.Looked(kCatalogue, 0);
   for (const txn::RepositoryInfo& row : rows) MatchRow(row, tree, findings);
+  for (const txn::RepositoryInfo& row : deleted) MatchDirectory(row, tree, findings);
   for (const std::string& directory : tree.directories) {
-    findings.Add(kCatalogue, absl::StrCat("repositories/", directory),
-                 "a directory without a catalogue row");
+    findings.Add(kCatalogue, directory, "a directory without a catalogue row");
   }
   for (const auto& [path, target] : tree.links) {
     findings.Add(kCatalogue, absl::StrCat("repositories/", path, ".git"),

@@ -16,11 +16,11 @@ namespace repotxn::cli {
 
 // Compares both ways: every row has its directory and its symlink; every directory below @id and
 // every symlink belongs to a row; a directory outside @id is a group, so it holds only groups and
-// symlinks.
+// symlinks. A repository in `deleted` has a directory but no symlink.
 //
 // Errors: those of reading the tree, for what is not simply absent.
 absl::Status CheckCatalogue(storage::FileSystem& fs, const std::vector<txn::RepositoryInfo>& rows,
-                            Findings& findings);
+                            Findings& findings, const std::vector<txn::RepositoryInfo>& deleted = {});
 
 }  // namespace repotxn::cli
 

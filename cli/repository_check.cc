@@ -9,6 +9,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
+#include "objects/alternates.h"
 #include "objects/git_child.h"
 #include "storage/status_macros.h"
 #include "txn/layout.h"
@@ -184,6 +185,19 @@ absl::Status CheckRepository(storage::FileSystem& fs, txn::Store& store,
   REPOTXN_ASSIGN_OR_RETURN(const std::string seen_by_transaction, ListingOfTransaction(store, row));
   CompareRefListings(row.path, *seen_by_git, seen_by_transaction, findings);
   return absl::OkStatus();
+}
+
+absl::Status CheckDeletedRepository(storage::FileSystem& fs, txn::Store& store,
+                                    const txn::RepositoryInfo& row, Findings& findings) {
+  const storage::StorePath directory = txn::layout::RepositoryDirectory(row.id);
+  const absl::Status chain = objects::ResolveChain(fs, directory / "objects").status();
+  if (absl::IsFailedPrecondition(chain)) {
+    findings.AddNote("deleted", row.path, absl::StrCat("not checked: ", chain.message()));
+    return absl::OkStatus();
+  }
+  REPOTXN_RETURN_IF_ERROR(CheckRepositoryFiles(fs, row, findings));
+  REPOTXN_ASSIGN_OR_RETURN(std::string absolute, fs.AbsolutePath(directory));
+  return CheckFsck(GitRunner(std::move(absolute), store.lock_descriptor()), row.path, findings);
 }
 
 }  // namespace repotxn::cli

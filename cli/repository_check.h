@@ -27,6 +27,11 @@ absl::Status CheckRepositoryFiles(storage::FileSystem& fs, const txn::Repository
 absl::Status CheckRepository(storage::FileSystem& fs, txn::Store& store,
                              const txn::RepositoryInfo& row, Findings& findings);
 
+// Checks the files and objects of a deleted repository. One whose pool has left the store cannot be
+// undeleted, and only gets a note.
+absl::Status CheckDeletedRepository(storage::FileSystem& fs, txn::Store& store,
+                                    const txn::RepositoryInfo& row, Findings& findings);
+
 // Compares two listings "name value" (sorted lines), reporting each name on one side only and each
 // differing value, at most 20. Pure.
 void CompareRefListings(const std::string& repository, const std::string& seen_by_git,

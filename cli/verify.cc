@@ -54,8 +54,12 @@ Outcome Answer(const CommandLine& command, const Findings& findings,
 absl::Status CheckOpenStore(const CommandLine& command, storage::FileSystem& fs, txn::Store& store,
                             Findings& findings) {
   REPOTXN_ASSIGN_OR_RETURN(std::vector<txn::RepositoryInfo> rows, AllRepositories(store));
-  REPOTXN_RETURN_IF_ERROR(CheckCatalogue(fs, rows, findings));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<txn::RepositoryInfo> deleted, store.ListDeletedRepositories());
+  // The old path may be in use again, so findings also give the id.
+  for (txn::RepositoryInfo& row : deleted) absl::StrAppend(&row.path, " (deleted, id ", row.id.ToHex(), ")");
+  REPOTXN_RETURN_IF_ERROR(CheckCatalogue(fs, rows, findings, deleted));
   if (command.has_repository) {
+    deleted.clear();
     std::erase_if(rows, [&](const txn::RepositoryInfo& row) {
       return row.path != command.repository.text();
     });
@@ -66,6 +70,11 @@ absl::Status CheckOpenStore(const CommandLine& command, storage::FileSystem& fs,
     findings.Looked("repositories");
     const absl::Status status = CheckRepository(fs, store, row, findings);
     if (!status.ok()) findings.Add("repositories", row.path, status.message());
+  }
+  for (const txn::RepositoryInfo& row : deleted) {
+    findings.Looked("deleted");
+    const absl::Status status = CheckDeletedRepository(fs, store, row, findings);
+    if (!status.ok()) findings.Add("deleted", row.path, status.message());
   }
   return absl::OkStatus();
 }

@@ -72,4 +72,23 @@ absl::Status StoreCore::PurgeDue() {
   return absl::OkStatus();
 }
 
+absl::StatusOr<std::vector<RepositoryInfo>> Store::ListDeletedRepositories() {
+  BeginOptions begin;
+  begin.access = Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<Transaction> reader, Begin(begin));
+  const wal::Lsn snapshot = reader->snapshot_lsn();
+  std::vector<RepositoryInfo> deleted;
+  std::string after;
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> keys, core_->rows()->Scan("d/", after, snapshot, kKeysAtOnce));
+    if (keys.empty()) return deleted;
+    for (const Row& key : keys) {
+      REPOTXN_ASSIGN_OR_RETURN(const RemovedRow removed, DecodeRemovedKey(key.key));
+      REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, core_->RowOf(removed.id, snapshot));
+      if (row && row->is_removed()) deleted.push_back({removed.id, row->path, row->format, key.version, row->partition});
+    }
+    after = keys.back().key;
+  }
+}
+
 }  // namespace repotxn::txn

@@ -260,6 +260,8 @@ class Store {
   // Repositories at the newest committed LSN whose paths begin with `prefix`, sorted by path, after `after`.
   absl::StatusOr<std::vector<RepositoryInfo>> ListRepositories(absl::string_view prefix, absl::string_view after,
                                                               int limit);
+  // Deleted repositories that are not purged yet, oldest first, each with the path it had. Their directories still exist.
+  absl::StatusOr<std::vector<RepositoryInfo>> ListDeletedRepositories();
 
   // Consumers of committed entries: txn/consumers.h has the contract.
   //

@@ -290,5 +290,51 @@ TEST_F(CommandsTest, AdoptsAPlainRepositoryAndGivesItBack) {
   EXPECT_THAT(Run({"repo", "list"}).out, ::testing::Not(HasSubstr("group/old")));
 }
 
+TEST_F(CommandsTest, VerifyAcceptsEveryStageOfDeletion) {
+  MakeStore();
+  const std::string id = RunJson({"repo", "show", "demo"}, ExitCode::kOk)["id"];
+  const std::vector<std::vector<std::string>> steps = {
+      {"repo", "delete", "demo"},        {"repo", "create", "demo"},        {"repo", "undelete", id, "back"},
+      {"repo", "move", "back", "moved"}, {"repo", "pool", "moved", "pool"}, {"repo", "fork", "moved", "fork"},
+      {"repo", "delete", "fork"},        {"repo", "delete", "moved"},       {"repo", "delete", "pool"}};
+  for (const std::vector<std::string>& step : steps) {
+    SCOPED_TRACE(step[1] + " " + step[2]);
+    RunJson(step, ExitCode::kOk);
+    RunJson({"verify"}, ExitCode::kOk);
+  }
+
+  txn::StoreOptions options;
+  options.background_thread = false;
+  options.undelete_retention = absl::ZeroDuration();
+  {
+    ASSERT_OK_AND_ASSIGN(const auto store, txn::Store::Open(root(), options));
+    EXPECT_THAT(store->ListDeletedRepositories().value(), ::testing::SizeIs(3));
+    // Purges of linked repositories can conflict within one round.
+    for (int round = 0; round < 3; ++round) ASSERT_OK(store->RunBackgroundWork());
+    EXPECT_THAT(store->ListDeletedRepositories().value(), IsEmpty());
+    ASSERT_OK(store->Close());
+  }
+  RunJson({"verify"}, ExitCode::kOk);
+}
+
+TEST_F(CommandsTest, VerifyAcceptsADeletedForkWhoseSourceHasLeft) {
+  MakeStore();
+  RunJson({"repo", "fork", "demo", "fork"}, ExitCode::kOk);
+  RunJson({"repo", "delete", "fork"}, ExitCode::kOk);
+  RunJson({"unadopt", "out.git", "demo"}, ExitCode::kOk);
+  fs::remove_all(root() + "/out.git");
+  EXPECT_THAT(RunJson({"verify"}, ExitCode::kOk).dump(), HasSubstr("not checked"));
+}
+
+TEST_F(CommandsTest, VerifyFindsDamageInADeletedRepository) {
+  MakeStore();
+  const fs::path directory = fs::canonical(root() + "/repositories/demo.git");
+  RunJson({"repo", "delete", "demo"}, ExitCode::kOk);
+  Write(directory / "refs/heads/main", std::string(40, '1') + "\n");
+  EXPECT_THAT(Findings(), Contains(StartsWith("fsck demo (deleted, id ")));
+  fs::remove_all(directory);
+  EXPECT_THAT(Findings(), Contains(StartsWith("catalogue demo (deleted, id ")));
+}
+
 }  // namespace
 }  // namespace repotxn::cli
