@@ -66,7 +66,7 @@ repotxn_add_pch(repotxn_pch)
 # Makes `repotxn_<folder>` from folder/*.cc except folder/main.cc.
 function(repotxn_library folder)
   cmake_parse_arguments(ARG "" "PROTO" "DEPS;LINK" ${ARGN})
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${folder}/*.cc)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${folder}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
   if(NOT sources)
     add_library(repotxn_${folder} INTERFACE)

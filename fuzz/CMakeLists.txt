@@ -2,6 +2,17 @@
 # program; otherwise a part of corpus_replay, which runs fuzz/corpus/<format>/ as an ordinary test.
 file(GLOB targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_fuzz.cc)
 
+set(pch repotxn_pch)
+if(REPOTXN_RELEASE_TESTS AND NOT REPOTXN_FUZZ)
+  # The release build compiles this folder for GCC's warnings, with the flags of the tests.
+  # Some variables are used only in debug assertions.
+  add_compile_options(-O0 -Wno-unused-variable -Wno-unused-but-set-variable -Wno-unused-parameter
+    -Wno-unused-function)
+  find_package(GTest REQUIRED)
+  link_libraries(GTest::gmock)
+  set(pch repotxn_test_pch)
+endif()
+
 if(REPOTXN_FUZZ)
   foreach(source ${targets})
     get_filename_component(name ${source} NAME_WE)
@@ -28,5 +39,5 @@ else()
   add_executable(corpus_replay replay_main.cc ${targets})
   target_include_directories(corpus_replay PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
   target_link_libraries(corpus_replay PRIVATE repotxn_daemon repotxn_txn repotxn_flags)
-  repotxn_use_pch(corpus_replay repotxn_pch)
+  repotxn_use_pch(corpus_replay ${pch})
 endif()

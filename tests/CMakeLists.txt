@@ -17,8 +17,34 @@ set(cluster_suites OneEtcd ThreeEtcds EtcdSequencerTest)
 list(TRANSFORM cluster_suites APPEND "*" OUTPUT_VARIABLE cluster_filter)
 list(JOIN cluster_filter ":" cluster_filter)
 
+# A GoogleTest filter for the tests that this build cannot run.
+set(unsupported "")
+if(NOT REPOTXN_TESTING)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS instrumented_tests.txt)
+  file(STRINGS instrumented_tests.txt unsupported REGEX "^[^#]")
+  list(TRANSFORM unsupported REPLACE "^.+$" "*\\0*")
+  list(JOIN unsupported ":" unsupported)
+endif()
+
+# Keeps the files of a list that start threads or use a part of the product that does.
+function(repotxn_keep_threaded list)
+  set(signs "std::j?thread" "std::async" "background_thread = true" "StoreOptions options[^ ]"
+    "ThreadPool" "PeerCalls" "Housekeeper" "GitStream" "// Uses threads")
+  list(JOIN signs "|" signs)
+  foreach(source ${${list}})
+    file(STRINGS ${source} found REGEX "${signs}")
+    if(found STREQUAL "")
+      list(REMOVE_ITEM ${list} ${source})
+    endif()
+  endforeach()
+  return(PROPAGATE ${list})
+endfunction()
+
 foreach(folder storage wal locks refs objects txn cluster admin daemon cli)
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*_test.cc)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*_test.cc)
+  if(REPOTXN_THREADED_TESTS_ONLY AND folder MATCHES "^(storage|wal|locks|txn)$")
+    repotxn_keep_threaded(sources)
+  endif()
   if(sources)
     add_executable(${folder}_tests ${sources})
     target_link_libraries(${folder}_tests PRIVATE repotxn_${folder} repotxn_test_support GTest::gmock_main
@@ -26,7 +52,8 @@ foreach(folder storage wal locks refs objects txn cluster admin daemon cli)
     target_compile_definitions(${folder}_tests PRIVATE
       REPOTXN_SOURCE_DIR="${CMAKE_SOURCE_DIR}" REPOTXN_BINARY_DIR="${CMAKE_BINARY_DIR}")
     repotxn_use_pch(${folder}_tests repotxn_test_pch)
-    gtest_discover_tests(${folder}_tests TEST_FILTER "-${cluster_filter}" DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
+    gtest_discover_tests(${folder}_tests TEST_FILTER "-${cluster_filter}:${unsupported}"
+      DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
       PROPERTIES TIMEOUT 300 LABELS ${folder})
   endif()
 endforeach()
@@ -46,19 +73,20 @@ if(TARGET locks_tests AND NOT REPOTXN_SANITIZE)
   target_compile_options(locks_tests PRIVATE -O1)
   set_target_properties(locks_tests PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
 endif()
+# The model keeps its own assertions in a release build.
 set_source_files_properties(wal/payload_quorum_model_test.cc PROPERTIES
-  COMPILE_OPTIONS -O1 SKIP_PRECOMPILE_HEADERS ON)
+  COMPILE_OPTIONS -O1 SKIP_PRECOMPILE_HEADERS ON COMPILE_DEFINITIONS REPOTXN_TESTING=1)
 # The intent queue is for speed alone: what it could change is run without it as well.
 if(TARGET txn_tests)
   gtest_discover_tests(txn_tests TEST_PREFIX IntentQueueOff. TEST_LIST txn_tests_without_intent_queue
-    TEST_FILTER "TransactionTest.*:ConcurrencyTest.*:OutcomeTest.*:RunOnceTest.*:CancellationTest.*:HotRefTest.*"
+    TEST_FILTER "TransactionTest.*:ConcurrencyTest.*:OutcomeTest.*:RunOnceTest.*:CancellationTest.*:HotRefTest.*-${unsupported}"
     DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
     PROPERTIES TIMEOUT 300 LABELS txn ENVIRONMENT REPOTXN_TEST_INTENT_QUEUE=off)
 endif()
 # So is indexing without a child.
 if(TARGET txn_tests)
   gtest_discover_tests(txn_tests TEST_PREFIX SmallPacksOff. TEST_LIST txn_tests_without_small_packs
-    TEST_FILTER "GitScenarioTest.*:ForkNetworkTest.*:PoolTest.*:*RepackTest.*Sha1:*RepackInterleavingTest.*Sha1"
+    TEST_FILTER "GitScenarioTest.*:ForkNetworkTest.*:PoolTest.*:*RepackTest.*Sha1:*RepackInterleavingTest.*Sha1-${unsupported}"
     DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
     PROPERTIES TIMEOUT 300 LABELS txn ENVIRONMENT REPOTXN_TEST_SMALL_PACKS=off)
 endif()
@@ -80,12 +108,22 @@ add_test(NAME Lint.EveryOperationHasItsInvariantAndItsRace
   COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/invariants ${CMAKE_SOURCE_DIR})
 set_tests_properties(Lint.HouseRulesAreKept Lint.NoticesWhatItForbids Lint.EveryOperationHasItsInvariantAndItsRace
   PROPERTIES LABELS lint TIMEOUT 60)
+add_test(NAME Lint.LintersCheckOnlyNewFiles COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/new_files_test)
+set_tests_properties(Lint.LintersCheckOnlyNewFiles PROPERTIES LABELS lint TIMEOUT 300)
 
 # The installed package, used by a program that knows nothing of this tree.
 add_test(NAME Install.ConsumerOfReadmeBuildsAndRuns
   COMMAND ${CMAKE_SOURCE_DIR}/tests/install/consumer_builds ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}
     ${CMAKE_CXX_COMPILER} ${REPOTXN_SANITIZE})
 set_tests_properties(Install.ConsumerOfReadmeBuildsAndRuns PROPERTIES LABELS install TIMEOUT 300)
+
+# Upgrades: a program and stores from release 0.1.0.
+add_test(NAME Upgrade.ReleasedProgramBuildsAndRuns
+  COMMAND ${CMAKE_SOURCE_DIR}/tests/released/check-program ${CMAKE_BINARY_DIR} ${CMAKE_CXX_COMPILER}
+    ${REPOTXN_SANITIZE})
+add_test(NAME Upgrade.ReleasedStoresOpen COMMAND ${CMAKE_SOURCE_DIR}/tests/released/check-stores)
+set_tests_properties(Upgrade.ReleasedProgramBuildsAndRuns Upgrade.ReleasedStoresOpen
+  PROPERTIES LABELS upgrade TIMEOUT 300 ENVIRONMENT BIN=${CMAKE_BINARY_DIR})
 
 # End to end: stock Git against the server's process. Small forms; the defaults of the programs are the full ones.
 if(TARGET repotxnd AND TARGET repotxn)

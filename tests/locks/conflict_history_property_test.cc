@@ -6,6 +6,7 @@
 #include "gtest/gtest.h"
 #include "storage/check.h"
 #include "tests/locks/history_script.h"
+#include "tests/support/sanitizers.h"
 
 namespace repotxn::locks {
 namespace {
@@ -42,12 +43,12 @@ class ConflictHistoryPropertyTest : public ::testing::Test {
 
 // FSH-01, FSH-28, FSH-30
 TEST_F(ConflictHistoryPropertyTest, AgreesWithNaiveRulesOnRandomHistories) {
-  const int64_t seed = FirstFault(100'000);
+  const int64_t seed = FirstFault(100'000 / REPOTXN_SAMPLE_DIVISOR);
 
   EXPECT_EQ(seed, -1) << "seed " << seed << ": " << fault_;
   // Neither verdict may be rare, else the comparison proves little.
-  EXPECT_GT(commits_, 300'000u);
-  EXPECT_GT(conflicts_, 100'000u);
+  EXPECT_GT(commits_, 300'000u / REPOTXN_SAMPLE_DIVISOR);
+  EXPECT_GT(conflicts_, 100'000u / REPOTXN_SAMPLE_DIVISOR);
 }
 
 class ConflictHistoryPlantedBugTest : public ConflictHistoryPropertyTest,

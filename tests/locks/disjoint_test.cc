@@ -15,11 +15,12 @@
 #include "gtest/gtest.h"
 #include "locks/conflict_history.h"
 #include "tests/locks/scenario.h"
+#include "tests/support/sanitizers.h"
 
 namespace repotxn::locks {
 namespace {
 
-constexpr int kDisjointPairs = 1'000'000;
+constexpr int kDisjointPairs = 1'000'000 / REPOTXN_SAMPLE_DIVISOR;
 
 // What a transaction does, and the zones of it.
 struct Drawn {

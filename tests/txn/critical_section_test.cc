@@ -145,7 +145,11 @@ TEST(CriticalSectionTimeTest, IsCountedForCommitsAndForConflicts) {
   EXPECT_EQ(storage::TimeCounts::BoundOf(4), absl::Microseconds(4));
 }
 
-using CriticalSectionDeathTest = CriticalSectionTest;
+// Counts no allocations, so it runs under sanitizers too.
+class CriticalSectionDeathTest : public CriticalSectionTest {
+ protected:
+  void SetUp() override {}
+};
 
 TEST_F(CriticalSectionDeathTest, StopsWhoeverTouchesTheDiskOrStartsAChildInside) {
   GTEST_FLAG_SET(death_test_style, "threadsafe");
