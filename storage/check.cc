@@ -1,5 +1,6 @@
 #include "storage/check.h"
 
+#include <atomic>
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
@@ -16,6 +17,8 @@ struct Marks {
   // Looked up without a copy of the name: code that must not allocate is probed too.
   std::map<std::string, int64_t, std::less<>> probes;
   std::set<std::string, std::less<>> planted;
+  // Lets hot paths skip the mutex while nothing is planted.
+  std::atomic<bool> has_planted{false};
 };
 
 Marks& GlobalMarks() {
@@ -34,6 +37,7 @@ void CheckFailed(const char* condition, const char* file, int line) {
 
 bool IsPlanted(absl::string_view name) {
   Marks& marks = GlobalMarks();
+  if (!marks.has_planted.load()) return false;
   const std::lock_guard<std::mutex> lock(marks.mutex);
   return marks.planted.find(name) != marks.planted.end();
 }
@@ -62,12 +66,14 @@ PlantedBug::PlantedBug(absl::string_view name) {
   Marks& marks = GlobalMarks();
   const std::lock_guard<std::mutex> lock(marks.mutex);
   marks.planted.insert(std::string(name));
+  marks.has_planted.store(true);
 }
 
 PlantedBug::~PlantedBug() {
   Marks& marks = GlobalMarks();
   const std::lock_guard<std::mutex> lock(marks.mutex);
   marks.planted.clear();
+  marks.has_planted.store(false);
 }
 
 }  // namespace repotxn

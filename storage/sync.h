@@ -53,22 +53,37 @@ enum class MutexRank : uint8_t {
   kInnermost = 255,   // log sink, child spawner, test doubles: callable below anything
 };
 
+class Mutex;
+
 // Called at scheduling points. Installed by tests only.
 class SchedulingHook {
  public:
   virtual ~SchedulingHook() = default;
   virtual void OnSchedulingPoint() = 0;
+
+  // A scheduler that runs one thread at a time overrides these to see who would block.
+  virtual void BeforeLock(const Mutex* /*mutex*/, MutexRank /*rank*/) { OnSchedulingPoint(); }
+  virtual void AfterLock(const Mutex* /*mutex*/, MutexRank /*rank*/) {}
+  // `mutex` may have been destroyed already.
+  virtual void AfterUnlock(const Mutex* /*mutex*/) { OnSchedulingPoint(); }
+  // Returns true if the hook did the waiting, releasing `mutex` meanwhile. The caller then sees a
+  // spurious wake-up or a time-out.
+  virtual bool Wait(Mutex* /*mutex*/, MutexRank /*rank*/) {
+    OnSchedulingPoint();
+    return false;
+  }
 };
 // Installs `hook` (nullptr: none) for the whole process. The hook must outlive its installation.
 void SetSchedulingHook(SchedulingHook* hook);
 namespace internal {
 extern std::atomic<SchedulingHook*> scheduling_hook;
+inline SchedulingHook* Hook() { return scheduling_hook.load(std::memory_order_acquire); }
 void PushRank(MutexRank rank);
 void PopRank(MutexRank rank);
 }  // namespace internal
 
 inline void SchedulingPoint() {
-  if (SchedulingHook* hook = internal::scheduling_hook.load(std::memory_order_acquire)) {
+  if (SchedulingHook* hook = internal::Hook()) {
     hook->OnSchedulingPoint();
   }
 }
@@ -80,12 +95,13 @@ class ABSL_LOCKABLE Mutex {
   Mutex& operator=(const Mutex&) = delete;
 
   void Lock() ABSL_EXCLUSIVE_LOCK_FUNCTION() {
-    SchedulingPoint();
+    if (SchedulingHook* hook = internal::Hook()) hook->BeforeLock(this, rank_);
 #ifdef REPOTXN_TESTING
     internal::PushRank(rank_);
 #endif
     mutex_.Lock();
     REPOTXN_TSAN_ACQUIRE(&mutex_);
+    if (SchedulingHook* hook = internal::Hook()) hook->AfterLock(this, rank_);
   }
   void Unlock() ABSL_UNLOCK_FUNCTION() {
 #ifdef REPOTXN_TESTING
@@ -94,7 +110,7 @@ class ABSL_LOCKABLE Mutex {
 #endif
     REPOTXN_TSAN_RELEASE(&mutex_);
     mutex_.Unlock();
-    SchedulingPoint();
+    if (SchedulingHook* hook = internal::Hook()) hook->AfterUnlock(this);
   }
   bool TryLock() ABSL_EXCLUSIVE_TRYLOCK_FUNCTION(true) {
     SchedulingPoint();
@@ -103,6 +119,7 @@ class ABSL_LOCKABLE Mutex {
 #ifdef REPOTXN_TESTING
     internal::PushRank(rank_);
 #endif
+    if (SchedulingHook* hook = internal::Hook()) hook->AfterLock(this, rank_);
     return true;
   }
   void AssertHeld() const ABSL_ASSERT_EXCLUSIVE_LOCK() { mutex_.AssertHeld(); }
@@ -128,14 +145,14 @@ class CondVar {
  public:
   // Waits until signalled; may wake spuriously.
   void Wait(Mutex* mutex) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
-    SchedulingPoint();
+    if (WaitInHook(mutex)) return;
     REPOTXN_TSAN_RELEASE(&mutex->mutex_);
     cond_.Wait(&mutex->mutex_);
     REPOTXN_TSAN_ACQUIRE(&mutex->mutex_);
   }
   // Returns true when the time-out passed first.
   bool WaitFor(Mutex* mutex, absl::Duration timeout) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
-    SchedulingPoint();
+    if (WaitInHook(mutex)) return true;
     REPOTXN_TSAN_RELEASE(&mutex->mutex_);
     const bool timed_out = cond_.WaitWithTimeout(&mutex->mutex_, timeout);
     REPOTXN_TSAN_ACQUIRE(&mutex->mutex_);
@@ -145,6 +162,11 @@ class CondVar {
   void SignalAll() { cond_.SignalAll(); }
 
  private:
+  static bool WaitInHook(Mutex* mutex) {
+    SchedulingHook* const hook = internal::Hook();
+    return hook != nullptr && hook->Wait(mutex, mutex->rank_);
+  }
+
   absl::CondVar cond_;
 };
 

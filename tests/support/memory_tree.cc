@@ -197,19 +197,19 @@ absl::Status MemoryFileSystem::Tree::FlipBit(const StorePath& path, int64_t offs
 absl::StatusOr<MemoryFileSystem::Tree::Place> MemoryFileSystem::Tree::Locate(
     const StorePath& path, absl::string_view operation) const {
   if (path.IsRoot()) return Place{nullptr, "", root_};
-  InodePtr directory = root_;
-  const StorePath parent = path.Parent();
-  for (const absl::string_view name : absl::StrSplit(
-           absl::string_view(parent.text().data(), parent.text().size()), '/', absl::SkipEmpty())) {
-    const auto it = directory->children.find(std::string(name));
-    if (it == directory->children.end()) return ErrnoStatus(ENOENT, operation, path);
+  const InodePtr* directory = &root_;
+  std::string_view rest = path.text();
+  for (size_t slash = rest.find('/'); slash != std::string_view::npos; slash = rest.find('/')) {
+    const auto it = (*directory)->children.find(rest.substr(0, slash));
+    if (it == (*directory)->children.end()) return ErrnoStatus(ENOENT, operation, path);
     if (it->second->kind == FileKind::kSymlink) return ErrnoStatus(ELOOP, operation, path);
     if (it->second->kind != FileKind::kDirectory) return ErrnoStatus(ENOTDIR, operation, path);
-    directory = it->second;
+    directory = &it->second;
+    rest.remove_prefix(slash + 1);
   }
-  Place place{directory, std::string(path.Name().data(), path.Name().size()), nullptr};
-  const auto it = directory->children.find(place.name);
-  if (it != directory->children.end()) place.inode = it->second;
+  Place place{*directory, std::string(rest), nullptr};
+  const auto it = place.directory->children.find(rest);
+  if (it != place.directory->children.end()) place.inode = it->second;
   return place;
 }
 
@@ -486,10 +486,16 @@ void MemoryFileSystem::Tree::Truncate(const InodePtr& inode, int64_t size) {
 
 void MemoryFileSystem::Tree::SyncData(const InodePtr& inode) {
   const storage::MutexLock lock(&mutex_);
-  const size_t old_count = pending_.size();
-  pending_.remove_if(
-      [&](const PendingChange& change) { return change.IsData() && change.inode == inode; });
-  if (pending_.size() != old_count) inode->durable_data = inode->data;
+  // Overwrites are copied by range, so that a sync of the log does not copy a whole segment.
+  bool is_resized = inode->durable_data.size() != inode->data.size();
+  pending_.remove_if([&](const PendingChange& change) {
+    if (!change.IsData() || change.inode != inode) return false;
+    const auto offset = static_cast<size_t>(change.offset);
+    is_resized |= change.kind != PendingChange::Kind::kWrite || offset + change.bytes.size() > inode->durable_data.size();
+    if (!is_resized) inode->durable_data.replace(offset, change.bytes.size(), change.bytes);
+    return true;
+  });
+  if (is_resized) inode->durable_data = inode->data;
 }
 
 bool MemoryFileSystem::Tree::TryLock(const InodePtr& inode) {

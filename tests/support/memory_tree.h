@@ -26,7 +26,7 @@ namespace repotxn::testing {
 
 struct MemoryInode;
 using InodePtr = std::shared_ptr<MemoryInode>;
-using NameMap = std::map<std::string, InodePtr>;
+using NameMap = std::map<std::string, InodePtr, std::less<>>;
 
 struct MemoryInode {
   uint64_t id = 0;
