@@ -4,6 +4,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "storage/check.h"
 
 namespace repotxn::locks {
 namespace {
@@ -31,6 +32,7 @@ void ForEachGroupAbove(absl::string_view path, Visit visit) {
 }
 
 // Collects the locks of one transaction. One overload of Add() an operation: the table of the design, row by row.
+// Each rule has a planted bug that turns it off; `scripts/fuzz --planted` shows that the fuzzer notices.
 class Deriver {
  public:
   explicit Deriver(const RepositoryFacts& facts) : facts_(facts) { locks_.reserve(kLocksOfSmall); }
@@ -40,8 +42,12 @@ class Deriver {
   void Add(const wal::SetPath& op);
   void Add(const wal::EnsureGroup& op);
   void Add(const wal::RemoveGroup& op);
-  void Add(const wal::PutFile& op) { WriteEntry(op.id, op.path, Effect::kChange); }
-  void Add(const wal::RemoveFile& op) { WriteEntry(op.id, op.path, Effect::kDelete); }
+  void Add(const wal::PutFile& op) {
+    if (!REPOTXN_PLANT("derive.file_put")) WriteEntry(op.id, op.path, Effect::kChange);
+  }
+  void Add(const wal::RemoveFile& op) {
+    if (!REPOTXN_PLANT("derive.file_remove")) WriteEntry(op.id, op.path, Effect::kDelete);
+  }
   void Add(const wal::MakeDirectory& op);
   void Add(const wal::RemoveDirectory& op);
   // Refs lock by name, from the note.
@@ -49,20 +55,24 @@ class Deriver {
   void Add(const wal::AddPack& op);
   void Add(const wal::RemovePack& op);
   void Add(const wal::ReplaceDerived& op) {
+    if (REPOTXN_PLANT("derive.index_write")) return;
     WriteEntry(op.id, op.path, op.remove ? Effect::kDelete : Effect::kChange);
   }
   void Add(const wal::LinkAlternate& op);
   void Add(const wal::UnlinkAlternate& op);
   void Add(const wal::PutKey& op) {
+    if (REPOTXN_PLANT("derive.key_put")) return;
     Push(Lock::Blind(LockKey::Key(op.partition, op.key)));
   }
   void Add(const wal::DeleteKey& op) {
+    if (REPOTXN_PLANT("derive.key_delete")) return;
     Push(Lock::Blind(LockKey::Key(op.partition, op.key)));
   }
 
   void Add(const wal::RefChange& change);
   void Add(const wal::ObjectsRemoved& removed);
   void AddRequest(const std::string& request_id) {
+    if (REPOTXN_PLANT("derive.request")) return;
     Push(Lock::Exclusive(LockKey::Request(request_id), Effect::kCreate));
   }
   void AddReads(const DeclaredReads& reads);
@@ -77,11 +87,34 @@ class Deriver {
     Push(Lock::Passed(LockKey::Root(id)));
   }
   void PassParents(const RepositoryId& id, absl::string_view path) {
+    if (REPOTXN_PLANT("derive.parent_directories")) return;
     ForEachParent(path, [this, &id](absl::string_view parent) {
       Push(Lock::Passed(LockKey::Entry(id, parent)));
     });
   }
   void WriteEntry(const RepositoryId& id, absl::string_view path, Effect effect);
+  void ReadChildren(const RepositoryId& id, absl::string_view path) {
+    if (!REPOTXN_PLANT("derive.directory_list")) Push(Lock::Shared(LockKey::Children(id, path)));
+  }
+  void ReadGroupChildren(absl::string_view path) {
+    if (!REPOTXN_PLANT("derive.group_list")) Push(Lock::Shared(LockKey::PathChildren(path)));
+  }
+  void ReadMembers(const RepositoryId& pool) {
+    if (!REPOTXN_PLANT("derive.members_read")) Push(Lock::Shared(LockKey::LinksToPool(pool)));
+  }
+  void ReadAlternates(const RepositoryId& id) {
+    TouchRoot(id);
+    if (!REPOTXN_PLANT("derive.alternates_read")) Push(Lock::Shared(LockKey::Entry(id, kAlternatesPath)));
+  }
+  void WriteLink(const RepositoryId& member, const RepositoryId& pool, Effect effect) {
+    if (effect == Effect::kCreate ? REPOTXN_PLANT("derive.member_add") : REPOTXN_PLANT("derive.member_remove")) return;
+    Push(Lock::Exclusive(LockKey::Link(member, pool), effect));
+  }
+  void PassGroup(absl::string_view path) {
+    if (!REPOTXN_PLANT("derive.parent_groups")) Push(Lock::Passed(LockKey::PathEntry(path)));
+  }
+  void TakePath(absl::string_view path);
+  void EnsureGroup(absl::string_view path);
   void EnsureGroupsAbove(absl::string_view path);
   void ReadAlternatesOfChain(const RepositoryId& id);
   void LeavePath(const RepositoryId& id);
@@ -100,114 +133,125 @@ void Deriver::WriteEntry(const RepositoryId& id, absl::string_view path, Effect 
   PassParents(id, path);
 }
 
+void Deriver::TakePath(absl::string_view path) {
+  if (!REPOTXN_PLANT("derive.path_take")) Push(Lock::Exclusive(LockKey::PathEntry(path), Effect::kCreate));
+  EnsureGroupsAbove(path);
+}
+
+// A group that exists is not written, so a listing of its parent is not disturbed.
+void Deriver::EnsureGroup(absl::string_view path) {
+  if (facts_.is_group && facts_.is_group(path)) return PassGroup(path);
+  if (!REPOTXN_PLANT("derive.group_create")) Push(Lock::Ensured(LockKey::PathEntry(path)));
+}
+
 // A repository needs the groups above it and makes them when they are missing. Because the group rows are locks, a
 // repository at a prefix of the path, or below it, is met without a rule of its own.
 void Deriver::EnsureGroupsAbove(absl::string_view path) {
   ForEachGroupAbove(path, [this](absl::string_view group) {
-    Push(Lock::Ensured(LockKey::PathEntry(group)));
+    EnsureGroup(group);
   });
 }
 
 void Deriver::ReadAlternatesOfChain(const RepositoryId& id) {
+  if (REPOTXN_PLANT("derive.chain_of_new_objects")) return;
   if (std::find(chains_read_.begin(), chains_read_.end(), id) != chains_read_.end()) return;
   chains_read_.push_back(id);
-  for (const RepositoryId& each : AlternatesChain(id, facts_)) {
-    TouchRoot(each);
-    Push(Lock::Shared(LockKey::Entry(each, kAlternatesPath)));
-  }
+  for (const RepositoryId& each : AlternatesChain(id, facts_)) ReadAlternates(each);
 }
 
 // The path that a deletion or a move gives up.
 void Deriver::LeavePath(const RepositoryId& id) {
+  if (REPOTXN_PLANT("derive.path_leave")) return;
   const std::optional<std::string> path = facts_.path_of(id);
   if (!path.has_value()) return;
   Push(Lock::Exclusive(LockKey::PathEntry(*path), Effect::kDelete));
   ForEachGroupAbove(*path, [this](absl::string_view group) {
-    Push(Lock::Passed(LockKey::PathEntry(group)));
+    PassGroup(group);
   });
 }
 
 void Deriver::Add(const wal::CreateRepository& op) {
-  Push(Lock::Exclusive(LockKey::PathEntry(op.path), Effect::kCreate));
-  EnsureGroupsAbove(op.path);
+  TakePath(op.path);
+  if (REPOTXN_PLANT("derive.repository_create")) return;
   Push(Lock::Exclusive(LockKey::Root(op.id), Effect::kCreate));
+  Push(Lock::Exclusive(LockKey::PathEntry(PathOfId(op.id)), Effect::kCreate));
 }
 
 void Deriver::Add(const wal::RemoveRepository& op) {
-  Push(Lock::Exclusive(LockKey::Subtree(op.id, ""), Effect::kDelete));
+  if (!REPOTXN_PLANT("derive.repository_delete")) Push(Lock::Exclusive(LockKey::Subtree(op.id, ""), Effect::kDelete));
   LeavePath(op.id);
   // Who borrows from it must not appear meanwhile; its own links go with it.
-  Push(Lock::Shared(LockKey::LinksToPool(op.id)));
+  ReadMembers(op.id);
   for (const RepositoryId& pool : facts_.alternates_of(op.id)) {
-    Push(Lock::Exclusive(LockKey::Link(op.id, pool), Effect::kDelete));
+    WriteLink(op.id, pool, Effect::kDelete);
   }
 }
 
 void Deriver::Add(const wal::SetPath& op) {
-  Push(Lock::Exclusive(LockKey::Subtree(op.id, "")));
+  if (!REPOTXN_PLANT("derive.repository_move")) Push(Lock::Exclusive(LockKey::Subtree(op.id, "")));
   LeavePath(op.id);
-  Push(Lock::Exclusive(LockKey::PathEntry(op.path), Effect::kCreate));
-  EnsureGroupsAbove(op.path);
+  TakePath(op.path);
   if (!op.old_path.empty()) return;
   // It was removed: the links that went with it come back, to pools that must still be there.
   for (const RepositoryId& pool : op.facts.alternates) {
     ReadAlternatesOfChain(pool);
-    Push(Lock::Exclusive(LockKey::Link(op.id, pool), Effect::kCreate));
+    WriteLink(op.id, pool, Effect::kCreate);
   }
 }
 
 void Deriver::Add(const wal::EnsureGroup& op) {
-  Push(Lock::Ensured(LockKey::PathEntry(op.path)));
+  EnsureGroup(op.path);
   EnsureGroupsAbove(op.path);
 }
 
 void Deriver::Add(const wal::RemoveGroup& op) {
-  Push(Lock::Exclusive(LockKey::PathEntry(op.path), Effect::kDelete));
-  Push(Lock::Shared(LockKey::PathChildren(op.path)));
+  if (!REPOTXN_PLANT("derive.group_remove")) Push(Lock::Exclusive(LockKey::PathEntry(op.path), Effect::kDelete));
+  ReadGroupChildren(op.path);
   ForEachGroupAbove(op.path, [this](absl::string_view group) {
-    Push(Lock::Passed(LockKey::PathEntry(group)));
+    PassGroup(group);
   });
 }
 
 void Deriver::Add(const wal::MakeDirectory& op) {
   TouchRoot(op.id);
   if (IsRefStorage(op.path)) return;
-  Push(Lock::Ensured(LockKey::Entry(op.id, op.path)));
+  if (!REPOTXN_PLANT("derive.directory_create")) Push(Lock::Ensured(LockKey::Entry(op.id, op.path)));
   PassParents(op.id, op.path);
 }
 
 void Deriver::Add(const wal::RemoveDirectory& op) {
-  WriteEntry(op.id, op.path, Effect::kDelete);
+  if (!REPOTXN_PLANT("derive.directory_remove")) WriteEntry(op.id, op.path, Effect::kDelete);
   if (IsRefStorage(op.path)) return;
-  Push(Lock::Shared(LockKey::Children(op.id, op.path)));
+  ReadChildren(op.id, op.path);
 }
 
 void Deriver::Add(const wal::AddPack& op) {
   TouchRoot(op.id);
   const std::string path = absl::StrCat("objects/pack/", op.name, ".pack");
-  Push(Lock::Announced(LockKey::Entry(op.id, path)));
+  if (!REPOTXN_PLANT("derive.pack_add")) Push(Lock::Announced(LockKey::Entry(op.id, path)));
   ReadAlternatesOfChain(op.id);
 }
 
 // A removal meets an addition of the same pack after its snapshot, so that it names only packs that it has seen.
 void Deriver::Add(const wal::RemovePack& op) {
   const std::string path = absl::StrCat("objects/pack/", op.name, ".pack");
-  WriteEntry(op.id, path, Effect::kDelete);
+  if (!REPOTXN_PLANT("derive.pack_remove")) WriteEntry(op.id, path, Effect::kDelete);
 }
 
 void Deriver::Add(const wal::LinkAlternate& op) {
-  WriteEntry(op.member, kAlternatesPath, Effect::kChange);
+  if (!REPOTXN_PLANT("derive.link")) WriteEntry(op.member, kAlternatesPath, Effect::kChange);
   ReadAlternatesOfChain(op.pool);
-  Push(Lock::Exclusive(LockKey::Link(op.member, op.pool), Effect::kCreate));
+  WriteLink(op.member, op.pool, Effect::kCreate);
 }
 
 void Deriver::Add(const wal::UnlinkAlternate& op) {
-  WriteEntry(op.member, kAlternatesPath, Effect::kDelete);
+  if (!REPOTXN_PLANT("derive.unlink")) WriteEntry(op.member, kAlternatesPath, Effect::kDelete);
   TouchRoot(op.pool);
-  Push(Lock::Exclusive(LockKey::Link(op.member, op.pool), Effect::kDelete));
+  WriteLink(op.member, op.pool, Effect::kDelete);
 }
 
 void Deriver::Add(const wal::RefChange& change) {
+  if (REPOTXN_PLANT("derive.ref_write")) return;
   using Kind = wal::LoggedRefValue::Kind;
   const bool was_live = change.old_value.kind != Kind::kAbsent;
   const bool is_live = change.new_value.kind != Kind::kAbsent;
@@ -225,11 +269,16 @@ void Deriver::Add(const wal::RefChange& change) {
 
 void Deriver::Add(const wal::ObjectsRemoved& removed) {
   TouchRoot(removed.id);
-  Push(Lock::Announced(LockKey::Objects(removed.id)));
+  if (!REPOTXN_PLANT("derive.objects_removed")) Push(Lock::Announced(LockKey::Objects(removed.id)));
 }
 
 void Deriver::AddReads(const DeclaredReads& reads) {
   for (const auto& read : reads.files) {
+    if (read.name == kAlternatesPath) {
+      ReadAlternates(read.id);
+      continue;
+    }
+    if (read.name.empty() ? REPOTXN_PLANT("derive.repository_read") : REPOTXN_PLANT("derive.file_read")) continue;
     TouchRoot(read.id);
     if (IsRefStorage(read.name)) continue;
     Push(Lock::Shared(LockKey::Entry(read.id, read.name)));
@@ -238,39 +287,46 @@ void Deriver::AddReads(const DeclaredReads& reads) {
     TouchRoot(read.id);
     if (IsRefStorage(read.name)) continue;
     Push(Lock::Shared(LockKey::Entry(read.id, read.name)));
-    Push(Lock::Shared(LockKey::Children(read.id, read.name)));
+    ReadChildren(read.id, read.name);
   }
   for (const auto& read : reads.refs) {
+    if (REPOTXN_PLANT("derive.ref_read")) continue;
     TouchRoot(read.id);
     Push(Lock::Shared(LockKey::Ref(read.id, read.name)));
   }
   for (const auto& read : reads.ref_prefixes) {
+    if (REPOTXN_PLANT("derive.ref_list")) continue;
     TouchRoot(read.id);
     Push(Lock::Shared(LockKey::RefPrefix(read.id, read.name)));
   }
   for (const RepositoryId& id : reads.whole_repositories) {
+    if (REPOTXN_PLANT("derive.whole_read")) continue;
     TouchRoot(id);
     Push(Lock::Shared(LockKey::Subtree(id, "")));
   }
   for (const auto& read : reads.keys) {
+    if (REPOTXN_PLANT("derive.key_read")) continue;
     Push(Lock::Shared(LockKey::Key(read.partition, read.key)));
   }
   for (const auto& read : reads.key_ranges) {
+    if (REPOTXN_PLANT("derive.key_scan")) continue;
     Push(Lock::Shared(
         LockKey::KeyRange(read.partition, read.first, read.end)));
   }
   for (const std::string& path : reads.repository_paths) {
+    if (REPOTXN_PLANT("derive.path_read")) continue;
     Push(Lock::Shared(LockKey::PathEntry(path)));
   }
   for (const std::string& group : reads.groups) {
-    Push(Lock::Passed(LockKey::PathEntry(group)));
-    Push(Lock::Shared(LockKey::PathChildren(group)));
+    PassGroup(group);
+    ReadGroupChildren(group);
   }
+  for (const std::string& group : reads.parent_groups) PassGroup(group);
   for (const std::string& request_id : reads.request_ids) {
     Push(Lock::Shared(LockKey::Request(request_id)));
   }
   for (const RepositoryId& pool : reads.links_to_pools) {
-    Push(Lock::Shared(LockKey::LinksToPool(pool)));
+    ReadMembers(pool);
   }
 }
 
@@ -310,6 +366,8 @@ std::vector<RepositoryId> AlternatesChain(const RepositoryId& id, const Reposito
   }
   return chain;
 }
+
+std::string PathOfId(const RepositoryId& id) { return absl::StrCat("@id/", id.ToHex()); }
 
 bool IsRefStorage(absl::string_view path) {
   return path == "HEAD" || path == "packed-refs" || path == "refs" ||

@@ -1,7 +1,7 @@
 // Derives the locks of a transaction from what it writes and what it declared to have read.
 //
 // Pure: the same manifest, reads and facts give the same locks, on every node and at every retry. The rules are the
-// table of docs/design.md, "Conflict checking". The ones that hold for all of it:
+// tables of docs/invariants.md. The ones that hold for all of it:
 //
 //  * every operation and read inside a repository holds S entry(root of its id), so that it meets a deletion or move
 //    (X subtree(root));
@@ -54,6 +54,7 @@ struct DeclaredReads {
   std::vector<std::string> groups;             // listed
   std::vector<std::string> request_ids;        // looked up
   std::vector<RepositoryId> links_to_pools;    // the members of a pool were asked for
+  std::vector<std::string> parent_groups = {};  // found not to be a repository
 };
 
 // What the transaction's snapshot says of repositories that it touches.
@@ -62,6 +63,8 @@ struct RepositoryFacts {
   std::function<std::optional<std::string>(const RepositoryId&)> path_of;
   // Repositories that this one borrows from directly, in the order of its alternates file.
   std::function<std::vector<RepositoryId>(const RepositoryId&)> alternates_of;
+  // Whether a group exists at this path. Unset: every group is treated as if it had to be created.
+  std::function<bool(absl::string_view)> is_group = nullptr;
 };
 
 // Locks of `operations`, `note.ref_changes`, `note.objects_removed`, `request_id` (empty: none) and `reads`, of all
@@ -78,6 +81,10 @@ std::vector<Lock> DeriveLocks(const wal::Manifest& manifest, const DeclaredReads
 inline constexpr int kAlternatesDepthMax = 4;
 std::vector<RepositoryId> AlternatesChain(const RepositoryId& id, const RepositoryFacts& facts,
                                           int depth_max = kAlternatesDepthMax);
+
+// A name that the creation of repository `id` writes. An id that is not found has no partition, so
+// its absence is declared as a read of this name. No repository path starts with '@'.
+std::string PathOfId(const RepositoryId& id);
 
 // Whether a path inside a repository has no path key because refs lock by name.
 bool IsRefStorage(absl::string_view path);

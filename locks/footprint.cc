@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "storage/check.h"
 
 namespace repotxn::locks {
@@ -191,6 +192,14 @@ Lock Lock::Blind(LockKey key) {
 }
 Lock Lock::Announced(LockKey key) {
   return Lock{std::move(key), LockMode::kExclusive, Effect::kAnnounce, Meets::kNothing};
+}
+
+std::string Lock::ToString() const {
+  const bool is_shared = mode == LockMode::kShared;
+  const char* qualifier = "";
+  if (meets == Meets::kNothing) qualifier = "(blind)";
+  if (meets == Meets::kAllButEnsures) qualifier = is_shared ? "(parent)" : "(ensure)";
+  return absl::StrCat(is_shared ? "S" : "X", qualifier, " ", key.ToString());
 }
 
 Footprint::Footprint(std::vector<Lock> locks) : locks_(std::move(locks)) {

@@ -27,6 +27,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <vector>
 
 #include "absl/container/btree_map.h"
@@ -57,6 +58,9 @@ struct Lock {
   static Lock Ensured(LockKey key);
   static Lock Blind(LockKey key);
   static Lock Announced(LockKey key);
+
+  // Mode and key for diagnostics. The modes are S, S(parent), X, X(ensure) and X(blind).
+  std::string ToString() const;
 
   friend bool operator==(const Lock&, const Lock&) = default;
 };

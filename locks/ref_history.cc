@@ -53,12 +53,12 @@ Met CheckCreation(const LsnTable& table, const Footprint& footprint, size_t i,
   if (REPOTXN_NEVER(hashes.size() < 2)) return Met{};  // a ref has a name
   // The empty prefix is no ref.
   const Met above = CheckLiveAt(table, Above(hashes).subspan(1), snapshot_lsn);
-  if (above.rule != ConflictRule::kNone) return above;
+  if (above.rule != ConflictRule::kNone && !REPOTXN_PLANT("check.ref_above")) return above;
   // An escalated entry may have created anything below; the counts do not know.
   const wal::Lsn prefix_lsn = table.GetLsn(Domain::kRefPrefixBelow, own);
   if (prefix_lsn > snapshot_lsn) return Met{ConflictRule::kRefBelow, prefix_lsn};
   const wal::Lsn below_lsn = table.GetLsn(Domain::kRefBelow, own);
-  if (below_lsn > snapshot_lsn && LiveBelow(table, footprint, i) > 0) {
+  if (below_lsn > snapshot_lsn && LiveBelow(table, footprint, i) > 0 && !REPOTXN_PLANT("check.ref_below")) {
     return Met{ConflictRule::kRefBelow, below_lsn};
   }
   return Met{};

@@ -15,9 +15,6 @@ namespace {
 
 using storage::StorePath;
 
-// Most links followed in one resolution. Ways multiply where chains meet again.
-constexpr int kStepsMax = 1024;
-
 std::vector<std::string> ComponentsOf(absl::string_view path) {
   return absl::StrSplit(path, '/', absl::SkipEmpty());
 }
@@ -124,7 +121,7 @@ class ChainWalker {
       if (std::find(reached_.begin(), reached_.end(), target) == reached_.end()) {
         reached_.push_back(target);
       }
-      if (reached_.size() > static_cast<size_t>(kAlternatesCountMax) || ++steps_ > kStepsMax) {
+      if (reached_.size() > static_cast<size_t>(kAlternatesCountMax) || ++steps_ > kAlternatesPathsMax) {
         return Refused("too many alternates", target);
       }
       REPOTXN_RETURN_IF_ERROR(Walk(target));

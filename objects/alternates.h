@@ -37,6 +37,8 @@ inline constexpr int kAlternatesDepthMax = 4;
 // Most object directories that one chain may reach, and most bytes of one file.
 inline constexpr int kAlternatesCountMax = 64;
 inline constexpr int64_t kAlternatesBytesMax = 64 << 10;
+// Most paths from an object directory to those that it borrows from; several may lead to one.
+inline constexpr int kAlternatesPathsMax = 1024;
 
 // Object directories named by `text`, the alternates file of `object_directory`, in order,
 // duplicates kept.

@@ -37,7 +37,7 @@ struct Kept {
 
 absl::StatusOr<Kept> OpenKept(storage::FileSystem& fs, const BorrowedObjects& request,
                               const ObjectPackingOptions& options) {
-  std::vector<StorePath> directories;
+  std::vector<StorePath> directories = request.kept;
   for (const StorePath& directory : request.still_borrowed) {
     directories.push_back(directory);
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<StorePath> chain, ResolveChain(fs, directory));

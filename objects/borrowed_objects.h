@@ -41,6 +41,8 @@ struct BorrowedObjects {
   // Objects that must be there afterwards with all they name, beside what own objects name: the
   // values of refs.
   std::vector<ObjectId> tips;
+  // More object directories that stay within reach. Their alternates files are not followed.
+  std::vector<storage::StorePath> kept = {};
 };
 
 // Writes all objects that `request` needs and would not have any more.

@@ -23,6 +23,8 @@ constexpr uint64_t kRedoneMax = 256;
 constexpr int kIdleRoundsMax = 20;
 // Outcomes that one checkpoint forgets at most; the rest waits for the next.
 constexpr int kForgottenMax = 10'000;
+// Ids of commits without changes that wait in memory for a checkpoint.
+constexpr size_t kEmptyCommitsBufferedMax = 16'384;
 
 // Of a store on several nodes: this one's log gets what the sequencer has. When it takes nothing more, this node's service ends, and
 // another one goes on.
@@ -98,6 +100,7 @@ absl::Status StoreCore::RunBackgroundWork() {
   TrimToOldestReader();
   EndOldestTransactionsBeyondBounds();
   CloseUnusedRepositories();
+  REPOTXN_RETURN_IF_ERROR(empty_commits_.Flush(*metadata_, kEmptyCommitsBufferedMax));
   REPOTXN_RETURN_IF_ERROR(PurgeRemoved());
   if (queue_->poison().ok()) REPOTXN_RETURN_IF_ERROR(TrimBehindConsumers());
   if (!owes && CheckpointIsDue()) REPOTXN_RETURN_IF_ERROR(Checkpoint());
@@ -225,6 +228,7 @@ absl::Status StoreCore::Checkpoint() {
   // Before the sync: who is not among them is on disk, and durable with it.
   std::set<RepositoryId> set_aside;
   const storage::MetadataBatch set_aside_rows = SetAsideRows(behind, position.lsn, &set_aside);
+  REPOTXN_RETURN_IF_ERROR(empty_commits_.Flush(*metadata_, 1));
   REPOTXN_RETURN_IF_ERROR(ForgetOldOutcomes());
   // The log reaches what is about to be called applied.
   REPOTXN_RETURN_IF_ERROR(WriteOwnLog(replica_.get(), committer_.get()));
@@ -285,6 +289,8 @@ absl::Status StoreCore::ForgetOldOutcomes() {
         return true;
       }));
   REPOTXN_RETURN_IF_ERROR(damage);
+  live_.Expire(oldest);
+  REPOTXN_RETURN_IF_ERROR(empty_commits_.Expire(*metadata_, oldest, &batch));
   if (batch.empty()) return absl::OkStatus();
   // Kept with the rows' removal: a clock that is set back must not make them look as if they had never been.
   forgotten_before_.store(std::max(forgotten_before_.load(), absl::ToUnixNanos(oldest)));

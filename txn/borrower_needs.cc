@@ -10,6 +10,7 @@
 #include "storage/status_macros.h"
 #include "txn/live_objects.h"
 #include "txn/store_core.h"
+#include "txn/visible_objects.h"
 
 namespace repotxn::txn {
 namespace {
@@ -67,20 +68,22 @@ class NeedsOfBorrower {
 
 }  // namespace
 
-absl::Status CollectNeedsOfBorrowers(StagedChanges* changes, const RepositoryId& id,
+absl::Status CollectNeedsOfBorrowers(StagedChanges* changes, const std::set<RepositoryId>& borrowers, ObjectFormat format,
                                      const std::vector<storage::StorePath>& directories,
                                      std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips) {
   StoreCore& core = *changes->core;
-  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers, core.BorrowersOf(id, changes->snapshot_lsn));
-  if (borrowers.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, core.Describe(id, changes->snapshot_lsn));
-  REPOTXN_ASSIGN_OR_RETURN(const auto own, objects::ObjectSet::Open(*core.file_system(), directories, info.format,
-                                                                    PackingOptions(core, info.format).is_condemned));
+  if (borrowers.empty() || REPOTXN_PLANT("check.borrower_needs")) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto own, objects::ObjectSet::Open(*core.file_system(), directories, format,
+                                                                    RemovedAtSnapshot(*changes)));
   for (const RepositoryId& borrower : borrowers) {
     REPOTXN_ASSIGN_OR_RETURN(const auto row, core.RowOf(borrower, changes->snapshot_lsn));
-    if (!row) continue;  // purged
-    REPOTXN_RETURN_IF_ERROR(
-        NeedsOfBorrower(changes, *own).Collect(core.OpenState(borrower, *row), &(*watched)[borrower], tips));
+    if (!row) continue;  // purged, or created by this transaction
+    // The snapshot does not keep a deleted borrower's directory from being purged.
+    if (row->is_removed()) changes->reads.files.push_back({borrower, ""});
+    const absl::Status collected =
+        NeedsOfBorrower(changes, *own).Collect(core.OpenState(borrower, *row), &(*watched)[borrower], tips);
+    if (!collected.ok() && row->is_removed()) REPOTXN_RETURN_IF_ERROR(core.Validate(*changes));
+    REPOTXN_RETURN_IF_ERROR(collected);
   }
   std::sort(tips->begin(), tips->end());
   tips->erase(std::unique(tips->begin(), tips->end()), tips->end());

@@ -20,9 +20,9 @@
 
 namespace repotxn::txn {
 
-// Adds to `tips`, sorted then and each once, what those who borrow from `id`, at any distance, name of the objects in
+// Adds to `tips`, sorted then and each once, what `borrowers` name of the objects in
 // `directories` (…/objects) and have not themselves. `watched` gets what was looked at of each.
-absl::Status CollectNeedsOfBorrowers(StagedChanges* changes, const RepositoryId& id,
+absl::Status CollectNeedsOfBorrowers(StagedChanges* changes, const std::set<RepositoryId>& borrowers, ObjectFormat format,
                                      const std::vector<storage::StorePath>& directories,
                                      std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips);
 

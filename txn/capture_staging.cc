@@ -26,6 +26,7 @@
 #include "txn/store_core.h"
 #include "txn/transaction.h"
 #include "txn/transaction_internal.h"
+#include "txn/visible_objects.h"
 #include "txn/write_directories.h"
 
 namespace repotxn::txn {
@@ -307,7 +308,7 @@ absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<Reposi
       auto made, WriteDirectories::Make(changes_->core, changes_.get(), repositories, options));
   if (options.tracking == ReadTracking::kWholeRepository) {
     for (const StagedRepository* repository : repositories) {
-      if (repository->live != nullptr) changes_->reads.whole_repositories.push_back(repository->id);
+      if (repository->live != nullptr) REPOTXN_RETURN_IF_ERROR(ReadWholeRepository(repository->id));
     }
   }
   changes_->write_snapshots.push_back(std::move(made));

@@ -242,7 +242,9 @@ class CatalogueBuilder {
       Erase(RemovedKey(move->facts.removed_at_ns, move->id));
       for (const RepositoryId& pool : move->facts.alternates) Put(LinkKey(pool, move->id), "L");
     } else if (const auto* link = std::get_if<wal::LinkAlternate>(&operation)) {
-      Put(LinkKey(link->pool, link->member), "L");
+      // A deletion of the member in the same entry has written the row already.
+      std::optional<std::string>& row = changes_[LinkKey(link->pool, link->member)];
+      if (!row) row = "L";
       PutAlternates(link->member, link->alternates);
     } else if (const auto* key = std::get_if<wal::PutKey>(&operation)) {
       Put(KeyOfKeySpace(key->partition, key->key), key->value);

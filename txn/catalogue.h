@@ -12,7 +12,7 @@
 //   c/<id><pack>              a pack that was removed and is still at its place, empty value: until nobody can need it
 //   k/<partition, big endian><key>   a row of the key space
 //   p/<path>                  "R<repository id>" a repository, "G" a group
-//   t/<transaction id>        an outcome row: committed; the LSN prefix says where
+//   t/<transaction id>        an outcome row: committed; the LSN prefix says where. Zero: txn/empty_commits.h
 //   q/<request id>            "C<transaction id>" committed, "F" fenced: a later commit with it is refused
 //   o/<lsn, big endian>       the same outcome row, in LSN order: finds outcomes that are due to be forgotten
 //   m/positions               applied position and consumers (wal/positions.h)

@@ -43,9 +43,10 @@ CommitResult NotCommitted(const TransactionId& id, absl::Status why) {
   return result;
 }
 
-// Content above the inline bound becomes a payload file.
+// Content above the inline bound becomes a payload file. Without `payload` it is left out.
 absl::StatusOr<wal::FileContent> ContentOf(const std::string& bytes, TransactionPayload* payload) {
   wal::FileContent content;
+  if (payload == nullptr) return content;
   if (static_cast<int64_t>(bytes.size()) <= wal::kInlineContentBytesMax) {
     content.inline_bytes = bytes;
     return content;
@@ -64,6 +65,7 @@ absl::Status AppendFileOperations(const StagedRepository& repository, Transactio
         break;
       }
       case FileState::Kind::kDirectory:
+        if (state.replaces_file) operations->push_back(wal::RemoveFile{repository.id, path});
         operations->push_back(wal::MakeDirectory{repository.id, path});
         break;
       case FileState::Kind::kAbsent:
@@ -155,6 +157,11 @@ absl::Status StoreCore::SplitFootprint(const wal::Manifest& manifest,
     unknown_repository.Update(alternates.status());
     return alternates.ok() ? *std::move(alternates) : std::vector<RepositoryId>();
   };
+  facts.is_group = [&](absl::string_view path) {
+    const auto row = LookUpPath(path, at);
+    unknown_repository.Update(row.status());
+    return row.ok() && *row && !(*row)->repository;
+  };
   auto split = locks::SplitByPartition(
       locks::DeriveLocks(manifest, reads, facts), [&](const RepositoryId& id) {
         const auto it = created.find(id);
@@ -221,6 +228,7 @@ CommitResult StoreCore::CommitChanges(StagedChanges* changes) {
     if (*recorded) return **std::move(recorded);
   }
   if (ChangesNothing(*changes) && changes->request_id.empty()) {
+    empty_commits_.Add(changes->id);
     CommitResult result;
     result.outcome = CommitOutcome::kCommitted;
     result.transaction_id = changes->id;
@@ -328,24 +336,34 @@ CommitResult StoreCore::CommitOwn(const wal::Manifest& manifest, std::unique_ptr
 absl::Status StoreCore::DryRunChanges(const StagedChanges& changes) {
   if (ChangesNothing(changes)) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(committer_->refusal());
-  // A payload of its own: nothing of a trial is kept.
-  const auto payload = payloads_->Of(NewTransactionId());
-  REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest manifest, BuildManifest(changes, payload.get()));
-  PendingCommit commit;
-  commit.snapshot_lsn = changes.snapshot_lsn;
-  REPOTXN_RETURN_IF_ERROR(SplitFootprint(manifest, changes.reads, &commit));
-  return committer_->DryRun(commit);
+  return Validate(changes);
+}
+
+absl::Status StoreCore::Validate(const StagedChanges& changes) {
+  PendingCommit check;
+  REPOTXN_RETURN_IF_ERROR(DeriveFootprint(changes, &check));
+  return CheckFootprint(check);
+}
+
+absl::Status StoreCore::DeriveFootprint(const StagedChanges& changes, PendingCommit* commit) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest manifest, BuildManifest(changes, nullptr));
+  commit->snapshot_lsn = changes.snapshot_lsn;
+  return SplitFootprint(manifest, changes.reads, commit);
 }
 
 absl::Status StoreCore::CheckReadsSince(const locks::DeclaredReads& reads, wal::Lsn since) {
   PendingCommit check;
   check.snapshot_lsn = since;
   REPOTXN_RETURN_IF_ERROR(SplitFootprint(wal::Manifest(), reads, &check));
+  return CheckFootprint(check);
+}
+
+absl::Status StoreCore::CheckFootprint(const PendingCommit& check) {
   if (replica_ != nullptr && !committer_->refusal().ok() && !check.parts.empty()) {
     // What other nodes have committed is in no history here: it is as if one began behind the newest entry.
     const locks::ConflictHistory followed(replica_->log()->head().position.lsn);
     const locks::Footprint& read = check.parts.front().footprint;
-    REPOTXN_RETURN_IF_ERROR(locks::ToStatus(followed.Check(read, since), read));
+    REPOTXN_RETURN_IF_ERROR(locks::ToStatus(followed.Check(read, check.snapshot_lsn), read));
   }
   return committer_->DryRun(check);
 }
@@ -353,7 +371,8 @@ absl::Status StoreCore::CheckReadsSince(const locks::DeclaredReads& reads, wal::
 absl::Status StoreCore::ExtendSnapshot(StagedChanges* changes) {
   // The new snapshot first: what is checked below then covers everything up to it, and more.
   const wal::Lsn extended = registry_->Enter();
-  const absl::Status checked = CheckReadsSince(changes->reads, changes->snapshot_lsn);
+  // Staged writes are checked too: the commit only looks at what comes after the new snapshot.
+  const absl::Status checked = REPOTXN_PLANT("check.extend") ? absl::OkStatus() : Validate(*changes);
   if (!checked.ok()) {
     registry_->Leave(extended);
     return checked;
@@ -377,16 +396,18 @@ absl::Status StoreCore::DoAlternatesWork(const EntryEffects& effects) {
   for (const ChangedAlternates& changed : effects.alternates) {
     REPOTXN_RETURN_IF_ERROR(Located(materializer_->WriteAlternates(changed), changed.id));
   }
-  for (const ChangedAlternates& changed : effects.alternates) {
-    const storage::StorePath objects = layout::RepositoryDirectory(changed.id) / "objects";
-    for (const auto& state : repositories_->All()) {
-      REPOTXN_RETURN_IF_ERROR(state->NoteAlternatesChanged(objects));
-    }
-  }
+  // A lookup finds a new pool at its next miss, but would go on answering from one that is unlinked. The chain is not resolved
+  // here: the entry is durable, and other entries may be changing the same chain.
+  if (!effects.has_unlink || REPOTXN_PLANT("check.stale_lookup")) return absl::OkStatus();
+  for (const auto& state : repositories_->All()) state->DropObjectLookup();
+  unlinks_.fetch_add(1);
   return absl::OkStatus();
 }
 
 absl::Status StoreCore::DoPurgeWork(const EntryEffects& effects) {
+  for (const RepositoryId& id : effects.purged) {
+    if (const auto state = repositories_->Find(id)) state->NotePurged();
+  }
   for (const auto& [id, target] : effects.released) {
     REPOTXN_RETURN_IF_ERROR(materializer_->ReleaseDirectory(id, target, repositories_->Find(id).get()));
   }
@@ -480,7 +501,6 @@ void StoreCore::PublishEntry(const EntryEffects& effects, wal::Lsn lsn) {
     if (!condemned_.Settle(pack.id, pack.name)) continue;
     bytes += rows_->Publish({{CondemnedKey(pack.id, pack.name), std::nullopt}}, lsn);
   }
-  for (const wal::RemovePack& pack : effects.removed_packs) condemned_.Condemn({pack.id, pack.name, lsn});
   for (const RepositoryId& id : effects.objects_removed) {
     std::shared_ptr<RepositoryState> state = repositories_->Find(id);
     if (state == nullptr) {
@@ -491,6 +511,8 @@ void StoreCore::PublishEntry(const EntryEffects& effects, wal::Lsn lsn) {
     }
     state->NoteObjectsRemoved(lsn);
   }
+  // After NoteObjectsRemoved(): a lookup that misses an object can then tell why.
+  for (const wal::RemovePack& pack : effects.removed_packs) condemned_.Condemn({pack.id, pack.name, lsn});
   for (const RepositoryId& id : effects.purged) repositories_->Remove(id);
   const int64_t before = overlay_bytes_.fetch_add(bytes, std::memory_order_relaxed);
   if (before <= options_.overlay_bytes_high && before + bytes > options_.overlay_bytes_high) WakeBackground();

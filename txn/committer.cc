@@ -75,7 +75,7 @@ wal::Lsn LooksOutdatedBy(const PendingCommit& commit) {
   }
   for (const PendingCommit::Part& part : commit.watched) {
     const locks::CheckResult result = part.partition->history.Check(part.footprint, commit.watched_since);
-    if (!result.ok()) newest = std::max(newest, result.conflicting_lsn);
+    if (!result.ok() && !REPOTXN_PLANT("check.prune_watch")) newest = std::max(newest, result.conflicting_lsn);
   }
   return newest;
 }
@@ -162,7 +162,7 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
     if (failed.part == nullptr) commit->looks_outdated_by = LooksOutdatedBy(*commit);
     if (failed.part == nullptr && !commit->are_looks_outdated()) {
       commit->dropped.clear();
-      DropWrittenRefs(commit);
+      if (!REPOTXN_PLANT("check.ref_packing")) DropWrittenRefs(commit);
       if (!commit->dropped.empty()) encoded_drops = wal::EncodeDropped(commit->dropped);
       const auto lsn = queue_->Reserve(&commit->prepared, &encoded_drops, &commit->ticket);
       if (!lsn.ok()) return lsn.status();

@@ -60,8 +60,12 @@ bool CondemnedFiles::Settle(const RepositoryId& id, absl::string_view name) {
 
 wal::Lsn CondemnedFiles::RemovalOf(const RepositoryId& id, absl::string_view name) const {
   if (size_.load() == 0) return wal::Lsn::Zero();
+  return RemovalOf(layout::PackFile(id, name, ".pack"));
+}
+
+wal::Lsn CondemnedFiles::RemovalOf(const storage::StorePath& file) const {
   const storage::MutexLock lock(&mutex_);
-  const auto found = packs_.find(layout::PackFile(id, name, ".pack"));
+  const auto found = packs_.find(file);
   return found == packs_.end() ? wal::Lsn::Zero() : found->second.lsn;
 }
 

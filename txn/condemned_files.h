@@ -55,6 +55,7 @@ class CondemnedFiles {
 
   // LSN of its removal; zero: it is not condemned.
   wal::Lsn RemovalOf(const RepositoryId& id, absl::string_view name) const ABSL_LOCKS_EXCLUDED(mutex_);
+  wal::Lsn RemovalOf(const storage::StorePath& file) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether packs of `id` lie about that were removed at or below `lsn`.
   bool HasRemovedUpTo(const RepositoryId& id, wal::Lsn lsn) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Those removed at or below `lsn`, in the order of LSNs.

@@ -294,6 +294,7 @@ absl::StatusOr<EntryEffects> MakeEffects(const wal::Manifest& manifest,
   EntryEffects effects;
   effects.created_at = manifest.created_at;
   EffectsBuilder builder;
+  int unlinks = 0;
   for (const wal::Operation& operation : manifest.operations) {
     if (const auto* create = std::get_if<wal::CreateRepository>(&operation)) {
       effects.created.push_back(*create);
@@ -306,7 +307,9 @@ absl::StatusOr<EntryEffects> MakeEffects(const wal::Manifest& manifest,
     } else if (const auto* link = std::get_if<wal::LinkAlternate>(&operation)) {
       effects.alternates.push_back(ChangedAlternates{link->member, link->alternates});
     } else if (const auto* unlink = std::get_if<wal::UnlinkAlternate>(&operation)) {
-      effects.alternates.push_back(ChangedAlternates{unlink->member, unlink->alternates});
+      // Before all links, so that the files on disk never form a cycle or too long a chain.
+      effects.alternates.insert(effects.alternates.begin() + unlinks++, ChangedAlternates{unlink->member, unlink->alternates});
+      effects.has_unlink = true;
     } else if (const auto* remove = std::get_if<wal::RemoveRepository>(&operation)) {
       if (remove->purge) effects.purged.push_back(remove->id);
       if (!remove->released_to.empty()) effects.released.emplace_back(remove->id, remove->released_to);

@@ -41,6 +41,13 @@ struct FileState {
   Kind kind = Kind::kAbsent;
   uint32_t mode = 0644;
   std::shared_ptr<const std::string> content;  // of a file
+  // Of a directory: a file at its path was removed by a transaction and may still be on disk.
+  bool replaces_file = false;
+
+  // This state as the successor of `before` at the same path.
+  FileState After(const FileState& before) const {
+    return {kind, mode, content, kind == Kind::kDirectory && (before.kind != Kind::kDirectory || before.replaces_file)};
+  }
 };
 inline int64_t StateBytes(const FileState& state) {
   return state.content == nullptr ? 0 : static_cast<int64_t>(state.content->size());
@@ -67,6 +74,7 @@ struct EntryEffects {
   // In the order in which they are done, whatever the manifest's (objects/derived_path.h).
   std::vector<wal::ReplaceDerived> derived;
   std::vector<ChangedAlternates> alternates;
+  bool has_unlink = false;
   // Condemned when the entry is published; no directory work.
   std::vector<wal::RemovePack> removed_packs;
   // Repositories that have lost objects, whose packs are among those removed.

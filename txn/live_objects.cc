@@ -63,14 +63,6 @@ void AddReadsOfUses(const RepositoryId& id, locks::DeclaredReads* reads) {
   reads->links_to_pools.push_back(id);
 }
 
-absl::Status AddReadsOfChain(const RepositoryId& id, StagedChanges* changes) {
-  absl::Status failure;
-  for (const RepositoryId& each : changes->core->ChainOf(id, changes->snapshot_lsn, &failure)) {
-    changes->reads.files.push_back({each, "objects/info/alternates"});
-  }
-  return failure;
-}
-
 absl::StatusOr<std::vector<ObjectId>> AllTips(RepositoryState* live, wal::Lsn at) {
   std::vector<ObjectId> tips;
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> refs, live->ListRefs("", at));

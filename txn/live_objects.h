@@ -51,8 +51,6 @@ absl::StatusOr<std::vector<ObjectId>> AllTips(RepositoryState* live, wal::Lsn at
 
 // Adds to `reads` whatever a repository may come to use objects by: its packs, its refs, and who borrows from it.
 void AddReadsOfUses(const RepositoryId& id, locks::DeclaredReads* reads);
-// The chain of alternates of `id` as it is at the transaction's snapshot.
-absl::Status AddReadsOfChain(const RepositoryId& id, StagedChanges* changes);
 
 // Stages a pack that was made in the directory of `staged`; none when it has no name. `is_cruft`: it has a list of times.
 absl::Status StagePacked(const objects::PackedObjects& packed, std::shared_ptr<StagedObjects> staged,

@@ -1,11 +1,13 @@
 #include "txn/live_transactions.h"
 
+#include "txn/transaction_id.h"
+
 namespace repotxn::txn {
 
 absl::Status LiveTransactions::Enter(const TransactionId& id, absl::string_view request_id) {
   const storage::MutexLock lock(&mutex_);
   if (is_closed_) return absl::UnavailableError("store is closing");
-  if (fenced_.contains(id)) {
+  if (fenced_.contains(id) || askers_.contains(id)) {
     return absl::FailedPreconditionError("transaction id was given up: its outcome was asked for, or it was ended");
   }
   if (unknown_.contains(id) ||
@@ -27,15 +29,22 @@ void LiveTransactions::GiveUp(const TransactionId& id) {
   fenced_.insert(id);
 }
 
-absl::StatusOr<LiveTransactions::State> LiveTransactions::Fence(const TransactionId& id) {
+LiveTransactions::State LiveTransactions::Fence(const TransactionId& id) {
   const storage::MutexLock lock(&mutex_);
   if (live_.contains(id)) return State::kLive;
   if (unknown_.contains(id)) return State::kUnknown;
-  if (fenced_.size() >= kFencedMax && !fenced_.contains(id)) {
-    return absl::ResourceExhaustedError("too many transaction ids were given up");
-  }
-  fenced_.insert(id);
+  ++askers_[id];
   return State::kFenced;
+}
+
+void LiveTransactions::Unfence(const TransactionId& id) {
+  const storage::MutexLock lock(&mutex_);
+  if (--askers_[id] == 0) askers_.erase(id);
+}
+
+void LiveTransactions::Expire(absl::Time oldest) {
+  const storage::MutexLock lock(&mutex_);
+  absl::erase_if(fenced_, [oldest](const TransactionId& id) { return DrawnAt(id) < oldest; });
 }
 
 bool LiveTransactions::HasRequest(absl::string_view request_id) const {

@@ -1,7 +1,7 @@
 // Ids of transactions that live, were given up (fenced), or whose outcome nobody knows.
 //
-// What lets OutcomeOf() say "not committed" honestly: an id that is not live is fenced first, so that no late commit
-// can come, and only then its row is looked for.
+// OutcomeOf() fences an id here while it looks for the outcome and makes it durable, so that no transaction begins under the
+// id in between.
 //
 // Thread-safe. Mutex: rank kRegistry.
 #ifndef REPOTXN_TXN_LIVE_TRANSACTIONS_H_
@@ -21,19 +21,19 @@ namespace repotxn::txn {
 
 class LiveTransactions {
  public:
-  // Ids that may be fenced in one life of the store; beyond it Fence() refuses, never forgets.
-  static constexpr size_t kFencedMax = 1 << 20;
-
   // kFailedPrecondition: the id lives already or was fenced. kUnavailable: closing.
   absl::Status Enter(const TransactionId& id, absl::string_view request_id) ABSL_LOCKS_EXCLUDED(mutex_);
   void Leave(const TransactionId& id, bool outcome_unknown) ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // The transaction was ended from outside: the id is fenced for ever, so that nobody commits under it.
+  // The transaction was ended from outside: the id is fenced until it expires, so that nobody commits under it.
   void GiveUp(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
 
   enum class State : uint8_t { kLive, kUnknown, kFenced };
-  // Fences the id unless it lives or is unknown. kResourceExhausted at kFencedMax.
-  absl::StatusOr<State> Fence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Fences the id unless it lives or is unknown. Each kFenced is undone by one Unfence().
+  State Fence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  void Unfence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Forgets the ids drawn before `oldest` that were given up.
+  void Expire(absl::Time oldest) ABSL_LOCKS_EXCLUDED(mutex_);
   bool HasRequest(absl::string_view request_id) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Whether they were committed is known now: those of unknown outcome are fenced like any other.
@@ -48,6 +48,7 @@ class LiveTransactions {
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
   absl::flat_hash_map<TransactionId, std::string> live_ ABSL_GUARDED_BY(mutex_);  // with request id
   absl::flat_hash_set<TransactionId> fenced_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<TransactionId, int> askers_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_set<TransactionId> unknown_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -225,12 +225,13 @@ absl::Status Materializer::WriteFiles(const RepositoryState& repository,
             [](const auto& a, const auto& b) { return a.first < b.first; });
   const storage::StorePath& directory = repository.directory();
   for (auto change = changes.rbegin(); change != changes.rend(); ++change) {
-    if (change->second.state.kind != FileState::Kind::kAbsent) continue;
+    const FileState& state = change->second.state;
+    if (state.kind != FileState::Kind::kAbsent && !state.replaces_file) continue;
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, directory.Child(change->first));
     const auto info = fs_->Stat(path);
     if (!info.ok()) continue;  // absent, or below a file: nothing to remove
     if (info->kind == storage::FileKind::kDirectory) {
-      REPOTXN_RETURN_IF_ERROR(ClearObstacle(path));
+      if (!state.replaces_file) REPOTXN_RETURN_IF_ERROR(ClearObstacle(path));
     } else {
       REPOTXN_RETURN_IF_ERROR(fs_->Remove(path));
     }
@@ -313,6 +314,7 @@ Materializer::Round Materializer::MaterializeAll(wal::Lsn target, absl::Duration
   Round round;
   for (const std::shared_ptr<RepositoryState>& repository : repositories_->TakeDirty()) {
     const storage::MutexLock latch(repository->latch());
+    if (!repository->CheckNotPurged().ok()) continue;
     if (which == Try::kWhatIsWorthIt && !repository->IsWorthATry(now)) {
       repositories_->MarkDirty(repository->id());
       round.behind.push_back(repository);

@@ -13,9 +13,11 @@
 #include "objects/pack_list.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
+#include "txn/link_graph.h"
 #include "txn/live_objects.h"
 #include "txn/store_core.h"
 #include "txn/transaction_internal.h"
+#include "txn/visible_objects.h"
 
 namespace repotxn::txn {
 namespace {
@@ -26,24 +28,6 @@ constexpr int kRoundsMax = 64;
 // Largest object that is read for its links.
 constexpr int64_t kLinkingBytesMax = int64_t{256} << 20;
 constexpr absl::Duration kTurnPatience = absl::Seconds(2);
-
-std::vector<StagedObjects*> StagingsOf(const StagedRepository& repository) {
-  std::vector<StagedObjects*> all;
-  if (repository.objects != nullptr && repository.objects->has_pack()) all.push_back(repository.objects.get());
-  for (const auto& more : repository.more_objects) all.push_back(more.get());
-  return all;
-}
-
-// New values of refs.
-absl::StatusOr<std::vector<ObjectId>> TipsOf(const StagedRepository& repository) {
-  std::vector<ObjectId> tips;
-  for (const wal::RefChange& change : repository.refs.Changes(repository.id)) {
-    if (change.new_value.kind != wal::LoggedRefValue::Kind::kObject) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectId tip, ObjectId::FromBytes(change.new_value.bytes));
-    tips.push_back(tip);
-  }
-  return tips;
-}
 
 // Its objects were looked at before there was a transaction, and it borrows.
 bool IsAdoptedBorrower(const StagedRepository& repository) {
@@ -145,23 +129,29 @@ absl::Status ObjectLooks::Take() {
 }
 
 absl::Status ObjectLooks::TakeFirst() {
-  commit_->objects_checked = changes_->snapshot_lsn;
-  if (!IsRepackAlone(*changes_)) {
+  commit_->objects_checked = changes_->first_snapshot_lsn;
+  if (!IsRepackAlone(*changes_) && !REPOTXN_PLANT("check.prune_alone")) {
     return absl::FailedPreconditionError(
         "a transaction in which objects are removed or given up may change nothing else of repositories");
   }
+  const bool unlinks = std::any_of(changes_->repositories.begin(), changes_->repositories.end(), [](const auto& entry) {
+    return entry.second.template has_operation<wal::UnlinkAlternate>();
+  });
   std::set<RepositoryId> used;
   for (const auto& [id, repository] : changes_->repositories) {
-    const std::vector<StagedObjects*> stagings = StagingsOf(repository);
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, TipsOf(repository));
+    const std::vector<StagedObjects*> stagings = repository.stagings();
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, repository.NewTips());
     if (!UsesObjects(repository, stagings, tips)) continue;
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, ChainOf(repository));
     used.insert(chain.begin(), chain.end());
     for (StagedObjects* staging : stagings) {
       commit_->objects_checked = std::min(commit_->objects_checked, staging->links_checked());
+      if (REPOTXN_PLANT("check.pack_chain")) continue;
       // Staged for another repository, or for a chain that has lost a link since.
       const std::vector<RepositoryId>& from = staging->links_from();
       if (!std::includes(chain.begin(), chain.end(), from.begin(), from.end())) must_prove_ = true;
+      // The chain may also have gained a link while the pack was indexed, and lost it again.
+      if (staging == repository.objects.get() && (unlinks || staging->unlinks_seen() != core_->unlinks())) must_prove_ = true;
     }
   }
   for (const RepositoryId& id : used) {
@@ -180,22 +170,11 @@ absl::Status ObjectLooks::TakeFirst() {
   return absl::OkStatus();
 }
 
-// The repository, when it is there already, and all that it borrows from after the transaction; sorted.
+// The repository and all that it borrows from after the transaction; sorted.
 absl::StatusOr<std::vector<RepositoryId>> ObjectLooks::ChainOf(const StagedRepository& repository) {
-  std::set<RepositoryId> all;
-  absl::Status failure;
-  const auto add = [&](const RepositoryId& id) {
-    const std::vector<RepositoryId> chain = core_->ChainOf(id, changes_->snapshot_lsn, &failure);
-    all.insert(chain.begin(), chain.end());
-  };
-  if (repository.alternates) {
-    if (repository.live != nullptr) all.insert(repository.id);
-    for (const RepositoryId& pool : *repository.alternates) add(pool);
-  } else if (repository.live != nullptr) {
-    add(repository.id);
-  }
-  REPOTXN_RETURN_IF_ERROR(failure);
-  return std::vector<RepositoryId>(all.begin(), all.end());
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> chain, LinkGraph(changes_).Chain(repository.id));
+  std::sort(chain.begin(), chain.end());
+  return chain;
 }
 
 absl::Status ObjectLooks::ProveUses(wal::Lsn at) {
@@ -203,14 +182,14 @@ absl::Status ObjectLooks::ProveUses(wal::Lsn at) {
   for (auto& [id, repository] : changes_->repositories) {
     REPOTXN_RETURN_IF_ERROR(ProveUsesOf(&repository));
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, ChainOf(repository));
-    for (StagedObjects* staging : StagingsOf(repository)) staging->NoteLinksChecked(at, chain);
+    for (StagedObjects* staging : repository.stagings()) staging->NoteLinksChecked(at, chain);
   }
   return absl::OkStatus();
 }
 
 absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
-  const std::vector<StagedObjects*> stagings = StagingsOf(*repository);
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, TipsOf(*repository));
+  const std::vector<StagedObjects*> stagings = repository->stagings();
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, repository->NewTips());
   if (!UsesObjects(*repository, stagings, tips)) return absl::OkStatus();
   // Too much to prove again here; who adopts looks again.
   if (IsAdoptedBorrower(*repository)) return absl::AbortedError("objects that are borrowed were removed meanwhile");
@@ -247,8 +226,8 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
     if (!is_there) return Gone(oid);
   }
   if (repository->given_up_objects.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto live, repository->live->Objects());
-  REPOTXN_ASSIGN_OR_RETURN(const auto borrowed, objects::ObjectSet::Open(fs, live->alternates(), repository->format(),
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, CommittedPoolDirectories(*changes_, repository->id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto borrowed, objects::ObjectSet::Open(fs, pools, repository->format(),
                                                                          PackingOptions(*core_, repository->format()).is_condemned));
   for (const ObjectId& oid : repository->given_up_objects) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_there, borrowed->Holds(oid));

@@ -8,14 +8,16 @@ namespace repotxn::txn {
 static_assert((Publisher::kInFlightMax & (Publisher::kInFlightMax - 1)) == 0);
 
 Publisher::Publisher(const wal::LogPosition& committed,
-                     std::function<void(const PendingCommit&)> publish)
+                     std::function<void(const PendingCommit&)> publish, uint64_t capacity)
     : publish_(std::move(publish)),
-      slots_(std::make_unique<std::atomic<PendingCommit*>[]>(kInFlightMax)),
+      capacity_(capacity),
+      slots_(std::make_unique<std::atomic<PendingCommit*>[]>(capacity)),
       durable_lsn_(committed.lsn.value()),
       committed_lsn_(committed.lsn.value()),
       position_(committed) {}
 
 void Publisher::Register(PendingCommit* commit) {
+  REPOTXN_DCHECK(commit->ticket.lsn().value() - committed_lsn_.load() <= capacity_);
   SlotOf(commit->ticket.lsn().value()).store(commit, std::memory_order_release);
 }
 
@@ -57,7 +59,7 @@ void Publisher::PublishFollowed(const wal::LogPosition& position, absl::Function
 
 void Publisher::BeginAnew() {
   const storage::MutexLock lock(&mutex_);
-  for (uint64_t i = 0; i < kInFlightMax; ++i) slots_[i].store(nullptr, std::memory_order_relaxed);
+  for (uint64_t i = 0; i < capacity_; ++i) slots_[i].store(nullptr, std::memory_order_relaxed);
   durable_lsn_.store(position_.lsn.value(), std::memory_order_release);
   is_log_failed_ = false;
 }

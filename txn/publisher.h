@@ -37,7 +37,9 @@ class Publisher {
   static constexpr uint64_t kInFlightMax = 1 << 16;
 
   // `publish` puts the versions of an entry into the overlay; it is called under the mutex, in LSN order.
-  Publisher(const wal::LogPosition& committed, std::function<void(const PendingCommit&)> publish);
+  // `capacity` is a power of two above the number of commits that can be in flight.
+  Publisher(const wal::LogPosition& committed, std::function<void(const PendingCommit&)> publish,
+            uint64_t capacity = kInFlightMax);
 
   // Makes a reserved entry known. In the critical section: one store, nothing else.
   void Register(PendingCommit* commit);
@@ -75,9 +77,10 @@ class Publisher {
 
  private:
   void Pump() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  std::atomic<PendingCommit*>& SlotOf(uint64_t lsn) { return slots_[lsn % kInFlightMax]; }
+  std::atomic<PendingCommit*>& SlotOf(uint64_t lsn) { return slots_[lsn & (capacity_ - 1)]; }
 
   const std::function<void(const PendingCommit&)> publish_;
+  const uint64_t capacity_;
   const std::unique_ptr<std::atomic<PendingCommit*>[]> slots_;
   std::atomic<uint64_t> durable_lsn_;
   std::atomic<uint64_t> committed_lsn_;  // I2

@@ -109,6 +109,7 @@ absl::Status RepositoryState::LoadImage() {
     const storage::MutexLock lock(&mutex_);
     if (disk_ != nullptr) return absl::OkStatus();
   }
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   // The latch is held: nobody writes the directory meanwhile.
   auto disk = std::make_shared<DiskRefs>();
   refs::PackedRefs packed(format_);
@@ -250,6 +251,7 @@ absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal:
   absl::StatusOr<FileState> on_disk = ReadFileOnDisk(path);
   // Overwritten meanwhile: the materializer has captured what stood there.
   if (auto state = find()) return *std::move(state);
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   return on_disk;
 }
 
@@ -261,6 +263,7 @@ absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::st
   }
   const std::string prefix = path.empty() ? "" : absl::StrCat(path, "/");
   const storage::MutexLock latch(&latch_);  // the disk equals one LSN
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   auto listed = fs_->List(directory);
   if (!listed.ok() && !absl::IsNotFound(listed.status()) &&
       !absl::IsFailedPrecondition(listed.status())) {
@@ -297,9 +300,12 @@ absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::st
 }
 
 absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> RepositoryState::Objects() {
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
+  uint64_t dropped = 0;
   {
     const storage::MutexLock lock(&mutex_);
     if (objects_ != nullptr) return objects_;
+    dropped = lookups_dropped_;
   }
   objects::ObjectLookup::Options options;
   options.format = format_;
@@ -308,23 +314,22 @@ absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> RepositoryState::Objects(
   REPOTXN_ASSIGN_OR_RETURN(auto opened,
                            objects::ObjectLookup::Open(fs_, directory_ / "objects", options));
   const storage::MutexLock lock(&mutex_);
+  // It may have read the chain before an unlink. That suits this caller, whose snapshot is older, but no later one.
+  if (dropped != lookups_dropped_) return opened;
   if (objects_ == nullptr) objects_ = std::move(opened);
   return objects_;
 }
 
-absl::Status RepositoryState::NoteAlternatesChanged(const storage::StorePath& objects) {
-  std::shared_ptr<objects::ObjectLookup> open;
-  {
-    const storage::MutexLock lock(&mutex_);
-    open = objects_;
-  }
-  if (open == nullptr) return absl::OkStatus();
-  const std::vector<storage::StorePath> chain = open->alternates();
-  if (directory_ / "objects" != objects &&
-      std::find(chain.begin(), chain.end(), objects) == chain.end()) {
-    return absl::OkStatus();
-  }
-  return open->NoteAlternatesChanged();
+void RepositoryState::DropObjectLookup() {
+  std::shared_ptr<objects::ObjectLookup> dropped;  // closes its packs after the mutex is released
+  const storage::MutexLock lock(&mutex_);
+  dropped.swap(objects_);
+  ++lookups_dropped_;
+}
+
+absl::Status RepositoryState::CheckNotPurged() const {
+  return is_purged_.load() ? absl::AbortedError("repository was purged after the snapshot of the transaction")
+                           : absl::OkStatus();
 }
 
 void RepositoryState::NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) {
@@ -332,7 +337,11 @@ void RepositoryState::NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBe
   std::shared_ptr<objects::ObjectLookup> objects;
   {
     const storage::MutexLock lock(&mutex_);
-    if (before != PackBefore::kLive) {
+    const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
+    if (young != young_packs_.end() && before != PackBefore::kCondemned) {
+      // Two entries that add the same pack may do their directory work in either order.
+      young->second.lsn = std::min(young->second.lsn, lsn);
+    } else if (before != PackBefore::kLive) {
       young_packs_.insert_or_assign(std::string(name.data(), name.size()),
                                     YoungPack{lsn, before == PackBefore::kCondemned});
     }
@@ -353,6 +362,7 @@ void RepositoryState::NotePackRemoved(absl::string_view name) {
   std::shared_ptr<objects::ObjectLookup> objects;
   {
     const storage::MutexLock lock(&mutex_);
+    young_packs_.erase(std::string(name));
     objects = objects_;
   }
   if (objects != nullptr) objects->NotePackRemoved(name);
@@ -371,12 +381,16 @@ int64_t RepositoryState::Publish(const RepositoryEffects& effects, wal::Lsn lsn)
     KeepLine(newest->state, &next);
     refs_.Publish(name, lsn, std::move(next));
   }
-  for (const auto& [path, state] : effects.files) files_.Publish(path, lsn, state);
+  for (const auto& [path, state] : effects.files) {
+    const auto* const newest = files_.FindAt(path, lsn);
+    files_.Publish(path, lsn, newest == nullptr ? state : state.After(newest->state));
+  }
   changed_lsn_ = lsn;
   return refs_.bytes() + files_.bytes() - before;
 }
 
 absl::StatusOr<RepositoryState::Batch> RepositoryState::CollectBatch(wal::Lsn target) {
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   {
     const storage::MutexLock lock(&mutex_);
     if (owes_directory_work_) return fault_;

@@ -83,9 +83,11 @@ class RepositoryState {
   // Objects of the repository and its alternates; opened at first use.
   absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Objects() ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // The alternates file of `objects`, an object directory, changed: whoever has it on its chain looks again.
-  absl::Status NoteAlternatesChanged(const storage::StorePath& objects) ABSL_LOCKS_EXCLUDED(mutex_);
-
+  // A link was removed somewhere: the next call of Objects() resolves the chain again.
+  void DropObjectLookup() ABSL_LOCKS_EXCLUDED(mutex_);
+  // The directory is about to be removed. From here on, reads that need it are kAborted and nothing is materialized.
+  void NotePurged() { is_purged_.store(true); }
+  absl::Status CheckNotPurged() const;
   // A pack was linked into the live object directory. packs_added() counts them, until a merge has looked at all.
   int packs_added() const { return packs_added_.load(std::memory_order_relaxed); }
   void NotePacksMerged() { packs_added_.store(0, std::memory_order_relaxed); }
@@ -173,6 +175,7 @@ class RepositoryState {
 
   std::atomic<int> packs_added_{0};
   std::atomic<bool> were_packs_counted_{false};
+  std::atomic<bool> is_purged_{false};
   std::atomic<uint64_t> objects_removed_{0};
 
   storage::Mutex latch_{storage::MutexRank::kMaterializer};
@@ -190,6 +193,7 @@ class RepositoryState {
   bool owes_directory_work_ ABSL_GUARDED_BY(mutex_) = false;
   absl::Duration next_try_ ABSL_GUARDED_BY(mutex_), patience_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<objects::ObjectLookup> objects_ ABSL_GUARDED_BY(mutex_);
+  uint64_t lookups_dropped_ ABSL_GUARDED_BY(mutex_) = 0;
   // Packs added after the oldest snapshot in use.
   struct YoungPack {
     wal::Lsn lsn;

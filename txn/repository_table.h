@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
-#include "absl/container/flat_hash_set.h"
 #include "objects/open_packs.h"
 #include "storage/file_system.h"
 #include "storage/sync.h"
@@ -59,7 +59,8 @@ class RepositoryTable {
     std::shared_ptr<RepositoryState> state;
     bool is_used = false;
   };
-  using Ids = absl::flat_hash_set<RepositoryId>;
+  // Ordered, so that a background round is reproducible.
+  using Ids = absl::btree_set<RepositoryId>;
 
   std::shared_ptr<RepositoryState> FindLocked(const RepositoryId& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::shared_ptr<RepositoryState> OpenLocked(const RepositoryId& id, const ClosedRepository& closed)

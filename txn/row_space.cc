@@ -112,6 +112,10 @@ absl::StatusOr<std::vector<Row>> RowSpace::Scan(absl::string_view prefix, absl::
     if (stored.size() >= wanted && key > last) break;
     if (row) rows.push_back(*std::move(row));
   }
+  if (stored.size() < wanted || static_cast<int>(rows.size()) >= limit) return rows;
+  // Rows that were materialized after the first look, and that the snapshot does not see, have used up the scan.
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<Row> rest, Scan(prefix, last, at, limit - static_cast<int>(rows.size())));
+  std::move(rest.begin(), rest.end(), std::back_inserter(rows));
   return rows;
 }
 

@@ -47,6 +47,8 @@ struct StagedRepository {
   // Packs beside `objects`, whose files are payload already, and what keeps those that are new.
   std::vector<wal::AddPack> packs;
   std::vector<std::shared_ptr<StagedObjects>> more_objects;
+  // Of a pool that this transaction creates: a directory with links to the packs that it takes over.
+  std::shared_ptr<StagedObjects> pooled_packs;
   // Objects that are nowhere once its packs are removed.
   std::vector<ObjectId> removed_objects;
   // Objects that must be there still when it commits: those asked for; and, in what it borrows, those that it gives up.
@@ -55,10 +57,16 @@ struct StagedRepository {
   // What it borrows from after this transaction; unset: unchanged.
   std::optional<std::vector<RepositoryId>> alternates;
 
-  bool removes_packs() const {
+  template <typename Operation>
+  bool has_operation() const {
     return std::any_of(operations.begin(), operations.end(),
-                       [](const wal::Operation& operation) { return std::holds_alternative<wal::RemovePack>(operation); });
+                       [](const wal::Operation& operation) { return std::holds_alternative<Operation>(operation); });
   }
+  bool removes_packs() const { return has_operation<wal::RemovePack>(); }
+  // `objects` and `more_objects`.
+  std::vector<StagedObjects*> stagings() const;
+  // New values of refs.
+  absl::StatusOr<std::vector<ObjectId>> NewTips() const;
   ObjectFormat format() const { return live != nullptr ? live->format() : created->format; }
 };
 
@@ -71,11 +79,16 @@ struct StagedChanges {
   StagedChanges();
   ~StagedChanges();
 
+  // Null if the transaction has not touched it.
+  const StagedRepository* Find(const RepositoryId& repository) const;
+
   StoreCore* core = nullptr;
   TransactionId id;
   std::unique_ptr<TransactionLife> life;
   std::shared_ptr<RunMemo> memo;
   wal::Lsn snapshot_lsn;
+  // Extending the snapshot does not repeat object lookups, so removals since this LSN concern them.
+  wal::Lsn first_snapshot_lsn;
   Access access = Access::kReadWrite;
   storage::WaitLimit limit;
   std::string request_id;
@@ -98,6 +111,7 @@ struct StagedChanges {
   std::shared_ptr<TransactionPayload> payload;
 
   locks::DeclaredReads reads;
+  std::set<RepositoryId> alternates_read;  // among `reads` already
   std::map<RepositoryId, StagedRepository> repositories;
   // The name space as this transaction leaves it: what it took, and (nullopt) gave up.
   std::map<std::string, std::optional<PathRow>> paths;

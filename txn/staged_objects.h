@@ -43,6 +43,8 @@ class StagedObjects final : public ObjectStaging {
     int lock_descriptor = -1;
     // Where Git looks for what a pack names.
     std::vector<RepositoryId> links_from;
+    // StoreCore::unlinks() before any object was looked up.
+    uint64_t unlinks_seen = 0;
     // Whether removed packs lie about from which a child might be answered though their objects are gone; may be unset.
     std::function<bool()> are_links_doubtful;
     // Packs of at most so many bytes are indexed in this process, when they are plain; 0: none.
@@ -85,6 +87,7 @@ class StagedObjects final : public ObjectStaging {
     links_checked_ = lsn;
     links_from_ = std::move(from);
   }
+  uint64_t unlinks_seen() const { return context_.unlinks_seen; }
   const std::string& pack_name() const { return pack_name_; }
 
   const TransactionId& transaction_id() const { return id_; }

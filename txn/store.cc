@@ -81,6 +81,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> StoreCore::Begin(const BeginOptions
   if (options.request_id.size() > kRequestIdBytesMax) {
     return absl::InvalidArgumentError("request id is longer than 200 bytes");
   }
+  REPOTXN_RETURN_IF_ERROR(CheckRequestId(options.request_id));
   if (options.at_least > publisher_->committed_lsn()) {
     const storage::WaitLimit limit = LimitOf(options);
     if (!publisher_->AwaitCommitted(options.at_least, limit)) {
@@ -98,8 +99,9 @@ absl::StatusOr<std::unique_ptr<Transaction>> StoreCore::Begin(const BeginOptions
   changes->life = std::make_unique<TransactionLife>(changes->id, is_attempt, clock()->Monotonic());
   changes->memo = std::make_shared<RunMemo>();
   if (!is_attempt) REPOTXN_RETURN_IF_ERROR(live_.Enter(changes->id, options.request_id));
-  changes->snapshot_lsn = registry_->Open(changes->life.get());
+  changes->first_snapshot_lsn = changes->snapshot_lsn = registry_->Open(changes->life.get());
   std::unique_ptr<Transaction> transaction(new Transaction(std::move(changes)));
+  if (!is_attempt && !options.transaction_id.IsZero()) REPOTXN_RETURN_IF_ERROR(CheckIdIsUnused(options.transaction_id));
   for (const RepositoryPath& path : options.repositories) {
     REPOTXN_RETURN_IF_ERROR(transaction->OpenRepository(path).status());
   }
@@ -126,7 +128,8 @@ CommitResult Store::Run(const RunOptions& options,
 CommitResult StoreCore::Run(const RunOptions& options, absl::FunctionRef<absl::Status(Transaction&)> body) {
   RunCall call;
   call.begin = options.begin;
-  if (call.begin.transaction_id.IsZero()) call.begin.transaction_id = NewTransactionId();
+  call.is_id_given = !call.begin.transaction_id.IsZero();
+  if (!call.is_id_given) call.begin.transaction_id = NewTransactionId();
   call.limit = LimitOf(call.begin);
   CommitResult result;
   result.transaction_id = call.begin.transaction_id;
@@ -140,6 +143,7 @@ CommitResult StoreCore::Run(const RunOptions& options, absl::FunctionRef<absl::S
   absl::Duration backoff = kFirstBackoff;
   int retries_left = options.retries_max;
   for (int attempt = 1;; ++attempt) {
+    call.is_retry = attempt > 1;
     result = PlayOnce(&call, body);
     result.attempts = attempt;
     if (result.outcome != CommitOutcome::kNotCommitted || !absl::IsAborted(result.status)) return result;
@@ -194,7 +198,10 @@ CommitResult StoreCore::PlayOnce(RunCall* call, absl::FunctionRef<absl::Status(T
   // What the body expects may not hold any more because the request was committed: that comes first.
   auto recorded = RecordedRequest(call->begin.request_id, changes->snapshot_lsn);
   if (recorded.ok() && *recorded) return **std::move(recorded);
-  result.status = recorded.ok() ? body(**transaction) : recorded.status();
+  result.status = recorded.status();
+  // Before each retry too: another node may have owned the log, and fenced the id, in between.
+  if (call->is_id_given || call->is_retry) result.status.Update(CheckIdIsUnused(changes->id, call->is_retry));
+  if (result.status.ok()) result.status = body(**transaction);
   if (!result.status.ok()) return result;
   result = (*transaction)->Commit();
   call->is_detached = changes->is_detached;

@@ -34,6 +34,7 @@
 #include "absl/time/time.h"
 #include "storage/clock.h"
 #include "storage/file_system.h"
+#include "storage/metadata_store.h"
 #include "storage/random.h"
 #include "storage/time_histogram.h"
 #include "storage/wait_limit.h"
@@ -138,6 +139,8 @@ struct Environment {
   storage::Random* random = nullptr;
   // Of a store that several nodes have; else null.
   const Replication* replication = nullptr;
+  // Opens the metadata store; called once, after the root is locked. Unset: RocksDB in meta/.
+  std::function<absl::StatusOr<std::unique_ptr<storage::MetadataStore>>()> open_metadata = nullptr;
 };
 
 struct BeginOptions {
@@ -154,7 +157,8 @@ struct BeginOptions {
   std::string request_id;
   // Begins when this entry is visible here, for who was told of it by another node; bounded by `deadline`.
   wal::Lsn at_least;
-  // From Store::NewTransactionId; zero: drawn at begin. An id whose outcome is known is refused.
+  // From Store::NewTransactionId; zero: drawn at begin. kFailedPrecondition for an id that committed, that OutcomeOf() has
+  // answered for, or that is older than both outcome_retention and an hour. After an abort the id may be used again.
   TransactionId transaction_id;
 };
 
@@ -243,6 +247,10 @@ class Store {
 
   // Asks for the outcome of a transaction or request. kPending while it lives. kNotCommitted only after the id was
   // fenced, so that a late commit is refused. kOutOfRange status (outcome unknown) beyond the retention time.
+  //
+  // The answer is final: for an id without a log entry the call writes one, and is kUnknown when it cannot. A commit that
+  // changed nothing is kCommitted at LSN zero. Until somebody asks, only its node knows it, durably from the next checkpoint or
+  // Close() on; give it a request id if it has to survive a crash or a fail-over.
   CommitResult OutcomeOf(const TransactionId& id);
   // `issued_at`: when the caller used the request id; it decides whether the outcome can still be known. The fence of a
   // request id is durable.

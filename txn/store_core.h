@@ -35,6 +35,7 @@
 #include "txn/condemned_files.h"
 #include "txn/consumer_table.h"
 #include "txn/consumers.h"
+#include "txn/empty_commits.h"
 #include "txn/housekeeping.h"
 #include "txn/live_transactions.h"
 #include "txn/materializer.h"
@@ -81,6 +82,10 @@ class StoreCore {
   void LetGo(TransactionLife* life);
   CommitResult CommitChanges(StagedChanges* changes);
   absl::Status DryRunChanges(const StagedChanges& changes);
+  // Fills in the snapshot and the locks of `commit` without writing any payload.
+  absl::Status DeriveFootprint(const StagedChanges& changes, PendingCommit* commit);
+  // kAborted with the conflict when something that the transaction read or staged was written after its snapshot.
+  absl::Status Validate(const StagedChanges& changes);
   absl::Status ExtendSnapshot(StagedChanges* changes);
   // kAborted with the conflict when something of `reads` was written after `since`, a snapshot in use.
   absl::Status CheckReadsSince(const locks::DeclaredReads& reads, wal::Lsn since);
@@ -98,6 +103,9 @@ class StoreCore {
   absl::StatusOr<std::vector<RepositoryId>> AlternatesOf(const RepositoryId& id, wal::Lsn at);
   // The repository and all that it borrows from; what cannot be read is left out, and `*failure` says why.
   std::vector<RepositoryId> ChainOf(const RepositoryId& id, wal::Lsn at, absl::Status* failure);
+  absl::StatusOr<std::vector<LinkRow>> LinksTo(const RepositoryId& pool, wal::Lsn at);
+  // Entries that removed a link since the store was opened.
+  uint64_t unlinks() const { return unlinks_.load(); }
   // All that borrow from it, at any distance, those that are removed and may come back included.
   absl::StatusOr<std::set<RepositoryId>> BorrowersOf(const RepositoryId& id, wal::Lsn at);
   // kFailedPrecondition when objects were removed from `id`, or what it borrows from, after `since`, or are still lying about:
@@ -204,6 +212,8 @@ class StoreCore {
     std::shared_ptr<RunMemo> memo = std::make_shared<RunMemo>();
     absl::Status previous_conflict;
     bool is_detached = false;
+    bool is_id_given = false;
+    bool is_retry = false;
     // Lines of what the body lost on or was put off for, and the turn in them.
     std::vector<locks::IntentQueue::Claim> lines;
     locks::IntentQueue::Turn turn;
@@ -241,7 +251,22 @@ class StoreCore {
   void StartBackground();
   void StopBackground() ABSL_LOCKS_EXCLUDED(background_mutex_);
 
+  // Outcomes (txn/outcomes.cc).
+  // What the log says of the id; else whether it committed without changes; else nullopt.
+  struct KnownOutcome {
+    CommitResult result;
+    bool is_in_log = false;
+  };
+  absl::StatusOr<std::optional<KnownOutcome>> FindOutcome(const TransactionId& id);
+  // kFailedPrecondition when the id has an outcome, or is so old that it may have had one. Age does not count against
+  // the retry of a call that has held the id all along.
+  absl::Status CheckIdIsUnused(const TransactionId& id, bool is_retry = false);
+  static absl::Status CheckRequestId(absl::string_view request_id);
+  // Commits an entry that only records `request_id` as committed or fenced. kAborted: it has a record already.
+  absl::Status RecordRequest(absl::string_view request_id, bool is_fence);
+
   // Commit (txn/commit_builder.cc).
+  absl::Status CheckFootprint(const PendingCommit& check);
   absl::StatusOr<wal::Manifest> BuildManifest(const StagedChanges& changes, TransactionPayload* payload);
   absl::Status Prepare(const StagedChanges& changes, wal::Manifest manifest, TransactionPayload* payload,
                        PendingCommit* commit);
@@ -360,12 +385,13 @@ class StoreCore {
   std::unique_ptr<ConsumerTable> consumers_;
   PayloadRetention payload_retention_;
   LiveTransactions live_;
+  EmptyCommits empty_commits_;
   locks::IntentQueue intents_;
   PackPressure pack_pressure_;
 
   std::atomic<int64_t> log_syncs_{0}, retries_{0}, ref_packings_{0}, checkpoints_{0}, overlay_bytes_{0};
   std::atomic<int64_t> history_bytes_{0}, ended_idle_{0}, ended_too_old_{0};
-  std::atomic<uint64_t> materialized_lsn_{0}, applied_lsn_{0};
+  std::atomic<uint64_t> materialized_lsn_{0}, applied_lsn_{0}, unlinks_{0};
   storage::TimeHistogram payload_times_;
   std::atomic<int64_t> forgotten_before_{0};  // nanoseconds since 1970
   std::atomic<bool> is_closed_{false};

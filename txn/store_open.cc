@@ -1,5 +1,6 @@
 // Opening a store: the steps are in txn/store_core.h.
 #include <algorithm>
+#include <bit>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -18,6 +19,8 @@ namespace repotxn::txn {
 namespace {
 
 constexpr absl::Duration kLockPoll = absl::Milliseconds(20);
+// Room for the store's own commits, which bypass admission: one for each thread that packs refs or purges.
+constexpr uint64_t kOwnCommitsMax = 4000;
 
 std::vector<storage::StorePath> TopDirectories() {
   return {layout::Repositories(), layout::Repositories() / "@id", layout::Log(),
@@ -149,7 +152,9 @@ absl::Status StoreCore::OpenRoot() {
   }
   REPOTXN_RETURN_IF_ERROR(WipeTemporary());
   REPOTXN_ASSIGN_OR_RETURN(recovery_report_.was_clean, storage::Exists(*fs_, layout::CleanMarker()));
-  REPOTXN_ASSIGN_OR_RETURN(metadata_, storage::MetadataStore::Open(fs_, layout::Metadata()));
+  REPOTXN_ASSIGN_OR_RETURN(metadata_, environment_.open_metadata
+                                          ? environment_.open_metadata()
+                                          : storage::MetadataStore::Open(fs_, layout::Metadata()));
   // On several nodes entries go through the sequencer, which is made for small ones. And a record has to fit into a quarter of a
   // segment, with room for what else it says.
   const int64_t inline_bytes_max = std::min(wal::kInlineContentBytesMax, options_.segment_bytes / 16);
@@ -210,7 +215,8 @@ absl::Status StoreCore::OpenLog() {
   repositories_ = std::make_unique<RepositoryTable>(fs_, &condemned_);
   publisher_ = std::make_unique<Publisher>(
       wal::LogPosition{tail.last, tail.chain},
-      [this](const PendingCommit& commit) { PublishEntry(commit.effects, commit.ticket.lsn()); });
+      [this](const PendingCommit& commit) { PublishEntry(commit.effects, commit.ticket.lsn()); },
+      std::bit_ceil(static_cast<uint64_t>(options_.commits_in_flight_max) + kOwnCommitsMax));
   registry_ = std::make_shared<SnapshotRegistry>(publisher_->committed_lsn_cell());
   partitions_ = std::make_unique<PartitionTable>(tail.last);
   materializer_ =

@@ -58,22 +58,29 @@ std::vector<RepositoryId> StoreCore::ChainOf(const RepositoryId& id, wal::Lsn at
   return locks::AlternatesChain(id, facts);
 }
 
+absl::StatusOr<std::vector<LinkRow>> StoreCore::LinksTo(const RepositoryId& pool, wal::Lsn at) {
+  std::vector<LinkRow> links;
+  std::string after;
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
+                             rows_->Scan(LinksToPoolPrefix(pool), after, at, kMembersAtOnce));
+    for (const Row& row : rows) {
+      REPOTXN_ASSIGN_OR_RETURN(links.emplace_back(), DecodeLinkRow(row.key, row.value));
+    }
+    if (std::ssize(rows) < kMembersAtOnce) return links;
+    after = rows.back().key;
+  }
+}
+
 absl::StatusOr<std::set<RepositoryId>> StoreCore::BorrowersOf(const RepositoryId& id, wal::Lsn at) {
   std::set<RepositoryId> borrowers;
   std::vector<RepositoryId> to_ask = {id};
   while (!to_ask.empty()) {
     const RepositoryId pool = to_ask.back();
     to_ask.pop_back();
-    std::string after;
-    while (true) {
-      REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
-                               rows_->Scan(LinksToPoolPrefix(pool), after, at, kMembersAtOnce));
-      if (rows.empty()) break;
-      for (const Row& row : rows) {
-        REPOTXN_ASSIGN_OR_RETURN(const LinkRow link, DecodeLinkRow(row.key, row.value));
-        if (borrowers.insert(link.member).second) to_ask.push_back(link.member);
-      }
-      after = rows.back().key;
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, LinksTo(pool, at));
+    for (const LinkRow& link : links) {
+      if (borrowers.insert(link.member).second) to_ask.push_back(link.member);
     }
   }
   return borrowers;
@@ -130,8 +137,8 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> StoreCore::StageObjectsOf(
   context.lock_descriptor = lock_descriptor();
   context.small_pack_bytes_max = options_.small_pack_bytes_max;
   context.options = options;
+  context.unlinks_seen = unlinks();
   if (live != nullptr) {
-    // Read before Git reads the files: a link that goes in between is missed here, and one that comes is not counted on.
     absl::Status failure;
     context.links_from = ChainOf(live->id(), publisher_->committed_lsn(), &failure);
     REPOTXN_RETURN_IF_ERROR(failure);

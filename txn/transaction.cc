@@ -7,12 +7,16 @@
 #include "absl/strings/str_cat.h"
 #include "objects/closure_check.h"
 #include "objects/error_detail.h"
+#include "objects/repository_skeleton.h"
 #include "refs/directory_file_rule.h"
 #include "storage/status_macros.h"
+#include "txn/layout.h"
+#include "txn/link_graph.h"
 #include "txn/live_objects.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
 #include "txn/transaction_internal.h"
+#include "txn/visible_objects.h"
 
 namespace repotxn::txn {
 namespace {
@@ -102,15 +106,60 @@ absl::StatusOr<refs::RefValue> CheckTip(StagedChanges* changes, const StagedRepo
   return refs::RefValue::Object(value.oid());  // a commit: nothing to peel
 }
 
-absl::StatusOr<FileState> ReadStagedFile(StagedChanges* changes, const StagedRepository& repository,
-                                         const std::string& path) {
+// The only entry of a new repository that the file calls can see.
+constexpr const char* kSkeletonFile = "config";
+
+// A path as the transaction sees it. Declares no read.
+absl::StatusOr<FileState> PeekFile(const StagedChanges& changes, const StagedRepository& repository,
+                                   const std::string& path) {
   const auto staged = repository.files.find(path);
   if (staged != repository.files.end()) return staged->second;
-  if (repository.live == nullptr) {
-    return FileState{};
+  if (repository.live != nullptr) return repository.live->ReadFile(path, changes.snapshot_lsn);
+  // Refuses a path that is too long to be materialized, as reading a live repository does.
+  REPOTXN_RETURN_IF_ERROR(layout::RepositoryDirectory(repository.id).Child(path).status());
+  if (path != kSkeletonFile) return FileState{};
+  return FileState{FileState::Kind::kFile, 0644,
+                   std::make_shared<const std::string>(objects::SkeletonConfig(repository.format()))};
+}
+
+absl::StatusOr<FileState> ReadStagedFile(StagedChanges* changes, const StagedRepository& repository,
+                                         const std::string& path) {
+  if (repository.live != nullptr && !repository.files.contains(path)) {
+    changes->reads.files.push_back({repository.id, path});
   }
-  changes->reads.files.push_back({repository.id, path});
-  return repository.live->ReadFile(path, changes->snapshot_lsn);
+  return PeekFile(*changes, repository, path);
+}
+
+// Stages `state` at `path`, and each missing parent as a directory, so that the parent has an operation and a lock of its
+// own. Parents are not declared as read: two transactions may create the same one.
+absl::Status StageWithParents(StagedChanges* changes, StagedRepository* repository, const std::string& path,
+                              const FileState& state) {
+  std::vector<std::string> missing;
+  for (size_t slash = path.find('/'); slash != std::string::npos; slash = path.find('/', slash + 1)) {
+    std::string parent = path.substr(0, slash);
+    REPOTXN_ASSIGN_OR_RETURN(const FileState found, PeekFile(*changes, *repository, parent));
+    if (found.kind == FileState::Kind::kFile) {
+      changes->reads.files.push_back({repository->id, std::move(parent)});
+      return absl::FailedPreconditionError("a parent of the path is a file");
+    }
+    if (found.kind == FileState::Kind::kAbsent) missing.push_back(std::move(parent));
+  }
+  const auto stage = [repository](const std::string& at, const FileState& next) {
+    const auto [staged, is_first] = repository->files.try_emplace(at, next);
+    if (!is_first) staged->second = next.After(staged->second);
+  };
+  for (const std::string& parent : missing) stage(parent, FileState{FileState::Kind::kDirectory, 0755, nullptr});
+  stage(path, state);
+  return absl::OkStatus();
+}
+
+// Declares the refs that would block the creation of `name`. The history checks them by itself only for a creation that
+// reaches the commit.
+void DeclareBlockersRead(StagedChanges* changes, const RepositoryId& id, const std::string& name) {
+  for (size_t slash = name.find('/'); slash != std::string::npos; slash = name.find('/', slash + 1)) {
+    changes->reads.refs.push_back({id, name.substr(0, slash)});
+  }
+  changes->reads.ref_prefixes.push_back({id, name + "/"});
 }
 
 }  // namespace
@@ -204,6 +253,9 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
                              }));
     target = std::move(resolved.name);
   }
+  if (update.value.is_symbolic() && update.value.target() == target) {
+    return absl::InvalidArgumentError("symbolic ref would name itself");
+  }
   refs::RefUpdate checked = update;
   REPOTXN_ASSIGN_OR_RETURN(checked.value, CheckTip(changes_.get(), *repository, target, update.value));
   TransactionView view(repository, changes_->snapshot_lsn);
@@ -222,7 +274,11 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
   }
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefName written, repository->refs.Stage(checked, lookup));
   const bool is_absent = repository->refs.Staged(written)->is_absent();
-  repository->present.erase(written.text());
+  if (repository->present.erase(written.text()) > 0 && is_absent) {
+    if (const auto before = lookup(written); before.ok() && before->is_absent()) {
+      DeclareBlockersRead(changes_.get(), id, written.text());
+    }
+  }
   repository->absent.erase(written.text());
   (is_absent ? repository->absent : repository->present).insert(written.text());
   return absl::OkStatus();
@@ -253,16 +309,9 @@ absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path
   if (before.kind == FileState::Kind::kDirectory) {
     return absl::FailedPreconditionError("path is a directory");
   }
-  for (size_t slash = text.find('/'); slash != std::string::npos; slash = text.find('/', slash + 1)) {
-    REPOTXN_ASSIGN_OR_RETURN(const FileState parent,
-                             ReadStagedFile(changes_.get(), *repository, text.substr(0, slash)));
-    if (parent.kind == FileState::Kind::kFile) {
-      return absl::FailedPreconditionError("a parent of the path is a file");
-    }
-  }
-  repository->files[text] = FileState{FileState::Kind::kFile, value.mode,
-                                      std::make_shared<const std::string>(std::move(value.content))};
-  return absl::OkStatus();
+  return StageWithParents(changes_.get(), repository, text,
+                          FileState{FileState::Kind::kFile, value.mode,
+                                    std::make_shared<const std::string>(std::move(value.content))});
 }
 
 absl::Status Transaction::RemoveFile(const RepositoryId& id, absl::string_view path) {
@@ -284,16 +333,12 @@ absl::Status Transaction::MakeDirectory(const RepositoryId& id, absl::string_vie
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
   const std::string text(path.data(), path.size());
   // Not a declared read: making a directory that is there commutes with making it.
-  FileState before;
-  const auto staged = repository->files.find(text);
-  if (staged != repository->files.end()) {
-    before = staged->second;
-  } else if (repository->live != nullptr) {
-    REPOTXN_ASSIGN_OR_RETURN(before, repository->live->ReadFile(text, changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const FileState before, PeekFile(*changes_, *repository, text));
+  if (before.kind == FileState::Kind::kFile) {
+    changes_->reads.files.push_back({id, text});
+    return absl::FailedPreconditionError("path is a file");
   }
-  if (before.kind == FileState::Kind::kFile) return absl::FailedPreconditionError("path is a file");
-  repository->files[text] = FileState{FileState::Kind::kDirectory, 0755, nullptr};
-  return absl::OkStatus();
+  return StageWithParents(changes_.get(), repository, text, FileState{FileState::Kind::kDirectory, 0755, nullptr});
 }
 
 absl::Status Transaction::RemoveDirectory(const RepositoryId& id, absl::string_view path) {
@@ -323,6 +368,8 @@ absl::StatusOr<std::vector<std::string>> Transaction::ListDirectory(const Reposi
     REPOTXN_ASSIGN_OR_RETURN(const auto listed,
                              repository->live->ListDirectory(path, changes_->snapshot_lsn));
     names.insert(listed.begin(), listed.end());
+  } else if (path.empty()) {
+    names.insert(kSkeletonFile);
   }
   const std::string prefix = path.empty() ? "" : absl::StrCat(path, "/");
   for (const auto& [staged, state] : repository->files) {
@@ -356,9 +403,8 @@ absl::StatusOr<bool> Transaction::ObjectExists(const RepositoryId& id, const Obj
   REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
   if (!exists || changes_->access == Access::kReadOnly) return exists;
   repository->needed_objects.push_back(oid);
-  if (repository->live == nullptr) return exists;
-  // Where it looked for it.
-  REPOTXN_RETURN_IF_ERROR(AddReadsOfChain(id, changes_.get()));
+  // Declares where it was looked for.
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes_.get()).Chain(id).status());
   return exists;
 }
 
@@ -409,6 +455,18 @@ absl::Status Transaction::DryRun() {
   const ActiveCall call(changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   return changes_->core->DryRunChanges(*changes_);
+}
+
+absl::StatusOr<std::vector<std::string>> Transaction::DescribeLocks() {
+  const ActiveCall call(changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  PendingCommit commit;
+  REPOTXN_RETURN_IF_ERROR(changes_->core->DeriveFootprint(*changes_, &commit));
+  std::vector<std::string> described;
+  for (const PendingCommit::Part& part : commit.parts) {
+    for (const locks::Lock& lock : part.footprint.locks()) described.push_back(lock.ToString());
+  }
+  return described;
 }
 
 CommitResult Transaction::Commit() {

@@ -149,7 +149,8 @@ class Transaction {
   const absl::Status& previous_conflict() const;
 
   // Moves the snapshot of the whole transaction, all its repositories included, to the newest committed LSN, when
-  // nothing that it has read changed meanwhile; kAborted with the conflict otherwise, and the transaction stays as it was.
+  // nothing that it has read or staged changed meanwhile; kAborted with the conflict otherwise, and the transaction stays as
+  // it was.
   absl::Status Extend();
 
   // Catalogue. A path that is looked up, found or not, is a declared read.
@@ -167,7 +168,7 @@ class Transaction {
   // kAlreadyExists: as CreateRepository(). Nothing is copied; open readers are not disturbed.
   absl::Status MoveRepository(const RepositoryId& id, const RepositoryPath& to);
   // kNotFound: no repository with this id was deleted, or it was purged. kFailedPrecondition: one that it borrowed from
-  // is gone. kAlreadyExists: `path` is taken.
+  // is gone, or its chain has outgrown the limits of LinkAlternate(). kAlreadyExists: `path` is taken.
   absl::Status UndeleteRepository(const RepositoryId& id, const RepositoryPath& path);
 
   // Makes `path` and its missing ancestors groups. kAlreadyExists when one of them is a repository.
@@ -177,11 +178,13 @@ class Transaction {
   // What is directly below a group ("" is the top), by name.
   absl::StatusOr<std::vector<GroupEntry>> ListGroup(absl::string_view path);
 
-  // Alternates. `member` borrows the objects of `pool`, which may borrow itself; a chain has at most 4 links.
+  // Alternates. `member` borrows the objects of `pool`, which may borrow itself; a chain has at most 4 links and
+  // reaches at most 64 repositories.
   // kAlreadyExists: it does already. kFailedPrecondition: a circle, a chain too long, other object formats.
   absl::Status LinkAlternate(const RepositoryId& member, const RepositoryId& pool);
   // First copies into `member` every object of the pool that an object of the member names, directly or not, whatever it
   // takes (Git children run); then the link is gone. Conflicts with whatever adds objects or refs to the member meanwhile.
+  // Refs and packs that the transaction staged before this call count too, as do those of the member's borrowers.
   // kNotFound: no such link. kDataLoss: an object that is named exists nowhere.
   absl::Status UnlinkAlternate(const RepositoryId& member, const RepositoryId& pool);
   // Repositories that `id` borrows from directly, in order; and that borrow from it directly.
@@ -200,6 +203,9 @@ class Transaction {
   // the old ones are removed; their files go when no older reader is left. Which: those that have to be so that each pack
   // holds at least twice as many objects as all smaller ones together, or all. Git children run; meets no push, whichever
   // comes first, only another removal of the same packs. Nothing to merge: no change.
+  //
+  // A transaction can stage only one of MergePacks(), RepackObjects() and WriteDerivedIndexes() per repository; a second
+  // one is kFailedPrecondition.
   //
   // A pack with a `.keep` file stays as it is; a multi-pack-index that names a removed pack goes in the same entry.
   //
@@ -237,6 +243,7 @@ class Transaction {
   absl::Status UpdateRef(const RepositoryId& id, const refs::RefUpdate& update);
 
   // Files of a repository. Not HEAD, packed-refs, refs/, objects/, logs/, *.lock, gc.pid: kInvalidArgument.
+  // PutFile() and MakeDirectory() create missing parents; kFailedPrecondition when a parent is a file.
   absl::StatusOr<FileValue> ReadFile(const RepositoryId& id, absl::string_view path);
   absl::Status PutFile(const RepositoryId& id, absl::string_view path, FileValue value);
   // kNotFound when absent.
@@ -297,6 +304,9 @@ class Transaction {
 
   // Checks without committing: OK, or the kAborted that a commit now would get.
   absl::Status DryRun();
+  // The locks that a commit would derive now, one per element: "S ref <repository id>/HEAD". For
+  // diagnostics; the wording may change between releases.
+  absl::StatusOr<std::vector<std::string>> DescribeLocks();
   // Commits. Afterwards the transaction has ended whatever the outcome. See CommitResult.
   CommitResult Commit();
   void Abort();
@@ -306,12 +316,9 @@ class Transaction {
   friend class StoreCore;
   explicit Transaction(std::unique_ptr<StagedChanges> changes);
   absl::Status RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action, std::any* result);
+  // Does not take the path: the caller does so once nothing can fail any more.
   absl::StatusOr<RepositoryId> CreateIn(const RepositoryPath& path, const CreateOptions& options,
                                         uint64_t partition);
-  absl::StatusOr<std::vector<RepositoryId>> MembersOf(const RepositoryId& pool);
-  // Longest chain of links that ends in `id`.
-  absl::StatusOr<int> DepthAbove(const RepositoryId& id, int limit);
-  absl::Status BringInBorrowedObjects(const RepositoryId& member, const RepositoryId& pool);
   std::unique_ptr<StagedChanges> changes_;
 };
 

@@ -3,91 +3,41 @@
 #include <set>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
+#include "txn/link_graph.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
 #include "txn/transaction.h"
 #include "txn/transaction_internal.h"
+#include "txn/unlink_objects.h"
+#include "txn/visible_objects.h"
 
 namespace repotxn::txn {
 namespace {
-
-constexpr int kLinksAtOnce = 1000;
 
 bool Contains(const std::vector<RepositoryId>& ids, const RepositoryId& id) {
   return std::find(ids.begin(), ids.end(), id) != ids.end();
 }
 
-// Longest chain of links that begins at `id`. `own` must not be on it: it would borrow from itself.
-absl::StatusOr<int> DepthBelow(StagedChanges* changes, const RepositoryId& id, const RepositoryId& own,
-                               int limit) {
-  if (id == own) return absl::FailedPreconditionError("repository would borrow from itself");
-  if (limit < 0) return absl::FailedPreconditionError("chain of alternates would be too deep");
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(changes, id));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, AlternatesOf(*changes, *repository));
-  int depth = 0;
-  for (const RepositoryId& pool : pools) {
-    REPOTXN_ASSIGN_OR_RETURN(const int below, DepthBelow(changes, pool, own, limit - 1));
-    depth = std::max(depth, below + 1);
-  }
-  return depth;
-}
-
 }  // namespace
-
-// Live members of `pool` in the snapshot with the transaction's own changes; declares nothing.
-absl::StatusOr<std::vector<RepositoryId>> Transaction::MembersOf(const RepositoryId& pool) {
-  std::set<RepositoryId> members;
-  std::string after;
-  while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
-                             changes_->core->rows()->Scan(LinksToPoolPrefix(pool), after,
-                                                          changes_->snapshot_lsn, kLinksAtOnce));
-    if (rows.empty()) break;
-    for (const Row& row : rows) {
-      REPOTXN_ASSIGN_OR_RETURN(const LinkRow link, DecodeLinkRow(row.key, row.value));
-      if (!link.member_is_removed) members.insert(link.member);
-    }
-    after = rows.back().key;
-  }
-  for (const auto& [id, repository] : changes_->repositories) {
-    if (repository.is_removed || (repository.alternates && !Contains(*repository.alternates, pool))) {
-      members.erase(id);
-    } else if (repository.alternates) {
-      members.insert(id);
-    }
-  }
-  return std::vector<RepositoryId>(members.begin(), members.end());
-}
 
 absl::StatusOr<std::vector<RepositoryId>> Transaction::Members(const RepositoryId& pool) {
   const ActiveCall call(changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   REPOTXN_RETURN_IF_ERROR(Touch(changes_.get(), pool).status());
-  changes_->reads.links_to_pools.push_back(pool);
-  return MembersOf(pool);
+  REPOTXN_ASSIGN_OR_RETURN(const auto members, LinkGraph(changes_.get()).Members(pool, LinkGraph::Deleted::kExclude));
+  return std::vector<RepositoryId>(members.begin(), members.end());
 }
 
 absl::StatusOr<std::vector<RepositoryId>> Transaction::Alternates(const RepositoryId& id) {
   const ActiveCall call(changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(changes_.get(), id));
-  changes_->reads.files.push_back({id, "objects/info/alternates"});
-  return AlternatesOf(*changes_, *repository);
-}
-
-absl::StatusOr<int> Transaction::DepthAbove(const RepositoryId& id, int limit) {
-  if (limit < 0) return absl::FailedPreconditionError("chain of alternates would be too deep");
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> members, MembersOf(id));
-  int depth = 0;
-  for (const RepositoryId& member : members) {
-    REPOTXN_ASSIGN_OR_RETURN(const int above, DepthAbove(member, limit - 1));
-    depth = std::max(depth, above + 1);
-  }
-  return depth;
+  REPOTXN_RETURN_IF_ERROR(Touch(changes_.get(), id).status());
+  return LinkGraph(changes_.get()).Pools(id);
 }
 
 absl::Status Transaction::LinkAlternate(const RepositoryId& member, const RepositoryId& pool) {
@@ -98,12 +48,10 @@ absl::Status Transaction::LinkAlternate(const RepositoryId& member, const Reposi
   if (borrower->format() != lender->format()) {
     return absl::FailedPreconditionError("repositories have different object formats");
   }
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, AlternatesOf(*changes_, *borrower));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(changes_.get()).Pools(member));
   if (Contains(alternates, pool)) return absl::AlreadyExistsError("repository borrows from it already");
-  REPOTXN_ASSIGN_OR_RETURN(const int below,
-                           DepthBelow(changes_.get(), pool, member, locks::kAlternatesDepthMax - 1));
-  REPOTXN_RETURN_IF_ERROR(DepthAbove(member, locks::kAlternatesDepthMax - 1 - below).status());
   alternates.push_back(pool);
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes_.get()).CheckLimits(member, alternates));
   borrower->alternates = alternates;
   borrower->operations.push_back(wal::LinkAlternate{member, pool, std::move(alternates)});
   return absl::OkStatus();
@@ -113,17 +61,18 @@ absl::Status Transaction::UnlinkAlternate(const RepositoryId& member, const Repo
   const ActiveCall call(changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(changes_.get(), member));
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, AlternatesOf(*changes_, *borrower));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(changes_.get()).Pools(member));
   const auto link = std::find(alternates.begin(), alternates.end(), pool);
-  if (link == alternates.end()) {
-    changes_->reads.files.push_back({member, "objects/info/alternates"});
-    return absl::NotFoundError("repository does not borrow from it");
-  }
+  if (link == alternates.end()) return absl::NotFoundError("repository does not borrow from it");
   if (borrower->live == nullptr || borrower->alternates) {
     return absl::FailedPreconditionError("alternates were changed by the same transaction");
   }
-  REPOTXN_RETURN_IF_ERROR(BringInBorrowedObjects(member, pool));
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), member, StageBorrowedObjects(changes_.get(), borrower, pool)));
   alternates.erase(link);
+  // An undeletion restores the links that it names.
+  for (wal::Operation& operation : borrower->operations) {
+    if (auto* const set_path = std::get_if<wal::SetPath>(&operation)) set_path->facts.alternates = alternates;
+  }
   borrower->alternates = alternates;
   borrower->operations.push_back(wal::UnlinkAlternate{member, pool, std::move(alternates)});
   return absl::OkStatus();
@@ -146,6 +95,7 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
   create.format = live->format();
   if (head->is_symbolic()) create.head_target = head->target().text();
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
+  auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
   changes_->repositories[id].is_fork = true;
   REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, source, id));
   REPOTXN_RETURN_IF_ERROR(LinkAlternate(id, source));
@@ -155,9 +105,11 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
     for (const refs::NamedRef& ref : refs) {
       refs::RefUpdate update{.name = ref.name, .value = ref.value};
       update.no_deref = true;
-      REPOTXN_RETURN_IF_ERROR(UpdateRef(id, update));
+      REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), source, UpdateRef(id, update)));
     }
   }
+  std::move(undo).Cancel();
+  StagePath(path, id, changes_.get());
   return id;
 }
 

@@ -21,6 +21,7 @@
 #include "txn/store_core.h"
 #include "txn/transaction.h"
 #include "txn/transaction_internal.h"
+#include "txn/visible_objects.h"
 
 namespace repotxn::txn {
 absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const RepositoryId& id) {
@@ -29,6 +30,7 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
+  REPOTXN_RETURN_IF_ERROR(CheckNoMaintenance(*repository));
   StoreCore& core = *changes_->core;
   // From here on what is there stays, removed or not.
   REPOTXN_ASSIGN_OR_RETURN(const auto staged, core.StageObjectsOf(changes_->id, live, live->format()));
@@ -44,19 +46,21 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
   REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes_->snapshot_lsn));
   // A graph must not tell of commits that are removed meanwhile; with its tips all the rest is there.
   repository->needed_objects.insert(repository->needed_objects.end(), request.tips.begin(), request.tips.end());
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, Alternates(id));
+  // The indexes describe the committed packs, which depend on the committed links whatever is staged.
+  REPOTXN_RETURN_IF_ERROR(Alternates(id).status());
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, core.AlternatesOf(id, changes_->snapshot_lsn));
   for (const RepositoryId& pool : alternates) {
     request.alternates.push_back(layout::RepositoryDirectory(pool) / "objects");
   }
   const auto shallow = ReadFile(id, "shallow");
   if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
-  const bool is_whole = alternates.empty() && (!shallow.ok() || shallow->content.empty());
+  const bool is_whole = alternates.empty() && !repository->alternates && (!shallow.ok() || shallow->content.empty());
   // A pool's objects go without regard to what a member's graph says of them; and Git reads the pool's graph and bitmap
   // through the link. One bitmap in a network of forks: of two, Git takes one and warns the client.
   request.has_commit_graph = is_whole;
   request.has_bitmap = is_whole && !request.tips.empty();
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> members, MembersOf(id));
-  request.has_all_commits = !members.empty();
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, core.LinksTo(id, changes_->snapshot_lsn));
+  request.has_all_commits = std::any_of(links.begin(), links.end(), [](const LinkRow& link) { return !link.member_is_removed; });
 
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> before,
                            objects::ListDerivedFiles(*core.file_system(), request.live));
@@ -75,7 +79,7 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> now, list_loose());
     if (now != loose) return absl::AbortedError("loose objects were packed meanwhile");
   }
-  REPOTXN_RETURN_IF_ERROR(files.status());
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), id, files.status()));
   const objects::DerivedFiles& written = *files;
   REPOTXN_RETURN_IF_ERROR(StageDerivedFiles(changes_.get(), repository, written));
   DerivedIndexes indexes;

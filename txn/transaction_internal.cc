@@ -28,6 +28,14 @@ absl::Status ActiveCall::CheckWritable() const {
              : absl::OkStatus();
 }
 
+void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool has_row) {
+  if (has_row) {
+    changes->reads.files.push_back({id, ""});
+  } else {
+    changes->reads.repository_paths.push_back(locks::PathOfId(id));
+  }
+}
+
 absl::StatusOr<StagedRepository*> Touch(StagedChanges* changes, const RepositoryId& id) {
   const auto it = changes->repositories.find(id);
   if (it != changes->repositories.end()) {
@@ -36,9 +44,7 @@ absl::StatusOr<StagedRepository*> Touch(StagedChanges* changes, const Repository
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
                            changes->core->RowOf(id, changes->snapshot_lsn));
-  // Its root is read, whatever is done next: seen to be there, it meets its deletion; seen to be removed, its return. An
-  // id that never was cannot come.
-  if (row) changes->reads.files.push_back({id, ""});
+  DeclareRepositoryRead(changes, id, row.has_value());
   if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
   auto live = changes->core->OpenState(id, *row);
   StagedRepository& repository = changes->repositories[id];
@@ -68,11 +74,12 @@ absl::Status CheckPathIsFree(StagedChanges* changes, const RepositoryPath& path)
       changes->reads.repository_paths.push_back(ancestor);
       return absl::AlreadyExistsError("a repository stands at an ancestor of the path");
     }
+    changes->reads.parent_groups.push_back(ancestor);
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes, path.text()));
-  if (!row) return absl::OkStatus();
+  // Also when it is free: a later call may give the path up again, and then no write locks it.
   changes->reads.repository_paths.push_back(path.text());
-  return absl::AlreadyExistsError("path is taken");
+  return row ? absl::AlreadyExistsError("path is taken") : absl::OkStatus();
 }
 
 void StagePath(const RepositoryPath& path, const RepositoryId& id, StagedChanges* changes) {
@@ -84,42 +91,9 @@ void StagePath(const RepositoryPath& path, const RepositoryId& id, StagedChanges
   changes->paths[path.text()] = PathRow{id};
 }
 
-absl::StatusOr<std::vector<RepositoryId>> AlternatesOf(const StagedChanges& changes,
-                                                       const StagedRepository& repository) {
-  if (repository.alternates) return *repository.alternates;
-  if (repository.live == nullptr) return std::vector<RepositoryId>();
-  return changes.core->AlternatesOf(repository.id, changes.snapshot_lsn);
-}
-
-absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> ObjectsOf(StagedChanges* changes,
-                                                                 const StagedRepository& repository) {
-  std::shared_ptr<objects::ObjectLookup> live;
-  if (!repository.alternates) {
-    if (repository.live != nullptr) {
-      REPOTXN_ASSIGN_OR_RETURN(live, repository.live->Objects());
-    }
-  } else {
-    // Its alternates file says something else until the commit: its own objects in front of each pool's.
-    objects::ObjectLookup::Options options;
-    options.format = repository.format();
-    const auto in_front = [&](const storage::StorePath& directory) {
-      live = objects::ObjectLookup::WithQuarantine(std::move(live), changes->core->file_system(), directory,
-                                                   options);
-    };
-    for (const RepositoryId& pool : *repository.alternates) {
-      REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* borrowed, Touch(changes, pool));
-      REPOTXN_ASSIGN_OR_RETURN(auto theirs, ObjectsOf(changes, *borrowed));
-      if (live == nullptr) {
-        live = std::move(theirs);
-      } else if (borrowed->live != nullptr) {
-        for (const storage::StorePath& directory : theirs->alternates()) in_front(directory);
-        in_front(borrowed->live->directory() / "objects");
-      }
-    }
-    if (repository.live != nullptr) in_front(repository.live->directory() / "objects");
-  }
-  for (const auto& more : repository.more_objects) live = more->Lookup(std::move(live));
-  return repository.objects == nullptr ? live : repository.objects->Lookup(std::move(live));
+absl::Status CheckNoMaintenance(const StagedRepository& repository) {
+  if (!repository.removes_packs() && !repository.has_operation<wal::ReplaceDerived>()) return absl::OkStatus();
+  return absl::FailedPreconditionError("transaction already rewrites the packs or indexes of the repository: commit it first");
 }
 
 absl::Status CopyShallow(Transaction& transaction, const RepositoryId& from, const RepositoryId& to) {

@@ -35,6 +35,10 @@ class ActiveCall {
   const absl::Status entered_;
 };
 
+// Declares that the repository was found live or deleted (`has_row`), or not at all. The read conflicts with its creation,
+// deletion, return and move.
+void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool has_row);
+
 // The repository as this transaction has it, opened on first use. kNotFound: absent (a declared read), or removed by the
 // transaction.
 absl::StatusOr<StagedRepository*> Touch(StagedChanges* changes, const RepositoryId& id);
@@ -46,23 +50,18 @@ void DeclareAllKeysRead(StagedChanges* changes, const StagedRepository& reposito
 // What a path names, with the transaction's own changes. Declares no read: whoever writes the path, or makes a group of
 // it, holds a key on it anyway.
 absl::StatusOr<std::optional<PathRow>> LookUp(const StagedChanges& changes, const std::string& path);
-// Whether a repository may get `path`: kAlreadyExists (what stands there is then a declared read) when it is taken or a
-// repository stands at an ancestor.
+// Whether a repository may get `path`: kAlreadyExists when it is taken or a repository stands at an ancestor. Declares
+// what it read.
 absl::Status CheckPathIsFree(StagedChanges* changes, const RepositoryPath& path);
 // Gives `path` to a repository: it, and its ancestors as groups.
 void StagePath(const RepositoryPath& path, const RepositoryId& id, StagedChanges* changes);
 
+// kFailedPrecondition when a merge, a repack or new indexes are staged for the repository. Each of them starts from the
+// committed packs and indexes, so a second one would not see the first.
+absl::Status CheckNoMaintenance(const StagedRepository& repository);
+
 // Who begins with the objects of `from` begins where its history is cut.
 absl::Status CopyShallow(Transaction& transaction, const RepositoryId& from, const RepositoryId& to);
-
-// Repositories that `repository` borrows from directly, with the transaction's own changes.
-absl::StatusOr<std::vector<RepositoryId>> AlternatesOf(const StagedChanges& changes,
-                                                       const StagedRepository& repository);
-
-// The objects that a transaction may name: those of the repository and of all it borrows from, behind what it staged.
-// Null: only the empty tree exists.
-absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> ObjectsOf(StagedChanges* changes,
-                                                                 const StagedRepository& repository);
 
 }  // namespace repotxn::txn
 

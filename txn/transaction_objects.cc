@@ -1,4 +1,4 @@
-// Transactions that move whole sets of objects between repositories: what an unlinked member must own, what a pool gets.
+// Transactions that move whole sets of objects: into one pack, or into a new pool.
 #include <algorithm>
 #include <map>
 #include <memory>
@@ -8,10 +8,10 @@
 #include <utility>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "objects/borrowed_objects.h"
 #include "objects/object_set.h"
 #include "objects/pack_copy.h"
 #include "objects/pack_index.h"
@@ -19,14 +19,15 @@
 #include "objects/pack_merge.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
-#include "txn/borrower_needs.h"
 #include "txn/derived_staging.h"
 #include "txn/layout.h"
+#include "txn/link_graph.h"
 #include "txn/live_objects.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
 #include "txn/transaction.h"
 #include "txn/transaction_internal.h"
+#include "txn/visible_objects.h"
 
 namespace repotxn::txn {
 namespace {
@@ -83,40 +84,37 @@ std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, cons
   return objects::CopyPacks(sources, live.format());
 }
 
-}  // namespace
-
-absl::Status Transaction::BringInBorrowedObjects(const RepositoryId& member, const RepositoryId& pool) {
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(changes_.get(), member));
-  const std::shared_ptr<RepositoryState> live = borrower->live;
-  // Whatever is added to the member after the snapshot may name more: its packs and its refs are read.
-  AddReadsOfUses(member, &changes_->reads);
-  objects::BorrowedObjects request;
-  REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes_->snapshot_lsn));
-  // Who borrows from the member reaches the pool through it, and loses it too.
-  absl::Status failure;
-  std::vector<storage::StorePath> lost;
-  for (const RepositoryId& each : changes_->core->ChainOf(pool, changes_->snapshot_lsn, &failure)) {
-    lost.push_back(layout::RepositoryDirectory(each) / "objects");
+// Gives `pool` the committed and staged packs of `member`, by link. What is pushed meanwhile may be among them, whole, or not;
+// the member keeps its own in any case.
+absl::Status StagePooledPacks(StagedChanges* changes, const RepositoryId& member, StagedRepository* pool) {
+  storage::FileSystem& fs = *changes->core->file_system();
+  changes->payload = changes->core->payloads()->Of(changes->id);
+  REPOTXN_ASSIGN_OR_RETURN(pool->pooled_packs, changes->core->StageObjectsOf(changes->id, nullptr, pool->format()));
+  const auto is_removed = RemovedAtSnapshot(*changes);
+  std::map<std::string, storage::StorePath> directory_of;
+  for (const storage::StorePath& objects : ObjectDirectories(*changes, {member})) {
+    const storage::StorePath packs = objects / "pack";
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, objects::ListPackNames(fs, packs, [&](absl::string_view name) {
+                               return is_removed(packs / absl::StrCat(name, ".pack"));
+                             }));
+    for (const std::string& name : names) directory_of.emplace(name, packs);
   }
-  REPOTXN_RETURN_IF_ERROR(failure);
-  std::map<RepositoryId, WatchedUser> borrowers;
-  REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(changes_.get(), member, lost, &borrowers, &request.tips));
-  for (const auto& [other, looked_at] : borrowers) AddReadsOfUses(other, &changes_->reads);
-  REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                           changes_->core->StageObjectsOf(changes_->id, live, live->format()));
-  request.snapshot = staged->directory();
-  request.objects = live->directory() / "objects";
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, AlternatesOf(*changes_, *borrower));
-  for (const RepositoryId& other : alternates) {
-    if (other == pool) continue;
-    request.still_borrowed.push_back(layout::RepositoryDirectory(other) / "objects");
+  for (const auto& [name, packs] : directory_of) {
+    wal::AddPack& pack = pool->packs.emplace_back();
+    pack.id = pool->id;
+    pack.name = name;
+    const std::pair<wal::PayloadFile*, absl::string_view> files[] = {
+        {&pack.pack, ".pack"}, {&pack.reverse_index, ".rev"}, {&pack.index, ".idx"}};
+    for (const auto& [file, suffix] : files) {
+      const std::string file_name = absl::StrCat(name, suffix);
+      REPOTXN_ASSIGN_OR_RETURN(*file, changes->payload->AddLinked(packs / file_name));
+      REPOTXN_RETURN_IF_ERROR(fs.Link(packs / file_name, pool->pooled_packs->directory() / objects::kPackDirectory / file_name));
+    }
   }
-  REPOTXN_ASSIGN_OR_RETURN(
-      const objects::PackedObjects packed,
-      objects::PackBorrowedObjects(*changes_->core->file_system(), request,
-                                   PackingOptions(*changes_->core, live->format(), changes_->limit)));
-  return StagePacked(packed, std::move(staged), borrower);
+  return absl::OkStatus();
 }
+
+}  // namespace
 
 absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const PackMergeOptions& options) {
   const ActiveCall call(changes_.get());
@@ -124,7 +122,7 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
-  if (repository->removes_packs()) return absl::FailedPreconditionError("transaction packs a repository anew already");
+  REPOTXN_RETURN_IF_ERROR(CheckNoMaintenance(*repository));
   storage::FileSystem* const fs = changes_->core->file_system();
   // Whatever was there at the snapshot stays until this transaction ends; what was added since waits for the next [hard
   // case A7].
@@ -180,42 +178,32 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
   if (live == nullptr) {
     return absl::FailedPreconditionError("repository is created by the same transaction");
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, AlternatesOf(*changes_, *borrower));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, LinkGraph(changes_.get()).Pools(member));
   if (!alternates.empty()) {
     return absl::FailedPreconditionError("repository borrows objects itself");
   }
   CreateOptions create;
   create.format = live->format();
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
+  auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
   StagedRepository& pool = changes_->repositories[id];
   storage::FileSystem* const fs = changes_->core->file_system();
   // Loose objects first: a merge may move them into a pack meanwhile, and then they are in both lists.
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose_ids,
                            objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
-  // Its packs, by link: they are listed once the snapshot is taken, so what is pushed meanwhile may be among them, whole,
-  // or not; the member keeps its own in any case.
-  changes_->payload = changes_->core->payloads()->Of(changes_->id);
-  const storage::StorePath packs = live->directory() / objects::kPackDirectory;
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListPacks(*changes_->core, member));
-  for (const std::string& name : names) {
-    wal::AddPack pack;
-    pack.id = id;
-    pack.name = name;
-    const std::pair<wal::PayloadFile*, absl::string_view> files[] = {
-        {&pack.pack, ".pack"}, {&pack.reverse_index, ".rev"}, {&pack.index, ".idx"}};
-    for (const auto& [file, suffix] : files) {
-      REPOTXN_ASSIGN_OR_RETURN(*file, changes_->payload->AddLinked(packs / absl::StrCat(name, suffix)));
-    }
-    pool.packs.push_back(std::move(pack));
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), member, StagePooledPacks(changes_.get(), member, &pool)));
+  if (!loose_ids.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(auto staged,
+                             changes_->core->StageObjectsOf(changes_->id, live, live->format()));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const objects::PackedObjects loose,
+        objects::PackObjects(*fs, staged->directory(), loose_ids, PackingOptions(*changes_->core, live->format(), changes_->limit)));
+    REPOTXN_RETURN_IF_ERROR(StagePacked(loose, std::move(staged), &pool));
   }
-  REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                           changes_->core->StageObjectsOf(changes_->id, live, live->format()));
-  REPOTXN_ASSIGN_OR_RETURN(
-      const objects::PackedObjects loose,
-      objects::PackObjects(*fs, staged->directory(), loose_ids, PackingOptions(*changes_->core, live->format(), changes_->limit)));
-  REPOTXN_RETURN_IF_ERROR(StagePacked(loose, std::move(staged), &pool));
   REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, member, id));
   REPOTXN_RETURN_IF_ERROR(LinkAlternate(member, id));
+  std::move(undo).Cancel();
+  StagePath(path, id, changes_.get());
   return id;
 }
 

@@ -17,12 +17,14 @@
 #include "txn/borrower_needs.h"
 #include "txn/derived_staging.h"
 #include "txn/layout.h"
+#include "txn/link_graph.h"
 #include "txn/live_objects.h"
 #include "txn/object_looks.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
 #include "txn/transaction.h"
 #include "txn/transaction_internal.h"
+#include "txn/visible_objects.h"
 
 namespace repotxn::txn {
 namespace {
@@ -45,7 +47,10 @@ absl::StatusOr<bool> IsChainShallow(StagedChanges* changes, const RepositoryId& 
   bool is_shallow = false;
   for (const RepositoryId& each : chain) {
     changes->reads.files.push_back({each, "shallow"});
-    REPOTXN_ASSIGN_OR_RETURN(const auto state, changes->core->StateOf(each, changes->snapshot_lsn));
+    // It may be one that this transaction undeletes.
+    const StagedRepository* const staged = changes->Find(each);
+    REPOTXN_ASSIGN_OR_RETURN(const auto state,
+                             staged != nullptr ? staged->live : changes->core->StateOf(each, changes->snapshot_lsn));
     REPOTXN_ASSIGN_OR_RETURN(const FileState shallow, state->ReadFile("shallow", changes->snapshot_lsn));
     is_shallow |= shallow.kind != FileState::Kind::kAbsent;
   }
@@ -60,6 +65,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
+  REPOTXN_RETURN_IF_ERROR(CheckNoMaintenance(*repository));
   // One: what a second one relies on may be what the first one gives up.
   for (const auto& [other, staged] : changes_->repositories) {
     if (staged.removes_packs() || !staged.given_up_objects.empty()) {
@@ -84,11 +90,12 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   own.packs.insert(request.packs.begin(), request.packs.end());
   own.refs_seen = changes_->snapshot_lsn;
   REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes_->snapshot_lsn));
-  REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(changes_.get(), id, {objects}, &removal->watched, &request.tips));
+  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers, core.BorrowersOf(id, changes_->snapshot_lsn));
+  REPOTXN_RETURN_IF_ERROR(
+      CollectNeedsOfBorrowers(changes_.get(), borrowers, live->format(), {objects}, &removal->watched, &request.tips));
   // The chain must not change: what it has is given up here.
-  REPOTXN_RETURN_IF_ERROR(AddReadsOfChain(id, changes_.get()));
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, live->Objects());
-  request.alternates = lookup->alternates();
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes_.get()).Chain(id).status());
+  REPOTXN_ASSIGN_OR_RETURN(request.alternates, CommittedPoolDirectories(*changes_, id));
   request.objects = objects;
   REPOTXN_ASSIGN_OR_RETURN(auto staged, core.StageObjectsOf(changes_->id, live, live->format()));
   request.snapshot = staged->directory();
@@ -102,7 +109,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(core, id));
     if (now != request.packs) return absl::AbortedError("packs of the repository changed meanwhile");
   }
-  REPOTXN_RETURN_IF_ERROR(repacked.status());
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), id, repacked.status()));
   objects::RepackedObjects& packed = *repacked;
   Repack result;
   result.packs_before = static_cast<int64_t>(request.packs.size());

@@ -5,6 +5,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
+#include "txn/link_graph.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
 #include "txn/transaction.h"
@@ -27,6 +28,10 @@ wal::SetPath* Undeletion(StagedRepository* repository) {
   return nullptr;
 }
 
+void DropMoves(StagedRepository* repository) {
+  std::erase_if(repository->operations, [](const wal::Operation& op) { return std::holds_alternative<wal::SetPath>(op); });
+}
+
 // The path that a repository has in this transaction.
 absl::StatusOr<std::string> PathOf(const StagedChanges& changes, const StagedRepository& repository) {
   for (auto op = repository.operations.rbegin(); op != repository.operations.rend(); ++op) {
@@ -38,11 +43,11 @@ absl::StatusOr<std::string> PathOf(const StagedChanges& changes, const StagedRep
   return info.path;
 }
 
-absl::StatusOr<wal::RowFacts> FactsOf(const StagedChanges& changes, const StagedRepository& repository) {
+absl::StatusOr<wal::RowFacts> FactsOf(StagedChanges* changes, const StagedRepository& repository) {
   wal::RowFacts facts;
   facts.partition = repository.live->partition();
   facts.format = repository.live->format();
-  REPOTXN_ASSIGN_OR_RETURN(facts.alternates, AlternatesOf(changes, repository));
+  REPOTXN_ASSIGN_OR_RETURN(facts.alternates, LinkGraph(changes).Pools(repository.id));
   return facts;
 }
 
@@ -128,17 +133,16 @@ absl::Status Transaction::RemoveGroup(absl::string_view text) {
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
   REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes_, path.text()));
-  if (!row || row->repository) {
-    changes_->reads.repository_paths.push_back(path.text());
-    return absl::NotFoundError("group does not exist");
-  }
+  // Declared in every case: if the group is created again below, no operation locks it.
+  changes_->reads.repository_paths.push_back(path.text());
+  if (!row || row->repository) return absl::NotFoundError("group does not exist");
+  changes_->reads.groups.push_back(path.text());
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, EntriesBelow(*changes_, path.text()));
-  if (!entries.empty()) {
-    changes_->reads.groups.push_back(path.text());
-    return absl::FailedPreconditionError("group is not empty");
-  }
+  if (!entries.empty()) return absl::FailedPreconditionError("group is not empty");
+  REPOTXN_ASSIGN_OR_RETURN(const auto committed, changes_->core->LookUpPath(path.text(), changes_->snapshot_lsn));
   changes_->groups.erase(path.text());
-  changes_->removed_groups.insert(path.text());
+  // The operation erases the path's row, which may be that of a repository that has moved away for the moment.
+  if (committed && !committed->repository) changes_->removed_groups.insert(path.text());
   changes_->paths[path.text()] = std::nullopt;
   return absl::OkStatus();
 }
@@ -151,11 +155,12 @@ absl::StatusOr<std::vector<GroupEntry>> Transaction::ListGroup(absl::string_view
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
     group = path.text();
     REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes_, group));
-    changes_->reads.groups.push_back(group);
-    if (!row || row->repository) return absl::NotFoundError("group does not exist");
-  } else {
-    changes_->reads.groups.push_back(group);
+    if (!row || row->repository) {
+      changes_->reads.repository_paths.push_back(group);
+      return absl::NotFoundError("group does not exist");
+    }
   }
+  changes_->reads.groups.push_back(group);
   return EntriesBelow(*changes_, group);
 }
 
@@ -167,7 +172,9 @@ absl::StatusOr<RepositoryId> Transaction::CreateRepository(const RepositoryPath&
   while (partition == wal::kNameSpacePartition) {
     partition = storage::NextUint64(*changes_->core->random());
   }
-  return CreateIn(path, options, partition);
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, options, partition));
+  StagePath(path, id, changes_.get());
+  return id;
 }
 
 absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, const CreateOptions& options,
@@ -181,7 +188,6 @@ absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, c
   created.partition = partition;
   created.format = options.format;
   created.head_target = options.head_target;
-  StagePath(path, created.id, changes_.get());
   StagedRepository& repository = changes_->repositories[created.id];
   repository.id = created.id;
   repository.created = created;
@@ -216,13 +222,11 @@ absl::Status Transaction::DeleteRepository(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo before,
                            changes_->core->Describe(id, changes_->snapshot_lsn));
   DeclareAllKeysRead(changes_.get(), *repository, id);
-  repository->alternates.reset();
-  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*changes_, *repository));
-  // What it was given before stays with it, should it be brought back; only its moves and links are no more.
-  repository->operations.clear();
+  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(changes_.get(), *repository));
+  // What it was given before stays with it, should it be brought back: its links too, which its refs may need.
+  DropMoves(repository);
   repository->is_removed = true;
   changes_->paths[path] = std::nullopt;
-  changes_->paths[before.path] = std::nullopt;
   repository->operations.push_back(wal::RemoveRepository{id, std::move(before.path), std::move(facts), false});
   return absl::OkStatus();
 }
@@ -253,10 +257,10 @@ absl::Status Transaction::MoveRepository(const RepositoryId& id, const Repositor
   }
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo before,
                            changes_->core->Describe(id, changes_->snapshot_lsn));
-  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*changes_, *repository));
+  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(changes_.get(), *repository));
   StagePath(to, id, changes_.get());
   // Only the last move counts.
-  std::erase_if(repository->operations, [](const wal::Operation& op) { return std::holds_alternative<wal::SetPath>(op); });
+  DropMoves(repository);
   if (before.path != to.text()) {
     repository->operations.push_back(wal::SetPath{id, to.text(), before.path, std::move(facts)});
   }
@@ -268,7 +272,7 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
                            changes_->core->RowOf(id, changes_->snapshot_lsn));
-  if (row) changes_->reads.files.push_back({id, ""});
+  DeclareRepositoryRead(changes_.get(), id, row.has_value());
   if (!row || !row->is_removed()) return absl::NotFoundError("no removed repository with this id");
   if (changes_->repositories.count(id) > 0) {
     return absl::FailedPreconditionError("repository was touched by the same transaction");
@@ -287,9 +291,16 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
                                      : there;
     }
   }
+  // Its pools may have been linked further while it was deleted.
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes_.get()).CheckLimits(id, facts.alternates));
+  // An open snapshot does not keep a deleted repository's directory. A later purge tells this state; an earlier one shows here.
+  std::shared_ptr<RepositoryState> live = changes_->core->OpenState(id, *row);
+  locks::DeclaredReads root;
+  root.files.push_back({id, ""});
+  REPOTXN_RETURN_IF_ERROR(changes_->core->CheckReadsSince(root, changes_->snapshot_lsn));
   StagedRepository& repository = changes_->repositories[id];
   repository.id = id;
-  repository.live = changes_->core->OpenState(id, *row);
+  repository.live = std::move(live);
   repository.operations.push_back(wal::SetPath{id, path.text(), "", std::move(facts)});
   StagePath(path, id, changes_.get());
   return absl::OkStatus();

@@ -132,7 +132,7 @@ absl::Status WriteDirectories::LinkAtOneLsn(StagedChanges* changes) {
 
 // The latches are held, which the analysis cannot see of a list.
 absl::Status WriteDirectories::LinkAll(StagedChanges* changes, wal::Lsn target) ABSL_NO_THREAD_SAFETY_ANALYSIS {
-  REPOTXN_RETURN_IF_ERROR(core_->CheckReadsSince(changes->reads, changes->snapshot_lsn));
+  REPOTXN_RETURN_IF_ERROR(core_->Validate(*changes));
   for (const Part& part : parts_) {
     if (part.live == nullptr) continue;
     REPOTXN_RETURN_IF_ERROR(core_->snapshots()->LinkAt(part.live.get(), target, part.path));

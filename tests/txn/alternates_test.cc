@@ -307,5 +307,17 @@ TEST_F(AlternatesTest, MakesAForkWholeOrNotAtAllAfterACrash) {
   EXPECT_THAT(*world_.Begin()->Members(source), UnorderedElementsAre(*fork));
 }
 
+TEST_F(AlternatesTest, RefusesALinkThatGivesABorrowerTooManyAlternates) {
+  const RepositoryId borrower = world_.Create("borrower"), middle = Empty("middle");
+  const auto link = [&](const RepositoryId& member, const RepositoryId& pool) {
+    return Do([&](Transaction& txn) { return txn.LinkAlternate(member, pool); });
+  };
+  ASSERT_THAT(link(borrower, middle), IsOk());
+  for (int i = 1; i < 64; ++i) ASSERT_THAT(link(middle, Empty(absl::StrCat("pool", i))), IsOk());
+
+  EXPECT_THAT(link(middle, Empty("last")), StatusIs(StatusCode::kFailedPrecondition));
+  EXPECT_THAT(world_.Set(borrower, Branch("main"), World::At(1)).status, IsOk());
+}
+
 }  // namespace
 }  // namespace repotxn::txn

@@ -337,9 +337,9 @@ TEST_F(CancellationTest, EndsTheWaitForARetryWhenItIsCancelled) {
   EXPECT_EQ(loser.outcome, CommitOutcome::kNotCommitted);
   EXPECT_THAT(loser.status, StatusIs(absl::StatusCode::kCancelled));
   EXPECT_EQ(loser.attempts, 1);
-  EXPECT_EQ(world_.store().OutcomeOf(begin.transaction_id).outcome, CommitOutcome::kNotCommitted);
   OpenGate();
   Join();
+  EXPECT_EQ(world_.store().OutcomeOf(begin.transaction_id).outcome, CommitOutcome::kNotCommitted);
   EXPECT_EQ(World::Name(world_.Read(id_, Branch("leader"))), "c1");
 }
 

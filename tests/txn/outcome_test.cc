@@ -1,5 +1,7 @@
 #include "storage/sync.h"
 #include "tests/txn/world.h"
+#include "txn/live_transactions.h"
+#include "txn/transaction_id.h"
 
 namespace repotxn::testing {
 namespace {
@@ -66,6 +68,42 @@ TEST_F(OutcomeTest, FencesAnIdBeforeItSaysNotCommitted) {
   const CommitResult run = world_.store().Run({.begin = options}, [&](Transaction& txn) { return Stage(txn, 1); });
   EXPECT_THAT(run.status, StatusIs(absl::StatusCode::kFailedPrecondition));
   EXPECT_TRUE(world_.Read(id_, Branch("main")).is_absent());
+}
+
+TEST_F(OutcomeTest, KeepsNoFenceInMemoryOnceTheQuestionIsAnswered) {
+  txn::LiveTransactions live;
+  const TransactionId id = txn::DrawTransactionId(world_.random(), world_.clock().Now());
+  for (int asker = 0; asker < 2; ++asker) ASSERT_EQ(live.Fence(id), txn::LiveTransactions::State::kFenced);
+  live.Unfence(id);
+  EXPECT_THAT(live.Enter(id, ""), StatusIs(absl::StatusCode::kFailedPrecondition));
+  live.Unfence(id);
+  EXPECT_THAT(live.Enter(id, ""), IsOk());
+}
+
+TEST_F(OutcomeTest, ForgetsACommitWithoutChangesAfterTheRetentionTime) {
+  const TransactionId id = world_.Begin()->Commit().transaction_id;
+  ASSERT_THAT(world_.Reopen(), IsOk());
+  world_.clock().Advance(absl::Hours(25));
+  ASSERT_THAT(world_.store().Checkpoint(), IsOk());
+
+  EXPECT_THAT(world_.store().OutcomeOf(id).status, StatusIs(absl::StatusCode::kOutOfRange));
+}
+
+TEST_F(OutcomeTest, AcceptsNewIdsAfterTheClockWasSetBack) {
+  const absl::Time now = world_.clock().Now();
+  world_.clock().SetWallClock(now + absl::Hours(100));
+  ASSERT_THAT(world_.store().Checkpoint(), IsOk());
+  world_.clock().SetWallClock(now);
+  txn::BeginOptions options;
+  options.transaction_id = world_.store().NewTransactionId();
+
+  EXPECT_THAT(world_.store().Begin(options), IsOk());
+}
+
+TEST_F(OutcomeTest, RefusesARequestIdThatWouldForgeAnOutcome) {
+  const std::string forged = "repotxn/outcome/" + world_.store().NewTransactionId().ToHex();
+  EXPECT_THAT(SetAs(forged, 1).status, StatusIs(absl::StatusCode::kInvalidArgument));
+  EXPECT_THAT(Ask(forged).status, StatusIs(absl::StatusCode::kInvalidArgument));
 }
 
 TEST_F(OutcomeTest, RefusesAnIdThatLives) {

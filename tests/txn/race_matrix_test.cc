@@ -96,6 +96,9 @@ constexpr ByDesign kByDesign[] = {
     {"LinkAlternateBack", "ForkRepository"},
     // And so does who was told that an object is there.
     {"LinkAlternate", "ObjectExists"},
+    // A link reads the borrowers of its member, whose chains it makes longer.
+    {"ForkRepository", "LinkAlternateBack"},
+    {"DeleteBorrower", "LinkAlternateBack"},
 };
 
 bool IsByDesign(const std::string& first, const std::string& second) {

@@ -98,6 +98,24 @@ TEST_F(ReplicaTest, RefusesAnOwnerThatWasReplacedAndShowsNothingOfIt) {
   EXPECT_EQ(nodes_.world(0).store().OutcomeOf(late.transaction_id).outcome, CommitOutcome::kUnknown);
 }
 
+TEST_F(ReplicaTest, KeepsTheOutcomesThatThePreviousOwnerTold) {
+  txn::Store& first = nodes_.world(0).store();
+  const TransactionId fenced = first.NewTransactionId();
+  const TransactionId empty = nodes_.world(0).Begin()->Commit().transaction_id;
+  ASSERT_EQ(first.OutcomeOf(fenced).outcome, CommitOutcome::kNotCommitted);
+  ASSERT_TRUE(first.OutcomeOf(empty).committed());
+  const TransactionId written = Set(0, "main", 1).transaction_id;
+
+  ASSERT_THAT(nodes_.replica(1).TakeOver(), IsOk());
+
+  for (const TransactionId& id : {fenced, empty, written}) {
+    txn::BeginOptions again;
+    again.transaction_id = id;
+    EXPECT_THAT(nodes_.world(1).store().Begin(again), StatusIs(absl::StatusCode::kFailedPrecondition));
+    EXPECT_EQ(nodes_.world(1).store().OutcomeOf(id).committed(), id != fenced);
+  }
+}
+
 TEST_F(ReplicaTest, HandsTheLogOverAndTakesItBack) {
   ASSERT_TRUE(Set(0, "main", 1).committed());
   ASSERT_THAT(nodes_.replica(0).HandOver(Node(2)), IsOk());

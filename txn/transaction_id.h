@@ -1,0 +1,35 @@
+// The layout of transaction ids: six bytes of milliseconds since 1970, most significant first, and
+// 80 random bits. An id thus tells whether its outcome can still be known. Private to txn/.
+#ifndef REPOTXN_TXN_TRANSACTION_ID_H_
+#define REPOTXN_TXN_TRANSACTION_ID_H_
+
+#include <array>
+#include <cstdint>
+
+#include "absl/time/time.h"
+#include "storage/id128.h"
+#include "storage/random.h"
+
+namespace repotxn::txn {
+
+inline constexpr size_t kTransactionIdTimeBytes = 6;
+
+inline TransactionId DrawTransactionId(storage::Random& random, absl::Time now) {
+  std::array<uint8_t, TransactionId::kBytes> bytes{};
+  random.Fill(bytes.data(), bytes.size());
+  int64_t milliseconds = absl::ToUnixMillis(now);
+  for (size_t i = kTransactionIdTimeBytes; i-- > 0; milliseconds >>= 8)
+    bytes[i] = static_cast<uint8_t>(milliseconds & 0xff);
+  return TransactionId(bytes);
+}
+
+inline absl::Time DrawnAt(const TransactionId& id) {
+  int64_t milliseconds = 0;
+  for (size_t i = 0; i < kTransactionIdTimeBytes; ++i)
+    milliseconds = milliseconds << 8 | static_cast<uint8_t>(id.bytes()[i]);
+  return absl::FromUnixMillis(milliseconds);
+}
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_TRANSACTION_ID_H_
