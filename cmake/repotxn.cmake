@@ -52,6 +52,12 @@ endif()
 if(REPOTXN_FUZZ)
   # In every object, not only in the targets': a fuzzer that does not see the branches of what it tests is blind.
   add_compile_options(-fsanitize=fuzzer-no-link)
+  # Tracing comparisons helps to guess the bytes of a format. It only slows a custom mutator down.
+  option(REPOTXN_FUZZ_COMPARISONS "Let libFuzzer trace comparisons" ON)
+  if(NOT REPOTXN_FUZZ_COMPARISONS)
+    add_compile_options(-fno-sanitize-coverage=trace-cmp,indirect-calls,stack-depth
+      -Wno-unused-command-line-argument)
+  endif()
 endif()
 # The faster linker where there is one; it halves the time of a small change.
 find_program(REPOTXN_LLD ld.lld)

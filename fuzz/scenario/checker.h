@@ -1,0 +1,70 @@
+// Checks the history of a scenario against the serial model.
+//
+//   * Each call returned what the model returns at the transaction's snapshot.
+//   * Each call of a committed transaction returns the same when replayed in LSN order.
+//   * Each abort has a concurrent commit that wrote something the transaction used.
+//   * Each reading of the API or the disk equals the model, and no reachable object is missing.
+//   * Each transaction id and request id has one final outcome.
+#ifndef REPOTXN_FUZZ_SCENARIO_CHECKER_H_
+#define REPOTXN_FUZZ_SCENARIO_CHECKER_H_
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "fuzz/scenario/history.h"
+#include "fuzz/scenario/model.h"
+
+namespace repotxn::scenario {
+
+// How the store went down, and what it had when it was opened again.
+struct Restart {
+  std::optional<int64_t> crash_tick;
+  uint64_t recovered_lsn = 0;
+  int line = 0;
+};
+
+class Checker {
+ public:
+  Checker();
+
+  // Call with the histories of one store in order, until the first finding.
+  std::optional<Finding> Check(const History& history, const Restart& restart);
+
+ private:
+  // The state after one log entry.
+  struct Entry {
+    std::shared_ptr<const Rows> rows;
+    RowWrites writes;
+    bool is_internal = true;  // written by the store itself: a purge, ref packing or a fence
+    int64_t begun_tick = 0;
+  };
+  // An abort whose cause is looked for once all entries are known.
+  struct Abort {
+    RowView view;
+    uint64_t snapshot;
+    const TransactionRecord* record;
+    const Call* call;
+  };
+
+  void Report(std::string kind, int line, std::string detail);
+  const Rows& RowsAt(uint64_t lsn) const { return *entries_.at(lsn).rows; }
+  void CheckTransaction(const History& history, const TransactionRecord& record);
+  // Runs the first memos->size() calls again at `lsn`.
+  ModelTransaction Replay(const TransactionRecord& record, uint64_t lsn, ObjectCheck check,
+                          std::vector<CallMemo>* memos);
+  void CheckAbort(const Abort& abort);
+  void CheckAnswers(const History& history, const Restart& restart);
+
+  std::deque<Entry> entries_;  // by LSN
+  std::vector<Abort> aborts_;
+  std::map<std::string, Answer> outcomes_;
+  std::optional<Finding> finding_;
+};
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_CHECKER_H_

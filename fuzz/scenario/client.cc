@@ -1,0 +1,220 @@
+#include "fuzz/scenario/client.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "fuzz/scenario/observer.h"
+#include "fuzz/scenario/sample_objects.h"
+#include "storage/status_macros.h"
+#include "txn/capture.h"
+#include "txn/write_snapshot.h"
+
+namespace repotxn::scenario {
+namespace {
+
+txn::RepositoryPath PathOf(const std::string& word) { return *txn::RepositoryPath::Parse(word); }
+refs::RefName RefOf(const std::string& word) { return *refs::RefName::Parse(word); }
+
+absl::StatusOr<std::string> Done(const absl::Status& status) {
+  REPOTXN_RETURN_IF_ERROR(status);
+  return "ok";
+}
+
+// The error of `value`, or what `show` makes of it.
+template <typename T, typename Show>
+absl::StatusOr<std::string> Shown(const absl::StatusOr<T>& value, Show show) {
+  REPOTXN_RETURN_IF_ERROR(value.status());
+  return show(*value);
+}
+
+}  // namespace
+
+absl::Status Client::Stage(const TransactionId& id, const std::string& path,
+                           const std::string& object, const std::string& kind) {
+  REPOTXN_ASSIGN_OR_RETURN(auto staging,
+                           store_.StageObjects(id, PathOf(path), ObjectFormat::kSha1));
+  const SampleObject& sample = *FindSample(object);
+  absl::Status indexed = staging->IndexPack(
+      objects::TextSource(kind == "thin" ? sample.thin_pack : sample.full_pack), {});
+  // The store hands an incomplete pack to Git for the error message, which fails in memory.
+  if (!disk_.has_git() && (absl::IsUnimplemented(indexed) || absl::IsInvalidArgument(indexed)))
+    return absl::FailedPreconditionError("an object is missing");
+  REPOTXN_RETURN_IF_ERROR(indexed);
+  staging_ = std::move(staging);
+  staged_arguments_ = {object, kind};
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> Client::Bind(const absl::StatusOr<RepositoryId>& id,
+                                         std::string* letter) {
+  // After a failure the model must not take the letter for the repository that has it now.
+  *letter = id.ok() ? names_.Bind(*letter, *id) : "NEW";
+  REPOTXN_RETURN_IF_ERROR(id.status());
+  return "ok " + *letter;
+}
+
+absl::StatusOr<std::string> Client::Perform(txn::Transaction& txn, bool is_read_only, Call* call) {
+  using enum Verb;
+  std::vector<std::string>& a = call->arguments;
+  switch (call->verb) {
+    case kOpen:
+      return Shown(txn.OpenRepository(PathOf(a[0])),
+                   [&](const auto& id) { return "ok " + names_.NameOf(id); });
+    case kCreate:
+      return Bind(txn.CreateRepository(PathOf(a[1]), {}), &a[0]);
+    case kEnsure:
+      return Bind(txn.EnsureRepository(PathOf(a[1]), {}), &a[0]);
+    case kEnsureGroup:
+      return Done(txn.EnsureGroup(a[0]));
+    case kRemoveGroup:
+      return Done(txn.RemoveGroup(a[0]));
+    case kListGroup:
+      return Shown(txn.ListGroup(OrEmpty(a[0])), [&](const auto& entries) {
+        std::string result = "ok";
+        for (const txn::GroupEntry& entry : entries)
+          absl::StrAppend(&result, " ", entry.name, "=",
+                          entry.repository ? names_.NameOf(*entry.repository) : kGroupRow);
+        return result;
+      });
+    case kGetKey:
+      return Shown(txn.GetKey(names_.SpaceOf(a[0]), a[1]),
+                   [](const auto& value) { return "ok " + value.value_or("-"); });
+    case kPutKey:
+      return Done(txn.PutKey(names_.SpaceOf(a[0]), a[1], a[2]));
+    case kDeleteKey:
+      return Done(txn.DeleteKey(names_.SpaceOf(a[0]), a[1]));
+    case kScanKeys:
+      return Shown(
+          txn.ScanKeys(names_.SpaceOf(a[0]), OrEmpty(a[1]), OrEmpty(a[2]), std::stoi(a[3])),
+          [](const auto& rows) { return ListResult(rows); });
+    case kExtend:
+      return Done(txn.Extend());
+    case kDryRun:
+      return Done(txn.DryRun());
+    case kOnce:
+      return txn.RunOnce("once", [&] { return absl::StatusOr<std::string>("ok " + a[0]); });
+    case kAnnotate:
+      txn.SetActor(a[0], a[0]);
+      txn.SetPushOptions({a[0]});
+      return "ok";
+    case kPush:
+      if (is_read_only) return Done(txn.AddPack(names_.IdOf(a[0]), nullptr));
+      [[fallthrough]];
+    default:
+      return PerformOnRepository(txn, names_.IdOf(a[0]), call);
+  }
+}
+
+absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
+                                                        const RepositoryId& id, Call* call) {
+  using enum Verb;
+  std::vector<std::string>& a = call->arguments;
+  const auto word = [](const auto& value) { return "ok " + WordOf(value); };
+  switch (call->verb) {
+    case kDescribe:
+      return Shown(txn.Describe(id), [](const auto& info) { return "ok " + info.path; });
+    case kDelete:
+      return Done(txn.DeleteRepository(id));
+    case kMove:
+      return Done(txn.MoveRepository(id, PathOf(a[1])));
+    case kUndelete:
+      return Done(txn.UndeleteRepository(id, PathOf(a[1])));
+    case kLink:
+      return Done(txn.LinkAlternate(id, names_.IdOf(a[1])));
+    case kUnlink:
+      return Done(txn.UnlinkAlternate(id, names_.IdOf(a[1])));
+    case kAlternates:
+      return Shown(txn.Alternates(id),
+                   [&](const auto& ids) { return NamesResult(names_.NamesOf(ids)); });
+    case kMembers:
+      return Shown(txn.Members(id), [&](const auto& ids) {
+        std::vector<std::string> members = names_.NamesOf(ids);
+        std::sort(members.begin(), members.end());
+        return NamesResult(members);
+      });
+    case kFork:
+      return Bind(txn.ForkRepository(id, PathOf(a[2]), {}), &a[1]);
+    case kPool:
+      return Bind(txn.CreatePool(id, PathOf(a[2])), &a[1]);
+    case kPush: {
+      REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn.Describe(id));
+      REPOTXN_RETURN_IF_ERROR(Stage(txn.id(), info.path, a[1], a[2]));
+      return Done(txn.AddPack(id, std::exchange(staging_, nullptr)));
+    }
+    case kAddPack:
+      if (staging_ == nullptr) return kSkipped;
+      a.insert(a.end(), staged_arguments_.begin(), staged_arguments_.end());
+      return Done(txn.AddPack(id, std::exchange(staging_, nullptr)));
+    case kHasObject:
+      return Shown(txn.ObjectExists(id, RefValueOf(a[1]).oid()),
+                   [](bool exists) { return exists ? "ok yes" : "ok no"; });
+    case kMerge:
+      return Shown(txn.MergePacks(id, {.all = a[1] == "all"}), [](const auto& merge) {
+        return merge.packs_merged > 0 ? "ok" : "ok unchanged";
+      });
+    case kRepack:
+      return Done(
+          txn.RepackObjects(id, {a[1] == "prune" ? absl::InfiniteFuture() : absl::InfinitePast()})
+              .status());
+    case kWriteIndexes:
+      return Shown(txn.WriteDerivedIndexes(id),
+                   [](const auto& indexes) { return indexes.is_changed ? "ok" : "ok unchanged"; });
+    case kReadRef:
+      return Shown(txn.ReadRef(id, RefOf(a[1])), word);
+    case kListRefs:
+      return Shown(txn.ListRefs(id, OrEmpty(a[1])), [](const auto& refs) {
+        std::string result = "ok";
+        for (const auto& [name, value] : refs)
+          absl::StrAppend(&result, " ", name.text(), "=", WordOf(value));
+        return result;
+      });
+    case kSetRef:
+      return Done(txn.UpdateRef(id, {.name = RefOf(a[1]), .value = RefValueOf(a[2])}));
+    case kSwapRef:
+      return Done(txn.UpdateRef(id, {.name = RefOf(a[1]),
+                                     .expected = RefValueOf(a[2]),
+                                     .value = RefValueOf(a[3]),
+                                     .no_deref = true}));
+    case kReadFile:
+      return Shown(txn.ReadFile(id, a[1]), word);
+    case kPutFile:
+      return Done(txn.PutFile(id, a[1], FileOf(a[2])));
+    case kRemoveFile:
+      return Done(txn.RemoveFile(id, a[1]));
+    case kMakeDirectory:
+      return Done(txn.MakeDirectory(id, a[1]));
+    case kRemoveDirectory:
+      return Done(txn.RemoveDirectory(id, a[1]));
+    case kListDirectory:
+      return Shown(txn.ListDirectory(id, OrEmpty(a[1])),
+                   [](const auto& names) { return NamesResult(names); });
+    case kReadAll:
+      return Done(txn.ReadWholeRepository(id));
+    case kSnapshot: {
+      const auto tracking =
+          a[1] == "whole" ? txn::ReadTracking::kWholeRepository : txn::ReadTracking::kCommand;
+      REPOTXN_ASSIGN_OR_RETURN(txn::WriteSnapshot* const snapshot,
+                               txn.OpenWriteSnapshot({id}, {.tracking = tracking}));
+      snapshots_[id] = snapshot;
+      return Shown(ReadBareRepository(disk_.files(), snapshot->path(id)), ListResult<Rows>);
+    }
+    case kCapture:
+      return Capture(txn, id, *call);
+    default:
+      return absl::InternalError("the operation is not a call of Transaction");
+  }
+}
+
+absl::StatusOr<std::string> Client::Capture(txn::Transaction& txn, const RepositoryId& id,
+                                            const Call& call) {
+  txn::WriteSnapshot* const snapshot = std::exchange(snapshots_[id], nullptr);
+  if (snapshot == nullptr) return kSkipped;
+  REPOTXN_ASSIGN_OR_RETURN(
+      const objects::GitResult git,
+      snapshot->Run(snapshot->Command(id, {"update-ref", "--no-deref", call.arguments[1],
+                                           FindSample(call.arguments[2])->hex})));
+  if (git.exit_code != 0) return kSkipped;
+  return Done(txn.Capture(snapshot).status());
+}
+
+}  // namespace repotxn::scenario

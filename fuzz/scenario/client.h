@@ -1,0 +1,49 @@
+// Performs the calls of a scenario on one real transaction.
+#ifndef REPOTXN_FUZZ_SCENARIO_CLIENT_H_
+#define REPOTXN_FUZZ_SCENARIO_CLIENT_H_
+
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "fuzz/scenario/disk.h"
+#include "fuzz/scenario/history.h"
+#include "fuzz/scenario/vocabulary.h"
+#include "txn/store.h"
+
+namespace repotxn::scenario {
+
+// The result of a step that could not be attempted, such as one on a repository never created.
+inline constexpr const char* kSkipped = "skipped";
+
+class Client {
+ public:
+  // The arguments must outlive it.
+  Client(txn::Store* store, const Disk* disk, RepositoryNames* names)
+      : store_(*store), disk_(*disk), names_(*names) {}
+
+  // Returns the result in the model's notation, and completes the arguments of `call`.
+  absl::StatusOr<std::string> Perform(txn::Transaction& txn, bool is_read_only, Call* call);
+  // Indexes a pack for a later add-pack. The transaction need not have begun.
+  absl::Status Stage(const TransactionId& id, const std::string& path, const std::string& object,
+                     const std::string& kind);
+
+ private:
+  absl::StatusOr<std::string> Bind(const absl::StatusOr<RepositoryId>& id, std::string* letter);
+  absl::StatusOr<std::string> PerformOnRepository(txn::Transaction& txn, const RepositoryId& id,
+                                                  Call* call);
+  absl::StatusOr<std::string> Capture(txn::Transaction& txn, const RepositoryId& id,
+                                      const Call& call);
+
+  txn::Store& store_;
+  const Disk& disk_;
+  RepositoryNames& names_;
+  std::shared_ptr<txn::ObjectStaging> staging_;
+  std::vector<std::string> staged_arguments_;
+  std::map<RepositoryId, txn::WriteSnapshot*> snapshots_;
+};
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_CLIENT_H_

@@ -1,0 +1,17 @@
+// Generates and mutates scenarios. The same seed gives the same scenario.
+#ifndef REPOTXN_FUZZ_SCENARIO_GENERATOR_H_
+#define REPOTXN_FUZZ_SCENARIO_GENERATOR_H_
+
+#include <cstdint>
+
+#include "fuzz/scenario/language.h"
+
+namespace repotxn::scenario {
+
+// Without `with_git`, these add no operation that needs a Git process.
+Scenario Generate(uint64_t seed, bool with_git);
+Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git);
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_GENERATOR_H_

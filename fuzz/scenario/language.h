@@ -1,0 +1,184 @@
+// The text format of conflict scenarios. docs/fuzzing.md is its reference.
+#ifndef REPOTXN_FUZZ_SCENARIO_LANGUAGE_H_
+#define REPOTXN_FUZZ_SCENARIO_LANGUAGE_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+
+namespace repotxn::scenario {
+
+inline constexpr int kTransactionSlots = 4;
+
+enum class Verb : uint8_t {
+  kOpen,
+  kDescribe,
+  kCreate,
+  kEnsure,
+  kDelete,
+  kMove,
+  kUndelete,
+  kEnsureGroup,
+  kRemoveGroup,
+  kListGroup,
+  kLink,
+  kUnlink,
+  kAlternates,
+  kMembers,
+  kFork,
+  kPool,
+  kPush,
+  kAddPack,
+  kHasObject,
+  kMerge,
+  kRepack,
+  kWriteIndexes,
+  kReadRef,
+  kListRefs,
+  kSetRef,
+  kSwapRef,
+  kReadFile,
+  kPutFile,
+  kRemoveFile,
+  kMakeDirectory,
+  kRemoveDirectory,
+  kListDirectory,
+  kGetKey,
+  kPutKey,
+  kDeleteKey,
+  kScanKeys,
+  kReadAll,
+  kSnapshot,
+  kCapture,
+  kExtend,
+  kDryRun,
+  kOnce,
+  kAnnotate,
+  kBegin,
+  kBeginReadOnly,
+  kBeginId,
+  kBeginRequest,
+  kStage,
+  kCommit,
+  kAbort,
+  kBackground,
+  kMaterialize,
+  kCheckpoint,
+  kEvict,
+  kPackRefs,
+  kOutcome,
+  kRequestOutcome,
+  kClock,
+  kResume,
+  kCheck,
+  kReopen,
+  kCrash,
+};
+
+enum class VerbKind : uint8_t {
+  kRead,     // a call of Transaction
+  kWrite,    // the same, refused in a read-only transaction
+  kControl,  // begins or ends the transaction of a slot
+  kStore,    // a call of Store
+  kDriver,   // acts on the scenario itself
+};
+
+enum class Argument : uint8_t {
+  kRepository,
+  kNewRepository,
+  kPath,
+  kGroup,
+  kFile,
+  kDirectory,
+  kContent,
+  kRef,
+  kRefPrefix,
+  kRefValue,
+  kObject,
+  kPackKind,
+  kMergeKind,
+  kRepackKind,
+  kSpace,
+  kKey,
+  kKeyBound,
+  kLimit,
+  kTracking,
+  kId,
+  kRequest,
+  kDuration,
+  kCrashKind,
+};
+
+struct ArgumentInfo {
+  const char* name;
+  const char* expected;  // for error messages; null if only `samples` are valid
+  // What the generator draws from: few and overlapping, so that transactions collide.
+  std::vector<std::string> samples;
+};
+const ArgumentInfo& InfoOf(Argument argument);
+
+struct VerbInfo {
+  Verb verb;
+  const char* name;
+  VerbKind kind;
+  std::vector<Argument> arguments;
+  bool needs_git = false;
+
+  bool is_call() const { return kind == VerbKind::kRead || kind == VerbKind::kWrite; }
+  bool can_pause() const { return kind != VerbKind::kDriver || verb == Verb::kResume; }
+  std::string Usage() const;
+};
+const std::vector<VerbInfo>& AllVerbs();
+const VerbInfo& InfoOf(Verb verb);
+
+// The classes of mutex before which a step can pause.
+enum class PausePoint : uint8_t {
+  kAny,
+  kLatch,
+  kPartition,
+  kLog,
+  kPublish,
+  kOverlay,
+  kRegistry,
+  kMetadata,
+  kLeaf,
+  kDisk
+};
+inline constexpr int kPausePoints = 10;
+
+struct Pause {
+  PausePoint point = PausePoint::kAny;
+  int count = 0;  // pause before this acquisition, from 1; 0: do not pause
+};
+
+struct Step {
+  int slot = 0;  // 1 to kTransactionSlots; 0: none
+  Verb verb = Verb::kCheck;
+  std::vector<std::string> arguments = {};
+  Pause pause = {};
+  std::string expected = {};  // empty: whatever the model accepts
+  int line = 0;
+};
+using Scenario = std::vector<Step>;
+
+// kInvalidArgument names the line and what was expected there.
+absl::StatusOr<Scenario> Parse(absl::string_view text);
+std::string Format(const Step& step);
+std::string Format(const Scenario& scenario);
+bool NeedsGit(const Scenario& scenario);
+
+// Scenarios write the empty string as "-".
+inline std::string OrEmpty(const std::string& word) { return word == "-" ? "" : word; }
+inline std::string OrDash(const std::string& text) { return text.empty() ? "-" : text; }
+
+inline bool NamesRepository(Argument argument, const std::string& word) {
+  return argument == Argument::kRepository ||
+         (argument == Argument::kSpace && word != "store" && word != "partition");
+}
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_LANGUAGE_H_

@@ -1,0 +1,438 @@
+#include "fuzz/scenario/model.h"
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "fuzz/scenario/model_trees.h"
+#include "fuzz/scenario/sample_objects.h"
+
+namespace repotxn::scenario {
+namespace {
+
+constexpr int kChainLinksMax = 4;
+constexpr int kSymbolicHopsMax = 4;
+
+bool IsSymbolic(const std::string& value) { return value.starts_with("refs/"); }
+
+Rows WithPrefixes(Rows rows, const std::vector<std::string>& prefixes) {
+  std::erase_if(rows, [&](const auto& row) {
+    return absl::c_none_of(
+        prefixes, [&](const std::string& prefix) { return row.first.starts_with(prefix); });
+  });
+  return rows;
+}
+
+}  // namespace
+
+bool AffectsObjectLookups(const Call& call) {
+  using enum Verb;
+  static constexpr Verb kVerbs[] = {kPush,   kAddPack, kRepack, kLink,
+                                    kUnlink, kPool,    kMove,   kDelete};
+  return absl::c_linear_search(kVerbs, call.verb);
+}
+
+const Rows& ModelTransaction::Context::Take(const Rows& rows) const {
+  if (!memo.taken) memo.taken = rows;
+  return *memo.taken;
+}
+
+std::string ModelTransaction::Context::RelyOn(const Rows& rows, const std::string& result) const {
+  if (!memo.relied_on) memo.relied_on = rows;
+  return *memo.relied_on == rows ? result : "a result that rests on other contents";
+}
+
+std::string ModelTransaction::Context::Stamp() const { return absl::StrCat(call.begun.tick); }
+
+ModelTransaction::ModelTransaction(const Rows* base, const TransactionRecord* record)
+    : view_(base), record_(record) {
+  if (!record->request.empty()) view_.Read("request:" + record->request);
+}
+
+bool ModelTransaction::IsLive(const std::string& repository) {
+  const std::string path = view_.Read(repository + ":repository");
+  return !path.empty() && path != kDeletedRow;
+}
+
+bool ModelTransaction::IsCreatedHere(const std::string& repository) const {
+  return view_.PeekBase(repository + ":repository").empty();
+}
+
+bool ModelTransaction::HasWritten(const std::string& prefix) const {
+  const auto write = view_.writes().lower_bound(prefix);
+  return write != view_.writes().end() && write->first.starts_with(prefix);
+}
+
+std::string ModelTransaction::Apply(const Call& call, CallMemo* memo, ObjectCheck check) {
+  const VerbInfo& info = InfoOf(call.verb);
+  if (record_->is_read_only && info.kind == VerbKind::kWrite) return "read-only";
+  if (!info.arguments.empty() && call.verb != Verb::kUndelete) {
+    const std::string& first = call.arguments[0];
+    if (NamesRepository(info.arguments[0], first) && !IsLive(first)) return "not-found";
+  }
+  std::string result = Dispatch({call, *memo, check});
+  if (info.kind == VerbKind::kWrite && result.starts_with("ok")) ++writes_;
+  return result;
+}
+
+std::string ModelTransaction::Dispatch(const Context& c) {
+  using enum Verb;
+  switch (c.call.verb) {
+    case kOpen:
+    case kEnsure: {
+      const std::string found = view_.Read("path:" + c.call.arguments.back());
+      if (!found.empty() && found != kGroupRow && IsLive(found)) return "ok " + found;
+      return c.call.verb == kOpen ? "not-found" : Create(c[0], c[1]);
+    }
+    case kDescribe:
+      return "ok " + view_.Read(c[0] + ":repository");
+    case kCreate:
+      return Create(c[0], c[1]);
+    case kDelete:
+      return Delete(c[0]);
+    case kMove:
+      return Move(c[0], c[1]);
+    case kUndelete:
+      return Undelete(c);
+    case kEnsureGroup:
+    case kRemoveGroup:
+    case kListGroup:
+      return ApplyGroupCall(view_, c.call);
+    case kLink:
+      return Link(c[0], c[1]);
+    case kUnlink:
+      return Unlink(c[0], c[1]);
+    case kAlternates:
+      return NamesResult(PoolsOf(view_, c[0]));
+    case kMembers:
+      return NamesResult(LiveMembersOf(view_, c[0]));
+    case kFork:
+      return Fork(c);
+    case kPool:
+      return Pool(c);
+    case kPush:
+    case kAddPack:
+      return Push(c);
+    case kHasObject: {
+      const bool was_found = c.call.result == "ok yes";
+      // The promise is that it exists after the commit, which a later call may see to.
+      const bool may_be_added = absl::c_any_of(record_->calls, [&](const Call& later) {
+        return later.begun.tick > c.call.begun.tick && AffectsObjectLookups(later);
+      });
+      const bool must_remain = was_found && c.check == ObjectCheck::kAtCommit && !may_be_added;
+      return Sees(c[0], c[1], was_found, must_remain ? ObjectCheck::kExact : c.check) ? "ok yes"
+                                                                                      : "ok no";
+    }
+    case kMerge:
+    case kRepack:
+    case kWriteIndexes:
+      return Maintain(c);
+    case kReadRef:
+      return "ok " + OrDash(view_.Read(c[0] + ":ref:" + c[1]));
+    case kListRefs:
+      view_.ReadUnder(c[0] + ":ref:" + OrEmpty(c[1]));
+      return ListResult(
+          WithPrefixes(view_.PeekUnder(c[0] + ":ref:"), {c[1] == "-" ? "refs/" : c[1]}));
+    case kSetRef:
+      return SetRef(c, OrEmpty(c[2]), std::nullopt);
+    case kSwapRef:
+      return SetRef(c, OrEmpty(c[3]), OrEmpty(c[2]));
+    case kReadFile:
+    case kPutFile:
+    case kRemoveFile:
+    case kMakeDirectory:
+    case kRemoveDirectory:
+    case kListDirectory:
+      return ApplyFileCall(view_, c.call);
+    case kGetKey:
+    case kPutKey:
+    case kDeleteKey:
+    case kScanKeys:
+      return ApplyKeyCall(view_, c.call);
+    case kReadAll:
+      return ReadAll(c, "ok");
+    case kSnapshot:
+      return Snapshot(c);
+    case kCapture:
+      return Capture(c);
+    case kOnce:
+      if (once_.empty()) once_ = c[0];
+      return "ok " + once_;
+    default:
+      return "ok";
+  }
+}
+
+void ModelTransaction::Commit() {
+  if (!record_->request.empty()) view_.Put("request:" + record_->request, "used");
+  for (const auto& [key, stamp] : pruned_) {
+    if (view_.PeekBase(key) == stamp) view_.Erase(key);
+  }
+}
+
+bool ModelTransaction::MayBeRefused(ObjectCheck check) const {
+  return (has_repacked_ && writes_ > 1) || has_foreign_pack_ ||
+         (has_thin_pack_ && check != ObjectCheck::kExact);
+}
+
+void ModelTransaction::Place(const std::string& repository, const std::string& path) {
+  // Creating, moving and undeleting conflict with every write inside the repository.
+  view_.ReadUnder(repository + ":");
+  EnsureGroupsAbove(view_, path);
+  view_.Put("path:" + path, repository);
+  view_.Put(repository + ":repository", path);
+}
+
+std::string ModelTransaction::Create(const std::string& repository, const std::string& path) {
+  if (!IsPathFree(view_, path)) return "already-exists";
+  Place(repository, path);
+  view_.Put(repository + ":ref:HEAD", "refs/heads/main");
+  view_.Put(repository + ":file:config", "default");
+  return "ok " + repository;
+}
+
+std::string ModelTransaction::Delete(const std::string& repository) {
+  const std::string row = repository + ":repository";
+  if (IsCreatedHere(repository) || view_.PeekBase(row) == kDeletedRow ||
+      !LiveMembersOf(view_, repository).empty())
+    return "refused";
+  view_.ReadUnder(repository + ":");
+  view_.Erase("path:" + view_.Peek(row));
+  view_.Put(row, kDeletedRow);
+  view_.Put(repository + ":deleted-at", absl::FormatDuration(record_->commit.begun.clock));
+  for (const std::string& pool : PoolsOf(view_, repository))
+    view_.Put(MemberRow(pool, repository), kDeletedRow);
+  return "ok";
+}
+
+std::string ModelTransaction::Move(const std::string& repository, const std::string& path) {
+  if (IsCreatedHere(repository)) return "refused";
+  const std::string from = view_.Peek(repository + ":repository");
+  if (from == path) return "ok";
+  if (!IsPathFree(view_, path, from)) return "already-exists";
+  view_.Erase("path:" + from);
+  Place(repository, path);
+  return "ok";
+}
+
+std::string ModelTransaction::Undelete(const Context& c) {
+  const bool is_live = IsLive(c[0]);
+  if (view_.PeekBase(c[0] + ":repository") != kDeletedRow) return "not-found";
+  if (is_live) return "refused";
+  if (c.call.result == "not-found" && MayBePurged(view_.base(), c[0], c.call.ended.clock))
+    return "not-found";
+  if (!IsPathFree(view_, c[1])) return "already-exists";
+  const std::vector<std::string> pools = PoolsOf(view_, c[0]);
+  if (DepthBelow(view_, c[0]) > kChainLinksMax) return "refused";
+  if (!absl::c_all_of(pools, [this](const std::string& pool) { return IsLive(pool); }))
+    return "refused";
+  Place(c[0], c[1]);
+  view_.Erase(c[0] + ":deleted-at");
+  for (const std::string& pool : pools) view_.Put(MemberRow(pool, c[0]), "live");
+  return "ok";
+}
+
+std::string ModelTransaction::Link(const std::string& member, const std::string& pool) {
+  if (!IsLive(pool)) return "not-found";
+  std::vector<std::string> pools = PoolsOf(view_, member);
+  if (absl::c_linear_search(pools, pool)) return "already-exists";
+  if (DepthAbove(view_, member) + 1 + DepthBelow(view_, pool) > kChainLinksMax ||
+      ChainOf(view_, pool).contains(member))
+    return "refused";
+  pools.push_back(pool);
+  view_.Put(member + ":pools", absl::StrJoin(pools, " "));
+  view_.Put(MemberRow(pool, member), "live");
+  return "ok";
+}
+
+std::string ModelTransaction::Unlink(const std::string& member, const std::string& pool) {
+  std::vector<std::string> pools = PoolsOf(view_, member);
+  if (std::erase(pools, pool) == 0) return "not-found";
+  if (HasWritten(member + ":pools")) return "refused";
+  ReadUses(member);
+  for (const std::string& object : PossibleObjects(view_, UseObjects(member))) {
+    const std::string key = absl::StrCat(member, ":object:", object);
+    if (view_.Peek(key).empty()) view_.Put(key, kOptionalObject);
+  }
+  view_.Put(member + ":rewritten", "unlinked");
+  view_.Put(member + ":pools", absl::StrJoin(pools, " "));
+  if (pools.empty()) view_.Erase(member + ":pools");
+  view_.Erase(MemberRow(pool, member));
+  return "ok";
+}
+
+std::string ModelTransaction::Fork(const Context& c) {
+  if (IsCreatedHere(c[0])) return "refused";
+  if (!IsPathFree(view_, c[2])) return "already-exists";
+  UseObjects(c[0]);
+  if (DepthBelow(view_, c[0]) == kChainLinksMax) return "refused";
+  std::string result = Create(c[1], c[2]);
+  Link(c[1], c[0]);
+  for (const auto& [name, value] : c.Take(WithPrefixes(RowsUnder(view_.base(), c[0] + ":ref:"),
+                                                       {"HEAD", "refs/heads/", "refs/tags/"}))) {
+    if (name != "HEAD" || IsSymbolic(value)) view_.Put(c[1] + ":ref:" + name, value);
+  }
+  return result;
+}
+
+std::string ModelTransaction::Pool(const Context& c) {
+  if (IsCreatedHere(c[0]) || !PoolsOf(view_, c[0]).empty()) return "refused";
+  if (!IsPathFree(view_, c[2])) return "already-exists";
+  if (DepthAbove(view_, c[0]) == kChainLinksMax) return "refused";
+  Rows objects = view_.PeekUnder(c[0] + ":object:");
+  if (c.check != ObjectCheck::kExact) {
+    for (const SampleObject& sample : SampleObjects())
+      objects.emplace(sample.name, kOptionalObject);
+  }
+  std::string result = Create(c[1], c[2]);
+  for (const auto& [object, state] : c.Take(objects)) view_.Put(c[1] + ":object:" + object, state);
+  Link(c[0], c[1]);
+  return result;
+}
+
+Names ModelTransaction::UseObjects(const std::string& repository) {
+  Names chain = ChainOf(view_, repository);
+  for (const std::string& each : chain) view_.Read(each + ":pruned");
+  return chain;
+}
+
+Names ModelTransaction::ReadUses(const std::string& repository) {
+  Names users = UsersOf(view_, repository);
+  for (const std::string& user : users) {
+    view_.ReadUnder(user + ":ref:");
+    for (const char* row : {":repository", ":pushed", ":rewritten", ":indexed"})
+      view_.Read(user + row);
+  }
+  return users;
+}
+
+bool ModelTransaction::Sees(const std::string& repository, const std::string& object, bool observed,
+                            ObjectCheck check) {
+  const Names chain = UseObjects(repository);
+  if (check != ObjectCheck::kExact || has_foreign_pack_) return observed;
+  return (observed ? PossibleObjects(view_, chain) : RequiredObjects(view_, chain))
+      .contains(object);
+}
+
+std::string ModelTransaction::Push(const Context& c) {
+  const std::string& parent = FindSample(c[1])->parent;
+  const bool is_thin = c[2] == "thin" && !parent.empty();
+  // A pack is indexed outside the transaction, against the committed repository at that path.
+  // Git also finds pruned objects there until their packs are unlinked. The commit checks again.
+  bool is_foreign = c.call.verb == Verb::kAddPack || writes_ > 0;
+  for (const std::string& each : UseObjects(c[0]))
+    is_foreign |= !view_.Peek(each + ":pruned").empty();
+  if (is_thin && !Sees(c[0], parent, c.call.result != "missing-object",
+                       is_foreign ? ObjectCheck::kAny : c.check))
+    return "missing-object";
+  if (!pushed_to_.insert(c[0]).second) return "refused";
+  has_thin_pack_ |= is_thin;
+  has_foreign_pack_ |= is_thin && is_foreign;
+  // It may be a pack that the repository has already, which a merge must not remove unseen.
+  if (!view_.Peek(c[0] + ":object:" + c[1]).empty()) view_.Put(c[0] + ":rewritten", c.Stamp());
+  Names objects = {c[1]};
+  if (!is_thin) AddReachable(c[1], &objects);
+  for (const std::string& object : objects) view_.Put(c[0] + ":object:" + object, c.Stamp());
+  view_.Put(c[0] + ":pushed", c.Stamp());
+  return "ok";
+}
+
+std::string ModelTransaction::Maintain(const Context& c) {
+  if (IsCreatedHere(c[0])) return "refused";
+  UseObjects(c[0]);
+  view_.Read(c[0] + ":rewritten");
+  view_.Read(c[0] + ":indexed");
+  // Whether two tasks exclude each other depends on the layout of the packs, which is not modelled.
+  if (has_maintained_ && c.call.result == "refused") return "refused";
+  has_maintained_ = true;
+  if (c.call.verb == Verb::kRepack) {
+    Repack(c);
+    return "ok";
+  }
+  if (c.call.result == "ok unchanged") return c.call.result;
+  if (c.call.verb == Verb::kMerge) {
+    view_.Put(c[0] + ":rewritten", c.Stamp());
+    if (c[1] != "all") return "ok";
+  }
+  // Of two concurrent full merges, or two concurrent index writes, only one commits.
+  const std::string stamp = c[0] + (c.call.verb == Verb::kMerge ? ":merged" : ":indexed");
+  std::string result = c.RelyOn({{stamp, view_.Peek(stamp)}}, "ok");
+  view_.Put(stamp, c.Stamp());
+  return result;
+}
+
+void ModelTransaction::Repack(const Context& c) {
+  has_repacked_ = true;
+  Names borrowers = ReadUses(c[0]);
+  borrowers.erase(c[0]);
+  Names pools = ChainOf(view_, c[0]);
+  pools.erase(c[0]);
+  for (const std::string& pool : pools) view_.Read(pool + ":rewritten");
+
+  Names used = RequiredObjects(view_, borrowers);
+  for (const std::string& object : PossibleObjects(view_, borrowers)) AddReachable(object, &used);
+  for (const auto& ref : view_.PeekUnder(c[0] + ":ref:")) AddReachable(ref.second, &used);
+  Rows unused;
+  for (const auto& [object, stamp] : view_.PeekUnder(c[0] + ":object:")) {
+    const std::string key = c[0] + ":object:" + object;
+    if (c[1] == "prune" || !pools.empty()) view_.Put(key, kOptionalObject);
+    if (c[1] == "prune" && !used.contains(object) && stamp != kOptionalObject) unused[key] = stamp;
+  }
+  pruned_ = c.Take(c.check == ObjectCheck::kExact && writes_ == 0 ? unused : Rows());
+  view_.Put(c[0] + ":rewritten", c.Stamp());
+  view_.Put(c[0] + ":pruned", c.Stamp());
+}
+
+// With `expected`, a symbolic ref is written itself; without, it is followed.
+std::string ModelTransaction::SetRef(const Context& c, const std::string& value,
+                                     const std::optional<std::string>& expected) {
+  const std::string refs = c[0] + ":ref:";
+  std::string name = c[1];
+  for (int hops = 0; IsSymbolic(view_.Read(refs + name)) && !expected && !IsSymbolic(value);
+       ++hops) {
+    if (hops == kSymbolicHopsMax) return "refused";
+    name = view_.Peek(refs + name);
+  }
+  if (value == name || (name == "HEAD" && value.empty())) return "invalid";
+  if (FindSample(value) != nullptr) {
+    if (!Sees(c[0], value, c.call.result != "missing-object", c.check)) return "missing-object";
+    if (value == "tag" && name.starts_with("refs/heads/")) return "refused";
+  }
+  const std::string key = refs + name;
+  if (!value.empty() && view_.Peek(key).empty()) {
+    bool is_blocked = !view_.ReadUnder(key + "/").empty();
+    for (const std::string& parent : ParentsOf(key)) is_blocked |= !view_.Read(parent).empty();
+    if (is_blocked) return "refused";
+  }
+  if (expected && *expected != view_.Peek(key)) return "refused";
+  if (value == view_.Peek(key)) return "ok";
+  if (value.empty()) {
+    view_.Erase(key);
+  } else {
+    view_.Put(key, value);
+  }
+  return "ok";
+}
+
+std::string ModelTransaction::ReadAll(const Context& c, const std::string& result) {
+  return c.RelyOn(
+      WithPrefixes(view_.ReadUnder(c[0] + ":"), {"file:", "ref:", "key:", "pools", "pushed"}),
+      result);
+}
+
+std::string ModelTransaction::Snapshot(const Context& c) {
+  // The call is refused after staged changes, and if Git could not read the configuration.
+  const Rows& shown = c.Take(WithPrefixes(view_.PeekUnder(c[0] + ":"), {"file:", "ref:"}));
+  const bool has_bad_config =
+      shown.contains("file:config") && shown.at("file:config") == kDirectoryRow;
+  if (c.call.result == "refused" && (writes_ > 0 || has_bad_config)) return "refused";
+  snapshot_refs_[c[0]] = RowsUnder(shown, "ref:");
+  return c[1] == "whole" ? ReadAll(c, ListResult(shown)) : ListResult(shown);
+}
+
+std::string ModelTransaction::Capture(const Context& c) {
+  const std::string before = snapshot_refs_[c[0]][c[1]];
+  view_.Read(c[0] + ":ref:" + c[1]);
+  return before == c[2] ? "ok" : SetRef(c, c[2], before);
+}
+
+}  // namespace repotxn::scenario

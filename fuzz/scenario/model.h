@@ -1,0 +1,112 @@
+// The serial model: what each call of Transaction returns and changes when it runs alone.
+//
+// It follows the contracts in txn/transaction.h and shares no code with the library. Besides the
+// rows of history.h it keeps stamps that record the last call to change something of a repository:
+// "pushed" (a pack was added), "rewritten" (one was removed or added again),
+// "merged", "pruned" and "indexed".
+#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_H_
+#define REPOTXN_FUZZ_SCENARIO_MODEL_H_
+
+#include <map>
+#include <optional>
+#include <string>
+
+#include "fuzz/scenario/history.h"
+#include "fuzz/scenario/model_graph.h"
+#include "fuzz/scenario/row_view.h"
+
+namespace repotxn::scenario {
+
+// What a call saw when it first ran, kept for its replays at later LSNs.
+struct CallMemo {
+  // What the API takes from the snapshot without validating it, such as a fork's refs.
+  std::optional<Rows> taken;
+  // What the call depends on without returning it. A replay must find the same.
+  std::optional<Rows> relied_on;
+};
+
+// Object lookups are not isolated: they see packs and links that changed after the snapshot.
+enum class ObjectCheck : uint8_t {
+  kExact,     // nothing of the kind changed
+  kAny,       // either answer is right
+  kAtCommit,  // an object that has-object found must still be there
+};
+
+bool AffectsObjectLookups(const Call& call);
+
+class ModelTransaction {
+ public:
+  // The arguments must outlive it.
+  ModelTransaction(const Rows* base, const TransactionRecord* record);
+
+  // Runs the call and returns the right result. Where the API allows several, that is the
+  // recorded one if it is among them.
+  std::string Apply(const Call& call, CallMemo* memo, ObjectCheck check);
+  // Applies what takes effect only at the commit.
+  void Commit();
+
+  const RowView& view() const { return view_; }
+  // Whether the commit may fail with kFailedPrecondition.
+  bool MayBeRefused(ObjectCheck check) const;
+
+ private:
+  // One call in progress.
+  struct Context {
+    const Call& call;
+    CallMemo& memo;
+    ObjectCheck check;
+
+    const std::string& operator[](size_t i) const { return call.arguments.at(i); }
+    const Rows& Take(const Rows& rows) const;
+    // `result`, unless `rows` differ from those of the first run.
+    std::string RelyOn(const Rows& rows, const std::string& result) const;
+    std::string Stamp() const;
+  };
+
+  bool IsLive(const std::string& repository);
+  bool IsCreatedHere(const std::string& repository) const;
+  bool HasWritten(const std::string& prefix) const;
+
+  std::string Dispatch(const Context& c);
+  std::string Create(const std::string& repository, const std::string& path);
+  std::string Delete(const std::string& repository);
+  std::string Move(const std::string& repository, const std::string& path);
+  std::string Undelete(const Context& c);
+  void Place(const std::string& repository, const std::string& path);
+
+  std::string Link(const std::string& member, const std::string& pool);
+  std::string Unlink(const std::string& member, const std::string& pool);
+  std::string Fork(const Context& c);
+  std::string Pool(const Context& c);
+
+  // Whether the object is there; `observed` decides where both answers are right.
+  bool Sees(const std::string& repository, const std::string& object, bool observed,
+            ObjectCheck check);
+  Names UseObjects(const std::string& repository);
+  Names ReadUses(const std::string& repository);
+  std::string Push(const Context& c);
+  std::string Maintain(const Context& c);
+  void Repack(const Context& c);
+
+  std::string SetRef(const Context& c, const std::string& value,
+                     const std::optional<std::string>& expected);
+  std::string ReadAll(const Context& c, const std::string& result);
+  std::string Snapshot(const Context& c);
+  std::string Capture(const Context& c);
+
+  RowView view_;
+  const TransactionRecord* record_;
+  Names pushed_to_;
+  std::map<std::string, Rows> snapshot_refs_;
+  Rows pruned_;  // object rows that the commit erases unless they were written again
+  std::string once_;
+  int writes_ = 0;
+  bool has_maintained_ = false;
+  bool has_repacked_ = false;
+  bool has_thin_pack_ = false;
+  bool has_foreign_pack_ = false;  // thin, and possibly checked against another repository
+};
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_H_

@@ -1,0 +1,94 @@
+#include "fuzz/scenario/model_graph.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_split.h"
+#include "fuzz/scenario/sample_objects.h"
+
+namespace repotxn::scenario {
+
+std::vector<std::string> PoolsOf(RowView& view, const std::string& repository) {
+  view.Read(repository + ":repository");
+  return absl::StrSplit(view.Read(repository + ":pools"), ' ', absl::SkipEmpty());
+}
+
+Names LiveMembersOf(RowView& view, const std::string& pool) {
+  Names members;
+  for (const auto& [member, state] : view.ReadUnder("member:" + pool + ":")) {
+    if (state != kDeletedRow) members.insert(member);
+  }
+  return members;
+}
+
+Names ChainOf(RowView& view, const std::string& repository) {
+  Names chain = {repository};
+  for (const std::string& pool : PoolsOf(view, repository)) chain.merge(ChainOf(view, pool));
+  return chain;
+}
+
+Names UsersOf(RowView& view, const std::string& repository) {
+  Names users = {repository};
+  for (const auto& row : view.ReadUnder("member:" + repository + ":"))
+    users.merge(UsersOf(view, row.first));
+  return users;
+}
+
+int DepthBelow(RowView& view, const std::string& repository) {
+  int depth = 0;
+  for (const std::string& pool : PoolsOf(view, repository))
+    depth = std::max(depth, 1 + DepthBelow(view, pool));
+  return depth;
+}
+
+int DepthAbove(RowView& view, const std::string& repository) {
+  // The number of directories on a borrower's chain is limited too, so its chain is read.
+  ChainOf(view, repository);
+  int depth = 0;
+  for (const std::string& member : LiveMembersOf(view, repository))
+    depth = std::max(depth, 1 + DepthAbove(view, member));
+  return depth;
+}
+
+void AddReachable(const std::string& object, Names* objects) {
+  for (const SampleObject* each = FindSample(object); each != nullptr;
+       each = FindSample(each->parent))
+    objects->insert(each->name);
+}
+
+Names RequiredObjects(const RowView& view, const Names& repositories) {
+  Names objects;
+  for (const std::string& repository : repositories) {
+    for (const auto& ref : view.PeekUnder(repository + ":ref:")) AddReachable(ref.second, &objects);
+    for (const auto& [object, state] : view.PeekUnder(repository + ":object:")) {
+      if (state != kOptionalObject) AddReachable(object, &objects);
+    }
+  }
+  return objects;
+}
+
+Names PossibleObjects(const RowView& view, const Names& repositories) {
+  Names objects;
+  for (const std::string& repository : repositories) {
+    for (const auto& row : view.PeekUnder(repository + ":object:")) objects.insert(row.first);
+  }
+  return objects;
+}
+
+bool MayBePurged(const Rows& rows, const std::string& repository, absl::Duration clock) {
+  const auto row = rows.find(repository + ":deleted-at");
+  absl::Duration deleted_at;
+  return row != rows.end() && absl::ParseDuration(row->second, &deleted_at) &&
+         clock >= deleted_at + kUndeleteRetention;
+}
+
+Names RepositoriesIn(const Rows& rows) {
+  Names repositories;
+  for (const auto& [key, value] : rows) {
+    const size_t colon = key.find(':');
+    if (key.compare(colon, std::string::npos, ":repository") == 0 && !key.starts_with("path:"))
+      repositories.insert(key.substr(0, colon));
+  }
+  return repositories;
+}
+
+}  // namespace repotxn::scenario

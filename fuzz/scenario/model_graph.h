@@ -1,0 +1,44 @@
+// The model's rules for alternates and objects, as functions of the rows.
+//
+// The API leaves open which unreachable objects an unlink copies or a repack keeps. The model
+// therefore bounds each repository's objects from both sides: an object row with the value
+// kOptionalObject may or may not be on disk.
+#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_GRAPH_H_
+#define REPOTXN_FUZZ_SCENARIO_MODEL_GRAPH_H_
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "fuzz/scenario/row_view.h"
+
+namespace repotxn::scenario {
+
+using Names = std::set<std::string>;
+inline constexpr const char* kOptionalObject = "?";
+
+// These record what they read.
+std::vector<std::string> PoolsOf(RowView& view, const std::string& repository);
+Names LiveMembersOf(RowView& view, const std::string& pool);
+// The repository and all that it borrows from.
+Names ChainOf(RowView& view, const std::string& repository);
+// The repository and all that borrow from it, deleted or not.
+Names UsersOf(RowView& view, const std::string& repository);
+// The number of links in the longest chain that starts, or ends, at the repository.
+int DepthBelow(RowView& view, const std::string& repository);
+int DepthAbove(RowView& view, const std::string& repository);
+
+// These record nothing. Objects that must, and that may, be readable through `repositories`:
+Names RequiredObjects(const RowView& view, const Names& repositories);
+Names PossibleObjects(const RowView& view, const Names& repositories);
+// Adds `object`, if it names one, and all that is reachable from it.
+void AddReachable(const std::string& object, Names* objects);
+
+// Whether the repository is deleted and the store may have purged it by `clock`.
+bool MayBePurged(const Rows& rows, const std::string& repository, absl::Duration clock);
+// All repositories, deleted or not.
+Names RepositoriesIn(const Rows& rows);
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_GRAPH_H_

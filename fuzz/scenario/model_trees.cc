@@ -1,0 +1,135 @@
+#include "fuzz/scenario/model_trees.h"
+
+#include "absl/strings/str_cat.h"
+
+namespace repotxn::scenario {
+namespace {
+
+// Whether each parent of `key` is absent or holds `container`.
+bool CanHaveParents(RowView& view, const std::string& key, const char* container,
+                    const std::string& ignored = "") {
+  for (const std::string& parent : ParentsOf(key)) {
+    const std::string found = view.ReadParent(parent);
+    if (found.empty() || found == container || parent == ignored) continue;
+    view.Read(parent);
+    return false;
+  }
+  return true;
+}
+
+void MakeParents(RowView& view, const std::string& key, const char* container) {
+  for (const std::string& parent : ParentsOf(key)) {
+    if (view.Peek(parent).empty()) view.Ensure(parent, container);
+  }
+}
+
+void ReadParents(RowView& view, const std::string& key) {
+  for (const std::string& parent : ParentsOf(key)) view.ReadParent(parent);
+}
+
+std::string RemoveContainer(RowView& view, const std::string& key) {
+  if (!view.ReadChildren(key + "/").empty()) return "refused";
+  ReadParents(view, key);
+  view.Erase(key);
+  return "ok";
+}
+
+std::string ScanKeys(RowView& view, const Call& call) {
+  const std::string prefix = call.arguments[0] + ":key:";
+  const std::string first = OrEmpty(call.arguments[1]);
+  std::string end = call.arguments[2] == "-" ? "~" : call.arguments[2];
+  Rows found;
+  for (const auto& [key, value] : view.PeekUnder(prefix)) {
+    if (key < first || key >= end) continue;
+    found[key] = value;
+    if (found.size() == std::stoul(call.arguments[3])) end = key + " ";
+  }
+  view.NoteRangeRead(prefix + first, prefix + end);
+  return ListResult(found);
+}
+
+}  // namespace
+
+std::vector<std::string> ParentsOf(const std::string& path) {
+  std::vector<std::string> parents;
+  for (size_t i = 0; i < path.size(); ++i) {
+    if (path[i] == '/') parents.push_back(path.substr(0, i));
+  }
+  return parents;
+}
+
+bool IsPathFree(RowView& view, const std::string& path, const std::string& leaving) {
+  return CanHaveParents(view, "path:" + path, kGroupRow, "path:" + leaving) &&
+         view.Read("path:" + path).empty();
+}
+
+void EnsureGroupsAbove(RowView& view, const std::string& path) {
+  MakeParents(view, "path:" + path, kGroupRow);
+}
+
+std::string ApplyGroupCall(RowView& view, const Call& call) {
+  if (call.arguments[0] == "-") return ListResult(view.ReadChildren("path:"));
+  const std::string key = "path:" + call.arguments[0];
+  if (call.verb == Verb::kEnsureGroup) {
+    if (!CanHaveParents(view, key + "/", kGroupRow)) return "already-exists";
+    MakeParents(view, key + "/", kGroupRow);
+    return "ok";
+  }
+  if (view.Read(key) != kGroupRow) return "not-found";
+  return call.verb == Verb::kListGroup ? ListResult(view.ReadChildren(key + "/"))
+                                       : RemoveContainer(view, key);
+}
+
+std::string ApplyFileCall(RowView& view, const Call& call) {
+  const std::string key = call.arguments[0] + ":file:" + OrEmpty(call.arguments[1]);
+  if (call.verb == Verb::kMakeDirectory) {
+    if (!CanHaveParents(view, key + "/", kDirectoryRow)) return "refused";
+    MakeParents(view, key, kDirectoryRow);
+    view.Ensure(key, kDirectoryRow);
+    return "ok";
+  }
+  const std::string found = view.Read(key);
+  const bool is_file = !found.empty() && found != kDirectoryRow;
+  switch (call.verb) {
+    case Verb::kReadFile:
+      return is_file ? "ok " + found : "not-found";
+    case Verb::kPutFile:
+      if (found == kDirectoryRow || !CanHaveParents(view, key, kDirectoryRow)) return "refused";
+      MakeParents(view, key, kDirectoryRow);
+      view.Put(key, call.arguments[2]);
+      return "ok";
+    case Verb::kRemoveFile:
+      if (!is_file) return "not-found";
+      ReadParents(view, key);
+      view.Erase(key);
+      return "ok";
+    case Verb::kRemoveDirectory:
+      if (found == kDirectoryRow) return RemoveContainer(view, key);
+      view.ReadChildren(key + "/");
+      return is_file ? "refused" : "not-found";
+    default: {
+      std::string result = "ok";
+      for (const auto& row : view.ReadChildren(key.ends_with(':') ? key : key + "/"))
+        absl::StrAppend(&result, " ", row.first);
+      return result;
+    }
+  }
+}
+
+std::string ApplyKeyCall(RowView& view, const Call& call) {
+  const std::string key = call.arguments[0] + ":key:" + call.arguments[1];
+  switch (call.verb) {
+    case Verb::kGetKey:
+      return "ok " + OrDash(view.writes().contains(key) ? view.Peek(key) : view.Read(key));
+    case Verb::kPutKey:
+      view.Put(key, call.arguments[2]);
+      return "ok";
+    case Verb::kDeleteKey:
+      view.Erase(key);
+      return "ok";
+    default:
+      return ScanKeys(view, call);
+  }
+}
+
+}  // namespace repotxn::scenario

@@ -1,0 +1,25 @@
+// The model's rules for files, groups and keys. Each function returns the result of the call.
+#ifndef REPOTXN_FUZZ_SCENARIO_MODEL_TREES_H_
+#define REPOTXN_FUZZ_SCENARIO_MODEL_TREES_H_
+
+#include <string>
+#include <vector>
+
+#include "fuzz/scenario/row_view.h"
+
+namespace repotxn::scenario {
+
+// "a" and "a/b" for "a/b/c".
+std::vector<std::string> ParentsOf(const std::string& path);
+
+// Whether a repository can be placed at `path`. `leaving` is a path that it vacates.
+bool IsPathFree(RowView& view, const std::string& path, const std::string& leaving = "");
+void EnsureGroupsAbove(RowView& view, const std::string& path);
+
+std::string ApplyGroupCall(RowView& view, const Call& call);
+std::string ApplyFileCall(RowView& view, const Call& call);
+std::string ApplyKeyCall(RowView& view, const Call& call);
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_MODEL_TREES_H_

@@ -1,0 +1,26 @@
+// Reads a whole store into rows, through its API or straight from its files.
+#ifndef REPOTXN_FUZZ_SCENARIO_OBSERVER_H_
+#define REPOTXN_FUZZ_SCENARIO_OBSERVER_H_
+
+#include "absl/status/statusor.h"
+#include "fuzz/scenario/history.h"
+#include "fuzz/scenario/vocabulary.h"
+#include "storage/file_system.h"
+#include "txn/store.h"
+
+namespace repotxn::scenario {
+
+absl::StatusOr<Rows> ReadThroughApi(txn::Store& store, const RepositoryNames& names);
+
+// These parse Git's formats themselves, so that they share no mistakes with the library's readers.
+absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const RepositoryNames& names);
+// The "file:" and "ref:" rows of one bare repository.
+absl::StatusOr<Rows> ReadBareRepository(storage::FileSystem& fs,
+                                        const storage::StorePath& directory);
+
+// Has stock Git walk all objects of each live repository in `disk` and verify its indexes.
+absl::Status VerifyWithGit(storage::FileSystem& fs, const Rows& disk);
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_OBSERVER_H_

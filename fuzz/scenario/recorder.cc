@@ -1,0 +1,35 @@
+#include "fuzz/scenario/recorder.h"
+
+#include "absl/strings/str_format.h"
+#include "locks/verdict.h"
+
+namespace repotxn::scenario {
+
+void Recorder::Explain(const std::string& text) {
+  if (is_tracing()) absl::StrAppend(&details_, "        ", names_.Abbreviate(text), "\n");
+}
+
+void Recorder::Explain(const absl::Status& status) {
+  if (!is_tracing() || status.ok()) return;
+  const auto conflict = locks::ConflictDetailOf(status);
+  Explain(conflict ? absl::StrCat("conflict with LSN ", conflict->conflicting_lsn.value(), " on ",
+                                  conflict->key, ": ", conflict->rule_text())
+                   : std::string(status.message()));
+}
+
+void Recorder::Print(const Step& step, const std::string& result) {
+  if (!is_tracing()) return;
+  *trace_ << absl::StrFormat("%3d  %-40s => %s\n", step.line, Format(step), result)
+          << std::exchange(details_, "") << std::flush;
+}
+
+void Recorder::Report(Finding finding) {
+  if (!finding_) finding_ = std::move(finding);
+}
+
+bool Recorder::Require(const absl::Status& status, const std::string& what, int line) {
+  if (!status.ok()) Report({what + " failed", line, names_.Abbreviate(status.ToString())});
+  return status.ok();
+}
+
+}  // namespace repotxn::scenario

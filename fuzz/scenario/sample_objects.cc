@@ -1,0 +1,76 @@
+#include "fuzz/scenario/sample_objects.h"
+
+#include <map>
+
+#include "absl/strings/str_cat.h"
+#include "tests/objects/pack_builder.h"
+
+namespace repotxn::scenario {
+namespace {
+
+std::vector<SampleObject> MakeSamples() {
+  using objects::ObjectType;
+  constexpr const char* kSignature = " A <a@example.org> 1700000000 +0000\n";
+  const std::map<std::string, std::string> parents = {
+      {"c1", ""}, {"c2", "c1"}, {"c3", "c2"}, {"c4", ""}, {"tag", "c2"}};
+  std::map<std::string, testing::PackBuilder> full_packs = {
+      {"", testing::PackBuilder(ObjectFormat::kSha1)}};
+  std::map<std::string, std::string> ids;
+  std::vector<SampleObject> samples;
+  for (const auto& [name, parent] : parents) {
+    SampleObject& sample = samples.emplace_back();
+    testing::PackBuilder thin(ObjectFormat::kSha1);
+    testing::PackBuilder full = full_packs.at(parent);
+    const auto add = [&](ObjectType type, const std::string& content) {
+      full.Add(type, content);
+      const ObjectId oid = thin.Add(type, content);
+      sample.parts.emplace_back(oid.bytes());
+      return oid;
+    };
+    if (name == "tag") {
+      sample.hex =
+          add(ObjectType::kTag, absl::StrCat("object ", ids[parent], "\ntype commit\ntag v\ntagger",
+                                             kSignature, "\nv\n"))
+              .ToHex();
+    } else {
+      const ObjectId blob = add(ObjectType::kBlob, name);
+      const ObjectId tree =
+          add(ObjectType::kTree, absl::StrCat("100644 f", std::string(1, '\0'), blob.bytes()));
+      const std::string link = parent.empty() ? "" : absl::StrCat("parent ", ids[parent], "\n");
+      sample.hex = add(ObjectType::kCommit,
+                       absl::StrCat("tree ", tree.ToHex(), "\n", link, "author", kSignature,
+                                    "committer", kSignature, "\n", name, "\n"))
+                       .ToHex();
+    }
+    sample.name = name;
+    sample.parent = parent;
+    sample.thin_pack = thin.Pack();
+    sample.full_pack = full.Pack();
+    ids[name] = sample.hex;
+    full_packs.emplace(name, full);
+  }
+  return samples;
+}
+
+}  // namespace
+
+const std::vector<SampleObject>& SampleObjects() {
+  static const auto* const samples = new std::vector<SampleObject>(MakeSamples());
+  return *samples;
+}
+
+const SampleObject* FindSample(const std::string& name) {
+  for (const SampleObject& sample : SampleObjects()) {
+    if (sample.name == name) return &sample;
+  }
+  return nullptr;
+}
+
+std::string SampleName(const std::string& hex) {
+  for (const SampleObject& sample : SampleObjects()) {
+    if (sample.hex == hex) return sample.name;
+  }
+  return hex;
+}
+
+}  // namespace repotxn::scenario

@@ -1,0 +1,65 @@
+// Performs and records the steps of a scenario on one open store.
+#ifndef REPOTXN_FUZZ_SCENARIO_SESSION_H_
+#define REPOTXN_FUZZ_SCENARIO_SESSION_H_
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "fuzz/scenario/client.h"
+#include "fuzz/scenario/recorder.h"
+
+namespace repotxn::scenario {
+
+// The transaction ids that a scenario refers to by name. "T1" is the latest id of that slot.
+struct NamedIds {
+  std::map<std::string, TransactionId> ids;
+  std::multiset<TransactionId> used;  // once each time it is begun or asked about
+};
+
+class Session {
+ public:
+  // The arguments must outlive it. Its destruction aborts the open transactions.
+  Session(txn::Store* store, const Disk* disk, Recorder* recorder, NamedIds* ids)
+      : store_(*store), disk_(*disk), recorder_(*recorder), ids_(*ids) {}
+
+  // Returns the result of the step. Steps of one slot must not overlap.
+  std::string Perform(const Step& step);
+
+ private:
+  // One transaction. A pack may be staged for it before it begins.
+  struct Slot {
+    Client client;
+    TransactionId staged_for = {};
+    std::unique_ptr<txn::Transaction> txn = nullptr;
+    TransactionRecord* record = nullptr;
+    std::set<std::string> shown_locks = {};
+  };
+
+  Slot NewSlot() { return {Client(&store_, &disk_, &recorder_.names())}; }
+  std::string PerformInSlot(int number, const Call& call);
+  std::string PerformAlone(const Call& call);
+  std::string PerformOnStore(const Call& call);
+  std::string Begin(int number, const Call& call);
+  std::string Stage(Slot& slot, const Call& call);
+  std::string AskOutcome(const Call& call);
+
+  TransactionRecord* RecordBegin(const txn::Transaction& txn, const Moment& begun);
+  std::string RecordCall(Slot& slot, txn::Transaction& txn, Call call);
+  std::string RecordCommit(TransactionRecord* record, const txn::CommitResult& result, Call call);
+  TransactionId NamedId(const std::string& name);
+  // Where the repository is now; none if it is deleted or not committed yet.
+  std::optional<std::string> CurrentPath(const std::string& repository);
+
+  txn::Store& store_;
+  const Disk& disk_;
+  Recorder& recorder_;
+  NamedIds& ids_;
+  std::map<int, Slot> slots_;
+};
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_SESSION_H_

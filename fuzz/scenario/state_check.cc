@@ -1,0 +1,86 @@
+#include "fuzz/scenario/state_check.h"
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "fuzz/scenario/model_graph.h"
+
+namespace repotxn::scenario {
+namespace {
+
+std::string OwnerOf(const std::string& key) { return key.substr(0, key.find(':')); }
+
+// The rows that the API shows, or that the disk holds outside the metadata store.
+Rows Comparable(Rows rows, bool is_of_disk, const Names& hidden) {
+  std::erase_if(rows, [&](const auto& row) {
+    const std::string& key = row.first;
+    if (!IsVisibleRow(key) || hidden.contains(OwnerOf(key))) return true;
+    if (!is_of_disk) return row.second == kDeletedRow;
+    return key.starts_with("member:") || absl::StrContains(key, ":key:") ||
+           key.ends_with(":repository");
+  });
+  return rows;
+}
+
+std::string DescribeDifference(const Rows& expected, const Rows& found) {
+  Rows both = expected;
+  both.insert(found.begin(), found.end());
+  std::string text;
+  for (const auto& row : both) {
+    const std::string is = RowView(&found).Peek(row.first);
+    const std::string should = RowView(&expected).Peek(row.first);
+    if (is != should)
+      absl::StrAppend(&text, text.empty() ? "" : "; ", row.first, " is ", OrDash(is), ", expected ",
+                      OrDash(should));
+  }
+  return text;
+}
+
+std::optional<Finding> CheckObjects(const Rows& rows, const Observation& observation,
+                                    const Names& purged) {
+  RowView model(&rows);
+  const RowView disk(&observation.rows);
+  for (const std::string& repository : RepositoriesIn(rows)) {
+    const Names chain = ChainOf(model, repository);
+    if (absl::c_any_of(chain, [&](const std::string& each) { return purged.contains(each); }))
+      continue;
+    // What is on disk must be complete too, reachable or not: a later push may build on it.
+    Names required = RequiredObjects(model, {repository});
+    required.merge(RequiredObjects(disk, {repository}));
+    const Names present = PossibleObjects(disk, chain);
+    for (const std::string& object : required) {
+      if (!present.contains(object))
+        return Finding{
+            "lost object", observation.line,
+            absl::StrCat(repository, " needs ", object, ", which is in no pack on its chain")};
+    }
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+bool IsVisibleRow(const std::string& key) {
+  const absl::string_view rest = absl::string_view(key).substr(key.find(':'));
+  return key.starts_with("path:") || key.starts_with("member:") || rest == ":repository" ||
+         rest == ":pools" || absl::StartsWith(rest, ":file:") || absl::StartsWith(rest, ":ref:") ||
+         absl::StartsWith(rest, ":key:");
+}
+
+std::optional<Finding> CheckObservation(const Rows& model, const Observation& observation) {
+  Names hidden;
+  for (const std::string& repository : RepositoriesIn(model)) {
+    const std::string row = repository + ":repository";
+    if (observation.rows.contains(row) || model.at(row) != kDeletedRow) continue;
+    if (!observation.is_of_disk || MayBePurged(model, repository, observation.at.clock))
+      hidden.insert(repository);
+  }
+  const Rows expected = Comparable(model, observation.is_of_disk, hidden);
+  const Rows found = Comparable(observation.rows, observation.is_of_disk, {});
+  if (expected != found)
+    return Finding{observation.is_of_disk ? "wrong files on disk" : "wrong state", observation.line,
+                   DescribeDifference(expected, found)};
+  return observation.is_of_disk ? CheckObjects(model, observation, hidden) : std::nullopt;
+}
+
+}  // namespace repotxn::scenario

@@ -1,0 +1,45 @@
+// Translates between the words of a scenario and the values of the library.
+#ifndef REPOTXN_FUZZ_SCENARIO_VOCABULARY_H_
+#define REPOTXN_FUZZ_SCENARIO_VOCABULARY_H_
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "refs/ref_value.h"
+#include "txn/transaction.h"
+
+namespace repotxn::scenario {
+
+class RepositoryNames {
+ public:
+  // Makes `letter` stand for `id`, and returns the repository's name.
+  std::string Bind(const std::string& letter, const RepositoryId& id);
+  // The name of the repository that `letter` stands for now.
+  std::optional<std::string> Resolve(const std::string& letter) const;
+  const RepositoryId& IdOf(const std::string& name) const { return ids_.at(name); }
+  // An unknown id is returned in hex.
+  std::string NameOf(const RepositoryId& id) const;
+  std::vector<std::string> NamesOf(const std::vector<RepositoryId>& ids) const;
+  // `text` with each known id replaced by its name.
+  std::string Abbreviate(std::string text) const;
+  txn::KeySpace SpaceOf(const std::string& name) const;
+
+ private:
+  std::map<std::string, std::string> by_letter_;
+  std::map<std::string, RepositoryId> ids_;
+  std::map<RepositoryId, std::string> names_;
+};
+
+txn::FileValue FileOf(const std::string& word);
+std::string WordOf(const txn::FileValue& file);
+refs::RefValue RefValueOf(const std::string& word);
+std::string WordOf(const refs::RefValue& value);
+// "ok", "not-found", "aborted" and so on; an unexpected status in full.
+std::string WordOf(const absl::Status& status);
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_VOCABULARY_H_
