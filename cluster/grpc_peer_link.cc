@@ -12,8 +12,8 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/peer.grpc.pb.h"
 #include "cluster/pem.h"
-#include "cluster/port_probe.h"
 #include "storage/address_probe.h"
+#include "storage/port_probe.h"
 #include "storage/status_macros.h"
 #include "storage/sync.h"
 #include "wal/peer_handlers.h"
@@ -217,7 +217,7 @@ class GrpcPeerLink::Impl {
       : name_(options.name), is_proved_(!options.certificates.is_empty()), answering_(name_, is_proved_) {}
 
   absl::Status Listen(const Options& options, const Certificates& pem) {
-    if (ProbePort(options.listen_address) == PortState::kInUse) {
+    if (storage::ProbePort(options.listen_address) == storage::PortState::kInUse) {
       return absl::UnavailableError(
           absl::StrCat("cannot listen on ", options.listen_address, ": the address is already in use"));
     }

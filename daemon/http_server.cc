@@ -12,9 +12,9 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "cluster/port_probe.h"
 #include "daemon/elastic_pool.h"
 #include "daemon/http_exchange.h"
+#include "storage/port_probe.h"
 #include "storage/sync.h"
 
 namespace repotxn::daemon {
@@ -191,8 +191,8 @@ void HttpServer::Impl::Configure() {
 absl::Status HttpServer::Impl::Start() {
   Configure();
   const std::string failure = absl::StrCat("cannot listen on port ", options_.port, " of ", options_.host);
-  const cluster::PortState state = cluster::ProbePort(absl::StrCat(options_.host, ":", options_.port));
-  if (state == cluster::PortState::kInUse) {
+  const storage::PortState state = storage::ProbePort(absl::StrCat(options_.host, ":", options_.port));
+  if (state == storage::PortState::kInUse) {
     return absl::UnavailableError(absl::StrCat(failure, ": the address is already in use"));
   }
   server_.set_socket_options([this, state](socket_t socket) {
@@ -200,7 +200,7 @@ absl::Status HttpServer::Impl::Start() {
     ::setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
     // SO_REUSEPORT, the library's default, lets two servers share a port. It is needed only to take
     // over from a stopped server that used that default, as the first release does.
-    if (state == cluster::PortState::kLingering) ::setsockopt(socket, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
+    if (state == storage::PortState::kLingering) ::setsockopt(socket, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
     listen_socket_ = socket;
   });
   bool is_bound = false;

@@ -390,7 +390,7 @@ std::string ModelTransaction::SetRef(const Context& c, const std::string& value,
   for (int hops = 0; IsSymbolic(view_.Read(refs + name)) && !expected && !IsSymbolic(value);
        ++hops) {
     if (hops == kSymbolicHopsMax) return "refused";
-    name = view_.Peek(refs + name);
+    name = view_.Peek(absl::StrCat(refs, name));
   }
   if (value == name || (name == "HEAD" && value.empty())) return "invalid";
   if (FindSample(value) != nullptr) {

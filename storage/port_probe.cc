@@ -1,4 +1,4 @@
-#include "cluster/port_probe.h"
+#include "storage/port_probe.h"
 
 #include <netdb.h>
 #include <sys/socket.h>
@@ -12,10 +12,10 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/strip.h"
 
-namespace repotxn::cluster {
+namespace repotxn::storage {
 namespace {
 
-PortState ProbeAddress(const addrinfo& address) {
+PortState StateOfAddress(const addrinfo& address) {
   const int probe = ::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (probe < 0) return PortState::kFree;
   const auto close_probe = absl::MakeCleanup([probe] { ::close(probe); });
@@ -47,10 +47,10 @@ PortState ProbePort(absl::string_view host_and_port) {
   if (::getaddrinfo(host.c_str(), port.c_str(), &hints, &addresses) != 0) return PortState::kFree;
   PortState state = PortState::kFree;
   for (const addrinfo* address = addresses; address != nullptr; address = address->ai_next) {
-    state = std::max(state, ProbeAddress(*address));
+    state = std::max(state, StateOfAddress(*address));
   }
   ::freeaddrinfo(addresses);
   return state;
 }
 
-}  // namespace repotxn::cluster
+}  // namespace repotxn::storage

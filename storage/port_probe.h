@@ -4,14 +4,14 @@
 // this check, two servers could answer at "localhost:8470", one over IPv4 and one over IPv6.
 //
 // Thread-safe.
-#ifndef REPOTXN_CLUSTER_PORT_PROBE_H_
-#define REPOTXN_CLUSTER_PORT_PROBE_H_
+#ifndef REPOTXN_STORAGE_PORT_PROBE_H_
+#define REPOTXN_STORAGE_PORT_PROBE_H_
 
 #include <cstdint>
 
 #include "absl/strings/string_view.h"
 
-namespace repotxn::cluster {
+namespace repotxn::storage {
 
 // Ordered from least to most restrictive.
 enum class PortState : uint8_t {
@@ -26,6 +26,6 @@ enum class PortState : uint8_t {
 // malformed or not local counts as free; the caller's own bind reports that error.
 PortState ProbePort(absl::string_view host_and_port);
 
-}  // namespace repotxn::cluster
+}  // namespace repotxn::storage
 
-#endif  // REPOTXN_CLUSTER_PORT_PROBE_H_
+#endif  // REPOTXN_STORAGE_PORT_PROBE_H_
