@@ -100,7 +100,7 @@ absl::Status StoreCore::RunBackgroundWork() {
   TrimToOldestReader();
   EndOldestTransactionsBeyondBounds();
   CloseUnusedRepositories();
-  REPOTXN_RETURN_IF_ERROR(empty_commits_.Flush(*metadata_, kEmptyCommitsBufferedMax));
+  REPOTXN_RETURN_IF_ERROR(empty_commits_.Flush(*metadata_, kEmptyCommitsBufferedMax, clock()->Now()));
   REPOTXN_RETURN_IF_ERROR(PurgeRemoved());
   if (queue_->poison().ok()) REPOTXN_RETURN_IF_ERROR(TrimBehindConsumers());
   if (!owes && CheckpointIsDue()) REPOTXN_RETURN_IF_ERROR(Checkpoint());
@@ -228,7 +228,7 @@ absl::Status StoreCore::Checkpoint() {
   // Before the sync: who is not among them is on disk, and durable with it.
   std::set<RepositoryId> set_aside;
   const storage::MetadataBatch set_aside_rows = SetAsideRows(behind, position.lsn, &set_aside);
-  REPOTXN_RETURN_IF_ERROR(empty_commits_.Flush(*metadata_, 1));
+  REPOTXN_RETURN_IF_ERROR(empty_commits_.Flush(*metadata_, 1, clock()->Now()));
   REPOTXN_RETURN_IF_ERROR(ForgetOldOutcomes());
   // The log reaches what is about to be called applied.
   REPOTXN_RETURN_IF_ERROR(WriteOwnLog(replica_.get(), committer_.get()));

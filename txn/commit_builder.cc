@@ -377,9 +377,20 @@ absl::Status StoreCore::ExtendSnapshot(StagedChanges* changes) {
     registry_->Leave(extended);
     return checked;
   }
-  registry_->Move(changes->life.get(), extended);
-  changes->snapshot_lsn = extended;
+  MoveSnapshot(changes, extended);
   return absl::OkStatus();
+}
+
+void StoreCore::MoveSnapshot(StagedChanges* changes, wal::Lsn entered) {
+  // A capture is validated from the LSN of its directories, so the history since then has to stay.
+  const bool awaits_capture = std::any_of(changes->write_snapshots.begin(), changes->write_snapshots.end(),
+                                          [](const auto& directories) { return !directories->is_captured(); });
+  if (awaits_capture) {
+    registry_->Leave(entered);
+  } else {
+    registry_->Move(changes->life.get(), entered);
+  }
+  changes->snapshot_lsn = entered;
 }
 
 void StoreCore::AwaitPackMerge(const EntryEffects& effects, const storage::WaitLimit& limit) {

@@ -21,6 +21,14 @@ void StageRemoval(StagedRepository* repository, const std::string& path) {
   repository->operations.push_back(std::move(removal));
 }
 
+// Takes back what the transaction has staged of the multi-pack-index, or of the commit-graph.
+void UnstageIndex(StagedRepository* repository, bool of_packs) {
+  std::erase_if(repository->operations, [of_packs](const wal::Operation& operation) {
+    const auto* const derived = std::get_if<wal::ReplaceDerived>(&operation);
+    return derived != nullptr && IsOfPackIndex(derived->path) == of_packs;
+  });
+}
+
 // Whether the multi-pack-index names one of the packs, or nobody can tell.
 absl::StatusOr<bool> NamesOneOf(storage::FileSystem& fs, const RepositoryState& live,
                                 const std::set<std::string>& packs) {
@@ -55,6 +63,7 @@ absl::Status StageDropOfPackIndexes(StagedChanges* changes, StagedRepository* re
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> there, objects::ListDerivedFiles(fs, live.directory()));
   DeclareDerivedRead(changes, repository->id, objects::kMultiPackIndex, there);
   REPOTXN_ASSIGN_OR_RETURN(const bool is_stale, NamesOneOf(fs, live, removed_packs));
+  if (!removed_packs.empty() || is_stale) UnstageIndex(repository, /*of_packs=*/true);
   if (!is_stale) return absl::OkStatus();
   for (const std::string& path : there) {
     if (IsOfPackIndex(path)) StageRemoval(repository, path);
@@ -67,6 +76,7 @@ absl::Status StageDropOfCommitGraph(StagedChanges* changes, StagedRepository* re
       const std::vector<std::string> there,
       objects::ListDerivedFiles(*changes->core->file_system(), repository->live->directory()));
   DeclareDerivedRead(changes, repository->id, objects::kCommitGraph, there);
+  UnstageIndex(repository, /*of_packs=*/false);
   for (const std::string& path : there) {
     if (!IsOfPackIndex(path)) StageRemoval(repository, path);
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "absl/strings/strip.h"
 #include "storage/status_macros.h"
 #include "txn/catalogue.h"
 #include "txn/transaction_id.h"
@@ -19,7 +20,8 @@ bool EmptyCommits::IsBuffered(const TransactionId& id) const {
   return buffered_.contains(id);
 }
 
-absl::Status EmptyCommits::Flush(storage::MetadataStore& metadata, size_t count_min) {
+absl::Status EmptyCommits::Flush(storage::MetadataStore& metadata, size_t count_min,
+                                 absl::Time now) {
   std::vector<TransactionId> ids;
   {
     const storage::MutexLock lock(&mutex_);
@@ -29,8 +31,7 @@ absl::Status EmptyCommits::Flush(storage::MetadataStore& metadata, size_t count_
   std::sort(ids.begin(), ids.end());
   storage::MetadataBatch batch;
   for (const TransactionId& id : ids)
-    batch.Put(TransactionKey(id),
-              WithVersion(wal::Lsn::Zero(), Encode(OutcomeRow{DrawnAt(id), id, ""})));
+    batch.Put(TransactionKey(id), WithVersion(wal::Lsn::Zero(), Encode(OutcomeRow{now, id, ""})));
   REPOTXN_RETURN_IF_ERROR(metadata.Write(batch, storage::MetadataSync::kUnsynced));
   const storage::MutexLock lock(&mutex_);
   for (const TransactionId& id : ids) buffered_.erase(id);
@@ -47,18 +48,22 @@ absl::Status EmptyCommits::Expire(storage::MetadataStore& metadata, absl::Time o
     position = expired_below_;
   }
   const std::string no_lsn = WithVersion(wal::Lsn::Zero(), "");
+  const TransactionId start = position;
   int rows = 0;
   REPOTXN_RETURN_IF_ERROR(metadata.Scan(TransactionKey(position), storage::PrefixEnd("t/"),
                                         [&](absl::string_view key, absl::string_view value) {
                                           const auto id = TransactionId::FromBytes(key.substr(2));
                                           if (!id.ok() || DrawnAt(*id) >= oldest) return false;
-                                          if (value.substr(0, no_lsn.size()) == no_lsn)
+                                          if (absl::ConsumePrefix(&value, no_lsn)) {
+                                            const auto row = DecodeOutcomeRow(value);
+                                            if (row.ok() && row->created_at >= oldest) return false;
                                             batch->Delete(key);
+                                          }
                                           position = *id;
                                           return ++rows < kRowsMax;
                                         }));
   const storage::MutexLock lock(&mutex_);
-  expired_below_ = position;
+  if (expired_below_ == start) expired_below_ = position;
   return absl::OkStatus();
 }
 

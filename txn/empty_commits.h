@@ -24,8 +24,8 @@ class EmptyCommits {
   bool IsBuffered(const TransactionId& id) const;
 
   // Writes the buffered ids, unsynced, if there are at least `count_min`.
-  absl::Status Flush(storage::MetadataStore& metadata, size_t count_min);
-  // Adds deletions of the rows of ids drawn before `oldest` to `batch`.
+  absl::Status Flush(storage::MetadataStore& metadata, size_t count_min, absl::Time now);
+  // Adds deletions of the rows written before `oldest` to `batch`.
   absl::Status Expire(storage::MetadataStore& metadata, absl::Time oldest,
                       storage::MetadataBatch* batch);
 

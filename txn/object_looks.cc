@@ -200,24 +200,13 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   };
   storage::FileSystem& fs = *core_->file_system();
   for (StagedObjects* staging : stagings) {
-    REPOTXN_ASSIGN_OR_RETURN(const objects::ShallowCommits shallow,
-                             objects::ReadShallow(fs, staging->directory(), staging->format()));
-    objects::RecentIds recent;
-    REPOTXN_RETURN_IF_ERROR(objects::VisitPackLinks(
-        fs, staging->directory() / objects::kPackDirectory, staging->pack_name(), staging->format(), shallow,
-        [&](const ObjectId&, objects::ObjectType, absl::Span<const ObjectId> links) -> absl::Status {
-          for (const ObjectId& link : links) {
-            if (!recent.Insert(link)) continue;
-            REPOTXN_ASSIGN_OR_RETURN(const bool is_there, exists(link));
-            if (is_there) continue;
-            // What this transaction has packed itself it packs anew.
-            if (staging != repository->objects.get()) return Gone(link);
-            return objects::WithDetail(
-                absl::FailedPreconditionError("an object that the pack builds on was removed meanwhile; send it again with it"),
-                "oid", link.ToHex());
-          }
-          return absl::OkStatus();
-        }));
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, *staging, *objects));
+    if (!missing) continue;
+    // What this transaction has packed itself it packs anew.
+    if (staging != repository->objects.get()) return Gone(*missing);
+    return objects::WithDetail(
+        absl::FailedPreconditionError("an object that the pack builds on was removed meanwhile; send it again with it"),
+        "oid", missing->ToHex());
   }
   std::vector<ObjectId> needed = tips;
   needed.insert(needed.end(), repository->needed_objects.begin(), repository->needed_objects.end());

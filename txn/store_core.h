@@ -87,6 +87,8 @@ class StoreCore {
   // kAborted with the conflict when something that the transaction read or staged was written after its snapshot.
   absl::Status Validate(const StagedChanges& changes);
   absl::Status ExtendSnapshot(StagedChanges* changes);
+  // Makes `entered`, from SnapshotRegistry::Enter(), the snapshot of the transaction.
+  void MoveSnapshot(StagedChanges* changes, wal::Lsn entered);
   // kAborted with the conflict when something of `reads` was written after `since`, a snapshot in use.
   absl::Status CheckReadsSince(const locks::DeclaredReads& reads, wal::Lsn since);
   // The live repository with this id at `at`; kNotFound.

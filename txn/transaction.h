@@ -204,9 +204,6 @@ class Transaction {
   // holds at least twice as many objects as all smaller ones together, or all. Git children run; meets no push, whichever
   // comes first, only another removal of the same packs. Nothing to merge: no change.
   //
-  // A transaction can stage only one of MergePacks(), RepackObjects() and WriteDerivedIndexes() per repository; a second
-  // one is kFailedPrecondition.
-  //
   // A pack with a `.keep` file stays as it is; a multi-pack-index that names a removed pack goes in the same entry.
   //
   // Errors: kFailedPrecondition the repository is created by the same transaction, or a file of a later Git that names packs
@@ -227,6 +224,7 @@ class Transaction {
   // children run, and the transaction's snapshot moves forward to the packs that are there; what is pushed after that is
   // covered the next time, and a concurrent removal of a pack aborts it. A repository that borrows has neither
   // commit-graph nor bitmap, Git reads its pool's; a shallow one has none either. A pool without refs has no bitmap.
+  // Changes nothing if the transaction has removed packs of the repository: commit a merge or repack first.
   //
   // Errors: kAborted something that was read has changed; kFailedPrecondition the repository is created by the same
   // transaction; kDataLoss a missing or damaged object.
@@ -272,7 +270,7 @@ class Transaction {
   // Objects. Existence of an object is a dependency checked again at commit; absence is a hint.
   absl::StatusOr<bool> ObjectExists(const RepositoryId& id, const ObjectId& oid);
   // Adds the sealed pack of `staging` (kept alive by the caller until the outcome is known; may be given again to a
-  // replay of the body). A staging without a pack adds nothing.
+  // replay of the body). A staging without a pack adds nothing. kFailedPrecondition: the repository has a staged pack already.
   absl::Status AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging);
 
   // Runs `action` at most once in a call of Store::Run, however often the body is played again, and gives the same

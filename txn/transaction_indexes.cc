@@ -24,13 +24,37 @@
 #include "txn/visible_objects.h"
 
 namespace repotxn::txn {
+namespace {
+
+// What the repository has once its staged operations are applied.
+absl::StatusOr<DerivedIndexes> IndexesAfter(storage::FileSystem& fs, const StagedRepository& repository) {
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> paths, objects::ListDerivedFiles(fs, repository.live->directory()));
+  for (const wal::Operation& operation : repository.operations) {
+    const auto* const derived = std::get_if<wal::ReplaceDerived>(&operation);
+    if (derived == nullptr) continue;
+    std::erase(paths, derived->path);
+    if (!derived->remove) paths.push_back(derived->path);
+  }
+  DerivedIndexes indexes;
+  for (const std::string& path : paths) {
+    indexes.has_commit_graph |= path == objects::kCommitGraph || path == objects::kCommitGraphChain;
+    indexes.has_multi_pack_index |= path == objects::kMultiPackIndex;
+    indexes.has_bitmap |= path.ends_with(".bitmap");
+  }
+  return indexes;
+}
+
+}  // namespace
 absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const RepositoryId& id) {
   const ActiveCall call(changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
-  REPOTXN_RETURN_IF_ERROR(CheckNoMaintenance(*repository));
+  // Git would index the committed packs, which this transaction removes or has indexed already.
+  if (repository->removes_packs() || repository->has_operation<wal::ReplaceDerived>()) {
+    return IndexesAfter(*changes_->core->file_system(), *repository);
+  }
   StoreCore& core = *changes_->core;
   // From here on what is there stays, removed or not.
   REPOTXN_ASSIGN_OR_RETURN(const auto staged, core.StageObjectsOf(changes_->id, live, live->format()));

@@ -91,11 +91,6 @@ void StagePath(const RepositoryPath& path, const RepositoryId& id, StagedChanges
   changes->paths[path.text()] = PathRow{id};
 }
 
-absl::Status CheckNoMaintenance(const StagedRepository& repository) {
-  if (!repository.removes_packs() && !repository.has_operation<wal::ReplaceDerived>()) return absl::OkStatus();
-  return absl::FailedPreconditionError("transaction already rewrites the packs or indexes of the repository: commit it first");
-}
-
 absl::Status CopyShallow(Transaction& transaction, const RepositoryId& from, const RepositoryId& to) {
   absl::StatusOr<FileValue> shallow = transaction.ReadFile(from, "shallow");
   if (absl::IsNotFound(shallow.status())) return absl::OkStatus();

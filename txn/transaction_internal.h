@@ -56,10 +56,6 @@ absl::Status CheckPathIsFree(StagedChanges* changes, const RepositoryPath& path)
 // Gives `path` to a repository: it, and its ancestors as groups.
 void StagePath(const RepositoryPath& path, const RepositoryId& id, StagedChanges* changes);
 
-// kFailedPrecondition when a merge, a repack or new indexes are staged for the repository. Each of them starts from the
-// committed packs and indexes, so a second one would not see the first.
-absl::Status CheckNoMaintenance(const StagedRepository& repository);
-
 // Who begins with the objects of `from` begins where its history is cut.
 absl::Status CopyShallow(Transaction& transaction, const RepositoryId& from, const RepositoryId& to);
 

@@ -12,6 +12,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "objects/error_detail.h"
 #include "objects/object_set.h"
 #include "objects/pack_copy.h"
 #include "objects/pack_index.h"
@@ -114,6 +115,17 @@ absl::Status StagePooledPacks(StagedChanges* changes, const RepositoryId& member
   return absl::OkStatus();
 }
 
+// A pushed pack may build on objects that the member has lost since it was indexed. The commit checks it for the member, who can
+// get them back meanwhile; the pool cannot.
+absl::Status CheckPushedPackInPool(StagedChanges* changes, const StagedObjects& pushed, const StagedRepository& pool) {
+  storage::FileSystem& fs = *changes->core->file_system();
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(changes, pool));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, pushed, *lookup));
+  if (!missing) return absl::OkStatus();
+  return objects::WithDetail(absl::FailedPreconditionError("an object that the staged pack builds on is missing"), "oid",
+                             missing->ToHex());
+}
+
 }  // namespace
 
 absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const PackMergeOptions& options) {
@@ -122,7 +134,7 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
-  REPOTXN_RETURN_IF_ERROR(CheckNoMaintenance(*repository));
+  if (repository->removes_packs()) return absl::FailedPreconditionError("transaction packs a repository anew already");
   storage::FileSystem* const fs = changes_->core->file_system();
   // Whatever was there at the snapshot stays until this transaction ends; what was added since waits for the next [hard
   // case A7].
@@ -200,6 +212,7 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
         objects::PackObjects(*fs, staged->directory(), loose_ids, PackingOptions(*changes_->core, live->format(), changes_->limit)));
     REPOTXN_RETURN_IF_ERROR(StagePacked(loose, std::move(staged), &pool));
   }
+  if (borrower->objects != nullptr) REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(changes_.get(), *borrower->objects, pool));
   REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, member, id));
   REPOTXN_RETURN_IF_ERROR(LinkAlternate(member, id));
   std::move(undo).Cancel();

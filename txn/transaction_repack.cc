@@ -65,7 +65,6 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
-  REPOTXN_RETURN_IF_ERROR(CheckNoMaintenance(*repository));
   // One: what a second one relies on may be what the first one gives up.
   for (const auto& [other, staged] : changes_->repositories) {
     if (staged.removes_packs() || !staged.given_up_objects.empty()) {

@@ -3,6 +3,9 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "objects/object_set.h"
+#include "objects/pack_links.h"
+#include "objects/pack_list.h"
 #include "storage/status_macros.h"
 #include "txn/layout.h"
 #include "txn/link_graph.h"
@@ -101,6 +104,31 @@ absl::StatusOr<Lookup> ObjectsOf(StagedChanges* changes, const StagedRepository&
   for (const RepositoryId& id : chain)
     lookup = WithStagedPacks(std::move(lookup), changes->Find(id));
   return lookup;
+}
+
+absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
+                                                        const StagedObjects& staging,
+                                                        objects::ObjectLookup& lookup) {
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ShallowCommits shallow,
+                           objects::ReadShallow(fs, staging.directory(), staging.format()));
+  objects::RecentIds recent;
+  std::optional<ObjectId> missing;
+  const auto visit = [&](const ObjectId&, objects::ObjectType,
+                         absl::Span<const ObjectId> links) -> absl::Status {
+    for (const ObjectId& link : links) {
+      if (!recent.Insert(link)) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(link));
+      if (exists) continue;
+      missing = link;
+      return absl::CancelledError();  // ends the walk
+    }
+    return absl::OkStatus();
+  };
+  const absl::Status walked =
+      objects::VisitPackLinks(fs, staging.directory() / objects::kPackDirectory,
+                              staging.pack_name(), staging.format(), shallow, visit);
+  if (!missing) REPOTXN_RETURN_IF_ERROR(walked);
+  return missing;
 }
 
 objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(const StagedChanges& changes) {

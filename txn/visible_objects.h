@@ -4,6 +4,7 @@
 #define REPOTXN_TXN_VISIBLE_OBJECTS_H_
 
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -23,6 +24,11 @@ absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
 // A lookup over the repository and all that it borrows from. Null: only the empty tree exists.
 absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> ObjectsOf(
     StagedChanges* changes, const StagedRepository& repository);
+
+// An object that the staged pack refers to and `lookup` does not have, if there is one.
+absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
+                                                        const StagedObjects& staging,
+                                                        objects::ObjectLookup& lookup);
 
 // Hides only the packs that were removed at or before the snapshot. Later removals leave their
 // files in place while the transaction is open, so a listing misses no object of the snapshot.

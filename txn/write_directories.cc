@@ -124,8 +124,7 @@ absl::Status WriteDirectories::LinkAtOneLsn(StagedChanges* changes) {
     registry->Leave(target);
     return linked;
   }
-  registry->Move(changes->life.get(), target);
-  changes->snapshot_lsn = target;
+  core_->MoveSnapshot(changes, target);
   lsn_ = target;
   return absl::OkStatus();
 }

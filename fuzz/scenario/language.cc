@@ -21,6 +21,11 @@ namespace {
 constexpr std::array<absl::string_view, kPausePoints> kPauseNames = {
     "any",     "latch",    "partition", "log",  "publish",
     "overlay", "registry", "metadata",  "leaf", "disk"};
+constexpr absl::string_view kResults[] = {
+    "ok",        "committed",      "aborted",       "not-found", "already-exists",
+    "refused",   "missing-object", "invalid",       "read-only", "expired",
+    "duplicate", "fenced",         "not-committed", "pending",   "unknown",
+    "skipped"};
 constexpr size_t kNameBytesMax = 64;
 
 bool IsWord(absl::string_view word) {
@@ -112,7 +117,9 @@ absl::Status CheckStep(const Step& step) {
       info.is_call() || (step.slot != 0) == (info.kind == VerbKind::kControl);
   if (!has_right_slot || step.arguments.size() != info.arguments.size() ||
       (step.pause.count > 0 && !info.can_pause())) {
-    return Unexpected("step", Format(step), info.Usage());
+    return Unexpected(
+        "step", Format(step),
+        info.Usage() + (info.kind == VerbKind::kControl ? ", where Tn is T1 to T4" : ""));
   }
   for (size_t i = 0; i < info.arguments.size(); ++i) {
     if (IsValid(info.arguments[i], step.arguments[i])) continue;
@@ -129,6 +136,8 @@ absl::StatusOr<Step> ParseStep(std::vector<std::string> words) {
   if (const auto arrow = absl::c_find(words, "=>"); arrow != words.end()) {
     step.expected = absl::StrJoin(arrow + 1, words.end(), " ");
     if (step.expected.empty()) return absl::InvalidArgumentError("expected a result after =>");
+    if (!absl::c_linear_search(kResults, arrow[1]))
+      return Unexpected("result", arrow[1], "one of " + absl::StrJoin(kResults, ", "));
     words.erase(arrow, words.end());
   }
   if (!words.empty() && words.back()[0] == '@') {
@@ -191,7 +200,7 @@ const ArgumentInfo& InfoOf(Argument argument) {
       {"whole|command", nullptr, {"whole", "command"}},
       {"ID", kWordText, {"i", "j", "T1", "T2"}},
       {"REQUEST", kWordText, {"q", "r"}},
-      {"DURATION", "a duration of at most 1000h, such as 90s or 2h", {"2h", "1m", "13h", "25h"}},
+      {"DURATION", "a number with the unit s, m or h, up to 1000h", {"2h", "1m", "13h", "25h"}},
       {"lose|keep|SEED",
        "lose, keep or a number from 1",
        {"lose", "keep", "1", "2", "3", "4", "5", "6"}},

@@ -5,6 +5,7 @@
 #include <sstream>
 
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_join.h"
 #include "fuzz/scenario/generator.h"
 #include "fuzz/scenario/minimizer.h"
 #include "fuzz/scenario/runner.h"
@@ -21,7 +22,8 @@ constexpr const char* kUsage = R"(usage: repotxn-scenario COMMAND
   explore SEED COUNT [--git] check COUNT random scenarios, from SEED on
   operations                 list the operations
 
-FILE may be - for standard input. --git includes the operations that need a Git process.
+SEED and COUNT are numbers. FILE may be - for standard input.
+--git includes the operations that need a Git process.
 REPOTXN_PLANT=NAME turns a planted bug on. Exit status: 0 success, 1 finding, 2 bad input.
 )";
 
@@ -47,8 +49,14 @@ int RunCommand(const Scenario& scenario) {
   // Deriving locks for the trace warms caches and renews leases, so the verdict comes from a run
   // without it.
   const auto traced = RunScenario(scenario, &std::cout).finding;
-  const auto plain = RunScenario(scenario).finding;
+  const auto [plain, paused_lines, skipped_steps] = RunScenario(scenario);
   if (!plain && !traced) {
+    if (skipped_steps > 0) std::cout << "note: " << skipped_steps << " steps were skipped\n";
+    for (const Step& step : scenario) {
+      if (step.pause.count == 0 || step.verb == Verb::kResume || paused_lines.contains(step.line))
+        continue;
+      std::cout << "note: line " << step.line << " ended before it reached its pause\n";
+    }
     std::cout << "OK: the store agrees with the serial model\n";
     return 0;
   }
@@ -101,7 +109,7 @@ int Main(std::vector<std::string> words) {
     for (const VerbInfo& info : AllVerbs())
       std::cout << info.Usage() << (info.needs_git ? "  (needs Git)\n" : "\n");
   } else {
-    return Fail(absl::StrCat("invalid arguments\n", kUsage));
+    return Fail(absl::StrCat("invalid arguments \"", absl::StrJoin(words, " "), "\"\n", kUsage));
   }
   return 0;
 }

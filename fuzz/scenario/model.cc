@@ -277,6 +277,7 @@ std::string ModelTransaction::Fork(const Context& c) {
 std::string ModelTransaction::Pool(const Context& c) {
   if (IsCreatedHere(c[0]) || !PoolsOf(view_, c[0]).empty()) return "refused";
   if (!IsPathFree(view_, c[2])) return "already-exists";
+  if (c.call.result == "missing-object" && has_thin_pack_) return c.call.result;
   if (DepthAbove(view_, c[0]) == kChainLinksMax) return "refused";
   Rows objects = view_.PeekUnder(c[0] + ":object:");
   if (c.check != ObjectCheck::kExact) {
@@ -342,7 +343,8 @@ std::string ModelTransaction::Maintain(const Context& c) {
   view_.Read(c[0] + ":rewritten");
   view_.Read(c[0] + ":indexed");
   // Whether two tasks exclude each other depends on the layout of the packs, which is not modelled.
-  if (has_maintained_ && c.call.result == "refused") return "refused";
+  if (has_maintained_ && c.call.verb != Verb::kWriteIndexes && c.call.result == "refused")
+    return "refused";
   has_maintained_ = true;
   if (c.call.verb == Verb::kRepack) {
     Repack(c);

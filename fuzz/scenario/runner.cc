@@ -4,7 +4,9 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <iostream>
 
+#include "absl/strings/match.h"
 #include "fuzz/scenario/checker.h"
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/scheduler.h"
@@ -56,7 +58,8 @@ class Runner {
     line_ = 0;
     if (store_ != nullptr) Finish();
     // A violation of the model explains a failed call better than the other way round.
-    return {violation_ ? violation_ : recorder_.finding(), paused_lines_};
+    result_.finding = violation_ ? violation_ : recorder_.finding();
+    return result_;
   }
 
  private:
@@ -88,7 +91,7 @@ class Runner {
     const bool was_idle = scheduler_.is_idle();
     if (!scheduler_.Start(LaneOf(step), step.pause,
                           [this, &step] { Conclude(step, session_->Perform(step)); })) {
-      paused_lines_.insert(step.line);
+      result_.paused_lines.insert(step.line);
       recorder_.Print(step, "(paused)");
     } else if (step.verb == Verb::kMaterialize && was_idle) {
       ObserveDisk(store_->committed_lsn().value());
@@ -97,6 +100,7 @@ class Runner {
 
   void Conclude(const Step& step, const std::string& result) {
     recorder_.Print(step, result);
+    if (result == kSkipped) ++result_.skipped_steps;
     if (step.expected.empty() || step.expected == result) return;
     recorder_.Report({absl::StrCat("unexpected result \"", result, "\""), step.line,
                       absl::StrCat("the scenario expects \"", step.expected, "\"")});
@@ -190,7 +194,7 @@ class Runner {
   std::optional<Session> session_;
   std::optional<Finding> violation_;
   int line_ = 0;
-  std::set<int> paused_lines_;
+  RunResult result_;
   bool has_crashed_ = false;
 };
 
@@ -211,9 +215,14 @@ void InitializeProcess() {
   storage::TrustLockOrder();
   umask(022);
   if (access("/dev/shm", W_OK) == 0) setenv("TMPDIR", "/dev/shm", /*overwrite=*/0);
-  if (const char* const name = std::getenv("REPOTXN_PLANT")) {
-    static const PlantedBug bug(name);
+  const char* const name = std::getenv("REPOTXN_PLANT");
+  if (name == nullptr || *name == '\0') return;
+  if (!absl::StrContains("," REPOTXN_PLANTED_SCENARIOS, absl::StrCat(",", name, ".scenario"))) {
+    std::cerr << "invalid REPOTXN_PLANT: expected the name of a bug in tests/scenarios/planted/\n";
+    std::_Exit(2);
   }
+  std::cerr << "planted bug " << name << " is on\n";
+  static const PlantedBug bug(name);
 }
 
 }  // namespace repotxn::scenario

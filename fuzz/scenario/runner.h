@@ -15,6 +15,7 @@ namespace repotxn::scenario {
 struct RunResult {
   std::optional<Finding> finding;
   std::set<int> paused_lines;  // of the steps that did pause or block
+  int skipped_steps = 0;
 };
 
 // Prints each step with its locks and result to `trace`, if given. One run at a time per process.

@@ -157,6 +157,7 @@ TEST_F(ConflictScenarioTest, SyntaxErrorsNameTheLine) {
       {"put-file A d", "expected [Tn] put-file REPO FILE VALUE"},
       {"put-file A refs/x y", "line 3: invalid FILE \"refs/x\""},
       {"T1 commit @log:0", "line 3: invalid pause"},
+      {"T1 commit => okay", "line 3: invalid result \"okay\""},
       {"T1 commit =>", "line 3: expected a result"},
   };
   for (const auto& [line, message] : cases)
