@@ -105,6 +105,12 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
   std::vector<CallMemo> memos;
   // An aborted call has declared its reads, which explain any later abort.
   bool has_conflict = false;
+  // A parent that it created counts as written even if another commit created it first.
+  RowWrites writes;
+  const auto note_writes = [&] {
+    for (const auto& [key, write] : model.view().writes())
+      writes.emplace(key, write).first->second.is_ensure &= write.is_ensure;
+  };
   absl::Duration used_at = record.begun.clock;
   const auto has_expired = [&](const Call& call) {
     return call.result == "expired" && call.ended.clock >= used_at + kIdleLease;
@@ -114,6 +120,7 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
     used_at = call.verb == Verb::kAnnotate ? used_at : call.begun.clock;
     if (call.snapshot != snapshot) {
       snapshot = call.snapshot;
+      note_writes();
       model = Replay(record, snapshot, ObjectCheck::kAny, &memos);
     }
     CallMemo& memo = memos.emplace_back();
@@ -133,12 +140,11 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
   const Call& commit = record.commit;
   if (finding_ || commit.result.empty() || has_expired(commit)) return;
   if (record.lsn != 0) {
-    // A parent that it created counts as written even if another commit created it first.
-    RowWrites writes = model.view().writes();
+    note_writes();
     if (record.lsn - 1 != snapshot || snapshot != record.first_snapshot)
       model = Replay(record, record.lsn - 1, ObjectCheck::kAtCommit, &memos);
     model.Commit();
-    writes.insert(model.view().writes().begin(), model.view().writes().end());
+    note_writes();
     entries_.back() = {std::make_shared<const Rows>(model.view().Result()), std::move(writes),
                        false, commit.begun.tick};
   } else if (commit.result == "committed") {

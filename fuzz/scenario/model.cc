@@ -222,7 +222,7 @@ std::string ModelTransaction::Undelete(const Context& c) {
     return "not-found";
   if (!IsPathFree(view_, c[1])) return "already-exists";
   const std::vector<std::string> pools = PoolsOf(view_, c[0]);
-  if (DepthBelow(view_, c[0]) > kChainLinksMax) return "refused";
+  if (DepthAbove(view_, c[0]) + DepthBelow(view_, c[0]) > kChainLinksMax) return "refused";
   if (!absl::c_all_of(pools, [this](const std::string& pool) { return IsLive(pool); }))
     return "refused";
   Place(c[0], c[1]);
