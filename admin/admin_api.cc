@@ -36,6 +36,8 @@ const std::vector<RouteRule>& Rules() {
       {"POST", "repositories", CreateRepository, true, true},
       {"GET", "repositories/*", ShowRepository, false},
       {"DELETE", "repositories/*", DeleteRepository, true},
+      {"GET", "deleted", ListDeletedRepositories, false},
+      {"POST", "purge", PurgeRepository, true, true},
       {"POST", "undelete", UndeleteRepository, true, true},
       {"POST", "repositories/-/move", MoveRepository, true, true},
       {"POST", "repositories/-/fork", ForkRepository, true, true},

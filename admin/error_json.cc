@@ -6,10 +6,14 @@
 #include "locks/verdict.h"
 #include "objects/error_detail.h"
 #include "refs/ref_error.h"
+#include "storage/errno_status.h"
 
 namespace repotxn::admin {
 
 int HttpStatusOf(const absl::Status& status) {
+  // A read-only volume or a lack of descriptors is not the client's fault.
+  const bool is_server_fault = storage::ErrnoOf(status) != 0 && !storage::IsOutOfSpace(status);
+  if (is_server_fault && (absl::IsPermissionDenied(status) || absl::IsResourceExhausted(status))) return 503;
   switch (status.code()) {
     case absl::StatusCode::kOk: return 200;
     case absl::StatusCode::kInvalidArgument: return 400;

@@ -128,6 +128,28 @@ absl::StatusOr<Reply> UndeleteRepository(const Matched& matched) {
   return reply;
 }
 
+absl::StatusOr<Reply> ListDeletedRepositories(const Matched& matched) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, matched.store.ListDeletedRepositories());
+  Reply reply;
+  reply.body["repositories"] = Json::array();
+  for (const txn::RepositoryInfo& row : rows) AddRow(row, reply.body["repositories"].emplace_back());
+  return reply;
+}
+
+absl::StatusOr<Reply> PurgeRepository(const Matched& matched) {
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string name, fields.String("repository"));
+  REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  REPOTXN_ASSIGN_OR_RETURN(auto rows, matched.store.ListDeletedRepositories());
+  std::erase_if(rows, [&](const txn::RepositoryInfo& row) { return row.id.ToHex() != name && row.path != name; });
+  if (rows.empty()) return absl::NotFoundError("no deleted repository has this id or path: delete it first");
+  if (rows.size() > 1) return absl::FailedPreconditionError("several deleted repositories had this path: give an id");
+  REPOTXN_RETURN_IF_ERROR(matched.store.PurgeRepository(rows.front().id));
+  Reply reply;
+  reply.body = {{"outcome", "committed"}, {"id", rows.front().id.ToHex()}, {"path", rows.front().path}};
+  return reply;
+}
+
 absl::StatusOr<Reply> MoveRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   REPOTXN_ASSIGN_OR_RETURN(const std::string to, fields.String("to"));

@@ -32,6 +32,8 @@ absl::StatusOr<Reply> CreateRepository(const Matched& matched);
 absl::StatusOr<Reply> ShowRepository(const Matched& matched);
 absl::StatusOr<Reply> DeleteRepository(const Matched& matched);
 absl::StatusOr<Reply> UndeleteRepository(const Matched& matched);
+absl::StatusOr<Reply> ListDeletedRepositories(const Matched& matched);
+absl::StatusOr<Reply> PurgeRepository(const Matched& matched);
 absl::StatusOr<Reply> MoveRepository(const Matched& matched);
 // link_calls.cc
 absl::StatusOr<Reply> ForkRepository(const Matched& matched);

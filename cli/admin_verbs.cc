@@ -75,6 +75,12 @@ CallOr RepoUndelete(const Arguments& a) {
   call.body = Body({{"id", a.Operand(0)}, {"path", a.Operand(1)}});
   return call;
 }
+CallOr RepoDeleted(const Arguments& a) { return Of("GET", "deleted", a); }
+CallOr RepoPurge(const Arguments& a) {
+  Call call = Of("POST", "purge", a);
+  call.body = Body({{"repository", a.Operand(0)}});
+  return call;
+}
 CallOr RepoMove(const Arguments& a) {
   Call call = Of("POST", Repository(a, "move"), a);
   call.body = Body({{"to", a.Operand(1)}});
@@ -349,6 +355,8 @@ const std::vector<AdminVerb>& AdminVerbs() {
       {{"repo", "show"}, {"PATH"}, 1, {}, RepoShow, "", {"id", "path"}, ""},
       {{"repo", "delete"}, {"PATH"}, 1, {id}, RepoDelete, "", {}, ""},
       {{"repo", "undelete"}, {"ID", "PATH"}, 2, {id}, RepoUndelete, "", {}, ""},
+      {{"repo", "deleted"}, {}, 0, {}, RepoDeleted, "repositories", {"id", "path"}, ""},
+      {{"repo", "purge"}, {"ID"}, 1, {}, RepoPurge, "", {}, ""},
       {{"repo", "move"}, {"PATH", "NEW-PATH"}, 2, {id}, RepoMove, "", {}, ""},
       {{"repo", "fork"}, {"PATH", "NEW-PATH"}, 2, {id}, RepoFork, "", {}, ""},
       {{"repo", "pool"}, {"PATH", "POOL-PATH"}, 2, {id}, RepoPool, "", {}, ""},

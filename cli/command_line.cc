@@ -29,6 +29,7 @@ struct Options {
   bool json = false;
   bool dry_run = false;
   bool tree = false;
+  bool accept_files = false;
   bool all = false;
   bool help = false;
   bool version = false;
@@ -49,6 +50,7 @@ std::optional<std::string>* ValueOption(absl::string_view name, Options& options
 bool* FlagOption(absl::string_view name, Options& options) {
   if (name == "--json") return &options.json;
   if (name == "--dry-run") return &options.dry_run;
+  if (name == "--accept-files") return &options.accept_files;
   if (name == "--tree") return &options.tree;
   if (name == "--all") return &options.all;
   if (name == "--help" || name == "-h") return &options.help;
@@ -230,6 +232,8 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arg
   if (options.server.has_value() && options.store.has_value()) {
     return Usage("--store and --server exclude one another");
   }
+  if (options.accept_files && words.front() != "verify") return Usage("--accept-files is an option of verify");
+  command.accept_files = options.accept_files;
   command.store = options.store.value_or("");
   command.server = options.server.value_or("");
   if (const AdminVerb* verb = FindAdminVerb(words); verb != nullptr) {
@@ -283,6 +287,8 @@ on both
   repo show PATH             one repository: id, format, partition, HEAD, links, refs
   repo delete PATH           its path is free at once; prints the id to bring it back with
   repo undelete ID PATH      bring a deleted repository back
+  repo deleted               list the deleted repositories that can still be restored
+  repo purge ID|PATH         remove a deleted repository for good and free its space
   repo move PATH NEW         give it another path
   repo fork PATH NEW         a new repository that borrows its objects and begins with its refs
   repo pool PATH NEW         a new repository with all its objects, from which it borrows from then on
@@ -353,7 +359,8 @@ on a store only
   log show LSN               one entry, decoded
   recover                    open the store, apply what its log holds, close it cleanly
   verify [PATH]              check a cleanly closed store, or one repository of it, in depth: log, catalogue,
-                             left-over files, git fsck, refs as Git and as a transaction see them
+                             left-over files, git fsck, refs as Git and as a transaction see them, file checksums
+    --accept-files           take refs and files that were changed outside the store as correct
   consumers list             readers of the log: how far each is, and what it holds back
   consumers drop NAME        remove one; what it had not acknowledged it will never get
 

@@ -69,6 +69,7 @@ struct CommandLine {
   // Directory of `adopt` (taken from) and `unadopt` (given to), below the store's root.
   std::string directory;
   bool dry_run = false;
+  bool accept_files = false;
   bool tree = false;
   bool json = false;
 };

@@ -34,14 +34,16 @@ Outcome RunRecover(const CommandLine& command, const std::string& root, std::ost
   txn::StoreOptions options;  // the whole lock_wait: children of a dead daemon may still be going
   txn::RecoveryReport report;
   uint64_t committed = 0;
-  const Outcome outcome = WithStore(root, options, [&](txn::Store& store) -> Outcome {
+  Outcome outcome = WithStore(root, options, [&](txn::Store& store) -> Outcome {
     report = store.recovery_report();
     committed = store.committed_lsn().value();
     return {};
   });
   if (outcome.code != ExitCode::kOk) return outcome;
+  if (!report.damage.empty()) outcome.code = ExitCode::kFoundWrong;
   if (command.json) {
     Json document;
+    document["damage"] = report.damage;
     document["was_clean"] = report.was_clean;
     document["entries_redone"] = report.entries_redone;
     document["torn_bytes_cut"] = report.torn_bytes_cut;
@@ -56,6 +58,7 @@ Outcome RunRecover(const CommandLine& command, const std::string& root, std::ost
       << "bytes of a torn tail cut: " << report.torn_bytes_cut << "\n";
   for (const std::string& path : report.lost_found)
     out << "moved to lost-found: " << Printable(path) << "\n";
+  for (const std::string& damage : report.damage) out << "damaged: " << Printable(damage) << "\n";
   out << "at rest at LSN " << committed << "; stock Git may read its repositories now\n";
   return outcome;
 }

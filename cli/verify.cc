@@ -66,13 +66,22 @@ absl::Status CheckOpenStore(const CommandLine& command, storage::FileSystem& fs,
     if (rows.empty())
       return absl::NotFoundError(absl::StrCat("no repository ", command.repository.text()));
   }
+  const auto check_files = [&](const txn::RepositoryInfo& row) {
+    const auto changed = store.CheckFiles(row.id, command.accept_files);
+    if (!changed.ok()) return findings.Add("checksums", row.path, changed.status().message());
+    for (const std::string& text : *changed) {
+      command.accept_files ? findings.AddNote("checksums", row.path, text + "; accepted") : findings.Add("checksums", row.path, text);
+    }
+  };
   for (const txn::RepositoryInfo& row : rows) {
     findings.Looked("repositories");
+    check_files(row);
     const absl::Status status = CheckRepository(fs, store, row, findings);
     if (!status.ok()) findings.Add("repositories", row.path, status.message());
   }
   for (const txn::RepositoryInfo& row : deleted) {
     findings.Looked("deleted");
+    check_files(row);
     const absl::Status status = CheckDeletedRepository(fs, store, row, findings);
     if (!status.ok()) findings.Add("deleted", row.path, status.message());
   }

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "admin/clean_text.h"
+#include "storage/errno_status.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -25,7 +26,7 @@ void ReplyJsonError(const absl::Status& status, ResponseWriter& out) {
 }
 
 void ReplyTextError(const absl::Status& status, ResponseWriter& out) {
-  const int http_status = HttpStatusOf(status);
+  const int http_status = storage::IsOutOfSpace(status) ? 503 : HttpStatusOf(status);
   std::string text = admin::CleanLine(status.message());
   for (const auto& [key, value] : DetailOf(status)) absl::StrAppend(&text, ", ", key, " ", value);
   out.Reply(http_status, "text/plain", text + "\n", RetryHeaders(http_status));

@@ -203,6 +203,10 @@ void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out) {
        static_cast<double>(metrics.packs_condemned)},
       {"repositories_set_aside", "gauge", "Repositories whose directories cannot be written.",
        static_cast<double>(metrics.repositories_set_aside)},
+      {"disk_full", "gauge", "1 while only reads and deletions are accepted for lack of space.",
+       metrics.disk_is_full ? 1.0 : 0.0},
+      {"background_failing", "gauge", "1 while materialization or checkpoints fail.",
+       metrics.background_is_failing ? 1.0 : 0.0},
       {"poisoned", "gauge", "1 when the store takes no more writes.",
        metrics.poisoned ? 1.0 : 0.0},
   };

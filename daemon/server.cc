@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -28,6 +29,8 @@
 #include "daemon/webhook.h"
 #include "storage/clock.h"
 #include "storage/descriptor.h"
+#include "storage/errno_status.h"
+#include "storage/host_checks.h"
 #include "storage/lock_holders.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
@@ -273,8 +276,11 @@ class Server::Impl {
   void Probe(const HttpRequest& request, ResponseWriter& out) {
     if (request.path == "/healthz") return out.Reply(200, "text/plain", "alive\n");
     if (request.path == "/readyz") {
-      if (!store_->Health().ok()) {
-        return out.Reply(503, "text/plain", "the store takes no writes\n", {{"Retry-After", "5"}});
+      if (const absl::Status ready = store_->Readiness(); !ready.ok()) {
+        // The probe needs no token, so it does not show messages, which may name repositories.
+        const int error = storage::ErrnoOf(ready);
+        const std::string cause = error == 0 ? "" : absl::StrCat(": ", std::generic_category().message(error));
+        return out.Reply(503, "text/plain", absl::StrCat("the store takes no writes", cause, "\n"), {{"Retry-After", "5"}});
       }
       if (node_ != nullptr && !node_->is_member()) {
         return out.Reply(503, "text/plain", "the node is no member of the store\n", {{"Retry-After", "5"}});
@@ -381,6 +387,7 @@ absl::Status Server::Stop() { return impl_->Stop(); }
 
 int RunDaemon(int argc, char** argv) {
   storage::TrustLockOrder();
+  storage::DenyWorldWritableFiles();
   storage::RaiseDescriptorsMax();  // a handle or two a pack, a few a connection
   const absl::StatusOr<CommandLine> line =
       ParseCommandLine(std::vector<std::string>(argv + 1, argv + argc));

@@ -72,4 +72,14 @@ int ErrnoOf(const absl::Status& status) {
   return error;
 }
 
+bool IsOutOfSpace(const absl::Status& status) {
+  const int error = ErrnoOf(status);
+  return error == ENOSPC || error == EDQUOT;
+}
+
+bool IsFailedSync(const absl::Status& status) {
+  const int error = ErrnoOf(status);
+  return !status.ok() && error != EMFILE && error != ENFILE && error != ENOENT && error != ENOTDIR && error != EACCES;
+}
+
 }  // namespace repotxn::storage

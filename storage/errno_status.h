@@ -21,6 +21,11 @@ absl::Status ErrnoStatus(int error, absl::string_view operation);
 absl::Status ErrnoStatus(int error, absl::string_view operation, const StorePath& path);
 // The errno that `status` was made from; 0 when it was made from none.
 int ErrnoOf(const absl::Status& status);
+// ENOSPC or EDQUOT.
+bool IsOutOfSpace(const absl::Status& status);
+// For the result of a sync by path. False if the file could not be opened, so that the sync never
+// ran and may be tried again.
+bool IsFailedSync(const absl::Status& status);
 
 }  // namespace repotxn::storage
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "rocksdb/cache.h"
 #include "rocksdb/db.h"
@@ -16,7 +17,9 @@
 #include "rocksdb/listener.h"
 #include "rocksdb/options.h"
 #include "rocksdb/table.h"
+#include "storage/errno_status.h"
 #include "storage/log.h"
+#include "storage/manifest_witness.h"
 #include "storage/rocksdb_file_system.h"
 #include "storage/rocksdb_status.h"
 #include "storage/status_macros.h"
@@ -37,14 +40,15 @@ absl::string_view ViewOf(const rocksdb::Slice& slice) {
   return absl::string_view(slice.data(), slice.size());
 }
 
-// First failure; sticky. Shared with the listener, which RocksDB may keep a little longer than the
-// store.
+// First failure of one RocksDB instance; sticky. Shared with the listener, which RocksDB may keep a
+// little longer than the store.
 class Poison {
  public:
   void Set(const absl::Status& cause) ABSL_LOCKS_EXCLUDED(mutex_) {
     const MutexLock lock(&mutex_);
     if (!status_.ok()) return;
     status_ = absl::UnavailableError(absl::StrCat("metadata store is poisoned: ", cause.message()));
+    cause.ForEachPayload([status = &status_](absl::string_view url, const absl::Cord& payload) { status->SetPayload(url, payload); });
   }
   absl::Status status() const ABSL_LOCKS_EXCLUDED(mutex_) {
     const MutexLock lock(&mutex_);
@@ -65,29 +69,44 @@ class PoisonOnBackgroundError final : public rocksdb::EventListener {
     poison_->Set(cause);
     LogError(absl::StrCat("metadata store: ", cause.ToString()));
   }
+  // RocksDB would resume by itself after ENOSPC, even if that came from a sync.
+  void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason /*reason*/, rocksdb::Status /*error*/,
+                            bool* auto_recovery) override {
+    *auto_recovery = false;
+  }
 
  private:
   const std::shared_ptr<Poison> poison_;
 };
 
-// RocksDB would write a log file of its own into the directory; its errors reach us as statuses.
-class NoLogger final : public rocksdb::Logger {
+// Passes RocksDB's warnings and errors to our log.
+class RocksdbLogger final : public rocksdb::Logger {
  public:
-  using rocksdb::Logger::Logv;
+  RocksdbLogger() : rocksdb::Logger(rocksdb::WARN_LEVEL) {}
+  void LogHeader(const char* /*format*/, va_list /*arguments*/) override {}
   void Logv(const char* /*format*/, va_list /*arguments*/) override {}
+  void Logv(rocksdb::InfoLogLevel level, const char* format, va_list arguments) override {
+    if (level < rocksdb::WARN_LEVEL || level > rocksdb::FATAL_LEVEL) return;
+    // RocksDB 7.8 says this of every table that VerifyChecksum() opens.
+    if (absl::StrContains(format, "without unique ID")) return;
+    char text[1024];
+    std::vsnprintf(text, sizeof(text), format, arguments);
+    (level == rocksdb::WARN_LEVEL ? LogWarning : LogError)(absl::StrCat("rocksdb: ", text));
+  }
 };
 
 rocksdb::Options OptionsFor(rocksdb::Env* env, std::shared_ptr<Poison> poison) {
   rocksdb::Options options;
   options.env = env;
-  options.create_if_missing = true;
+  options.track_and_verify_wals_in_manifest = true;
+  options.max_file_opening_threads = 1;
   options.paranoid_checks = true;
   // A crash may leave an unsynced tail with holes, so the log is read up to its first damage. A
   // synced batch lies before every unsynced one, and RocksDB syncs older logs first, so all synced
   // ones are kept; a mode that tolerates only a short last record would refuse to open after such a
   // crash.
   options.wal_recovery_mode = rocksdb::WALRecoveryMode::kPointInTimeRecovery;
-  // A failed write ends the use of the store (I2); no quiet recovery that would call the lost data
+  // A failed write ends the use of the instance (I2); no quiet recovery that would call the lost data
   // written.
   options.max_bgerror_resume_count = 0;
   options.listeners.push_back(std::make_shared<PoisonOnBackgroundError>(std::move(poison)));
@@ -99,7 +118,7 @@ rocksdb::Options OptionsFor(rocksdb::Env* env, std::shared_ptr<Poison> poison) {
   options.avoid_flush_during_shutdown = true;     // The log has it all.
   options.stats_dump_period_sec = 0;
   options.stats_persist_period_sec = 0;
-  options.info_log = std::make_shared<NoLogger>();
+  options.info_log = std::make_shared<RocksdbLogger>();
   rocksdb::BlockBasedTableOptions table;
   table.block_cache = rocksdb::NewLRUCache(kBlockCacheBytes);
   table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(kFilterBitsPerKey));
@@ -158,18 +177,33 @@ class GatedCall {
   Gate* const gate_;
 };
 
+// One opening of the database.
+struct Instance {
+  const std::shared_ptr<Poison> poison = std::make_shared<Poison>();
+  std::unique_ptr<rocksdb::Env> env;  // outlives db
+  std::unique_ptr<rocksdb::DB> db;
+  bool is_read_only = false;
+};
+
+// Resumes by opening the database again, which is recovery as after a kill. A read-only instance
+// serves reads in between, for however long the disk stays full.
 class RocksdbMetadataStore final : public MetadataStore {
  public:
-  RocksdbMetadataStore(std::unique_ptr<rocksdb::Env> env, std::shared_ptr<Poison> poison,
-                       std::unique_ptr<rocksdb::DB> db)
-      : env_(std::move(env)), poison_(std::move(poison)), db_(std::move(db)) {}
+  RocksdbMetadataStore(FileSystem* fs, StorePath directory, const OpenOptions& options)
+      : fs_(fs), directory_(std::move(directory)), options_(options) {}
+
+  absl::Status Start() {
+    const MutexLock write(&write_mutex_);
+    REPOTXN_RETURN_IF_ERROR(OpenInstance(options_.start_read_only, options_.create_if_missing));
+    return options_.start_read_only ? FromRocksdb(Current()->db->VerifyChecksum(), "verify") : absl::OkStatus();
+  }
 
   absl::StatusOr<std::string> Get(absl::string_view key) override {
     const GatedCall call(&gate_);
     REPOTXN_RETURN_IF_ERROR(call.status());
     std::string value;
     REPOTXN_RETURN_IF_ERROR(
-        FromRocksdb(db_->Get(rocksdb::ReadOptions(), SliceOf(key), &value), "get"));
+        FromRocksdb(Current()->db->Get(rocksdb::ReadOptions(), SliceOf(key), &value), "get"));
     return value;
   }
 
@@ -179,38 +213,135 @@ class RocksdbMetadataStore final : public MetadataStore {
   absl::Status Sync() override {
     const GatedCall call(&gate_);
     REPOTXN_RETURN_IF_ERROR(call.status());
-    REPOTXN_RETURN_IF_ERROR(poison_->status());
-    return Checked(db_->SyncWAL(), "sync");
+    const MutexLock write(&write_mutex_);
+    REPOTXN_RETURN_IF_ERROR(Health());
+    return Checked(Current()->db->SyncWAL(), "sync");
+  }
+
+  absl::Status Flush() override {
+    const GatedCall call(&gate_);
+    REPOTXN_RETURN_IF_ERROR(call.status());
+    const MutexLock write(&write_mutex_);
+    REPOTXN_RETURN_IF_ERROR(Health());
+    rocksdb::DB& db = *Current()->db;
+    rocksdb::FlushOptions options;
+    options.allow_write_stall = true;
+    const rocksdb::Status flushed = db.Flush(options);
+    if (options_.is_synchronous) {
+      REPOTXN_RETURN_IF_ERROR(Checked(db.PauseBackgroundWork(), "pause"));
+      REPOTXN_RETURN_IF_ERROR(Checked(db.ContinueBackgroundWork(), "continue"));
+    }
+    REPOTXN_RETURN_IF_ERROR(Checked(flushed, "flush"));
+    return Health();
   }
 
   absl::Status Close() override {
     const absl::Status synced = Sync();
     if (!gate_.Close()) return absl::FailedPreconditionError("metadata store is closed already");
-    const absl::Status closed = FromRocksdb(db_->Close(), "close");
+    const absl::Status closed = FromRocksdb(Current()->db->Close(), "close");
     return synced.ok() ? closed : synced;
   }
 
+  absl::Status Health() const override {
+    REPOTXN_RETURN_IF_ERROR(permanent_->status());
+    return Current()->poison->status();
+  }
+  bool CanResume() const override { return permanent_->status().ok(); }
+  absl::Status Resume() override;
+
  private:
-  Mutex write_mutex_{MutexRank::kMetadata};
-  Gate gate_;
+  std::shared_ptr<Instance> Current() const {
+    const MutexLock lock(&current_mutex_);
+    return current_;
+  }
+  absl::Status OpenInstance(bool is_read_only, bool may_create) ABSL_EXCLUSIVE_LOCKS_REQUIRED(write_mutex_);
   // Poisons on failure, and then answers with the poison.
   absl::Status Checked(const rocksdb::Status& status, absl::string_view operation) {
     if (status.ok()) return absl::OkStatus();
-    poison_->Set(FromRocksdb(status, operation));
-    return poison_->status();
+    Current()->poison->Set(FromRocksdb(status, operation));
+    return Health();
   }
 
-  const std::unique_ptr<rocksdb::Env> env_;  // outlives db_
-  const std::shared_ptr<Poison> poison_;
-  const std::unique_ptr<rocksdb::DB> db_;
+  FileSystem* const fs_;
+  const StorePath directory_;
+  const OpenOptions options_;
+  const std::shared_ptr<Poison> permanent_ = std::make_shared<Poison>();
+  Gate gate_;
+  Mutex write_mutex_{MutexRank::kMetadata};
+  // RocksDB's sequence number after the last successful write.
+  uint64_t written_ ABSL_GUARDED_BY(write_mutex_) = 0;
+  // Holds RocksDB's lock file until its last reader has left.
+  std::shared_ptr<Instance> failed_ ABSL_GUARDED_BY(write_mutex_);
+  mutable Mutex current_mutex_{MutexRank::kLeaf};
+  std::shared_ptr<Instance> current_ ABSL_GUARDED_BY(current_mutex_);
 };
+
+absl::Status RocksdbMetadataStore::OpenInstance(bool is_read_only, bool may_create) {
+  if (!may_create) REPOTXN_RETURN_IF_ERROR(CheckManifest(*fs_, directory_));
+  auto instance = std::make_shared<Instance>();
+  instance->is_read_only = is_read_only;
+  instance->env = rocksdb::NewCompositeEnv(
+      NewRocksdbFileSystem(fs_, [poison = instance->poison, permanent = permanent_](const absl::Status& cause) {
+        (IsFailedSync(cause) ? permanent : poison)->Set(cause);
+      }));
+  rocksdb::Options options = OptionsFor(instance->env.get(), instance->poison);
+  options.create_if_missing = may_create;
+  const std::string name = absl::StrCat("/", directory_.text());
+  rocksdb::DB* db = nullptr;
+  rocksdb::Status opened;
+  if (is_read_only) {
+    options.max_open_files = -1;  // The next instance may delete tables that this one reads.
+    opened = rocksdb::DB::OpenForReadOnly(options, name, &db);
+  } else {
+    REPOTXN_RETURN_IF_ERROR(RemoveManifestWitness(*fs_, directory_));
+    opened = rocksdb::DB::Open(options, name, &db);
+  }
+  instance->db.reset(db);
+  if (!opened.ok()) {
+    // RocksDB reports any failure to open a table as corruption, and some damage as other errors.
+    const std::string text = opened.ToString();
+    const bool is_io_error = absl::StrContains(text, "IO error") && !absl::StrContains(text, "ENOENT");
+    if (!is_io_error && is_read_only) return absl::DataLossError(text);
+    if (is_io_error && opened.IsCorruption()) return absl::UnavailableError(text);
+    return FromRocksdb(opened, "open metadata store");
+  }
+  // A failed sync that RocksDB passed over, or keeps for the first write, is the caller's now.
+  REPOTXN_RETURN_IF_ERROR(permanent_->status());
+  REPOTXN_RETURN_IF_ERROR(instance->poison->status());
+  if (db->GetLatestSequenceNumber() < written_) {
+    const absl::Status lost = absl::DataLossError("the log of the metadata store has lost a batch");
+    permanent_->Set(lost);
+    return lost;
+  }
+  if (is_read_only) instance->poison->Set(absl::UnavailableError("it is not open for writing"));
+  const MutexLock lock(&current_mutex_);
+  current_.swap(instance);
+  return absl::OkStatus();
+}
+
+absl::Status RocksdbMetadataStore::Resume() {
+  if (Health().ok()) return absl::OkStatus();
+  const GatedCall call(&gate_);
+  REPOTXN_RETURN_IF_ERROR(call.status());
+  const MutexLock write(&write_mutex_);
+  if (absl::Status health = Health(); health.ok() || !CanResume()) return health;
+  if (!Current()->is_read_only) {
+    failed_ = Current();
+    REPOTXN_RETURN_IF_ERROR(FromRocksdb(failed_->db->PauseBackgroundWork(), "pause"));
+    REPOTXN_RETURN_IF_ERROR(OpenInstance(/*is_read_only=*/true, /*may_create=*/false));
+  }
+  if (failed_.use_count() > 1) return absl::UnavailableError("metadata store waits for its readers before it resumes");
+  failed_.reset();
+  REPOTXN_RETURN_IF_ERROR(permanent_->status());
+  return OpenInstance(/*is_read_only=*/false, /*may_create=*/false);
+}
 
 absl::Status RocksdbMetadataStore::Write(const MetadataBatch& batch, MetadataSync sync) {
   const GatedCall call(&gate_);
   REPOTXN_RETURN_IF_ERROR(call.status());
   // One writer at a time: the store above has one, and RocksDB's own grouping of writers would gain it nothing.
   const MutexLock write(&write_mutex_);
-  REPOTXN_RETURN_IF_ERROR(poison_->status());
+  REPOTXN_RETURN_IF_ERROR(Health());
   rocksdb::WriteBatch edits;
   for (const MetadataBatch::Edit& edit : batch.edits()) {
     rocksdb::Status status;
@@ -230,7 +361,10 @@ absl::Status RocksdbMetadataStore::Write(const MetadataBatch& batch, MetadataSyn
   }
   rocksdb::WriteOptions options;
   options.sync = sync == MetadataSync::kSynced;
-  return Checked(db_->Write(options, &edits), "write");
+  rocksdb::DB& db = *Current()->db;
+  REPOTXN_RETURN_IF_ERROR(Checked(db.Write(options, &edits), "write"));
+  written_ = db.GetLatestSequenceNumber();
+  return absl::OkStatus();
 }
 
 absl::Status RocksdbMetadataStore::Scan(absl::string_view begin, absl::string_view end,
@@ -240,7 +374,8 @@ absl::Status RocksdbMetadataStore::Scan(absl::string_view begin, absl::string_vi
   rocksdb::ReadOptions options;
   const rocksdb::Slice bound = SliceOf(end);
   if (!end.empty()) options.iterate_upper_bound = &bound;
-  const std::unique_ptr<rocksdb::Iterator> it(db_->NewIterator(options));
+  const std::shared_ptr<Instance> instance = Current();
+  const std::unique_ptr<rocksdb::Iterator> it(instance->db->NewIterator(options));
   for (it->Seek(SliceOf(begin)); it->Valid(); it->Next()) {
     if (!visit(ViewOf(it->key()), ViewOf(it->value()))) break;
   }
@@ -273,18 +408,14 @@ void MetadataBatch::DeleteRange(absl::string_view begin, absl::string_view end) 
 
 absl::StatusOr<std::unique_ptr<MetadataStore>> MetadataStore::Open(FileSystem* fs,
                                                                    const StorePath& directory) {
-  REPOTXN_RETURN_IF_ERROR(MakeDurableDirectory(fs, directory));
-  auto poison = std::make_shared<Poison>();
-  std::unique_ptr<rocksdb::Env> env = rocksdb::NewCompositeEnv(
-      NewRocksdbFileSystem(fs, [poison](const absl::Status& cause) { poison->Set(cause); }));
-  rocksdb::DB* db = nullptr;
-  const rocksdb::Status opened =
-      rocksdb::DB::Open(OptionsFor(env.get(), poison), absl::StrCat("/", directory.text()), &db);
-  REPOTXN_RETURN_IF_ERROR(FromRocksdb(opened, "open metadata store"));
-  auto store = std::make_unique<RocksdbMetadataStore>(std::move(env), poison,
-                                                      std::unique_ptr<rocksdb::DB>(db));
-  // A failed sync that RocksDB passed over, or keeps for the first write, is the caller's now.
-  REPOTXN_RETURN_IF_ERROR(poison->status());
+  return Open(fs, directory, {.create_if_missing = true});
+}
+
+absl::StatusOr<std::unique_ptr<MetadataStore>> MetadataStore::Open(FileSystem* fs, const StorePath& directory,
+                                                                   const OpenOptions& options) {
+  if (options.create_if_missing) REPOTXN_RETURN_IF_ERROR(MakeDurableDirectory(fs, directory));
+  auto store = std::make_unique<RocksdbMetadataStore>(fs, directory, options);
+  REPOTXN_RETURN_IF_ERROR(store->Start());
   return store;
 }
 

@@ -12,7 +12,7 @@
 // Invariants
 //   I1  A batch is there wholly or not at all.
 //   I2  After the first failed write or sync nothing more is written: the store is poisoned until
-//   it is opened again.
+//   it is opened again or, unless a sync failed, Resume() succeeds.
 //
 // Thread-safe.
 //
@@ -67,6 +67,16 @@ class MetadataStore {
   //   kDataLoss      damage that no crash explains.
   static absl::StatusOr<std::unique_ptr<MetadataStore>> Open(FileSystem* fs,
                                                              const StorePath& directory);
+  struct OpenOptions {
+    // Otherwise a missing map is kDataLoss.
+    bool create_if_missing = false;
+    // Verifies every table and changes no file. Writes are refused until Resume().
+    bool start_read_only = false;
+    // Flush() also waits for compactions, so that no file changes between calls.
+    bool is_synchronous = false;
+  };
+  static absl::StatusOr<std::unique_ptr<MetadataStore>> Open(FileSystem* fs, const StorePath& directory,
+                                                             const OpenOptions& options);
 
   virtual ~MetadataStore() = default;
 
@@ -85,6 +95,15 @@ class MetadataStore {
   virtual absl::Status Sync() = 0;
   // Waits for calls and background work under way, syncs, and closes. Later calls are kUnavailable.
   virtual absl::Status Close() = 0;
+
+  // Moves every batch so far out of the map's own log, where damage would look like a torn write.
+  virtual absl::Status Flush() { return Sync(); }
+  // Why writes are refused, or OK.
+  virtual absl::Status Health() const { return absl::OkStatus(); }
+  // Accepts writes again; no I/O if it already does. Reads work throughout. A failed call may be
+  // repeated while CanResume(), which is false for good once a sync has failed.
+  virtual absl::Status Resume() { return absl::OkStatus(); }
+  virtual bool CanResume() const { return false; }
 };
 
 // The smallest key above every key that begins with `prefix`; "" (no bound) when there is none. For

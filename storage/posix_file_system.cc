@@ -412,7 +412,8 @@ absl::StatusOr<std::unique_ptr<FileLock>> PosixFileSystem::Lock(const StorePath&
   REPOTXN_ASSIGN_OR_RETURN(OwnedDescriptor note_fd, OpenRegular(path, O_RDWR | O_TRUNC, "lock"));
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<WritableFile> note,
                            NewPosixWritableFile(std::move(note_fd), path));
-  REPOTXN_RETURN_IF_ERROR(note->Append(holder_note));
+  // The note is for people. A store has to open on a full disk, so that something can be deleted.
+  if (absl::Status noted = note->Append(holder_note); !IsOutOfSpace(noted)) REPOTXN_RETURN_IF_ERROR(noted);
   REPOTXN_RETURN_IF_ERROR(note->Close());
   return std::make_unique<PosixFileLock>(std::move(fd));
 }

@@ -4,8 +4,10 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
 #include "rocksdb/file_system.h"
+#include "storage/manifest_witness.h"
 #include "storage/rocksdb_status.h"
 #include "storage/status_macros.h"
 #include "storage/sync.h"
@@ -310,6 +312,7 @@ class SeamFileSystem final : public rocksdb::FileSystem {
     REPOTXN_ASSIGN_OR_RETURN(const StorePath path, PathOf(name));
     REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<WritableFile> file, fs_->OpenForWrite(path, mode));
     REPOTXN_ASSIGN_OR_RETURN(const int64_t size, file->Size());
+    if (size == 0 && absl::StartsWith(path.Name(), "MANIFEST-")) file = WitnessManifest(fs_, path, std::move(file));
     *result = std::make_unique<LockedWritableFile>(std::move(file), size, observer_);
     return absl::OkStatus();
   }

@@ -1,16 +1,17 @@
 #include "storage/rocksdb_status.h"
 
+#include <cerrno>
 #include <string>
 
 #include "absl/strings/str_cat.h"
 #include "rocksdb/io_status.h"
 #include "rocksdb/status.h"
+#include "storage/errno_status.h"
 
 namespace repotxn::storage {
 namespace {
 
 absl::StatusCode CodeOf(const rocksdb::Status& status) {
-  if (status.IsNoSpace()) return absl::StatusCode::kResourceExhausted;
   switch (status.code()) {
     case rocksdb::Status::kNotFound:
       return absl::StatusCode::kNotFound;
@@ -29,17 +30,19 @@ absl::StatusCode CodeOf(const rocksdb::Status& status) {
 
 absl::Status FromRocksdb(const rocksdb::Status& status, absl::string_view operation) {
   if (status.ok()) return absl::OkStatus();
+  if (status.IsNoSpace()) return ErrnoStatus(ENOSPC, absl::StrCat(operation, ": ", status.ToString()));
   return absl::Status(CodeOf(status), absl::StrCat(operation, ": ", status.ToString()));
 }
 
 rocksdb::IOStatus ToRocksdb(const absl::Status& status) {
   if (status.ok()) return rocksdb::IOStatus::OK();
-  const std::string message = status.ToString();
+  const std::string message(status.message());
   switch (status.code()) {
     case absl::StatusCode::kNotFound:
       return rocksdb::IOStatus::PathNotFound(message);
     case absl::StatusCode::kResourceExhausted:
-      return rocksdb::IOStatus::NoSpace(message);
+      if (ErrnoOf(status) == 0 || IsOutOfSpace(status)) return rocksdb::IOStatus::NoSpace(message);
+      [[fallthrough]];
     default:
       return rocksdb::IOStatus::IOError(message);
   }

@@ -1,3 +1,6 @@
+#include <sys/stat.h>
+
+#include <cerrno>
 #include <string>
 
 #include <boost/filesystem/operations.hpp>
@@ -7,11 +10,18 @@
 namespace repotxn::storage {
 
 absl::Status MakeRootDirectory(absl::string_view root) {
-  boost::system::error_code error;
-  boost::filesystem::create_directories(
-      boost::filesystem::path(std::string(root.data(), root.size())), error);
-  return error ? absl::ErrnoToStatus(error.value(), "making the root directory of a store failed")
-               : absl::OkStatus();
+  boost::filesystem::path path;
+  for (const boost::filesystem::path& component : boost::filesystem::path(std::string(root.data(), root.size()))) {
+    path /= component;
+    // Not 0777: a permissive umask would let anyone replace the files of the store.
+    if (mkdir(path.c_str(), 0775) == 0) continue;
+    const int error = errno;
+    boost::system::error_code ignored;
+    if (!boost::filesystem::is_directory(path, ignored)) {
+      return absl::ErrnoToStatus(error, "making the root directory of a store failed");
+    }
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace repotxn::storage

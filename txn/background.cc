@@ -6,9 +6,11 @@
 #include "absl/strings/str_cat.h"
 #include "refs/ref_operations.h"
 #include "storage/check.h"
+#include "storage/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/layout.h"
+#include "txn/open_checks.h"
 #include "txn/set_aside.h"
 #include "txn/store_core.h"
 
@@ -23,6 +25,10 @@ constexpr uint64_t kRedoneMax = 256;
 constexpr int kIdleRoundsMax = 20;
 // Outcomes that one checkpoint forgets at most; the rest waits for the next.
 constexpr int kForgottenMax = 10'000;
+// File checksums that wait in memory for a checkpoint.
+constexpr size_t kUnstoredChecksumsMax = 200'000;
+constexpr absl::Duration kCheckpointRetryDelay = absl::Seconds(1);
+constexpr absl::Duration kFailureLogInterval = absl::Seconds(10);
 // Ids of commits without changes that wait in memory for a checkpoint.
 constexpr size_t kEmptyCommitsBufferedMax = 16'384;
 
@@ -62,6 +68,7 @@ void StoreCore::WakeBackground() {
 }
 
 void StoreCore::BackgroundLoop() {
+  absl::Duration log_at;
   while (true) {
     {
       const storage::MutexLock lock(&background_mutex_);
@@ -74,38 +81,95 @@ void StoreCore::BackgroundLoop() {
       background_is_wanted_ = false;
       if (stop_background_) return;
     }
-    if (absl::Status status = RunBackgroundWork(); !status.ok()) {
+    if (absl::Status status = RunBackgroundWork(); !status.ok() && clock()->Monotonic() >= log_at) {
+      log_at = clock()->Monotonic() + kFailureLogInterval;
       storage::LogError(absl::StrCat("background work failed: ", status.message()));
     }
   }
 }
 
+// A failed step does not stop the later ones, which may free the space or the memory that it lacked.
 absl::Status StoreCore::RunBackgroundWork() {
+  absl::Status failure, cleanup_failure;
+  bool lacks_space = false;
+  const auto note = [&](absl::Status* first, const absl::Status& status) {
+    lacks_space |= storage::IsOutOfSpace(status);
+    space_.NoteFailure(status, options_.segment_bytes);
+    first->Update(status);
+  };
   committer_->AdvanceDetached(committer_->newest_detached());
-  REPOTXN_RETURN_IF_ERROR(WriteOwnLog(replica_.get(), committer_.get()));
-  if (!replicator_->HasSpareSpace()) REPOTXN_RETURN_IF_ERROR(replicator_->PrepareSpace());
+  note(&failure, WriteOwnLog(replica_.get(), committer_.get()));
+  note(&failure, ResumeMetadata());
   if (copy_source_ != nullptr) copy_source_->EndSilent();
   if (comparison_ != nullptr) comparison_->EndSilent();
-  const bool owes = !DoOwedWork(Materializer::Try::kWhatIsWorthIt).ok();
+  absl::Status deferred;
+  note(&deferred, deferred_->Retry(Materializer::Try::kWhatIsWorthIt));
+  note(&failure, EnsureSpareSegment());
   const wal::Lsn committed = publisher_->committed_lsn();
   if (committed == idle_since_ && queue_->refusal().ok()) {
     // Nothing came since the last round: make the newest entry provable. A no-op when it is already.
-    REPOTXN_RETURN_IF_ERROR(queue_->WriteEmptyGroup(wal::LogQueue::WhenBusy::kGiveUp));
+    note(&failure, queue_->WriteEmptyGroup(wal::LogQueue::WhenBusy::kGiveUp));
   }
   idle_since_ = committed;
-  REPOTXN_RETURN_IF_ERROR(MaterializeTo(PackCrowdedRepositories(), Materializer::Try::kWhatIsWorthIt).status());
-  REPOTXN_RETURN_IF_ERROR(UnlinkCondemned());
+  note(&failure, MaterializeTo(PackCrowdedRepositories(), Materializer::Try::kWhatIsWorthIt).status());
+  note(&cleanup_failure, UnlinkCondemned());
   snapshots_->DropUnused(kIdleRoundsMax);
   EndIdleTransactions();
   TrimToOldestReader();
   EndOldestTransactionsBeyondBounds();
   CloseUnusedRepositories();
-  REPOTXN_RETURN_IF_ERROR(empty_commits_.Flush(*metadata_, kEmptyCommitsBufferedMax, clock()->Now()));
-  REPOTXN_RETURN_IF_ERROR(PurgeRemoved());
-  if (queue_->poison().ok()) REPOTXN_RETURN_IF_ERROR(TrimBehindConsumers());
-  if (!owes && CheckpointIsDue()) REPOTXN_RETURN_IF_ERROR(Checkpoint());
+  note(&failure, empty_commits_.Flush(*metadata_, kEmptyCommitsBufferedMax, clock()->Now()));
+  note(&cleanup_failure, PurgeRemoved());
+  if (queue_->poison().ok()) note(&cleanup_failure, TrimBehindConsumers());
+  if (deferred.ok() && CheckpointIsDue()) note(&cleanup_failure, Checkpoint());
+  {
+    const storage::MutexLock lock(&checkpoint_mutex_);
+    lacks_space |= storage::IsOutOfSpace(checkpoint_failure_);
+    const storage::MutexLock background(&background_mutex_);
+    background_failure_ = failure.ok() ? checkpoint_failure_ : failure;
+  }
+  if (!lacks_space) space_.NoteSuccess();
+  space_.Update();
+  REPOTXN_RETURN_IF_ERROR(failure);
   // Last: what it meets must not hold a checkpoint back.
-  return ReconcileWhenDue();
+  cleanup_failure.Update(ReconcileWhenDue());
+  return cleanup_failure;
+}
+
+absl::Status StoreCore::EnsureSpareSegment() {
+  if (replicator_->HasSpareSpace()) return absl::OkStatus();
+  // Asked first, so that each round does not fill the disk with a part of a segment.
+  absl::Status status = space_.CheckRoomFor(options_.segment_bytes);
+  if (status.ok()) status = replicator_->PrepareSpace();
+  if (!absl::IsResourceExhausted(status)) return status;
+  // A checkpoint turns the older segments into spares.
+  const wal::Lsn committed = publisher_->committed_lsn();
+  if (committed.value() > applied_lsn_.load() && replicator_->HasSegmentsBelow(committed)) status.Update(Checkpoint());
+  return replicator_->HasSpareSpace() ? absl::OkStatus() : status;
+}
+
+absl::Status StoreCore::NoteMetadataResult(absl::Status status) {
+  if (!status.ok() && !metadata_->CanResume()) committer_->Poison(absl::UnavailableError(status.message()));
+  return status;
+}
+
+absl::Status StoreCore::ResumeMetadata() {
+  if (metadata_->Health().ok()) return absl::OkStatus();
+  // Resuming replays RocksDB's log, which is too costly to repeat in each round of a long outage.
+  if (metadata_->CanResume()) REPOTXN_RETURN_IF_ERROR(space_.ProbeWrite());
+  return NoteMetadataResult(metadata_->Resume());
+}
+
+absl::Status StoreCore::Readiness() {
+  REPOTXN_RETURN_IF_ERROR(CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(committer_->poison());
+  space_.Update();
+  REPOTXN_RETURN_IF_ERROR(space_.CheckNotFull());
+  REPOTXN_RETURN_IF_ERROR(space_.ProbeWrite());
+  REPOTXN_RETURN_IF_ERROR(metadata_->Health());
+  if (OverlayBytes() > options_.overlay_bytes_max) return absl::ResourceExhaustedError("too much waits to be materialized");
+  const storage::MutexLock lock(&background_mutex_);
+  return background_failure_;
 }
 
 absl::Status StoreCore::Materialize() {
@@ -207,32 +271,48 @@ absl::StatusOr<int64_t> StoreCore::PackLooseRefs(RepositoryState* repository, in
 }
 
 bool StoreCore::CheckpointIsDue() {
-  if (publisher_->committed_lsn().value() == applied_lsn_.load()) return false;
+  const storage::MutexLock lock(&checkpoint_mutex_);
+  const absl::Duration age = environment_.clock->Monotonic() - checkpointed_at_;
+  if (!checkpoint_failure_.ok()) return age >= kCheckpointRetryDelay;
+  const size_t checksums = checksums_ == nullptr ? 0 : checksums_->unstored_count();
+  if (publisher_->committed_lsn().value() == applied_lsn_.load() && checksums == 0) return false;
+  // Payload files keep the packs of purged and repacked repositories on the disk.
+  if (checksums > kUnstoredChecksumsMax || (space_.is_full() && age >= kCheckpointRetryDelay)) return true;
   // A store that dies again and again must not redo more each time.
   if (recovery_report_.entries_redone >= kRedoneMax && checkpoints_.load() == 0) return true;
   // Not what is retained: a consumer may hold that, and no checkpoint would free it.
   if (replicator_->BytesAbove(wal::Lsn(applied_lsn_.load())) >= options_.checkpoint_log_bytes) return true;
-  const storage::MutexLock lock(&checkpoint_mutex_);
-  return environment_.clock->Monotonic() - checkpointed_at_ >= options_.checkpoint_interval;
+  return age >= options_.checkpoint_interval;
 }
 
 absl::Status StoreCore::Checkpoint() {
   const storage::MutexLock lock(&checkpoint_mutex_);
+  const int64_t completed = checkpoints_.load();
+  absl::Status status = TryCheckpoint();
+  if (space_.NoteFailure(status, options_.segment_bytes)) status = TryCheckpoint();
+  // Deferred work and a failed cleanup do not keep other repositories from taking writes.
+  checkpoint_failure_ = deferred_->empty() && checkpoints_.load() == completed ? status : absl::OkStatus();
+  return status;
+}
+
+absl::Status StoreCore::TryCheckpoint() {
   REPOTXN_RETURN_IF_ERROR(queue_->poison());
   checkpointed_at_ = environment_.clock->Monotonic();
-  // The applied position may pass nothing that a directory still lacks.
-  REPOTXN_RETURN_IF_ERROR(DoOwedWork(Materializer::Try::kAll));
+  REPOTXN_RETURN_IF_ERROR(ResumeMetadata());
+  // The applied position may pass nothing that a directory still lacks. Work is deferred before its entry is published.
   const wal::LogPosition position = publisher_->committed_position();
+  REPOTXN_RETURN_IF_ERROR(deferred_->Retry(Materializer::Try::kAll));
   REPOTXN_ASSIGN_OR_RETURN(const Behind behind, MaterializeTo(position.lsn, Materializer::Try::kAll));
   REPOTXN_RETURN_IF_ERROR(queue_->poison());
   // Before the sync: who is not among them is on disk, and durable with it.
   std::set<RepositoryId> set_aside;
-  const storage::MetadataBatch set_aside_rows = SetAsideRows(behind, position.lsn, &set_aside);
+  storage::MetadataBatch local_rows = SetAsideRows(behind, position.lsn, &set_aside);
+  if (checksums_ != nullptr) REPOTXN_RETURN_IF_ERROR(checksums_->AddRows(position.lsn, &local_rows));
   REPOTXN_RETURN_IF_ERROR(empty_commits_.Flush(*metadata_, 1, clock()->Now()));
   REPOTXN_RETURN_IF_ERROR(ForgetOldOutcomes());
   // The log reaches what is about to be called applied.
   REPOTXN_RETURN_IF_ERROR(WriteOwnLog(replica_.get(), committer_.get()));
-  // From here on a failure is final: what was synced is not known, and nothing is retried into success.
+  // A failed sync is final: what was synced is not known, and nothing is retried into success.
   if (REPOTXN_PLANT("txn.applied_before_sync")) {
     // Planted: the position below is durable, what it promises is not.
   } else if (absl::Status synced = fs_->SyncAll(); !synced.ok()) {
@@ -240,11 +320,11 @@ absl::Status StoreCore::Checkpoint() {
     return synced;
   }
   // If we die before this is durable, the old applied position holds and the tail is redone.
-  const auto mark = consumers_->AdvanceApplied(position, set_aside_rows);
-  if (!mark.ok()) {
-    committer_->Poison(absl::UnavailableError("write of the applied position failed"));
-    return mark.status();
-  }
+  const auto mark = consumers_->AdvanceApplied(position, local_rows);
+  // A failed batch may have been written all the same; the next one has to replace its rows.
+  if (!mark.ok()) set_aside_.merge(set_aside);
+  REPOTXN_RETURN_IF_ERROR(NoteMetadataResult(mark.status()));
+  if (checksums_ != nullptr) checksums_->NoteStored(local_rows);
   set_aside_ = std::move(set_aside);
   applied_lsn_.store(position.lsn.value());
   checkpoints_.fetch_add(1, std::memory_order_relaxed);
@@ -312,17 +392,18 @@ absl::Status StoreCore::Close() {
   StopBackground();
   committer_->Drain();
   snapshots_->DropUnused(0);
+  space_.Update();
   const auto close = [this]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(Checkpoint());
     REPOTXN_RETURN_IF_ERROR(UnlinkCondemned());
     REPOTXN_RETURN_IF_ERROR(queue_->WriteEmptyGroup(wal::LogQueue::WhenBusy::kWait));
     REPOTXN_RETURN_IF_ERROR(replicator_->Release());
+    REPOTXN_RETURN_IF_ERROR(ResumeMetadata());
+    REPOTXN_RETURN_IF_ERROR(metadata_->Flush());
     REPOTXN_RETURN_IF_ERROR(metadata_->Close());
     // Last: whoever finds CLEAN finds everything before it.
     const wal::LogPosition position = publisher_->committed_position();
-    REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(
-        *fs_, layout::CleanMarker(),
-        absl::StrCat("lsn ", position.lsn.value(), "\nchain ", position.chain.ToHex(), "\n")));
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*fs_, layout::CleanMarker(), CleanMarkerContent(position)));
     return fs_->SyncDirectory(storage::StorePath());
   };
   absl::Status status = close();

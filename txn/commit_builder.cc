@@ -18,7 +18,19 @@ namespace {
 // Says where an operator has to look.
 absl::Status Located(const absl::Status& status, const RepositoryId& id) {
   if (status.ok()) return status;
-  return absl::Status(status.code(), absl::StrCat(layout::RepositoryDirectory(id).text(), ": ", status.message()));
+  absl::Status located(status.code(), absl::StrCat(layout::RepositoryDirectory(id).text(), ": ", status.message()));
+  status.ForEachPayload([&](absl::string_view url, const absl::Cord& payload) { located.SetPayload(url, payload); });
+  return located;
+}
+
+// Whether the entry is accepted on a full disk.
+bool OnlyDeletes(const wal::Manifest& manifest) {
+  return std::all_of(manifest.operations.begin(), manifest.operations.end(), [](const wal::Operation& operation) {
+    if (const auto* edit = std::get_if<wal::EditPackedRefs>(&operation)) return edit->set.empty();
+    return std::holds_alternative<wal::RemoveRepository>(operation) || std::holds_alternative<wal::RemoveGroup>(operation) ||
+           std::holds_alternative<wal::RemoveFile>(operation) || std::holds_alternative<wal::RemoveDirectory>(operation) ||
+           std::holds_alternative<wal::DeleteKey>(operation);
+  });
 }
 
 bool ChangesNothing(const StagedChanges& changes) {
@@ -237,6 +249,10 @@ CommitResult StoreCore::CommitChanges(StagedChanges* changes) {
   if (OverlayBytes() > options_.overlay_bytes_max) {
     return NotCommitted(changes->id, absl::ResourceExhaustedError("too much waits to be materialized"));
   }
+  if (absl::Status room = space_.CheckNotFull(); !room.ok()) {
+    const auto outline = BuildManifest(*changes, nullptr);
+    if (!outline.ok() || !OnlyDeletes(*outline)) return NotCommitted(changes->id, std::move(room));
+  }
   const std::shared_ptr<TransactionPayload> payload = payloads_->Of(changes->id);
   auto commit = std::make_unique<PendingCommit>();
   auto manifest = BuildManifest(*changes, payload.get());
@@ -280,6 +296,7 @@ CommitResult StoreCore::CommitChanges(StagedChanges* changes) {
   CommitResult result;
   do {
     if (absl::Status looked = looks.Take(); !looked.ok()) return refuse(std::move(looked));
+    if (absl::Status whole = CheckNotDeferred(*changes, commit->effects); !whole.ok()) return refuse(std::move(whole));
     result = committer_->Commit(&commit);
   } while (commit != nullptr && commit->are_looks_outdated());
   if (commit == nullptr) {
@@ -418,6 +435,7 @@ absl::Status StoreCore::DoAlternatesWork(const EntryEffects& effects) {
 absl::Status StoreCore::DoPurgeWork(const EntryEffects& effects) {
   for (const RepositoryId& id : effects.purged) {
     if (const auto state = repositories_->Find(id)) state->NotePurged();
+    if (checksums_ != nullptr) checksums_->NotePurged(id);
   }
   for (const auto& [id, target] : effects.released) {
     REPOTXN_RETURN_IF_ERROR(materializer_->ReleaseDirectory(id, target, repositories_->Find(id).get()));
@@ -445,6 +463,28 @@ absl::Status StoreCore::CheckNotSetAside(const EntryEffects& effects) const {
   for (const wal::ReplaceDerived& derived : effects.derived) REPOTXN_RETURN_IF_ERROR(check(derived.id));
   for (const ChangedAlternates& changed : effects.alternates) REPOTXN_RETURN_IF_ERROR(check(changed.id));
   return absl::OkStatus();
+}
+
+absl::Status StoreCore::CheckNotDeferred(const StagedChanges& changes, const EntryEffects& effects) {
+  // These decide from the directories of a whole fork network which objects are needed.
+  const bool moves_objects = !effects.removed_packs.empty() || !effects.alternates.empty();
+  if (!deferred_->empty() && (moves_objects || effects.has_directory_work() || !effects.repositories.empty())) {
+    for (const auto& [id, repository] : changes.repositories) {
+      std::set<RepositoryId> related;
+      if (moves_objects) {
+        REPOTXN_ASSIGN_OR_RETURN(related, BorrowersOf(id, changes.snapshot_lsn));
+      }
+      absl::Status failure;
+      for (const RepositoryId& pool : ChainOf(id, changes.snapshot_lsn, &failure)) related.insert(pool);
+      REPOTXN_RETURN_IF_ERROR(failure);
+      for (const RepositoryId& other : related) {
+        if (!deferred_->Concerns(other)) continue;
+        return absl::UnavailableError(absl::StrCat("the transaction depends on repository ", other.ToHex(), ", which is set aside"));
+      }
+    }
+  }
+  if (!moves_objects || deferred_->generation() == changes.deferred_generation) return absl::OkStatus();
+  return absl::AbortedError("a repository was set aside or restored during the transaction");
 }
 
 absl::Status StoreCore::DoDirectoryWork(const EntryEffects& effects, const TransactionId& id, wal::Lsn lsn) {

@@ -41,7 +41,15 @@ wal::Positions ConsumerTable::positions() const {
 absl::Status ConsumerTable::Write(const wal::Positions& positions, storage::MetadataSync sync,
                                   storage::MetadataBatch batch) {
   batch.Put(kPositionsKey, wal::EncodePositions(positions));
-  return metadata_->Write(batch, sync);
+  // The log cannot restore the positions, so they must not stay where damage would look like a torn write.
+  const bool needs_flush = sync == storage::MetadataSync::kSynced &&
+                           (batch.edits().size() > 1 || batch.edits().back().value != flushed_);
+  REPOTXN_RETURN_IF_ERROR(metadata_->Write(batch, sync));
+  if (!needs_flush) return absl::OkStatus();
+  const absl::Status flushed = metadata_->Flush();
+  if (flushed.ok()) flushed_ = batch.edits().back().value;
+  // The batch is durable, and resuming flushes too. On a full disk the log has to be truncated first.
+  return metadata_->CanResume() ? absl::OkStatus() : flushed;
 }
 
 absl::Status ConsumerTable::Create(absl::string_view name, const wal::LogPosition& acknowledged) {

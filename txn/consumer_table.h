@@ -98,6 +98,7 @@ class ConsumerTable {
   storage::MetadataStore* const metadata_;
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
+  std::string flushed_ ABSL_GUARDED_BY(mutex_);  // the encoded positions at the last flush
   wal::Positions positions_ ABSL_GUARDED_BY(mutex_);
   std::map<std::string, std::shared_ptr<ConsumerReader>> readers_ ABSL_GUARDED_BY(mutex_);
 };

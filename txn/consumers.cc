@@ -235,10 +235,7 @@ absl::Status StoreCore::TrimBehindConsumers() {
   const storage::MutexLock lock(&checkpoint_mutex_);
   const wal::Lsn applied(applied_lsn_.load());
   const auto synced = consumers_->SyncMark([this](const auto& consumer) { return IsConsumerLagging(consumer); });
-  if (!synced.ok()) {
-    committer_->Poison(absl::UnavailableError("write of the consumers' positions failed"));
-    return synced.status();
-  }
+  REPOTXN_RETURN_IF_ERROR(NoteMetadataResult(synced.status()));
   if (has_laggard) publisher_->WakeWaiters();  // who was dropped is told
   return Trim(applied, synced->lsn);
 }
@@ -250,10 +247,13 @@ wal::Lsn StoreCore::PayloadMark(wal::Lsn applied) const {
 
 absl::Status StoreCore::Trim(wal::Lsn applied, wal::Lsn low_water_mark) {
   REPOTXN_RETURN_IF_ERROR(replicator_->Applied(low_water_mark));
+  absl::Status status;
   for (const TransactionId& id : payload_retention_.Take(PayloadMark(applied), low_water_mark)) {
-    REPOTXN_RETURN_IF_ERROR(payload_store_->Remove(id));
+    const absl::Status removed = payload_store_->Remove(id);
+    if (!removed.ok()) payload_retention_.Note(wal::Lsn::Zero(), id, 0);  // for the next round
+    status.Update(removed);
   }
-  return absl::OkStatus();
+  return status;
 }
 
 absl::Status Store::CreateConsumer(absl::string_view name, const ConsumerStart& start) {

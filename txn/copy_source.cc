@@ -2,6 +2,7 @@
 #include <memory>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "storage/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -138,7 +139,7 @@ absl::Status CopySource::SendRows(const wal::ByteSink& reply) {
   Gatherer gatherer(reply);
   absl::Status sent;
   REPOTXN_RETURN_IF_ERROR(core_->ScanMetadata([&](absl::string_view key, absl::string_view value) {
-    if (key == kPositionsKey) return true;  // of this node's own
+    if (key == kPositionsKey || absl::StartsWith(key, kFileChecksumPrefix)) return true;  // of this node's own
     AppendCopiedRow(key, value, gatherer.out());
     sent = gatherer.Pass();
     return sent.ok();

@@ -11,6 +11,7 @@
 #include "objects/repository_skeleton.h"
 #include "refs/loose_refs.h"
 #include "refs/packed_refs.h"
+#include "storage/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/layout.h"
@@ -32,6 +33,16 @@ storage::StorePath SkeletonPath(const RepositoryId& id) {
 bool IsObstructed(const absl::Status& status) {
   return absl::IsFailedPrecondition(status) || absl::IsAlreadyExists(status) ||
          absl::IsInvalidArgument(status);
+}
+
+// Whether a failed stat means that nothing is at the path, as below a file or a symlink.
+bool IsAbsent(const absl::Status& status) {
+  return absl::IsNotFound(status) || absl::IsFailedPrecondition(status) || absl::IsInvalidArgument(status);
+}
+
+// Whether a failed link means that the file can only be copied.
+bool NeedsCopy(const absl::Status& status) {
+  return (absl::IsResourceExhausted(status) && !storage::IsOutOfSpace(status)) || absl::IsFailedPrecondition(status);
 }
 
 // The directory above a ref's file that stays when it is emptied: every repository has these.
@@ -83,9 +94,9 @@ storage::StorePath Materializer::TemporaryPath() {
 absl::Status Materializer::ClearObstacle(const storage::StorePath& path) {
   const auto info = fs_->Stat(path);
   if (absl::IsNotFound(info.status())) return absl::OkStatus();
-  if (info.ok() && info->kind == storage::FileKind::kDirectory &&
-      fs_->RemoveDirectory(path).ok()) {
-    return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(info.status());
+  if (info->kind == storage::FileKind::kDirectory) {
+    if (absl::Status removed = fs_->RemoveDirectory(path); !IsObstructed(removed)) return removed;
   }
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, layout::LostFound()));
   for (int i = 0;; ++i) {
@@ -137,16 +148,32 @@ absl::Status Materializer::MoveInto(const storage::StorePath& root, const storag
 
 absl::Status Materializer::MoveTemporaryInto(const storage::StorePath& root, const storage::StorePath& temporary,
                                              const storage::StorePath& target) {
-  const absl::Status moved = MoveInto(root, temporary, target);
-  if (!moved.ok()) IgnoreBecause(fs_->Remove(temporary), "staging/ is wiped at open");
-  return moved;
+  return RemoveOnFailure(temporary, MoveInto(root, temporary, target));
+}
+
+absl::Status Materializer::RemoveOnFailure(const storage::StorePath& temporary, absl::Status status) {
+  if (!status.ok()) IgnoreBecause(fs_->Remove(temporary), "staging/ is wiped at open");
+  return status;
+}
+
+void Materializer::NoteWritten(const RepositoryId& id, absl::string_view path, std::optional<absl::string_view> content) {
+  if (checksums_ != nullptr) checksums_->NoteWritten(id, path, content);
+}
+
+absl::StatusOr<bool> Materializer::IsPackedRefsTrusted(const RepositoryState& repository,
+                                                       const RepositoryState::Batch& batch) {
+  if (checksums_ == nullptr) return false;
+  const std::string& content = batch.disk->packed->content();
+  // After a crash the file may be newer than its checksum, but it cannot have vanished.
+  if (!content.empty() && checksums_->IsReplayed(repository.id())) return true;
+  return checksums_->Matches(repository.id(), refs::kPackedRefsPath, content);
 }
 
 absl::Status Materializer::ReplaceFile(const storage::StorePath& root,
                                        const storage::StorePath& target, absl::string_view content,
                                        uint32_t permissions) {
   const storage::StorePath temporary = TemporaryPath();
-  REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs_, temporary, content, permissions));
+  REPOTXN_RETURN_IF_ERROR(RemoveOnFailure(temporary, storage::WriteFile(*fs_, temporary, content, permissions)));
   return MoveTemporaryInto(root, temporary, target);
 }
 
@@ -156,16 +183,20 @@ absl::Status Materializer::ReplacePackedRefs(const storage::StorePath& directory
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<storage::WritableFile> file,
                            fs_->OpenForWrite(temporary, storage::OpenMode::kCreateTruncate,
                                              kRefFilePermissions));
-  REPOTXN_RETURN_IF_ERROR(file->Append(content));
+  REPOTXN_RETURN_IF_ERROR(RemoveOnFailure(temporary, file->Append(content)));
   if (absl::Status synced = file->Sync(); !synced.ok()) {
     // A full disk is no damaged one: the file is given up and written anew.
     if (!absl::IsResourceExhausted(synced)) has_failed_sync_.store(true, std::memory_order_relaxed);
-    return synced;
+    return RemoveOnFailure(temporary, synced);
   }
-  REPOTXN_RETURN_IF_ERROR(file->Close());
-  const absl::Status moved = MoveInto(directory, temporary, directory / refs::kPackedRefsPath);
-  if (!moved.ok()) IgnoreBecause(fs_->Remove(temporary), "staging/ is wiped at open");
-  return moved;
+  REPOTXN_RETURN_IF_ERROR(RemoveOnFailure(temporary, file->Close()));
+  return MoveTemporaryInto(directory, temporary, directory / refs::kPackedRefsPath);
+}
+
+absl::Status Materializer::SyncDirectory(const storage::StorePath& directory) {
+  const absl::Status synced = fs_->SyncDirectory(directory);
+  if (storage::IsFailedSync(synced)) has_failed_sync_.store(true, std::memory_order_relaxed);
+  return synced;
 }
 
 absl::Status Materializer::RemoveFile(const storage::StorePath& stop,
@@ -188,6 +219,11 @@ absl::StatusOr<std::shared_ptr<const DiskRefs>> Materializer::WriteRefs(
   auto disk = std::make_shared<DiskRefs>(*batch.disk);
   REPOTXN_ASSIGN_OR_RETURN(refs::PackedRefsEdit edit,
                            refs::EditPackedRefs(*disk->packed, plan.set, plan.unpack));
+  const bool is_replayed = checksums_ != nullptr && checksums_->IsReplayed(repository.id());
+  bool is_trusted = false;
+  if (edit.changed || batch.is_rewrite || (is_replayed && !disk->packed->content().empty())) {
+    REPOTXN_ASSIGN_OR_RETURN(is_trusted, IsPackedRefsTrusted(repository, batch));
+  }
   if (edit.changed || batch.is_rewrite) {
     REPOTXN_RETURN_IF_ERROR(
         ReplacePackedRefs(directory, edit.changed ? edit.content : disk->packed->content()));
@@ -200,20 +236,23 @@ absl::StatusOr<std::shared_ptr<const DiskRefs>> Materializer::WriteRefs(
   for (const std::string& name : plan.remove_loose) {
     // A ref that was packed before it was written never had a file.
     const bool has_file = disk->loose.erase(name) + disk->faults.erase(name) > 0;
+    if (has_file || batch.is_rewrite || is_replayed) NoteWritten(repository.id(), name, std::nullopt);
     if (!has_file && !batch.is_rewrite) continue;
     REPOTXN_RETURN_IF_ERROR(RemoveFile(directory / KeptRefDirectory(name), directory / name));
   }
   for (const auto& [name, value] : plan.put_loose) {
-    const auto shown = disk->loose.find(name);
-    if (!batch.is_rewrite && shown != disk->loose.end() && shown->second.SameAs(value)) continue;
-    REPOTXN_RETURN_IF_ERROR(ReplaceFile(directory, directory / name, refs::EncodeLooseRef(value),
-                                        kRefFilePermissions));
+    // Even if the file already shows the value: after a failed sync it may do so only in the page cache.
+    const std::string content = refs::EncodeLooseRef(value);
+    REPOTXN_RETURN_IF_ERROR(ReplaceFile(directory, directory / name, content, kRefFilePermissions));
+    NoteWritten(repository.id(), name, content);
     disk->loose.insert_or_assign(name, value);
     disk->faults.erase(name);
   }
   // Git takes a directory without refs/heads for a repository, but people expect both.
   REPOTXN_RETURN_IF_ERROR(EnsureDirectory(directory, directory / "refs/heads"));
   REPOTXN_RETURN_IF_ERROR(EnsureDirectory(directory, directory / "refs/tags"));
+  if (is_trusted) NoteWritten(repository.id(), refs::kPackedRefsPath, disk->packed->content());
+  if (is_replayed) checksums_->SetReplayed(repository.id(), false);
   return std::shared_ptr<const DiskRefs>(std::move(disk));
 }
 
@@ -229,7 +268,8 @@ absl::Status Materializer::WriteFiles(const RepositoryState& repository,
     if (state.kind != FileState::Kind::kAbsent && !state.replaces_file) continue;
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, directory.Child(change->first));
     const auto info = fs_->Stat(path);
-    if (!info.ok()) continue;  // absent, or below a file: nothing to remove
+    if (IsAbsent(info.status())) continue;
+    REPOTXN_RETURN_IF_ERROR(info.status());
     if (info->kind == storage::FileKind::kDirectory) {
       if (!state.replaces_file) REPOTXN_RETURN_IF_ERROR(ClearObstacle(path));
     } else {
@@ -243,7 +283,10 @@ absl::Status Materializer::WriteFiles(const RepositoryState& repository,
     } else if (version.state.kind == FileState::Kind::kFile) {
       REPOTXN_RETURN_IF_ERROR(
           ReplaceFile(directory, path, *version.state.content, version.state.mode));
+      NoteWritten(repository.id(), name, *version.state.content);
+      continue;
     }
+    NoteWritten(repository.id(), name, std::nullopt);
   }
   return absl::OkStatus();
 }
@@ -266,6 +309,7 @@ absl::Status Materializer::MaterializeRepository(RepositoryState* repository, wa
 absl::Status Materializer::RemoveLink(absl::string_view path) {
   const storage::StorePath link = layout::RepositoryLink(path);
   const auto info = fs_->Stat(link);
+  if (!IsAbsent(info.status())) REPOTXN_RETURN_IF_ERROR(info.status());
   if (!info.ok() || info->kind != storage::FileKind::kSymlink) return absl::OkStatus();
   return fs_->Remove(link);
 }
@@ -273,6 +317,7 @@ absl::Status Materializer::RemoveLink(absl::string_view path) {
 absl::Status Materializer::RemoveGroupDirectory(absl::string_view path) {
   const storage::StorePath directory = layout::Repositories() / path;
   const auto info = fs_->Stat(directory);
+  if (!IsAbsent(info.status())) REPOTXN_RETURN_IF_ERROR(info.status());
   if (!info.ok() || info->kind != storage::FileKind::kDirectory) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory));
   return entries.empty() ? fs_->RemoveDirectory(directory) : absl::OkStatus();
@@ -295,7 +340,7 @@ absl::Status Materializer::WritePath(absl::string_view path, const std::string& 
   if (existing.ok() && *existing == target) return absl::OkStatus();
   const storage::StorePath temporary = TemporaryPath();
   REPOTXN_RETURN_IF_ERROR(fs_->Symlink(target, temporary));
-  return MoveInto(layout::Repositories(), temporary, link);
+  return MoveTemporaryInto(layout::Repositories(), temporary, link);
 }
 
 absl::Status Materializer::RepairPath(absl::string_view path, const std::optional<std::string>& row) {
@@ -370,14 +415,18 @@ absl::Status Materializer::CreateRepositoryDirectory(const wal::CreateRepository
   if (created.is_adopted()) return AdoptRepositoryDirectory(created);
   const storage::StorePath directory = layout::RepositoryDirectory(created.id);
   REPOTXN_ASSIGN_OR_RETURN(const bool is_there, storage::Exists(*fs_, directory));
+  NoteWritten(created.id, "HEAD", absl::StrCat("ref: ", created.head_target, "\n"));
+  NoteWritten(created.id, "config", objects::SkeletonConfig(created.format));
   if (is_there) return RewriteSkeleton(created);
   REPOTXN_ASSIGN_OR_RETURN(const bool is_staged, storage::Exists(*fs_, SkeletonPath(created.id)));
-  if (!is_staged) REPOTXN_RETURN_IF_ERROR(StageSkeleton(created));
+  // Not staged again: after a failure the next attempt would take half a skeleton for a whole one.
+  if (!is_staged) return RewriteSkeleton(created);
   return MoveInto(layout::Repositories(), SkeletonPath(created.id), directory);
 }
 
 absl::Status Materializer::RewriteSkeleton(const wal::CreateRepository& created) {
   const storage::StorePath directory = layout::RepositoryDirectory(created.id);
+  REPOTXN_RETURN_IF_ERROR(EnsureDirectory(layout::Repositories(), directory));
   for (const objects::SkeletonEntry& entry :
        objects::RepositorySkeleton(created.format, created.head_target)) {
     const storage::StorePath path = directory / entry.path;
@@ -407,7 +456,7 @@ absl::Status Materializer::LinkPack(const wal::AddPack& pack, const TransactionI
     const storage::StorePath target = packs / absl::StrCat(pack.name, suffix);
     absl::Status linked = file->is_inline() ? MovePack(packs, source, file->inline_bytes, target) : fs_->Link(source, target);
     if (absl::IsAlreadyExists(linked)) linked = RelinkPack(source, target);
-    if (absl::IsResourceExhausted(linked) || absl::IsFailedPrecondition(linked)) {
+    if (NeedsCopy(linked)) {
       // EMLINK, EXDEV: an independent copy serves as well.
       REPOTXN_PROBE("txn.pack_copied");
       REPOTXN_ASSIGN_OR_RETURN(const std::string content,
@@ -438,7 +487,7 @@ absl::Status Materializer::LinkPayload(const storage::StorePath& root, const sto
   if (there.ok() && there->inode == ours.inode) return absl::OkStatus();
   const storage::StorePath temporary = TemporaryPath();
   const absl::Status linked = fs_->Link(source, temporary);
-  if (absl::IsResourceExhausted(linked) || absl::IsFailedPrecondition(linked)) {
+  if (NeedsCopy(linked)) {
     // EMLINK, EXDEV: an independent copy serves as well.
     REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(*fs_, source, bytes));
     return ReplaceFile(root, target, content, kRefFilePermissions);
@@ -490,6 +539,7 @@ absl::Status Materializer::CondemnDirectory(const RepositoryId& id, RepositorySt
 }
 
 absl::Status Materializer::EmptyPendingDelete() {
+  const storage::MutexLock lock(&pending_delete_mutex_);
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, layout::PendingDelete()));
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(layout::PendingDelete()));
   for (const storage::DirectoryEntry& entry : entries) {
@@ -506,7 +556,7 @@ absl::Status Materializer::RelinkPack(const storage::StorePath& source,
   if (ours.inode == there.inode) return absl::OkStatus();
   const storage::StorePath temporary = TemporaryPath();
   REPOTXN_RETURN_IF_ERROR(fs_->Link(source, temporary));
-  return fs_->Rename(temporary, target);
+  return RemoveOnFailure(temporary, fs_->Rename(temporary, target));
 }
 
 std::vector<std::string> Materializer::lost_found() const {

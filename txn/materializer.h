@@ -25,6 +25,7 @@
 #include "absl/status/statusor.h"
 #include "storage/file_system.h"
 #include "storage/sync.h"
+#include "txn/file_checksums.h"
 #include "txn/repository_state.h"
 #include "txn/repository_table.h"
 #include "txn/row_space.h"
@@ -36,8 +37,8 @@ class Materializer {
  public:
   // All must outlive the materializer.
   Materializer(storage::FileSystem* fs, RepositoryTable* repositories, RowSpace* rows,
-               const SnapshotRegistry* registry)
-      : fs_(fs), repositories_(repositories), rows_(rows), registry_(registry) {}
+               const SnapshotRegistry* registry, FileChecksums* checksums = nullptr)
+      : fs_(fs), repositories_(repositories), rows_(rows), registry_(registry), checksums_(checksums) {}
 
   // What came of a round.
   struct Round {
@@ -78,6 +79,7 @@ class Materializer {
   // Removes what CondemnDirectory() took out of the way. May take long; a crash leaves the rest for the next call.
   absl::Status EmptyPendingDelete();
 
+  absl::Status SyncDirectory(const storage::StorePath& directory);
   // Whether a sync has failed, for good: a later one that "succeeds" proves nothing about what was written before.
   bool has_failed_sync() const { return has_failed_sync_.load(std::memory_order_relaxed); }
 
@@ -131,14 +133,21 @@ class Materializer {
   absl::Status ClearObstacle(const storage::StorePath& path) ABSL_LOCKS_EXCLUDED(reports_mutex_);
   absl::Status EnsureDirectory(const storage::StorePath& root, const storage::StorePath& directory);
   storage::StorePath TemporaryPath();
+  // Returns `status`, after removing the file if that is an error.
+  absl::Status RemoveOnFailure(const storage::StorePath& temporary, absl::Status status);
+  void NoteWritten(const RepositoryId& id, absl::string_view path, std::optional<absl::string_view> content);
+  // Whether the checksum of packed-refs may follow an edit. It does not after damage, which would then go unnoticed.
+  absl::StatusOr<bool> IsPackedRefsTrusted(const RepositoryState& repository, const RepositoryState::Batch& batch);
 
   storage::FileSystem* const fs_;
   RepositoryTable* const repositories_;
   RowSpace* const rows_;
   const SnapshotRegistry* const registry_;
+  FileChecksums* const checksums_;  // may be null
 
   // One round of MaterializeAll at a time.
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
+  storage::Mutex pending_delete_mutex_{storage::MutexRank::kLeaf};
   std::atomic<uint64_t> temporary_count_{0};
   std::atomic<int64_t> batches_{0};
   std::atomic<bool> has_failed_sync_{false};

@@ -3,6 +3,7 @@
 // The purge takes the row, the links and the keys away; its directory work moves the directory to pending-delete/, from
 // where it is removed at leisure. If we die before that, opening empties pending-delete/.
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/store_core.h"
@@ -17,13 +18,13 @@ constexpr int kKeysAtOnce = 1000;
 }  // namespace
 
 absl::StatusOr<bool> StoreCore::PurgeRepository(const RemovedRow& due, wal::Lsn snapshot,
-                                                const std::string& released_to) {
+                                                const std::string& released_to, bool waits_for_readers) {
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> stored, rows_->Get(RepositoryKey(due.id), snapshot));
   if (!stored) return false;
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, DecodeRepositoryRow(stored->value));
   if (row.removed_at_ns != due.removed_at_ns) return false;
   // Somebody may still look at it as it was.
-  if (registry_->OldestInUse() < stored->version) return false;
+  if (waits_for_readers && registry_->OldestInUse() < stored->version) return false;
   wal::Manifest manifest = NewOwnManifest();
   wal::RemoveRepository purge{due.id, row.path, {}, true};
   purge.released_to = released_to;
@@ -54,10 +55,42 @@ absl::StatusOr<bool> StoreCore::PurgeRepository(const RemovedRow& due, wal::Lsn 
 
 absl::Status StoreCore::PurgeRemoved() {
   if (!queue_->poison().ok() || committer_->is_draining()) return absl::OkStatus();
-  if (queue_->refusal().ok()) REPOTXN_RETURN_IF_ERROR(PurgeDue());
-  if (!has_pending_delete_.exchange(false)) return absl::OkStatus();
-  return materializer_->EmptyPendingDelete();
+  absl::Status status = queue_->refusal().ok() ? PurgeDue() : absl::OkStatus();
+  if (!has_pending_delete_.exchange(false)) return status;
+  const absl::Status emptied = materializer_->EmptyPendingDelete();
+  if (!emptied.ok()) has_pending_delete_.store(true);
+  status.Update(emptied);
+  return status;
 }
+
+absl::Status StoreCore::PurgeNow(const RepositoryId& id) {
+  REPOTXN_RETURN_IF_ERROR(CheckNotClosed());
+  space_.Update();
+  {
+    const wal::Lsn snapshot = registry_->Enter();
+    const auto leave = absl::MakeCleanup([&] { registry_->Leave(snapshot); });
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, RowOf(id, snapshot));
+    if (!row) return absl::NotFoundError("no deleted repository has this id");
+    if (!row->is_removed()) return absl::FailedPreconditionError("only a deleted repository can be purged: delete it first");
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, LinksTo(id, snapshot));
+    if (!links.empty()) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("deleted repository ", links.front().member.ToHex(), " borrows objects from it: purge that one first"));
+    }
+    RemovedRow removed;
+    removed.id = id;
+    removed.removed_at_ns = row->removed_at_ns;
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, PurgeRepository(removed, snapshot, "", /*waits_for_readers=*/false));
+    if (!is_purged) return absl::AbortedError("the repository was undeleted or purged meanwhile");
+  }
+  // Payload files are links to its newest packs until a checkpoint removes them.
+  absl::Status freed = materializer_->EmptyPendingDelete();
+  freed.Update(Checkpoint());
+  if (!freed.ok()) storage::LogWarning(absl::StrCat("space of a purged repository is freed later: ", freed.message()));
+  return absl::OkStatus();
+}
+
+absl::Status Store::PurgeRepository(const RepositoryId& id) { return core_->PurgeNow(id); }
 
 absl::Status StoreCore::PurgeDue() {
   const int64_t due_ns = absl::ToUnixNanos(environment_.clock->Now() - options_.undelete_retention);

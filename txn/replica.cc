@@ -241,14 +241,9 @@ absl::Status StoreCore::ApplyFollowed(const wal::DecodedEntry& entry) {
   REPOTXN_RETURN_IF_ERROR(ValidateManifest(entry.manifest));
   REPOTXN_ASSIGN_OR_RETURN(EntryEffects effects, MakeEffectsOf(entry));
   DropPackedRefs(entry.dropped, &effects);
-  // Opened first: publication waits for no disk.
-  for (const RepositoryEffects& changed : effects.repositories) {
-    if (repositories_->Find(changed.id) != nullptr) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(changed.id, publisher_->committed_lsn()));
-    if (row) repositories_->Get(changed.id, *row);
-  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened, OpenStatesOf(effects, publisher_->committed_lsn()));
   payload_retention_.Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
-  if (effects.has_directory_work()) REPOTXN_RETURN_IF_ERROR(DoDirectoryWork(effects, entry.transaction_id, entry.lsn));
+  deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   publisher_->PublishFollowed({entry.lsn, entry.chain}, [&] { PublishEntry(effects, entry.lsn); });
   return absl::OkStatus();
 }

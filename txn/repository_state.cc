@@ -110,6 +110,7 @@ absl::Status RepositoryState::LoadImage() {
     if (disk_ != nullptr) return absl::OkStatus();
   }
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
+  REPOTXN_RETURN_IF_ERROR(CheckCreated());
   // The latch is held: nobody writes the directory meanwhile.
   auto disk = std::make_shared<DiskRefs>();
   refs::PackedRefs packed(format_);
@@ -248,6 +249,7 @@ absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal:
     return version == nullptr ? std::nullopt : std::optional<FileState>(version->state);
   };
   if (auto state = find()) return *std::move(state);
+  REPOTXN_RETURN_IF_ERROR(CheckCreated());
   absl::StatusOr<FileState> on_disk = ReadFileOnDisk(path);
   // Overwritten meanwhile: the materializer has captured what stood there.
   if (auto state = find()) return *std::move(state);
@@ -264,6 +266,7 @@ absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::st
   const std::string prefix = path.empty() ? "" : absl::StrCat(path, "/");
   const storage::MutexLock latch(&latch_);  // the disk equals one LSN
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
+  REPOTXN_RETURN_IF_ERROR(CheckCreated());
   auto listed = fs_->List(directory);
   if (!listed.ok() && !absl::IsNotFound(listed.status()) &&
       !absl::IsFailedPrecondition(listed.status())) {
@@ -304,6 +307,7 @@ absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> RepositoryState::Objects(
   uint64_t dropped = 0;
   {
     const storage::MutexLock lock(&mutex_);
+    if (owes_directory_work_) return fault_;  // A committed pack or link may be missing.
     if (objects_ != nullptr) return objects_;
     dropped = lookups_dropped_;
   }
@@ -325,6 +329,22 @@ void RepositoryState::DropObjectLookup() {
   const storage::MutexLock lock(&mutex_);
   dropped.swap(objects_);
   ++lookups_dropped_;
+}
+
+absl::Status RepositoryState::NoteAlternatesChanged(const storage::StorePath& /*objects*/) {
+  DropObjectLookup();
+  return absl::OkStatus();
+}
+
+absl::Status RepositoryState::CheckCreated() const {
+  absl::Status fault;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (!owes_directory_work_) return absl::OkStatus();
+    fault = fault_;
+  }
+  const auto head = refs::ReadLooseRef(*fs_, directory_, refs::RefName::Head(), format_);
+  return head.ok() && !head->is_absent() ? absl::OkStatus() : fault;
 }
 
 absl::Status RepositoryState::CheckNotPurged() const {

@@ -85,6 +85,8 @@ class RepositoryState {
 
   // A link was removed somewhere: the next call of Objects() resolves the chain again.
   void DropObjectLookup() ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same, for a change of the alternates file in `objects`.
+  absl::Status NoteAlternatesChanged(const storage::StorePath& objects) ABSL_LOCKS_EXCLUDED(mutex_);
   // The directory is about to be removed. From here on, reads that need it are kAborted and nothing is materialized.
   void NotePurged() { is_purged_.store(true); }
   absl::Status CheckNotPurged() const;
@@ -159,6 +161,8 @@ class RepositoryState {
   wal::Lsn materialized_lsn() const ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
+  // Fails while the creation of the directory is deferred: it would read as empty.
+  absl::Status CheckCreated() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Makes sure that the image is there; takes the latch when it is not.
   absl::Status EnsureImage() ABSL_LOCKS_EXCLUDED(mutex_, latch_);
   absl::Status LoadImage() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);

@@ -89,6 +89,7 @@ struct StagedChanges {
   wal::Lsn snapshot_lsn;
   // Extending the snapshot does not repeat object lookups, so removals since this LSN concern them.
   wal::Lsn first_snapshot_lsn;
+  uint64_t deferred_generation = 0;  // of DeferredWork, at begin
   Access access = Access::kReadWrite;
   storage::WaitLimit limit;
   std::string request_id;

@@ -85,6 +85,7 @@ StagedObjects::~StagedObjects() {
 }
 
 absl::Status StagedObjects::IndexPack(const ByteSource& source, const IndexPackOptions& options) {
+  if (context_.check_space) REPOTXN_RETURN_IF_ERROR(context_.check_space());
   // A transaction is not idle while its objects come, however long a client takes to send them.
   if (context_.registry != nullptr) context_.registry->EnterChild(id_);
   const auto leave = absl::MakeCleanup([this] {

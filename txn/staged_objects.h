@@ -50,6 +50,8 @@ class StagedObjects final : public ObjectStaging {
     // Packs of at most so many bytes are indexed in this process, when they are plain; 0: none.
     int64_t small_pack_bytes_max = 0;
     StagingOptions options;
+    // Keeps new objects from using up the reserve of a full disk.
+    std::function<absl::Status()> check_space = nullptr;
   };
 
   // `live` is the repository, or nullptr for one that the transaction creates.

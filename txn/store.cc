@@ -5,6 +5,8 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "locks/verdict.h"
+#include "storage/host_checks.h"
+#include "storage/log.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "txn/store_core.h"
@@ -23,7 +25,7 @@ absl::Status CheckOptions(const StoreOptions& options) {
   if (options.segment_bytes < 64 << 10 || options.segment_bytes > 1 << 30) {
     return absl::InvalidArgumentError("segment_bytes is out of range");
   }
-  if (options.loose_refs_max < 0 || options.direct_pack_refs_min < 1 ||
+  if (options.reserve_bytes < 0 || options.loose_refs_max < 0 || options.direct_pack_refs_min < 1 ||
       options.admission_queue_max < 0 || options.commits_in_flight_max < 1 ||
       options.commits_in_flight_max >= static_cast<int>(Publisher::kInFlightMax) ||
       options.consumer_bytes_max < 1 || options.idle_lease <= absl::ZeroDuration() ||
@@ -46,6 +48,11 @@ Store::~Store() = default;
 absl::StatusOr<std::unique_ptr<Store>> Store::Open(const std::string& root, const StoreOptions& options,
                                                    const Replication* replication) {
   REPOTXN_RETURN_IF_ERROR(CheckOptions(options));
+  // Each opening replaces this file, so it belongs to the user who runs the store.
+  REPOTXN_RETURN_IF_ERROR(storage::CheckNotRootBeside(root + "/meta/CURRENT"));
+  if (!storage::SyncfsReportsErrors()) {
+    storage::LogWarning("Linux 5.8 or later is required: on this kernel a checkpoint does not notice write errors");
+  }
   if (options.create_if_missing) REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(root));
   REPOTXN_ASSIGN_OR_RETURN(auto fs, storage::OpenPosixFileSystem(root));
   Environment environment;
@@ -91,6 +98,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> StoreCore::Begin(const BeginOptions
   }
   auto changes = std::make_unique<StagedChanges>();
   changes->core = this;
+  changes->deferred_generation = deferred_->generation();
   changes->id = options.transaction_id.IsZero() ? NewTransactionId() : options.transaction_id;
   changes->access = options.access;
   changes->limit = LimitOf(options);
@@ -256,6 +264,10 @@ const RecoveryReport& Store::recovery_report() const { return core_->recovery_re
 int Store::lock_descriptor() const { return core_->lock_descriptor(); }
 Replica* Store::replica() { return core_->replica(); }
 absl::Status Store::Health() const { return core_->committer()->poison(); }
+absl::Status Store::Readiness() { return core_->Readiness(); }
+absl::StatusOr<std::vector<std::string>> Store::CheckFiles(const RepositoryId& id, bool accept) {
+  return core_->CheckFiles(id, accept);
+}
 absl::Status Store::Materialize() {
   REPOTXN_RETURN_IF_ERROR(core_->CheckNotClosed());
   return core_->Materialize();

@@ -9,8 +9,8 @@
 // Invariants
 //   I1  committed_lsn() never decreases, and every entry up to it is durable and visible to a transaction begun later.
 //   I2  Nothing touches a live repository before its entry is durable.
-//   I3  After a failed sync (of the log, of a checkpoint, of a materialized file) or failed directory work the store takes
-//       no more writes until it is opened again.
+//   I3  After a failed sync (of the log, of a checkpoint, of a materialized file) the store takes no more writes until it is
+//       opened again. It recovers from any other I/O error by itself; see Readiness().
 //   I4  An answer "not committed" is never followed by the transaction appearing.
 //
 // Caveats: one process per root (LOCK). While a store is open, or after it was not closed cleanly, repositories on disk
@@ -122,6 +122,9 @@ struct StoreOptions {
   absl::Duration lock_wait = absl::Seconds(10);
   // Without background threads the embedder calls RunBackgroundWork() and RunHousekeeping(); for deterministic tests.
   bool background_thread = true;
+  // Disk space that is held back so that reads, deletions and checkpoints work on a full disk. At most a quarter of the free
+  // space is taken. 0: none, and writes are attempted until they fail.
+  int64_t reserve_bytes = 32 << 20;
 };
 
 // What makes a store one of several replicas (txn/replica.h). All must outlive it.
@@ -210,6 +213,8 @@ struct StoreMetrics {
   uint64_t oldest_snapshot_lsn = 0;
   int64_t repositories_set_aside = 0;  // whose directories cannot be written
   bool poisoned = false;
+  bool disk_is_full = false;
+  bool background_is_failing = false;
 };
 
 // What opening found and did.
@@ -218,6 +223,8 @@ struct RecoveryReport {
   uint64_t entries_redone = 0;
   int64_t torn_bytes_cut = 0;
   std::vector<std::string> lost_found;
+  // Pack files of replayed entries that have no intact copy.
+  std::vector<std::string> damage = {};
 };
 
 class Store {
@@ -227,7 +234,8 @@ class Store {
   // Errors
   //   kNotFound            no store there and create_if_missing is off.
   //   kUnavailable         another process holds it after lock_wait (detail "pid"), or a sync failed.
-  //   kDataLoss            damage before the log's tail, or in its own tables; nothing was changed.
+  //   kDataLoss            STORE, CLEAN, meta/ or the log is missing or damaged; nothing was changed but the note in LOCK.
+  //   kPermissionDenied    the process runs as root and the store belongs to another user.
   //   kUnimplemented       written by a newer format level.
   // `replication`: when several nodes have the store; must outlive it.
   static absl::StatusOr<std::unique_ptr<Store>> Open(const std::string& root, const StoreOptions& options,
@@ -270,6 +278,15 @@ class Store {
                                                               int limit);
   // Deleted repositories that are not purged yet, oldest first, each with the path it had. Their directories still exist.
   absl::StatusOr<std::vector<RepositoryInfo>> ListDeletedRepositories();
+  // Removes a deleted repository for good, without waiting for undelete_retention, and frees its space. Durable when it returns
+  // OK. Works on a full disk. Transactions that still read it are aborted.
+  //
+  // Errors
+  //   kNotFound            no repository has this id.
+  //   kFailedPrecondition  it is not deleted, or another deleted repository borrows from it.
+  //   kAborted             it was undeleted meanwhile.
+  // After any other error it may have been purged.
+  absl::Status PurgeRepository(const RepositoryId& id);
 
   // Consumers of committed entries: txn/consumers.h has the contract.
   //
@@ -344,6 +361,13 @@ class Store {
   int lock_descriptor() const;
   // Not OK once the store takes no more writes (I3).
   absl::Status Health() const;
+  // Why writes would fail now, or OK. Beyond Health() it reports conditions that clear by themselves: a full or read-only disk,
+  // and failing background work. A repository that is set aside does not count. Writes a small probe file.
+  absl::Status Readiness();
+  // Describes each file of a repository, outside objects/, that is missing or differs from what was committed. Files that the
+  // store has not written are compared from the first call on. With `accept` their present state counts as right afterwards,
+  // durably from the next checkpoint. Always empty on a replica, which is compared with its peers instead. kNotFound.
+  absl::StatusOr<std::vector<std::string>> CheckFiles(const RepositoryId& id, bool accept = false);
 
   // Writes everything committed into the repositories (not synced).
   absl::Status Materialize();

@@ -1,9 +1,9 @@
 // The parts of an open store and how they are wired: private to txn/.
 //
 // Opening, in this order, each step idempotent
-//   1  lock the root; make or read STORE; wipe staging/ and snapshots/. If we die here: the same again.
-//   2  open the metadata store; read the applied position.
-//   3  recover the log behind it (wal/recovery.h): the tail is durable before any of it is believed.
+//   1  lock the root; make or read STORE.
+//   2  open the metadata store for reading; check it, CLEAN and the log (txn/open_checks.h). Nothing has changed so far.
+//   3  recover the log (wal/recovery.h): the tail is durable before any of it is believed. Wipe staging/ and snapshots/.
 //   4  load the tail: validate each entry wholly, put its versions into the overlay. In memory only.
 //   5  directory work of the tail, in LSN order: repositories created, packs linked. If we die here: the same again.
 //   6  remove payload of transactions that are not in the log; remove CLEAN, synced.
@@ -35,7 +35,10 @@
 #include "txn/condemned_files.h"
 #include "txn/consumer_table.h"
 #include "txn/consumers.h"
+#include "txn/deferred_work.h"
+#include "txn/disk_space.h"
 #include "txn/empty_commits.h"
+#include "txn/file_checksums.h"
 #include "txn/housekeeping.h"
 #include "txn/live_transactions.h"
 #include "txn/materializer.h"
@@ -157,6 +160,9 @@ class StoreCore {
   // else's change of the repository itself came first.
   absl::StatusOr<int64_t> PackLooseRefs(RepositoryState* repository, int loose_max);
   absl::Status Close();
+  absl::Status Readiness();
+  absl::StatusOr<std::vector<std::string>> CheckFiles(const RepositoryId& id, bool accept);
+  absl::Status PurgeNow(const RepositoryId& id);
 
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjects(const TransactionId& id, const RepositoryPath& path,
                                                               ObjectFormat format_if_absent);
@@ -236,6 +242,9 @@ class StoreCore {
   absl::Status OpenRoot();
   absl::Status CreateRoot();
   absl::Status WipeTemporary();
+  absl::Status OpenMetadata(bool is_new);
+  // The first changes after the checks have passed.
+  absl::Status PrepareForWriting();
   absl::Status OpenLog();
   // What makes entries durable: the node's own log, and for a store of several nodes the sequencer before it.
   void MakeReplicator(std::unique_ptr<wal::LocalReplicator> local);
@@ -286,18 +295,10 @@ class StoreCore {
   absl::Status DoPurgeWork(const EntryEffects& effects);
   absl::Status AddPackFiles(const wal::AddPack& pack, const TransactionId& id, absl::Time created_at, wal::Lsn lsn);
   absl::Status DoDirectoryWork(const EntryEffects& effects, const TransactionId& id, wal::Lsn lsn);
-  // Owed directory work (txn/owed_work.cc).
-  struct OwedWork {
-    wal::Lsn lsn;
-    TransactionId id;
-    EntryEffects effects;
-  };
-  absl::Status DoDirectoryWorkInOrder(const EntryEffects& effects, const TransactionId& id, wal::Lsn lsn)
-      ABSL_LOCKS_EXCLUDED(owed_mutex_);
-  void Owe(OwedWork work, const absl::Status& why) ABSL_LOCKS_EXCLUDED(owed_mutex_);
-  void SetAsideOwing(const RepositoryId& id, const absl::Status& why);
-  // The first failure of what is still owed.
-  absl::Status DoOwedWork(Materializer::Try which) ABSL_LOCKS_EXCLUDED(owed_mutex_);
+  // Refuses a commit that may rest on a directory whose work is, or was, deferred.
+  absl::Status CheckNotDeferred(const StagedChanges& changes, const EntryEffects& effects);
+  // Opens the repositories of an entry that was not staged here, since publication cannot fail or wait for the disk.
+  absl::StatusOr<std::vector<std::shared_ptr<RepositoryState>>> OpenStatesOf(const EntryEffects& effects, wal::Lsn at);
   void PublishEntry(const EntryEffects& effects, wal::Lsn lsn);
   // An entry that another node committed (txn/replica.cc).
   absl::Status ApplyFollowed(const wal::DecodedEntry& entry);
@@ -352,8 +353,13 @@ class StoreCore {
   // False: not needed any more, or not possible now.
   absl::StatusOr<bool> ActOn(const Discrepancy& discrepancy);
   absl::StatusOr<bool> PurgeRepository(const RemovedRow& due, wal::Lsn snapshot,
-                                       const std::string& released_to = "");
+                                       const std::string& released_to = "", bool waits_for_readers = true);
   bool CheckpointIsDue();
+  absl::Status TryCheckpoint() ABSL_EXCLUSIVE_LOCKS_REQUIRED(checkpoint_mutex_);
+  absl::Status EnsureSpareSegment();
+  absl::Status ResumeMetadata();
+  // Returns `status`, after stopping the store if the metadata store has failed for good.
+  absl::Status NoteMetadataResult(absl::Status status);
   absl::Status ForgetOldOutcomes();
   absl::Status LoadForgotten();
   // Outcomes of transactions and requests since then can be told.
@@ -380,7 +386,10 @@ class StoreCore {
   std::unique_ptr<Publisher> publisher_;
   std::shared_ptr<SnapshotRegistry> registry_;  // shared with stagings
   std::unique_ptr<PartitionTable> partitions_;
+  std::unique_ptr<FileChecksums> checksums_;  // null on a replica
   std::unique_ptr<Materializer> materializer_;
+  std::unique_ptr<DeferredWork> deferred_;
+  DiskSpace space_{fs_, environment_.clock, options_.reserve_bytes};
   std::unique_ptr<wal::LogQueue> queue_;
   std::unique_ptr<Committer> committer_;
   std::unique_ptr<SnapshotMaker> snapshots_;
@@ -402,16 +411,15 @@ class StoreCore {
 
   storage::Mutex checkpoint_mutex_{storage::MutexRank::kLifecycle};
   absl::Duration checkpointed_at_ ABSL_GUARDED_BY(checkpoint_mutex_);
+  absl::Status checkpoint_failure_ ABSL_GUARDED_BY(checkpoint_mutex_);
   absl::Status close_status_ ABSL_GUARDED_BY(checkpoint_mutex_);
   std::set<RepositoryId> set_aside_ ABSL_GUARDED_BY(checkpoint_mutex_);  // those with rows (txn/set_aside.h)
-
-  storage::Mutex owed_mutex_{storage::MutexRank::kSnapshot};
-  std::vector<OwedWork> owed_ ABSL_GUARDED_BY(owed_mutex_);  // in LSN order
 
   storage::Mutex pause_mutex_{storage::MutexRank::kLeaf};
   storage::CondVar pause_over_;
 
-  storage::Mutex background_mutex_{storage::MutexRank::kLeaf};
+  mutable storage::Mutex background_mutex_{storage::MutexRank::kLeaf};
+  absl::Status background_failure_ ABSL_GUARDED_BY(background_mutex_);  // of the last round, if it concerns all repositories
   storage::CondVar background_wake_;
   bool stop_background_ ABSL_GUARDED_BY(background_mutex_) = false;
   bool background_is_wanted_ ABSL_GUARDED_BY(background_mutex_) = false;

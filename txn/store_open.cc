@@ -5,11 +5,15 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "storage/errno_status.h"
 #include "storage/lock_holders.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/empty_directories.h"
 #include "txn/layout.h"
 #include "txn/membership.h"
+#include "txn/open_checks.h"
+#include "txn/payload_recovery.h"
 #include "txn/set_aside.h"
 #include "txn/store_core.h"
 #include "txn/store_file.h"
@@ -26,6 +30,31 @@ std::vector<storage::StorePath> TopDirectories() {
   return {layout::Repositories(), layout::Repositories() / "@id", layout::Log(),
           layout::Payload(),      layout::Staging(),              layout::Snapshots(),
           layout::PendingDelete(), layout::LostFound(),           layout::Metadata()};
+}
+
+wal::RecoveryChecks LogChecks(storage::FileSystem* fs, storage::MetadataStore* metadata, bool is_replica) {
+  wal::RecoveryChecks checks;
+  checks.entry = [fs, is_replica](const wal::DecodedEntry& entry) {
+    REPOTXN_RETURN_IF_ERROR(ValidateManifest(entry.manifest));
+    if (is_replica) return absl::OkStatus();  // It fetches damaged payload from its peers.
+    for (const wal::Operation& operation : entry.manifest.operations) {
+      const auto* const put = std::get_if<wal::PutFile>(&operation);
+      if (put == nullptr || !put->content.is_payload()) continue;
+      REPOTXN_RETURN_IF_ERROR(PayloadRecovery(fs, entry.transaction_id).ReadContent(*put).status());
+    }
+    return absl::OkStatus();
+  };
+  // The log of a replica may lag behind its rows: the sequencer has the rest.
+  if (is_replica) return checks;
+  checks.plan = [fs, metadata](const wal::RecoveryPlan& plan) {
+    if (plan.first_needed == 0) {
+      const auto repositories = fs->List(layout::RepositoryDirectories());
+      if (!absl::IsNotFound(repositories.status())) REPOTXN_RETURN_IF_ERROR(repositories.status());
+      if (repositories.ok() && !repositories->empty()) return absl::DataLossError("log/ has no segment although repositories exist");
+    }
+    return CheckLogReachesRows(*metadata, plan.end.lsn);
+  };
+  return checks;
 }
 
 }  // namespace
@@ -51,7 +80,14 @@ absl::StatusOr<std::unique_ptr<StoreCore>> StoreCore::Open(
       new StoreCore(environment, std::move(owned_file_system), options));
   core->is_closed_ = true;  // nothing to close until everything is there
   REPOTXN_RETURN_IF_ERROR(core->OpenRoot());
-  REPOTXN_RETURN_IF_ERROR(core->OpenLog());
+  if (absl::Status opened = core->OpenLog(); !opened.ok()) {
+    if (!core->space_.NoteFailure(opened)) return opened;
+    // The reserve is gone now, so this happens only once.
+    owned_file_system = std::move(core->owned_file_system_);
+    core.reset();
+    return Open(environment, std::move(owned_file_system), options);
+  }
+  core->space_.Update();
   core->is_closed_ = false;
   core->StartBackground();
   return core;
@@ -113,7 +149,6 @@ absl::Status StoreCore::CreateRoot() {
 absl::Status StoreCore::WipeTemporary() {
   // Renamed first, so that a child that outlived its daemon loses the names it knows before anything is removed.
   for (const storage::StorePath& directory : {layout::Staging(), layout::Snapshots()}) {
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
     REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory));
     int number = 0;
     for (const storage::DirectoryEntry& entry : entries) {
@@ -134,12 +169,22 @@ absl::Status StoreCore::WipeTemporary() {
 absl::Status StoreCore::OpenRoot() {
   REPOTXN_ASSIGN_OR_RETURN(const bool wants_copy, WantsCopy(fs_));
   if (wants_copy) return absl::FailedPreconditionError("this node needs a copy of the store of another one");
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_store, storage::Exists(*fs_, layout::StoreFile()));
+  REPOTXN_ASSIGN_OR_RETURN(bool is_store, storage::Exists(*fs_, layout::StoreFile()));
+  REPOTXN_ASSIGN_OR_RETURN(bool has_data, HasStoreData(*fs_));
+  if (!is_store && has_data) return absl::DataLossError("STORE is missing: restore it from its copy meta/STORE");
   if (!is_store && !options_.create_if_missing) return absl::NotFoundError("no store here");
   REPOTXN_RETURN_IF_ERROR(LockRoot());
+  if (!has_data) {
+    // The previous holder of the lock may have created the store.
+    REPOTXN_ASSIGN_OR_RETURN(is_store, storage::Exists(*fs_, layout::StoreFile()));
+    if (is_store) {
+      REPOTXN_ASSIGN_OR_RETURN(has_data, HasStoreData(*fs_));
+    }
+  }
   if (!is_store) REPOTXN_RETURN_IF_ERROR(CreateRoot());
   REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(*fs_, layout::StoreFile(), 4096));
   REPOTXN_ASSIGN_OR_RETURN(const auto ids, ParseStoreFile(content));
+  if (has_data) REPOTXN_RETURN_IF_ERROR(CheckStoreFileCopy(*fs_, content));
   store_id_ = ids.first;
   incarnation_ = ids.second;
   if (environment_.replication != nullptr && store_id_ != environment_.replication->store) {
@@ -147,14 +192,7 @@ absl::Status StoreCore::OpenRoot() {
   }
   // Of a store that one node had before: all nodes tell the same.
   if (environment_.replication != nullptr) incarnation_ = store_id_;
-  for (const storage::StorePath& directory : TopDirectories()) {
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
-  }
-  REPOTXN_RETURN_IF_ERROR(WipeTemporary());
-  REPOTXN_ASSIGN_OR_RETURN(recovery_report_.was_clean, storage::Exists(*fs_, layout::CleanMarker()));
-  REPOTXN_ASSIGN_OR_RETURN(metadata_, environment_.open_metadata
-                                          ? environment_.open_metadata()
-                                          : storage::MetadataStore::Open(fs_, layout::Metadata()));
+  REPOTXN_RETURN_IF_ERROR(ExplainMetadataDamage(OpenMetadata(!has_data)));
   // On several nodes entries go through the sequencer, which is made for small ones. And a record has to fit into a quarter of a
   // segment, with room for what else it says.
   const int64_t inline_bytes_max = std::min(wal::kInlineContentBytesMax, options_.segment_bytes / 16);
@@ -163,6 +201,36 @@ absl::Status StoreCore::OpenRoot() {
   payloads_ = std::make_unique<TransactionPayloads>(payload_store_.get(), [this](const TransactionId& id) {
     if (!is_closed_.load()) replicator_->DiscardPayload(id);
   });
+  return absl::OkStatus();
+}
+
+absl::Status StoreCore::OpenMetadata(bool is_new) {
+  const storage::MetadataStore::OpenOptions options{
+      .create_if_missing = is_new, .start_read_only = !is_new, .is_synchronous = !options_.background_thread};
+  REPOTXN_ASSIGN_OR_RETURN(metadata_, environment_.open_metadata
+                                          ? environment_.open_metadata()
+                                          : storage::MetadataStore::Open(fs_, layout::Metadata(), options));
+  return absl::OkStatus();
+}
+
+absl::Status StoreCore::PrepareForWriting() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(storage::StorePath()));
+  const auto has = [&entries](const storage::StorePath& directory) {
+    return std::any_of(entries.begin(), entries.end(), [&](const auto& entry) { return entry.name == directory.text(); });
+  };
+  // These are normally empty, so a copy that has dropped them has dropped others too.
+  if (!has(layout::Staging()) || !has(layout::PendingDelete())) {
+    REPOTXN_RETURN_IF_ERROR(RestoreEmptyDirectories(*fs_, *metadata_));
+  }
+  for (const storage::StorePath& directory : TopDirectories()) {
+    if (!has(directory)) REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
+  }
+  REPOTXN_RETURN_IF_ERROR(WipeTemporary());
+  REPOTXN_RETURN_IF_ERROR(metadata_->Resume());
+  if (!environment_.open_metadata) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(*fs_, layout::StoreFile()));
+    REPOTXN_RETURN_IF_ERROR(WriteStoreFileCopy(*fs_, content));
+  }
   return payload_store_->Initialize();
 }
 
@@ -190,6 +258,7 @@ absl::Status StoreCore::OpenLog() {
   {
     const storage::MutexLock lock(&checkpoint_mutex_);
     REPOTXN_ASSIGN_OR_RETURN(wal::Positions positions, ConsumerTable::Load(metadata_.get()));
+    REPOTXN_ASSIGN_OR_RETURN(recovery_report_.was_clean, CheckCleanMarker(*fs_, positions.applied));
     checkpointed_at_ = environment_.clock->Monotonic();
     applied_lsn_ = positions.applied.lsn.value();
     wal::LocalReplicator::Options options;
@@ -198,6 +267,7 @@ absl::Status StoreCore::OpenLog() {
     options.payload_directory = layout::Payload();
     options.random_salt = [this] { return storage::NextUint64(*environment_.random); };
     options.durable = positions.applied;
+    options.checks = LogChecks(fs_, metadata_.get(), environment_.replication != nullptr);
     REPOTXN_ASSIGN_OR_RETURN(
         auto local, wal::LocalReplicator::Create(fs_, wal::LowWaterMark(positions), options));
     MakeReplicator(std::move(local));
@@ -205,6 +275,7 @@ absl::Status StoreCore::OpenLog() {
   }
   REPOTXN_RETURN_IF_ERROR(LoadForgotten());
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, replicator_->Acquire());
+  REPOTXN_RETURN_IF_ERROR(PrepareForWriting());
   recovery_report_.torn_bytes_cut = replicator_->torn_bytes();
   if (recovery_report_.torn_bytes_cut > 0) {
     storage::LogWarning(absl::StrCat("cut a torn tail of ", recovery_report_.torn_bytes_cut,
@@ -219,8 +290,13 @@ absl::Status StoreCore::OpenLog() {
       std::bit_ceil(static_cast<uint64_t>(options_.commits_in_flight_max) + kOwnCommitsMax));
   registry_ = std::make_shared<SnapshotRegistry>(publisher_->committed_lsn_cell());
   partitions_ = std::make_unique<PartitionTable>(tail.last);
+  if (replica_ == nullptr) {
+    checksums_ = std::make_unique<FileChecksums>(fs_, metadata_.get());
+    REPOTXN_RETURN_IF_ERROR(checksums_->DropUnlessAt(wal::Lsn(applied_lsn_.load())));
+  }
   materializer_ =
-      std::make_unique<Materializer>(fs_, repositories_.get(), rows_.get(), registry_.get());
+      std::make_unique<Materializer>(fs_, repositories_.get(), rows_.get(), registry_.get(), checksums_.get());
+  deferred_ = std::make_unique<DeferredWork>(repositories_.get(), clock(), std::bind_front(&StoreCore::DoDirectoryWork, this));
   if (absl::Status emptied = materializer_->EmptyPendingDelete(); !emptied.ok()) {
     storage::LogError(absl::StrCat("what was purged takes space still: ", emptied.message()));
   }
@@ -246,7 +322,10 @@ absl::Status StoreCore::OpenLog() {
   committer.clock = environment_.clock;
   committer_ = std::make_unique<Committer>(
       queue_.get(), publisher_.get(), registry_.get(),
-      [this](const PendingCommit& commit) { return DoDirectoryWork(commit.effects, commit.id, commit.ticket.lsn()); },
+      [this](const PendingCommit& commit) {
+        deferred_->DoOrDefer(commit.effects, commit.id, commit.ticket.lsn());
+        return absl::OkStatus();
+      },
       [this] { return replicator_->PrepareSpace(); }, committer);
   snapshots_ = std::make_unique<SnapshotMaker>(fs_, materializer_.get(), publisher_.get(),
                                                registry_.get(),
@@ -257,22 +336,35 @@ absl::Status StoreCore::OpenLog() {
     comparison_ = std::make_unique<ReplicaComparison>(this, environment_.replication->link);
     membership_ = std::make_unique<Membership>(this, environment_.replication->link);
   }
-  if (recovery_report_.was_clean) {
-    REPOTXN_RETURN_IF_ERROR(fs_->Remove(layout::CleanMarker()));
+  if (const absl::Status removed = fs_->Remove(layout::CleanMarker()); !absl::IsNotFound(removed)) {
+    REPOTXN_RETURN_IF_ERROR(removed);
     REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(storage::StorePath()));
   }
-  return replicator_->PrepareSpace();
+  // The background work makes the spare segment once there is room.
+  const absl::Status prepared = replicator_->PrepareSpace();
+  return storage::IsOutOfSpace(prepared) ? absl::OkStatus() : prepared;
 }
 
 absl::StatusOr<EntryEffects> StoreCore::MakeEffectsOf(const wal::DecodedEntry& entry) {
-  return MakeEffects(entry.manifest, [&](const wal::PutFile& put) -> absl::StatusOr<std::shared_ptr<const std::string>> {
-    REPOTXN_ASSIGN_OR_RETURN(std::string content, payload_store_->Read(entry.transaction_id, put.content.payload));
-    return std::make_shared<const std::string>(std::move(content));
-  });
+  return MakeEffects(entry.manifest,
+                     [&](const wal::PutFile& put) { return PayloadRecovery(fs_, entry.transaction_id).ReadContent(put); });
+}
+
+absl::StatusOr<std::vector<std::shared_ptr<RepositoryState>>> StoreCore::OpenStatesOf(const EntryEffects& effects,
+                                                                                      wal::Lsn at) {
+  std::set<RepositoryId> ids = DirectoriesOf(effects);
+  ids.insert(effects.objects_removed.begin(), effects.objects_removed.end());
+  for (const RepositoryEffects& changed : effects.repositories) ids.insert(changed.id);
+  std::vector<std::shared_ptr<RepositoryState>> states;
+  for (const RepositoryId& id : ids) {
+    if (states.emplace_back(repositories_->Find(id)) != nullptr) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(id, at));
+    if (row) states.back() = repositories_->Get(id, *row);
+  }
+  return states;
 }
 
 absl::Status StoreCore::LoadEntry(const wal::DecodedEntry& entry) {
-  REPOTXN_RETURN_IF_ERROR(ValidateManifest(entry.manifest));
   for (const wal::PayloadFile& file : wal::PayloadFilesOf(entry.manifest)) {
     if (!file.is_inline() || REPOTXN_PLANT("txn.skip_payload_restore")) continue;
     REPOTXN_RETURN_IF_ERROR(payload_store_->Restore(entry.transaction_id, file));
@@ -281,14 +373,17 @@ absl::Status StoreCore::LoadEntry(const wal::DecodedEntry& entry) {
   if (replica_ != nullptr) REPOTXN_RETURN_IF_ERROR(replica_->log()->BringPayload(entry));
   REPOTXN_ASSIGN_OR_RETURN(EntryEffects effects, MakeEffectsOf(entry));
   DropPackedRefs(entry.dropped, &effects);
+  if (replica_ == nullptr) {
+    REPOTXN_RETURN_IF_ERROR(PayloadRecovery(fs_, entry.transaction_id).Repair(&effects, &condemned_, &recovery_report_.damage));
+    for (const RepositoryEffects& changed : effects.repositories) {
+      const auto edits_packed_refs = [](const auto& ref) { return ref.second.is_packed || ref.second.value.is_absent(); };
+      if (std::any_of(changed.refs.begin(), changed.refs.end(), edits_packed_refs)) checksums_->SetReplayed(changed.id, true);
+    }
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened, OpenStatesOf(effects, entry.lsn));
   PublishEntry(effects, entry.lsn);
   payload_retention_.Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
-  if (absl::Status done = DoDirectoryWorkInOrder(effects, entry.transaction_id, entry.lsn); !done.ok()) {
-    // A full disk is everybody's.
-    if (absl::IsResourceExhausted(done)) return done;
-    effects.repositories.clear();
-    Owe({entry.lsn, entry.transaction_id, std::move(effects)}, done);
-  }
+  deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   ++recovery_report_.entries_redone;
   return absl::OkStatus();
 }
@@ -326,6 +421,7 @@ absl::Status StoreCore::LoadSetAside(wal::Lsn applied) {
     storage::LogWarning(absl::StrCat("repository ", effects.id.ToHex(), " was set aside; its changes are written again"));
     repositories_->Get(effects.id, *row)->Publish(effects, applied);
     repositories_->MarkDirty(effects.id);
+    if (checksums_ != nullptr) checksums_->SetReplayed(effects.id, true);
   }
   return absl::OkStatus();
 }

@@ -3,6 +3,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "locks/derivation.h"
+#include "storage/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/store_core.h"
 
@@ -137,6 +138,7 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> StoreCore::StageObjectsOf(
   context.lock_descriptor = lock_descriptor();
   context.small_pack_bytes_max = options_.small_pack_bytes_max;
   context.options = options;
+  context.check_space = [this] { return space_.CheckNotFull(); };
   context.unlinks_seen = unlinks();
   if (live != nullptr) {
     absl::Status failure;
@@ -156,7 +158,26 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> StoreCore::ReadSnapshot
   if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
   REPOTXN_ASSIGN_OR_RETURN(const auto live, StateOf(*row->repository, at));
   housekeeper_->NoteRead(live.get());
+  auto snapshot = snapshots_->Share(live.get());
+  if (!storage::IsOutOfSpace(snapshot.status())) return snapshot;
+  // Another reader may just have released the reserve, so retry in any case.
+  space_.NoteFailure(snapshot.status());
   return snapshots_->Share(live.get());
+}
+
+absl::StatusOr<std::vector<std::string>> StoreCore::CheckFiles(const RepositoryId& id, bool accept) {
+  REPOTXN_RETURN_IF_ERROR(CheckNotClosed());
+  const wal::Lsn at = registry_->Enter();
+  const auto leave = absl::MakeCleanup([&] { registry_->Leave(at); });
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(id, at));
+  if (!row) return absl::NotFoundError("repository does not exist");
+  if (checksums_ == nullptr) return std::vector<std::string>();
+  const std::shared_ptr<RepositoryState> state = repositories_->Get(id, *row);
+  const storage::MutexLock latch(state->latch());
+  if (state->has_dirty() || !state->fault().ok()) {
+    REPOTXN_RETURN_IF_ERROR(materializer_->MaterializeRepository(state.get(), at));
+  }
+  return checksums_->Check(id, accept);
 }
 
 absl::StatusOr<std::vector<RepositoryInfo>> StoreCore::ListRepositories(absl::string_view prefix,
@@ -228,6 +249,9 @@ StoreMetrics StoreCore::Metrics() const {
   metrics.applied_lsn = applied_lsn_.load();
   metrics.oldest_snapshot_lsn = registry_->OldestInUse().value();
   metrics.poisoned = !committer_->poison().ok();
+  metrics.disk_is_full = space_.is_full();
+  const storage::MutexLock lock(&background_mutex_);
+  metrics.background_is_failing = !background_failure_.ok();
   return metrics;
 }
 

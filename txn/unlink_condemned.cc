@@ -19,6 +19,7 @@ constexpr absl::string_view kSuffixes[] = {".idx", ".rev", ".bitmap", ".mtimes",
 }  // namespace
 
 absl::Status StoreCore::UnlinkCondemned() {
+  if (materializer_->has_failed_sync()) return absl::UnavailableError("sync of a materialized file failed");
   // Its row must be in the metadata store, so that it can be deleted there.
   const wal::Lsn written(materialized_lsn_.load());
   std::vector<CondemnedFiles::Pack> packs = condemned_.RemovedUpTo(std::min(written, registry_->OldestInUse()));
@@ -28,6 +29,8 @@ absl::Status StoreCore::UnlinkCondemned() {
     const auto others = std::stable_partition(packs.begin(), packs.end(), [&](const auto& pack) { return pack.id == id; });
     const std::vector<CondemnedFiles::Pack> of_one(packs.begin(), others);
     packs.erase(packs.begin(), others);
+    // The pack that replaces them may not be in place yet.
+    if (deferred_->Concerns(id)) continue;
     if (absl::Status unlinked = UnlinkPacks(id, of_one); !unlinked.ok()) {
       // The next round tries again; it must not stand in the way of what else there is to do.
       storage::LogWarning(absl::StrCat("removed packs of repository ", id.ToHex(), " are not unlinked: ", unlinked.message()));
@@ -71,7 +74,7 @@ absl::Status StoreCore::UnlinkPacks(const RepositoryId& id, const std::vector<Co
   }
   if (unlinked.empty()) return absl::OkStatus();
   // A file that comes back after a power cut without its row would be believed, and its objects may name what is gone.
-  REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(layout::RepositoryDirectory(id) / "objects/pack"));
+  REPOTXN_RETURN_IF_ERROR(materializer_->SyncDirectory(layout::RepositoryDirectory(id) / "objects/pack"));
   // If we die before this is durable: the rows come back, and the files stay absent.
   REPOTXN_RETURN_IF_ERROR(metadata_->Write(batch, storage::MetadataSync::kUnsynced));
   for (const std::string& name : unlinked) condemned_.Forget(id, name);

@@ -122,7 +122,7 @@ absl::StatusOr<EntryHeader> DecodeEntryHeader(absl::string_view bytes) {
     return absl::DataLossError("entry header is cut short");
   }
   const uint32_t level = Load32(bytes, kLevelAt);
-  if (level > kEntryFormatLevel) return absl::UnimplementedError("entry has a newer format level");
+  if (level > kEntryFormatLevel) return absl::UnimplementedError("entry has a newer format level: written by a newer version");
   const uint32_t flags = Load32(bytes, kFlagsAt);
   if (level != kEntryFormatLevel || (flags & ~kBodyIsPayload) != 0 ||
       Load32(bytes, kReservedAt) != 0) {

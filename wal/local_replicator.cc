@@ -32,11 +32,8 @@ class LocalReplicator::Cursor : public EntryCursor {
   absl::StatusOr<DecodedEntry> Next() override {
     std::string bytes;
     REPOTXN_ASSIGN_OR_RETURN(const EntryHeader header, NextBytes(&bytes));
-    const absl::string_view parts = absl::string_view(bytes).substr(kEntryHeaderBytes);
-    const absl::string_view dropped = parts.substr(header.body_bytes);
-    absl::StatusOr<DecodedEntry> entry = header.body_is_payload
-                                             ? DecodePayload(header, dropped)
-                                             : DecodeEntry(header, parts.substr(0, header.body_bytes), dropped);
+    absl::StatusOr<DecodedEntry> entry =
+        PayloadStore(replicator_->file_system_, replicator_->options_.payload_directory).Decode(header, bytes);
     if (entry.ok()) return entry;
     next_ = header.lsn;
     return Again(entry.status());
@@ -104,17 +101,6 @@ class LocalReplicator::Cursor : public EntryCursor {
                              ReadEntryRecord(*ahead_, salt_, offset_, next_, bytes));
     offset_ += EntryRecordBytes(header.body_bytes, header.dropped_bytes);
     return header;
-  }
-
-  absl::StatusOr<DecodedEntry> DecodePayload(const EntryHeader& header, absl::string_view dropped) {
-    PayloadFile file;
-    file.index = header.payload_index;
-    file.size = header.payload_size;
-    file.sha256 = std::string(reinterpret_cast<const char*>(header.body_sha256.data()),
-                              header.body_sha256.size());
-    PayloadStore payloads(replicator_->file_system_, replicator_->options_.payload_directory);
-    REPOTXN_ASSIGN_OR_RETURN(const std::string body, payloads.Read(header.transaction_id, file));
-    return DecodeEntry(header, body, dropped);
   }
 
   LocalReplicator* const replicator_;
@@ -186,6 +172,7 @@ absl::StatusOr<LogTail> LocalReplicator::Acquire() {
   options.spare_segments = options_.spare_segments;
   options.random_salt = options_.random_salt;
   options.durable = options_.durable;
+  options.checks = options_.checks;
   REPOTXN_ASSIGN_OR_RETURN(RecoveredLog recovered, RecoverLog(file_system_, base_, options));
   REPOTXN_ASSIGN_OR_RETURN(Spare current, OpenSpare(recovered.header.number));
   std::deque<Spare> spares;

@@ -75,6 +75,7 @@ class LocalReplicator : public Replicator {
     std::function<uint64_t()> random_salt;
     // The applied position, when a reader of the log holds `base` below it: the log reaches it.
     LogPosition durable;
+    RecoveryChecks checks = {};
   };
 
   // `base`: the position above which entries are needed, durable outside the log: the low-water
@@ -161,7 +162,9 @@ class LocalReplicator : public Replicator {
   void BeginMaintenance() ABSL_LOCKS_EXCLUDED(mutex_);
   void EndMaintenance() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status AddSpare() ABSL_LOCKS_EXCLUDED(mutex_);
-  absl::Status Retire(const std::vector<uint64_t>& numbers) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status RetireOldest() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Makes the name of a prepared file durable and takes the file as a spare.
+  absl::Status TakeAsSpare(uint64_t number) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether the oldest segment holds nothing above `lsn`, and is not the one in use or about to be.
   bool OldestIsBelow(Lsn lsn) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasSpareSpaceLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -181,6 +184,7 @@ class LocalReplicator : public Replicator {
   std::deque<Segment> segments_
       ABSL_GUARDED_BY(mutex_);  // in use, oldest first; the last is current (L1)
   std::deque<Spare> spares_ ABSL_GUARDED_BY(mutex_);  // in the order in which they will be used
+  std::deque<uint64_t> unused_ ABSL_GUARDED_BY(mutex_);  // files that are yet to be recycled or removed
   uint64_t number_max_ ABSL_GUARDED_BY(mutex_) = 0;
   Place planned_ ABSL_GUARDED_BY(mutex_);  // behind the last reservation (L2)
   Lsn committed_ ABSL_GUARDED_BY(mutex_);  // L3

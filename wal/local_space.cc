@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "storage/check.h"
+#include "storage/errno_status.h"
 #include "storage/status_macros.h"
 #include "wal/local_replicator.h"
 
@@ -59,12 +60,14 @@ absl::Status LocalReplicator::PrepareSpace() {
   BeginMaintenance();
   absl::Status status;
   while (true) {
+    bool has_unused = false;
     {
       MutexLock lock(&mutex_);
+      has_unused = !unused_.empty();
       status = AppendRefusal();
       if (!status.ok() || HasSpareSpaceLocked()) break;
     }
-    status = AddSpare();
+    status = has_unused ? RetireOldest() : AddSpare();
     if (!status.ok()) break;
   }
   EndMaintenance();
@@ -85,11 +88,20 @@ absl::Status LocalReplicator::AddSpare() {
     IgnoreBecause(file_system_->Remove(path), "recovery removes it as well");
     return made;
   }
+  return TakeAsSpare(number);
+}
+
+absl::Status LocalReplicator::TakeAsSpare(uint64_t number) {
+  // A name that may vanish must not carry entries: used only after this.
   const absl::Status synced = file_system_->SyncDirectory(options_.directory);
-  if (!synced.ok()) return PoisonWith(synced);
-  REPOTXN_ASSIGN_OR_RETURN(Spare spare, OpenSpare(number));
+  if (storage::IsFailedSync(synced)) return PoisonWith(synced);
+  absl::StatusOr<Spare> spare = synced.ok() ? OpenSpare(number) : synced;
   MutexLock lock(&mutex_);
-  spares_.push_back(std::move(spare));
+  if (!spare.ok()) {
+    unused_.push_back(number);
+    return spare.status();
+  }
+  spares_.push_back(*std::move(spare));
   return absl::OkStatus();
 }
 
@@ -102,7 +114,7 @@ bool LocalReplicator::OldestIsBelow(Lsn lsn) const {
 
 bool LocalReplicator::HasSegmentsBelow(Lsn lsn) const {
   MutexLock lock(&mutex_);
-  return OldestIsBelow(lsn);
+  return OldestIsBelow(lsn) || !unused_.empty();
 }
 
 int64_t LocalReplicator::BytesAbove(Lsn lsn) const {
@@ -124,45 +136,40 @@ int64_t LocalReplicator::BytesAbove(Lsn lsn) const {
 // that one is never among them.
 absl::Status LocalReplicator::Applied(Lsn lsn) {
   BeginMaintenance();
-  std::vector<uint64_t> numbers;
+  size_t count = 0;
   {
     MutexLock lock(&mutex_);
     while (OldestIsBelow(lsn)) {
-      numbers.push_back(segments_.front().header.number);
+      unused_.push_back(segments_.front().header.number);
       segments_.pop_front();
     }
+    count = unused_.size();
   }
-  const absl::Status status = numbers.empty() ? absl::OkStatus() : Retire(numbers);
+  absl::Status status;
+  for (; count > 0 && status.ok(); --count) status = RetireOldest();
   EndMaintenance();
   return status;
 }
 
-absl::Status LocalReplicator::Retire(const std::vector<uint64_t>& numbers) {
-  std::vector<uint64_t> spares;
-  for (const uint64_t number : numbers) {
-    uint64_t spare = 0;
-    {
-      MutexLock lock(&mutex_);
-      const size_t ahead = spares_.size() - planned_.segment + spares.size();
-      if (ahead < static_cast<size_t>(options_.spare_segments)) spare = ++number_max_;
-    }
-    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, file_system_->Stat(PathOf(number)));
-    if (spare != 0 && info.size == options_.segment_bytes) {
-      REPOTXN_RETURN_IF_ERROR(file_system_->Rename(PathOf(number), PathOf(spare)));
-      spares.push_back(spare);
-    } else {
-      REPOTXN_RETURN_IF_ERROR(file_system_->Remove(PathOf(number)));
-    }
-  }
-  // A name that may vanish must not carry entries: used only after this.
-  const absl::Status synced = file_system_->SyncDirectory(options_.directory);
-  if (!synced.ok()) return PoisonWith(synced);
-  for (const uint64_t number : spares) {
-    REPOTXN_ASSIGN_OR_RETURN(Spare spare, OpenSpare(number));
+absl::Status LocalReplicator::RetireOldest() {
+  uint64_t number = 0, spare = 0;
+  {
     MutexLock lock(&mutex_);
-    spares_.push_back(std::move(spare));
+    number = unused_.front();
+    if (!HasSpareSpaceLocked()) spare = ++number_max_;
   }
-  return absl::OkStatus();
+  const absl::StatusOr<storage::FileInfo> info = file_system_->Stat(PathOf(number));
+  if (!absl::IsNotFound(info.status())) REPOTXN_RETURN_IF_ERROR(info.status());
+  const bool is_recycled = spare != 0 && info.ok() && info->size == options_.segment_bytes;
+  REPOTXN_RETURN_IF_ERROR(is_recycled ? file_system_->Rename(PathOf(number), PathOf(spare))
+                                      : storage::RemoveTree(*file_system_, PathOf(number)));
+  {
+    MutexLock lock(&mutex_);
+    unused_.pop_front();
+  }
+  if (is_recycled) return TakeAsSpare(spare);
+  const absl::Status synced = file_system_->SyncDirectory(options_.directory);
+  return storage::IsFailedSync(synced) ? PoisonWith(synced) : synced;
 }
 
 }  // namespace repotxn::wal

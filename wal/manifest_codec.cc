@@ -404,7 +404,16 @@ absl::StatusOr<bool> Decode(pb::Operation* from, Operation* out) {
       break;
   }
   if (from->GetReflection()->GetUnknownFields(*from).empty()) return false;
-  return absl::UnimplementedError("manifest holds an operation of a newer form");
+  return absl::UnimplementedError("manifest holds an operation of a newer form: written by a newer version");
+}
+
+// For a message that is not in our encoding. Checksums rule out damage, so a field that this version
+// does not know comes from a newer one.
+absl::Status MalformedOrNewer(google::protobuf::Message* parsed) {
+  const size_t size = parsed->ByteSizeLong();
+  parsed->DiscardUnknownFields();
+  if (parsed->ByteSizeLong() == size) return Malformed();
+  return absl::UnimplementedError("log entry has an unknown field: written by a newer version");
 }
 
 bool Decode(pb::RefValue* from, LoggedRefValue* value) {
@@ -488,14 +497,14 @@ absl::StatusOr<Manifest> DecodeManifest(absl::string_view bytes) {
   pb::Manifest* const parsed = Arena::CreateMessage<pb::Manifest>(&arena);
   if (!parsed->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return Malformed();
   if (parsed->format_level() > kManifestFormatLevel) {
-    return absl::UnimplementedError("manifest has a newer format level");
+    return absl::UnimplementedError("manifest has a newer format level: written by a newer version");
   }
   if (parsed->format_level() != kManifestFormatLevel) return Malformed();
   Manifest manifest;
   REPOTXN_RETURN_IF_ERROR(DecodeParsed(parsed, &manifest));
   // The only accepted encoding is ours: unknown fields, other orders and spelt-out defaults end
   // here.
-  if (!Same(EncodeManifest(manifest), bytes)) return Malformed();
+  if (!Same(EncodeManifest(manifest), bytes)) return MalformedOrNewer(parsed);
   return manifest;
 }
 
@@ -522,7 +531,7 @@ absl::StatusOr<std::vector<DroppedRef>> DecodeDropped(absl::string_view bytes) {
   pb::DroppedList* const parsed = Arena::CreateMessage<pb::DroppedList>(&arena);
   if (!parsed->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return Malformed();
   if (parsed->format_level() > kManifestFormatLevel) {
-    return absl::UnimplementedError("dropped list has a newer format level");
+    return absl::UnimplementedError("dropped list has a newer format level: written by a newer version");
   }
   dropped.reserve(static_cast<size_t>(parsed->refs_size()));
   for (pb::DroppedRef& ref : *parsed->mutable_refs()) {
@@ -530,7 +539,7 @@ absl::StatusOr<std::vector<DroppedRef>> DecodeDropped(absl::string_view bytes) {
     if (!Decode(ref.id(), &to.id)) return Malformed();
     to.name = std::move(*ref.mutable_name());
   }
-  if (!Same(EncodeDropped(dropped), bytes)) return Malformed();
+  if (!Same(EncodeDropped(dropped), bytes)) return MalformedOrNewer(parsed);
   return dropped;
 }
 

@@ -181,6 +181,19 @@ absl::StatusOr<std::string> PayloadStore::Read(const TransactionId& id, const Pa
   return bytes;
 }
 
+absl::StatusOr<DecodedEntry> PayloadStore::Decode(const EntryHeader& header, absl::string_view bytes) {
+  const absl::string_view parts = bytes.substr(kEntryHeaderBytes);
+  const absl::string_view dropped = parts.substr(header.body_bytes);
+  if (!header.body_is_payload) return DecodeEntry(header, parts.substr(0, header.body_bytes), dropped);
+  PayloadFile file;
+  file.index = header.payload_index;
+  file.size = header.payload_size;
+  file.sha256 = std::string(reinterpret_cast<const char*>(header.body_sha256.data()),
+                            header.body_sha256.size());
+  REPOTXN_ASSIGN_OR_RETURN(const std::string body, Read(header.transaction_id, file));
+  return DecodeEntry(header, body, dropped);
+}
+
 absl::Status PayloadStore::Verify(const TransactionId& id, const PayloadFile& file) {
   REPOTXN_ASSIGN_OR_RETURN(const PayloadFile found,
                            Digest(*file_system_, PayloadPath(root_, id, file.index), nullptr));

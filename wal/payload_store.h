@@ -39,6 +39,7 @@
 #include "storage/file_system.h"
 #include "storage/id128.h"
 #include "storage/store_path.h"
+#include "wal/entry_codec.h"
 #include "wal/operation.h"
 
 namespace repotxn::wal {
@@ -125,6 +126,8 @@ class PayloadStore {
   // `on_read` is called after every 256 KiB.
   absl::Status SyncAndVerify(const storage::StorePath& path, const PayloadFile& file,
                              absl::FunctionRef<void()> on_read);
+  // Decodes the `bytes` of an entry, whose manifest may be a payload file. Errors of Read() and DecodeEntry().
+  absl::StatusOr<DecodedEntry> Decode(const EntryHeader& header, absl::string_view bytes);
 
   storage::StorePath path(const TransactionId& id, uint32_t index) const {
     return PayloadPath(root_, id, index);

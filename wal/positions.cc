@@ -108,7 +108,7 @@ absl::StatusOr<Positions> DecodePositions(absl::string_view bytes) {
   if (storage::Xxh3(body) != Load64(bytes, body.size())) return malformed;
   const uint32_t level = Load32(body, 0);
   if (level > kPositionsFormatLevel) {
-    return absl::UnimplementedError("stored positions have a newer format level");
+    return absl::UnimplementedError("stored positions have a newer format level: written by a newer version");
   }
   const uint32_t count = Load32(body, 4 + kConsumerBytes);
   if (level != kPositionsFormatLevel || count > static_cast<uint32_t>(kConsumersMax)) {

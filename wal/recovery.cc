@@ -10,6 +10,7 @@
 #include "storage/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "wal/payload_store.h"
 #include "wal/segment_window.h"
 
 namespace repotxn::wal {
@@ -63,6 +64,10 @@ class Rewriter {
         plan_(std::move(plan)) {}
 
   absl::StatusOr<RecoveredLog> Run() {
+    if (options_.checks.plan) REPOTXN_RETURN_IF_ERROR(options_.checks.plan(plan_));
+    if (options_.checks.entry) REPOTXN_RETURN_IF_ERROR(ForEachEntry(&Rewriter::CheckEntry));
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*file_system_, options_.directory));
+    REPOTXN_RETURN_IF_ERROR(file_system_->SyncDirectory(options_.directory.Parent()));
     DescribeLog();
     REPOTXN_RETURN_IF_ERROR(TakeFreshFile());
     REPOTXN_ASSIGN_OR_RETURN(file_,
@@ -123,14 +128,20 @@ class Rewriter {
     if (reused != 0) {
       REPOTXN_RETURN_IF_ERROR(
           file_system_->Rename(FileOf(options_.directory, reused), FreshPath()));
-    } else {
-      REPOTXN_RETURN_IF_ERROR(MakeZeroFilled(file_system_, FreshPath(), log_.file_bytes));
+    } else if (absl::Status made = MakeZeroFilled(file_system_, FreshPath(), log_.file_bytes); !made.ok()) {
+      made.Update(file_system_->Remove(FreshPath()));  // A partial file would keep the disk full.
+      return made;
     }
     return file_system_->SyncDirectory(options_.directory);
   }
 
   // Step 3.
   absl::Status CopyTail() {
+    REPOTXN_RETURN_IF_ERROR(ForEachEntry(&Rewriter::CopyEntry));
+    return WriteCopies();
+  }
+
+  absl::Status ForEachEntry(absl::Status (Rewriter::*visit)(const ReadableFile&, uint64_t, const ScannedEntry&)) {
     for (const RecoveryPlan::Source& source : plan_.tail) {
       if (source.entries.empty()) continue;
       const ScannedFile& from = FileNumbered(source.number);
@@ -140,10 +151,23 @@ class Rewriter {
       // Past the page cache each small record would cost a read of its own.
       const ReadAhead ahead(in.get(), from.size);
       for (const ScannedEntry& entry : source.entries) {
-        REPOTXN_RETURN_IF_ERROR(CopyEntry(ahead, from.header->salt, entry));
+        REPOTXN_RETURN_IF_ERROR((this->*visit)(ahead, from.header->salt, entry));
       }
     }
-    return WriteCopies();
+    return absl::OkStatus();
+  }
+
+  absl::Status CheckEntry(const ReadableFile& in, uint64_t salt, const ScannedEntry& entry) {
+    if (entry.lsn <= options_.durable.lsn) return absl::OkStatus();
+    std::string bytes;
+    REPOTXN_ASSIGN_OR_RETURN(const EntryHeader header, ReadEntryRecord(in, salt, entry.offset, entry.lsn, &bytes));
+    PayloadStore payloads(file_system_, options_.checks.payload_directory);
+    const absl::StatusOr<DecodedEntry> decoded = payloads.Decode(header, bytes);
+    if (header.body_is_payload && (absl::IsNotFound(decoded.status()) || absl::IsDataLoss(decoded.status()))) {
+      return absl::DataLossError(absl::StrCat(payloads.path(header.transaction_id, header.payload_index).text(),
+                                              ", the manifest of entry ", entry.lsn.value(), ", is missing or damaged"));
+    }
+    return decoded.ok() ? options_.checks.entry(*decoded) : decoded.status();
   }
 
   absl::Status CopyEntry(const ReadableFile& in, uint64_t salt, const ScannedEntry& entry) {
@@ -261,9 +285,11 @@ absl::Status MakeZeroFilled(FileSystem* file_system, const StorePath& path, int6
 
 absl::StatusOr<RecoveredLog> RecoverLog(FileSystem* file_system, const LogPosition& base,
                                         const RecoveryOptions& options) {
-  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*file_system, options.directory));
-  REPOTXN_RETURN_IF_ERROR(file_system->SyncDirectory(options.directory.Parent()));
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<ScannedFile> files, ScanLog(file_system, options.directory));
+  std::vector<ScannedFile> files;
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_log, storage::Exists(*file_system, options.directory));
+  if (has_log) {
+    REPOTXN_ASSIGN_OR_RETURN(files, ScanLog(file_system, options.directory));
+  }
   const LogPosition& durable = options.durable.lsn > base.lsn ? options.durable : base;
   REPOTXN_ASSIGN_OR_RETURN(RecoveryPlan plan, PlanRecovery(base, durable, files));
   if (REPOTXN_PLANT("wal.drop_last_entry") && !plan.tail.empty() &&

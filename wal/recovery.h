@@ -86,12 +86,21 @@ inline absl::StatusOr<RecoveryPlan> PlanRecovery(const LogPosition& base,
   return PlanRecovery(base, base, files);
 }
 
+// Lets the caller refuse a log before recovery changes it. Both are optional.
+struct RecoveryChecks {
+  std::function<absl::Status(const RecoveryPlan& plan)> plan = nullptr;
+  // Called for each entry above the durable position, in order.
+  std::function<absl::Status(const DecodedEntry& entry)> entry = nullptr;
+  storage::StorePath payload_directory = storage::StorePath::Literal("payload");
+};
+
 struct RecoveryOptions {
   storage::StorePath directory;
   int64_t segment_bytes = 64 << 20;
   int spare_segments = 1;
   std::function<uint64_t()> random_salt;
   LogPosition durable;  // see PlanRecovery; base when it is below base
+  RecoveryChecks checks = {};
 };
 
 // The log as recovery leaves it: one segment, open for appending, and spares.

@@ -44,7 +44,7 @@ absl::StatusOr<NodeName> NameAt(absl::string_view bytes, size_t offset) {
 
 absl::Status CheckLevel(absl::string_view bytes, size_t size_min, absl::string_view what) {
   if (bytes.size() < 4) return Damage(what);
-  if (Load32(bytes, 0) > kLevel) return absl::UnimplementedError("row of the sequencer has a newer form");
+  if (Load32(bytes, 0) > kLevel) return absl::UnimplementedError("row of the sequencer has a newer form: written by a newer version");
   if (Load32(bytes, 0) != kLevel || bytes.size() < size_min) return Damage(what);
   return absl::OkStatus();
 }

@@ -240,7 +240,7 @@ absl::StatusOr<SegmentHeader> DecodeSegmentHeader(absl::string_view bytes, uint6
     return none;
   }
   if (Load32(bytes, 8) > kSegmentFormatLevel) {
-    return absl::UnimplementedError("segment has a newer format level");
+    return absl::UnimplementedError("segment has a newer format level: written by a newer version");
   }
   SegmentHeader header;
   header.number = number;

@@ -24,6 +24,7 @@ txn::StoreOptions ScenarioOptions() {
   txn::StoreOptions options;
   options.create_if_missing = true;
   options.background_thread = false;
+  options.reserve_bytes = 0;
   options.segment_bytes = 64 << 10;
   options.lock_wait = absl::ZeroDuration();
   options.commits_in_flight_max = 64;

@@ -174,6 +174,11 @@ void FaultFileSystem::SetWatcher(Watcher watcher) {
   watcher_ = std::move(watcher);
 }
 
+std::vector<std::pair<FileOperation, std::string>> FaultFileSystem::FailedCalls() const {
+  const storage::MutexLock lock(&mutex_);
+  return failed_calls_;
+}
+
 FaultFileSystem::Decision FaultFileSystem::Decide(FileOperation operation, const StorePath& path) {
   Decision decision;
   Watcher watcher;
@@ -189,6 +194,7 @@ FaultFileSystem::Decision FaultFileSystem::Decide(FileOperation operation, const
       if (active.matches < rule.occurrence) continue;
       if (active.matches > rule.occurrence && !rule.is_sticky) continue;
       ++faults_;
+      failed_calls_.emplace_back(operation, path.text());
       if (rule.later_syncs_lie && IsSyncOfData(operation)) lying_paths_.insert(path.text());
       decision.status = rule.status;
       decision.partial_bytes = rule.partial_bytes;

@@ -90,6 +90,8 @@ class FaultFileSystem final : public storage::FileSystem {
   void ClearRules();
   // How often any rule fired.
   int64_t fault_count() const;
+  // The calls at which they fired, with their paths.
+  std::vector<std::pair<FileOperation, std::string>> FailedCalls() const;
   int64_t CallCount(FileOperation operation) const;
   int64_t TotalCallCount() const;
 
@@ -146,6 +148,7 @@ class FaultFileSystem final : public storage::FileSystem {
   std::vector<ActiveRule> rules_ ABSL_GUARDED_BY(mutex_);
   std::array<int64_t, kFileOperations> calls_ ABSL_GUARDED_BY(mutex_){};
   int64_t faults_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::vector<std::pair<FileOperation, std::string>> failed_calls_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> lying_paths_ ABSL_GUARDED_BY(mutex_);
   Watcher watcher_ ABSL_GUARDED_BY(mutex_);
 };

@@ -201,7 +201,7 @@ TEST_F(StoreRecoveryTest, GoesOnBehindARefusedCommitAndBehindARestart) {
 }
 
 // I3: directory work that fails is never answered with "not committed".
-TEST_F(StoreRecoveryTest, AnswersUnknownWhenDirectoryWorkFailsAndDoesItAtTheNextOpening) {
+TEST_F(StoreRecoveryTest, CommitsWhenDirectoryWorkFailsAndDoesItAtTheNextOpening) {
   OpenFaulty();
   fault_->AddRule({.operation = FileOperation::kRename,
                    .path_prefix = "repositories/@id/",
@@ -212,14 +212,16 @@ TEST_F(StoreRecoveryTest, AnswersUnknownWhenDirectoryWorkFailsAndDoesItAtTheNext
     return txn.CreateRepository(Path("made"), {}).status();
   });
 
-  EXPECT_EQ(result.outcome, CommitOutcome::kUnknown);
-  EXPECT_FALSE(world_.store().Health().ok());
-  EXPECT_EQ(Set("main", 2).outcome, CommitOutcome::kNotCommitted);
+  EXPECT_EQ(result.outcome, CommitOutcome::kCommitted);
+  EXPECT_THAT(world_.store().Health(), IsOk());
+  ASSERT_OK_AND_ASSIGN(const RepositoryId made, world_.Begin()->OpenRepository(Path("made")));
+  EXPECT_THAT(world_.Begin()->ReadRef(made, refs::RefName::Head()), StatusIs(absl::StatusCode::kUnavailable));
+  EXPECT_EQ(Set("main", 2).outcome, CommitOutcome::kCommitted);
   world_.Drop();
   ASSERT_THAT(world_.Open(), IsOk());
   EXPECT_TRUE(world_.store().OutcomeOf(result.transaction_id).committed());
   EXPECT_THAT(world_.Begin()->OpenRepository(Path("made")), IsOk());
-  EXPECT_EQ(Value("main"), "c1");
+  EXPECT_EQ(Value("main"), "c2");
 }
 
 // B8, LOG-34

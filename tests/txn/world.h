@@ -75,6 +75,7 @@ class World {
     options.create_if_missing = true;
     options.segment_bytes = 256 << 10;
     options.background_thread = false;
+    options.reserve_bytes = 0;
     options.lock_wait = absl::ZeroDuration();
     options.unused_repositories_kept = absl::ZeroDuration();  // closed wherever that can be: no test may notice
     // The suites run both ways: results must not depend on it (tests/CMakeLists.txt).

@@ -165,13 +165,21 @@ TEST(ManifestCodecTest, RefusesUnknownOperationAsUnimplemented) {
   EXPECT_THAT(DecodeManifest(View(bytes)), StatusIs(absl::StatusCode::kUnimplemented));
 }
 
+TEST(ManifestCodecTest, FormatLevelRisesWithTheFields) {
+  const google::protobuf::FileDescriptor* file = pb::Manifest::descriptor()->file();
+  int fields = 0;
+  for (int i = 0; i < file->message_type_count(); ++i) fields += file->message_type(i)->field_count();
+  const std::vector<int> fields_by_level = {0, 112};
+  EXPECT_EQ(fields, fields_by_level.at(kManifestFormatLevel)) << "a new field needs a new level and a stored sample";
+}
+
 TEST(ManifestCodecTest, RefusesEmptyOperationUnknownFieldAndSpeltOutDefault) {
   const std::string bytes = EncodeManifest(ManifestOf(1));
 
   EXPECT_THAT(DecodeManifest(View(bytes + std::string("\x2a\x00", 2))),
               StatusIs(absl::StatusCode::kDataLoss));
   EXPECT_THAT(DecodeManifest(View(bytes + std::string("\x78\x01", 2))),
-              StatusIs(absl::StatusCode::kDataLoss));
+              StatusIs(absl::StatusCode::kUnimplemented));
   EXPECT_THAT(DecodeManifest(View(bytes + std::string("\x32\x00", 2))),
               StatusIs(absl::StatusCode::kDataLoss));
 }

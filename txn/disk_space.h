@@ -1,0 +1,58 @@
+// Notices a full disk and keeps a reserve for it. Private to txn/.
+//
+// The file RESERVE only occupies space. It is removed when the disk fills up, which leaves room for
+// snapshots, checkpoints and deletions. Other writes are refused until it can be created again.
+//
+// Thread-safe. The file system and the clock must outlive the object.
+#ifndef REPOTXN_TXN_DISK_SPACE_H_
+#define REPOTXN_TXN_DISK_SPACE_H_
+
+#include <atomic>
+#include <cstdint>
+
+#include "storage/clock.h"
+#include "storage/file_system.h"
+#include "storage/sync.h"
+
+namespace repotxn::txn {
+
+class DiskSpace {
+ public:
+  // The reserve has at most `reserve_bytes`. With zero the disk never counts as full.
+  DiskSpace(storage::FileSystem* fs, storage::Clock* clock, int64_t reserve_bytes)
+      : fs_(fs), clock_(clock), reserve_bytes_max_(reserve_bytes) {}
+
+  // Releases or restores the reserve according to the free space.
+  void Update();
+  // If `failure` says that the disk is full, releases the reserve until `needed_bytes` more are
+  // free or NoteSuccess() is called. Returns true if space was freed, so that a retry may succeed.
+  bool NoteFailure(const absl::Status& failure, int64_t needed_bytes = 0);
+  void NoteSuccess();
+
+  bool is_full() const { return is_full_.load(); }
+  // kResourceExhausted while the disk is full. No I/O otherwise.
+  absl::Status CheckNotFull();
+  // kResourceExhausted if `bytes` do not fit beside the reserve.
+  absl::Status CheckRoomFor(int64_t bytes);
+  // Creates and removes a directory and a file, and returns the first error.
+  absl::Status ProbeWrite();
+
+ private:
+  bool Release() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::Status WriteReserve(int64_t bytes);
+
+  storage::FileSystem* const fs_;
+  storage::Clock* const clock_;
+  const int64_t reserve_bytes_max_;
+  std::atomic<bool> is_full_{false};
+
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  bool has_reserve_ ABSL_GUARDED_BY(mutex_) = false;
+  int64_t reserve_bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // Kept while the reserve is released.
+  int64_t needed_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  absl::Duration retry_at_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_DISK_SPACE_H_

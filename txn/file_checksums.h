@@ -1,0 +1,76 @@
+// Checksums of the repository files for which Git keeps none: refs, packed-refs, config, hooks and
+// everything else outside objects/. Private to txn/.
+//
+// The materializer reports what it writes. The checksums become rows "m/sum/<id><path>" together
+// with the next applied position; after a crash, recovery writes the newer files again. The rows
+// are local and disposable. They are dropped if a version that does not maintain them has moved the
+// applied position.
+//
+// Thread-safe. Calls for one repository are ordered by its latch, or precede its first use. The
+// arguments of the constructor must outlive the object.
+#ifndef REPOTXN_TXN_FILE_CHECKSUMS_H_
+#define REPOTXN_TXN_FILE_CHECKSUMS_H_
+
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "storage/file_system.h"
+#include "storage/id128.h"
+#include "storage/metadata_store.h"
+#include "storage/sync.h"
+#include "wal/lsn.h"
+
+namespace repotxn::txn {
+
+inline constexpr absl::string_view kFileChecksumPrefix = "m/sum/";
+
+class FileChecksums {
+ public:
+  FileChecksums(storage::FileSystem* fs, storage::MetadataStore* metadata) : fs_(fs), metadata_(metadata) {}
+
+  // Drops the rows unless they were written with this applied position.
+  absl::Status DropUnlessAt(wal::Lsn applied);
+
+  // No content: the file was removed.
+  void NoteWritten(const RepositoryId& id, absl::string_view path,
+                   std::optional<absl::string_view> content);
+  void NotePurged(const RepositoryId& id);
+  // False if the file is known to have had other content.
+  absl::StatusOr<bool> Matches(const RepositoryId& id, absl::string_view path,
+                               absl::string_view content);
+  // Marks a repository in which recovery replays a packing or a deletion of refs, until its next
+  // batch. Its packed-refs may be newer than the checksum.
+  void SetReplayed(const RepositoryId& id, bool is_replayed);
+  bool IsReplayed(const RepositoryId& id) const;
+
+  // Describes each file that is missing or changed. A file without a checksum gets one, and with
+  // `accept` so does a changed one. The repository must be materialized.
+  absl::StatusOr<std::vector<std::string>> Check(const RepositoryId& id, bool accept);
+
+  // Adds the rows for `applied` to `batch`. Call NoteStored() once the batch is durable.
+  absl::Status AddRows(wal::Lsn applied, storage::MetadataBatch* batch);
+  void NoteStored(const storage::MetadataBatch& batch);
+  size_t unstored_count() const;
+
+ private:
+  // By row key. An empty value stands for a removed file.
+  using Checksums = std::map<std::string, std::string>;
+
+  absl::StatusOr<Checksums> Recorded(const RepositoryId& id);
+  absl::Status ReadDirectory(const storage::StorePath& directory, const std::string& key,
+                             bool is_top, Checksums* found);
+
+  storage::FileSystem* const fs_;
+  storage::MetadataStore* const metadata_;
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  Checksums unstored_ ABSL_GUARDED_BY(mutex_);
+  std::set<RepositoryId> replayed_ ABSL_GUARDED_BY(mutex_);
+  std::set<RepositoryId> purged_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_FILE_CHECKSUMS_H_
