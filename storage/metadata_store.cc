@@ -9,6 +9,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "rocksdb/cache.h"
 #include "rocksdb/db.h"
 #include "rocksdb/env.h"
@@ -299,7 +300,8 @@ absl::Status RocksdbMetadataStore::OpenInstance(bool is_read_only, bool may_crea
   instance->db.reset(db);
   if (!opened.ok()) {
     // RocksDB reports any failure to open a table as corruption, and some damage as other errors.
-    const std::string text = opened.ToString();
+    // It names a missing table by LevelDB's suffix, which it tries last.
+    const std::string text = absl::StrReplaceAll(opened.ToString(), {{".ldb", ".sst"}});
     const bool is_io_error = absl::StrContains(text, "IO error") && !absl::StrContains(text, "ENOENT");
     if (!is_io_error && is_read_only) return absl::DataLossError(text);
     if (is_io_error && opened.IsCorruption()) return absl::UnavailableError(text);

@@ -128,6 +128,10 @@ absl::Status StoreCore::RunBackgroundWork() {
     const storage::MutexLock background(&background_mutex_);
     background_failure_ = failure.ok() ? checkpoint_failure_ : failure;
   }
+  // A failed sync of the log's directory would otherwise show only at the next commit.
+  if (replica_ == nullptr && !is_closed_.load()) {
+    if (const absl::Status log = replicator_->ReadBarrier(); !log.ok()) queue_->Poison(log);
+  }
   if (!lacks_space) space_.NoteSuccess();
   space_.Update();
   REPOTXN_RETURN_IF_ERROR(failure);

@@ -564,6 +564,7 @@ void StoreCore::PublishEntry(const EntryEffects& effects, wal::Lsn lsn) {
   }
   // After NoteObjectsRemoved(): a lookup that misses an object can then tell why.
   for (const wal::RemovePack& pack : effects.removed_packs) condemned_.Condemn({pack.id, pack.name, lsn});
+  if (!effects.purged.empty()) purged_lsn_.store(lsn.value());
   for (const RepositoryId& id : effects.purged) repositories_->Remove(id);
   const int64_t before = overlay_bytes_.fetch_add(bytes, std::memory_order_relaxed);
   if (before <= options_.overlay_bytes_high && before + bytes > options_.overlay_bytes_high) WakeBackground();

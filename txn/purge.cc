@@ -77,6 +77,8 @@ absl::Status StoreCore::PurgeNow(const RepositoryId& id) {
       return absl::FailedPreconditionError(
           absl::StrCat("deleted repository ", links.front().member.ToHex(), " borrows objects from it: purge that one first"));
     }
+    // Open, so that readers learn of the purge before the directory moves.
+    const std::shared_ptr<RepositoryState> state = repositories_->Get(id, *row);
     RemovedRow removed;
     removed.id = id;
     removed.removed_at_ns = row->removed_at_ns;

@@ -403,6 +403,7 @@ class StoreCore {
   std::atomic<int64_t> log_syncs_{0}, retries_{0}, ref_packings_{0}, checkpoints_{0}, overlay_bytes_{0};
   std::atomic<int64_t> history_bytes_{0}, ended_idle_{0}, ended_too_old_{0};
   std::atomic<uint64_t> materialized_lsn_{0}, applied_lsn_{0}, unlinks_{0};
+  std::atomic<uint64_t> purged_lsn_{0};  // of the newest purge
   storage::TimeHistogram payload_times_;
   std::atomic<int64_t> forgotten_before_{0};  // nanoseconds since 1970
   std::atomic<bool> is_closed_{false};

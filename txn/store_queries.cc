@@ -32,7 +32,16 @@ absl::StatusOr<std::shared_ptr<RepositoryState>> StoreCore::StateOf(const Reposi
                                                                     wal::Lsn at) {
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, RowOf(id, at));
   if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
-  return repositories_->Get(id, *row);
+  std::shared_ptr<RepositoryState> state = repositories_->Get(id, *row);
+  // A purge on request or on another node does not wait for readers, and the directory would read as empty.
+  if (at.value() < purged_lsn_.load()) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto newest, RowOf(id, wal::Lsn(purged_lsn_.load())));
+    if (!newest) {
+      state->NotePurged();
+      repositories_->Remove(id);
+    }
+  }
+  return state;
 }
 
 absl::StatusOr<RepositoryInfo> StoreCore::Describe(const RepositoryId& id, wal::Lsn at) {

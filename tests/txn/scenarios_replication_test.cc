@@ -38,6 +38,7 @@ TEST_F(ReplicationScenarioTest, TakesAStoreThatOneNodeHadWithItsLsnsGoingOn) {
   const StoreId replicated = *StoreId::FromHex(std::string(32, 'a'));
   const StoreId before = *StoreId::FromHex(std::string(32, 'b'));
   ASSERT_THAT(storage::WriteFile(first.fs(), txn::layout::StoreFile(), txn::StoreFileContent(replicated, before)), IsOk());
+  ASSERT_THAT(first.fs().Remove(txn::layout::Metadata() / "STORE"), IsOk());
 
   ASSERT_THAT(nodes_.Open(0), IsOk());
   ASSERT_THAT(nodes_.replica(0).Found(nodes_.names()), IsOk());
