@@ -55,7 +55,8 @@ if(REPOTXN_FUZZ)
   # Tracing comparisons helps to guess the bytes of a format. It only slows a custom mutator down.
   option(REPOTXN_FUZZ_COMPARISONS "Let libFuzzer trace comparisons" ON)
   if(NOT REPOTXN_FUZZ_COMPARISONS)
-    add_compile_options(-fno-sanitize-coverage=trace-cmp,indirect-calls,stack-depth
+    add_compile_options(-fno-sanitize-coverage=trace-cmp,indirect-calls,stack-depth,pc-table
+      -fsanitize-coverage-ignorelist=${PROJECT_SOURCE_DIR}/fuzz/scenario/coverage_ignorelist.txt
       -Wno-unused-command-line-argument)
   endif()
 endif()

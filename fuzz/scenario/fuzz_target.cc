@@ -7,6 +7,7 @@
 
 #include "fuzz/scenario/generator.h"
 #include "fuzz/scenario/runner.h"
+#include "tests/support/memory_file_system.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -20,6 +21,7 @@ Scenario ParseInput(const uint8_t* data, size_t size, bool with_git) {
 
 void InitializeFuzzer(int* argc, char*** argv) {
   InitializeProcess();
+  testing::MemoryFileSystem::OmitPathsFromErrors();
   // One scenario has tens of thousands of features. The entropic schedule would spend nine tenths
   // of the time on them, and hit counts would reward scenarios for being long. Leaks are reported
   // at exit. Flags on the command line come later and win.
@@ -46,3 +48,7 @@ size_t MutateInput(uint8_t* data, size_t size, size_t capacity, unsigned seed, b
 }
 
 }  // namespace repotxn::scenario
+
+// Replaces libFuzzer's hook, which collects compared strings that the custom mutator never uses.
+// NOLINTNEXTLINE(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's name.
+extern "C" void __wrap___sanitizer_weak_hook_memcmp(void*, const void*, const void*, size_t, int) {}

@@ -59,6 +59,9 @@ class MemoryFileSystem final : public storage::FileSystem {
   // Number of changes that a crash could take now; kChosen enumerates their subsets.
   int64_t PendingChangeCount() const;
 
+  // For fuzzers: ENOENT and EEXIST allocate nothing from now on. Call before any thread starts.
+  static void OmitPathsFromErrors();
+
   // An empty function removes the hook.
   void SetMutationHook(MutationHook hook);
   int64_t mutation_count() const;

@@ -104,7 +104,17 @@ void ApplyDurably(const PendingChange& change) {
   }
 }
 
+bool omits_paths_from_errors = false;
+
+template <int kError>
+absl::Status FrequentError(absl::string_view operation, const StorePath& path) {
+  static const absl::Status* const shared = new absl::Status(ErrnoStatus(kError, "memory file system"));
+  return omits_paths_from_errors ? *shared : ErrnoStatus(kError, operation, path);
+}
+
 }  // namespace
+
+void MemoryFileSystem::OmitPathsFromErrors() { omits_paths_from_errors = true; }
 
 MemoryFileSystem::Tree::Tree() : root_(std::make_shared<MemoryInode>()) {
   root_->id = 1;
@@ -201,7 +211,7 @@ absl::StatusOr<MemoryFileSystem::Tree::Place> MemoryFileSystem::Tree::Locate(
   std::string_view rest = path.text();
   for (size_t slash = rest.find('/'); slash != std::string_view::npos; slash = rest.find('/')) {
     const auto it = (*directory)->children.find(rest.substr(0, slash));
-    if (it == (*directory)->children.end()) return ErrnoStatus(ENOENT, operation, path);
+    if (it == (*directory)->children.end()) return FrequentError<ENOENT>(operation, path);
     if (it->second->kind == FileKind::kSymlink) return ErrnoStatus(ELOOP, operation, path);
     if (it->second->kind != FileKind::kDirectory) return ErrnoStatus(ENOTDIR, operation, path);
     directory = &it->second;
@@ -216,7 +226,7 @@ absl::StatusOr<MemoryFileSystem::Tree::Place> MemoryFileSystem::Tree::Locate(
 absl::StatusOr<MemoryFileSystem::Tree::Place> MemoryFileSystem::Tree::LocateExisting(
     const StorePath& path, absl::string_view operation) const {
   REPOTXN_ASSIGN_OR_RETURN(Place place, Locate(path, operation));
-  if (place.inode == nullptr) return ErrnoStatus(ENOENT, operation, path);
+  if (place.inode == nullptr) return FrequentError<ENOENT>(operation, path);
   return place;
 }
 
@@ -254,12 +264,12 @@ absl::StatusOr<InodePtr> MemoryFileSystem::Tree::OpenForWrite(const StorePath& p
   const storage::MutexLock lock(&mutex_);
   REPOTXN_ASSIGN_OR_RETURN(const Place place, Locate(path, "open"));
   if (place.inode == nullptr) {
-    if (mode == OpenMode::kExisting) return ErrnoStatus(ENOENT, "open", path);
+    if (mode == OpenMode::kExisting) return FrequentError<ENOENT>("open", path);
     InodePtr inode = NewInode(FileKind::kRegular, permissions);
     AddName(place, inode);
     return inode;
   }
-  if (mode == OpenMode::kCreateNew && !path.IsRoot()) return ErrnoStatus(EEXIST, "create", path);
+  if (mode == OpenMode::kCreateNew && !path.IsRoot()) return FrequentError<EEXIST>("create", path);
   REPOTXN_RETURN_IF_ERROR(CheckIsFile(*place.inode, path));
   if (mode == OpenMode::kCreateTruncate && !place.inode->data.empty()) {
     TruncateLocked(place.inode, 0);
@@ -299,7 +309,7 @@ absl::Status MemoryFileSystem::Tree::Add(const StorePath& path, FileKind kind, u
                                          absl::string_view target, absl::string_view operation) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_ASSIGN_OR_RETURN(const Place place, Locate(path, operation));
-  if (place.inode != nullptr) return ErrnoStatus(EEXIST, operation, path);
+  if (place.inode != nullptr) return FrequentError<EEXIST>(operation, path);
   const InodePtr inode = NewInode(kind, permissions);
   inode->target = std::string(target);
   AddName(place, inode);
@@ -368,7 +378,7 @@ absl::Status MemoryFileSystem::Tree::Link(const StorePath& from, const StorePath
   const storage::MutexLock lock(&mutex_);
   REPOTXN_ASSIGN_OR_RETURN(const Place source, LocateExisting(from, "link"));
   REPOTXN_ASSIGN_OR_RETURN(const Place target, Locate(to, "link"));
-  if (target.inode != nullptr) return ErrnoStatus(EEXIST, "link", to);
+  if (target.inode != nullptr) return FrequentError<EEXIST>("link", to);
   if (source.inode->kind == FileKind::kDirectory) return ErrnoStatus(EPERM, "link", to);
   if (source.inode->link_count >= link_count_max_) return ErrnoStatus(EMLINK, "link", to);
   AddName(target, source.inode);
