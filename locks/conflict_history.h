@@ -80,6 +80,8 @@ class ConflictHistory {
   wal::Lsn NewestWrite(const LockKey& key) const;
 
   wal::Lsn floor() const { return floor_; }
+  // The oldest entry held, or Lsn::Max() if there is none.
+  wal::Lsn first_lsn() const { return records_.empty() ? wal::Lsn::Max() : records_.front_lsn(); }
   // Entries, keys and bytes held; bytes include unused space of chunks and pages.
   size_t record_count() const { return records_.record_count(); }
   size_t key_count() const { return records_.key_count(); }

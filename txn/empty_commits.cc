@@ -35,36 +35,52 @@ absl::Status EmptyCommits::Flush(storage::MetadataStore& metadata, size_t count_
   REPOTXN_RETURN_IF_ERROR(metadata.Write(batch, storage::MetadataSync::kUnsynced));
   const storage::MutexLock lock(&mutex_);
   for (const TransactionId& id : ids) buffered_.erase(id);
-  expired_below_ = std::min(expired_below_, ids.front());
+  flushed_ += ids.size();
+  lowest_flushed_ = std::min(lowest_flushed_.value_or(ids.front()), ids.front());
   return absl::OkStatus();
 }
 
-absl::Status EmptyCommits::Expire(storage::MetadataStore& metadata, absl::Time oldest,
-                                  storage::MetadataBatch* batch) {
-  constexpr int kRowsMax = 1 << 22;
-  TransactionId position;
+uint64_t EmptyCommits::flushed() const {
+  const storage::MutexLock lock(&mutex_);
+  return flushed_;
+}
+
+absl::StatusOr<EmptyCommits::Expired> EmptyCommits::FindExpired(storage::MetadataStore& metadata,
+                                                                absl::Time oldest, int rows_max) {
+  TransactionId start;
   {
     const storage::MutexLock lock(&mutex_);
-    position = expired_below_;
+    if (lowest_flushed_) expired_below_ = std::min(expired_below_, *lowest_flushed_);
+    lowest_flushed_.reset();
+    start = expired_below_;
   }
+  Expired expired;
+  expired.next = std::max(start, LowestIdDrawnAt(std::max(oldest, absl::UnixEpoch())));
+  if (expired.next == start) return expired;
   const std::string no_lsn = WithVersion(wal::Lsn::Zero(), "");
-  const TransactionId start = position;
   int rows = 0;
-  REPOTXN_RETURN_IF_ERROR(metadata.Scan(TransactionKey(position), storage::PrefixEnd("t/"),
-                                        [&](absl::string_view key, absl::string_view value) {
-                                          const auto id = TransactionId::FromBytes(key.substr(2));
-                                          if (!id.ok() || DrawnAt(*id) >= oldest) return false;
-                                          if (absl::ConsumePrefix(&value, no_lsn)) {
-                                            const auto row = DecodeOutcomeRow(value);
-                                            if (row.ok() && row->created_at >= oldest) return false;
-                                            batch->Delete(key);
-                                          }
-                                          position = *id;
-                                          return ++rows < kRowsMax;
-                                        }));
+  const auto visit = [&](absl::string_view key, absl::string_view value) {
+    const auto id = TransactionId::FromBytes(key.substr(2));
+    if (!id.ok()) return true;
+    expired.has_more = ++rows > rows_max;
+    if (!expired.has_more) {
+      if (!absl::ConsumePrefix(&value, no_lsn)) return true;
+      const auto row = DecodeOutcomeRow(value);
+      if (!row.ok() || row->created_at < oldest) {
+        expired.deletions.Delete(key);
+        return true;
+      }
+    }
+    expired.next = *id;
+    return false;
+  };
+  REPOTXN_RETURN_IF_ERROR(metadata.Scan(TransactionKey(start), TransactionKey(expired.next), visit));
+  return expired;
+}
+
+void EmptyCommits::NoteDeleted(const TransactionId& next) {
   const storage::MutexLock lock(&mutex_);
-  if (expired_below_ == start) expired_below_ = position;
-  return absl::OkStatus();
+  expired_below_ = next;
 }
 
 }  // namespace repotxn::txn

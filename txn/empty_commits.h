@@ -6,10 +6,11 @@
 #ifndef REPOTXN_TXN_EMPTY_COMMITS_H_
 #define REPOTXN_TXN_EMPTY_COMMITS_H_
 
+#include <optional>
 #include <string>
 
 #include "absl/container/flat_hash_set.h"
-#include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "storage/id128.h"
 #include "storage/metadata_store.h"
@@ -25,15 +26,28 @@ class EmptyCommits {
 
   // Writes the buffered ids, unsynced, if there are at least `count_min`.
   absl::Status Flush(storage::MetadataStore& metadata, size_t count_min, absl::Time now);
-  // Adds deletions of the rows written before `oldest` to `batch`.
-  absl::Status Expire(storage::MetadataStore& metadata, absl::Time oldest,
-                      storage::MetadataBatch* batch);
+  // Ids written so far.
+  uint64_t flushed() const;
+
+  struct Expired {
+    storage::MetadataBatch deletions;
+    TransactionId next;
+    bool has_more = false;
+  };
+  // Finds rows written before `oldest` among the next `rows_max`. Once they are deleted, pass
+  // `next` to NoteDeleted(). One caller at a time.
+  absl::StatusOr<Expired> FindExpired(storage::MetadataStore& metadata, absl::Time oldest,
+                                      int rows_max);
+  void NoteDeleted(const TransactionId& next);
 
  private:
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   absl::flat_hash_set<TransactionId> buffered_ ABSL_GUARDED_BY(mutex_);
-  // Where Expire() continues, so that it does not pass the rows of logged commits again.
+  uint64_t flushed_ ABSL_GUARDED_BY(mutex_) = 0;
+  // Where FindExpired() continues, so that it passes each row and tombstone once.
   TransactionId expired_below_ ABSL_GUARDED_BY(mutex_);
+  // The lowest id written since FindExpired() last began.
+  std::optional<TransactionId> lowest_flushed_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn

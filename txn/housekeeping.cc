@@ -1,6 +1,7 @@
 #include "txn/housekeeping.h"
 
 #include <algorithm>
+#include <limits>
 #include <string>
 #include <utility>
 
@@ -16,6 +17,9 @@ namespace repotxn::txn {
 namespace {
 
 constexpr int kListedAtOnce = 1000;
+// A slice has at least so many repositories, and so many of the 256 first bytes of an id: 24 rounds cover any store.
+constexpr size_t kSliceRepositoriesMin = 4096;
+constexpr int kSliceBytesMin = 11;
 
 size_t IndexOf(HousekeepingTask task) { return static_cast<size_t>(task); }
 
@@ -74,6 +78,11 @@ void Housekeeper::Start() {
   if (!has_rounds && options.packs_added_max == 0) return;
   const storage::MutexLock lock(&mutex_);
   next_round_ = has_rounds ? core_->clock()->Monotonic() + options.housekeeping_interval : absl::InfiniteDuration();
+  if (has_rounds) {
+    // From the wall clock, so that frequent restarts do not visit the same slice again and again.
+    const int64_t round = (core_->clock()->Now() - absl::UnixEpoch()) / options.housekeeping_interval;
+    next_slice_ = static_cast<uint8_t>(round % 256 * kSliceBytesMin);
+  }
   for (int i = 0; i < options.housekeeping_concurrency; ++i) workers_.emplace_back([this] { WorkerLoop(); });
 }
 
@@ -121,7 +130,7 @@ void Housekeeper::Queue(const RepositoryId& id) {
 bool Housekeeper::PostponeIndexes(const RepositoryId& id) {
   const absl::Duration now = core_->clock()->Monotonic();
   const storage::MutexLock lock(&mutex_);
-  const absl::Duration until = records_[id].indexes_rest_until;
+  const absl::Duration until = histories_[id].indexes_rest_until;
   if (until <= now) return false;
   postponed_[id] = until;
   return true;
@@ -180,7 +189,7 @@ void Housekeeper::WorkerLoop() {
   bool is_round = false;
   while (AwaitWork(&id, &is_round)) {
     if (is_round) {
-      const auto all = AllRepositories();
+      const auto all = NextSlice();
       if (!all.ok()) storage::LogWarning(absl::StrCat("housekeeping: no list: ", all.status().message()));
       const storage::MutexLock lock(&mutex_);
       if (all.ok()) {
@@ -215,6 +224,30 @@ absl::StatusOr<std::vector<RepositoryId>> Housekeeper::AllRepositories() {
     if (!listed.contains(id)) all.push_back(id);
   }
   return all;
+}
+
+absl::StatusOr<std::vector<RepositoryId>> Housekeeper::NextSlice() {
+  std::vector<RepositoryId> slice;
+  uint8_t byte = 0;
+  {
+    const storage::MutexLock lock(&mutex_);
+    byte = next_slice_;
+  }
+  const wal::Lsn at = core_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { core_->registry()->Leave(at); });
+  for (int n = 0; n < 256 && (n < kSliceBytesMin || slice.size() < kSliceRepositoriesMin); ++n, ++byte) {
+    const std::string prefix = {'r', '/', static_cast<char>(byte)};
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows, core_->rows()->Scan(prefix, "", at, std::numeric_limits<int>::max()));
+    for (const Row& row : rows) {
+      REPOTXN_ASSIGN_OR_RETURN(slice.emplace_back(), RepositoryId::FromBytes(row.key.substr(2)));
+    }
+  }
+  const storage::MutexLock lock(&mutex_);
+  next_slice_ = byte;
+  for (const auto& [id, record] : records_) {
+    if (std::any_of(record.tasks.begin(), record.tasks.end(), NeedsAttention)) slice.push_back(id);
+  }
+  return slice;
 }
 
 absl::Status Housekeeper::RunRound() {
@@ -272,7 +305,8 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, core_->AlternatesOf(id, at));
   sizes.borrows = static_cast<int64_t>(alternates.size());
   // Not opened only to be counted: its refs would stay in memory.
-  std::shared_ptr<RepositoryState> state = core_->FindState(id);
+  const std::optional<ClosedRepository> closed = core_->repositories().FindClosed(id);
+  std::shared_ptr<RepositoryState> state = closed ? nullptr : core_->FindState(id);
   if (state == nullptr && sizes.loose_refs > rules_.loose_refs_max) state = core_->OpenState(id, *row);
   wal::Lsn changed;
   if (state != nullptr) {
@@ -280,10 +314,13 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
     sizes.loose_refs = static_cast<int64_t>(loose.size());
     sizes.packs_added = state->packs_added();
     changed = state->changed_lsn();
+  } else if (closed) {
+    sizes.packs_added = closed->packs_added;
+    changed = closed->changed;
   }
   const storage::MutexLock lock(&mutex_);
-  const auto found = records_.find(id);
-  const Record record = found == records_.end() ? Record{} : found->second;
+  const auto found = histories_.find(id);
+  const History record = found == histories_.end() ? History{} : found->second;
   sizes.packs_added += record.packs_owed;
   sizes.repacked_at = record.repacked_at;
   sizes.refs_changed_since_repack = changed > record.repacked_lsn;
@@ -302,7 +339,7 @@ absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
   plan.needs = WhatIsNeeded(plan.sizes, rules_, now);
   const storage::MutexLock lock(&mutex_);
   if (plan.needs.empty() && !records_.contains(id)) return plan;
-  std::array<TaskStatus, kHousekeepingTasks>& tasks = records_[id].tasks;
+  std::array<TaskStatus, kHousekeepingTasks>& tasks = UseRecord(id).tasks;
   std::array<std::string, kHousekeepingTasks> reasons;
   for (const TaskNeed& need : plan.needs) reasons[IndexOf(need.task)] = need.reason;
   for (size_t i = 0; i < kHousekeepingTasks; ++i) {
@@ -346,7 +383,7 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
   }
   {
     const storage::MutexLock lock(&mutex_);
-    TaskStatus& status = records_[id].tasks[IndexOf(task)];
+    TaskStatus& status = UseRecord(id).tasks[IndexOf(task)];
     if (status.is_running) {
       result.status = absl::AbortedError("the same task of the repository is under way");
       return result;
@@ -411,8 +448,9 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
 void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen,
                              const TaskResult& result) {
   const storage::MutexLock lock(&mutex_);
-  Record& record = records_[repository.id()];
-  TaskStatus& task = record.tasks[IndexOf(result.task)];
+  if (!repository.CheckNotPurged().ok()) return;
+  History& record = histories_[repository.id()];
+  TaskStatus& task = UseRecord(repository.id()).tasks[IndexOf(result.task)];
   task.is_running = false;
   task.last = result;
   if (result.is_success()) {
@@ -443,7 +481,27 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
 
 void Housekeeper::Forget(const RepositoryId& id) {
   const storage::MutexLock lock(&mutex_);
-  records_.erase(id);
+  histories_.erase(id);
+  const auto found = records_.find(id);
+  if (found == records_.end()) return;
+  recent_.erase(found->second.last_use);
+  records_.erase(found);
+}
+
+Housekeeper::Record& Housekeeper::UseRecord(const RepositoryId& id) {
+  Record& record = records_[id];
+  recent_.erase(record.last_use);
+  record.last_use = recent_.empty() ? 1 : recent_.rbegin()->first + 1;
+  recent_.emplace(record.last_use, id);
+  if (recent_.size() > kRecentRecords) {
+    const auto oldest = records_.find(recent_.begin()->second);
+    recent_.erase(recent_.begin());
+    oldest->second.last_use = 0;
+    // One that stays becomes recent again when its tasks change.
+    const auto& tasks = oldest->second.tasks;
+    if (std::none_of(tasks.begin(), tasks.end(), NeedsAttention)) records_.erase(oldest);
+  }
+  return record;
 }
 
 RepositoryHousekeeping Housekeeper::StatusOf(const RepositoryId& id) const {

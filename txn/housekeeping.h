@@ -6,6 +6,8 @@
 // after another; two never work on one repository. Others may ask for tasks at any time, beside the workers and one another:
 // only the same task of the same repository is not done twice at once, who comes second gets kAborted.
 //
+// In a large store a periodic round takes only a slice of the repositories, by id, and those known to need something.
+//
 // A task without success stays needed, with its age; it is tried again in the next round, or when packs come.
 //
 // Indexes, which Git writes anew each time, follow every merge, but in the background no sooner than kIndexesPause after the
@@ -18,6 +20,7 @@
 #include <array>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <memory>
 #include <thread>
 #include <vector>
@@ -44,6 +47,8 @@ struct StoreMetrics;
 class Housekeeper {
  public:
   static constexpr absl::Duration kIndexesPause = absl::Seconds(10);
+  // The last results are kept for so many recently handled repositories, and for all that need attention.
+  static constexpr size_t kRecentRecords = 1024;
 
   // `core` must outlive it.
   explicit Housekeeper(StoreCore* core);
@@ -72,11 +77,17 @@ class Housekeeper {
   // While paused no worker begins a task.
   void Pause(bool is_paused) ABSL_LOCKS_EXCLUDED(mutex_);
   void AddTo(StoreMetrics* metrics) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Frees what is remembered of a repository that is gone.
+  void Forget(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
-  // What is remembered of a repository.
+  // What callers are told of a repository.
   struct Record {
     std::array<TaskStatus, kHousekeepingTasks> tasks;
+    uint64_t last_use = 0;  // zero: not in recent_
+  };
+  // What planning needs and the directory does not show. Without it tasks would be repeated.
+  struct History {
     // Packs added before a merge that did not succeed.
     int64_t packs_owed = 0;
     bool packs_rewritten_since_indexes = false;
@@ -101,6 +112,8 @@ class Housekeeper {
   // Queues those that were postponed until now; when the next one is due.
   absl::Duration QueuePostponed(absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<std::vector<RepositoryId>> AllRepositories() ABSL_LOCKS_EXCLUDED(mutex_);
+  // The repositories of the next periodic round.
+  absl::StatusOr<std::vector<RepositoryId>> NextSlice() ABSL_LOCKS_EXCLUDED(mutex_);
 
   bool GoesOn(const Work& work) const ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Tend(const RepositoryId& id, const Work& work) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -111,7 +124,8 @@ class Housekeeper {
   void DoTask(RepositoryState* repository, const HousekeepingRun& run, TaskResult* result) ABSL_LOCKS_EXCLUDED(mutex_);
   void NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen, const TaskResult& result)
       ABSL_LOCKS_EXCLUDED(mutex_);
-  void Forget(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Makes the record if there is none, and may free others.
+  Record& UseRecord(const RepositoryId& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   StoreCore* const core_;
   HousekeepingRules rules_;
@@ -127,7 +141,10 @@ class Housekeeper {
   absl::flat_hash_set<RepositoryId> queued_ ABSL_GUARDED_BY(mutex_);  // those in queue_
   absl::flat_hash_set<RepositoryId> busy_ ABSL_GUARDED_BY(mutex_);    // those of workers
   absl::flat_hash_map<RepositoryId, absl::Duration> postponed_ ABSL_GUARDED_BY(mutex_);  // until when, monotonic
-  absl::flat_hash_map<RepositoryId, Record> records_ ABSL_GUARDED_BY(mutex_);
+  std::map<RepositoryId, Record> records_ ABSL_GUARDED_BY(mutex_);
+  std::map<uint64_t, RepositoryId> recent_ ABSL_GUARDED_BY(mutex_);  // by Record::last_use
+  absl::flat_hash_map<RepositoryId, History> histories_ ABSL_GUARDED_BY(mutex_);
+  uint8_t next_slice_ ABSL_GUARDED_BY(mutex_) = 0;  // first byte of its first id
   std::array<std::array<int64_t, kTaskOutcomes>, kHousekeepingTasks> results_ ABSL_GUARDED_BY(mutex_) = {};
 };
 

@@ -70,7 +70,7 @@ struct TaskStatus {
   bool is_needed() const { return needed_since != absl::InfiniteFuture(); }
 };
 
-// Since the store was opened.
+// Since the store was opened. Of a repository that needs nothing, the results are forgotten after 1,024 others were handled.
 struct RepositoryHousekeeping {
   RepositoryId id;
   std::string path;

@@ -8,6 +8,7 @@
 #include "locks/footprint.h"
 #include "locks/verdict.h"
 #include "storage/log.h"
+#include "txn/long_step.h"
 #include "txn/store_core.h"
 
 namespace repotxn::txn {
@@ -20,6 +21,13 @@ absl::Status TooOld(wal::Lsn snapshot, wal::Lsn oldest_known) {
   result.snapshot_lsn = snapshot;
   result.conflicting_lsn = oldest_known;
   return locks::ToStatus(result, locks::Footprint());
+}
+
+// A quarter, so that a long step never slows admission and leaves room for the commit after it.
+bool IsNearMemoryBound(int64_t overlay_bytes, int64_t history_bytes, const StoreOptions& options) {
+  const int64_t overlay_max =
+      std::min({options.old_versions_bytes_max, options.overlay_bytes_high, options.overlay_bytes_max});
+  return overlay_bytes > overlay_max / 4 || history_bytes > options.history_bytes_max / 4;
 }
 
 }  // namespace
@@ -45,15 +53,7 @@ void StoreCore::TrimToOldestReader() {
   const wal::Lsn oldest = registry_->OldestReader();
   history_bytes_.store(partitions_->Evict(oldest, options_.history_bytes_max), std::memory_order_relaxed);
   rows_->Trim(oldest);
-  int64_t bytes = rows_->bytes();
-  for (const auto& repository : repositories_->TakeKeeping()) {
-    repository->Trim(oldest);
-    if (!repository->keeps_versions()) continue;
-    repositories_->MarkKeeping(repository->id());
-    bytes += repository->overlay_bytes();
-    // What one that is set aside owes may stay for long, and grows no more: it must not hold the others back.
-    if (!repository->fault().ok()) bytes -= repository->dirty_bytes();
-  }
+  const int64_t bytes = rows_->bytes() + repositories_->Trim(oldest).bytes;
   overlay_bytes_.store(bytes, std::memory_order_relaxed);
   SlowAdmission(bytes);
 }
@@ -82,14 +82,19 @@ bool StoreCore::SnapshotsKeepTooMuch() const {
   const int64_t versions_max = std::min(options_.old_versions_bytes_max, options_.overlay_bytes_max);
   if (OverlayBytes() <= versions_max) return false;
   // What is not on disk yet is kept whoever reads, and is not held against anybody.
-  int64_t old_versions = rows_->bytes() - rows_->dirty_bytes();
-  for (const auto& repository : repositories_->All()) {
-    old_versions += repository->overlay_bytes() - repository->dirty_bytes();
+  int64_t old_versions = OverlayBytes() - rows_->dirty_bytes();
+  for (const auto& repository : repositories_->Dirty()) {
+    if (repository->fault().ok()) old_versions -= repository->dirty_bytes();
   }
   return old_versions > versions_max;
 }
 
 void StoreCore::EndOldestTransactionsBeyondBounds() {
+  if (IsNearMemoryBound(OverlayBytes(), history_bytes_.load(std::memory_order_relaxed), options_)) {
+    const auto movable = registry_->Movable();
+    for (const auto& snapshot : movable) snapshot->Advance();
+    if (!movable.empty()) TrimToOldestReader();
+  }
   while (SnapshotsKeepTooMuch()) {
     const wal::Lsn newest = publisher_->committed_lsn();
     const auto ended = registry_->EndOldest([&](wal::Lsn snapshot) { return TooOld(snapshot, newest); });

@@ -44,7 +44,7 @@ void LiveTransactions::Unfence(const TransactionId& id) {
 
 void LiveTransactions::Expire(absl::Time oldest) {
   const storage::MutexLock lock(&mutex_);
-  absl::erase_if(fenced_, [oldest](const TransactionId& id) { return DrawnAt(id) < oldest; });
+  while (!fenced_.empty() && DrawnAt(*fenced_.begin()) < oldest) fenced_.erase(fenced_.begin());
 }
 
 bool LiveTransactions::HasRequest(absl::string_view request_id) const {

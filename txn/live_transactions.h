@@ -10,6 +10,7 @@
 #include <string>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
@@ -47,7 +48,7 @@ class LiveTransactions {
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
   absl::flat_hash_map<TransactionId, std::string> live_ ABSL_GUARDED_BY(mutex_);  // with request id
-  absl::flat_hash_set<TransactionId> fenced_ ABSL_GUARDED_BY(mutex_);
+  absl::btree_set<TransactionId> fenced_ ABSL_GUARDED_BY(mutex_);  // ids sort by DrawnAt()
   absl::flat_hash_map<TransactionId, int> askers_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_set<TransactionId> unknown_ ABSL_GUARDED_BY(mutex_);
 };

@@ -67,7 +67,7 @@ void KeepLine(const RefState& before, RefState* next) {
 
 RepositoryState::RepositoryState(storage::FileSystem* fs, const CondemnedFiles* condemned,
                                  std::shared_ptr<objects::OpenPacks> open_packs, const RepositoryId& id,
-                                 const ClosedRepository& closed)
+                                 const ClosedRepository& closed, std::shared_ptr<std::atomic<int64_t>> set_aside_count)
     : fs_(fs),
       condemned_(condemned),
       open_packs_(std::move(open_packs)),
@@ -75,11 +75,19 @@ RepositoryState::RepositoryState(storage::FileSystem* fs, const CondemnedFiles* 
       partition_(closed.partition),
       format_(closed.format),
       directory_(layout::RepositoryDirectory(id)),
+      set_aside_count_(std::move(set_aside_count)),
       packs_added_(closed.packs_added),
       were_packs_counted_(closed.were_packs_counted),
       objects_removed_(closed.objects_removed.value()),
       changed_lsn_(closed.changed),
       materialized_lsn_(closed.materialized) {}
+
+RepositoryState::~RepositoryState() { SetFault(absl::OkStatus()); }
+
+void RepositoryState::SetFault(absl::Status fault) {
+  if (set_aside_count_ != nullptr && fault.ok() != fault_.ok()) set_aside_count_->fetch_add(fault.ok() ? -1 : 1);
+  fault_ = std::move(fault);
+}
 
 std::optional<ClosedRepository> RepositoryState::AsClosed() const {
   const storage::MutexLock lock(&mutex_);
@@ -464,7 +472,7 @@ void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const Disk
   for (const auto& [path, version] : batch.files) files_.Materialized(path, batch.target, oldest);
   materialized_lsn_ = batch.target;
   unfinished_target_ = wal::Lsn::Zero();
-  fault_ = absl::OkStatus();
+  SetFault(absl::OkStatus());
   patience_ = absl::ZeroDuration();
 }
 
@@ -474,9 +482,8 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::NewestLooseRefs() {
   {
     const storage::MutexLock lock(&mutex_);
     loose = disk_->loose;
-    for (const auto& [name, chain] : refs_.chains()) {
-      const RefState& newest = chain.back().state;
-      if (chain.back().lsn == wal::Lsn::Zero()) continue;
+    for (const std::string& name : refs_.dirty_names()) {
+      const RefState& newest = refs_.chains().at(name).back().state;
       if (newest.is_packed || newest.value.is_absent()) {
         loose.erase(name);
       } else {
@@ -514,7 +521,7 @@ absl::Status RepositoryState::fault() const {
 bool RepositoryState::SetAside(const absl::Status& fault, absl::Duration now) {
   const storage::MutexLock lock(&mutex_);
   const bool is_new = fault_.ok();
-  fault_ = fault;
+  SetFault(fault);
   patience_ = std::clamp(2 * patience_, kFirstPatience, kLastPatience);
   next_try_ = now + patience_;
   return is_new;
@@ -525,7 +532,7 @@ void RepositoryState::SetOwesDirectoryWork(bool owes) {
   owes_directory_work_ = owes;
   if (owes) return;
   // What it could not show before comes with its next batch; without one there is nothing amiss any more.
-  if (!refs_.has_dirty() && !files_.has_dirty()) fault_ = absl::OkStatus();
+  if (!refs_.has_dirty() && !files_.has_dirty()) SetFault(absl::OkStatus());
   next_try_ = absl::ZeroDuration();
 }
 
@@ -542,6 +549,13 @@ bool RepositoryState::has_dirty() const {
 bool RepositoryState::keeps_versions() const {
   const storage::MutexLock lock(&mutex_);
   return !refs_.empty() || !files_.empty() || !young_packs_.empty();
+}
+
+wal::Lsn RepositoryState::next_trim() const {
+  const storage::MutexLock lock(&mutex_);
+  wal::Lsn next = std::min(refs_.next_trim(), files_.next_trim());
+  for (const auto& [name, pack] : young_packs_) next = std::min(next, pack.lsn);
+  return next;
 }
 
 int64_t RepositoryState::dirty_bytes() const {

@@ -58,10 +58,11 @@ struct ClosedRepository {
 
 class RepositoryState {
  public:
-  // `fs` and `condemned` must outlive it.
+  // `fs` and `condemned` must outlive it. It adds one to `*set_aside_count` while it is set aside.
   RepositoryState(storage::FileSystem* fs, const CondemnedFiles* condemned,
                   std::shared_ptr<objects::OpenPacks> open_packs, const RepositoryId& id,
-                  const ClosedRepository& closed);
+                  const ClosedRepository& closed, std::shared_ptr<std::atomic<int64_t>> set_aside_count = nullptr);
+  ~RepositoryState();
   // Nothing while it holds more: versions, young packs, a fault, objects that somebody reads.
   std::optional<ClosedRepository> AsClosed() const ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -153,6 +154,8 @@ class RepositoryState {
   bool has_dirty() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether a later Trim() may find something.
   bool keeps_versions() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Unless something is dirty, Trim() has nothing to do for an `oldest` below this.
+  wal::Lsn next_trim() const ABSL_LOCKS_EXCLUDED(mutex_);
   int64_t overlay_bytes() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Of them, what is not on disk yet.
   int64_t dirty_bytes() const ABSL_LOCKS_EXCLUDED(mutex_);
@@ -167,6 +170,7 @@ class RepositoryState {
   absl::Status EnsureImage() ABSL_LOCKS_EXCLUDED(mutex_, latch_);
   absl::Status LoadImage() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<FileState> ReadFileOnDisk(absl::string_view path);
+  void SetFault(absl::Status fault) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // Constant after construction.
   storage::FileSystem* const fs_;
@@ -176,6 +180,7 @@ class RepositoryState {
   const wal::PartitionId partition_;
   const ObjectFormat format_;
   const storage::StorePath directory_;
+  const std::shared_ptr<std::atomic<int64_t>> set_aside_count_;
 
   std::atomic<int> packs_added_{0};
   std::atomic<bool> were_packs_counted_{false};

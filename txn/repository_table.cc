@@ -6,7 +6,7 @@
 namespace repotxn::txn {
 
 std::shared_ptr<RepositoryState> RepositoryTable::OpenLocked(const RepositoryId& id, const ClosedRepository& closed) {
-  Open open{std::make_shared<RepositoryState>(fs_, condemned_, open_packs_, id, closed), true};
+  Open open{std::make_shared<RepositoryState>(fs_, condemned_, open_packs_, id, closed, set_aside_count_), true};
   return open_.emplace(id, std::move(open)).first->second.state;
 }
 
@@ -51,6 +51,7 @@ void RepositoryTable::CloseUnused() {
     closed_.insert_or_assign(state->id(), *closed);
     dirty_.erase(state->id());
     keeping_.erase(state->id());
+    Account(&open->second, wal::Lsn::Max(), 0);
     open_.erase(open);
   }
 }
@@ -60,6 +61,7 @@ void RepositoryTable::Remove(const RepositoryId& id) {
   const storage::MutexLock lock(&mutex_);
   const auto it = open_.find(id);
   if (it != open_.end()) {
+    Account(&it->second, wal::Lsn::Max(), 0);
     removed = std::move(it->second.state);
     open_.erase(it);
   }
@@ -109,6 +111,50 @@ std::vector<std::shared_ptr<RepositoryState>> RepositoryTable::All() const {
   all.reserve(open_.size());
   for (const auto& [id, open] : open_) all.push_back(open.state);
   return all;
+}
+
+std::optional<ClosedRepository> RepositoryTable::FindClosed(const RepositoryId& id) const {
+  const storage::MutexLock lock(&mutex_);
+  const auto closed = closed_.find(id);
+  if (closed == closed_.end()) return std::nullopt;
+  return closed->second;
+}
+
+int64_t RepositoryTable::open_count() const {
+  const storage::MutexLock lock(&mutex_);
+  return std::ssize(open_);
+}
+
+void RepositoryTable::Account(Open* open, wal::Lsn next_trim, int64_t bytes) {
+  trim_at_.erase({open->next_trim, open->state->id()});
+  if (next_trim != wal::Lsn::Max()) trim_at_.emplace(next_trim, open->state->id());
+  open->next_trim = next_trim;
+  bytes_ += bytes - open->bytes;
+  open->bytes = bytes;
+}
+
+RepositoryTable::Trimmed RepositoryTable::Trim(wal::Lsn oldest) {
+  const storage::MutexLock trimming(&trim_mutex_);
+  {
+    const storage::MutexLock lock(&mutex_);
+    for (auto it = trim_at_.begin(); it != trim_at_.end() && it->first <= oldest; ++it) keeping_.insert(it->second);
+  }
+  const std::vector<std::shared_ptr<RepositoryState>> due = TakeKeeping();
+  for (const std::shared_ptr<RepositoryState>& state : due) {
+    // Asked first: the materializer changes a dirty repository's versions without marking it.
+    const bool is_dirty = state->has_dirty();
+    state->Trim(oldest);
+    const wal::Lsn next_trim = state->next_trim();
+    // What one that is set aside owes may stay for long, and grows no more: it must not hold the others back.
+    const int64_t bytes = state->overlay_bytes() - (state->fault().ok() ? 0 : state->dirty_bytes());
+    const storage::MutexLock lock(&mutex_);
+    const auto open = open_.find(state->id());
+    if (open == open_.end()) continue;  // purged
+    Account(&open->second, next_trim, bytes);
+    if (is_dirty) keeping_.insert(state->id());
+  }
+  const storage::MutexLock lock(&mutex_);
+  return {bytes_, std::ssize(due)};
 }
 
 }  // namespace repotxn::txn

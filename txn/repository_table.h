@@ -8,7 +8,10 @@
 #ifndef REPOTXN_TXN_REPOSITORY_TABLE_H_
 #define REPOTXN_TXN_REPOSITORY_TABLE_H_
 
+#include <atomic>
 #include <memory>
+#include <optional>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -36,6 +39,8 @@ class RepositoryTable {
       ABSL_LOCKS_EXCLUDED(mutex_);
   // The state if Get() was called since the store was opened, else nullptr.
   std::shared_ptr<RepositoryState> Find(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // What is remembered of the repository if it was closed. Does not open it.
+  std::optional<ClosedRepository> FindClosed(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Closes what Get() and Find() were not asked for since the last call and nobody holds. Cost: a look at each that is open.
   void CloseUnused() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -53,11 +58,24 @@ class RepositoryTable {
   std::vector<std::shared_ptr<RepositoryState>> TakeKeeping() ABSL_LOCKS_EXCLUDED(mutex_);
   // All that are open.
   std::vector<std::shared_ptr<RepositoryState>> All() const ABSL_LOCKS_EXCLUDED(mutex_);
+  int64_t open_count() const ABSL_LOCKS_EXCLUDED(mutex_);
+  int64_t set_aside_count() const { return set_aside_count_->load(); }
+
+  // Drops the versions that no snapshot at or above `oldest` needs. Visits only the repositories
+  // that were marked since the last call or have such a version.
+  struct Trimmed {
+    int64_t bytes = 0;  // of the versions that remain, except dirty ones of repositories set aside
+    int64_t visited = 0;
+  };
+  Trimmed Trim(wal::Lsn oldest) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   struct Open {
     std::shared_ptr<RepositoryState> state;
     bool is_used = false;
+    // As Trim() last saw them.
+    wal::Lsn next_trim = wal::Lsn::Max();
+    int64_t bytes = 0;
   };
   // Ordered, so that a background round is reproducible.
   using Ids = absl::btree_set<RepositoryId>;
@@ -66,16 +84,21 @@ class RepositoryTable {
   std::shared_ptr<RepositoryState> OpenLocked(const RepositoryId& id, const ClosedRepository& closed)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::vector<std::shared_ptr<RepositoryState>> StatesOf(const Ids& ids) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Account(Open* open, wal::Lsn next_trim, int64_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   storage::FileSystem* const fs_;
   const CondemnedFiles* const condemned_;
   const std::shared_ptr<objects::OpenPacks> open_packs_;  // of all repositories
+  const std::shared_ptr<std::atomic<int64_t>> set_aside_count_ = std::make_shared<std::atomic<int64_t>>(0);
+  storage::Mutex trim_mutex_{storage::MutexRank::kSnapshot};  // one Trim() at a time
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   // A repository is in one of them at most; what is marked is open.
   absl::flat_hash_map<RepositoryId, Open> open_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<RepositoryId, ClosedRepository> closed_ ABSL_GUARDED_BY(mutex_);
   Ids dirty_ ABSL_GUARDED_BY(mutex_);
   Ids keeping_ ABSL_GUARDED_BY(mutex_);
+  absl::btree_set<std::pair<wal::Lsn, RepositoryId>> trim_at_ ABSL_GUARDED_BY(mutex_);  // by Open::next_trim
+  int64_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;                                           // sum of Open::bytes
 };
 
 }  // namespace repotxn::txn

@@ -71,14 +71,16 @@ absl::StatusOr<std::vector<Row>> RowSpace::Scan(absl::string_view prefix, absl::
   const auto look = [&] {
     const storage::MutexLock lock(&mutex_);
     const auto& chains = rows_.chains();
+    int present = 0;  // the result ends at the `limit`-th of these, or earlier
     for (auto it = chains.lower_bound(std::max(prefix, after));
-         it != chains.end() && absl::StartsWith(it->first, prefix); ++it) {
+         present < limit && it != chains.end() && absl::StartsWith(it->first, prefix); ++it) {
       if (absl::string_view(it->first) <= after) continue;
       const auto* version = VersionTable<RowState>::NewestAt(it->second, at);
       if (version == nullptr) continue;
       std::optional<Row>& row = merged[it->first];
       row.reset();
       if (version->state.value) row = Row{it->first, version->lsn, *version->state.value};
+      if (row) ++present;
     }
   };
   look();
@@ -119,10 +121,42 @@ absl::StatusOr<std::vector<Row>> RowSpace::Scan(absl::string_view prefix, absl::
   return rows;
 }
 
+absl::StatusOr<std::vector<Row>> RowSpace::ScanRemoved(int64_t due_ns, wal::Lsn at, int limit) {
+  if (due_ns < 0) return std::vector<Row>();
+  std::string last = RemovedKey(due_ns, RepositoryId());
+  std::fill_n(last.rbegin(), RepositoryId::kBytes, '\xff');
+  std::string after;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (removed_from_ > last) return std::vector<Row>();
+    after = removed_from_;
+  }
+  after.pop_back();  // Scan() excludes `after` itself
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<Row> rows, Scan("d/", after, at, limit));
+  const storage::MutexLock lock(&mutex_);
+  if (last_removal_ <= at) removed_from_ = rows.empty() ? storage::PrefixEnd("d/") : rows.front().key;
+  std::erase_if(rows, [&last](const Row& row) { return row.key > last; });
+  return rows;
+}
+
+absl::Status RowSpace::DeleteOutcomes(storage::MetadataBatch batch, const RowVersions& if_unchanged) {
+  const storage::MutexLock write(&write_mutex_);
+  for (const auto& [key, version] : if_unchanged) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, GetStored(key));
+    if (row && row->version == version) batch.Delete(key);
+  }
+  return metadata_->Write(batch, storage::MetadataSync::kUnsynced);
+}
+
 int64_t RowSpace::Publish(const KeyChanges& changes, wal::Lsn lsn) {
   const storage::MutexLock lock(&mutex_);
   const int64_t before = rows_.bytes();
-  for (const auto& [key, value] : changes) rows_.Publish(key, lsn, RowState{value});
+  for (const auto& [key, value] : changes) {
+    rows_.Publish(key, lsn, RowState{value});
+    if (!value || !absl::StartsWith(key, "d/")) continue;
+    removed_from_ = std::min(removed_from_, key);
+    last_removal_ = lsn;
+  }
   return rows_.bytes() - before;
 }
 
@@ -164,6 +198,7 @@ absl::Status RowSpace::Materialize(wal::Lsn target, wal::Lsn oldest, const RowVi
   std::sort(outcomes.begin(), outcomes.end());
   for (const auto& [key, value] : outcomes) batch.Put(key, value);
   if (!batch.empty()) {
+    const storage::MutexLock write(&write_mutex_);
     REPOTXN_RETURN_IF_ERROR(metadata_->Write(batch, storage::MetadataSync::kUnsynced));
   }
   const storage::MutexLock lock(&mutex_);

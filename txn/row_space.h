@@ -62,6 +62,15 @@ class RowSpace {
   absl::StatusOr<std::vector<Row>> Scan(absl::string_view prefix, absl::string_view after, wal::Lsn at,
                                         int limit) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // At most `limit` rows of repositories removed at or before `due_ns`, oldest first. `at` must be
+  // recent: rows that an earlier call found gone are left out. Reads nothing while none is due.
+  absl::StatusOr<std::vector<Row>> ScanRemoved(int64_t due_ns, wal::Lsn at, int limit) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // Writes `batch`, which deletes outcome rows, not synced. With it go those of `if_unchanged` that
+  // the metadata store still holds at the given version.
+  using RowVersions = std::vector<std::pair<std::string, wal::Lsn>>;
+  absl::Status DeleteOutcomes(storage::MetadataBatch batch, const RowVersions& if_unchanged);
+
   int64_t Publish(const KeyChanges& changes, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Writes every row as of `target` into the metadata store, not synced, after calling `on_row` for each with its value
@@ -86,10 +95,14 @@ class RowSpace {
   static constexpr size_t kCachedRowBytes = 1024;
 
   storage::MetadataStore* const metadata_;
+  storage::Mutex write_mutex_{storage::MutexRank::kMaterializer};  // held around writes to metadata_
   mutable storage::Mutex mutex_{storage::MutexRank::kOverlay};
   VersionTable<RowState> rows_ ABSL_GUARDED_BY(mutex_);
   RowCache<std::optional<Row>> stored_ ABSL_GUARDED_BY(mutex_){kCachedRows};
   uint64_t rounds_ ABSL_GUARDED_BY(mutex_) = 0;  // of Materialize() that ended
+  // Every "d/" row has a key at or above this, and none was added after last_removal_.
+  std::string removed_from_ ABSL_GUARDED_BY(mutex_) = "d/";
+  wal::Lsn last_removal_ ABSL_GUARDED_BY(mutex_);
   std::atomic<int64_t> stored_reads_{0};
 };
 

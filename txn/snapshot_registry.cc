@@ -52,6 +52,7 @@ void SnapshotRegistry::Unlink(TransactionLife* life) {
   open_.erase(life->place_);
   life->is_registered_ = false;
   Drop(life->registered_lsn_, &readers_);
+  if (life->files_lsn_) Drop(*life->files_lsn_, &directories_);
 }
 
 bool SnapshotRegistry::Close(TransactionLife* life) {
@@ -70,6 +71,29 @@ void SnapshotRegistry::Move(TransactionLife* life, wal::Lsn entered) {
   auto place = open_.end();
   while (place != open_.begin() && (*std::prev(place))->registered_lsn_ > entered) --place;
   open_.splice(place, open_, life->place_);  // I1
+}
+
+void SnapshotRegistry::KeepFiles(TransactionLife* life) {
+  const storage::MutexLock lock(&mutex_);
+  REPOTXN_DCHECK(life->is_registered_);
+  if (life->files_lsn_) return;
+  life->files_lsn_ = life->registered_lsn_;
+  ++directories_[life->registered_lsn_];
+}
+
+void SnapshotRegistry::AddMovable(std::shared_ptr<MovableSnapshot> snapshot) {
+  const storage::MutexLock lock(&mutex_);
+  movable_.push_back(std::move(snapshot));
+}
+
+void SnapshotRegistry::RemoveMovable(const std::shared_ptr<MovableSnapshot>& snapshot) {
+  const storage::MutexLock lock(&mutex_);
+  std::erase(movable_, snapshot);
+}
+
+std::vector<std::shared_ptr<MovableSnapshot>> SnapshotRegistry::Movable() const {
+  const storage::MutexLock lock(&mutex_);
+  return movable_;
 }
 
 void SnapshotRegistry::EnterChild(const TransactionId& id) {

@@ -20,6 +20,7 @@
 #include <cstdint>
 #include <list>
 #include <map>
+#include <memory>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -33,6 +34,8 @@
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
+
+class MovableSnapshot;
 
 class SnapshotRegistry {
  public:
@@ -52,6 +55,13 @@ class SnapshotRegistry {
   bool Close(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
   // Gives the transaction the snapshot `entered` (from Enter(), taken over) in place of its own.
   void Move(TransactionLife* life, wal::Lsn entered) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Keeps the files of the transaction's present snapshot on disk until it ends, wherever it moves.
+  void KeepFiles(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // The snapshots of transactions that are in a long step (txn/long_step.h).
+  void AddMovable(std::shared_ptr<MovableSnapshot> snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
+  void RemoveMovable(const std::shared_ptr<MovableSnapshot>& snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
+  std::vector<std::shared_ptr<MovableSnapshot>> Movable() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // A Git child works for transaction `id`: it is not idle, whether it is open or not.
   void EnterChild(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -86,6 +96,7 @@ class SnapshotRegistry {
   Counts readers_ ABSL_GUARDED_BY(mutex_), directories_ ABSL_GUARDED_BY(mutex_);
   std::list<TransactionLife*> open_ ABSL_GUARDED_BY(mutex_);  // I1
   absl::flat_hash_map<TransactionId, int> children_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::shared_ptr<MovableSnapshot>> movable_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "absl/container/btree_map.h"
+#include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/string_view.h"
@@ -92,21 +93,23 @@ class VersionTable {
   void Materialized(const std::string& name, wal::Lsn target, wal::Lsn oldest) {
     const auto it = chains_.find(name);
     if (it == chains_.end()) return;
-    if (it->second.back().lsn <= target) {
-      dirty_.erase(name);  // I2
-      clean_.insert(name);
-    }
+    if (it->second.back().lsn <= target) dirty_.erase(name);  // I2
     Trim(it, oldest);
   }
-  // Drops what snapshots kept and no longer need.
+  // Drops what snapshots kept and no longer need. Visits only the chains that have such a version.
   void TrimClean(wal::Lsn oldest) {
-    std::vector<std::string> names(clean_.begin(), clean_.end());
-    for (const std::string& name : names) {
-      const auto it = chains_.find(name);
+    while (!trim_at_.empty() && trim_at_.begin()->first <= oldest) {
+      const auto it = chains_.find(trim_at_.begin()->second);
+      trim_at_.erase(trim_at_.begin());
       if (it != chains_.end()) Trim(it, oldest);
     }
+    // Iterating over a hash set costs its capacity, which a burst may have left large.
+    if (dirty_.capacity() > 4096 + 16 * dirty_.size()) dirty_.rehash(0);
   }
+  // TrimClean() has nothing to do for an `oldest` below this.
+  wal::Lsn next_trim() const { return trim_at_.empty() ? wal::Lsn::Max() : trim_at_.begin()->first; }
 
+  const absl::flat_hash_set<std::string>& dirty_names() const { return dirty_; }
   const Map& chains() const { return chains_; }
   bool has_dirty() const { return !dirty_.empty(); }
   bool empty() const { return chains_.empty(); }
@@ -134,14 +137,18 @@ class VersionTable {
     chain.erase(chain.begin(), chain.begin() + static_cast<std::ptrdiff_t>(first));
     if (chain.size() == 1 && chain.front().lsn <= oldest && !dirty_.contains(it->first)) {
       bytes_ -= Cost(it->first, chain.front().state);  // the disk shows it to everyone (I3)
-      clean_.erase(it->first);
       chains_.erase(it);
+      return;
     }
+    // If `next` has passed, one dirty version is left, and Materialized() comes back to it.
+    const wal::Lsn next = chain[chain.size() > 1 ? 1 : 0].lsn;
+    if (next > oldest) trim_at_.emplace(next, it->first);
   }
 
   Map chains_;
   absl::flat_hash_set<std::string> dirty_;  // I2
-  absl::flat_hash_set<std::string> clean_;  // on disk, kept for older snapshots
+  // Chains kept for older snapshots, by the oldest snapshot that lets their first version go.
+  absl::btree_set<std::pair<wal::Lsn, std::string>> trim_at_;
   int64_t bytes_ = 0;
 };
 
