@@ -2,7 +2,6 @@
 #include <algorithm>
 
 #include "absl/cleanup/cleanup.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "refs/ref_operations.h"
 #include "storage/check.h"
@@ -17,14 +16,10 @@
 namespace repotxn::txn {
 namespace {
 
-// Nanoseconds since 1970: outcomes of transactions before it may have been forgotten.
-constexpr absl::string_view kForgottenKey = "m/forgotten";
 // An opening that redid at least so many entries is followed by a checkpoint.
 constexpr uint64_t kRedoneMax = 256;
 // Rounds of background work for which a snapshot that nobody uses is kept, for the next who asks.
 constexpr int kIdleRoundsMax = 20;
-// Outcomes that one checkpoint forgets at most; the rest waits for the next.
-constexpr int kForgottenMax = 10'000;
 // File checksums that wait in memory for a checkpoint.
 constexpr size_t kUnstoredChecksumsMax = 200'000;
 constexpr absl::Duration kCheckpointRetryDelay = absl::Seconds(1);
@@ -119,6 +114,7 @@ absl::Status StoreCore::RunBackgroundWork() {
   EndOldestTransactionsBeyondBounds();
   CloseUnusedRepositories();
   note(&failure, empty_commits_.Flush(*metadata_, kEmptyCommitsBufferedMax, clock()->Now()));
+  note(&cleanup_failure, outcome_expiry_->ExpireIfDue(wal::Lsn(materialized_lsn_.load())));
   note(&cleanup_failure, PurgeRemoved());
   if (queue_->poison().ok()) note(&cleanup_failure, TrimBehindConsumers());
   if (deferred.ok() && CheckpointIsDue()) note(&cleanup_failure, Checkpoint());
@@ -248,7 +244,8 @@ absl::StatusOr<int64_t> StoreCore::PackLooseRefs(RepositoryState* repository, in
   commit->snapshot_lsn = snapshot;
   PendingCommit::Packing names;
   names.id = repository->id();
-  names.partition = partitions_->Get(repository->partition());
+  const std::shared_ptr<Partition> pin = partitions_->Pin(repository->partition());
+  names.partition = pin.get();
   for (const refs::NamedRef& ref : loose) {
     const auto peeled = objects->Peel(ref.value.oid());
     if (!peeled.ok()) {
@@ -313,7 +310,7 @@ absl::Status StoreCore::TryCheckpoint() {
   storage::MetadataBatch local_rows = SetAsideRows(behind, position.lsn, &set_aside);
   if (checksums_ != nullptr) REPOTXN_RETURN_IF_ERROR(checksums_->AddRows(position.lsn, &local_rows));
   REPOTXN_RETURN_IF_ERROR(empty_commits_.Flush(*metadata_, 1, clock()->Now()));
-  REPOTXN_RETURN_IF_ERROR(ForgetOldOutcomes());
+  REPOTXN_RETURN_IF_ERROR(outcome_expiry_->Expire(position.lsn));
   // The log reaches what is about to be called applied.
   REPOTXN_RETURN_IF_ERROR(WriteOwnLog(replica_.get(), committer_.get()));
   // A failed sync is final: what was synced is not known, and nothing is retried into success.
@@ -333,53 +330,6 @@ absl::Status StoreCore::TryCheckpoint() {
   applied_lsn_.store(position.lsn.value());
   checkpoints_.fetch_add(1, std::memory_order_relaxed);
   return Trim(position.lsn, mark->lsn);
-}
-
-absl::Status StoreCore::LoadForgotten() {
-  const auto stored = metadata_->Get(kForgottenKey);
-  if (absl::IsNotFound(stored.status())) return absl::OkStatus();
-  if (!stored.ok()) return stored.status();
-  int64_t nanoseconds = 0;
-  if (!absl::SimpleAtoi(*stored, &nanoseconds)) {
-    return absl::DataLossError("damaged row of the metadata store: forgotten outcomes");
-  }
-  forgotten_before_.store(nanoseconds);
-  return absl::OkStatus();
-}
-
-absl::Time StoreCore::OldestKnown() const {
-  return std::max(environment_.clock->Now() - options_.outcome_retention,
-                  absl::FromUnixNanos(forgotten_before_.load()));
-}
-
-absl::Status StoreCore::ForgetOldOutcomes() {
-  const absl::Time oldest = environment_.clock->Now() - options_.outcome_retention;
-  storage::MetadataBatch batch;
-  int forgotten = 0;
-  absl::Status damage;
-  REPOTXN_RETURN_IF_ERROR(metadata_->Scan(
-      "o/", storage::PrefixEnd("o/"), [&](absl::string_view key, absl::string_view value) {
-        auto split = SplitVersion(value);
-        absl::StatusOr<OutcomeRow> row =
-            split.ok() ? DecodeOutcomeRow(split->second) : absl::StatusOr<OutcomeRow>(split.status());
-        if (!row.ok()) {
-          damage = row.status();
-          return false;
-        }
-        if (row->created_at >= oldest || ++forgotten > kForgottenMax) return false;
-        batch.Delete(key);
-        batch.Delete(TransactionKey(row->transaction_id));
-        if (!row->request_id.empty()) batch.Delete(RequestKey(row->request_id));
-        return true;
-      }));
-  REPOTXN_RETURN_IF_ERROR(damage);
-  live_.Expire(oldest);
-  REPOTXN_RETURN_IF_ERROR(empty_commits_.Expire(*metadata_, oldest, &batch));
-  if (batch.empty()) return absl::OkStatus();
-  // Kept with the rows' removal: a clock that is set back must not make them look as if they had never been.
-  forgotten_before_.store(std::max(forgotten_before_.load(), absl::ToUnixNanos(oldest)));
-  batch.Put(kForgottenKey, absl::StrCat(forgotten_before_.load()));
-  return metadata_->Write(batch, storage::MetadataSync::kUnsynced);
 }
 
 int64_t StoreCore::OverlayBytes() const { return overlay_bytes_.load(std::memory_order_relaxed); }

@@ -9,6 +9,7 @@
 #include "objects/object_set.h"
 #include "storage/status_macros.h"
 #include "txn/live_objects.h"
+#include "txn/long_step.h"
 #include "txn/store_core.h"
 #include "txn/visible_objects.h"
 
@@ -51,14 +52,12 @@ class NeedsOfBorrower {
     scan.format = borrower->format();
     scan.lock_fd = options.lock_fd;
     scan.cancellation = options.cancellation;
-    return objects::ScanLinks(scan, theirs->HexLines(),
-                              [&](const ObjectId&, objects::ObjectType, absl::Span<const ObjectId> links) {
-                                absl::Status status;
-                                for (auto link = links.begin(); link != links.end() && status.ok(); ++link) {
-                                  status = consider(*link);
-                                }
-                                return status;
-                              });
+    const auto visit = [&](const ObjectId&, objects::ObjectType, absl::Span<const ObjectId> links) {
+      absl::Status status;
+      for (auto link = links.begin(); link != links.end() && status.ok(); ++link) status = consider(*link);
+      return status;
+    };
+    return RunLongStep(changes_, [&] { return objects::ScanLinks(scan, theirs->HexLines(), visit); });
   }
 
  private:

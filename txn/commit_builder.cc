@@ -186,7 +186,8 @@ absl::Status StoreCore::SplitFootprint(const wal::Manifest& manifest,
         return wal::kNameSpacePartition;
       });
   for (auto& [id, footprint] : split) {
-    commit->parts.push_back(PendingCommit::Part{partitions_->Get(id), std::move(footprint)});
+    std::shared_ptr<Partition> pin = partitions_->Pin(id);
+    commit->parts.push_back(PendingCommit::Part{pin.get(), std::move(footprint), std::move(pin)});
   }
   return unknown_repository;
 }
@@ -565,7 +566,10 @@ void StoreCore::PublishEntry(const EntryEffects& effects, wal::Lsn lsn) {
   // After NoteObjectsRemoved(): a lookup that misses an object can then tell why.
   for (const wal::RemovePack& pack : effects.removed_packs) condemned_.Condemn({pack.id, pack.name, lsn});
   if (!effects.purged.empty()) purged_lsn_.store(lsn.value());
-  for (const RepositoryId& id : effects.purged) repositories_->Remove(id);
+  for (const RepositoryId& id : effects.purged) {
+    repositories_->Remove(id);
+    housekeeper_->Forget(id);
+  }
   const int64_t before = overlay_bytes_.fetch_add(bytes, std::memory_order_relaxed);
   if (before <= options_.overlay_bytes_high && before + bytes > options_.overlay_bytes_high) WakeBackground();
 }

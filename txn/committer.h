@@ -58,6 +58,7 @@ struct PendingCommit {
   struct Part {
     Partition* partition = nullptr;
     locks::Footprint footprint;
+    std::shared_ptr<Partition> pin = nullptr;  // keeps `partition` in its table
   };
   // Names that a packing moves into packed-refs, sorted: those written since the snapshot are dropped.
   struct Packing {

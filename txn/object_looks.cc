@@ -64,12 +64,13 @@ absl::Status Gone(const ObjectId& oid) {
 }
 
 // Gives `commit` a part for a partition in which it has nothing to check, so that its history can be asked.
-void TakePartition(Partition* partition, PendingCommit* commit) {
+void TakePartition(const std::shared_ptr<Partition>& pin, PendingCommit* commit) {
+  Partition* const partition = pin.get();
   const auto at = std::lower_bound(
       commit->parts.begin(), commit->parts.end(), partition,
       [](const PendingCommit::Part& part, const Partition* other) { return part.partition->id < other->id; });
   if (at != commit->parts.end() && at->partition == partition) return;
-  commit->parts.insert(at, PendingCommit::Part{partition, locks::Footprint()});
+  commit->parts.insert(at, PendingCommit::Part{partition, locks::Footprint(), pin});
 }
 
 // Shows `check` what each loose object names.
@@ -163,9 +164,9 @@ absl::Status ObjectLooks::TakeFirst() {
       if (!row) continue;  // created by this transaction
       live = core_->OpenState(id, *row);
     }
-    Partition* const partition = core_->PartitionOf(live->partition());
+    const std::shared_ptr<Partition> partition = core_->PartitionOf(live->partition());
     TakePartition(partition, commit_);
-    commit_->object_uses.push_back({partition, locks::LockKey::Objects(id), live});
+    commit_->object_uses.push_back({partition.get(), locks::LockKey::Objects(id), live});
   }
   return absl::OkStatus();
 }
@@ -282,7 +283,7 @@ absl::Status ObjectLooks::Watch(const ObjectRemoval& removal, wal::Lsn at) {
   REPOTXN_RETURN_IF_ERROR(core_->SplitFootprint(wal::Manifest(), reads, &watch));
   commit_->watched = std::move(watch.parts);
   commit_->watched_since = at;
-  for (const PendingCommit::Part& part : commit_->watched) TakePartition(part.partition, commit_);
+  for (const PendingCommit::Part& part : commit_->watched) TakePartition(part.pin, commit_);
   return absl::OkStatus();
 }
 

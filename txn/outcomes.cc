@@ -59,7 +59,7 @@ absl::Status StoreCore::CheckIdIsUnused(const TransactionId& id, bool is_retry) 
   }
   // The earlier of the two, so that new ids stay usable after the clock is set back.
   const absl::Time oldest = std::min(clock()->Now() - std::max(options_.outcome_retention, kIdLifetimeMin),
-                                     absl::FromUnixNanos(forgotten_before_.load()));
+                                     outcome_expiry_->forgotten_before());
   if (!is_retry && DrawnAt(id) < oldest) {
     return absl::FailedPreconditionError("transaction id is older than the retention time of outcomes: expected a new id");
   }

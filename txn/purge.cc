@@ -98,10 +98,9 @@ absl::Status StoreCore::PurgeDue() {
   const int64_t due_ns = absl::ToUnixNanos(environment_.clock->Now() - options_.undelete_retention);
   const wal::Lsn snapshot = registry_->Enter();
   const auto leave = absl::MakeCleanup([&] { registry_->Leave(snapshot); });
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, rows_->Scan("d/", "", snapshot, kPurgedMax));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, rows_->ScanRemoved(due_ns, snapshot, kPurgedMax));
   for (const Row& row : rows) {
     REPOTXN_ASSIGN_OR_RETURN(const RemovedRow removed, DecodeRemovedKey(row.key));
-    if (removed.removed_at_ns > due_ns) break;
     REPOTXN_RETURN_IF_ERROR(PurgeRepository(removed, snapshot).status());
   }
   return absl::OkStatus();

@@ -90,6 +90,9 @@ struct StagedChanges {
   // Extending the snapshot does not repeat object lookups, so removals since this LSN concern them.
   wal::Lsn first_snapshot_lsn;
   uint64_t deferred_generation = 0;  // of DeferredWork, at begin
+  // Of txn/long_step.h: what it validates besides the footprint, and the first snapshot that it moved away from.
+  locks::DeclaredReads long_step_guards;
+  wal::Lsn advanced_from = wal::Lsn::Max();
   Access access = Access::kReadWrite;
   storage::WaitLimit limit;
   std::string request_id;

@@ -42,11 +42,13 @@
 #include "txn/housekeeping.h"
 #include "txn/live_transactions.h"
 #include "txn/materializer.h"
+#include "txn/outcome_expiry.h"
 #include "txn/pack_pressure.h"
 #include "txn/partition.h"
 #include "txn/payload_retention.h"
 #include "txn/publisher.h"
 #include "txn/read_barrier.h"
+#include "txn/reconcile_scan.h"
 #include "txn/replica.h"
 #include "txn/replica_comparison.h"
 #include "txn/repository_table.h"
@@ -89,6 +91,7 @@ class StoreCore {
   absl::Status DeriveFootprint(const StagedChanges& changes, PendingCommit* commit);
   // kAborted with the conflict when something that the transaction read or staged was written after its snapshot.
   absl::Status Validate(const StagedChanges& changes);
+  absl::Status CheckFootprint(const PendingCommit& check);
   absl::Status ExtendSnapshot(StagedChanges* changes);
   // Makes `entered`, from SnapshotRegistry::Enter(), the snapshot of the transaction.
   void MoveSnapshot(StagedChanges* changes, wal::Lsn entered);
@@ -124,7 +127,7 @@ class StoreCore {
   absl::Status DropPackedLooseObjects(const RepositoryState& repository);
   PackPressure* pack_pressure() { return &pack_pressure_; }
 
-  Partition* PartitionOf(wal::PartitionId id) { return partitions_->Get(id); }
+  std::shared_ptr<Partition> PartitionOf(wal::PartitionId id) { return partitions_->Pin(id); }
   // Footprint of a manifest and reads at the snapshot of `commit`, split into its parts.
   absl::Status SplitFootprint(const wal::Manifest& manifest, const locks::DeclaredReads& reads, PendingCommit* commit);
 
@@ -187,6 +190,7 @@ class StoreCore {
 
   storage::FileSystem* file_system() const { return fs_; }
   const CondemnedFiles& condemned() const { return condemned_; }
+  const RepositoryTable& repositories() const { return *repositories_; }
   RowSpace* rows() const { return rows_.get(); }
   TransactionPayloads* payloads() const { return payloads_.get(); }
   SnapshotMaker* snapshots() { return snapshots_.get(); }
@@ -277,7 +281,6 @@ class StoreCore {
   absl::Status RecordRequest(absl::string_view request_id, bool is_fence);
 
   // Commit (txn/commit_builder.cc).
-  absl::Status CheckFootprint(const PendingCommit& check);
   absl::StatusOr<wal::Manifest> BuildManifest(const StagedChanges& changes, TransactionPayload* payload);
   absl::Status Prepare(const StagedChanges& changes, wal::Manifest manifest, TransactionPayload* payload,
                        PendingCommit* commit);
@@ -350,6 +353,9 @@ class StoreCore {
   absl::Status PurgeDue();
   // Reconciliation (txn/reconciler.cc).
   absl::Status ReconcileWhenDue();
+  // Continues `scan`; acts and reports once it is complete.
+  absl::StatusOr<std::optional<ReconcileReport>> ReconcileStep(ReconcileScan* scan, const ReconcileOptions& options)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(reconcile_mutex_);
   // False: not needed any more, or not possible now.
   absl::StatusOr<bool> ActOn(const Discrepancy& discrepancy);
   absl::StatusOr<bool> PurgeRepository(const RemovedRow& due, wal::Lsn snapshot,
@@ -360,10 +366,8 @@ class StoreCore {
   absl::Status ResumeMetadata();
   // Returns `status`, after stopping the store if the metadata store has failed for good.
   absl::Status NoteMetadataResult(absl::Status status);
-  absl::Status ForgetOldOutcomes();
-  absl::Status LoadForgotten();
   // Outcomes of transactions and requests since then can be told.
-  absl::Time OldestKnown() const;
+  absl::Time OldestKnown() const { return outcome_expiry_->OldestKnown(); }
   int64_t OverlayBytes() const;
 
   // Constant after opening.
@@ -397,6 +401,7 @@ class StoreCore {
   PayloadRetention payload_retention_;
   LiveTransactions live_;
   EmptyCommits empty_commits_;
+  std::unique_ptr<OutcomeExpiry> outcome_expiry_;
   locks::IntentQueue intents_;
   PackPressure pack_pressure_;
 
@@ -405,7 +410,6 @@ class StoreCore {
   std::atomic<uint64_t> materialized_lsn_{0}, applied_lsn_{0}, unlinks_{0};
   std::atomic<uint64_t> purged_lsn_{0};  // of the newest purge
   storage::TimeHistogram payload_times_;
-  std::atomic<int64_t> forgotten_before_{0};  // nanoseconds since 1970
   std::atomic<bool> is_closed_{false};
   std::unique_ptr<storage::FileLock> lock_;  // from opening to the end of a clean close
   std::atomic<int> lock_descriptor_{-1};
@@ -432,7 +436,7 @@ class StoreCore {
   storage::Mutex reconcile_mutex_{storage::MutexRank::kLifecycle};
   Reconciler reconciler_ ABSL_GUARDED_BY(reconcile_mutex_);
   std::atomic<int64_t> discrepancies_{0}, reconciled_{0};
-  std::atomic<int64_t> reconciled_at_ns_{0};  // monotonic
+  ReconcileProgress reconcile_progress_;
   std::thread background_;
   std::unique_ptr<Housekeeper> housekeeper_;
   // Of a store on several nodes. Last, so that nobody is answered any more when the rest goes.

@@ -273,7 +273,10 @@ absl::Status StoreCore::OpenLog() {
     MakeReplicator(std::move(local));
     consumers_ = std::make_unique<ConsumerTable>(metadata_.get(), std::move(positions));
   }
-  REPOTXN_RETURN_IF_ERROR(LoadForgotten());
+  rows_ = std::make_unique<RowSpace>(metadata_.get());
+  outcome_expiry_ = std::make_unique<OutcomeExpiry>(options_.outcome_retention, clock(), metadata_.get(), rows_.get(),
+                                                    &empty_commits_, &live_);
+  REPOTXN_RETURN_IF_ERROR(outcome_expiry_->Load(wal::Lsn(applied_lsn_.load())));
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, replicator_->Acquire());
   REPOTXN_RETURN_IF_ERROR(PrepareForWriting());
   recovery_report_.torn_bytes_cut = replicator_->torn_bytes();
@@ -282,7 +285,6 @@ absl::Status StoreCore::OpenLog() {
                                      " bytes off the log"));
   }
 
-  rows_ = std::make_unique<RowSpace>(metadata_.get());
   repositories_ = std::make_unique<RepositoryTable>(fs_, &condemned_);
   publisher_ = std::make_unique<Publisher>(
       wal::LogPosition{tail.last, tail.chain},

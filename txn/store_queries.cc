@@ -249,10 +249,8 @@ StoreMetrics StoreCore::Metrics() const {
   metrics.transactions_ended_too_old = ended_too_old_.load(std::memory_order_relaxed);
   metrics.overlay_bytes = OverlayBytes();
   metrics.history_bytes = history_bytes_.load(std::memory_order_relaxed);
-  for (const auto& repository : repositories_->All()) {
-    ++metrics.repositories;
-    if (!repository->fault().ok()) ++metrics.repositories_set_aside;
-  }
+  metrics.repositories = repositories_->open_count();
+  metrics.repositories_set_aside = repositories_->set_aside_count();
   metrics.committed_lsn = publisher_->committed_lsn().value();
   metrics.materialized_lsn = materialized_lsn_.load();
   metrics.applied_lsn = applied_lsn_.load();

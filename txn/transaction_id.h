@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cstdint>
+#include <cstring>
 
 #include "absl/time/time.h"
 #include "storage/id128.h"
@@ -14,12 +15,18 @@ namespace repotxn::txn {
 
 inline constexpr size_t kTransactionIdTimeBytes = 6;
 
+inline TransactionId LowestIdDrawnAt(absl::Time time) {
+  std::array<uint8_t, TransactionId::kBytes> bytes{};
+  int64_t milliseconds = absl::ToUnixMillis(time);
+  for (size_t i = kTransactionIdTimeBytes; i-- > 0; milliseconds >>= 8)
+    bytes[i] = static_cast<uint8_t>(milliseconds & 0xff);
+  return TransactionId(bytes);
+}
+
 inline TransactionId DrawTransactionId(storage::Random& random, absl::Time now) {
   std::array<uint8_t, TransactionId::kBytes> bytes{};
   random.Fill(bytes.data(), bytes.size());
-  int64_t milliseconds = absl::ToUnixMillis(now);
-  for (size_t i = kTransactionIdTimeBytes; i-- > 0; milliseconds >>= 8)
-    bytes[i] = static_cast<uint8_t>(milliseconds & 0xff);
+  std::memcpy(bytes.data(), LowestIdDrawnAt(now).bytes().data(), kTransactionIdTimeBytes);
   return TransactionId(bytes);
 }
 

@@ -18,6 +18,7 @@
 #include "txn/derived_staging.h"
 #include "txn/layout.h"
 #include "txn/live_objects.h"
+#include "txn/long_step.h"
 #include "txn/store_core.h"
 #include "txn/transaction.h"
 #include "txn/transaction_internal.h"
@@ -97,7 +98,7 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
     return objects::ListLooseObjects(*core.file_system(), request.live / "objects", live->format());
   };
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, list_loose());
-  auto files = objects::WriteDerivedFiles(*core.file_system(), request);
+  auto files = RunLongStep(changes_.get(), [&] { return objects::WriteDerivedFiles(*core.file_system(), request); });
   if (absl::IsDataLoss(files.status())) {
     // Nothing is missing when what Git looked for lay loose, and is packed now.
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> now, list_loose());

@@ -9,7 +9,8 @@ namespace repotxn::txn {
 absl::Status TransactionLife::EnterCall() {
   const storage::MutexLock lock(&mutex_);
   if (!end_.ok()) return end_;  // I1
-  ++calls_;
+  if (has_failed_) return asked_;
+  if (calls_++ == 0) is_exempt_ = false;
   return absl::OkStatus();
 }
 
@@ -27,11 +28,25 @@ bool TransactionLife::End(const absl::Status& why) {
   const storage::MutexLock lock(&mutex_);
   if (!end_.ok()) return false;
   if (calls_ > 0) {
-    if (asked_.ok()) asked_ = why;  // I2
+    if (asked_.ok() && !is_exempt_) asked_ = why;  // I2
     return false;
   }
   end_ = asked_.ok() ? why : asked_;
   return true;
+}
+
+void TransactionLife::ExemptCall() {
+  const storage::MutexLock lock(&mutex_);
+  REPOTXN_DCHECK(calls_ > 0);
+  is_exempt_ = true;
+  if (!has_failed_) asked_ = absl::OkStatus();
+}
+
+void TransactionLife::Fail(const absl::Status& why) {
+  const storage::MutexLock lock(&mutex_);
+  REPOTXN_DCHECK(calls_ > 0 && !why.ok());
+  has_failed_ = true;
+  asked_.Update(why);  // I2
 }
 
 void TransactionLife::NoteUse(absl::Duration now) {

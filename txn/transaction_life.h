@@ -14,6 +14,7 @@
 #define REPOTXN_TXN_TRANSACTION_LIFE_H_
 
 #include <list>
+#include <optional>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
@@ -43,6 +44,10 @@ class TransactionLife {
   // Ends the transaction for `why` (not OK). True: it has ended now, and its snapshot may be let go. False: it had ended
   // before, or ends with the call that is under way.
   [[nodiscard]] bool End(const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
+  // End() is ignored for the call under way, also if it came earlier in the call (txn/long_step.h).
+  void ExemptCall() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Ends the transaction with the call under way, exempt or not, and refuses nested calls at once.
+  void Fail(const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
   // A Git child of it went away.
   void NoteUse(absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
   // End() when no call is under way and the last one ended at or before `since`; else nothing, and false.
@@ -57,12 +62,15 @@ class TransactionLife {
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   absl::Status end_ ABSL_GUARDED_BY(mutex_);     // not OK: has ended (I1)
   absl::Status asked_ ABSL_GUARDED_BY(mutex_);   // not OK: ends with the call under way
+  bool is_exempt_ ABSL_GUARDED_BY(mutex_) = false;
+  bool has_failed_ ABSL_GUARDED_BY(mutex_) = false;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;        // nested
   absl::Duration used_at_ ABSL_GUARDED_BY(mutex_);
 
   // Of the registry, guarded by its mutex.
   bool is_registered_ = false;
   wal::Lsn registered_lsn_;
+  std::optional<wal::Lsn> files_lsn_;
   std::list<TransactionLife*>::iterator place_;
 };
 

@@ -24,6 +24,7 @@
 #include "txn/layout.h"
 #include "txn/link_graph.h"
 #include "txn/live_objects.h"
+#include "txn/long_step.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
 #include "txn/transaction.h"
@@ -83,6 +84,14 @@ std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, cons
   std::vector<objects::PackSource> sources;
   for (size_t i = 0; i < packs.size(); ++i) sources.push_back({indexes.at(packs[i]).get(), files[i]});
   return objects::CopyPacks(sources, live.format());
+}
+
+absl::StatusOr<objects::PackedObjects> PackInLongStep(StagedChanges* changes, const StagedObjects& staged,
+                                                      const std::vector<ObjectId>& ids) {
+  return RunLongStep(changes, [&] {
+    return objects::PackObjects(*changes->core->file_system(), staged.directory(), ids,
+                                PackingOptions(*changes->core, staged.format(), changes->limit));
+  });
 }
 
 // Gives `pool` the committed and staged packs of `member`, by link. What is pushed meanwhile may be among them, whole, or not;
@@ -154,6 +163,7 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
                            objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
   merge.loose_objects = static_cast<int64_t>(loose.size());
   if (chosen.size() < 2 && loose.empty()) return merge;
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(changes_.get(), id, chosen));
   std::optional<objects::IndexedPack> copied;
   if (loose.empty()) {
     const int64_t bytes_max = kCopiedSmallPacks * changes_->core->options().small_pack_bytes_max;
@@ -168,10 +178,9 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
     REPOTXN_RETURN_IF_ERROR(staged->StageIndexedPack(copied->name, copied->pack, copied->index, copied->reverse_index));
   } else {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, IdsOf(indexes, chosen, loose));
-    REPOTXN_ASSIGN_OR_RETURN(packed, objects::PackObjects(*fs, staged->directory(), ids,
-                                                          PackingOptions(*changes_->core, live->format(), changes_->limit)));
+    REPOTXN_ASSIGN_OR_RETURN(packed, PackInLongStep(changes_.get(), *staged, ids));
   }
-  REPOTXN_RETURN_IF_ERROR(StagePacked(packed, std::move(staged), repository));
+  REPOTXN_RETURN_IF_ERROR(RunLongStep(changes_.get(), [&] { return StagePacked(packed, std::move(staged), repository); }));
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
   for (const std::string& name : removed) repository->operations.push_back(wal::RemovePack{id, name});
@@ -203,13 +212,13 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
   // Loose objects first: a merge may move them into a pack meanwhile, and then they are in both lists.
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose_ids,
                            objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), member, StagePooledPacks(changes_.get(), member, &pool)));
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(changes_.get(), member, {}));
+  const absl::Status pooled = RunLongStep(changes_.get(), [&] { return StagePooledPacks(changes_.get(), member, &pool); });
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), member, pooled));
   if (!loose_ids.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(auto staged,
                              changes_->core->StageObjectsOf(changes_->id, live, live->format()));
-    REPOTXN_ASSIGN_OR_RETURN(
-        const objects::PackedObjects loose,
-        objects::PackObjects(*fs, staged->directory(), loose_ids, PackingOptions(*changes_->core, live->format(), changes_->limit)));
+    REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects loose, PackInLongStep(changes_.get(), *staged, loose_ids));
     REPOTXN_RETURN_IF_ERROR(StagePacked(loose, std::move(staged), &pool));
   }
   if (borrower->objects != nullptr) REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(changes_.get(), *borrower->objects, pool));

@@ -19,6 +19,7 @@
 #include "txn/layout.h"
 #include "txn/link_graph.h"
 #include "txn/live_objects.h"
+#include "txn/long_step.h"
 #include "txn/object_looks.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
@@ -81,6 +82,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
 
   objects::RepackRequest request;
   REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(core, *live, changes_->snapshot_lsn));  // [hard case A7]
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(changes_.get(), id, request.packs));
   auto removal = std::make_unique<ObjectRemoval>();
   removal->id = id;
   removal->format = live->format();
@@ -102,7 +104,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(changes_.get(), id));
   if (!request.is_chain_shallow) request.expire_before = options.expire_before;
 
-  auto repacked = objects::RepackObjects(fs, request, packing);
+  auto repacked = RunLongStep(changes_.get(), [&] { return objects::RepackObjects(fs, request, packing); });
   if (absl::IsDataLoss(repacked.status())) {
     // Nothing is missing when what it was looked for in has been packed anew meanwhile.
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(core, id));
@@ -126,9 +128,13 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
       const std::string name = absl::StrCat("objects/pack/", packed.cruft_pack, suffix);
       REPOTXN_RETURN_IF_ERROR(fs.Rename(staged->directory() / name, cruft->directory() / name));
     }
-    REPOTXN_RETURN_IF_ERROR(StagePacked({packed.cruft_pack, packed.cruft}, std::move(cruft), repository, /*is_cruft=*/true));
+    REPOTXN_RETURN_IF_ERROR(RunLongStep(changes_.get(), [&] {
+      return StagePacked({packed.cruft_pack, packed.cruft}, std::move(cruft), repository, /*is_cruft=*/true);
+    }));
   }
-  REPOTXN_RETURN_IF_ERROR(StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged), repository));
+  REPOTXN_RETURN_IF_ERROR(RunLongStep(changes_.get(), [&] {
+    return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged), repository);
+  }));
   for (const std::string& name : request.packs) {
     if (stays.contains(name)) continue;
     repository->operations.push_back(wal::RemovePack{id, name});

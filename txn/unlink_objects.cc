@@ -15,6 +15,7 @@
 #include "txn/borrower_needs.h"
 #include "txn/link_graph.h"
 #include "txn/live_objects.h"
+#include "txn/long_step.h"
 #include "txn/store_core.h"
 #include "txn/visible_objects.h"
 
@@ -124,11 +125,13 @@ absl::Status StageBorrowedObjects(StagedChanges* changes, StagedRepository* memb
       storage::WriteFile(fs, own / "info/alternates",
                          objects::FormatAlternates(own, ObjectDirectories(*changes, chain))));
 
-  REPOTXN_ASSIGN_OR_RETURN(
-      const objects::PackedObjects packed,
-      objects::PackBorrowedObjects(fs, request,
-                                   PackingOptions(core, member->format(), changes->limit)));
-  return StagePacked(packed, std::move(staged), member);
+  return RunLongStep(changes, [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const objects::PackedObjects packed,
+        objects::PackBorrowedObjects(fs, request,
+                                     PackingOptions(core, member->format(), changes->limit)));
+    return StagePacked(packed, std::move(staged), member);
+  });
 }
 
 }  // namespace repotxn::txn
