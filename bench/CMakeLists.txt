@@ -19,3 +19,7 @@ foreach(source ${benchmarks})
   repotxn_use_pch(${name} repotxn_pch)
   add_dependencies(benchmarks ${name})
 endforeach()
+
+target_compile_definitions(growth_bench PRIVATE REPOTXND_PATH="$<TARGET_FILE:repotxnd>")
+target_link_libraries(growth_bench PRIVATE nlohmann_json::nlohmann_json absl::str_format)
+add_dependencies(growth_bench repotxnd)
