@@ -35,10 +35,29 @@ std::vector<PinnedSnapshots::Snapshot> PinnedSnapshots::Of(const std::string& re
   return found;
 }
 
+void PinnedSnapshots::StartExpiry(absl::Duration period) {
+  storage::MutexLock starting(&mutex_);
+  expiry_ = std::thread([this, period] {
+    while (true) {
+      std::vector<Snapshot> dropped;
+      storage::MutexLock lock(&mutex_);
+      if (!expiry_.joinable()) return;  // Clear() has taken it
+      cleared_.WaitFor(&mutex_, period);
+      DropExpired(&dropped);
+    }
+  });
+}
+
 void PinnedSnapshots::Clear() {
   std::deque<Entry> dropped;
-  storage::MutexLock lock(&mutex_);
-  dropped.swap(entries_);
+  std::thread expiry;
+  {
+    storage::MutexLock lock(&mutex_);
+    dropped.swap(entries_);
+    expiry.swap(expiry_);
+    cleared_.Signal();
+  }
+  if (expiry.joinable()) expiry.join();
 }
 
 size_t PinnedSnapshots::size() {

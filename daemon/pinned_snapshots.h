@@ -12,6 +12,7 @@
 #include <deque>
 #include <memory>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -30,6 +31,11 @@ class PinnedSnapshots {
   // oldest goes first. `clock` must outlive it.
   PinnedSnapshots(storage::Clock* clock, absl::Duration duration, size_t count_max)
       : clock_(clock), duration_(duration), count_max_(count_max) {}
+  ~PinnedSnapshots() { Clear(); }
+
+  // Drops expired pins every `period`, until Clear(). Otherwise only the next fetch drops them, and
+  // until then they keep every removed pack and repository on disk. Call it at most once.
+  void StartExpiry(absl::Duration period) ABSL_LOCKS_EXCLUDED(mutex_);
 
   void Pin(const std::string& repository, Snapshot snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   // Those of a repository that are still pinned, youngest first.
@@ -53,6 +59,8 @@ class PinnedSnapshots {
   const size_t count_max_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::deque<Entry> entries_ ABSL_GUARDED_BY(mutex_);  // oldest first
+  std::thread expiry_ ABSL_GUARDED_BY(mutex_);
+  storage::CondVar cleared_;
 };
 
 }  // namespace repotxn::daemon

@@ -40,7 +40,9 @@ class UploadPack {
   UploadPack(txn::Store* store, storage::Clock* clock, const UploadPackOptions& options)
       : store_(store),
         options_(options),
-        pins_(clock, options.pin_duration, options.pins_max) {}
+        pins_(clock, options.pin_duration, options.pins_max) {
+    pins_.StartExpiry(absl::Seconds(1));
+  }
 
   // Answers GET info/refs. 404 when the repository is absent.
   void Advertise(const txn::RepositoryPath& path, const HttpRequest& request, ResponseWriter& out);

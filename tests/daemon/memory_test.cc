@@ -85,6 +85,17 @@ TEST_F(PinnedSnapshotsTest, GivesTheYoungestOfARepositoryFirstUntilTheirTimeIsOv
   EXPECT_EQ(third_.use_count(), 1);
 }
 
+TEST_F(PinnedSnapshotsTest, ExpiresWithoutAnotherFetch) {
+  PinnedSnapshots pins(&clock_, absl::Seconds(60), 10);
+  pins.StartExpiry(absl::Milliseconds(1));
+  pins.Pin("a", first_);
+  clock_.Advance(absl::Seconds(30));
+  pins.Pin("a", second_);
+  clock_.Advance(absl::Seconds(30));
+  while (first_.use_count() > 1) std::this_thread::yield();
+  EXPECT_EQ(second_.use_count(), 2);
+}
+
 TEST_F(PinnedSnapshotsTest, ShowingASnapshotAgainKeepsItLonger) {
   PinnedSnapshots pins(&clock_, absl::Seconds(60), 10);
   pins.Pin("a", first_);
