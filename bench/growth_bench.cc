@@ -31,7 +31,7 @@
 namespace repotxn::bench {
 namespace {
 
-constexpr int kCommitters = 128;
+constexpr int kCommitters = 256;
 constexpr int64_t kCommitsPerVisit = 25;  // to one repository in a row
 constexpr int64_t kSamples = 20;
 constexpr int64_t kCreatedAtOnce = 25;
@@ -202,7 +202,7 @@ class GrowthBench {
 
   absl::Status MeasureIdleServer() {
     storage::ChildOptions options;
-    options.argv = {REPOTXND_PATH, "--store", root_, "--listen", "127.0.0.1:0"};
+    options.argv = {REPOTXND_PATH, "serve", "--store", root_, "--listen", "127.0.0.1:0"};
     options.environment = {"PATH=/usr/local/bin:/usr/bin:/bin"};
     options.stdout_stream = storage::ChildStream::NewPipe();
     options.stderr_stream = storage::ChildStream::To(STDERR_FILENO);
