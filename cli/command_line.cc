@@ -102,6 +102,7 @@ const std::vector<VerbRule>& Rules() {
       {Verb::kLogList, {"log", "list"}, 0, 0},
       {Verb::kLogShow, {"log", "show"}, 1, 1},
       {Verb::kRecover, {"recover"}, 0, 0},
+      {Verb::kRebuildCatalogue, {"rebuild-catalogue"}, 0, 0},
       {Verb::kVerify, {"verify"}, 0, 1},
       {Verb::kConsumersList, {"consumers", "list"}, 0, 0},
       {Verb::kConsumersDrop, {"consumers", "drop"}, 1, 1, true},
@@ -358,6 +359,7 @@ on a store only
                              entries of the log: LSN, transaction, size, what they do
   log show LSN               one entry, decoded
   recover                    open the store, apply what its log holds, close it cleanly
+  rebuild-catalogue          replace a lost or damaged meta/ from the directories and the log; prints what is lost
   verify [PATH]              check a cleanly closed store, or one repository of it, in depth: log, catalogue,
                              left-over files, git fsck, refs as Git and as a transaction see them, file checksums
     --accept-files           take refs and files that were changed outside the store as correct

@@ -10,6 +10,7 @@
 //   repotxn --store DIR log list [--from LSN] [--limit N]
 //   repotxn --store DIR log show LSN
 //   repotxn --store DIR recover
+//   repotxn --store DIR rebuild-catalogue
 //   repotxn --store DIR verify [PATH]
 //   repotxn --store DIR consumers list
 //   repotxn --store DIR consumers drop NAME
@@ -46,6 +47,7 @@ enum class Verb : uint8_t {
   kAdopt,
   kUnadopt,
   kReconcile,
+  kRebuildCatalogue,
 };
 
 struct CommandLine {

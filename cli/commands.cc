@@ -7,6 +7,7 @@
 #include "cli/adoption.h"
 #include "cli/answer.h"
 #include "cli/log_entries.h"
+#include "cli/rebuild_catalogue.h"
 #include "cli/session.h"
 #include "cli/verify.h"
 #include "storage/log.h"
@@ -130,6 +131,8 @@ Outcome Dispatch(const CommandLine& command, std::ostream& out, std::ostream& er
       return RunReconcile(command, root, out);
     case Verb::kLogVerify:
       return RunLogVerify(command, root, out);
+    case Verb::kRebuildCatalogue:
+      return RunRebuildCatalogue(command, root, out);
     case Verb::kRecover:
       return RunRecover(command, root, out);
     case Verb::kVerify:

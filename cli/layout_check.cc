@@ -8,6 +8,7 @@
 #include "storage/status_macros.h"
 #include "storage/store_path.h"
 #include "txn/layout.h"
+#include "txn/rebuild_catalogue.h"
 
 namespace repotxn::cli {
 namespace {
@@ -33,6 +34,10 @@ absl::Status CheckEmpty(storage::FileSystem& fs, absl::string_view directory,
     const std::string subject = absl::StrCat(directory, "/", entry.name);
     if (absl::StartsWith(subject, "lost-found/adopt-")) {
       findings.AddNote("left-over", subject, "set aside by an adoption; remove it when all is well");
+      continue;
+    }
+    if (absl::StartsWith(subject, absl::StrCat("lost-found/", txn::kOldCataloguePrefix))) {
+      findings.AddNote("left-over", subject, "the meta/ that rebuild-catalogue replaced; remove it when all is well");
       continue;
     }
     findings.Add("left-over", subject, text);
