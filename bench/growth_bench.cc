@@ -174,7 +174,7 @@ class GrowthBench {
           visits * kCommitsPerVisit,
           static_cast<double>(load.done * kCommitsPerVisit) / absl::ToDoubleSeconds(load.elapsed),
           resident, meta);
-      std::fflush(stdout);
+      static_cast<void>(std::fflush(stdout));
       const int64_t half = 2 * sample / kSamples;
       resident_max[half] = std::max(resident_max[half], resident);
       meta_max[half] = std::max(meta_max[half], meta);
@@ -238,7 +238,7 @@ class GrowthBench {
 }  // namespace
 }  // namespace repotxn::bench
 
-int main(int argc, char** argv) {
+int main(int argc, char** argv) try {
   namespace bench = repotxn::bench;
   const auto sizes = bench::TakeSizes(&argc, argv);
   const absl::Status status =
@@ -247,4 +247,7 @@ int main(int argc, char** argv) {
   if (status.ok()) return 0;
   absl::FPrintF(stderr, "growth_bench: %s\n", status.message());
   return sizes.ok() ? 1 : 2;
+} catch (const std::exception& error) {
+  absl::FPrintF(stderr, "growth_bench: %s\n", error.what());
+  return 1;
 }
