@@ -15,6 +15,7 @@ void CondemnedFiles::Condemn(Pack pack) {
     pardoned->second = true;
     return;
   }
+  oldest_ = std::min(oldest_, pack.lsn);
   packs_.insert_or_assign(file, std::move(pack));
   size_.store(static_cast<int64_t>(packs_.size()));
 }
@@ -81,7 +82,10 @@ std::vector<CondemnedFiles::Pack> CondemnedFiles::RemovedUpTo(wal::Lsn lsn) cons
   if (size_.load() == 0) return packs;
   {
     const storage::MutexLock lock(&mutex_);
+    if (lsn < oldest_) return packs;
+    oldest_ = wal::Lsn::Max();
     for (const auto& [file, pack] : packs_) {
+      oldest_ = std::min(oldest_, pack.lsn);
       if (pack.lsn <= lsn) packs.push_back(pack);
     }
   }

@@ -68,6 +68,7 @@ class CondemnedFiles {
   std::atomic<int64_t> size_{0};  // of packs_
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   absl::flat_hash_map<storage::StorePath, Pack> packs_ ABSL_GUARDED_BY(mutex_);
+  mutable wal::Lsn oldest_ ABSL_GUARDED_BY(mutex_);  // no removal in packs_ is older
   absl::flat_hash_map<storage::StorePath, bool> pardoned_ ABSL_GUARDED_BY(mutex_);  // and whether there is a removal
 };
 

@@ -7,6 +7,12 @@ namespace repotxn::txn {
 void PayloadRetention::Note(wal::Lsn lsn, const TransactionId& id, int64_t manifest_bytes) {
   const storage::MutexLock lock(&mutex_);
   payloads_.push_back({lsn, id, manifest_bytes});
+  LowerFirst(payloads_.back());
+}
+
+void PayloadRetention::LowerFirst(const Payload& payload) {
+  wal::Lsn& first = payload.manifest_bytes > 0 ? first_manifest_ : first_plain_;
+  first = std::min(first, payload.lsn);
 }
 
 std::vector<TransactionId> PayloadRetention::Take(wal::Lsn applied, wal::Lsn low_water_mark) {
@@ -17,14 +23,14 @@ std::vector<TransactionId> PayloadRetention::Take(wal::Lsn applied, wal::Lsn low
   std::vector<TransactionId> taken;
   for (auto it = keep; it != payloads_.end(); ++it) taken.push_back(it->id);
   payloads_.erase(keep, payloads_.end());
+  first_plain_ = first_manifest_ = wal::Lsn::Max();
+  for (const Payload& payload : payloads_) LowerFirst(payload);
   return taken;
 }
 
 bool PayloadRetention::HasAny(wal::Lsn applied, wal::Lsn low_water_mark) const {
   const storage::MutexLock lock(&mutex_);
-  return std::any_of(payloads_.begin(), payloads_.end(), [&](const Payload& payload) {
-    return !payload.IsNeeded(applied, low_water_mark);
-  });
+  return first_plain_ <= applied || first_manifest_ <= std::min(applied, low_water_mark);
 }
 
 absl::flat_hash_set<TransactionId> PayloadRetention::ids() const {
@@ -36,6 +42,7 @@ absl::flat_hash_set<TransactionId> PayloadRetention::ids() const {
 
 int64_t PayloadRetention::BytesAbove(wal::Lsn lsn) const {
   const storage::MutexLock lock(&mutex_);
+  if (first_manifest_ == wal::Lsn::Max()) return 0;
   int64_t bytes = 0;
   for (const Payload& payload : payloads_) {
     if (payload.lsn > lsn) bytes += payload.manifest_bytes;

@@ -44,8 +44,13 @@ class PayloadRetention {
     }
   };
 
+  void LowerFirst(const Payload& payload) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::vector<Payload> payloads_ ABSL_GUARDED_BY(mutex_);
+  // The lowest LSN in payloads_ without a manifest file, and with one.
+  wal::Lsn first_plain_ ABSL_GUARDED_BY(mutex_) = wal::Lsn::Max();
+  wal::Lsn first_manifest_ ABSL_GUARDED_BY(mutex_) = wal::Lsn::Max();
 };
 
 }  // namespace repotxn::txn
