@@ -8,6 +8,7 @@
 #include "absl/strings/strip.h"
 #include "storage/status_macros.h"
 #include "txn/layout.h"
+#include "txn/store_file.h"
 
 namespace repotxn::cluster {
 namespace {
@@ -22,11 +23,25 @@ absl::StatusOr<bool> IsFounded(wal::Sequencer* sequencer, const wal::ReplicaKeys
   return !decision.is_applied;
 }
 
+storage::StorePath SavedNameFile() { return txn::layout::Metadata() / "NODE"; }
+
+// None if the file is missing or damaged.
+wal::NodeName ReadDiskName(storage::FileSystem& fs, const storage::StorePath& path) {
+  const std::string content = storage::ReadFile(fs, path, wal::NodeName::kBytesMax + 1).value_or("");
+  if (!absl::EndsWith(content, "\n")) return {};
+  return wal::NodeName::Parse(absl::StripSuffix(content, "\n")).value_or(wal::NodeName());
+}
+
 }  // namespace
 
 absl::StatusOr<wal::NodeName> NameOfDisk(storage::FileSystem* file_system, wal::Sequencer* sequencer,
                                          const wal::ReplicaKeys& keys, const wal::NodeName& node, storage::Random* random) {
   const storage::StorePath path = txn::layout::NodeFile();
+  const wal::NodeName saved = ReadDiskName(*file_system, SavedNameFile());
+  if (saved.plain() == node && ReadDiskName(*file_system, path).plain() != node) {
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*file_system, path, absl::StrCat(saved.text(), "\n")));
+    REPOTXN_RETURN_IF_ERROR(file_system->SyncDirectory(storage::StorePath()));
+  }
   const absl::StatusOr<std::string> content = storage::ReadFile(*file_system, path, wal::NodeName::kBytesMax + 1);
   if (!content.ok() && !absl::IsNotFound(content.status())) return content.status();
   const auto known = wal::NodeName::Parse(absl::StripSuffix(content.value_or(""), "\n"));
@@ -45,6 +60,25 @@ absl::StatusOr<wal::NodeName> NameOfDisk(storage::FileSystem* file_system, wal::
   REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*file_system, path, absl::StrCat(name.text(), "\n")));
   REPOTXN_RETURN_IF_ERROR(file_system->SyncDirectory(storage::StorePath()));
   return name;
+}
+
+absl::Status SaveDiskName(storage::FileSystem* file_system, const wal::NodeName& name) {
+  if (ReadDiskName(*file_system, SavedNameFile()) == name) return absl::OkStatus();
+  return storage::WriteFile(*file_system, SavedNameFile(), absl::StrCat(name.text(), "\n"));
+}
+
+absl::Status CheckDiskIsOfStore(storage::FileSystem* file_system, const StoreId& store) {
+  bool names_other = false;
+  for (const storage::StorePath& path : {txn::layout::StoreFile(), txn::layout::Metadata() / "STORE"}) {
+    const auto ids = txn::ParseStoreFile(storage::ReadFile(*file_system, path).value_or(""));
+    if (ids.ok() && ids->first == store) return absl::OkStatus();
+    names_other = names_other || ids.ok();
+  }
+  if (names_other) return absl::FailedPreconditionError("this directory holds another store than the one that is replicated");
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_node, storage::Exists(*file_system, txn::layout::NodeFile()));
+  const auto repositories = file_system->List(txn::layout::RepositoryDirectories());
+  if (is_node || !repositories.ok() || repositories->empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError("this directory has repositories but no readable STORE or NODE; a new node needs an empty one");
 }
 
 }  // namespace repotxn::cluster

@@ -25,6 +25,14 @@ namespace repotxn::cluster {
 absl::StatusOr<wal::NodeName> NameOfDisk(storage::FileSystem* file_system, wal::Sequencer* sequencer,
                                          const wal::ReplicaKeys& keys, const wal::NodeName& node, storage::Random* random);
 
+// Saves a second copy of the name, meta/NODE, from which NameOfDisk() restores a damaged NODE. Call it when the store is open.
+// Not synced: without the copy the disk only gets a new name.
+absl::Status SaveDiskName(storage::FileSystem* file_system, const wal::NodeName& name);
+
+// kFailedPrecondition if the root may hold another store than `store`. Such a directory must neither be marked as a node's nor
+// be replaced by a copy. Changes nothing.
+absl::Status CheckDiskIsOfStore(storage::FileSystem* file_system, const StoreId& store);
+
 }  // namespace repotxn::cluster
 
 #endif  // REPOTXN_CLUSTER_DISK_NAME_H_

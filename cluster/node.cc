@@ -43,6 +43,9 @@ constexpr int kTrimRounds = 20;
 constexpr uint64_t kUntrimmedMax = 200'000;
 // Changes of the sequencer whose old values it keeps: nobody here reads them, but a watch goes on behind them.
 constexpr int64_t kOldRevisions = 10'000;
+// How long a node with a damaged store waits for another one, which may be starting at the same time.
+constexpr absl::Duration kSourcePatience = absl::Seconds(15);
+constexpr absl::Duration kMetadataLookPeriod = absl::Seconds(1);
 
 absl::StatusOr<std::unique_ptr<EtcdSequencer>> MakeSequencer(const NodeOptions& options) {
   EtcdOptions etcd;
@@ -75,13 +78,21 @@ class Node::Impl {
     REPOTXN_ASSIGN_OR_RETURN(sequencer_, MakeSequencer(options_));
     REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(root));
     REPOTXN_ASSIGN_OR_RETURN(file_system_, storage::OpenPosixFileSystem(root));
+    REPOTXN_RETURN_IF_ERROR(CheckDiskIsOfStore(file_system_.get(), options_.store));
     REPOTXN_ASSIGN_OR_RETURN(
         self_, NameOfDisk(file_system_.get(), sequencer_.get(), keys_, options_.self, storage::SystemRandom()));
     REPOTXN_ASSIGN_OR_RETURN(link_, MakeLink(options_, self_));
     members_ = std::make_unique<Members>(options_, self_, sequencer_.get(), link_.get());
     replication_ = {options_.store, self_, sequencer_.get(), link_.get()};
-    REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn complete_at, CopyWhenNeeded());
-    REPOTXN_ASSIGN_OR_RETURN(store_, txn::Store::Open(root, store_options, &replication_));
+    REPOTXN_ASSIGN_OR_RETURN(wal::Lsn complete_at, CopyWhenNeeded());
+    auto opened = txn::Store::Open(root, store_options, &replication_);
+    if (absl::IsDataLoss(opened.status())) {
+      REPOTXN_ASSIGN_OR_RETURN(complete_at, ReplaceDamagedStore(opened.status()));
+      opened = txn::Store::Open(root, store_options, &replication_);
+    }
+    REPOTXN_ASSIGN_OR_RETURN(store_, std::move(opened));
+    IgnoreBecause(SaveDiskName(file_system_.get(), self_), "the next start tries again");
+    damage_ = std::make_unique<DamageReports>(store_.get(), link_.get());
     members_->Attach(store_->replica());
     // What was copied is of several moments until then.
     while (store_->committed_lsn() < complete_at) REPOTXN_RETURN_IF_ERROR(store_->replica()->Follow().status());
@@ -137,6 +148,10 @@ class Node::Impl {
   const NodeOptions& options() const { return options_; }
   Recovery* recovery() { return recovery_.get(); }
   Members* members() { return members_.get(); }
+  std::vector<NodeDamage> CollectDamage(DamageReports::Depth depth) {
+    const auto record = store_->replica()->log()->record();
+    return damage_->Collect(record ? record->replicas : options_.names(), depth);
+  }
   bool is_member() const {
     const auto record = store_->replica()->log()->record();
     return !record || record->HasReplica(self_);
@@ -272,25 +287,55 @@ class Node::Impl {
       is_needed = position.lsn > wal::Lsn::Zero();
     }
     if (!is_needed) return wal::Lsn::Zero();
-    // The log is kept for who is seen to come.
-    REPOTXN_RETURN_IF_ERROR(members_->Announce());
+    return CopyFromAnyNode();
+  }
+
+  absl::StatusOr<wal::Lsn> ReplaceDamagedStore(const absl::Status& damage) {
+    // Until the log has had an owner, this may be the founder's disk, and the others may be empty.
+    const auto rows = sequencer_->Read({keys_.record(), "", 0}, kSourcePatience);
+    if (!rows.ok() || rows->empty()) return damage;
+    REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, wal::DecodeRecord(rows->front().value));
+    if (record.epoch == 0 || record.replicas == std::vector{self_}) return damage;
+    storage::LogError(absl::StrCat("the store is damaged and will be copied from another node: ", damage.message()));
+    const absl::Duration until = storage::Clock::System()->Monotonic() + kSourcePatience;
+    while (true) {
+      absl::StatusOr<wal::Lsn> complete_at = CopyFromAnyNode();
+      if (complete_at.ok()) return complete_at;
+      if (storage::Clock::System()->Monotonic() >= until) {
+        return absl::DataLossError(absl::StrCat(damage.message(), "; copying another node failed: ", complete_at.status().message()));
+      }
+      const storage::MutexLock lock(&mutex_);
+      wake_.WaitFor(&mutex_, RoundTime());
+    }
+  }
+
+  absl::StatusOr<wal::Lsn> CopyFromAnyNode() {
     REPOTXN_RETURN_IF_ERROR(members_->Learn());
     REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.record(), "", 0}, options_.lease));
     absl::Status last = absl::UnavailableError("there is no other node to copy the store of");
     // A sequencer that has lost its rows is given them again by nodes that run.
     std::vector<wal::NodeName> others = options_.names();
+    bool is_named_owner = false;
     if (!rows.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(wal::ReplicaRecord record, wal::DecodeRecord(rows.front().value));
       others = std::move(record.replicas);
+      is_named_owner = record.owner == self_;
     }
+    // The log is kept for who is seen to come. An owner stays unannounced, so that it is replaced while it copies.
+    if (!is_named_owner) REPOTXN_RETURN_IF_ERROR(members_->Announce());
     std::erase(others, self_);
     REPOTXN_ASSIGN_OR_RETURN(others, CopySources(file_system_.get(), link_.get(), others));
     for (const wal::NodeName& name : others) {
-      const auto copied = txn::CopyStore(file_system_.get(), storage::SystemRandom(), replication_, name);
+      std::vector<wal::NodeName> witnesses = others;
+      std::erase_if(witnesses, [&](const wal::NodeName& other) { return other == name || !AskForView(link_.get(), other); });
+      const auto copied = txn::CopyStore(file_system_.get(), storage::SystemRandom(), replication_, name, witnesses);
       last = copied.status();
       if (!copied.ok()) continue;
       storage::LogInfo(absl::StrCat("copied the store of node ", name.text(), " at LSN ", copied->position.lsn.value(), ": ",
                                     copied->files_sent, " files came, ", copied->files_kept, " were here"));
+      if (copied->files_damaged > 0) {
+        storage::LogError(absl::StrCat("no node had a good copy of ", copied->files_damaged, " files; see `repotxn scrub status`"));
+      }
       return copied->complete_at;
     }
     return last;
@@ -351,7 +396,7 @@ class Node::Impl {
 
   void Work() {
     for (int round = 0; !IsStopped(); ++round) {
-      if (BeginsAgain()) {
+      if (BeginsAgain() || RequestCopyForMetadata()) {
         restart_();
         return FollowUntilStopped();
       }
@@ -370,6 +415,19 @@ class Node::Impl {
       health_ = done;
       if (!has_waited && !is_stopped_) wake_.WaitFor(&mutex_, RoundTime());
     }
+  }
+
+  // Only a copy repairs meta/. It is not requested without a healthy source, since the node serves nothing until it is done.
+  bool RequestCopyForMetadata() {
+    const absl::Duration now = storage::Clock::System()->Monotonic();
+    if (now < next_metadata_look_) return false;
+    next_metadata_look_ = now + kMetadataLookPeriod;
+    if (store_->ScrubStatus().metadata.ok()) return false;
+    const std::vector<NodeDamage> nodes = CollectDamage(DamageReports::Depth::kKnown);
+    const bool has_source = std::any_of(nodes.begin(), nodes.end(), [](const NodeDamage& node) { return !node.is_metadata_damaged; });
+    if (!has_source || !txn::AskForCopy(file_system_.get()).ok()) return false;
+    storage::LogError("meta/ is damaged: the node restarts with a copy of another node's store");
+    return true;
   }
 
   bool BeginsAgain() const {
@@ -478,6 +536,7 @@ class Node::Impl {
   txn::Replication replication_;
   std::unique_ptr<txn::Store> store_;
   std::unique_ptr<Recovery> recovery_;
+  std::unique_ptr<DamageReports> damage_;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::SteadyCondVar wake_;
@@ -487,6 +546,7 @@ class Node::Impl {
   absl::Duration reached_at_ ABSL_GUARDED_BY(mutex_);  // when a majority was reached last
   std::thread thread_, watcher_;
   absl::Duration next_look_;  // of the first thread: for a majority
+  absl::Duration next_metadata_look_;  // of the first thread
 };
 
 Node::Node(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -516,6 +576,7 @@ absl::StatusOr<wal::Lsn> Node::ReadBarrier(absl::Duration timeout) { return impl
 absl::StatusOr<ClusterStatus> Node::Status() { return impl_->Status(); }
 absl::Status Node::Transfer(const wal::NodeName& to) { return impl_->Transfer(to); }
 Recovery* Node::recovery() { return impl_->recovery(); }
+std::vector<NodeDamage> Node::CollectDamage(DamageReports::Depth depth) { return impl_->CollectDamage(depth); }
 absl::StatusOr<wal::NodeName> Node::AwaitSuccessor(const wal::NodeName& wanted) { return impl_->AwaitSuccessor(wanted); }
 absl::Status Node::Stop() { return impl_->Stop(); }
 

@@ -10,7 +10,8 @@
 //   * gives the log up when it reaches no majority of the replicas for a lease, and takes it only when it does: who can talk to the
 //     sequencer alone could commit nothing that has payload;
 //   * reports how far it can do without the log, trims as the owner, removes payload that nobody will commit;
-//   * begins with a copy of another node's store when it has none, or was away for longer than the log is kept;
+//   * begins with a copy of another node's store when it has none, its own is too damaged to open, or it was away for longer
+//     than the log is kept;
 //   * follows also when it is no member of the store, or not yet; it says so, and takes no writes.
 //
 // Leases decide when somebody tries, never who may write: that is the epoch in the sequencer.
@@ -28,6 +29,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "cluster/damage_reports.h"
 #include "cluster/members.h"
 #include "cluster/node_options.h"
 #include "cluster/recovery.h"
@@ -87,6 +89,8 @@ class Node {
 
   // When something was lost.
   Recovery* recovery();
+  // The damage on each replica that answers.
+  std::vector<NodeDamage> CollectDamage(DamageReports::Depth depth);
 
   // Hands over when it can, takes the announcement away, closes the store.
   absl::Status Stop();

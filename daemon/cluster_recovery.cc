@@ -1,5 +1,6 @@
 #include "daemon/cluster_recovery.h"
 
+#include <algorithm>
 #include <map>
 #include <string>
 #include <utility>
@@ -70,7 +71,7 @@ std::string Names(const std::vector<wal::NodeName>& nodes) {
 }
 
 // For people, a line each.
-std::string Summary(const txn::ComparedReplicas& compared) {
+std::string Summary(const txn::ComparedReplicas& compared, bool is_damaged) {
   std::string text;
   if (const auto& difference = compared.difference) {
     const std::string where = difference->repository ? absl::StrCat("repository ", difference->path.empty()
@@ -81,7 +82,7 @@ std::string Summary(const txn::ComparedReplicas& compared) {
     for (const auto& [digest, nodes] : difference->nodes) {
       absl::StrAppend(&text, "  ", digest.empty() ? "absent" : absl::BytesToHexString(digest).substr(0, 16), " on ", Names(nodes), "\n");
     }
-  } else {
+  } else if (!is_damaged) {
     absl::StrAppend(&text, "identical at LSN ", compared.lsn.value(), " on ", Names(compared.nodes), "\n");
   }
   for (const txn::ComparedReplicas::Late& late : compared.late) {
@@ -91,17 +92,40 @@ std::string Summary(const txn::ComparedReplicas& compared) {
   return text;
 }
 
+std::vector<std::string> DamageLines(const std::vector<cluster::NodeDamage>& nodes) {
+  std::vector<std::string> lines;
+  for (const cluster::NodeDamage& node : nodes) {
+    for (const std::string& finding : node.findings) lines.push_back(absl::StrCat("damaged on node ", node.node.text(), ": ", finding));
+  }
+  return lines;
+}
+
 absl::StatusOr<Json> Verify(cluster::Node* node, JsonFields fields) {
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  REPOTXN_ASSIGN_OR_RETURN(const txn::ComparedReplicas compared, node->recovery()->Compare());
-  Json json = {{"identical", !compared.difference}, {"lsn", compared.lsn.value()}, {"nodes", Json::array()}, {"late", Json::array()}};
+  const absl::StatusOr<txn::ComparedReplicas> comparison = node->recovery()->Compare();
+  const std::vector<cluster::NodeDamage> reports = node->CollectDamage(cluster::DamageReports::Depth::kRead);
+  const std::vector<std::string> damage = DamageLines(reports);
+  // A damaged file can make the comparison fail, and is then the better answer.
+  if (damage.empty()) REPOTXN_RETURN_IF_ERROR(comparison.status());
+  const txn::ComparedReplicas compared = comparison.value_or(txn::ComparedReplicas());
+  Json json = {{"identical", !compared.difference && damage.empty()}, {"lsn", compared.lsn.value()}, {"nodes", Json::array()},
+               {"late", Json::array()}, {"damage", damage}, {"partly_read", Json::array()}};
   for (const wal::NodeName& name : compared.nodes) json["nodes"].push_back(name.text());
   for (const txn::ComparedReplicas::Late& late : compared.late) {
     json["late"].push_back({{"name", late.node.text()}, {"reason", std::string(late.why.message())}});
     if (late.lsn) json["late"].back()["lsn"] = late.lsn->value();
   }
   if (compared.difference) json["difference"] = DifferenceJson(*compared.difference);
-  json["summary"] = Summary(compared);
+  std::string summary = Summary(compared, !damage.empty());
+  if (!comparison.ok()) absl::StrAppend(&summary, "not compared: ", comparison.status().message(), "\n");
+  for (const std::string& line : damage) absl::StrAppend(&summary, line, "\n");
+  for (const wal::NodeName& name : compared.nodes) {
+    const auto is_read = [&](const cluster::NodeDamage& report) { return report.node == name && report.was_fully_read; };
+    if (std::any_of(reports.begin(), reports.end(), is_read)) continue;
+    json["partly_read"].push_back(name.text());
+    absl::StrAppend(&summary, "node ", name.text(), " did not read all its packs; `scrub run` on that node does\n");
+  }
+  json["summary"] = summary;
   return json;
 }
 
@@ -174,7 +198,9 @@ absl::Status ClusterRecovery::AddRisks(Json& status) {
     member["missing_entries"] = head > committed ? head - committed : 0;
     member["epoch"] = view->second.epoch;
   }
-  const std::vector<std::string> risks = cluster::RisksOf(survey);
+  std::vector<std::string> risks = cluster::RisksOf(survey);
+  const std::vector<std::string> damage = DamageLines(node_->CollectDamage(cluster::DamageReports::Depth::kKnown));
+  risks.insert(risks.end(), damage.begin(), damage.end());
   status["at_risk"] = !risks.empty();
   status["risks"] = risks;
   if (survey.payload_copies_min) status["payload_copies_min"] = *survey.payload_copies_min;

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/types/span.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -41,6 +42,14 @@ struct Sample {
   const char* help;
   double value;
 };
+
+void AppendSamples(absl::Span<const Sample> samples, std::string* out) {
+  for (const Sample& sample : samples) {
+    const std::string name = absl::StrCat("repotxn_", sample.name);
+    AppendHead(name, sample.type, sample.help, out);
+    absl::StrAppend(out, name, " ", absl::StrFormat("%.15g", sample.value), "\n");
+  }
+}
 
 }  // namespace
 
@@ -218,6 +227,20 @@ void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out) {
   }
 }
 
+void AppendScrubMetrics(const txn::ScrubOverview& scrub, std::string* out) {
+  const auto number = [](auto value) { return static_cast<double>(value); };
+  const Sample samples[] = {
+      {"scrub_damaged_repositories", "gauge", "Repositories with damage that is not repaired.", number(scrub.repositories_damaged)},
+      {"scrub_metadata_damaged", "gauge", "1 if meta/ is damaged.", scrub.metadata.ok() ? 0.0 : 1.0},
+      {"scrub_repositories_total", "counter", "Scrubs of a repository.", number(scrub.repositories_checked)},
+      {"scrub_read_bytes_total", "counter", "Bytes of object files verified.", number(scrub.bytes_read)},
+      {"scrub_repaired_files_total", "counter", "Files repaired from another node.", number(scrub.files_repaired)},
+      {"scrub_last_pass_timestamp_seconds", "gauge", "When the last pass over all repositories ended; 0 if none has.",
+       number(absl::ToUnixSeconds(scrub.pass_completed_at.value_or(absl::UnixEpoch())))},
+  };
+  AppendSamples(samples, out);
+}
+
 void AppendClusterMetrics(const ClusterMetrics& metrics, std::string* out) {
   const txn::ReplicaMetrics& replica = metrics.replica;
   const auto number = [](auto value) { return static_cast<double>(value); };
@@ -238,11 +261,7 @@ void AppendClusterMetrics(const ClusterMetrics& metrics, std::string* out) {
       {"forwarded_writes_total", "counter", "Writes that came here and were done by the owner.",
        number(metrics.forwarded_writes)},
   };
-  for (const Sample& sample : samples) {
-    const std::string name = absl::StrCat("repotxn_", sample.name);
-    AppendHead(name, sample.type, sample.help, out);
-    absl::StrAppend(out, name, " ", absl::StrFormat("%.15g", sample.value), "\n");
-  }
+  AppendSamples(samples, out);
 }
 
 }  // namespace repotxn::daemon

@@ -50,6 +50,8 @@ void AppendConsumerMetrics(const std::vector<txn::ConsumerInfo>& consumers, std:
 // Appends the text of a store's counters.
 void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out);
 
+void AppendScrubMetrics(const txn::ScrubOverview& scrub, std::string* out);
+
 // Of a node of a cluster.
 struct ClusterMetrics {
   bool is_owner = false, follows = false;

@@ -99,6 +99,12 @@ absl::Status SetFlag(absl::string_view flag, const std::string& value, ServerOpt
   if (flag == "--hook-timeout") return SetDuration(flag, value, &options->hook_timeout);
   if (flag == "--pin-time") return SetDuration(flag, value, &options->pin_duration);
   if (flag == "--stop-grace") return SetDuration(flag, value, &options->stop_grace);
+  if (flag == "--scrub-rate") return SetBytes(flag, value, &options->scrub_bytes_per_second);
+  if (flag == "--scrub-interval") {
+    options->scrub_interval = absl::ZeroDuration();
+    if (value == "off" || SetDuration(flag, value, &options->scrub_interval).ok()) return absl::OkStatus();
+    return BadValue(flag, "off, or a time such as 24h, above zero and of at most 30 days");
+  }
   if (flag == "--max-connections") {
     return SetInt(flag, value, 1, kManyMax, &options->connections_max);
   }
@@ -248,6 +254,8 @@ usage: repotxnd serve --store DIR --listen HOST:PORT [options]
                             everything, and only loopback addresses are listened on
   --events-file FILE        append a line of JSON for every push to FILE
   --webhook URL             POST the same to http://HOST[:PORT][/PATH], in order, until it answers 2xx
+  --scrub-interval TIME     verify every repository once in this time, or `off` (168h)
+  --scrub-rate N            bytes a second that this reads at most (16 MiB)
 
 limits
   --max-body-bytes N        bytes of one request, decompressed (4 GiB)

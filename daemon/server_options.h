@@ -43,6 +43,10 @@ struct ServerOptions {
   int connections_max = 256;
   int pushes_max = 64;   // at once; more get 503
   int fetches_max = 64;  // at once; more get 503
+
+  // See txn::StoreOptions.
+  absl::Duration scrub_interval = absl::Hours(7 * 24);
+  int64_t scrub_bytes_per_second = 16 << 20;
 };
 
 struct CommandLine {

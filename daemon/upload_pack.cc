@@ -20,6 +20,8 @@ namespace repotxn::daemon {
 namespace {
 
 constexpr size_t kPackPieceBytes = 64 << 10;
+// For the exit status of a child that has closed its output.
+constexpr absl::Duration kUploadExitWait = absl::Seconds(1);
 constexpr absl::string_view kFetchRequestType = "application/x-git-upload-pack-request";
 constexpr absl::string_view kFetchResultType = "application/x-git-upload-pack-result";
 constexpr absl::string_view kFetchAdvertisementType = "application/x-git-upload-pack-advertisement";
@@ -97,7 +99,7 @@ absl::StatusOr<std::string> UploadPack::PinKey(const txn::RepositoryPath& path) 
   return id.ToHex();
 }
 
-UploadPack::ChildEnd UploadPack::RunChild(const txn::SnapshotDirectory& snapshot,
+UploadPack::ChildEnd UploadPack::RunChild(const txn::RepositoryPath& path, const txn::SnapshotDirectory& snapshot,
                                           bool is_advertisement, const HttpRequest& request,
                                           const std::string& input, absl::string_view prefix,
                                           bool holds_refusal, ResponseWriter& out) {
@@ -121,6 +123,10 @@ UploadPack::ChildEnd UploadPack::RunChild(const txn::SnapshotDirectory& snapshot
   ChildEnd end = ChildEnd::kFailed;
   while (true) {
     const absl::StatusOr<std::string> piece = ReadPiece(*child, request.deadline);
+    if (piece.ok() && piece->empty()) {
+      const absl::StatusOr<storage::ExitStatus> exit = child->Wait(kUploadExitWait);
+      if (exit.ok() && !exit->ok()) store_->SuspectDamage(path);
+    }
     if (!piece.ok() || piece->empty()) break;
     if (end == ChildEnd::kFailed) {
       if (holds_refusal && IsWantRefusal(*piece)) {
@@ -145,7 +151,10 @@ void UploadPack::Advertise(const txn::RepositoryPath& path, const HttpRequest& r
   const absl::StatusOr<std::string> key = PinKey(path);
   if (!key.ok()) return ReplyTextError(key.status(), out);
   const auto snapshot = store_->ReadSnapshot(path);
-  if (!snapshot.ok()) return ReplyTextError(snapshot.status(), out);
+  if (!snapshot.ok()) {
+    store_->SuspectDamage(path);
+    return ReplyTextError(snapshot.status(), out);
+  }
   std::string prefix;
   if (AcceptedProtocol(request.Header("git-protocol")) != "version=2") {
     // Version 2 shows only capabilities here.
@@ -153,7 +162,7 @@ void UploadPack::Advertise(const txn::RepositoryPath& path, const HttpRequest& r
     AppendPkt("# service=git-upload-pack\n", &prefix);
     AppendFlush(&prefix);
   }
-  if (RunChild(**snapshot, /*is_advertisement=*/true, request, "", prefix,
+  if (RunChild(path, **snapshot, /*is_advertisement=*/true, request, "", prefix,
                /*holds_refusal=*/false, out) == ChildEnd::kFailed) {
     ReplyTextError(absl::InternalError("the repository cannot be read"), out);
   }
@@ -171,7 +180,10 @@ void UploadPack::Serve(const txn::RepositoryPath& path, const HttpRequest& reque
   // Git probes with a lone flush packet before it sends a request larger than http.postBuffer.
   if (*input == "0000") return out.Reply(200, kFetchResultType, "", {{"Cache-Control", "no-cache"}});
   const auto newest = store_->ReadSnapshot(path);
-  if (!newest.ok()) return ReplyTextError(newest.status(), out);
+  if (!newest.ok()) {
+    store_->SuspectDamage(path);
+    return ReplyTextError(newest.status(), out);
+  }
 
   const bool is_v2 = AcceptedProtocol(request.Header("git-protocol")) == "version=2";
   if (is_v2 && absl::StrContains(input->substr(0, 64), "command=ls-refs")) {
@@ -189,7 +201,7 @@ void UploadPack::Serve(const txn::RepositoryPath& path, const HttpRequest& reque
   }
   for (size_t i = 0; i < places.size(); ++i) {
     const bool is_last = i + 1 == places.size();
-    const ChildEnd end = RunChild(*places[i], /*is_advertisement=*/false, request, *input, "",
+    const ChildEnd end = RunChild(path, *places[i], /*is_advertisement=*/false, request, *input, "",
                                   /*holds_refusal=*/!is_last, out);
     if (end == ChildEnd::kAnswered) return;
     if (end == ChildEnd::kFailed) break;

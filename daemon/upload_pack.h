@@ -58,8 +58,8 @@ class UploadPack {
     kFailed,      // it could not run, or ended without a word; nothing was sent
   };
   // Runs upload-pack in `snapshot`. `prefix` goes before its output. Refused wants are kept from the
-  // client only when `holds_refusal`.
-  ChildEnd RunChild(const txn::SnapshotDirectory& snapshot, bool is_advertisement,
+  // client only when `holds_refusal`. If the child fails, the repository at `path` is scrubbed soon.
+  ChildEnd RunChild(const txn::RepositoryPath& path, const txn::SnapshotDirectory& snapshot, bool is_advertisement,
                     const HttpRequest& request, const std::string& input,
                     absl::string_view prefix, bool holds_refusal, ResponseWriter& out);
   // Key of a repository's pins: its id, so that a new repository of the same path has none.

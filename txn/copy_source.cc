@@ -8,6 +8,7 @@
 #include "storage/status_macros.h"
 #include "txn/copy_stream.h"
 #include "txn/layout.h"
+#include "txn/scrub_records.h"
 #include "txn/store_copy.h"
 #include "txn/store_core.h"
 #include "wal/byte_order.h"
@@ -51,8 +52,8 @@ CopySource::CopySource(StoreCore* core, wal::PeerLink* link) : core_(core), link
       return answer(request, reply);
     });
   };
-  serve(kCopyRowsMethod, [this](const wal::PeerRequest&, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
-    REPOTXN_RETURN_IF_ERROR(SendRows(reply));
+  serve(kCopyRowsMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
+    REPOTXN_RETURN_IF_ERROR(SendRows(request.header, reply));
     return std::string();
   });
   serve(kCopyListMethod, [this](const wal::PeerRequest&, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
@@ -135,11 +136,13 @@ void CopySource::EndSilent() {
   }
 }
 
-absl::Status CopySource::SendRows(const wal::ByteSink& reply) {
+absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink& reply) {
   Gatherer gatherer(reply);
   absl::Status sent;
   REPOTXN_RETURN_IF_ERROR(core_->ScanMetadata([&](absl::string_view key, absl::string_view value) {
     if (key == kPositionsKey || absl::StartsWith(key, kFileChecksumPrefix)) return true;  // of this node's own
+    if (absl::StartsWith(key, kScrubRowPrefix)) return true;
+    if (!absl::StartsWith(key, prefix)) return key < prefix;
     AppendCopiedRow(key, value, gatherer.out());
     sent = gatherer.Pass();
     return sent.ok();

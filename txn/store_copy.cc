@@ -2,160 +2,100 @@
 #include "txn/store_copy.h"
 
 #include <algorithm>
-#include <set>
+#include <list>
 #include <utility>
 #include <vector>
 
-#include "absl/functional/function_ref.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "storage/checksum.h"
-#include "storage/file_digest.h"
 #include "storage/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/consumer_table.h"
-#include "txn/copy_stream.h"
+#include "txn/copy_files.h"
 #include "txn/layout.h"
 #include "txn/store_file.h"
-#include "wal/byte_order.h"
 #include "wal/recovery.h"
 #include "wal/replica_rows.h"
 
 namespace repotxn::txn {
 namespace {
 
-constexpr absl::Duration kTimeout = absl::Seconds(30);
+// A witness that lags a moment behind the source is asked for another checkpoint.
+constexpr int kWitnessCheckpointsMax = 3;
 constexpr size_t kCopiedRowsAtOnce = 10'000;
 
 class Receiver {
  public:
   Receiver(storage::FileSystem* fs, storage::Random* random, const Replication& replication, const wal::NodeName& from)
-      : fs_(fs), random_(random), replication_(replication), from_(from) {}
+      : fs_(fs), random_(random), replication_(replication), source_(replication.link, from, CopySession::Role::kSource) {}
 
-  absl::StatusOr<CopiedStore> Run() {
+  absl::StatusOr<CopiedStore> Run(const std::vector<wal::NodeName>& witnesses, bool is_source_chosen) {
     REPOTXN_ASSIGN_OR_RETURN(const auto lock, fs_->Lock(layout::LockFile(), "copies the store\n"));
-    REPOTXN_RETURN_IF_ERROR(AskForCopy(fs_, from_));  // 1
-    REPOTXN_ASSIGN_OR_RETURN(const std::string position, Call(kCopyBeginMethod, "", {}));
-    REPOTXN_ASSIGN_OR_RETURN(copied_.position, wal::DecodeReplicaPosition(position));
-    REPOTXN_RETURN_IF_ERROR(BringFiles());  // 2
-    REPOTXN_RETURN_IF_ERROR(BringRows());   // 3
+    REPOTXN_ASSIGN_OR_RETURN(copied_.position, source_.Begin());
+    const std::vector<FileCopier::Witness> present = BeginWitnesses(witnesses, is_source_chosen);
+    const storage::StorePath rows = layout::Staging() / "copied-meta";  // 1
+    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, rows));
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, rows));
+    REPOTXN_ASSIGN_OR_RETURN(const auto metadata, storage::MetadataStore::Open(fs_, rows));
+    REPOTXN_RETURN_IF_ERROR(BringRows(metadata.get()));
+    REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName wanted, WantedSource(fs_));  // 2
+    REPOTXN_RETURN_IF_ERROR(AskForCopy(fs_, wanted));
+    REPOTXN_RETURN_IF_ERROR(BringFiles(metadata.get(), present));
+    REPOTXN_RETURN_IF_ERROR(metadata->Close());
+    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Metadata()));  // 3
+    REPOTXN_RETURN_IF_ERROR(fs_->Rename(rows, layout::Metadata()));
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Log()));
     REPOTXN_RETURN_IF_ERROR(wal::BeginLogBehind(fs_, layout::Log(), copied_.position, storage::NextUint64(*random_)));
-    REPOTXN_ASSIGN_OR_RETURN(const std::string end, Call(kCopyEndMethod, "", {}));
-    if (end.size() != 8) return absl::DataLossError("copy of the store is malformed");
-    copied_.complete_at = wal::Lsn(wal::Load64(end, 0));
     return Finish();  // 4
   }
 
  private:
-  absl::StatusOr<std::string> Call(absl::string_view method, absl::string_view header, const wal::ByteSink& reply) {
-    return replication_.link->Call(from_, method, header, {}, reply, kTimeout);
-  }
-
-  absl::Status BringFiles() {
-    std::vector<CopiedItem> items;
-    CopyStreamReader reader = CopyStreamReader::OfItems([&items](CopiedItem item) {
-      items.push_back(std::move(item));
-      return absl::OkStatus();
-    });
-    REPOTXN_RETURN_IF_ERROR(
-        Call(kCopyListMethod, "", [&reader](absl::string_view bytes) { return reader.Feed(bytes); }).status());
-    REPOTXN_RETURN_IF_ERROR(reader.Finish());
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, layout::Repositories()));
-    std::set<storage::StorePath> wanted;
-    for (const CopiedItem& item : items) wanted.insert(item.path);
-    REPOTXN_RETURN_IF_ERROR(RemoveOthers(layout::Repositories(), wanted));
-    // Directories come before what is in them, as they were listed.
-    for (const CopiedItem& item : items) REPOTXN_RETURN_IF_ERROR(Bring(item));
-    return absl::OkStatus();
-  }
-
-  absl::Status RemoveOthers(const storage::StorePath& directory, const std::set<storage::StorePath>& wanted) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory));
-    for (const storage::DirectoryEntry& entry : entries) {
-      const storage::StorePath path = directory / entry.name;
-      if (!wanted.contains(path)) {
-        REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, path));
-      } else if (entry.kind == storage::FileKind::kDirectory) {
-        REPOTXN_RETURN_IF_ERROR(RemoveOthers(path, wanted));
+  std::vector<FileCopier::Witness> BeginWitnesses(const std::vector<wal::NodeName>& nodes, bool is_source_chosen) {
+    std::vector<FileCopier::Witness> present;
+    for (const wal::NodeName& node : nodes) {
+      CopySession& session = witnesses_.emplace_back(replication_.link, node, CopySession::Role::kWitness);
+      absl::StatusOr<wal::LogPosition> position = session.Begin();
+      for (int i = 1; i < kWitnessCheckpointsMax && position.ok() && position->lsn < copied_.position.lsn; ++i) {
+        position = session.Begin();
       }
+      if (!position.ok()) continue;
+      // An operator names the source to choose between two logs, and a node that is ahead may have the other one.
+      const bool is_ahead = !is_source_chosen && position->lsn > copied_.position.lsn;
+      present.push_back({&session, is_ahead || *position == copied_.position});
     }
-    return absl::OkStatus();
+    return present;
   }
 
-  absl::Status Bring(const CopiedItem& item) {
-    const auto here = fs_->Stat(item.path);
-    if (!here.ok() && !absl::IsNotFound(here.status())) return here.status();
-    const bool is_there = here.ok() && here->kind == item.kind;
-    if (here.ok() && !is_there) REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, item.path));
-    switch (item.kind) {
-      case storage::FileKind::kDirectory:
-        return is_there ? absl::OkStatus() : fs_->MakeDirectory(item.path, item.mode);
-      case storage::FileKind::kSymlink: {
-        if (is_there) {
-          REPOTXN_ASSIGN_OR_RETURN(const std::string target, fs_->ReadLink(item.path));
-          if (target == item.target) return absl::OkStatus();
-          REPOTXN_RETURN_IF_ERROR(fs_->Remove(item.path));
-        }
-        return fs_->Symlink(item.target, item.path);
-      }
-      default: return BringFile(item, is_there && here->size == item.size);
-    }
-  }
-
-  absl::Status BringFile(const CopiedItem& item, bool may_be_same) {
-    if (may_be_same) {
-      REPOTXN_ASSIGN_OR_RETURN(const std::string own, DigestOf(item.path));
-      const auto theirs = Call(kCopyDigestMethod, item.path.text(), {});
-      if (theirs.ok() && *theirs == own) {
-        ++copied_.files_kept;
-        return fs_->SetPermissions(item.path, item.mode);
-      }
-    }
-    // Under another name until it is whole: a copy that goes on later finds no half files.
-    const storage::StorePath partial = layout::Staging() / "copied";
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, layout::Staging()));
-    REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForWrite(partial, storage::OpenMode::kCreateTruncate, item.mode));
-    storage::Sha256Stream digest;
-    const auto sent = Call(kCopyReadMethod, item.path.text(), [&](absl::string_view bytes) {
-      digest.Update(bytes);
-      return file->Append(bytes);
-    });
-    REPOTXN_RETURN_IF_ERROR(file->Close());
-    // Removed meanwhile, by an entry that this node will apply.
-    if (absl::IsNotFound(sent.status())) return fs_->Remove(partial);
-    if (!sent.ok()) return sent.status();
-    if (*sent != digest.Finish()) return absl::DataLossError("file arrived with other bytes");
-    REPOTXN_RETURN_IF_ERROR(fs_->SetPermissions(partial, item.mode));
-    ++copied_.files_sent;
-    return fs_->Rename(partial, item.path);
-  }
-
-  absl::StatusOr<std::string> DigestOf(const storage::StorePath& path) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForRead(path));
-    REPOTXN_ASSIGN_OR_RETURN(storage::FileDigest digest,
-                             storage::ReadThrough(*file, [](absl::string_view) { return absl::OkStatus(); }));
-    return std::move(digest.sha256);
-  }
-
-  absl::Status BringRows() {
-    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Metadata()));
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, layout::Metadata()));
-    REPOTXN_ASSIGN_OR_RETURN(const auto metadata, storage::MetadataStore::Open(fs_, layout::Metadata()));
+  absl::Status BringRows(storage::MetadataStore* metadata) {
     storage::MetadataBatch batch;
-    CopyStreamReader reader = CopyStreamReader::OfRows([&](absl::string_view key, absl::string_view value) -> absl::Status {
-      batch.Put(key, value);
+    REPOTXN_RETURN_IF_ERROR(source_.VisitRows("", [&](absl::string_view key, absl::string_view value) -> absl::Status {
+      if (!absl::StartsWith(key, kScrubRowPrefix)) batch.Put(key, value);
       if (batch.edits().size() < kCopiedRowsAtOnce) return absl::OkStatus();
       REPOTXN_RETURN_IF_ERROR(metadata->Write(batch, storage::MetadataSync::kUnsynced));
       batch.Clear();
       return absl::OkStatus();
-    });
-    REPOTXN_RETURN_IF_ERROR(
-        Call(kCopyRowsMethod, "", [&reader](absl::string_view bytes) { return reader.Feed(bytes); }).status());
-    REPOTXN_RETURN_IF_ERROR(reader.Finish());
-    ConsumerTable positions(metadata.get(), wal::Positions());
-    REPOTXN_RETURN_IF_ERROR(positions.AdvanceApplied(copied_.position, std::move(batch)).status());
-    return metadata->Close();
+    }));
+    ConsumerTable positions(metadata, wal::Positions());
+    return positions.AdvanceApplied(copied_.position, std::move(batch)).status();
+  }
+
+  absl::Status BringFiles(storage::MetadataStore* metadata, const std::vector<FileCopier::Witness>& witnesses) {
+    const storage::StorePath backup =
+        layout::LostFound() / absl::StrCat("repair-copy-", absl::Hex(storage::NextUint64(*random_), absl::kZeroPad16));
+    REPOTXN_ASSIGN_OR_RETURN(FileCopier::Result files, FileCopier(fs_, metadata, &source_, backup).Run(witnesses));
+    copied_.files_sent = files.files_sent;
+    copied_.files_kept = files.files_kept;
+    for (const auto& [id, damage] : files.damage) {
+      copied_.files_damaged += std::ssize(damage);
+      REPOTXN_RETURN_IF_ERROR(ScrubRecords(metadata).SetDamage(id, damage));
+    }
+    files.used.insert(&source_);
+    for (CopySession* const node : files.used) {
+      REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn newest, node->End());
+      copied_.complete_at = std::max(copied_.complete_at, newest);
+    }
+    return absl::OkStatus();
   }
 
   absl::StatusOr<CopiedStore> Finish() {
@@ -172,7 +112,8 @@ class Receiver {
   storage::FileSystem* const fs_;
   storage::Random* const random_;
   const Replication& replication_;
-  const wal::NodeName from_;
+  CopySession source_;
+  std::list<CopySession> witnesses_;
   CopiedStore copied_;
 };
 
@@ -180,7 +121,14 @@ class Receiver {
 
 absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
                                       const Replication& replication, const wal::NodeName& from) {
-  return Receiver(file_system, random, replication, from).Run();
+  return CopyStore(file_system, random, replication, from, {});
+}
+
+absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
+                                      const Replication& replication, const wal::NodeName& from,
+                                      const std::vector<wal::NodeName>& witnesses) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName wanted, WantedSource(file_system));
+  return Receiver(file_system, random, replication, from).Run(witnesses, /*is_source_chosen=*/wanted == from);
 }
 
 absl::StatusOr<bool> WantsCopy(storage::FileSystem* file_system) {

@@ -8,14 +8,15 @@
 // was when the copy ended: CopiedStore::complete_at.
 //
 //   source:   begin   checkpoint; what is removed from now on stays on disk until the copy ends; P
-//             rows    of the metadata store
+//             rows    of the metadata store, those with the prefix in the header
 //             list    every file, directory and link below repositories/
 //             digest  of one file
 //             read    one file
 //             end     lets go; so does silence for two minutes, or another begin of the same node
-//   receiver: 1  COPY, synced. Die from here on: no store opens here, and the copy begins again; what was brought is kept.
-//             2  files: one that has the same size and SHA-256 is not sent; what the source has not is removed
-//             3  rows, position P, an empty log behind P; payload/ stays: it may be what this node has acknowledged [A8]
+//   receiver: 1  rows and position P, into staging/. Die here: nothing has changed.
+//             2  COPY, synced. Die from here on: no store opens here, and the copy begins again; what was brought is kept.
+//                Then the files that differ, each verified, and from another node if the source's is damaged (txn/copy_files.h)
+//             3  the rows replace meta/; an empty log behind P; payload/ stays: it may be what this node has acknowledged [A8]
 //             4  STORE; everything synced; COPY removed, synced. Die here: whole, or begun again.
 //
 // Streams: a row is key and value, each behind its length (4 bytes, little-endian); an item of the list is kind (1: file 1,
@@ -29,6 +30,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
@@ -65,7 +67,7 @@ class CopySource {
   absl::StatusOr<std::string> End(const wal::PeerRequest& request) ABSL_LOCKS_EXCLUDED(mutex_);
   // kFailedPrecondition unless the node has begun a copy.
   absl::Status Hear(const wal::PeerRequest& request) ABSL_LOCKS_EXCLUDED(mutex_);
-  absl::Status SendRows(const wal::ByteSink& reply);
+  absl::Status SendRows(absl::string_view prefix, const wal::ByteSink& reply);
   absl::Status SendList(const storage::StorePath& directory, const wal::ByteSink& reply);
   // Its digest; the bytes go to `reply` when there is one.
   absl::StatusOr<std::string> ReadThrough(const std::string& path, const wal::ByteSink& reply);
@@ -82,6 +84,7 @@ struct CopiedStore {
   wal::Lsn complete_at;       // reads are right from here on
   int64_t files_sent = 0;
   int64_t files_kept = 0;     // that were here already
+  int64_t files_damaged = 0;  // no node had a good copy; Store::ScrubStatus() names them
 };
 
 // Makes `file_system`, the root of a store that is not open, a copy of the store of `from`. Holds LOCK meanwhile.
@@ -90,6 +93,10 @@ struct CopiedStore {
 // holds the root; those of the disk.
 absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
                                       const Replication& replication, const wal::NodeName& from);
+// The same, but what is damaged or missing on `from` is taken from one of `witnesses`. Each of them takes a checkpoint too.
+absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
+                                      const Replication& replication, const wal::NodeName& from,
+                                      const std::vector<wal::NodeName>& witnesses);
 
 // Whether a copy is unfinished, or wanted, here.
 absl::StatusOr<bool> WantsCopy(storage::FileSystem* file_system);

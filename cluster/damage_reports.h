@@ -1,0 +1,46 @@
+// Collects what each node's scrubber has found, for `cluster status` and `cluster verify`.
+//
+// Thread-safe. The arguments must outlive it.
+#ifndef REPOTXN_CLUSTER_DAMAGE_REPORTS_H_
+#define REPOTXN_CLUSTER_DAMAGE_REPORTS_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "txn/store.h"
+#include "wal/peer_link.h"
+
+namespace repotxn::cluster {
+
+struct NodeDamage {
+  wal::NodeName node;
+  std::vector<std::string> findings;  // One printable line each.
+  bool is_metadata_damaged = false;
+  bool was_fully_read = false;  // For this report.
+};
+
+class DamageReports {
+ public:
+  // Answers other nodes until it is destroyed.
+  DamageReports(txn::Store* store, wal::PeerLink* link);
+  ~DamageReports();
+
+  enum class Depth : uint8_t {
+    kKnown,  // The results of earlier scrubs.
+    kRead,   // Each node first verifies checksums, for at most ten seconds.
+  };
+  // Asks the nodes in parallel. Those that do not answer, or have no scrubber, are left out.
+  std::vector<NodeDamage> Collect(const std::vector<wal::NodeName>& nodes, Depth depth);
+
+ private:
+  absl::StatusOr<NodeDamage> Ask(const wal::NodeName& node, Depth depth);
+  std::string Answer(Depth depth);
+
+  txn::Store* const store_;
+  wal::PeerLink* const link_;
+};
+
+}  // namespace repotxn::cluster
+
+#endif  // REPOTXN_CLUSTER_DAMAGE_REPORTS_H_

@@ -1,0 +1,67 @@
+// Requests to the scrubber and its results. See docs/scrubbing.md.
+//
+// Everything here describes one node's disk. Value types; thread-compatible.
+#ifndef REPOTXN_TXN_SCRUB_H_
+#define REPOTXN_TXN_SCRUB_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "storage/id128.h"
+#include "storage/wait_limit.h"
+#include "txn/repository_path.h"
+
+namespace repotxn::txn {
+
+struct FileDamage {
+  std::string file;  // Relative to the repository. Any bytes.
+  std::string problem;
+
+  friend bool operator==(const FileDamage&, const FileDamage&) = default;
+};
+
+// The result of a repository's last scrub.
+struct RepositoryScrub {
+  RepositoryId id;
+  std::string path;
+  std::optional<absl::Time> verified_at;  // When it was last found free of damage.
+  std::vector<FileDamage> damage;         // At most 16 files are named.
+};
+
+struct ScrubRequest {
+  // Unset: the metadata store and all repositories, including those that can still be undeleted.
+  std::optional<RepositoryPath> repository = std::nullopt;
+  // In a cluster, also compare with the other nodes and repair from them.
+  bool repair = true;
+  // At the deadline the scrub returns what it has found so far.
+  absl::Time deadline = absl::InfiniteFuture();
+  storage::CancellationToken cancellation{};
+};
+
+struct ScrubReport {
+  int64_t repositories_checked = 0;
+  int64_t files_repaired = 0;
+  bool is_complete = true;               // False if the deadline came first.
+  std::vector<RepositoryScrub> damaged;  // What remains damaged.
+  absl::Status metadata;                 // kDataLoss if meta/ is damaged.
+};
+
+struct ScrubOverview {
+  // Since the store was opened.
+  int64_t repositories_checked = 0;
+  int64_t bytes_read = 0;
+  int64_t files_repaired = 0;
+
+  std::optional<absl::Time> pass_completed_at;  // The end of the last pass over all repositories.
+  int64_t repositories_damaged = 0;
+  std::vector<RepositoryScrub> damaged;  // The first 100 of them.
+  absl::Status metadata;                 // kDataLoss if meta/ is damaged.
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_SCRUB_H_
