@@ -71,6 +71,8 @@ const std::vector<RouteRule>& Rules() {
       {"POST", "repositories/-/housekeeping", RunHousekeeping, true, true},
       {"GET", "housekeeping", ShowAllHousekeeping, false, false, {"look"}},
       {"POST", "housekeeping", ControlHousekeeping, true, true},
+      {"GET", "scrub", ShowScrub, false, false, {"repository"}},
+      {"POST", "scrub", RunScrub, true, false, {"repository"}},
       {"GET", "transactions/*", OutcomeOfTransaction, true},
       {"GET", "requests", OutcomeOfRequest, true, false, {"id", "issued_at"}},
   };

@@ -65,6 +65,9 @@ absl::StatusOr<Reply> ShowHousekeeping(const Matched& matched);
 absl::StatusOr<Reply> RunHousekeeping(const Matched& matched);
 absl::StatusOr<Reply> ShowAllHousekeeping(const Matched& matched);
 absl::StatusOr<Reply> ControlHousekeeping(const Matched& matched);
+// scrub_calls.cc
+absl::StatusOr<Reply> ShowScrub(const Matched& matched);
+absl::StatusOr<Reply> RunScrub(const Matched& matched);
 // outcome_calls.cc
 absl::StatusOr<Reply> OutcomeOfTransaction(const Matched& matched);
 absl::StatusOr<Reply> OutcomeOfRequest(const Matched& matched);

@@ -157,6 +157,7 @@ absl::Status ReadContent(AdminArguments& arguments) {
 
 ExitCode CodeOf(const Reply& reply) {
   const bool is_refusal = reply.body.contains("error") || !reply.ok();
+  if (!is_refusal && reply.body.value("damaged", false)) return ExitCode::kFoundWrong;
   if (!is_refusal) return reply.body.value("identical", true) ? ExitCode::kOk : ExitCode::kFoundWrong;
   return reply.body.value("outcome", "") == "unknown" ? ExitCode::kUnknown : ExitCode::kRefused;
 }

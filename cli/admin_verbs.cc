@@ -258,6 +258,14 @@ CallOr PauseCall(const Arguments& a, bool is_paused) {
 CallOr HousekeepingPause(const Arguments& a) { return PauseCall(a, true); }
 CallOr HousekeepingResume(const Arguments& a) { return PauseCall(a, false); }
 
+Call ScrubCall(const std::string& method, const Arguments& a) {
+  Call call = Of(method, "scrub", a);
+  if (!a.operands.empty()) call.query["repository"] = a.Operand(0);
+  return call;
+}
+CallOr ScrubRun(const Arguments& a) { return ScrubCall("POST", a); }
+CallOr ScrubStatus(const Arguments& a) { return ScrubCall("GET", a); }
+
 // Nodes of a replicated store; only a server knows them.
 CallOr ClusterStatus(const Arguments& a) { return Of("GET", "cluster/status", a); }
 CallOr ClusterMembers(const Arguments& a) { return Of("GET", "cluster", a); }
@@ -387,6 +395,8 @@ const std::vector<AdminVerb>& AdminVerbs() {
        {"path", "task", "outcome", "started_at", "needed_since", "reason", "message"}, ""},
       {{"housekeeping", "pause"}, {}, 0, {}, HousekeepingPause, "", {}, ""},
       {{"housekeeping", "resume"}, {}, 0, {}, HousekeepingResume, "", {}, ""},
+      {{"scrub", "run"}, {"PATH"}, 0, {}, ScrubRun, "", {}, "", "summary"},
+      {{"scrub", "status"}, {"PATH"}, 0, {}, ScrubStatus, "", {}, "", "summary"},
       {{"cluster", "status"}, {}, 0, {}, ClusterStatus, "", {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries"}, ""},
       {{"cluster", "members"}, {}, 0, {}, ClusterMembers, "members", {"name", "role", "alive", "applied_lsn", "lag", "url"}, ""},
       {{"cluster", "transfer"}, {"NODE"}, 1, {}, ClusterTransfer, "", {}, ""},

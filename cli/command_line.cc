@@ -320,6 +320,8 @@ on both
   housekeeping status [PATH] what is needed since when, what runs, and how each task ended the last time
   housekeeping pause, housekeeping resume
                              the work in the background, until the server is started again
+  scrub run [PATH]           verifies checksums now; a cluster node also repairs itself from the others
+  scrub status [PATH]        known damage and the time of the last verification
   cluster members            nodes of a replicated store: who lives, who owns the log, how far each is
   cluster status             whether anything is at risk and what, then the same for each node, and the log
   cluster transfer NODE      gives the log to another node; no push fails

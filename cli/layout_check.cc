@@ -35,6 +35,10 @@ absl::Status CheckEmpty(storage::FileSystem& fs, absl::string_view directory,
       findings.AddNote("left-over", subject, "set aside by an adoption; remove it when all is well");
       continue;
     }
+    if (absl::StartsWith(subject, "lost-found/repair-")) {
+      findings.AddNote("left-over", subject, "replaced by a repair; remove it when all is well");
+      continue;
+    }
     findings.Add("left-over", subject, text);
   }
   return absl::OkStatus();

@@ -46,6 +46,9 @@ constexpr int kRestartSignal = SIGUSR1;
 constexpr absl::string_view kUpload = "git-upload-pack";
 constexpr absl::string_view kReceive = "git-receive-pack";
 
+// A scrub needs the right to write, but concerns the disk of the node that is asked: it is not forwarded.
+constexpr absl::string_view kScrubPath = "/api/scrub";
+
 // Lets at most so many in at once.
 class Gate {
  public:
@@ -234,7 +237,7 @@ class Server::Impl {
       Deny(caller, out);
     } else if (cluster_ != nullptr && absl::StartsWith(request.path, kClusterPrefix)) {
       cluster_->Handle(request, body, out);
-    } else if (cluster_ != nullptr && route.needs == Right::kWrite) {
+    } else if (cluster_ != nullptr && route.needs == Right::kWrite && request.path != kScrubPath) {
       cluster_->Write(request, body, out, [&] { Dispatch(route, caller, request, body, out); });
     } else if (const absl::Status fresh = Freshness(route, request); !fresh.ok()) {
       route.kind == RequestKind::kRest ? ReplyJsonError(fresh, out) : ReplyTextError(fresh, out);
@@ -294,6 +297,7 @@ class Server::Impl {
     std::string text;
     requests_.AppendText(&text);
     AppendStoreMetrics(store_->Metrics(), &text);
+    AppendScrubMetrics(store_->ScrubStatus(), &text);
     AppendConsumerMetrics(store_->ListConsumers(), &text);
     if (cluster_ != nullptr) cluster_->AppendMetrics(&text);
     out.Reply(200, "text/plain; version=0.0.4", text);
@@ -367,6 +371,8 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   }
   txn::StoreOptions store_options;
   store_options.create_if_missing = true;
+  store_options.scrub_interval = options.scrub_interval;
+  store_options.scrub_bytes_per_second = options.scrub_bytes_per_second;
   std::unique_ptr<txn::Store> store;
   std::unique_ptr<cluster::Node> node;
   if (options.cluster_file.empty()) {

@@ -109,6 +109,10 @@ absl::Status RepositoryState::LoadImage() {
     const storage::MutexLock lock(&mutex_);
     if (disk_ != nullptr) return absl::OkStatus();
   }
+  return ReloadImage();
+}
+
+absl::Status RepositoryState::ReloadImage() {
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
   // The latch is held: nobody writes the directory meanwhile.

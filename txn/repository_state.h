@@ -127,6 +127,8 @@ class RepositoryState {
     bool is_rewrite = false;
   };
   storage::Mutex* latch() ABSL_LOCK_RETURNED(latch_) { return &latch_; }
+  // Reads the refs from disk, whether or not they were read before: they have been repaired.
+  absl::Status ReloadImage() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   // What has to be written so that the disk equals `target`. Loads the image when it is not there.
   absl::StatusOr<Batch> CollectBatch(wal::Lsn target) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
   // Captures a file's content from disk before it is overwritten, when a snapshot older than its versions is in use.

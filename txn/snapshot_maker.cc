@@ -150,9 +150,11 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> SnapshotMaker::Share(
       return it->second.directory;
     }
   }
+  const uint64_t invalidations = invalidations_.load();
   REPOTXN_ASSIGN_OR_RETURN(auto made, Make(repository));
   std::vector<std::shared_ptr<const SnapshotDirectory>> dropped;  // removed outside the mutex
   const storage::MutexLock lock(&mutex_);
+  if (invalidations != invalidations_.load()) return made;
   Shared& newest = newest_[repository->id()];
   if (newest.directory == nullptr || newest.directory->lsn() < made->lsn()) {
     dropped.push_back(std::exchange(newest.directory, made));
@@ -169,6 +171,13 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> SnapshotMaker::Share(
     }
   }
   return made;
+}
+
+void SnapshotMaker::Invalidate(const RepositoryId& id) {
+  Shared dropped;  // removed outside the mutex
+  const storage::MutexLock lock(&mutex_);
+  ++invalidations_;
+  if (auto node = newest_.extract(id)) dropped = std::move(node.mapped());
 }
 
 void SnapshotMaker::DropUnused(int idle_rounds_max) {

@@ -58,6 +58,8 @@ class SnapshotMaker {
   // Gives up the shared ones that nobody has used for `idle_rounds_max` calls: a kept one holds its LSN in use, and so
   // everything that was overwritten since.
   void DropUnused(int idle_rounds_max) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Stops sharing the snapshots made so far: files of the repository have been repaired.
+  void Invalidate(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
 
   int64_t made() const { return made_.load(std::memory_order_relaxed); }
   int64_t shared() const { return shared_.load(std::memory_order_relaxed); }
@@ -82,6 +84,7 @@ class SnapshotMaker {
     int idle_rounds = 0;
   };
   absl::flat_hash_map<RepositoryId, Shared> newest_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<uint64_t> invalidations_{0};
 };
 
 }  // namespace repotxn::txn

@@ -9,6 +9,7 @@
 #include "storage/log.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "txn/scrub_worker.h"
 #include "txn/store_core.h"
 
 namespace repotxn::txn {
@@ -34,6 +35,7 @@ absl::Status CheckOptions(const StoreOptions& options) {
       options.housekeeping_concurrency < 1 || options.housekeeping_concurrency > kHousekeepingConcurrencyMax ||
       options.housekeeping_interval < absl::ZeroDuration() || options.unreachable_grace < absl::ZeroDuration() ||
       options.repack_interval < absl::ZeroDuration() || options.indexes_interval < absl::ZeroDuration() ||
+      options.scrub_interval < absl::ZeroDuration() || options.scrub_bytes_per_second < 1 ||
       options.unused_repositories_kept < absl::ZeroDuration()) {
     return absl::InvalidArgumentError("a bound of the store options is out of range");
   }
@@ -42,7 +44,7 @@ absl::Status CheckOptions(const StoreOptions& options) {
 
 }  // namespace
 
-Store::Store(std::unique_ptr<StoreCore> core) : core_(std::move(core)) {}
+Store::Store(std::unique_ptr<StoreCore> core) : core_(std::move(core)) { StartScrubber(); }
 Store::~Store() = default;
 
 absl::StatusOr<std::unique_ptr<Store>> Store::Open(const std::string& root, const StoreOptions& options,
@@ -299,7 +301,10 @@ absl::StatusOr<RepositoryHousekeeping> Store::HousekeepingStatus(const Repositor
   return status;
 }
 HousekeepingOverview Store::HousekeepingStatus() { return core_->housekeeper()->Overview(); }
-void Store::StopHousekeeping() { core_->housekeeper()->Stop(); }
+void Store::StopHousekeeping() {
+  core_->housekeeper()->Stop();
+  scrub_->Stop();
+}
 void Store::PauseHousekeeping(bool is_paused) { core_->housekeeper()->Pause(is_paused); }
 absl::StatusOr<RepositoryId> Store::IdOf(const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(core_->CheckNotClosed());
@@ -309,6 +314,9 @@ absl::StatusOr<RepositoryId> Store::IdOf(const RepositoryPath& path) {
   if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
   return *row->repository;
 }
-absl::Status Store::Close() { return core_->Close(); }
+absl::Status Store::Close() {
+  scrub_->Stop();
+  return core_->Close();
+}
 
 }  // namespace repotxn::txn

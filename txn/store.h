@@ -45,6 +45,7 @@
 #include "txn/outcome.h"
 #include "txn/reconciler.h"
 #include "txn/repository_path.h"
+#include "txn/scrub.h"
 #include "txn/snapshot.h"
 #include "txn/transaction.h"
 #include "wal/node_name.h"
@@ -54,6 +55,7 @@
 namespace repotxn::txn {
 
 class Replica;
+class ScrubWorker;
 class StoreCore;
 
 struct StoreOptions {
@@ -125,6 +127,10 @@ struct StoreOptions {
   // Disk space that is held back so that reads, deletions and checkpoints work on a full disk. At most a quarter of the free
   // space is taken. 0: none, and writes are attempted until they fail.
   int64_t reserve_bytes = 32 << 20;
+  // The background verifies every repository once in this time (docs/scrubbing.md); zero: only Store::Scrub() does.
+  absl::Duration scrub_interval = absl::Hours(7 * 24);
+  // The most that it reads. Positive.
+  int64_t scrub_bytes_per_second = 16 << 20;
 };
 
 // What makes a store one of several replicas (txn/replica.h). All must outlive it.
@@ -394,6 +400,18 @@ class Store {
   // For who is about to close: calls off the tasks under way (kCancelled), and none begins any more. Each can simply be run again.
   void StopHousekeeping();
 
+  // Verifies this node's files now, without the rate limit, and on a replica repairs them from the other nodes. Commits and reads
+  // go on. Damage is part of the report, not an error. The results are durable on return, unless the disk is full.
+  //
+  // Errors: kNotFound no such repository; kCancelled or kUnavailable once StopHousekeeping() or Close() was called;
+  // kResourceExhausted.
+  absl::StatusOr<ScrubReport> Scrub(const ScrubRequest& request);
+  // The results of earlier scrubs, including those before the store was opened. kNotFound.
+  absl::StatusOr<RepositoryScrub> ScrubStatus(const RepositoryPath& path);
+  ScrubOverview ScrubStatus();
+  // After a failed read: has the background scrub the repository and its pools soon. Does not wait.
+  void SuspectDamage(const RepositoryPath& path);
+
   // Admits nothing more, ends open transactions, materializes, checkpoints, writes CLEAN and lets go of LOCK: once it
   // returned OK another process may open the root. When a step fails there is no CLEAN, LOCK is kept until the store is
   // destroyed, and the status says what is left. Idempotent. Afterwards every call but Metrics(), Health(),
@@ -405,9 +423,11 @@ class Store {
   absl::StatusOr<std::vector<AdoptionReport>> AdoptAll(std::vector<Adoptee> adoptees, const AdoptOptions& options);
   absl::Status AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOptions& options);
   absl::StatusOr<RepositoryId> IdOf(const RepositoryPath& path);
+  void StartScrubber();
 
   explicit Store(std::unique_ptr<StoreCore> core);
   std::unique_ptr<StoreCore> core_;
+  std::unique_ptr<ScrubWorker> scrub_;  // Last: it uses the core.
 };
 
 }  // namespace repotxn::txn

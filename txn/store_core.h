@@ -72,6 +72,7 @@ class Membership;
 class StoreCore {
  public:
   friend class Replica;  // drives the parts as another owner of the log
+  friend class Store;    // hands the parts to the scrubber
   // `owned_file_system` may be null when the environment's file system is the caller's.
   static absl::StatusOr<std::unique_ptr<StoreCore>> Open(const Environment& environment,
                                                          std::unique_ptr<storage::FileSystem> owned_file_system,
