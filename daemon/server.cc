@@ -377,6 +377,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   std::unique_ptr<cluster::Node> node;
   if (options.cluster_file.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(store, txn::Store::Open(root, store_options));
+    REPOTXN_RETURN_IF_ERROR(store->CheckNotOutsideCluster());
   } else {
     REPOTXN_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(options.cluster_file));
     REPOTXN_ASSIGN_OR_RETURN(const cluster::NodeOptions node_options, cluster::ParseNodeOptions(text));

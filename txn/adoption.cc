@@ -229,6 +229,11 @@ absl::Status Store::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOp
 
 absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptAll(std::vector<Adoptee> adoptees,
                                                             const AdoptOptions& options) {
+  if (!options.dry_run) {
+    REPOTXN_RETURN_IF_ERROR(CheckNotOutsideCluster());
+    // The entry names a directory that the other nodes do not have.
+    if (replica() != nullptr) return absl::FailedPreconditionError("a cluster cannot adopt a repository; push it instead");
+  }
   std::map<StorePath, size_t> by_source;
   for (size_t i = 0; i < adoptees.size(); ++i) {
     adoptees[i].group = i;

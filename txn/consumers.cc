@@ -242,6 +242,7 @@ absl::Status StoreCore::TrimBehindConsumers() {
 
 wal::Lsn StoreCore::PayloadMark(wal::Lsn applied) const {
   // While its row is in the sequencer a node may come that has to get it.
+  if (!outside_cluster_.ok()) return wal::Lsn::Zero();
   return replica_ == nullptr ? applied : std::min(applied, replica_->trimmed_lsn());
 }
 

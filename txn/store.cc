@@ -261,6 +261,7 @@ absl::StatusOr<std::vector<RepositoryInfo>> Store::ListRepositories(absl::string
 wal::Lsn Store::committed_lsn() const { return core_->publisher()->committed_lsn(); }
 StoreMetrics Store::Metrics() const { return core_->Metrics(); }
 absl::StatusOr<wal::Lsn> Store::ReadBarrier() { return core_->PassReadBarrier(); }
+absl::Status Store::CheckNotOutsideCluster() const { return core_->outside_cluster_; }
 StoreId Store::incarnation() const { return core_->incarnation(); }
 const RecoveryReport& Store::recovery_report() const { return core_->recovery_report(); }
 int Store::lock_descriptor() const { return core_->lock_descriptor(); }

@@ -359,6 +359,9 @@ class Store {
   // (BeginOptions::at_least, here or on another node). Readers share the question to the sequencer; on one node there is none.
   // kUnavailable: this node does not own the log, or the sequencer does not answer.
   absl::StatusOr<wal::Lsn> ReadBarrier();
+  // kFailedPrecondition if this is the directory of a cluster node, opened without `Replication`. It can be read, and every commit
+  // that changes something is refused with this status.
+  absl::Status CheckNotOutsideCluster() const;
   // Changes when a store is restored from a backup: LSNs of different incarnations do not compare.
   StoreId incarnation() const;
   StoreMetrics Metrics() const;

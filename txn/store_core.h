@@ -374,6 +374,7 @@ class StoreCore {
   storage::FileSystem* const fs_;
   StoreId store_id_, incarnation_;
   RecoveryReport recovery_report_;
+  absl::Status outside_cluster_;  // Not OK: a node's directory, opened without its cluster.
 
   std::unique_ptr<storage::MetadataStore> metadata_;
   std::unique_ptr<wal::PayloadStore> payload_store_;

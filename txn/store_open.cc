@@ -12,6 +12,7 @@
 #include "txn/empty_directories.h"
 #include "txn/layout.h"
 #include "txn/membership.h"
+#include "txn/node_directory.h"
 #include "txn/open_checks.h"
 #include "txn/payload_recovery.h"
 #include "txn/set_aside.h"
@@ -192,6 +193,8 @@ absl::Status StoreCore::OpenRoot() {
   }
   // Of a store that one node had before: all nodes tell the same.
   if (environment_.replication != nullptr) incarnation_ = store_id_;
+  if (environment_.replication == nullptr) outside_cluster_ = CheckNotNodeDirectory(*fs_);
+  if (!absl::IsFailedPrecondition(outside_cluster_)) REPOTXN_RETURN_IF_ERROR(outside_cluster_);
   REPOTXN_RETURN_IF_ERROR(ExplainMetadataDamage(OpenMetadata(!has_data)));
   // On several nodes entries go through the sequencer, which is made for small ones. And a record has to fit into a quarter of a
   // segment, with room for what else it says.
@@ -267,7 +270,7 @@ absl::Status StoreCore::OpenLog() {
     options.payload_directory = layout::Payload();
     options.random_salt = [this] { return storage::NextUint64(*environment_.random); };
     options.durable = positions.applied;
-    options.checks = LogChecks(fs_, metadata_.get(), environment_.replication != nullptr);
+    options.checks = LogChecks(fs_, metadata_.get(), environment_.replication != nullptr || !outside_cluster_.ok());
     REPOTXN_ASSIGN_OR_RETURN(
         auto local, wal::LocalReplicator::Create(fs_, wal::LowWaterMark(positions), options));
     MakeReplicator(std::move(local));
@@ -290,7 +293,7 @@ absl::Status StoreCore::OpenLog() {
       std::bit_ceil(static_cast<uint64_t>(options_.commits_in_flight_max) + kOwnCommitsMax));
   registry_ = std::make_shared<SnapshotRegistry>(publisher_->committed_lsn_cell());
   partitions_ = std::make_unique<PartitionTable>(tail.last);
-  if (replica_ == nullptr) {
+  if (replica_ == nullptr && outside_cluster_.ok()) {
     checksums_ = std::make_unique<FileChecksums>(fs_, metadata_.get());
     REPOTXN_RETURN_IF_ERROR(checksums_->DropUnlessAt(wal::Lsn(applied_lsn_.load())));
   }
@@ -305,6 +308,7 @@ absl::Status StoreCore::OpenLog() {
 
   wal::LogQueue::Options queue;
   queue.clock = environment_.clock;
+  queue.is_shared = !outside_cluster_.ok();
   if (replica_ != nullptr) {
     queue.is_shared = true;
     queue.group_entries_max = wal::kReplicatedGroupEntriesMax;
@@ -316,6 +320,7 @@ absl::Status StoreCore::OpenLog() {
   };
   queue.space_observer = [this] { WakeBackground(); };
   queue_ = std::make_unique<wal::LogQueue>(replicator_.get(), tail, std::move(queue));
+  if (!outside_cluster_.ok()) queue_->Suspend(outside_cluster_);
   Committer::Options committer;
   committer.admission.queue_max = options_.admission_queue_max;
   committer.admission.in_flight_max = options_.commits_in_flight_max;
@@ -331,6 +336,7 @@ absl::Status StoreCore::OpenLog() {
                                                registry_.get(),
                                                storage::NextUint64(*environment_.random));
   if (replica_ != nullptr) {
+    REPOTXN_RETURN_IF_ERROR(MarkNodeDirectory(*fs_, environment_.replication->self));
     REPOTXN_RETURN_IF_ERROR(KeepCommittedPayload());
     copy_source_ = std::make_unique<CopySource>(this, environment_.replication->link);
     comparison_ = std::make_unique<ReplicaComparison>(this, environment_.replication->link);
@@ -376,6 +382,7 @@ absl::Status StoreCore::LoadEntry(const wal::DecodedEntry& entry) {
   if (replica_ == nullptr) {
     REPOTXN_RETURN_IF_ERROR(PayloadRecovery(fs_, entry.transaction_id).Repair(&effects, &condemned_, &recovery_report_.damage));
     for (const RepositoryEffects& changed : effects.repositories) {
+      if (checksums_ == nullptr) break;
       const auto edits_packed_refs = [](const auto& ref) { return ref.second.is_packed || ref.second.value.is_absent(); };
       if (std::any_of(changed.refs.begin(), changed.refs.end(), edits_packed_refs)) checksums_->SetReplayed(changed.id, true);
     }
@@ -472,7 +479,7 @@ absl::Status StoreCore::KeepCommittedPayload() {
 
 absl::Status StoreCore::RemoveDeadPayload() {
   // Another node may have committed what is not in this one's log yet [hard case A8]: Replica::RemoveDeadPayload().
-  if (replica_ != nullptr) return absl::OkStatus();
+  if (replica_ != nullptr || !outside_cluster_.ok()) return absl::OkStatus();
   const wal::Lsn mark = wal::LowWaterMark(consumers_->positions()).lsn;
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<TransactionId> ids, payload_store_->List());
   const absl::flat_hash_set<TransactionId> of_tail = payload_retention_.ids();
