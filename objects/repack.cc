@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/cruft_times.h"
 #include "objects/error_detail.h"
+#include "objects/file_check.h"
 #include "objects/id_file.h"
 #include "objects/object_links.h"
 #include "objects/object_set.h"
@@ -44,6 +45,7 @@ struct OldPack {
 absl::StatusOr<OldPack> OpenOldPack(storage::FileSystem& fs, const StorePath& packs, const std::string& name,
                                     ObjectFormat format) {
   OldPack pack;
+  REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, packs, name, ".idx"));
   pack.name = name;
   REPOTXN_ASSIGN_OR_RETURN(pack.index, PackIndex::Open(fs, packs / absl::StrCat(name, ".idx"), format));
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(packs / absl::StrCat(name, ".pack")));
@@ -128,10 +130,25 @@ class Repacking {
     REPOTXN_RETURN_IF_ERROR(PackReachable(&result));
     REPOTXN_RETURN_IF_ERROR(PackCruft(&result));
     REPOTXN_RETURN_IF_ERROR(ProveClosure(result));
+    REPOTXN_RETURN_IF_ERROR(VerifyRemainingCopies(result));
     return result;
   }
 
  private:
+  // An object is dropped when a kept pack or a pool has it too. That copy has not been read, and may be damaged.
+  absl::Status VerifyRemainingCopies(const RepackedObjects& result) {
+    if (result.kept_packs.size() == packs_.size()) return absl::OkStatus();
+    const ReadPacer cancel = [this](int64_t) { return storage::WaitLimit{.cancellation = options_.cancellation}.Check(); };
+    for (const std::string& name : result.kept_packs) {
+      REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs_, request_.objects / "pack", name, ".pack", cancel));
+    }
+    if (result.borrowed.empty()) return absl::OkStatus();
+    for (const StorePath& pool : request_.alternates) {
+      REPOTXN_RETURN_IF_ERROR(VerifyFilesHolding(fs_, pool, result.borrowed, cancel));
+    }
+    return absl::OkStatus();
+  }
+
   absl::Status MarkBorrowed() {
     if (request_.alternates.empty()) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(borrowed_,

@@ -64,6 +64,8 @@ void AddReadsOfUses(const RepositoryId& id, locks::DeclaredReads* reads) {
 }
 
 absl::StatusOr<std::vector<ObjectId>> AllTips(RepositoryState* live, wal::Lsn at) {
+  // The objects of a damaged ref would count as unreachable.
+  REPOTXN_RETURN_IF_ERROR(live->CheckRefsAreReadable(at));
   std::vector<ObjectId> tips;
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> refs, live->ListRefs("", at));
   for (const refs::NamedRef& ref : refs) {

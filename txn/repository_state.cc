@@ -199,6 +199,15 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::stri
   return listed;
 }
 
+absl::Status RepositoryState::CheckRefsAreReadable(wal::Lsn at) {
+  REPOTXN_RETURN_IF_ERROR(EnsureImage());
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [name, fault] : disk_->faults) {
+    if (absl::IsDataLoss(fault) && refs_.FindAt(name, at) == nullptr) return fault;
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<std::optional<std::string>> RepositoryState::NextRefBelow(absl::string_view name,
                                                                          absl::string_view after,
                                                                          wal::Lsn at) {

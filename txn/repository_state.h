@@ -73,6 +73,8 @@ class RepositoryState {
   // Reads at `at`, a snapshot in use. Errors: those of the disk; kDataLoss damaged refs.
   absl::StatusOr<refs::RefValue> ReadRef(const refs::RefName& name, wal::Lsn at);
   absl::StatusOr<std::vector<refs::NamedRef>> ListRefs(absl::string_view prefix, wal::Lsn at);
+  // kDataLoss if ListRefs() leaves out a ref because its file is damaged.
+  absl::Status CheckRefsAreReadable(wal::Lsn at);
   // The first ref below directory `name` whose name is greater than `after`.
   absl::StatusOr<std::optional<std::string>> NextRefBelow(absl::string_view name, absl::string_view after,
                                                           wal::Lsn at);

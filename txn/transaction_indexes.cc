@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/derived_files.h"
 #include "objects/derived_path.h"
+#include "objects/file_check.h"
 #include "objects/object_set.h"
 #include "storage/status_macros.h"
 #include "txn/derived_staging.h"
@@ -91,6 +92,8 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
   DeclareDerivedRead(changes_.get(), id, objects::kCommitGraph, before);
   DeclareDerivedRead(changes_.get(), id, objects::kMultiPackIndex, before);
   for (const std::string& pack : request.packs) {
+    // Git copies the ids into the multi-pack-index without checking them.
+    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*core.file_system(), request.live / "objects/pack", pack, ".idx"));
     changes_->reads.files.push_back({id, absl::StrCat("objects/pack/", pack, ".pack")});
   }
   const auto list_loose = [&] {

@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
+#include "objects/file_check.h"
 #include "objects/object_set.h"
 #include "objects/pack_copy.h"
 #include "objects/pack_index.h"
@@ -108,6 +109,8 @@ absl::Status StagePooledPacks(StagedChanges* changes, const RepositoryId& member
         {&pack.pack, ".pack"}, {&pack.reverse_index, ".rev"}, {&pack.index, ".idx"}};
     for (const auto& [file, suffix] : files) {
       const std::string file_name = absl::StrCat(name, suffix);
+      // The entry would give a damaged file a valid digest and carry it to every node.
+      REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(fs, packs, name, suffix));
       REPOTXN_ASSIGN_OR_RETURN(*file, changes->payload->AddLinked(packs / file_name));
       REPOTXN_RETURN_IF_ERROR(fs.Link(packs / file_name, pool->pooled_packs->directory() / objects::kPackDirectory / file_name));
     }
@@ -154,6 +157,10 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
                            objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
   merge.loose_objects = static_cast<int64_t>(loose.size());
   if (chosen.size() < 2 && loose.empty()) return merge;
+  // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied.
+  for (const std::string& name : chosen) {
+    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, ".idx"));
+  }
   std::optional<objects::IndexedPack> copied;
   if (loose.empty()) {
     const int64_t bytes_max = kCopiedSmallPacks * changes_->core->options().small_pack_bytes_max;
