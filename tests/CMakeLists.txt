@@ -146,6 +146,7 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(OwnersThatDieLoseNothingAcknowledged cluster_kill --kills 3 --clients 2 --acknowledged-min 10
     --in-time-percent 0)
   repotxn_e2e(AcceptedLossIsWhatWasTold cluster_loss)
+  repotxn_e2e(DamagedNodeRepairsItself cluster_damage --only "clean.(delete.meta/CURRENT|flip.NODE|delete.*packed-refs)")
   repotxn_e2e(ReadsOnOtherNodesAreAsNewAsAsked cluster_reads --rounds 30)
   repotxn_e2e(ClusterOutlivesFaults cluster_faults
     --only pause_owner,restart_holder,trimmed_away,stop_owner,kill_etcd_leader,restore_etcd,repair_node)

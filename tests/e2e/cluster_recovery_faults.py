@@ -81,7 +81,10 @@ def repair_node(scene):
     repository = os.path.realpath(os.path.join(third.store, "repositories", f"{BEAT_REPOSITORY}.git"))
     with open(os.path.join(repository, "config"), "a", encoding="ascii") as file:
         file.write("[core]\n\tbare = false\n")
+    usual = third.command
+    third.command = [*usual, "--scrub-interval", "off"]  # or it repairs the file by itself
     third.start()
+    third.command = usual
     cluster_checks.await_following(scene.cluster)
     told = command(scene, owner, "cluster", "verify", codes=(1,))
     if f"repository {BEAT_REPOSITORY}, config" not in told or f"on {third.name}\n" not in told:

@@ -43,10 +43,10 @@ class Replicas {
     return member.world.OpenIn({&faulty(node), &member.world.clock(), &member.world.random(), &member.replication});
   }
   // Makes the disk of a node that is not open a copy of another's.
-  absl::StatusOr<txn::CopiedStore> Copy(size_t node, size_t from) {
+  absl::StatusOr<txn::CopiedStore> Copy(size_t node, size_t from, const std::vector<wal::NodeName>& witnesses = {}) {
     Member& member = *nodes_[node];
     if (member.link == nullptr) Connect(node);
-    return txn::CopyStore(&member.world.fs(), &member.world.random(), member.replication, names_[from]);
+    return txn::CopyStore(&member.world.fs(), &member.world.random(), member.replication, names_[from], witnesses);
   }
   // The node ends as by a power failure; Open() brings it back with what was durable.
   void Crash(size_t node, const CrashOptions& options = {CrashSurvival::kNothing}) {
