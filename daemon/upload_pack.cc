@@ -138,7 +138,10 @@ UploadPack::ChildEnd UploadPack::RunChild(const txn::RepositoryPath& path, const
                 {{"Cache-Control", "no-cache"}});
       if (!prefix.empty() && !out.Write(prefix).ok()) break;
     }
-    if (!out.Write(*piece).ok()) break;
+    if (!out.Write(*piece).ok()) {
+      store_->SuspectDamage(path);  // A client hangs up at the first corrupt object.
+      break;
+    }
   }
   // Also when the client went away or took too long: what still runs is of no use to anyone.
   child->KillGroup();
@@ -203,7 +206,10 @@ void UploadPack::Serve(const txn::RepositoryPath& path, const HttpRequest& reque
     const bool is_last = i + 1 == places.size();
     const ChildEnd end = RunChild(path, *places[i], /*is_advertisement=*/false, request, *input, "",
                                   /*holds_refusal=*/!is_last, out);
-    if (end == ChildEnd::kAnswered) return;
+    if (end == ChildEnd::kAnswered) {
+      if (absl::StrContains(*input, "want ")) store_->NoteFetched(path);
+      return;
+    }
     if (end == ChildEnd::kFailed) break;
   }
   // A child that ends without a word has read a request that is cut off or makes no sense.

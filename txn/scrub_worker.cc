@@ -21,6 +21,9 @@ constexpr absl::Duration kScrubErrorPause = absl::Minutes(1);
 constexpr absl::Duration kScrubThrottleSlack = absl::Milliseconds(50);
 // What listing a repository and reading its small files counts for in the rate limit.
 constexpr int64_t kScrubRepositoryCostBytes = 64 << 10;
+// Spot checks run for at most 1 % of the time.
+constexpr int kSpotCheckPauseFactor = 100;
+constexpr absl::Duration kSpotCheckPauseMin = absl::Seconds(1);
 
 void LogScrubFailure(const absl::Status& status) {
   if (status.ok() || absl::IsCancelled(status)) return;
@@ -117,7 +120,7 @@ absl::Status ScrubWorker::RunAll(const Scrubber::Options& options, ScrubReport* 
   return absl::OkStatus();
 }
 
-void ScrubWorker::Suspect(const RepositoryId& id) {
+std::vector<RepositoryId> ScrubWorker::WithPools(const RepositoryId& id) {
   std::vector<RepositoryId> chain = {id};
   for (size_t i = 0; i < chain.size(); ++i) {
     for (const RepositoryId& pool :
@@ -125,8 +128,28 @@ void ScrubWorker::Suspect(const RepositoryId& id) {
       if (!absl::c_linear_search(chain, pool)) chain.push_back(pool);
     }
   }
-  absl::c_reverse(chain);  // Pools first.
-  for (const RepositoryId& one : chain) Enqueue({one, ScrubQueue::Reason::kSuspected});
+  absl::c_reverse(chain);
+  return chain;
+}
+
+void ScrubWorker::Suspect(const RepositoryId& id) {
+  for (const RepositoryId& one : WithPools(id)) Enqueue({one, ScrubQueue::Reason::kSuspected});
+}
+
+void ScrubWorker::Offer(const RepositoryId& id) {
+  const storage::MutexLock lock(&mutex_);
+  if (!std::exchange(offered_, id)) changed_.SignalAll();
+}
+
+absl::Duration ScrubWorker::SpotCheck(const RepositoryId& id) {
+  Scrubber::Options options;
+  options.pacer = [this](int64_t bytes) { return Throttle(bytes); };
+  options.may_clear_damage = false;
+  const absl::Duration start = clock_->Monotonic();
+  ScrubReport report;
+  for (const RepositoryId& one : WithPools(id)) LogScrubFailure(RunOne(one, options, &report));
+  const absl::Duration now = clock_->Monotonic();
+  return now + std::max(kSpotCheckPauseMin, kSpotCheckPauseFactor * (now - start));
 }
 
 void ScrubWorker::Enqueue(const ScrubQueue::Task& task) {
@@ -140,19 +163,24 @@ void ScrubWorker::Enqueue(const ScrubQueue::Task& task) {
 void ScrubWorker::Loop() {
   const absl::Duration delay = peers_ != nullptr ? kScrubClusterStartDelay : kScrubStartDelay;
   absl::Duration pass_due = clock_->Monotonic() + std::min(delay, options_.interval / 10);
+  absl::Duration spot_check_due = clock_->Monotonic();
   std::optional<ScrubPass> pass;
   while (true) {
     const absl::Duration now = clock_->Monotonic();
     std::optional<ScrubQueue::Task> task;
+    std::optional<RepositoryId> offered;
     {
       const storage::MutexLock lock(&mutex_);
       if (is_stopped_) return;
       task = queue_.TakeDue(now);
-      if (!task && now < pass_due)
-        changed_.WaitFor(&mutex_, std::min(pass_due, queue_.NextDue()) - now);
+      const absl::Duration due =
+          std::min({pass_due, queue_.NextDue(), offered_ ? spot_check_due : pass_due});
+      if (now >= spot_check_due) offered.swap(offered_);
+      if (!task && now < due) changed_.WaitFor(&mutex_, due - now);
     }
-    // The queue and the pass take turns, so that neither can starve the other.
+    // The three kinds of work take turns, so that none can starve another.
     if (task) RunTask(*task, /*is_scheduled=*/false);
+    if (offered) spot_check_due = SpotCheck(*offered);
     if (now < pass_due) continue;
     if (!pass) {
       pass.emplace(options_.interval, scrubber_.LoadCursor(), now);

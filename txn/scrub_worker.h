@@ -31,6 +31,8 @@ class ScrubWorker {
                                   const ScrubRequest& request);
   // Queues the repository and those that it borrows from.
   void Suspect(const RepositoryId& id);
+  // Offers the repository for a spot check. The latest offer is taken when the budget allows.
+  void Offer(const RepositoryId& id);
   Scrubber& scrubber() { return scrubber_; }
 
   // Cancels all scrubs, waits for them, and stops answering other nodes. Idempotent.
@@ -40,6 +42,10 @@ class ScrubWorker {
   absl::Status RunOne(const RepositoryId& id, const Scrubber::Options& options,
                       ScrubReport* report);
   absl::Status RunAll(const Scrubber::Options& options, ScrubReport* report);
+  // The repositories that `id` borrows from, then `id`.
+  std::vector<RepositoryId> WithPools(const RepositoryId& id);
+  // Returns the earliest time for the next one.
+  absl::Duration SpotCheck(const RepositoryId& id);
   void Loop();
   // Takes one step if it is due. Returns when to call again.
   absl::Duration AdvancePass(ScrubPass* pass);
@@ -57,6 +63,7 @@ class ScrubWorker {
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::SteadyCondVar changed_;
   ScrubQueue queue_ ABSL_GUARDED_BY(mutex_);
+  std::optional<RepositoryId> offered_ ABSL_GUARDED_BY(mutex_);
   absl::Duration reads_paid_until_ ABSL_GUARDED_BY(mutex_);
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;

@@ -45,4 +45,8 @@ void Store::SuspectDamage(const RepositoryPath& path) {
   if (const auto id = IdOf(path); id.ok()) scrub_->Suspect(*id);
 }
 
+void Store::NoteFetched(const RepositoryPath& path) {
+  if (const auto id = IdOf(path); id.ok()) scrub_->Offer(*id);
+}
+
 }  // namespace repotxn::txn
