@@ -414,6 +414,9 @@ class Store {
   ScrubOverview ScrubStatus();
   // After a failed read: has the background scrub the repository and its pools soon. Does not wait.
   void SuspectDamage(const RepositoryPath& path);
+  // After a fetch that seemed to succeed. Git sends packed objects unchecked, so the background spends up to 1 % of its time on
+  // scrubbing what was fetched last. Does not wait.
+  void NoteFetched(const RepositoryPath& path);
 
   // Admits nothing more, ends open transactions, materializes, checkpoints, writes CLEAN and lets go of LOCK: once it
   // returned OK another process may open the root. When a step fails there is no CLEAN, LOCK is kept until the store is
