@@ -23,9 +23,11 @@ bool HoldsRefs(absl::string_view name) {
          (absl::StartsWith(name, "refs/") && refs::RefName::Parse(name).ok());
 }
 
-// The objects that a file of refs names.
+// The objects that a file of refs names. A packed ref that one of `files` (sorted) overrides is
+// left out: its object may have been pruned.
 absl::StatusOr<std::vector<ObjectId>> ParseTips(absl::string_view name, std::string content,
-                                                ObjectFormat format) {
+                                                ObjectFormat format,
+                                                absl::Span<const std::string> files = {}) {
   std::vector<ObjectId> tips;
   if (name != refs::kPackedRefsPath) {
     REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value, refs::ParseLooseRef(content, format));
@@ -35,6 +37,7 @@ absl::StatusOr<std::vector<ObjectId>> ParseTips(absl::string_view name, std::str
   REPOTXN_ASSIGN_OR_RETURN(const auto packed, refs::PackedRefs::Parse(std::move(content), format));
   for (size_t i = 0; i < packed.size(); ++i) {
     const refs::PackedRefs::Entry entry = packed.At(i);
+    if (std::binary_search(files.begin(), files.end(), entry.name)) continue;
     tips.push_back(entry.oid);
     if (!entry.peeled.empty()) tips.push_back(entry.peeled);
   }
@@ -42,10 +45,12 @@ absl::StatusOr<std::vector<ObjectId>> ParseTips(absl::string_view name, std::str
 }
 
 absl::Status CheckTipsExist(storage::FileSystem& fs, const storage::StorePath& repository,
-                            absl::string_view name, objects::ObjectLookup& lookup) {
+                            absl::string_view name, absl::Span<const std::string> files,
+                            objects::ObjectLookup& lookup) {
   REPOTXN_ASSIGN_OR_RETURN(std::string content,
                            storage::ReadFile(fs, repository / name, refs::kPackedRefsBytesMax));
-  REPOTXN_ASSIGN_OR_RETURN(const auto tips, ParseTips(name, std::move(content), lookup.format()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto tips,
+                           ParseTips(name, std::move(content), lookup.format(), files));
   for (const ObjectId& tip : tips) {
     const auto exists = lookup.Exists(tip);
     // A damaged pack is reported under its own name.
@@ -169,7 +174,7 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
     if (name == objects::kCommitGraphChain) {
       status = CheckLayersExist(fs, repository);
     } else if (HoldsRefs(name) && lookup.ok()) {
-      status = CheckTipsExist(fs, repository, name, **lookup);
+      status = CheckTipsExist(fs, repository, name, *names, **lookup);
     } else if (name != "HEAD" && HoldsRefs(name) && absl::IsNotFound(lookup.status())) {
       status = absl::DataLossError("the object directory is missing");
     } else if (!objects::IsObjectFile(name)) {

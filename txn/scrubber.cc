@@ -1,11 +1,9 @@
 #include "txn/scrubber.h"
 
 #include <algorithm>
-#include <set>
 #include <string>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "storage/log.h"
@@ -64,7 +62,7 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
   if (options.peers == nullptr) return damage;
 
   // A repair can take long. The damage is visible meanwhile.
-  if (!damage.empty()) RecordDamage(id, damage);
+  if (!corrupt.empty()) RecordDamage(id, damage);
   const PeerRepair::Result repair = options.peers->Run(id, damage, options.pacer);
   result->needs_comparison = !repair.status.ok();
   result->files_repaired = std::ssize(repair.repaired);
@@ -73,7 +71,9 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
                                      id.ToHex(), " from another node"));
     std::erase_if(corrupt, [&](const FileDamage& one) { return one.file == file; });
   }
-  if (!repair.repaired.empty()) {
+  // Also without a repair: a fresh copy is inconsistent until the node has caught up, as it now
+  // has.
+  if (!damage.empty() || !repair.repaired.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(damage, inspector_->CheckStructure(id));
     damage.insert(damage.begin(), corrupt.begin(), corrupt.end());
   }

@@ -108,6 +108,17 @@ TEST_P(ScrubTest, NamesEachDamagedFile) {
   EXPECT_THAT(ScrubAndNameDamage(world_.store()), ::testing::IsEmpty());
 }
 
+TEST_P(ScrubTest, AnOverriddenPackedRefMayNameAPrunedObject) {
+  txn::HousekeepingRun run;
+  run.tasks = {txn::HousekeepingTask::kPackRefs};
+  ASSERT_THAT(world_.store().RunHousekeeping(Path("r"), run), IsOk());
+  ASSERT_THAT(world_.Push("source.git", "main~1", "r", "refs/heads/main"), IsOk());
+  ASSERT_THAT(Repack(), IsOk());
+  world_.Close();
+  world_.Open();
+  EXPECT_THAT(ScrubAndNameDamage(world_.store()), ::testing::IsEmpty());
+}
+
 TEST_P(ScrubTest, HousekeepingRefusesADamagedIndex) {
   const size_t end_of_first_id = 1032 + ObjectIdBytes(GetParam()) - 1;
   HarmFile(*fs_, Find(id_, ".idx"), Harm::kFlip, end_of_first_id);
