@@ -135,6 +135,22 @@ absl::StatusOr<std::vector<std::string>> FileChecksums::Check(const RepositoryId
   return damage;
 }
 
+absl::StatusOr<std::map<std::string, FileChecksums::Difference>> FileChecksums::Differences(
+    const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const Checksums recorded, Recorded(id));
+  Checksums found;
+  REPOTXN_RETURN_IF_ERROR(ReadDirectory(layout::RepositoryDirectory(id), "", true, &found));
+  std::map<std::string, Difference> differences;
+  for (const auto& [key, expected] : recorded) {
+    const std::string name = key.substr(ChecksumKey(id, "").size());
+    const auto actual = found.extract(name);
+    if (!actual) differences.emplace(name, Difference::kMissing);
+    if (actual && actual.mapped() != expected) differences.emplace(name, Difference::kChanged);
+  }
+  for (const auto& [name, value] : found) differences.emplace(name, Difference::kUnrecorded);
+  return differences;
+}
+
 absl::Status FileChecksums::AddRows(wal::Lsn applied, storage::MetadataBatch* batch) {
   std::set<RepositoryId> purged;
   {

@@ -49,6 +49,10 @@ class FileChecksums {
   // Describes each file that is missing or changed. A file without a checksum gets one, and with
   // `accept` so does a changed one. The repository must be materialized.
   absl::StatusOr<std::vector<std::string>> Check(const RepositoryId& id, bool accept);
+  // The same comparison by file name, without recording anything. Without the latch, a file that is
+  // being written may be reported.
+  enum class Difference : uint8_t { kMissing, kChanged, kUnrecorded };
+  absl::StatusOr<std::map<std::string, Difference>> Differences(const RepositoryId& id);
 
   // Adds the rows for `applied` to `batch`. Call NoteStored() once the batch is durable.
   absl::Status AddRows(wal::Lsn applied, storage::MetadataBatch* batch);
