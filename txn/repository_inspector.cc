@@ -1,5 +1,6 @@
 #include "txn/repository_inspector.h"
 
+#include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
 #include "storage/status_macros.h"
 #include "txn/layout.h"
@@ -57,15 +58,40 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::CheckStructure(
   const storage::StorePath directory = layout::RepositoryDirectory(id);
   const auto is_kept = [&](absl::string_view pack) { return !condemned_->Contains(id, pack); };
   auto damage = FindStructuralDamage(*fs_, directory, row.format, is_kept);
-  if (!damage.ok() || damage->empty()) return damage;
+  REPOTXN_RETURN_IF_ERROR(damage.status());
+  if (damage->empty()) {
+    if (checksums_ == nullptr) return damage;
+    const auto differences = checksums_->Differences(id);
+    if (differences.ok() && differences->empty()) return damage;
+  }
 
   REPOTXN_ASSIGN_OR_RETURN(const auto state, Open(id));
   REPOTXN_RETURN_IF_ERROR(
-      ReadLatched(state.get(), [&](wal::Lsn, const absl::Status&, PackFilter is_live) {
+      ReadLatched(state.get(), [&](wal::Lsn, const absl::Status& materialized, PackFilter is_live) {
         damage = FindStructuralDamage(*fs_, directory, row.format, is_live);
-        return damage.status();
+        if (!damage.ok() || checksums_ == nullptr) return damage.status();
+        // A batch that failed half way leaves files without their checksums.
+        if (!materialized.ok() && !absl::IsDataLoss(materialized)) return absl::OkStatus();
+        return AddChangedFiles(id, &*damage);
       }));
   return damage;
+}
+
+absl::Status RepositoryInspector::AddChangedFiles(const RepositoryId& id,
+                                                  std::vector<FileDamage>* damage) {
+  using Difference = FileChecksums::Difference;
+  const auto differences = checksums_->Differences(id);
+  if (!differences.ok()) return damage->empty() ? differences.status() : absl::OkStatus();
+  for (const auto& file : *differences) {
+    const auto is_named = [&](const FileDamage& one) { return one.file == file.first; };
+    if (file.second == Difference::kUnrecorded || absl::c_any_of(*damage, is_named)) continue;
+    damage->push_back({file.first, file.second == Difference::kMissing
+                                       ? "file is missing"
+                                       : "differs from what was committed"});
+  }
+  if (differences->empty() || !damage->empty()) return absl::OkStatus();
+  // Files from an adoption or an older version get their first checksums.
+  return checksums_->Check(id, /*accept=*/false).status();
 }
 
 absl::StatusOr<Inventory> RepositoryInspector::QuickInventory(const RepositoryId& id) {

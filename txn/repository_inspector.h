@@ -14,6 +14,7 @@
 #include "txn/catalogue.h"
 #include "txn/condemned_files.h"
 #include "txn/damage_scan.h"
+#include "txn/file_checksums.h"
 #include "txn/materializer.h"
 #include "txn/repository_table.h"
 #include "txn/row_space.h"
@@ -25,13 +26,14 @@ class RepositoryInspector {
  public:
   RepositoryInspector(storage::FileSystem* fs, RowSpace* rows, RepositoryTable* repositories,
                       SnapshotRegistry* registry, const CondemnedFiles* condemned,
-                      Materializer* materializer)
+                      Materializer* materializer, FileChecksums* checksums)
       : fs_(fs),
         rows_(rows),
         repositories_(repositories),
         registry_(registry),
         condemned_(condemned),
-        materializer_(materializer) {}
+        materializer_(materializer),
+        checksums_(checksums) {}
 
   // The newest committed state of the catalogue.
   absl::StatusOr<RepositoryRow> RowOf(const RepositoryId& id);
@@ -56,6 +58,8 @@ class RepositoryInspector {
   absl::StatusOr<ExactInventory> TakeExactInventory(RepositoryState* state);
 
  private:
+  // Adds the files that differ from their recorded checksums. Requires the latch.
+  absl::Status AddChangedFiles(const RepositoryId& id, std::vector<FileDamage>* damage);
   absl::StatusOr<std::optional<Row>> NewestRow(absl::string_view key);
   // Materializes the repository and calls `read` under its latch.
   using Reader = absl::FunctionRef<absl::Status(wal::Lsn lsn, const absl::Status& materialized,
@@ -68,6 +72,7 @@ class RepositoryInspector {
   SnapshotRegistry* const registry_;
   const CondemnedFiles* const condemned_;
   Materializer* const materializer_;
+  FileChecksums* const checksums_;  // Null on a cluster node.
 };
 
 }  // namespace repotxn::txn

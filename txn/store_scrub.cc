@@ -13,7 +13,7 @@ void Store::StartScrubber() {
   StoreCore& core = *core_;
   auto inspector = std::make_unique<RepositoryInspector>(
       core.file_system(), core.rows(), core.repositories_.get(), core.registry(), &core.condemned(),
-      core.materializer_.get());
+      core.materializer_.get(), core.checksums_.get());
   std::unique_ptr<PeerRepair> peers;
   if (core.replica() != nullptr) {
     peers = std::make_unique<PeerRepair>(core.file_system(), core.clock(), inspector.get(),
