@@ -117,6 +117,10 @@ absl::Status RepositoryState::LoadImage() {
     const storage::MutexLock lock(&mutex_);
     if (disk_ != nullptr) return absl::OkStatus();
   }
+  return ReloadImage();
+}
+
+absl::Status RepositoryState::ReloadImage() {
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
   // The latch is held: nobody writes the directory meanwhile.
@@ -201,6 +205,15 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::stri
   });
   for (; next != newer.end(); ++next) add(next->first, next->second);
   return listed;
+}
+
+absl::Status RepositoryState::CheckRefsAreReadable(wal::Lsn at) {
+  REPOTXN_RETURN_IF_ERROR(EnsureImage());
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [name, fault] : disk_->faults) {
+    if (absl::IsDataLoss(fault) && refs_.FindAt(name, at) == nullptr) return fault;
+  }
+  return absl::OkStatus();
 }
 
 absl::StatusOr<std::optional<std::string>> RepositoryState::NextRefBelow(absl::string_view name,

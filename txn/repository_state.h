@@ -74,6 +74,8 @@ class RepositoryState {
   // Reads at `at`, a snapshot in use. Errors: those of the disk; kDataLoss damaged refs.
   absl::StatusOr<refs::RefValue> ReadRef(const refs::RefName& name, wal::Lsn at);
   absl::StatusOr<std::vector<refs::NamedRef>> ListRefs(absl::string_view prefix, wal::Lsn at);
+  // kDataLoss if ListRefs() leaves out a ref because its file is damaged.
+  absl::Status CheckRefsAreReadable(wal::Lsn at);
   // The first ref below directory `name` whose name is greater than `after`.
   absl::StatusOr<std::optional<std::string>> NextRefBelow(absl::string_view name, absl::string_view after,
                                                           wal::Lsn at);
@@ -128,6 +130,8 @@ class RepositoryState {
     bool is_rewrite = false;
   };
   storage::Mutex* latch() ABSL_LOCK_RETURNED(latch_) { return &latch_; }
+  // Reads the refs from disk, whether or not they were read before: they have been repaired.
+  absl::Status ReloadImage() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   // What has to be written so that the disk equals `target`. Loads the image when it is not there.
   absl::StatusOr<Batch> CollectBatch(wal::Lsn target) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
   // Captures a file's content from disk before it is overwritten, when a snapshot older than its versions is in use.

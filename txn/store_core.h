@@ -74,6 +74,7 @@ class Membership;
 class StoreCore {
  public:
   friend class Replica;  // drives the parts as another owner of the log
+  friend class Store;    // hands the parts to the scrubber
   // `owned_file_system` may be null when the environment's file system is the caller's.
   static absl::StatusOr<std::unique_ptr<StoreCore>> Open(const Environment& environment,
                                                          std::unique_ptr<storage::FileSystem> owned_file_system,
@@ -377,6 +378,7 @@ class StoreCore {
   storage::FileSystem* const fs_;
   StoreId store_id_, incarnation_;
   RecoveryReport recovery_report_;
+  absl::Status outside_cluster_;  // Not OK: a node's directory, opened without its cluster.
 
   std::unique_ptr<storage::MetadataStore> metadata_;
   std::unique_ptr<wal::PayloadStore> payload_store_;
