@@ -1,6 +1,7 @@
 #include "cli/rebuild_catalogue.h"
 
 #include "cli/answer.h"
+#include "storage/host_checks.h"
 #include "txn/rebuild_catalogue.h"
 
 namespace repotxn::cli {
@@ -9,6 +10,9 @@ Outcome RunRebuildCatalogue(const CommandLine& command, const std::string& root,
                             std::ostream& out) {
   const auto fs = OpenRoot(root);
   if (!fs.ok()) return Outcome::CannotOpen(fs.status());
+  if (absl::Status user = storage::CheckNotRootBeside(root + "/STORE"); !user.ok()) {
+    return Outcome::CannotOpen(user);
+  }
   const auto report = txn::RebuildCatalogue({.file_system = fs->get()}, OpenOptions());
   if (absl::IsFailedPrecondition(report.status())) return Outcome::Refused(report.status());
   if (!report.ok()) return Outcome::CannotOpen(report.status());

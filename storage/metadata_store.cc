@@ -332,6 +332,12 @@ absl::Status RocksdbMetadataStore::Resume() {
     REPOTXN_RETURN_IF_ERROR(FromRocksdb(failed_->db->PauseBackgroundWork(), "pause"));
     REPOTXN_RETURN_IF_ERROR(OpenInstance(/*is_read_only=*/true, /*may_create=*/false));
   }
+  // Otherwise a damaged table would fail the next compaction again.
+  if (failed_ != nullptr && absl::StrContains(failed_->poison->status().message(), "Corruption")) {
+    const absl::Status verified = FromRocksdb(Current()->db->VerifyChecksum(), "verify");
+    if (absl::IsDataLoss(verified)) permanent_->Set(verified);
+    REPOTXN_RETURN_IF_ERROR(verified);
+  }
   if (failed_.use_count() > 1) return absl::UnavailableError("metadata store waits for its readers before it resumes");
   failed_.reset();
   REPOTXN_RETURN_IF_ERROR(permanent_->status());

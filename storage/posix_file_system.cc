@@ -26,6 +26,7 @@
 #include "storage/lock_holders.h"
 #include "storage/posix_file.h"
 #include "storage/status_macros.h"
+#include "storage/sync.h"
 
 namespace repotxn::storage {
 namespace {
@@ -129,6 +130,9 @@ class PosixFileSystem final : public FileSystem {
   const OwnedDescriptor root_;
   // For people and child processes only; no call of ours goes through it.
   const std::string absolute_root_;
+  // The kernel reports an error once, but it concerns every later caller too.
+  Mutex sync_all_mutex_{MutexRank::kInnermost};
+  absl::Status sync_all_status_ ABSL_GUARDED_BY(sync_all_mutex_);
 };
 
 absl::StatusOr<Place> PosixFileSystem::Locate(const StorePath& path,
@@ -392,8 +396,9 @@ absl::Status PosixFileSystem::SyncDirectory(const StorePath& path) {
 absl::Status PosixFileSystem::SyncAll() {
   // Writeback errors are reported to descriptors that were open when they happened: the root's has
   // been since Open.
-  if (syncfs(root_.get()) != 0) return ErrnoStatus(errno, "sync all");
-  return absl::OkStatus();
+  const MutexLock lock(&sync_all_mutex_);
+  if (sync_all_status_.ok() && syncfs(root_.get()) != 0) sync_all_status_ = ErrnoStatus(errno, "sync all");
+  return sync_all_status_;
 }
 
 absl::StatusOr<std::unique_ptr<FileLock>> PosixFileSystem::Lock(const StorePath& path,

@@ -22,10 +22,10 @@ namespace {
 
 // Makes `directory` and its parents, durably: what is renamed into a directory that a crash takes away would be in
 // neither place.
-absl::Status MakeDurableDirectory(storage::FileSystem& fs, const storage::StorePath& directory) {
+absl::Status MakeDurableDirectory(storage::FileSystem& fs, Materializer* materializer, const storage::StorePath& directory) {
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, directory));
   for (storage::StorePath at = directory; !at.IsRoot(); at = at.Parent()) {
-    REPOTXN_RETURN_IF_ERROR(fs.SyncDirectory(at.Parent()));
+    REPOTXN_RETURN_IF_ERROR(materializer->NoteSync(fs.SyncDirectory(at.Parent())));
   }
   return absl::OkStatus();
 }
@@ -53,7 +53,7 @@ absl::Status Materializer::AdoptRepositoryDirectory(const wal::CreateRepository&
     REPOTXN_ASSIGN_OR_RETURN(const bool is_waiting, storage::Exists(*fs_, source));
     if (!is_waiting) return absl::DataLossError("directory of an adopted repository is gone");
     REPOTXN_RETURN_IF_ERROR(EnsureDirectory(layout::Repositories(), directory.Parent()));
-    REPOTXN_RETURN_IF_ERROR(MakeDurableDirectory(*fs_, directory.Parent()));
+    REPOTXN_RETURN_IF_ERROR(MakeDurableDirectory(*fs_, this, directory.Parent()));
     REPOTXN_RETURN_IF_ERROR(MoveInto(layout::Repositories(), source, directory));
   }
   const storage::StorePath trash = layout::AdoptionTrash(created.id);
@@ -62,7 +62,7 @@ absl::Status Materializer::AdoptRepositoryDirectory(const wal::CreateRepository&
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, to.Parent()));
   }
   // What is renamed into a directory that a crash takes away would be in neither.
-  if (!created.set_aside.empty()) REPOTXN_RETURN_IF_ERROR(fs_->SyncAll());
+  if (!created.set_aside.empty()) REPOTXN_RETURN_IF_ERROR(NoteSync(fs_->SyncAll()));
   for (const std::string& path : created.set_aside) {
     REPOTXN_RETURN_IF_ERROR(SetAside(directory, trash, path));
   }
@@ -116,9 +116,9 @@ absl::Status Materializer::ReleaseDirectory(const RepositoryId& id, absl::string
     REPOTXN_RETURN_IF_ERROR(PutBack(directory, layout::AdoptionTrash(id)));
     // Once the directory has gone nothing is put back any more; and a removal of the emptied trash must not come to the
     // disk before what was in it has its new name.
-    REPOTXN_RETURN_IF_ERROR(fs_->SyncAll());
+    REPOTXN_RETURN_IF_ERROR(NoteSync(fs_->SyncAll()));
     REPOTXN_RETURN_IF_ERROR(RemoveEmptyTree(layout::AdoptionTrash(id)));
-    if (!to.Parent().IsRoot()) REPOTXN_RETURN_IF_ERROR(MakeDurableDirectory(*fs_, to.Parent()));
+    if (!to.Parent().IsRoot()) REPOTXN_RETURN_IF_ERROR(MakeDurableDirectory(*fs_, this, to.Parent()));
     return MoveInto(storage::StorePath(), directory, to);
   };
   if (state == nullptr) return release();

@@ -489,6 +489,7 @@ absl::Status StoreCore::CheckNotDeferred(const StagedChanges& changes, const Ent
 }
 
 absl::Status StoreCore::DoDirectoryWork(const EntryEffects& effects, const TransactionId& id, wal::Lsn lsn) {
+  if (materializer_->has_failed_sync()) return absl::UnavailableError("sync of a materialized file failed");
   for (const wal::CreateRepository& created : effects.created) {
     REPOTXN_RETURN_IF_ERROR(Located(materializer_->CreateRepositoryDirectory(created), created.id));
   }

@@ -49,7 +49,7 @@ void DeferredWork::Defer(wal::Lsn lsn, Entry entry) {
   for (const wal::CreateRepository& created : entry.effects.created) {
     repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});
   }
-  SetAside(entry);
+  NoteFailure(entry);
   blocked_.merge(DirectoriesOf(entry.effects));
   entry.effects.repositories.clear();
   entry.effects.keys.clear();
@@ -71,7 +71,11 @@ void DeferredWork::DropWorkOfPurged(const EntryEffects& purge) {
   }
 }
 
-void DeferredWork::SetAside(const Entry& entry) {
+void DeferredWork::NoteFailure(Entry& entry) {
+  entry.retry_at = clock_->Monotonic() + entry.delay;
+  // Writes should resume as soon as space returns.
+  if (!absl::IsResourceExhausted(entry.failure))
+    entry.delay = std::min(2 * entry.delay, absl::Minutes(1));
   // The cause may have a code such as kNotFound, which a reader would take for an answer.
   const absl::Status fault = absl::UnavailableError(entry.failure.message());
   for (const RepositoryId& id : DirectoriesOf(entry.effects)) {
@@ -83,15 +87,6 @@ void DeferredWork::SetAside(const Entry& entry) {
   }
 }
 
-bool DeferredWork::IsDue(const Entry& entry) {
-  if (absl::IsResourceExhausted(entry.failure)) return true;
-  const std::set<RepositoryId> ids = DirectoriesOf(entry.effects);
-  return std::all_of(ids.begin(), ids.end(), [this](const RepositoryId& id) {
-    const std::shared_ptr<RepositoryState> state = repositories_->Find(id);
-    return state == nullptr || state->IsWorthATry(clock_->Monotonic());
-  });
-}
-
 absl::Status DeferredWork::Retry(Materializer::Try which) {
   if (empty()) return absl::OkStatus();
   const storage::MutexLock lock(&mutex_);
@@ -99,13 +94,14 @@ absl::Status DeferredWork::Retry(Materializer::Try which) {
   for (auto it = entries_.begin(); it != entries_.end();) {
     Entry& entry = it->second;
     std::set<RepositoryId> ids = DirectoriesOf(entry.effects);
-    if (!HaveCommonId(ids, still_blocked) && (which == Materializer::Try::kAll || IsDue(entry))) {
+    if (!HaveCommonId(ids, still_blocked) &&
+        (which == Materializer::Try::kAll || clock_->Monotonic() >= entry.retry_at)) {
       entry.failure = work_(entry.effects, entry.id, it->first);
       if (entry.failure.ok()) {
         it = entries_.erase(it);
         continue;
       }
-      SetAside(entry);
+      NoteFailure(entry);
     }
     still_blocked.merge(ids);
     ++it;

@@ -46,11 +46,12 @@ class DeferredWork {
     TransactionId id;
     EntryEffects effects;
     absl::Status failure;
+    absl::Duration delay = absl::Milliseconds(200);
+    absl::Duration retry_at = absl::ZeroDuration();
   };
 
   void Defer(wal::Lsn lsn, Entry entry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void SetAside(const Entry& entry);
-  bool IsDue(const Entry& entry);
+  void NoteFailure(Entry& entry);
   void DropWorkOfPurged(const EntryEffects& purge) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   RepositoryTable* const repositories_;

@@ -29,7 +29,7 @@ void LiveTransactions::GiveUp(const TransactionId& id) {
   fenced_.insert(id);
 }
 
-LiveTransactions::State LiveTransactions::Fence(const TransactionId& id) {
+absl::StatusOr<LiveTransactions::State> LiveTransactions::Fence(const TransactionId& id) {
   const storage::MutexLock lock(&mutex_);
   if (live_.contains(id)) return State::kLive;
   if (unknown_.contains(id)) return State::kUnknown;

@@ -22,6 +22,9 @@ namespace repotxn::txn {
 
 class LiveTransactions {
  public:
+  // Not a limit any more; kept for programs that name it.
+  static constexpr size_t kFencedMax = 1 << 20;
+
   // kFailedPrecondition: the id lives already or was fenced. kUnavailable: closing.
   absl::Status Enter(const TransactionId& id, absl::string_view request_id) ABSL_LOCKS_EXCLUDED(mutex_);
   void Leave(const TransactionId& id, bool outcome_unknown) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -30,8 +33,8 @@ class LiveTransactions {
   void GiveUp(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
 
   enum class State : uint8_t { kLive, kUnknown, kFenced };
-  // Fences the id unless it lives or is unknown. Each kFenced is undone by one Unfence().
-  State Fence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Fences the id unless it lives or is unknown. Each kFenced is undone by one Unfence(). Never fails.
+  absl::StatusOr<State> Fence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
   void Unfence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
   // Forgets the ids drawn before `oldest` that were given up.
   void Expire(absl::Time oldest) ABSL_LOCKS_EXCLUDED(mutex_);

@@ -193,8 +193,7 @@ absl::Status Materializer::ReplacePackedRefs(const storage::StorePath& directory
   return MoveTemporaryInto(directory, temporary, directory / refs::kPackedRefsPath);
 }
 
-absl::Status Materializer::SyncDirectory(const storage::StorePath& directory) {
-  const absl::Status synced = fs_->SyncDirectory(directory);
+absl::Status Materializer::NoteSync(absl::Status synced) {
   if (storage::IsFailedSync(synced)) has_failed_sync_.store(true, std::memory_order_relaxed);
   return synced;
 }

@@ -79,7 +79,8 @@ class Materializer {
   // Removes what CondemnDirectory() took out of the way. May take long; a crash leaves the rest for the next call.
   absl::Status EmptyPendingDelete();
 
-  absl::Status SyncDirectory(const storage::StorePath& directory);
+  // Returns the result of a sync, after recording a failure in has_failed_sync().
+  absl::Status NoteSync(absl::Status synced);
   // Whether a sync has failed, for good: a later one that "succeeds" proves nothing about what was written before.
   bool has_failed_sync() const { return has_failed_sync_.load(std::memory_order_relaxed); }
 

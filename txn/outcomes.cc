@@ -73,7 +73,7 @@ absl::Status StoreCore::CheckRequestId(absl::string_view request_id) {
 
 CommitResult StoreCore::OutcomeOf(const TransactionId& id) {
   // Fence, then look: whatever was committed before the fence has its row.
-  const LiveTransactions::State state = live_.Fence(id);
+  const LiveTransactions::State state = *live_.Fence(id);
   if (state == LiveTransactions::State::kLive) return Answer(id, CommitOutcome::kPending, absl::OkStatus());
   const auto unfence = absl::MakeCleanup([&] {
     if (state == LiveTransactions::State::kFenced) live_.Unfence(id);

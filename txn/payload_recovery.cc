@@ -63,8 +63,8 @@ absl::StatusOr<bool> PayloadRecovery::RepairFile(const wal::PayloadFile& file,
 
 absl::Status PayloadRecovery::Repair(EntryEffects* effects, CondemnedFiles* condemned,
                                      std::vector<std::string>* damage) {
-  for (const wal::AddPack& pack : effects->packs) {
-    const std::array<std::pair<const wal::PayloadFile*, absl::string_view>, 4> files = {
+  for (wal::AddPack& pack : effects->packs) {
+    const std::array<std::pair<wal::PayloadFile*, absl::string_view>, 4> files = {
         {{&pack.pack, ".pack"},
          {&pack.index, ".idx"},
          {&pack.reverse_index, ".rev"},
@@ -75,6 +75,9 @@ absl::Status PayloadRecovery::Repair(EntryEffects* effects, CondemnedFiles* cond
       if (is_intact) continue;
       damage->push_back(absl::StrCat(target.text(), " does not match the digest in the log"));
       storage::LogError(damage->back());
+      // Without a digest the file is skipped; linking it would fail forever.
+      REPOTXN_ASSIGN_OR_RETURN(const bool exists, storage::Exists(*fs_, PathOf(*file)));
+      if (!exists) file->sha256.clear();
       // The packs that it was to replace may still exist, and are then the only good copy.
       std::erase_if(effects->removed_packs, [&](const wal::RemovePack& removed) {
         if (removed.id != pack.id) return false;

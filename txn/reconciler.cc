@@ -81,6 +81,7 @@ absl::StatusOr<bool> StoreCore::ActOn(const Discrepancy& discrepancy) {
     if (id.ok()) {
       REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(*id, at));
       if (row) return false;  // it has come meanwhile
+      if (deferred_->Concerns(*id)) return false;  // a committed entry has yet to move it
     }
     return materializer_->MoveToLostFound(path).ok();
   }

@@ -258,7 +258,7 @@ StoreMetrics StoreCore::Metrics() const {
   metrics.poisoned = !committer_->poison().ok();
   metrics.disk_is_full = space_.is_full();
   const storage::MutexLock lock(&background_mutex_);
-  metrics.background_is_failing = !background_failure_.ok();
+  metrics.background_is_failing = !background_failure_.ok() || !deferred_->empty();
   return metrics;
 }
 

@@ -40,6 +40,18 @@ absl::Status CheckNothingIsKept(storage::FileSystem& fs, const storage::StorePat
   return absl::OkStatus();
 }
 
+// The objects of a ref that the disk has lost look unreachable, and must be there when the ref is restored.
+absl::Status CheckNoRefIsLost(StoreCore& core, const RepositoryId& id) {
+  const auto findings = core.CheckFiles(id, /*accept=*/false);
+  if (absl::IsNotFound(findings.status())) return absl::OkStatus();  // purged meanwhile
+  REPOTXN_RETURN_IF_ERROR(findings.status());
+  for (const std::string& finding : *findings) {
+    if (!finding.starts_with("refs/") && !finding.starts_with("packed-refs ") && !finding.starts_with("HEAD ")) continue;
+    return absl::DataLossError(absl::StrCat("no object is pruned while repository ", id.ToHex(), " is damaged: ", finding));
+  }
+  return absl::OkStatus();
+}
+
 // Whether history is cut in the repository or one that it borrows from; that it is not stays so until the commit.
 absl::StatusOr<bool> IsChainShallow(StagedChanges* changes, const RepositoryId& id) {
   absl::Status failure;
@@ -112,6 +124,9 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   }
   REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), id, repacked.status()));
   objects::RepackedObjects& packed = *repacked;
+  if (!packed.expired.empty()) {
+    for (const auto& [user, watched] : removal->watched) REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(core, user));
+  }
   Repack result;
   result.packs_before = static_cast<int64_t>(request.packs.size());
   result.packs_after = (packed.reachable > 0 ? 1 : 0) + (packed.cruft > 0 ? 1 : 0);

@@ -74,7 +74,7 @@ absl::Status StoreCore::UnlinkPacks(const RepositoryId& id, const std::vector<Co
   }
   if (unlinked.empty()) return absl::OkStatus();
   // A file that comes back after a power cut without its row would be believed, and its objects may name what is gone.
-  REPOTXN_RETURN_IF_ERROR(materializer_->SyncDirectory(layout::RepositoryDirectory(id) / "objects/pack"));
+  REPOTXN_RETURN_IF_ERROR(materializer_->NoteSync(fs_->SyncDirectory(layout::RepositoryDirectory(id) / "objects/pack")));
   // If we die before this is durable: the rows come back, and the files stay absent.
   REPOTXN_RETURN_IF_ERROR(metadata_->Write(batch, storage::MetadataSync::kUnsynced));
   for (const std::string& name : unlinked) condemned_.Forget(id, name);

@@ -134,6 +134,27 @@ TEST_F(StoreDamageTest, DamagedPayloadDoesNotReplaceAGoodPack) {
               ::testing::ElementsAre(::testing::HasSubstr(Pack().text())));
 }
 
+TEST_F(StoreDamageTest, APackWithNoCopyLeftDoesNotStopCheckpoints) {
+  ASSERT_THAT(AddPack(), IsOk());
+  Kill();
+  ASSERT_THAT(world_.fs().Remove(Find(txn::layout::Payload(), "") / "0"), IsOk());
+  ASSERT_THAT(world_.fs().Remove(Pack()), IsOk());
+  ASSERT_THAT(world_.Open(options_), IsOk());
+  EXPECT_EQ(world_.store().recovery_report().damage.size(), 1U);
+  EXPECT_THAT(world_.store().Checkpoint(), IsOk());
+}
+
+TEST_F(StoreDamageTest, AFailedSyncInDirectoryWorkIsNotRetried) {
+  fault_.AddRule({.operation = FileOperation::kSyncDirectory,
+                  .path_prefix = "out",
+                  .status = storage::ErrnoStatus(EIO, "sync")});
+  world_.store().Unadopt(id_, "out/of/r.git").IgnoreError();
+  ASSERT_EQ(fault_.fault_count(), 1);
+  world_.store().RunBackgroundWork().IgnoreError();
+  EXPECT_FALSE(world_.store().Checkpoint().ok());
+  EXPECT_FALSE(world_.store().Health().ok());
+}
+
 TEST_F(StoreDamageTest, RecoveryRewritesARefThatMayBeInThePageCacheOnly) {
   ASSERT_THAT(Set("main", 2), IsOk());
   fault_.AddRule(
