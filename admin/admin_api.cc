@@ -1,5 +1,6 @@
 #include "admin/admin_api.h"
 
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -8,6 +9,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "admin/commit_reply.h"
 #include "admin/error_json.h"
 #include "admin/json_fields.h"
 #include "admin/routes.h"
@@ -28,6 +30,8 @@ struct RouteRule {
   bool needs_write;
   bool takes_body = false;
   std::vector<const char*> query = {};
+  // Set for a write that does not go through Commit().
+  std::optional<OnRepeat> on_repeat = std::nullopt;
 };
 
 const std::vector<RouteRule>& Rules() {
@@ -37,7 +41,7 @@ const std::vector<RouteRule>& Rules() {
       {"GET", "repositories/*", ShowRepository, false},
       {"DELETE", "repositories/*", DeleteRepository, true},
       {"GET", "deleted", ListDeletedRepositories, false},
-      {"POST", "purge", PurgeRepository, true, true},
+      {"POST", "purge", PurgeRepository, true, true, {}, OnRepeat::kReplay},
       {"POST", "undelete", UndeleteRepository, true, true},
       {"POST", "repositories/-/move", MoveRepository, true, true},
       {"POST", "repositories/-/fork", ForkRepository, true, true},
@@ -68,11 +72,11 @@ const std::vector<RouteRule>& Rules() {
       {"PUT", "repositories/-/keys", RepositoryKeys, true, true, {"key"}},
       {"DELETE", "repositories/-/keys", RepositoryKeys, true, false, {"key"}},
       {"GET", "repositories/-/housekeeping", ShowHousekeeping, false},
-      {"POST", "repositories/-/housekeeping", RunHousekeeping, true, true},
+      {"POST", "repositories/-/housekeeping", RunHousekeeping, true, true, {}, OnRepeat::kRunAgain},
       {"GET", "housekeeping", ShowAllHousekeeping, false, false, {"look"}},
-      {"POST", "housekeeping", ControlHousekeeping, true, true},
+      {"POST", "housekeeping", ControlHousekeeping, true, true, {}, OnRepeat::kRunAgain},
       {"GET", "scrub", ShowScrub, false, false, {"repository"}},
-      {"POST", "scrub", RunScrub, true, false, {"repository"}},
+      {"POST", "scrub", RunScrub, true, false, {"repository"}, OnRepeat::kRunAgain},
       {"GET", "transactions/*", OutcomeOfTransaction, true},
       {"GET", "requests", OutcomeOfRequest, true, false, {"id", "issued_at"}},
   };
@@ -158,7 +162,14 @@ absl::StatusOr<txn::RepositoryPath> NewPath(const std::string& text) {
 absl::StatusOr<RepositoryId> OpenOwner(const Matched& matched, txn::Transaction& transaction) {
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path,
                            txn::RepositoryPath::Parse(matched.owner));
-  return transaction.OpenRepository(path);
+  return OpenSame(matched, transaction, path);
+}
+
+absl::StatusOr<RepositoryId> OpenSame(const Matched& matched, txn::Transaction& transaction,
+                                      const txn::RepositoryPath& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction.OpenRepository(path));
+  if (matched.opened.try_emplace(path.text(), id).first->second == id) return id;
+  return absl::FailedPreconditionError(absl::StrCat("repository ", path.text(), " was replaced during the request"));
 }
 
 Reply AdminApi::Handle(const Call& call) const {
@@ -173,8 +184,11 @@ Reply AdminApi::Handle(const Call& call) const {
   }
   const absl::Status shape = CheckShape(*rule, call);
   if (!shape.ok()) return ErrorReply(shape);
-  absl::StatusOr<Reply> reply = rule->route({*store_, call, parts.owner, parts.item});
-  return reply.ok() ? *std::move(reply) : ErrorReply(reply.status());
+  const auto run = [&] {
+    absl::StatusOr<Reply> reply = rule->route({*store_, call, parts.owner, parts.item});
+    return reply.ok() ? *std::move(reply) : ErrorReply(reply.status());
+  };
+  return rule->on_repeat ? RunWithRequestId(*store_, call, *rule->on_repeat, run) : run();
 }
 
 bool AdminApi::NeedsWrite(const Call& call) {

@@ -1,11 +1,16 @@
 #include "admin/commit_reply.h"
 
+#include <optional>
+#include <string>
+
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "absl/types/optional.h"
+#include "admin/bounded_json.h"
 #include "admin/error_json.h"
 #include "admin/position.h"
 #include "locks/verdict.h"
+#include "txn/request_stamp.h"
 
 namespace repotxn::admin {
 namespace {
@@ -17,6 +22,47 @@ absl::Status WithConflict(absl::Status status, const absl::Status& previous) {
     status.SetPayload(locks::kConflictPayloadUrl, *payload);
   }
   return status;
+}
+
+// The call without the spacing and field order of its body. Stored fingerprints depend on this encoding.
+std::string CanonicalRequest(const Call& call) {
+  std::string text;
+  const auto add = [&text](const std::string& field) { absl::StrAppend(&text, field.size(), ":", field); };
+  add(call.method);
+  add(call.path);
+  constexpr size_t kBodyDepthMax = 16;
+  const absl::StatusOr<Json> body = ParseBoundedJson(call.body, kBodyDepthMax);
+  add(body.ok() ? nlohmann::json(*body).dump() : call.body);
+  for (const auto& [name, value] : call.query) {
+    add(name);
+    add(value);
+  }
+  return text;
+}
+
+// Store::Run under the call's request id. Nothing if a different call has committed under that id.
+std::optional<txn::CommitResult> RunCall(txn::Store& store, const Call& call,
+                                         absl::FunctionRef<absl::Status(txn::Transaction&)> body) {
+  txn::RunOptions options;
+  options.begin.request_id = call.request_id;
+  options.begin.deadline = call.deadline;
+  const auto attempt = [&](txn::Transaction& transaction) {
+    transaction.SetActor(call.actor, call.origin);
+    return WithConflict(body(transaction), transaction.previous_conflict());
+  };
+  if (call.request_id.empty()) return store.Run(options, attempt);
+  const std::string request = CanonicalRequest(call);
+  options.begin.transaction_id = txn::StampRequest(store.NewTransactionId(), call.request_id, request);
+  txn::CommitResult result = store.Run(options, attempt);
+  if (result.committed() && txn::IsStampOfOtherRequest(result.transaction_id, call.request_id, request)) return std::nullopt;
+  return result;
+}
+
+Reply KeyReusedReply() {
+  txn::CommitResult refused;
+  refused.status = absl::FailedPreconditionError(
+      "Idempotency-Key was already used for a different request: expected the same request or a new key");
+  return ResultReply(refused, 200);
 }
 
 }  // namespace
@@ -46,19 +92,27 @@ Reply ResultReply(const txn::CommitResult& result, int committed_status) {
 
 Reply Commit(txn::Store& store, const Call& call,
              absl::FunctionRef<absl::Status(txn::Transaction&)> body, int committed_status) {
-  txn::RunOptions options;
-  options.begin.request_id = call.request_id;
-  options.begin.deadline = call.deadline;
-  const txn::CommitResult result = store.Run(options, [&](txn::Transaction& transaction) {
-    transaction.SetActor(call.actor, call.origin);
-    return WithConflict(body(transaction), transaction.previous_conflict());
-  });
+  const std::optional<txn::CommitResult> ran = RunCall(store, call, body);
+  if (!ran) return KeyReusedReply();
+  const txn::CommitResult& result = *ran;
   Reply reply = ResultReply(result, committed_status);
   if (result.committed()) {
     // What changed nothing has seen something, too.
     const wal::Lsn seen = result.lsn > wal::Lsn::Zero() ? result.lsn : store.committed_lsn();
     reply.body["position"] = PositionText(store.incarnation(), seen);
   }
+  return reply;
+}
+
+Reply RunWithRequestId(txn::Store& store, const Call& call, OnRepeat on_repeat, absl::FunctionRef<Reply()> action) {
+  if (call.request_id.empty()) return action();
+  // A body that fails looks the id up without recording it.
+  const auto earlier = RunCall(store, call, [](txn::Transaction&) { return absl::CancelledError(); });
+  if (!earlier) return KeyReusedReply();
+  if (on_repeat == OnRepeat::kReplay && !absl::IsCancelled(earlier->status)) return ResultReply(*earlier, 200);
+  Reply reply = action();
+  // The work is done, so the reply is true whether or not the id can be recorded.
+  if (reply.ok()) RunCall(store, call, [](txn::Transaction&) { return absl::OkStatus(); });
   return reply;
 }
 

@@ -6,7 +6,8 @@
 //   unknown        202 when only the wait ended, 503 when a sync failed or the store stops;
 //                  {"error", "outcome", "transaction_id", "ask"}: where to ask for the outcome
 //
-// A second call with the same request id finds the first, changes nothing, and gets its answer.
+// A second call with the same request id finds the first, changes nothing, and gets its answer. If its method, path,
+// query or body differs, it is refused with 409.
 //
 // Thread-safe.
 #ifndef REPOTXN_ADMIN_COMMIT_REPLY_H_
@@ -24,6 +25,12 @@ namespace repotxn::admin {
 
 Reply Commit(txn::Store& store, const Call& call, absl::FunctionRef<absl::Status(txn::Transaction&)> body,
              int committed_status = 200);
+
+enum class OnRepeat : bool { kRunAgain, kReplay };
+
+// For a write that cannot go through Commit(). Runs `action` unless the request id belongs to a different call, and
+// records the id after a success. The two are not atomic: a concurrent call, or one after a crash in between, runs too.
+Reply RunWithRequestId(txn::Store& store, const Call& call, OnRepeat on_repeat, absl::FunctionRef<Reply()> action);
 
 // The answer that a result gets.
 Reply ResultReply(const txn::CommitResult& result, int committed_status);

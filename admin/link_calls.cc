@@ -44,7 +44,7 @@ absl::StatusOr<Reply> LinkAlternate(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, txn::RepositoryPath::Parse(text));
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId member, OpenOwner(matched, transaction));
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, transaction.OpenRepository(path));
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, OpenSame(matched, transaction, path));
     return transaction.LinkAlternate(member, pool);
   };
   return Commit(matched.store, matched.call, body, 201);
@@ -56,7 +56,7 @@ absl::StatusOr<Reply> UnlinkAlternate(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, txn::RepositoryPath::Parse(text));
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId member, OpenOwner(matched, transaction));
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, transaction.OpenRepository(path));
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, OpenSame(matched, transaction, path));
     return transaction.UnlinkAlternate(member, pool);
   };
   return Commit(matched.store, matched.call, body);

@@ -40,7 +40,9 @@ void AddRowAt(const Matched& matched, const txn::RepositoryPath& path, Reply& re
     return transaction->Describe(id);
   };
   const absl::StatusOr<txn::RepositoryInfo> row = read();
-  if (row.ok()) AddRow(*row, reply.body);
+  // A newer row may be that of another repository, which has taken the path since.
+  const auto lsn = reply.body["lsn"].get<uint64_t>();
+  if (row.ok() && (lsn == 0 || row->version.value() <= lsn)) AddRow(*row, reply.body);
 }
 
 absl::StatusOr<Reply> ListRepositories(const Matched& matched) {
@@ -105,7 +107,7 @@ absl::StatusOr<Reply> DeleteRepository(const Matched& matched) {
   // Empty until the body ran: a call that finds its request committed tells no id.
   std::string id_text;
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction.OpenRepository(path));
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenSame(matched, transaction, path));
     id_text = id.ToHex();
     return transaction.DeleteRepository(id);
   };

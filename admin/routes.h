@@ -4,6 +4,7 @@
 #ifndef REPOTXN_ADMIN_ROUTES_H_
 #define REPOTXN_ADMIN_ROUTES_H_
 
+#include <map>
 #include <string>
 
 #include "absl/status/status.h"
@@ -22,6 +23,8 @@ struct Matched {
   const Call& call;
   std::string owner;  // repository path or partition in front of "/-/"
   std::string item;   // what is named behind the resource; may be empty
+  // What each path named when OpenSame() first opened it.
+  mutable std::map<std::string, RepositoryId> opened = {};
 };
 
 using Route = absl::StatusOr<Reply> (*)(const Matched& matched);
@@ -80,7 +83,10 @@ std::string QueryOr(const Call& call, const std::string& name, const std::string
 absl::StatusOr<int> LimitOf(const Call& call);
 // Path of a repository that is to be made: "api" and what is below it belong to this interface.
 absl::StatusOr<txn::RepositoryPath> NewPath(const std::string& text);
-// Opens matched.owner.
+// Opens `path`. kFailedPrecondition if an earlier attempt of the call found another repository there.
+absl::StatusOr<RepositoryId> OpenSame(const Matched& matched, txn::Transaction& transaction,
+                                      const txn::RepositoryPath& path);
+// The same for matched.owner.
 absl::StatusOr<RepositoryId> OpenOwner(const Matched& matched, txn::Transaction& transaction);
 // Adds the row of a repository, as the interface shows it everywhere, to `body`.
 void AddRow(const txn::RepositoryInfo& row, Json& body);
