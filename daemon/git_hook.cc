@@ -4,12 +4,14 @@
 #include <array>
 #include <fstream>
 #include <memory>
+#include <system_error>
 #include <thread>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "storage/child_process.h"
+#include "storage/errno_status.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
@@ -69,6 +71,18 @@ absl::StatusOr<storage::ExitStatus> Relay(storage::ChildProcess& child, int fd, 
   }
 }
 
+// The hook's file was just written. A child that another thread started meanwhile holds the
+// descriptor until its own exec completes, and until then the kernel refuses to run the file.
+absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartHook(const storage::ChildOptions& options) {
+  constexpr int kAttemptsMax = 200;
+  for (int attempt = 1;; ++attempt) {
+    auto child = storage::ChildProcess::Start(options);
+    const bool is_busy = storage::ErrnoOf(child.status()) == static_cast<int>(std::errc::text_file_busy);
+    if (!is_busy || attempt == kAttemptsMax) return child;
+    absl::SleepFor(absl::Milliseconds(5));
+  }
+}
+
 }  // namespace
 
 std::vector<std::string> HookEnvironment(const HookPlace& place) {
@@ -113,8 +127,7 @@ absl::StatusOr<bool> RunHook(const HookPlace& place, absl::string_view name,
   options.stdin_stream = storage::ChildStream::NewPipe();
   options.stdout_stream = storage::ChildStream::To(pipe.writer.get());
   options.stderr_stream = storage::ChildStream::To(pipe.writer.get());
-  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<storage::ChildProcess> child,
-                           storage::ChildProcess::Start(options));
+  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<storage::ChildProcess> child, StartHook(options));
   pipe.writer.Reset();
 
   // A hook may write before it reads, so its input must not hold up its output. One that does not

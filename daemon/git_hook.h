@@ -1,7 +1,7 @@
 // Runs a repository's own hooks for one push.
 //
 // `pre-receive` and `update` run in the staging directory completed with refs, where the objects of
-// the push lie in quarantine; `post-receive` runs after the commit in a read snapshot. Whatever they
+// the push lie in quarantine; `post-receive` runs after the commit in a private copy. Whatever they
 // write there reaches no repository. Their output goes to the client as it comes, a line at most
 // 1,000 bytes a frame. They get exactly the environment of HookEnvironment(), a process group of
 // their own and no descriptor but the standard three: not the store's LOCK, because what a hook

@@ -8,6 +8,7 @@
 #include "objects/error_detail.h"
 #include "objects/git_child.h"
 #include "refs/ref_name.h"
+#include "storage/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -50,7 +51,7 @@ absl::Status PushSession::Prepare() {
   begin.deadline = context_.deadline;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, context_.store->Begin(begin));
   absl::StatusOr<RepositoryId> id = txn->OpenRepository(context_.path);
-  is_existing_ = id.ok();
+  if (id.ok()) existing_ = *id;
   if (!id.ok()) {
     if (!absl::IsNotFound(id.status()) || !context_.options->create_on_push) return id.status();
     judge_.JudgeWithoutRepository(&settled_);
@@ -142,6 +143,9 @@ PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out) {
 
 absl::StatusOr<RepositoryId> PushSession::OpenOrCreate(txn::Transaction& txn) const {
   absl::StatusOr<RepositoryId> id = txn.OpenRepository(context_.path);
+  if (existing_ && (id.ok() ? *id != *existing_ : absl::IsNotFound(id.status()))) {
+    return absl::FailedPreconditionError("the repository was deleted or moved during the push");
+  }
   if (id.ok() || !absl::IsNotFound(id.status()) || !context_.options->create_on_push) return id;
   txn::CreateOptions create;
   create.format = request_.capabilities.object_format;
@@ -260,15 +264,29 @@ bool PushSession::RunOneHook(const HookPlace& place, const char* name,
   return false;
 }
 
-void PushSession::RunHooksBefore(BandWriter& out) {
-  // A push of deletions only has no objects, but its hooks still need a directory of their own.
-  if (staging_ == nullptr) {
-    absl::StatusOr<std::shared_ptr<txn::ObjectStaging>> staging = context_.store->StageObjects(
-        transaction_id_, context_.path, request_.capabilities.object_format);
-    if (!staging.ok()) return settled_.RefuseAll(staging.status().message());
-    staging_ = *std::move(staging);
+absl::StatusOr<txn::RepositoryPath> PushSession::CurrentPath(const RepositoryId& id) const {
+  txn::BeginOptions begin;
+  begin.access = txn::Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(const auto reader, context_.store->Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, reader->Describe(id));
+  return txn::RepositoryPath::Parse(info.path);
+}
+
+absl::Status PushSession::MakeHookDirectory(const RepositoryId& id, const txn::RepositoryPath& path,
+                                            std::shared_ptr<txn::ObjectStaging>* staging) const {
+  if (*staging == nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        *staging, context_.store->StageObjects(transaction_id_, path, request_.capabilities.object_format));
   }
-  const absl::Status status = staging_->CompleteWithRefs();
+  // The staging was found by path; the hooks of another repository must not see this push.
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath current, CurrentPath(id));
+  if (current != path) return absl::FailedPreconditionError("the repository was moved during the push");
+  return (*staging)->CompleteWithRefs();
+}
+
+void PushSession::RunHooksBefore(BandWriter& out) {
+  REPOTXN_DCHECK(existing_.has_value());
+  const absl::Status status = MakeHookDirectory(*existing_, context_.path, &staging_);
   if (!status.ok()) return settled_.RefuseAll(status.message());
   const HookPlace place = PlaceAt(staging_->absolute_path(), /*is_quarantine=*/true);
   if (hooks_.has_pre_receive() &&
@@ -290,15 +308,16 @@ void PushSession::RunHooksBefore(BandWriter& out) {
 }
 
 void PushSession::RunPostReceive(BandWriter& out) const {
-  absl::StatusOr<std::shared_ptr<const txn::SnapshotDirectory>> snapshot =
-      context_.store->ReadSnapshot(context_.path);
-  if (!snapshot.ok()) {
+  std::shared_ptr<txn::ObjectStaging> directory;
+  const absl::StatusOr<txn::RepositoryPath> path = CurrentPath(repository_);
+  const absl::Status made = path.ok() ? MakeHookDirectory(repository_, *path, &directory) : path.status();
+  if (!made.ok()) {
     storage::LogWarning(absl::StrCat("no snapshot for hook post-receive of transaction ",
-                                     transaction_id_.ToHex()));
+                                     transaction_id_.ToHex(), ": ", made.message()));
     return;
   }
   // The push is done; what the hook answers changes nothing.
-  RunOneHook(PlaceAt((*snapshot)->absolute_path(), /*is_quarantine=*/false), "post-receive", {},
+  RunOneHook(PlaceAt(directory->absolute_path(), /*is_quarantine=*/false), "post-receive", {},
              HookInput(attempt_), out);
 }
 

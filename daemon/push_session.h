@@ -52,6 +52,10 @@ class PushSession {
   void FailUnpack(const absl::Status& status, PushReport* report) const;
 
   absl::Status IndexPack(const txn::ByteSource& pack);
+  absl::StatusOr<txn::RepositoryPath> CurrentPath(const RepositoryId& id) const;
+  // Makes `*staging`, which is created if null, a private copy of repository `id` at `path`.
+  absl::Status MakeHookDirectory(const RepositoryId& id, const txn::RepositoryPath& path,
+                                 std::shared_ptr<txn::ObjectStaging>* staging) const;
   void RunHooksBefore(BandWriter& out);
   // Runs `hooks/<name>`; an error counts as refusal, and the client is told.
   bool RunOneHook(const HookPlace& place, const char* name,
@@ -78,7 +82,7 @@ class PushSession {
   const TransactionId transaction_id_;
 
   // What step 1 found.
-  bool is_existing_ = false;
+  std::optional<RepositoryId> existing_;  // the push commits to no other
   bool may_be_empty_ = true;  // no branch and no HEAD target
   HookSet hooks_;
   PushPolicy policy_;

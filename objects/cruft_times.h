@@ -1,4 +1,4 @@
-// The file beside a cruft pack that says since when each of its objects is unreachable, or rather: when it was added last.
+// The file beside a cruft pack that says since when each of its objects is unreachable.
 //
 // Format (gitformat-pack, "pack-*.mtimes files have the format"), all numbers big endian
 //   4 bytes   "MTME"

@@ -43,18 +43,18 @@ struct OldPack {
 };
 
 absl::StatusOr<OldPack> OpenOldPack(storage::FileSystem& fs, const StorePath& packs, const std::string& name,
-                                    ObjectFormat format) {
+                                    ObjectFormat format, std::optional<absl::Time> now) {
   OldPack pack;
   REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, packs, name, ".idx"));
   pack.name = name;
   REPOTXN_ASSIGN_OR_RETURN(pack.index, PackIndex::Open(fs, packs / absl::StrCat(name, ".idx"), format));
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(packs / absl::StrCat(name, ".pack")));
-  pack.time = SecondsOf(info.modified);
+  pack.time = SecondsOf(now.value_or(info.modified));
   const auto times = storage::ReadFile(fs, packs / absl::StrCat(name, ".mtimes"), kTimesBytesMax);
   if (absl::IsNotFound(times.status())) return pack;
   REPOTXN_RETURN_IF_ERROR(times.status());
   auto parsed = ParseCruftTimes(*times, pack.index->count(), format);
-  // Derived: without them its objects are as old as the pack.
+  // Derived: without them it counts as an ordinary pack.
   if (parsed.ok()) pack.times = *std::move(parsed);
   return pack;
 }
@@ -116,7 +116,7 @@ class Repacking {
   absl::StatusOr<RepackedObjects> Run() {
     REPOTXN_ASSIGN_OR_RETURN(snapshot_, fs_.AbsolutePath(request_.snapshot));
     for (const std::string& name : request_.packs) {
-      REPOTXN_ASSIGN_OR_RETURN(OldPack pack, OpenOldPack(fs_, request_.objects / "pack", name, options_.format));
+      REPOTXN_ASSIGN_OR_RETURN(OldPack pack, OpenOldPack(fs_, request_.objects / "pack", name, options_.format, request_.now));
       packs_.push_back(std::move(pack));
     }
     REPOTXN_ASSIGN_OR_RETURN(own_, CollectOwn(packs_));

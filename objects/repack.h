@@ -5,7 +5,7 @@
 //   1  `git rev-list --objects` walks from the tips. What it meets among the repository's own objects, and is in no alternate,
 //      is *reachable*. A tip that an alternate has needs no walk: closure holds there, unless history is cut in it.
 //   2  The other own objects are *unreachable*; what an alternate has too is given up (*borrowed*). Each has a time: that of
-//      the youngest pack that holds it, by the pack's modification time, which is its entry's commit time, or of a cruft
+//      the youngest pack that holds it, by RepackRequest::now, or of a cruft
 //      pack by its list of times (objects/cruft_times.h). Of what is not reached only that is given up which would expire here,
 //      since nothing keeps it in the alternate; to tell, all tips are walked.
 //   3  Those with a time before the cut-off *expire*, unless one that does not names them, directly or not: a second walk, from all
@@ -24,6 +24,7 @@
 #define REPOTXN_OBJECTS_REPACK_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -50,6 +51,9 @@ struct RepackRequest {
   bool is_chain_shallow = false;
   // Unreachable objects with a time before it expire; InfinitePast: none.
   absl::Time expire_before = absl::InfinitePast();
+  // The time of the objects outside cruft packs, which may have been reachable until `tips` were read. Unset: the
+  // modification time of their pack, as in stock Git.
+  std::optional<absl::Time> now = std::nullopt;
 };
 
 struct RepackedObjects {

@@ -17,6 +17,7 @@
 #include "storage/status_macros.h"
 #include "txn/adoption_survey.h"
 #include "txn/layout.h"
+#include "txn/release.h"
 #include "txn/staged_changes.h"
 #include "txn/store.h"
 #include "txn/store_core.h"
@@ -187,6 +188,7 @@ absl::Status Store::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOp
   std::map<StorePath, RepositoryId> ids;
   const auto body = [&](Transaction& txn) -> absl::Status {
     ids.clear();
+    for (const Adoptee* adoptee : group) txn.changes_->adopted_directories.insert(adoptee->survey.source);
     for (Adoptee* adoptee : group) {
       const Survey& survey = adoptee->survey;
       REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(survey.source));
@@ -338,21 +340,19 @@ absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptTree(absl::string_view r
 absl::Status Store::Unadopt(const RepositoryId& id, absl::string_view target) {
   REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, BelowRoot(*core_->file_system(), target));
   REPOTXN_RETURN_IF_ERROR(CheckAdoptable(directory.text()));
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_taken, storage::Exists(*core_->file_system(), directory));
-  if (is_taken) return absl::AlreadyExistsError("something stands at the target");
-  const CommitResult removed = Run({}, [&](Transaction& txn) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, core_->RowOf(id, txn.snapshot_lsn()));
-    if (!row) return absl::NotFoundError("repository does not exist");
-    if (row->is_removed()) return absl::OkStatus();  // by an earlier call
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> lenders, txn.Alternates(id));
-    if (!lenders.empty()) return absl::FailedPreconditionError("repository borrows objects");
-    return txn.DeleteRepository(id);
+  bool is_deleted = false;
+  const CommitResult result = Run({}, [&](Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(is_deleted, PrepareRelease(txn, txn.changes_.get(), id, directory));
+    return is_deleted ? absl::OkStatus() : StageRelease(txn, txn.changes_.get(), id, directory);
   });
-  if (!removed.committed()) return removed.status;
-  // Everything that was committed is in the directory before it goes.
-  REPOTXN_RETURN_IF_ERROR(core_->Checkpoint());
-  REPOTXN_RETURN_IF_ERROR(core_->Unadopt(id, directory.text()));
-  return core_->Checkpoint();
+  if (absl::IsAborted(result.status)) return absl::UnavailableError("repository is being written: nothing was changed");
+  if (!result.committed()) return result.status;
+  if (is_deleted) REPOTXN_RETURN_IF_ERROR(core_->Unadopt(id, directory.text()));
+  const absl::Status checkpointed = core_->Checkpoint();
+  // The entry is durable, so recovery repeats the move if the checkpoint did not make it durable.
+  if (storage::Exists(*core_->file_system(), directory).value_or(checkpointed.ok())) return absl::OkStatus();
+  return absl::UnknownError(
+      absl::StrCat("repository has left the store, and its directory has yet to be moved: ", checkpointed.message()));
 }
 
 absl::Status StoreCore::Unadopt(const RepositoryId& id, absl::string_view target) {

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "objects/config_rules.h"
 #include "objects/error_detail.h"
 #include "objects/git_child.h"
 #include "refs/ref_name.h"
@@ -79,7 +80,10 @@ class Planner {
                                     objects::ErrorDetail(settings.status(), "line")));
       return;
     }
+    const size_t refused = plan_.refusals.size();
     for (const objects::ConfigSetting& setting : *settings) JudgeSetting(setting);
+    const absl::Status usable = objects::CheckConfigIsUsable(listing_.config, plan_.format);
+    if (!usable.ok() && plan_.refusals.size() == refused) Refuse("config", std::string(usable.message()));
   }
   void JudgeSetting(const objects::ConfigSetting& setting) {
     absl::string_view extension = setting.name;
@@ -126,6 +130,7 @@ class Planner {
     }
     if (path == "info/grafts" && entry.size > 0) return Refuse(path, "grafts");
     if (path == "objects/info/http-alternates") return Refuse(path, "borrows over HTTP");
+    if (path == "commondir" || path == ".git") return Refuse(path, "sends Git to another directory");
     if (path == "reftable") return Refuse(path, "refs are no files");
     if (absl::StartsWith(path, "worktrees/")) return Refuse(path, "linked work tree");
     if (absl::StartsWith(path, "objects/")) JudgeObjectFile(entry);

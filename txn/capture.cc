@@ -76,7 +76,7 @@ class Differ {
     }
     if (old != nullptr && IsUntouched(*old, item)) return;
     if (IsScratch(path)) return;
-    // The same inode, still shared with the live repository. Shared with nobody it is a number used again.
+    // The same inode, and a child has given it another name.
     if (old != nullptr && old->inode == item.inode && item.link_count > 1) {
       return Report(ForeignKind::kWrittenInPlace, path);
     }

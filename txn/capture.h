@@ -40,12 +40,11 @@ enum class ForeignKind : uint8_t {
   kReflog,          // a store keeps no reflogs
   kObjectFile,      // below objects/ and neither a loose object nor a pack with its index: keep files, graphs, temporaries
   kAlternates,      // objects/info/alternates was changed
-  kWrittenInPlace,  // a hard link to the live file was written instead of replaced: the live repository has changed too,
-                    // and the operator has to look at it
+  kWrittenInPlace,  // a file was changed in place and has another hard link, through which it can still change
   kKindChanged,     // a file where a directory was, or the other way round
   kReservedPath,    // a name that no file of a repository may have, or that snapshots leave out
   kUnreadableRef,   // a file below refs/, packed-refs, or HEAD that holds no value, or has no ref's name; HEAD removed
-  kConfiguration,   // a configuration file that is malformed or includes another one
+  kConfiguration,   // a configuration file that Git could not use, or that includes another one
   kTooLarge,        // a file that is larger than a transaction may write
 };
 // "symlink", "lock file", ...

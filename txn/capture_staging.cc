@@ -12,21 +12,20 @@
 #include <algorithm>
 #include <map>
 #include <optional>
-#include <set>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "refs/ref_reader.h"
 #include "storage/status_macros.h"
 #include "txn/capture.h"
 #include "txn/captured_objects.h"
+#include "txn/file_rules.h"
+#include "txn/shallow_rules.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
 #include "txn/transaction.h"
 #include "txn/transaction_internal.h"
-#include "txn/visible_objects.h"
 #include "txn/write_directories.h"
 
 namespace repotxn::txn {
@@ -48,10 +47,7 @@ bool HasStagedChanges(const StagedRepository& repository) {
          repository.alternates.has_value();
 }
 
-bool IsConfiguration(absl::string_view path) {
-  const absl::string_view name = path.substr(path.rfind('/') + 1);  // npos + 1 is 0
-  return path == "config" || name == "config.worktree";
-}
+bool IsConfiguration(absl::string_view path) { return path == "config" || path == "config.worktree"; }
 
 // Compares the refs that may have changed, by value.
 class RefComparison {
@@ -127,7 +123,7 @@ absl::Status ReadPutFiles(storage::FileSystem& fs, FoundChanges* found,
     }
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, found->part->path.Child(path));
     REPOTXN_ASSIGN_OR_RETURN(std::string content, storage::ReadFile(fs, file, kFileBytesMax));
-    if (IsConfiguration(path) && !objects::CheckRepositoryConfig(content).ok()) {
+    if (IsConfiguration(path) && !CheckFileWrite(path, content, item.mode, found->part->format).ok()) {
       foreign->push_back({found->part->id, ForeignKind::kConfiguration, path});
     }
     found->put.emplace(path, FileValue{std::move(content), item.mode & 0777});
@@ -178,10 +174,6 @@ absl::Status CompareValues(storage::FileSystem& fs, wal::Lsn at, FoundChanges* f
   return absl::OkStatus();
 }
 
-std::set<std::string> LinesOf(const std::string& text) {
-  return absl::StrSplit(text, '\n', absl::SkipEmpty());
-}
-
 // Step 4 for one repository.
 class Stager {
  public:
@@ -192,10 +184,11 @@ class Stager {
 
   absl::Status Stage() {
     REPOTXN_RETURN_IF_ERROR(StageObjects());
-    REPOTXN_RETURN_IF_ERROR(CheckDeepened());
     REPOTXN_RETURN_IF_ERROR(StageRefs(true));
     REPOTXN_RETURN_IF_ERROR(StageRefs(false));
-    return StageFiles();
+    REPOTXN_RETURN_IF_ERROR(StageFiles());
+    StagedRepository& repository = staged_->repositories.at(id_);
+    return repository.objects == nullptr ? absl::OkStatus() : CheckShallowPack(staged_, &repository);
   }
 
  private:
@@ -222,31 +215,6 @@ class Stager {
         StageNewObjects(&fs(), found_->part->path, repository.format(), objects,
                         directories_.Command(id_, {}), staging.get()));
     if (staging->has_pack()) repository.objects = std::move(staging);
-    return absl::OkStatus();
-  }
-
-  // A commit that is cut off no longer names its parents again: they must be there.
-  absl::Status CheckDeepened() {
-    const StagedRepository& repository = staged_->repositories.at(id_);
-    if (repository.live == nullptr) return absl::OkStatus();
-    const bool is_removed = std::count(found_->changes.removed_files.begin(),
-                                       found_->changes.removed_files.end(), "shallow") > 0;
-    if (found_->put.count("shallow") == 0 && !is_removed) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const FileState before,
-                             repository.live->ReadFile("shallow", staged_->snapshot_lsn));
-    if (before.content == nullptr) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const std::string after, Shallow());
-    const std::set<std::string> kept = LinesOf(after);
-    REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(staged_, repository));
-    for (const std::string& line : LinesOf(*before.content)) {
-      if (kept.count(line) > 0) continue;
-      REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, ObjectId::FromHex(line, repository.format()));
-      REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> parents, objects->CommitParents(commit));
-      for (const ObjectId& parent : parents) {
-        REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(parent));
-        if (!exists) return absl::FailedPreconditionError("parent of a commit that was shallow is missing");
-      }
-    }
     return absl::OkStatus();
   }
 

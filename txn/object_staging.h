@@ -4,7 +4,8 @@
 //                        process, else by one `git index-pack` in the object snapshot
 //   MakeDirectory()      only for a Git child that reads: makes the object snapshot, a directory below staging/ whose objects/
 //                        borrows the live repository's; the new objects are visible there
-//   CompleteWithRefs()   only when a hook has to run: that, filled up to a whole snapshot with refs at the newest LSN
+//   CompleteWithRefs()   only when a hook has to run: that, filled up to a whole snapshot with refs at the newest LSN.
+//                        Every file in it, the new pack included, is then a private copy; changes to them are discarded
 //   Seal()               links .pack, .idx, .rev into payload/<transaction id>/ and syncs those that are too large for the log
 //                        entry, before any critical section
 //

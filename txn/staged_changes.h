@@ -37,6 +37,8 @@ struct StagedRepository {
   refs::RefStaging refs;
   // Names whose staged value is present or absent, for the D/F rule over the transaction's own view.
   std::set<std::string> present, absent;
+  // Objects that refs pointed to at the snapshot, before this transaction changed them.
+  std::vector<ObjectId> dropped_tips;
   std::map<std::string, FileState> files;
   std::shared_ptr<StagedObjects> objects;
   // Operations on the repository as a whole, in the order of their calls.
@@ -121,6 +123,10 @@ struct StagedChanges {
   std::map<std::string, std::optional<PathRow>> paths;
   std::set<std::string> groups;          // to be ensured
   std::set<std::string> removed_groups;
+  // Directories that the entry moves away, so their places count as free.
+  std::set<storage::StorePath> adopted_directories;
+  // The time of the entry, if an operation has to name it; otherwise it is taken at commit.
+  std::optional<absl::Time> created_at;
   // Key space: partition and key; nullopt: deleted.
   std::map<std::pair<wal::PartitionId, std::string>, std::optional<std::string>> keys;
   std::string actor, origin;

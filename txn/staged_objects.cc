@@ -16,6 +16,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/layout.h"
+#include "txn/private_files.h"
 
 namespace repotxn::txn {
 namespace {
@@ -81,6 +82,7 @@ StagedObjects::~StagedObjects() {
   if (!directory_.IsRoot()) {
     IgnoreBecause(storage::RemoveTree(*context_.fs, directory_), "staging/ is wiped at open");
   }
+  if (hook_directory_) IgnoreBecause(storage::RemoveTree(*context_.fs, *hook_directory_), "staging/ is wiped at open");
   if (context_.registry != nullptr) context_.registry->LeaveDirectory(kept_);
 }
 
@@ -95,7 +97,7 @@ absl::Status StagedObjects::IndexPack(const ByteSource& source, const IndexPackO
   if (context_.small_pack_bytes_max > 0) {
     REPOTXN_ASSIGN_OR_RETURN(head, ReadUpTo(source, context_.small_pack_bytes_max + 1));
     REPOTXN_ASSIGN_OR_RETURN(const bool is_indexed, IndexHere(head, options));
-    if (is_indexed) return absl::OkStatus();
+    if (is_indexed) return CopyPackForHooks();
   }
   REPOTXN_RETURN_IF_ERROR(MakeDirectory());
   objects::PackIndexer::Options indexer;
@@ -110,10 +112,16 @@ absl::Status StagedObjects::IndexPack(const ByteSource& source, const IndexPackO
     given += n;
     return n;
   };
+  REPOTXN_ASSIGN_OR_RETURN(const std::string git_directory, context_.fs->AbsolutePath(directory_));
   REPOTXN_ASSIGN_OR_RETURN(const objects::PackIndexer::Result result,
-                           objects::PackIndexer(indexer).Index(absolute_path_, format_, whole));
+                           objects::PackIndexer(indexer).Index(git_directory, format_, whole));
   if (!result.is_empty) pack_name_ = result.pack_name;
-  return absl::OkStatus();
+  return CopyPackForHooks();
+}
+
+absl::Status StagedObjects::CopyPackForHooks() {
+  if (!hook_directory_) return absl::OkStatus();
+  return CopyTree(*context_.fs, directory_ / "objects/pack", *hook_directory_ / "objects/pack");
 }
 
 absl::StatusOr<bool> StagedObjects::IndexHere(absl::string_view pack, const IndexPackOptions& options) {
@@ -155,8 +163,19 @@ absl::Status StagedObjects::StageIndexedPack(absl::string_view name, absl::strin
 
 absl::Status StagedObjects::CompleteWithRefs() {
   REPOTXN_RETURN_IF_ERROR(MakeDirectory());
+  storage::FileSystem& fs = *context_.fs;
+  if (!hook_directory_) {
+    // The staged pack becomes a live file by hard link, so a hook must not reach it. The original
+    // moves, because callers may hold absolute_path() already.
+    const storage::StorePath moved = layout::Staging() / absl::StrCat(directory_.Name(), "-original");
+    REPOTXN_RETURN_IF_ERROR(fs.Rename(directory_, moved));
+    hook_directory_ = std::exchange(directory_, moved);
+    lookup_ = nullptr;
+  }
+  REPOTXN_RETURN_IF_ERROR(CopyTree(fs, directory_, *hook_directory_));
   if (live_ == nullptr) return absl::OkStatus();
-  return context_.snapshots->LinkInto(live_.get(), directory_).status();
+  REPOTXN_RETURN_IF_ERROR(context_.snapshots->LinkInto(live_.get(), *hook_directory_).status());
+  return BreakHardLinks(fs, *hook_directory_);
 }
 
 absl::Status StagedObjects::Seal() {

@@ -74,6 +74,7 @@ class StagedObjects final : public ObjectStaging {
 
   // The directory, an object snapshot (objects/quarantine.h) once it is made.
   const storage::StorePath& directory() const { return directory_; }
+  bool is_directory_made() const { return is_directory_made_; }
   // Stages the pack `name` ("pack-…"), which somebody wrote to objects/pack of the directory and knows to be sound; with its
   // times, when it is a cruft pack.
   void UsePack(std::string name, bool is_cruft = false) {
@@ -100,6 +101,7 @@ class StagedObjects final : public ObjectStaging {
   wal::AddPack AddPackTo(const RepositoryId& repository) const;
 
  private:
+  absl::Status CopyPackForHooks();
   // Indexes `pack` here, without a child; false: it is for the child to judge.
   absl::StatusOr<bool> IndexHere(absl::string_view pack, const IndexPackOptions& options);
 
@@ -114,6 +116,8 @@ class StagedObjects final : public ObjectStaging {
   wal::Lsn links_checked_;
   std::vector<RepositoryId> links_from_;
   storage::StorePath directory_;
+  // The copy that CompleteWithRefs() makes; absolute_path_ names it from then on.
+  std::optional<storage::StorePath> hook_directory_;
   std::string absolute_path_;
   bool is_directory_made_ = false;
   std::string pack_name_;

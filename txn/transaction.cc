@@ -10,9 +10,12 @@
 #include "objects/repository_skeleton.h"
 #include "refs/directory_file_rule.h"
 #include "storage/status_macros.h"
+#include "txn/file_rules.h"
+#include "txn/grace_period.h"
 #include "txn/layout.h"
 #include "txn/link_graph.h"
 #include "txn/live_objects.h"
+#include "txn/shallow_rules.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
 #include "txn/transaction_internal.h"
@@ -144,6 +147,8 @@ absl::Status StageWithParents(StagedChanges* changes, StagedRepository* reposito
     }
     if (found.kind == FileState::Kind::kAbsent) missing.push_back(std::move(parent));
   }
+  for (const std::string& parent : missing) REPOTXN_RETURN_IF_ERROR(CheckDirectoryCreation(parent));
+  if (state.kind == FileState::Kind::kDirectory) REPOTXN_RETURN_IF_ERROR(CheckDirectoryCreation(path));
   const auto stage = [repository](const std::string& at, const FileState& next) {
     const auto [staged, is_first] = repository->files.try_emplace(at, next);
     if (!is_first) staged->second = next.After(staged->second);
@@ -237,8 +242,10 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
   if (update.value.is_object() && update.value.oid().format() != repository->format()) {
     return absl::InvalidArgumentError("object id of another object format");
   }
+  ObjectId old_tip;
   const auto lookup = [&](const refs::RefName& name) {
     auto value = ReadSnapshotRef(changes_.get(), *repository, name);
+    if (value.ok() && value->is_object()) old_tip = value->oid();
     // A damaged file holds no value: writing the ref is what repairs it.
     return absl::IsDataLoss(value.status()) ? refs::RefValue::Absent() : value;
   };
@@ -273,6 +280,7 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     }
   }
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefName written, repository->refs.Stage(checked, lookup));
+  if (!old_tip.empty()) repository->dropped_tips.push_back(old_tip);
   const bool is_absent = repository->refs.Staged(written)->is_absent();
   if (repository->present.erase(written.text()) > 0 && is_absent) {
     if (const auto before = lookup(written); before.ok() && before->is_absent()) {
@@ -309,6 +317,8 @@ absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path
   if (before.kind == FileState::Kind::kDirectory) {
     return absl::FailedPreconditionError("path is a directory");
   }
+  REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, repository->format()));
+  if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(changes_.get(), repository, value.content));
   return StageWithParents(changes_.get(), repository, text,
                           FileState{FileState::Kind::kFile, value.mode,
                                     std::make_shared<const std::string>(std::move(value.content))});
@@ -322,6 +332,8 @@ absl::Status Transaction::RemoveFile(const RepositoryId& id, absl::string_view p
   const std::string text(path.data(), path.size());
   REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
   if (before.kind != FileState::Kind::kFile) return absl::NotFoundError("file does not exist");
+  REPOTXN_RETURN_IF_ERROR(CheckFileRemoval(path, repository->format()));
+  if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(changes_.get(), repository, ""));
   repository->files[text] = FileState{};
   return absl::OkStatus();
 }
@@ -425,8 +437,14 @@ absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<Object
     return absl::FailedPreconditionError("repository has a staged pack already");
   }
   REPOTXN_RETURN_IF_ERROR(staged->Seal());
-  repository->objects = std::move(staged);
-  return absl::OkStatus();
+  auto previous = std::exchange(repository->objects, std::move(staged));
+  const size_t needed = repository->needed_objects.size();
+  absl::Status checked = CheckShallowPack(changes_.get(), repository);
+  if (!checked.ok()) {
+    repository->objects = std::move(previous);
+    repository->needed_objects.resize(needed);
+  }
+  return checked;
 }
 
 void Transaction::SetActor(absl::string_view actor, absl::string_view origin) {
@@ -475,6 +493,7 @@ CommitResult Transaction::Commit() {
   const ActiveCall call(changes_.get());
   result.status = call.CheckOpen();
   if (!result.status.ok()) return result;
+  RenewDroppedTips(changes_.get());
   result = changes_->core->CommitChanges(changes_.get());
   changes_->core->End(changes_.get(), result.outcome == CommitOutcome::kUnknown);
   return result;

@@ -90,8 +90,11 @@ struct PackMerge {
 };
 
 struct RepackOptions {
-  // Unreachable objects that were added before are removed, unless one that stays names them. InfinitePast: none.
+  // Objects that a repack, this one included, first found unreachable before this time are removed, unless one that stays
+  // names them. InfinitePast: none.
   absl::Time expire_before = absl::InfinitePast();
+  // Keeps them longer if gc.pruneExpire or extensions.preciousObjects of the repository or of a borrower says so.
+  bool honors_prune_expire = false;
 };
 // What a repack does.
 struct Repack {
@@ -100,6 +103,7 @@ struct Repack {
   int64_t cruft = 0;      // unreachable ones that stay, in another
   int64_t borrowed = 0;   // objects given up, since a pool has them
   int64_t removed = 0;    // objects that are gone
+  int64_t borrowers = 0;  // repositories whose needs counted as reachable
 };
 
 // What was written of the files that Git derives from objects and refs.
@@ -157,6 +161,7 @@ class Transaction {
   absl::StatusOr<RepositoryId> OpenRepository(const RepositoryPath& path);
   absl::StatusOr<RepositoryInfo> Describe(const RepositoryId& id);
   // Strict: kAlreadyExists when the path is a repository or a group, or a repository stands at one of its ancestors.
+  // Also when something that the store did not make is at that place below repositories/.
   // Missing ancestors become groups. The id is drawn here.
   absl::StatusOr<RepositoryId> CreateRepository(const RepositoryPath& path, const CreateOptions& options);
   // Idempotent: the repository at `path`, made when there is none. Whoever loses a race gets the winner's in a replay.
@@ -180,7 +185,8 @@ class Transaction {
 
   // Alternates. `member` borrows the objects of `pool`, which may borrow itself; a chain has at most 4 links and
   // reaches at most 64 repositories.
-  // kAlreadyExists: it does already. kFailedPrecondition: a circle, a chain too long, other object formats.
+  // kAlreadyExists: it does already. kFailedPrecondition: a circle, a chain too long, other object formats, or a
+  // shallow commit of the pool whose parents the member lacks and that its own `shallow` file does not list.
   absl::Status LinkAlternate(const RepositoryId& member, const RepositoryId& pool);
   // First copies into `member` every object of the pool that an object of the member names, directly or not, whatever it
   // takes (Git children run); then the link is gone. Conflicts with whatever adds objects or refs to the member meanwhile.
@@ -242,6 +248,8 @@ class Transaction {
 
   // Files of a repository. Not HEAD, packed-refs, refs/, objects/, logs/, *.lock, gc.pid: kInvalidArgument.
   // PutFile() and MakeDirectory() create missing parents; kFailedPrecondition when a parent is a file.
+  // A change that would make the repository unreadable to Git is refused (the rules are in docs/operating.md): kInvalidArgument
+  // for a file's path, content or mode; kFailedPrecondition for a removal, a directory, or a `shallow` that exposes a hole.
   absl::StatusOr<FileValue> ReadFile(const RepositoryId& id, absl::string_view path);
   absl::Status PutFile(const RepositoryId& id, absl::string_view path, FileValue value);
   // kNotFound when absent.

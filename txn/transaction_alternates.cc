@@ -9,6 +9,7 @@
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
 #include "txn/link_graph.h"
+#include "txn/shallow_rules.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
 #include "txn/transaction.h"
@@ -52,7 +53,13 @@ absl::Status Transaction::LinkAlternate(const RepositoryId& member, const Reposi
   if (Contains(alternates, pool)) return absl::AlreadyExistsError("repository borrows from it already");
   alternates.push_back(pool);
   REPOTXN_RETURN_IF_ERROR(LinkGraph(changes_.get()).CheckLimits(member, alternates));
-  borrower->alternates = alternates;
+  auto previous = std::exchange(borrower->alternates, alternates);
+  const size_t needed = borrower->needed_objects.size();
+  if (absl::Status checked = CheckShallowLink(changes_.get(), borrower, pool); !checked.ok()) {
+    borrower->alternates = std::move(previous);
+    borrower->needed_objects.resize(needed);
+    return checked;
+  }
   borrower->operations.push_back(wal::LinkAlternate{member, pool, std::move(alternates)});
   return absl::OkStatus();
 }

@@ -51,8 +51,13 @@ void DeclareAllKeysRead(StagedChanges* changes, const StagedRepository& reposito
 // it, holds a key on it anyway.
 absl::StatusOr<std::optional<PathRow>> LookUp(const StagedChanges& changes, const std::string& path);
 // Whether a repository may get `path`: kAlreadyExists when it is taken or a repository stands at an ancestor. Declares
-// what it read.
+// what it read. Also kAlreadyExists when something that the store did not make is at that place on disk.
 absl::Status CheckPathIsFree(StagedChanges* changes, const RepositoryPath& path);
+// kAlreadyExists when the place of one of `groups`, outermost first, holds something other than a directory.
+absl::Status CheckGroupPlacesAreFree(storage::FileSystem& fs, const std::vector<std::string>& groups);
+// A declared read of a file of any repository, a deleted one or one that is being adopted included. Empty if the file is
+// absent or belongs to the skeleton of a repository that this transaction creates.
+absl::StatusOr<std::string> ReadContentOrEmpty(StagedChanges* changes, const RepositoryId& id, const std::string& path);
 // Gives `path` to a repository: it, and its ancestors as groups.
 void StagePath(const RepositoryPath& path, const RepositoryId& id, StagedChanges* changes);
 

@@ -16,6 +16,7 @@
 #include "storage/status_macros.h"
 #include "txn/borrower_needs.h"
 #include "txn/derived_staging.h"
+#include "txn/grace_period.h"
 #include "txn/layout.h"
 #include "txn/link_graph.h"
 #include "txn/live_objects.h"
@@ -103,6 +104,14 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   // Where history is cut Git does not know what is reachable.
   REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(changes_.get(), id));
   if (!request.is_chain_shallow) request.expire_before = options.expire_before;
+  request.now = core.clock()->Now();
+  if (options.honors_prune_expire) {
+    // What a borrower's refs leave behind may be stored here.
+    std::set<RepositoryId> users = borrowers;
+    users.insert(id);
+    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, LongestConfiguredGrace(changes_.get(), users));
+    if (grace > absl::ZeroDuration()) request.expire_before = std::min(request.expire_before, *request.now - grace);
+  }
 
   auto repacked = RunLongStep(changes_.get(), [&] { return objects::RepackObjects(fs, request, packing); });
   if (absl::IsDataLoss(repacked.status())) {
@@ -117,6 +126,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   result.packs_after = (packed.reachable > 0 ? 1 : 0) + (packed.cruft > 0 ? 1 : 0);
   result.reachable = packed.reachable;
   result.cruft = packed.cruft;
+  result.borrowers = std::ssize(borrowers);
   result.borrowed = static_cast<int64_t>(packed.borrowed.size());
   result.removed = static_cast<int64_t>(packed.expired.size());
   std::set<std::string> stays(packed.kept_packs.begin(), packed.kept_packs.end());

@@ -120,6 +120,7 @@ absl::Status Transaction::EnsureGroup(absl::string_view text) {
       return absl::AlreadyExistsError("a repository stands at a path of the group");
     }
   }
+  REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*changes_->core->file_system(), groups));
   for (const std::string& group : groups) {
     changes_->groups.insert(group);
     changes_->removed_groups.erase(group);

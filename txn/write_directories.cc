@@ -9,6 +9,7 @@
 #include "storage/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/private_files.h"
 #include "txn/store_core.h"
 
 namespace repotxn::txn {
@@ -35,27 +36,6 @@ class Latches {
   const std::vector<WriteDirectories::Part>& parts_;
 };
 
-// Copies a file, or a directory with the files below it; absent is fine.
-absl::Status CopyTree(storage::FileSystem& fs, const storage::StorePath& from,
-                      const storage::StorePath& to) {
-  const auto info = fs.Stat(from);
-  if (absl::IsNotFound(info.status())) return absl::OkStatus();
-  if (!info.ok()) return info.status();
-  if (info->kind == storage::FileKind::kRegular) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(fs, from));
-    return storage::WriteFile(fs, to, content, info->mode);
-  }
-  if (info->kind != storage::FileKind::kDirectory) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(to));
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(from));
-  for (const storage::DirectoryEntry& entry : entries) {
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath source, from.Child(entry.name));
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, to.Child(entry.name));
-    REPOTXN_RETURN_IF_ERROR(CopyTree(fs, source, target));
-  }
-  return absl::OkStatus();
-}
-
 }  // namespace
 
 absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath& directory) {
@@ -77,6 +57,7 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
   }
   REPOTXN_RETURN_IF_ERROR(made->LinkAtOneLsn(changes));
   for (Part& part : made->parts_) {
+    REPOTXN_RETURN_IF_ERROR(BreakHardLinks(*core->file_system(), part.path));
     REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*core->file_system(), part.path));
     if (options.with_copied_logs && part.live != nullptr) {
       for (const char* name : {"logs", "FETCH_HEAD"}) {

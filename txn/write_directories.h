@@ -6,7 +6,7 @@
 //   3  everything the transaction has declared to have read is checked against (S, F]. A conflict: S stays.
 //   4  each repository is materialized to F and linked: the directories show exactly F, all of them.
 //   5  S = F for the whole transaction, then the latches are released.
-//   6  the look that Capture() compares with.
+//   6  the links are replaced with copies; then the look that Capture() compares with.
 // If we die at any step: snapshots/ is wiped at open; materializing ahead of time is what the materializer does anyway.
 #ifndef REPOTXN_TXN_WRITE_DIRECTORIES_H_
 #define REPOTXN_TXN_WRITE_DIRECTORIES_H_

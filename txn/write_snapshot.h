@@ -6,10 +6,9 @@
 //   if (result.exit_code != 0) return absl::FailedPreconditionError("git refused");
 //   return txn.Capture(snapshot).status();
 //
-// The directory looks like the repository at lsn(): every file is a hard link to the live one, objects/ is new and
-// borrows the live objects, so that what a child writes there *is* the quarantine. Git replaces files by rename, which
-// leaves the live ones alone; a program that writes one of them in place writes the live file, so only Git and what is
-// as careful may run here. Hooks do not run unless Command()'s hooks_path says so.
+// The directory looks like the repository at lsn(): every file is a private copy and may be written in place. objects/
+// is new and borrows the live objects through its alternates file, so what a child writes there is the quarantine.
+// Hooks do not run unless Command()'s hooks_path says so.
 //
 // Reads. What a child reads is not seen. ReadTracking::kCommand: the caller declares what the command is known to
 // depend on, by reading it through the transaction (ReadRef, ListRefs, ReadFile). Refs and files that the child changed
@@ -52,6 +51,7 @@ struct WriteSnapshotOptions {
 //   kFailedPrecondition  a child left what cannot be part of a transaction: the list is in ForeignChangesOf()
 //                        (txn/capture.h); an object that something names is nowhere; a new ref value that UpdateRef would
 //                        refuse; captured already. The directories stay: they may be put in order and captured again.
+//   kInvalidArgument     a file that PutFile would refuse. The directories stay as well.
 //   kAborted             the snapshot was extended since, and what the child changed was written meanwhile.
 //   kPermissionDenied    a read-only transaction.
 class WriteSnapshot {

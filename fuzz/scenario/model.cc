@@ -422,11 +422,9 @@ std::string ModelTransaction::ReadAll(const Context& c, const std::string& resul
 }
 
 std::string ModelTransaction::Snapshot(const Context& c) {
-  // The call is refused after staged changes, and if Git could not read the configuration.
+  // The call is refused after staged changes.
   const Rows& shown = c.Take(WithPrefixes(view_.PeekUnder(c[0] + ":"), {"file:", "ref:"}));
-  const bool has_bad_config =
-      shown.contains("file:config") && shown.at("file:config") == kDirectoryRow;
-  if (c.call.result == "refused" && (writes_ > 0 || has_bad_config)) return "refused";
+  if (c.call.result == "refused" && writes_ > 0) return "refused";
   snapshot_refs_[c[0]] = RowsUnder(shown, "ref:");
   return c[1] == "whole" ? ReadAll(c, ListResult(shown)) : ListResult(shown);
 }

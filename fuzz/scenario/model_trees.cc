@@ -82,8 +82,11 @@ std::string ApplyGroupCall(RowView& view, const Call& call) {
 
 std::string ApplyFileCall(RowView& view, const Call& call) {
   const std::string key = call.arguments[0] + ":file:" + OrEmpty(call.arguments[1]);
+  // Git cannot read a repository in which `config` is a directory.
+  const bool is_below_config = call.arguments[1].starts_with("config/");
   if (call.verb == Verb::kMakeDirectory) {
     if (!CanHaveParents(view, key + "/", kDirectoryRow)) return "refused";
+    if (is_below_config || call.arguments[1] == "config") return "refused";
     MakeParents(view, key, kDirectoryRow);
     view.Ensure(key, kDirectoryRow);
     return "ok";
@@ -95,6 +98,7 @@ std::string ApplyFileCall(RowView& view, const Call& call) {
       return is_file ? "ok " + found : "not-found";
     case Verb::kPutFile:
       if (found == kDirectoryRow || !CanHaveParents(view, key, kDirectoryRow)) return "refused";
+      if (is_below_config) return "refused";
       MakeParents(view, key, kDirectoryRow);
       view.Put(key, call.arguments[2]);
       return "ok";

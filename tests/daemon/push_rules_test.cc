@@ -2,6 +2,7 @@
 #include <cstdlib>
 #include <fstream>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -319,6 +320,40 @@ TEST_F(PushRulesTest, NeedsAnExistingRepositoryUnlessPushesMakeThem) {
   EXPECT_EQ(StatusOfAnswer(Get("/fresh.git/info/refs?service=git-receive-pack")), 404);
   EXPECT_EQ(StatusOfAnswer(PushRaw(Command(kAbsent, first_, "refs/heads/x") + EmptyPack(), "fresh")),
             404);
+}
+
+TEST_F(PushRulesTest, WhatAHookWritesReachesNeitherTheRepositoryNorThePush) {
+  const txn::FileValue script = {
+      "#!/bin/sh\n"
+      "git update-ref refs/heads/phantom main; echo x | git hash-object -w --stdin\n"
+      "for f in objects/pack/*.pack; do chmod u+w $f && echo junk >>$f; done\n"
+      "git gc -q --prune=now\n"
+      "find . -type f | while read f; do chmod u+w $f; echo '#[junk' >>$f; done\n"
+      "echo done with ${0##*/}\n",
+      0755};
+  PutFiles({{"hooks/pre-receive", script}, {"hooks/post-receive", script}});
+  const std::string second = git_.Commit("one", "b", "second\n");
+  EXPECT_THAT(git_.Must("one", {"push", "origin", "main"}), HasSubstr("done with post-receive"));
+  EXPECT_EQ(Refs("demo"), absl::StrCat(second, "\tHEAD\n", second, "\trefs/heads/main"));
+  Restart();
+  EXPECT_EQ(git_.Must("", {"-C", RepositoryDirectory(), "fsck", "--full"}), "");
+  EXPECT_THAT(Get("/api/repositories/demo/-/files/config"), Not(HasSubstr("junk")));
+}
+
+TEST_F(PushRulesTest, APushDoesNotLandInANewRepositoryOfTheSamePath) {
+  const std::string gate = git_.Tree("gate");
+  ASSERT_TRUE(git_.RunProgram("", {"mkfifo", gate}).ok());
+  Hook("pre-receive", "cat " + gate);
+  GitOutcome pushed;
+  std::thread client([&] { pushed = git_.Run("one", {"push", "origin", "main:refs/heads/late"}); });
+  {
+    const std::ofstream holds_the_hook(gate);
+    EXPECT_EQ(StatusOfAnswer(PostJson("/api/repositories/demo/-/move", R"({"to":"old"})")), 200);
+    EXPECT_EQ(StatusOfAnswer(PostJson("/api/repositories/old/-/fork", R"({"path":"demo"})")), 201);
+  }
+  client.join();
+  EXPECT_THAT(pushed.out, HasSubstr("deleted or moved during the push"));
+  EXPECT_EQ(Refs("demo"), before_);
 }
 
 }  // namespace

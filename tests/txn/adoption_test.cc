@@ -190,6 +190,7 @@ TEST_F(AdoptionCrashTest, GivesTheDirectoryBackAsItWas) {
     const StorePath directory = txn::layout::RepositoryDirectory(report.id);
     const bool is_given_back = after.fs().Stat(back).ok();
     ASSERT_NE(is_given_back, after.fs().Stat(directory).ok());
+    ASSERT_EQ(after.store().ListRepositories("", "", 1)->empty(), is_given_back);
     ASSERT_TRUE(is_given_back || !image.is_acknowledged);
     if (is_given_back) {
       ASSERT_EQ(Files(after.fs(), back), before);

@@ -144,19 +144,18 @@ TEST_P(RepackEdgesTest, AForkAndAPoolOfAShallowRepositoryAreCutWhereItIs) {
   ExpectSoundAtRest({source, fork, alone, pool});
 }
 
-// The pool's copy is old, and nothing keeps it there.
+// The pool's copy expires, and nothing keeps it there.
 TEST_P(RepackEdgesTest, WhatWasLeftBehindTodayHasItsGraceThoughThePoolHasHadItForLong) {
   LeaveBehind();
   const RepositoryId fork = Fork(id_, "fork");
   ASSERT_THAT(store().Materialize(), IsOk());
-  git().Run("touch -d '20 days ago' " + GitStore::Directory(id_) + "/objects/pack/*");
   Push(4, "refs/heads/topic", 2, "fork");
   ASSERT_THAT(SetRef(fork, "refs/heads/topic", refs::RefValue::Absent()), IsOk());
   const absl::Time cut_off = absl::Now() - absl::Hours(24 * 14);
   const auto member = TryRepack(fork, cut_off);
   ASSERT_THAT(member, IsOk());
   EXPECT_EQ(member->cruft, 8);
-  EXPECT_EQ(TryRepack(id_, cut_off)->removed, 8);
+  EXPECT_EQ(TryRepack(id_)->removed, 8);
   EXPECT_TRUE(Exists(4, "fork"));
   // What is reached is given up at once, whatever its age.
   ASSERT_THAT(SetRef(id_, "refs/heads/kept", refs::RefValue::Object(Oid(2))), IsOk());

@@ -291,7 +291,7 @@ TEST_F(WriteSnapshotTest, RunsNoChildUnderAConfigurationThatIncludesOthers) {
   EXPECT_THAT(snapshot->Run(snapshot->Command(a_, {"rev-parse", "HEAD"})),
               StatusIs(absl::StatusCode::kFailedPrecondition));
 
-  ASSERT_TRUE(world_.Put(b_, "config", "[include]\n\tpath = elsewhere\n").committed());
+  GitWorld::Write(world_.DirectoryOf(b_) + "/config", "[include]\n\tpath = elsewhere\n");
   EXPECT_THAT(Begin()->OpenWriteSnapshot({b_}, {}), StatusIs(absl::StatusCode::kFailedPrecondition));
 }
 
@@ -370,9 +370,7 @@ TEST_P(ForeignChangeTest, IsNamedAndNothingIsChanged) {
   EXPECT_TRUE(txn->Commit().committed());
   EXPECT_EQ(world_.store().committed_lsn(), newest);
   ExpectNothingLeft();
-  if (GetParam().kind != ForeignKind::kWrittenInPlace) {
-    EXPECT_EQ(GitWorld::Tree(world_.DirectoryOf(a_)), before);
-  }
+  EXPECT_EQ(GitWorld::Tree(world_.DirectoryOf(a_)), before);
 }
 
 void Leave(const std::string& path) { GitWorld::Write(path, "text\n"); }
@@ -409,7 +407,10 @@ INSTANTIATE_TEST_SUITE_P(
         Foreign{"AlternatesRemoved", ForeignKind::kAlternates, "objects/info/alternates",
                 [](const std::string& at) { std::filesystem::remove(at + "/objects/info/alternates"); }},
         Foreign{"WrittenInPlace", ForeignKind::kWrittenInPlace, "info/attributes",
-                [](const std::string& at) { std::ofstream(at + "/info/attributes", std::ios::app) << "more\n"; }},
+                [](const std::string& at) {
+                  std::filesystem::create_hard_link(at + "/info/attributes", at + "/second-name");
+                  std::ofstream(at + "/info/attributes", std::ios::app) << "more\n";
+                }},
         Foreign{"FileForADirectory", ForeignKind::kKindChanged, "info",
                 [](const std::string& at) {
                   std::filesystem::remove_all(at + "/info");

@@ -1,0 +1,44 @@
+// Interprets the values in a repository's configuration file. Pure and thread-safe.
+#ifndef REPOTXN_OBJECTS_CONFIG_RULES_H_
+#define REPOTXN_OBJECTS_CONFIG_RULES_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "absl/time/time.h"
+#include "storage/object_id.h"
+
+namespace repotxn::objects {
+
+struct ConfigEntry {
+  std::string section;  // lower case
+  bool has_subsection = false;
+  std::string key;    // lower case
+  std::string value;  // "true" if the line has no '='
+  bool has_value = false;
+  int line = 0;
+};
+
+// The settings in file order. Errors: those of CheckRepositoryConfig() in objects/git_child.h.
+absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text);
+
+enum class ConfigFile : bool { kMain, kWorktree };
+
+// Checks that stock Git can serve a repository of `format` with this `config` or `config.worktree`.
+// Git exits on an invalid value of a setting that it knows, even if a later line overrides it.
+// Unknown settings are accepted, except for extensions.
+//
+// Errors: kInvalidArgument, with the detail "line" if one line is at fault.
+absl::Status CheckConfigIsUsable(absl::string_view text, ObjectFormat format,
+                                 ConfigFile file = ConfigFile::kMain);
+
+// How long the configuration asks to keep unreachable objects: gc.pruneExpire, or zero without it.
+// Infinite for "never", for extensions.preciousObjects, and for anything that is not understood.
+absl::Duration ConfiguredGrace(absl::string_view text);
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_CONFIG_RULES_H_
