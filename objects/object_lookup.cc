@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "objects/alternates.h"
 #include "objects/error_detail.h"
 #include "storage/check.h"
@@ -78,6 +79,19 @@ absl::StatusOr<bool> ObjectLookup::Exists(const ObjectId& oid) {
   if (absl::IsNotFound(visited)) return false;
   if (!visited.ok()) return visited;
   return true;
+}
+
+absl::StatusOr<bool> ObjectLookup::IsCruft(const ObjectId& oid) {
+  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
+  std::string times;
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, kLooksMax, [&times](const Found& found) {
+    if (found.pack != nullptr) times = absl::StrCat(absl::StripSuffix(found.file.text(), ".pack"), ".mtimes");
+    return absl::OkStatus();
+  }));
+  if (times.empty()) return false;
+  // Not cached: a pack can become a cruft pack under the same name.
+  REPOTXN_ASSIGN_OR_RETURN(const StorePath path, StorePath::Parse(times));
+  return storage::Exists(*fs_, path);
 }
 
 absl::StatusOr<ObjectInfo> ObjectLookup::Info(const ObjectId& oid) {

@@ -97,6 +97,8 @@ class ObjectLookup {
                                                       Options options);
 
   absl::StatusOr<bool> Exists(const ObjectId& oid);
+  // Whether the first copy that is found is in a cruft pack.
+  absl::StatusOr<bool> IsCruft(const ObjectId& oid);
   absl::StatusOr<ObjectInfo> Info(const ObjectId& oid);
   absl::StatusOr<ObjectType> Type(const ObjectId& oid);
   // kOutOfRange when larger than `content_bytes_max`.

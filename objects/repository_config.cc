@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "objects/config_rules.h"
 #include "objects/error_detail.h"
 #include "objects/git_child.h"
 
@@ -18,8 +19,8 @@ constexpr int kEnd = -1;
 // Walks a configuration file: sections and keys, case folded; values are read over.
 class ConfigScanner {
  public:
-  explicit ConfigScanner(absl::string_view text, std::vector<ConfigSetting>* settings = nullptr)
-      : text_(text), settings_(settings) {
+  explicit ConfigScanner(absl::string_view text, std::vector<ConfigEntry>* entries = nullptr)
+      : text_(text), entries_(entries) {
     // A byte order mark is skipped, as Git does.
     if (absl::StartsWith(text_, "\xef\xbb\xbf")) at_ = 3;
   }
@@ -40,8 +41,8 @@ class ConfigScanner {
           return Fault(absl::FailedPreconditionError("configuration has a refused setting"));
         }
         is_sound = is_sound && ScanValue();
-        if (is_sound && settings_ != nullptr) {
-          settings_->push_back({absl::StrCat(section_, ".", key_), value_});
+        if (is_sound && entries_ != nullptr) {
+          entries_->push_back({section_, has_subsection_, key_, value_, has_value_, line_});
         }
       }
       if (!is_sound) return Fault(absl::InvalidArgumentError("configuration is malformed"));
@@ -51,7 +52,7 @@ class ConfigScanner {
 
  private:
   static bool IsBlank(int c) {
-    return c == ' ' || c == '\t' || c == '\v' || c == '\f' || c == '\r';
+    return c == ' ' || c == '\t' || c == '\r';
   }
   static bool IsKeyByte(int c) { return c != kEnd && (absl::ascii_isalnum(Byte(c)) || c == '-'); }
   static unsigned char Byte(int c) { return static_cast<unsigned char>(c); }
@@ -89,8 +90,10 @@ class ConfigScanner {
       section_.push_back(static_cast<char>(absl::ascii_tolower(Byte(c))));
     }
     if (section_.empty()) return false;
+    has_subsection_ = c != ']' || absl::StrContains(section_, '.');
     section_ = section_.substr(0, section_.find('.'));
     if (c == ']') return true;
+    if (!IsBlank(c)) return false;
     while (IsBlank(c)) c = Next();
     if (c != '"') return false;
     for (c = Next(); c != '"'; c = Next()) {
@@ -113,7 +116,8 @@ class ConfigScanner {
   bool ScanValue() {
     value_ = "true";
     while (Peek() == ' ' || Peek() == '\t') Next();
-    if (Peek() == kEnd || Peek() == '\n') return true;
+    has_value_ = Peek() != kEnd && Peek() != '\n';
+    if (!has_value_) return true;
     if (Next() != '=') return false;
     value_.clear();
     size_t kept = 0;  // bytes of value_ that are no blanks at its end
@@ -123,6 +127,7 @@ class ConfigScanner {
         SkipLine();
         break;
       }
+      if (!IsBlank(c)) kept = value_.size();
       if (c == '"') {
         is_quoted = !is_quoted;
         continue;
@@ -159,16 +164,26 @@ class ConfigScanner {
   std::string section_;
   std::string key_;
   std::string value_;
-  std::vector<ConfigSetting>* const settings_;
+  bool has_subsection_ = false;
+  bool has_value_ = false;
+  std::vector<ConfigEntry>* const entries_;
 };
 
 }  // namespace
 
 absl::Status CheckRepositoryConfig(absl::string_view text) { return ConfigScanner(text).Scan(); }
 
+absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text) {
+  std::vector<ConfigEntry> entries;
+  if (absl::Status scanned = ConfigScanner(text, &entries).Scan(); !scanned.ok()) return scanned;
+  return entries;
+}
+
 absl::StatusOr<std::vector<ConfigSetting>> ParseRepositoryConfig(absl::string_view text) {
+  const auto entries = ParseConfigEntries(text);
+  if (!entries.ok()) return entries.status();
   std::vector<ConfigSetting> settings;
-  if (absl::Status scanned = ConfigScanner(text, &settings).Scan(); !scanned.ok()) return scanned;
+  for (const ConfigEntry& entry : *entries) settings.push_back({absl::StrCat(entry.section, ".", entry.key), entry.value});
   return settings;
 }
 

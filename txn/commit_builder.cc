@@ -100,7 +100,7 @@ absl::StatusOr<wal::Manifest> StoreCore::BuildManifest(const StagedChanges& chan
   wal::Manifest manifest;
   manifest.transaction_id = changes.id;
   manifest.request_id = changes.request_id;
-  manifest.created_at = environment_.clock->Now();
+  manifest.created_at = changes.created_at.value_or(environment_.clock->Now());
   manifest.note.actor = changes.actor;
   manifest.note.origin = changes.origin;
   manifest.note.push_options = changes.push_options;

@@ -323,6 +323,7 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   const History record = found == histories_.end() ? History{} : found->second;
   sizes.packs_added += record.packs_owed;
   sizes.repacked_at = record.repacked_at;
+  sizes.has_lent = record.has_lent;
   sizes.refs_changed_since_repack = changed > record.repacked_lsn;
   sizes.packs_rewritten_since_indexes = record.packs_rewritten_since_indexes;
   sizes.indexed_at = std::max(sizes.indexed_at, record.indexed_at);
@@ -415,6 +416,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
     return;
   }
   RepackOptions repack;
+  repack.honors_prune_expire = !run.grace.has_value();
   const absl::Duration grace = run.grace.value_or(rules_.unreachable_grace);
   repack.expire_before = grace > absl::ZeroDuration() ? core_->clock()->Now() - grace : absl::InfiniteFuture();
   RunOptions options;
@@ -464,6 +466,7 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
       if (result.is_success()) {
         record.repacked_at = result.started_at;
         record.repacked_lsn = seen;
+        record.has_lent = result.repack.borrowers > 0;
       }
       [[fallthrough]];
     case HousekeepingTask::kMergePacks:

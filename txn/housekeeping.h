@@ -90,6 +90,7 @@ class Housekeeper {
   struct History {
     // Packs added before a merge that did not succeed.
     int64_t packs_owed = 0;
+    bool has_lent = false;
     bool packs_rewritten_since_indexes = false;
     absl::Time repacked_at = absl::InfinitePast(), indexed_at = absl::InfinitePast();
     wal::Lsn repacked_lsn;  // newest change that the last repack has seen

@@ -36,6 +36,9 @@ std::string RepackReason(const RepositorySizes& sizes, const HousekeepingRules& 
     return absl::StrCat(sizes.packs - sizes.cruft_packs, " packs, none of them new");
   }
   if (sizes.refs_changed_since_repack) return "refs changed since the last repack";
+  if (sizes.has_lent && !sizes.is_shallow && now - last > rules.unreachable_grace) {
+    return "borrowers may have left objects behind";
+  }
   // Whether refs changed before the opening nobody remembers.
   const bool is_looked_at = sizes.is_shallow || sizes.repacked_at > absl::InfinitePast();
   if (!is_looked_at && sizes.oldest_pack < now - rules.unreachable_grace) {

@@ -6,6 +6,7 @@
 //   repack       something was pushed since the last one, and that is repack_interval ago; or a cruft pack holds objects
 //                older than the grace, and the last one is repack_interval ago; or there was none since the store was opened,
 //                and objects are older than the grace. Never for loose objects alone.
+//                Also when it had borrowers at the last one, and that is longer ago than the grace.
 //   indexes      packs were rewritten by a merge or a repack; packs_added_max packs are younger than the indexes, or one has
 //                been for indexes_interval.
 //
@@ -59,6 +60,7 @@ struct RepositorySizes {
   absl::Time indexed_at = absl::InfinitePast();
   int64_t packs_since_indexes = 0;
   absl::Time oldest_unindexed_pack = absl::InfiniteFuture();
+  bool has_lent = false;  // had borrowers at its last repack
 };
 
 // Bounds; StoreOptions says what they mean.

@@ -82,7 +82,7 @@ struct StoreOptions {
   absl::Duration housekeeping_interval = absl::Hours(1);
   // Repositories on which the background works at once. [1, 64].
   int housekeeping_concurrency = 1;
-  // A repack removes unreachable objects that came longer ago.
+  // A repack removes objects that have been unreachable for longer. gc.pruneExpire can extend it for a repository.
   absl::Duration unreachable_grace = absl::Hours(14 * 24);
   // Least time between two repacks of a repository; and that packs may be younger than its indexes.
   absl::Duration repack_interval = absl::Hours(24);
@@ -339,13 +339,15 @@ class Store {
                                                         const AdoptOptions& options);
 
   // Gives a repository back: it leaves the store, and its directory, with what its adoption set aside, is moved to `target`
-  // (below the root, not there yet). Checkpointed when it returns OK.
+  // (below the root, not there yet). Atomic, also across a crash, and durable when it returns OK. It does not wait for
+  // readers: older transactions get kAborted when they need the directory, and Git children that read it fail.
   //
   // Errors
   //   kNotFound            no such repository.
   //   kAlreadyExists       something stands at `target`.
-  //   kFailedPrecondition  it borrows or lends objects: unlink first.
-  //   kUnavailable         somebody reads it; it is removed by now (and could be brought back): call again.
+  //   kFailedPrecondition  it borrows or lends objects: unlink first, and purge deleted borrowers.
+  //   kUnavailable         it is being written or is set aside, or it is deleted and an older snapshot is open: call again.
+  // After these nothing has changed. After a disk failure the move may still follow: look the repository up.
   absl::Status Unadopt(const RepositoryId& id, absl::string_view target);
 
   // One round of making the catalogue and the disk agree; see txn/reconciler.h.

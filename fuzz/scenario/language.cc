@@ -40,8 +40,9 @@ bool IsPathOfWords(absl::string_view path) {
 }
 
 bool IsFileName(absl::string_view path) {
-  static constexpr std::array<absl::string_view, 8> kOfGit = {
-      "HEAD", "FETCH_HEAD", "refs", "packed-refs", "objects", "logs", "shallow", "commondir"};
+  static constexpr std::array<absl::string_view, 10> kOfGit = {
+      "HEAD", "FETCH_HEAD", "refs",      "packed-refs", "objects",
+      "logs", "shallow",    "commondir", "index",       "info"};
   return IsPathOfWords(path) && !absl::c_linear_search(kOfGit, path.substr(0, path.find('/')));
 }
 

@@ -220,7 +220,7 @@ absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const RepositoryNames
 absl::Status VerifyWithGit(storage::FileSystem& fs, const Rows& disk) {
   for (const auto& [path, name] : RowsUnder(disk, "path:")) {
     Rows rows = RowsUnder(disk, name + ":");
-    if (rows.empty() || rows["file:config"] == kDirectoryRow) continue;
+    if (rows.empty()) continue;
     REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, StorePath::Parse(rows["repository"]));
     REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs.AbsolutePath(directory));
     std::vector<std::string> walk;

@@ -31,6 +31,8 @@ txn::StoreOptions ScenarioOptions() {
   options.loose_refs_max = 1;
   options.direct_pack_refs_min = 2;
   options.undelete_retention = kUndeleteRetention;
+  // Scenarios prune everything or nothing; the model has no grace period.
+  options.unreachable_grace = absl::ZeroDuration();
   options.idle_lease = kIdleLease;
   options.outcome_retention = kOutcomeRetention;
   return options;
