@@ -2,7 +2,7 @@
 //
 //   GET  /api/cluster            who is there, who owns the log, how far each is; at once
 //   GET  /api/cluster/status     the same beside what each node says itself: "is anything at risk?" Takes half a second for
-//                                each node that is silent
+//                                each node that is silent, and one second more if any is
 //   POST /api/cluster/transfer   {"to": NODE}: hands the log over without a failed write; any node takes it
 //   POST /api/cluster/add        {"node": NODE, "peer": ADDRESS, "url": URL}: a node that was started becomes a member; the addresses
 //                                may be left out, else they must be those that it tells

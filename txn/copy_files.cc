@@ -191,7 +191,7 @@ FileCopier::Candidates FileCopier::Rank(const CopiedItem& item, absl::string_vie
 
 absl::Status FileCopier::BringFile(const CopiedItem& item, bool exists) {
   const RepositoryFile file = SplitRepositoryFile(item.path);
-  const absl::Status own = VerifyRepositoryFile(*fs_, item.path, file.name);
+  absl::Status own = VerifyRepositoryFile(*fs_, item.path, file.name);
   if (!own.ok() && !IndicatesDamage(own)) return own;
   const auto keep = [&] {
     ++result_.files_kept;
@@ -214,7 +214,7 @@ absl::Status FileCopier::BringFile(const CopiedItem& item, bool exists) {
     if (!downloaded.ok()) continue;
     result_.used.insert(node);
     if (is_same) return keep();
-    const absl::Status verified = VerifyRepositoryFile(*fs_, arrived, file.name);
+    absl::Status verified = VerifyRepositoryFile(*fs_, arrived, file.name);
     if (verified.ok())
       return Install(arrived, item.path,
                      own.ok() && !objects::IsObjectFile(file.name) && !HasSecondOpinion());

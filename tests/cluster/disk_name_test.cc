@@ -9,6 +9,7 @@
 #include "tests/support/seeded_random.h"
 #include "tests/support/status_matchers.h"
 #include "txn/layout.h"
+#include "txn/store_file.h"
 #include "wal/replica_proposals.h"
 
 namespace repotxn::cluster {
@@ -78,6 +79,26 @@ TEST_F(DiskNameTest, IsANewOneWhenItCannotBeRead) {
 TEST_F(DiskNameTest, IsNotGivenToAnotherNode) {
   ASSERT_THAT(NameOf(&disk_), IsOk());
   EXPECT_THAT(NameOf(&disk_, "d"), StatusIs(absl::StatusCode::kFailedPrecondition));
+}
+
+TEST_F(DiskNameTest, IsRestoredFromItsCopy) {
+  Found();
+  ASSERT_OK_AND_ASSIGN(const NodeName name, NameOf(&disk_));
+  ASSERT_THAT(disk_.MakeDirectory(txn::layout::Metadata(), 0755), IsOk());
+  ASSERT_THAT(SaveDiskName(&disk_, name), IsOk());
+  EXPECT_THAT(NameOf(&disk_, "d"), StatusIs(absl::StatusCode::kFailedPrecondition));
+  ASSERT_THAT(storage::WriteFile(disk_, txn::layout::NodeFile(), "b\n"), IsOk());
+  EXPECT_EQ(*NameOf(&disk_), name);
+}
+
+TEST_F(DiskNameTest, IsNotGivenToAnotherStore) {
+  const StoreId ours = *StoreId::FromHex(std::string(32, 'a'));
+  EXPECT_THAT(CheckDiskIsOfStore(&disk_, ours), IsOk());
+  ASSERT_THAT(storage::MakeDirectories(disk_, txn::layout::RepositoryDirectory({})), IsOk());
+  EXPECT_THAT(CheckDiskIsOfStore(&disk_, ours), StatusIs(absl::StatusCode::kFailedPrecondition));
+  ASSERT_THAT(storage::WriteFile(disk_, txn::layout::StoreFile(), txn::StoreFileContent(ours, ours)), IsOk());
+  EXPECT_THAT(CheckDiskIsOfStore(&disk_, ours), IsOk());
+  EXPECT_THAT(CheckDiskIsOfStore(&disk_, StoreId()), StatusIs(absl::StatusCode::kFailedPrecondition));
 }
 
 TEST_F(DiskNameTest, WaitsForTheSequencerWhenTheDiskIsNew) {
