@@ -78,7 +78,7 @@ absl::StatusOr<StagedRepository*> Touch(StagedChanges* changes, const Repository
   DeclareRepositoryRead(changes, id, row.has_value());
   if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
   auto live = changes->core->OpenState(id, *row);
-  // Unadopt does not wait for older snapshots. A later one marks `live`; an earlier one shows here.
+  // Unadopt and a purge on request do not wait for older snapshots. A later one marks `live`; an earlier one shows here.
   REPOTXN_ASSIGN_OR_RETURN(const auto newest, changes->core->rows()->Get(RepositoryKey(id), wal::Lsn::Max()));
   if (!newest) return absl::AbortedError("repository left the store after the snapshot of the transaction");
   StagedRepository& repository = changes->repositories[id];

@@ -40,6 +40,7 @@ class GitStore {
     options.create_if_missing = true;
     options.segment_bytes = 1 << 20;
     options.background_thread = false;
+    options.reserve_bytes = 0;
     options.intent_queue = World::Options().intent_queue;
     options.small_pack_bytes_max = World::Options().small_pack_bytes_max;
     return options;

@@ -70,6 +70,18 @@ class RepackEdgesTest : public RepackWorld {
   std::unique_ptr<FaultFileSystem> watched_;
   bool has_interrupted_ = false;
 };
+TEST_P(RepackEdgesTest, PrunesNothingWhileARefIsLost) {
+  Push(4, "refs/heads/topic", 2);
+  world_.Close();
+  git().Run("rm store/repositories/r.git/refs/heads/topic");
+  world_.Open();
+  EXPECT_THAT(TryRepack(id_), StatusIs(absl::StatusCode::kDataLoss));
+  ASSERT_THAT(SetRef(id_, "refs/heads/topic", refs::RefValue::Object(Oid(4))), IsOk());
+  DeleteRef("refs/heads/topic");
+  ASSERT_OK_AND_ASSIGN(const Repack repack, TryRepack(id_));
+  EXPECT_GT(repack.removed, 0);
+}
+
 INSTANTIATE_TEST_SUITE_P(BothFormats, RepackEdgesTest, ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256),
                          [](const auto& parameter) { return parameter.param == ObjectFormat::kSha1 ? "Sha1" : "Sha256"; });
 
