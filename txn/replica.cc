@@ -245,6 +245,8 @@ absl::Status StoreCore::ApplyFollowed(const wal::DecodedEntry& entry) {
   payload_retention_.Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
   deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   publisher_->PublishFollowed({entry.lsn, entry.chain}, [&] { PublishEntry(effects, entry.lsn); });
+  // Whoever sees the new LSN may look for repositories/<path>.git next.
+  if (!effects.created.empty()) WakeBackground();
   return absl::OkStatus();
 }
 
