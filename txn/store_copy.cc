@@ -69,13 +69,14 @@ class Receiver {
 
   absl::Status BringRows(storage::MetadataStore* metadata) {
     storage::MetadataBatch batch;
-    REPOTXN_RETURN_IF_ERROR(source_.VisitRows("", [&](absl::string_view key, absl::string_view value) -> absl::Status {
+    const auto visit = [&](absl::string_view key, absl::string_view value) -> absl::Status {
       if (!absl::StartsWith(key, kScrubRowPrefix)) batch.Put(key, value);
       if (batch.edits().size() < kCopiedRowsAtOnce) return absl::OkStatus();
       REPOTXN_RETURN_IF_ERROR(metadata->Write(batch, storage::MetadataSync::kUnsynced));
       batch.Clear();
       return absl::OkStatus();
-    }));
+    };
+    REPOTXN_RETURN_IF_ERROR(source_.VisitRows("", visit));
     ConsumerTable positions(metadata, wal::Positions());
     return positions.AdvanceApplied(copied_.position, std::move(batch)).status();
   }
