@@ -9,6 +9,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "objects/cruft_times.h"
 #include "objects/error_detail.h"
 #include "objects/file_check.h"
@@ -153,11 +154,25 @@ class Repacking {
     if (request_.alternates.empty()) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(borrowed_,
                              ObjectSet::Open(fs_, request_.alternates, options_.format, options_.is_condemned));
+    const auto is_condemned_or_cruft = [this](const StorePath& file) {
+      if (options_.is_condemned && options_.is_condemned(file)) return true;
+      absl::string_view stem = file.Name();
+      if (!absl::ConsumeSuffix(&stem, ".pack")) return false;
+      return storage::Exists(fs_, file.Parent() / absl::StrCat(stem, ".mtimes")).value_or(true);
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const auto ordinary,
+                             ObjectSet::Open(fs_, request_.alternates, options_.format, is_condemned_or_cruft));
     for (size_t i = 0; i < own_.ids.size(); ++i) {
       REPOTXN_ASSIGN_OR_RETURN(const bool is_borrowed, borrowed_->Holds(own_.ids[i]));
       if (!is_borrowed) continue;
+      if (std::binary_search(request_.never_borrowed.begin(), request_.never_borrowed.end(), own_.ids[i])) continue;
+      if (IsYoung(i)) {
+        has_young_borrowed_ = true;
+        // If a ref leaves the object during this repack, only the alternate's older cruft time would remain.
+        REPOTXN_ASSIGN_OR_RETURN(const bool is_ordinary, ordinary->Holds(own_.ids[i]));
+        if (!is_ordinary) continue;
+      }
       own_.fates[i] = Fate::kBorrowed;
-      has_young_borrowed_ |= IsYoung(i);
     }
     return absl::OkStatus();
   }

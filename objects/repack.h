@@ -7,7 +7,8 @@
 //   2  The other own objects are *unreachable*; what an alternate has too is given up (*borrowed*). Each has a time: that of
 //      the youngest pack that holds it, by RepackRequest::now, or of a cruft
 //      pack by its list of times (objects/cruft_times.h). Of what is not reached only that is given up which would expire here,
-//      since nothing keeps it in the alternate; to tell, all tips are walked.
+//      since nothing keeps it in the alternate; to tell, all tips are walked. A young object that the alternates hold
+//      only as cruft is not given up.
 //   3  Those with a time before the cut-off *expire*, unless one that does not names them, directly or not: a second walk, from all
 //      that are young enough.
 //   4  `git pack-objects | git index-pack` writes both packs, hashed anew; the cruft pack gets its times.
@@ -54,6 +55,8 @@ struct RepackRequest {
   // The time of the objects outside cruft packs, which may have been reachable until `tips` were read. Unset: the
   // modification time of their pack, as in stock Git.
   std::optional<absl::Time> now = std::nullopt;
+  // Objects that are not given up even if an alternate has them. Sorted. Only with `is_chain_shallow`.
+  std::vector<ObjectId> never_borrowed = {};
 };
 
 struct RepackedObjects {

@@ -7,8 +7,10 @@
 #include "storage/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/grace_period.h"
 #include "txn/layout.h"
 #include "txn/object_looks.h"
+#include "txn/release.h"
 #include "txn/store_core.h"
 #include "wal/manifest_codec.h"
 
@@ -250,10 +252,12 @@ CommitResult StoreCore::CommitChanges(StagedChanges* changes) {
   if (OverlayBytes() > options_.overlay_bytes_max) {
     return NotCommitted(changes->id, absl::ResourceExhaustedError("too much waits to be materialized"));
   }
-  if (absl::Status room = space_.CheckNotFull(); !room.ok()) {
+  absl::Status room = space_.CheckNotFull();
+  if (!room.ok()) {
     const auto outline = BuildManifest(*changes, nullptr);
     if (!outline.ok() || !OnlyDeletes(*outline)) return NotCommitted(changes->id, std::move(room));
   }
+  if (absl::Status renewed = RenewDroppedTips(changes, room); !renewed.ok()) return NotCommitted(changes->id, std::move(renewed));
   const std::shared_ptr<TransactionPayload> payload = payloads_->Of(changes->id);
   auto commit = std::make_unique<PendingCommit>();
   auto manifest = BuildManifest(*changes, payload.get());
@@ -434,6 +438,14 @@ absl::Status StoreCore::DoAlternatesWork(const EntryEffects& effects) {
 }
 
 absl::Status StoreCore::DoPurgeWork(const EntryEffects& effects) {
+  std::vector<std::shared_ptr<RepositoryState>> leaving = effects.released_states;
+  for (const auto& [id, target] : effects.released) {
+    if (auto state = repositories_->Find(id)) leaving.push_back(std::move(state));
+  }
+  for (const auto& state : leaving) {
+    REPOTXN_RETURN_IF_ERROR(
+        Located(CompleteForRelease(*fs_, *materializer_, state.get(), publisher_->committed_lsn()), state->id()));
+  }
   for (const RepositoryId& id : effects.purged) {
     if (const auto state = repositories_->Find(id)) state->NotePurged();
     if (checksums_ != nullptr) checksums_->NotePurged(id);

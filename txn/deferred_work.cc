@@ -51,6 +51,10 @@ void DeferredWork::Defer(wal::Lsn lsn, Entry entry) {
   }
   NoteFailure(entry);
   blocked_.merge(DirectoriesOf(entry.effects));
+  for (const auto& [id, target] : entry.effects.released) {
+    if (auto state = repositories_->Find(id))
+      entry.effects.released_states.push_back(std::move(state));
+  }
   entry.effects.repositories.clear();
   entry.effects.keys.clear();
   entries_.emplace(lsn, std::move(entry));

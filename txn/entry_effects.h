@@ -22,6 +22,8 @@
 
 namespace repotxn::txn {
 
+class RepositoryState;
+
 // A ref at one LSN, and where the entry leaves it.
 struct RefState {
   refs::RefValue value;
@@ -74,7 +76,6 @@ struct EntryEffects {
   // In the order in which they are done, whatever the manifest's (objects/derived_path.h).
   std::vector<wal::ReplaceDerived> derived;
   std::vector<ChangedAlternates> alternates;
-  bool has_unlink = false;
   // Condemned when the entry is published; no directory work.
   std::vector<wal::RemovePack> removed_packs;
   // Repositories that have lost objects, whose packs are among those removed.
@@ -83,6 +84,9 @@ struct EntryEffects {
   // Those of `purged` whose directories are given back, and where to.
   std::vector<std::pair<RepositoryId, std::string>> released;
   absl::Time created_at;
+  bool has_unlink = false;
+  // Set when the work is deferred: publication drops these states, but a release still has to write their changes.
+  std::vector<std::shared_ptr<RepositoryState>> released_states = {};
 
   bool has_directory_work() const {
     return !created.empty() || !packs.empty() || !derived.empty() || !alternates.empty() || !purged.empty();

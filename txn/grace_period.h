@@ -17,8 +17,9 @@ namespace repotxn::txn {
 // A ref may be set to a cruft object and moved away again with no repack in between, which leaves
 // the recorded time too early. Stages an ordinary pack with such objects among the dropped tips, so
 // that their grace period starts again on every node. Does nothing if the store has no grace
-// period. Failures are logged: damage or a full disk must not prevent the deletion of a ref.
-void RenewDroppedTips(StagedChanges* changes);
+// period. Damaged tips are logged and skipped, so that their refs can be repaired. After any other
+// failure the transaction must not commit. `room` is the error of a full disk, or OK.
+absl::Status RenewDroppedTips(StagedChanges* changes, const absl::Status& room);
 
 // The longest grace period that the configuration of one of `ids` asks for. Declares its reads.
 absl::StatusOr<absl::Duration> LongestConfiguredGrace(StagedChanges* changes,

@@ -8,8 +8,11 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "txn/materializer.h"
+#include "txn/repository_table.h"
 #include "txn/staged_changes.h"
 #include "txn/transaction.h"
+#include "wal/replicator.h"
 
 namespace repotxn::txn {
 
@@ -21,6 +24,20 @@ absl::StatusOr<bool> PrepareRelease(Transaction& transaction, StagedChanges* cha
 // Stages the entry for a repository that is not deleted.
 absl::Status StageRelease(Transaction& transaction, StagedChanges* changes, const RepositoryId& id,
                           const storage::StorePath& target);
+
+// Writes the changes up to `committed` that the directory lacks, then marks the state as purged.
+// The checkpoint of PrepareRelease covers neither other nodes nor a later packing of refs.
+absl::Status CompleteForRelease(storage::FileSystem& fs, Materializer& materializer,
+                                RepositoryState* state, wal::Lsn committed);
+
+// Before recovery replays the entries in (applied, last]: opens the repositories that they release,
+// whose rows may be gone already. Marks those whose directories have left as purged.
+absl::Status OpenReleasedInTail(storage::FileSystem& fs, wal::Replicator& log, wal::Lsn applied,
+                                wal::Lsn last, RepositoryTable* repositories);
+
+// Drops replayed work on directories that have left. It would create a partial directory, and the
+// replayed release would put that in the place of the whole one.
+void DropWorkOfReleased(RepositoryTable& repositories, EntryEffects* effects);
 
 }  // namespace repotxn::txn
 

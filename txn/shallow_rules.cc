@@ -1,11 +1,13 @@
 #include "txn/shallow_rules.h"
 
+#include <algorithm>
 #include <set>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "objects/object_links.h"
+#include "objects/object_set.h"
 #include "storage/status_macros.h"
 #include "txn/link_graph.h"
 #include "txn/live_objects.h"
@@ -90,16 +92,64 @@ absl::Status RequireNoneCut(const Boundary& cut, absl::string_view whose) {
                    " are missing: expected the commit in the shallow file of ", whose));
 }
 
+// Sorted. Skips the `commits` that the repository cannot see.
+absl::StatusOr<std::vector<ObjectId>> ParentsOfBoundary(StagedChanges* changes,
+                                                        const StagedRepository& repository,
+                                                        const Boundary& commits) {
+  if (commits.empty()) return std::vector<ObjectId>();
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(changes, repository));
+  if (lookup == nullptr) return std::vector<ObjectId>();
+  std::set<ObjectId> all;
+  for (const ObjectId& commit : commits) {
+    const auto parents = lookup->CommitParents(commit);
+    if (absl::IsNotFound(parents.status()) || absl::IsFailedPrecondition(parents.status()))
+      continue;
+    REPOTXN_RETURN_IF_ERROR(parents.status());
+    all.insert(parents->begin(), parents->end());
+  }
+  return std::vector<ObjectId>(all.begin(), all.end());
+}
+
+// Checks the `commits` that `pool` lists and that are not in `own`, the member's list.
+absl::Status RequireParentsHeld(StagedChanges* changes, const StagedRepository& member,
+                                const RepositoryId& pool, const Boundary& commits,
+                                const Boundary& own) {
+  REPOTXN_ASSIGN_OR_RETURN(Boundary exposed, ReadBoundary(changes, pool, member.format()));
+  std::erase_if(exposed,
+                [&](const ObjectId& oid) { return !commits.contains(oid) || own.contains(oid); });
+  REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfBoundary(changes, member, exposed));
+  if (parents.empty()) return absl::OkStatus();
+  // A concurrent repack may give the parents up.
+  AddReadsOfUses(member.id, &changes->reads);
+  REPOTXN_ASSIGN_OR_RETURN(const auto held,
+                           objects::ObjectSet::Open(*changes->core->file_system(),
+                                                    ObjectDirectories(*changes, {member.id, pool}),
+                                                    member.format(), RemovedAtSnapshot(*changes)));
+  for (const ObjectId& parent : parents) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_held, held->Holds(parent));
+    if (is_held) continue;
+    return absl::FailedPreconditionError(absl::StrCat(
+        "parent ", parent.ToHex(), " of a shallow commit of pool ", pool.ToHex(),
+        " is only in another pool: expected the borrower to hold the parent itself, or to list the "
+        "commit in its shallow file"));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status CheckUnlisted(StagedChanges* changes, StagedRepository* repository,
                            const Boundary& before, const Boundary& after) {
+  if (std::includes(after.begin(), after.end(), before.begin(), before.end()))
+    return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits unlisted,
                            FindIncomplete(changes, repository, before, after));
   REPOTXN_RETURN_IF_ERROR(RequireNoneCut(unlisted.lacking_parents, "the repository"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(changes).Pools(repository->id));
+  for (const RepositoryId& pool : pools)
+    REPOTXN_RETURN_IF_ERROR(RequireParentsHeld(changes, *repository, pool, before, after));
   if (unlisted.absent.empty()) return absl::OkStatus();
   // An absent commit may still arrive without parents: by a concurrent push, or in a pool that
   // lists it.
   AddReadsOfUses(repository->id, &changes->reads);
-  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(changes).Pools(repository->id));
   REPOTXN_ASSIGN_OR_RETURN(const Boundary borrowed,
                            ReadBorrowedBoundary(changes, pools, repository->format()));
   std::erase_if(unlisted.absent,
@@ -144,7 +194,8 @@ absl::Status CheckShallowLink(StagedChanges* changes, StagedRepository* member,
   REPOTXN_ASSIGN_OR_RETURN(const Boundary own, ReadBoundary(changes, member->id, member->format()));
   REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits found, FindIncomplete(changes, member, borrowed, own));
   found.lacking_parents.merge(found.absent);
-  return RequireNoneCut(found.lacking_parents, "the borrower");
+  REPOTXN_RETURN_IF_ERROR(RequireNoneCut(found.lacking_parents, "the borrower"));
+  return RequireParentsHeld(changes, *member, pool, borrowed, own);
 }
 
 absl::Status CheckShallowPack(StagedChanges* changes, StagedRepository* repository) {
@@ -161,6 +212,13 @@ absl::Status CheckShallowPack(StagedChanges* changes, StagedRepository* reposito
       const IncompleteCommits found,
       FindIncomplete(changes, repository, Boundary(assumed.begin(), assumed.end()), own));
   return RequireNoneCut(found.lacking_parents, "the repository");
+}
+
+absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(StagedChanges* changes,
+                                                              const StagedRepository& repository) {
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
+                           ReadBorrowedBoundary(changes, {repository.id}, repository.format()));
+  return ParentsOfBoundary(changes, repository, listed);
 }
 
 }  // namespace repotxn::txn

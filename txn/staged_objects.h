@@ -43,8 +43,6 @@ class StagedObjects final : public ObjectStaging {
     int lock_descriptor = -1;
     // Where Git looks for what a pack names.
     std::vector<RepositoryId> links_from;
-    // StoreCore::unlinks() before any object was looked up.
-    uint64_t unlinks_seen = 0;
     // Whether removed packs lie about from which a child might be answered though their objects are gone; may be unset.
     std::function<bool()> are_links_doubtful;
     // Packs of at most so many bytes are indexed in this process, when they are plain; 0: none.
@@ -52,6 +50,8 @@ class StagedObjects final : public ObjectStaging {
     StagingOptions options;
     // Keeps new objects from using up the reserve of a full disk.
     std::function<absl::Status()> check_space = nullptr;
+    // StoreCore::unlinks() before any object was looked up.
+    uint64_t unlinks_seen = 0;
   };
 
   // `live` is the repository, or nullptr for one that the transaction creates.

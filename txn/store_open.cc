@@ -15,6 +15,7 @@
 #include "txn/node_directory.h"
 #include "txn/open_checks.h"
 #include "txn/payload_recovery.h"
+#include "txn/release.h"
 #include "txn/set_aside.h"
 #include "txn/store_core.h"
 #include "txn/store_file.h"
@@ -381,6 +382,7 @@ absl::Status StoreCore::LoadEntry(const wal::DecodedEntry& entry) {
   if (replica_ != nullptr) REPOTXN_RETURN_IF_ERROR(replica_->log()->BringPayload(entry));
   REPOTXN_ASSIGN_OR_RETURN(EntryEffects effects, MakeEffectsOf(entry));
   DropPackedRefs(entry.dropped, &effects);
+  DropWorkOfReleased(*repositories_, &effects);
   if (replica_ == nullptr) {
     REPOTXN_RETURN_IF_ERROR(PayloadRecovery(fs_, entry.transaction_id).Repair(&effects, &condemned_, &recovery_report_.damage));
     for (const RepositoryEffects& changed : effects.repositories) {
@@ -390,9 +392,12 @@ absl::Status StoreCore::LoadEntry(const wal::DecodedEntry& entry) {
     }
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto opened, OpenStatesOf(effects, entry.lsn));
+  // A release needs the repository's state, which publication drops.
+  const bool releases = !effects.released.empty();
+  if (releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   PublishEntry(effects, entry.lsn);
   payload_retention_.Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
-  deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
+  if (!releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   ++recovery_report_.entries_redone;
   return absl::OkStatus();
 }
@@ -426,9 +431,10 @@ absl::Status StoreCore::LoadSetAside(wal::Lsn applied) {
   for (const RepositoryEffects& effects : all) {
     set_aside_.insert(effects.id);
     REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(effects.id, applied));
-    if (!row) continue;  // purged
+    const auto state = row ? repositories_->Get(effects.id, *row) : repositories_->Find(effects.id);
+    if (state == nullptr) continue;  // purged
     storage::LogWarning(absl::StrCat("repository ", effects.id.ToHex(), " was set aside; its changes are written again"));
-    repositories_->Get(effects.id, *row)->Publish(effects, applied);
+    state->Publish(effects, applied);
     repositories_->MarkDirty(effects.id);
     if (checksums_ != nullptr) checksums_->SetReplayed(effects.id, true);
   }
@@ -439,6 +445,7 @@ absl::Status StoreCore::LoadTail(wal::Lsn last) {
   wal::Lsn applied(applied_lsn_.load());
   materialized_lsn_ = applied.value();
   REPOTXN_RETURN_IF_ERROR(LoadCondemned());
+  REPOTXN_RETURN_IF_ERROR(OpenReleasedInTail(*fs_, *replicator_, applied, last, repositories_.get()));
   REPOTXN_RETURN_IF_ERROR(LoadSetAside(applied));
   // Nobody is older any more, and nobody may be answered from them [hard case A6]. Those of the tail go with its rows.
   REPOTXN_RETURN_IF_ERROR(UnlinkCondemned());

@@ -11,7 +11,6 @@
 #include "refs/directory_file_rule.h"
 #include "storage/status_macros.h"
 #include "txn/file_rules.h"
-#include "txn/grace_period.h"
 #include "txn/layout.h"
 #include "txn/link_graph.h"
 #include "txn/live_objects.h"
@@ -493,7 +492,6 @@ CommitResult Transaction::Commit() {
   const ActiveCall call(changes_.get());
   result.status = call.CheckOpen();
   if (!result.status.ok()) return result;
-  RenewDroppedTips(changes_.get());
   result = changes_->core->CommitChanges(changes_.get());
   changes_->core->End(changes_.get(), result.outcome == CommitOutcome::kUnknown);
   return result;

@@ -22,6 +22,7 @@
 #include "txn/live_objects.h"
 #include "txn/long_step.h"
 #include "txn/object_looks.h"
+#include "txn/shallow_rules.h"
 #include "txn/staged_changes.h"
 #include "txn/store_core.h"
 #include "txn/transaction.h"
@@ -115,7 +116,11 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   request.snapshot = staged->directory();
   // Where history is cut Git does not know what is reachable.
   REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(changes_.get(), id));
-  if (!request.is_chain_shallow) request.expire_before = options.expire_before;
+  if (request.is_chain_shallow) {
+    REPOTXN_ASSIGN_OR_RETURN(request.never_borrowed, ParentsOfShallowCommits(changes_.get(), *repository));
+  } else {
+    request.expire_before = options.expire_before;
+  }
   request.now = core.clock()->Now();
   if (options.honors_prune_expire) {
     // What a borrower's refs leave behind may be stored here.

@@ -3,17 +3,25 @@
 
 #include "objects/config_rules.h"
 #include "objects/repository_skeleton.h"
+#include "storage/errno_status.h"
 #include "tests/txn/repack_world.h"
+#include "tests/txn/replicas.h"
 #include "txn/capture.h"
+#include "txn/staged_objects.h"
 #include "txn/write_snapshot.h"
 
 namespace repotxn::txn {
 namespace {
 
 using absl::StatusCode;
+using repotxn::testing::Branch;
+using repotxn::testing::CrashSurvival;
+using repotxn::testing::FaultFileSystem;
+using repotxn::testing::FileOperation;
 using repotxn::testing::GitStore;
 using repotxn::testing::IsOk;
 using repotxn::testing::StatusIs;
+using repotxn::testing::World;
 
 class DataSafetyTest : public repotxn::testing::RepackWorld {
  protected:
@@ -34,6 +42,16 @@ class DataSafetyTest : public repotxn::testing::RepackWorld {
     return world_.Do([&](Transaction& txn) { return txn.RemoveFile(id, path); });
   }
   void WaitDays(int days) { clock_.Advance(absl::Hours(24 * days)); }
+  void RepackWithGrace(const RepositoryId& id) {
+    EXPECT_THAT(TryRepack(id, clock_.Now() - absl::Hours(14 * 24)), IsOk());
+  }
+  // Points refs/heads/back at c4, whose cruft time is older than the grace period.
+  void ReviveOldCruft() {
+    LeaveBehind();
+    RepackWithGrace(id_);
+    ASSERT_THAT(SetRef(id_, "refs/heads/back", refs::RefValue::Object(Oid(4))), IsOk());
+    WaitDays(20);
+  }
   void HousekeepAfterDays(int days) {
     WaitDays(days);
     ASSERT_THAT(store().RunHousekeeping(), IsOk());
@@ -251,6 +269,166 @@ TEST_P(DataSafetyTest, PruneExpireOfABorrowerHoldsUntilAnOperatorOverridesIt) {
   run.grace = absl::ZeroDuration();
   ASSERT_THAT(store().RunHousekeeping(GitStore::Path("r"), run), IsOk());
   EXPECT_FALSE(Exists(4));
+}
+
+TEST_P(DataSafetyTest, ATipDroppedDuringARepackDoesNotInheritThePoolsCruftTime) {
+  const RepositoryId fork = Fork(id_, "fork");
+  Push(4, "refs/heads/topic", 2, "fork");
+  LeaveBehind();
+  RepackWithGrace(id_);
+  WaitDays(20);
+  ASSERT_OK_AND_ASSIGN(const auto txn, store().Begin({}));
+  ASSERT_OK_AND_ASSIGN(
+      const Repack repack,
+      txn->RepackObjects(fork, {.expire_before = clock_.Now() - absl::Hours(14 * 24)}));
+  EXPECT_EQ(repack.borrowed, 0);
+  ASSERT_THAT(SetRef(fork, "refs/heads/topic", refs::RefValue::Object(Oid(2))), IsOk());
+  ASSERT_THAT(txn->Commit().status, IsOk());
+  RepackWithGrace(id_);
+  EXPECT_FALSE(Exists(4));
+  EXPECT_TRUE(Exists(4, "fork"));
+  ExpectSoundAtRest({fork});
+}
+
+TEST_P(DataSafetyTest, ARefStaysIfItsGracePeriodCannotRestartUnlessItsValueIsDamaged) {
+  ReviveOldCruft();
+  FaultFileSystem faulty(disk_.get());
+  world_.Close();
+  world_.OpenOn(&faulty, &clock_);
+  const wal::Lsn before = store().committed_lsn();
+  for (const int error : {ENOSPC, EIO}) {
+    faulty.AddRule(
+        {.path_suffix = "listed-objects", .status = storage::ErrnoStatus(error, "open")});
+    const absl::Status refused = SetRef(id_, "refs/heads/back", refs::RefValue::Absent());
+    EXPECT_EQ(storage::ErrnoOf(refused), error);
+    EXPECT_THAT(refused.ToString(), ::testing::HasSubstr("grace period"));
+  }
+  EXPECT_EQ(store().committed_lsn(), before);
+  Restart();
+  git().Run(
+      "cd " + GitStore::Directory(id_) +
+      "/objects/pack && p=$(basename *.mtimes .mtimes).pack && chmod u+w $p && dd if=/dev/zero "
+      "of=$p bs=1 seek=12 count=$(($(wc -c <$p) - 44)) conv=notrunc status=none");
+  DeleteRef("refs/heads/back");
+}
+
+TEST_P(DataSafetyTest, TheGracePeriodRestartsBesideAnUnlink) {
+  ReviveOldCruft();
+  const RepositoryId fork = Fork(id_, "fork");
+  const auto drop_and_unlink = [&](Transaction& txn) {
+    for (const RepositoryId& id : {id_, fork}) {
+      REPOTXN_RETURN_IF_ERROR(
+          txn.UpdateRef(id, {.name = Branch("back"), .value = refs::RefValue::Absent()}));
+    }
+    return txn.UnlinkAlternate(fork, id_);
+  };
+  ASSERT_THAT(world_.Do(drop_and_unlink), IsOk());
+  RepackWithGrace(id_);
+  RepackWithGrace(fork);
+  EXPECT_TRUE(Exists(4));
+  EXPECT_TRUE(Exists(4, "fork"));
+  ExpectSoundAtRest({fork});
+}
+
+TEST_P(DataSafetyTest, TheParentsOfAPoolsShallowCommitAreNotLeftToASecondPool) {
+  const RepositoryId pool = world_.Create("pool");
+  const RepositoryId fork = Fork(id_, "fork");
+  const std::string boundary = commits_[7] + "\n";
+  git().Run("git clone -q --depth=1 file://$PWD/work part");
+  ASSERT_THAT(Put(pool, "shallow", boundary), IsOk());
+  ASSERT_THAT(store().Materialize(), IsOk());
+  ASSERT_THAT(world_.Push("part", "main", "pool", "refs/heads/main"), IsOk());
+  Push(6, "refs/heads/topic", 2);
+  const auto link = [&](Transaction& txn) { return txn.LinkAlternate(fork, pool); };
+  EXPECT_THAT(world_.Do(link), StatusIs(StatusCode::kFailedPrecondition));
+  ASSERT_THAT(Put(fork, "shallow", boundary), IsOk());
+  ASSERT_THAT(world_.Do(link), IsOk());
+  EXPECT_THAT(Remove(fork, "shallow"), StatusIs(StatusCode::kFailedPrecondition));
+
+  Push(6, "refs/heads/main", 5, "fork");
+  ASSERT_THAT(Remove(fork, "shallow"), IsOk());
+  ASSERT_THAT(SetRef(fork, "refs/heads/main", refs::RefValue::Object(Oid(7))), IsOk());
+  ASSERT_THAT(TryRepack(fork), IsOk());
+  DeleteRef("refs/heads/topic");
+  RepackNow();
+  EXPECT_TRUE(Exists(6, "fork"));
+  ExpectSoundAtRest({fork, pool});
+}
+
+// The loose file of main and packed-refs of out.git, concatenated.
+std::string ReleasedMain(World& world) {
+  const auto out = storage::StorePath::Literal("out.git");
+  return storage::ReadFile(world.fs(), out / "refs/heads/main").value_or("") +
+         storage::ReadFile(world.fs(), out / "packed-refs").value_or("");
+}
+
+TEST(ReleaseSafetyTest, RefsPackedJustBeforeTheReleaseSurviveAPowerLoss) {
+  World world;
+  FaultFileSystem faulty(&world.fs());
+  ASSERT_THAT(world.OpenOn(&faulty, World::Options()), IsOk());
+  const RepositoryId id = world.Create("r");
+  EXPECT_THAT(world.Set(id, Branch("main"), World::At(1)).status, IsOk());
+  bool is_packed = false;
+  std::unique_ptr<repotxn::testing::MemoryFileSystem> crashed;
+  faulty.SetWatcher([&](FileOperation operation, const storage::StorePath& path) {
+    if (!is_packed && absl::StartsWith(path.Name(), "release-")) {
+      HousekeepingRun run;
+      run.tasks = {HousekeepingTask::kPackRefs};
+      EXPECT_THAT(world.store().RunHousekeeping(GitStore::Path("r"), run), IsOk());
+      is_packed = true;
+    } else if (is_packed && crashed == nullptr && operation == FileOperation::kSyncAll) {
+      crashed = world.fs().CrashClone({CrashSurvival::kNothing, 0, 0});
+    }
+  });
+  EXPECT_THAT(world.store().Unadopt(id, "out.git"), IsOk());
+  world.Drop();
+  ASSERT_NE(crashed, nullptr);
+  // The removal of the loose file reached the disk, and the rename of packed-refs did not.
+  ASSERT_THAT(crashed->Remove(layout::RepositoryDirectory(id) / "refs/heads/main"), IsOk());
+  world.owned_fs().swap(crashed);
+  ASSERT_THAT(world.Open(), IsOk());
+  EXPECT_THAT(ReleasedMain(world), ::testing::HasSubstr(World::At(1).oid().ToHex()));
+}
+
+TEST(ReleaseSafetyTest, AFollowerReleasesAllCommittedRefs) {
+  for (const bool is_deferred : {false, true}) {
+    for (const bool is_killed : {false, true}) {
+      SCOPED_TRACE(absl::StrCat("deferred ", is_deferred, ", killed ", is_killed));
+      repotxn::testing::Replicas nodes(2);
+      ASSERT_THAT(nodes.Found(), IsOk());
+      const RepositoryId id = nodes.Create(0, "r");
+      Store& owner = nodes.world(0).store();
+      World& follower = nodes.world(1);
+      ASSERT_THAT(follower.store().Checkpoint(), IsOk());
+      const auto push = [&](Transaction& txn) -> absl::Status {
+        REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(id, {.name = Branch("main"), .value = World::At(1)}));
+        REPOTXN_ASSIGN_OR_RETURN(
+            auto staging, owner.StageObjects(txn.id(), GitStore::Path("r"), ObjectFormat::kSha1));
+        REPOTXN_RETURN_IF_ERROR(dynamic_cast<StagedObjects&>(*staging).StageIndexedPack(
+            "pack-" + std::string(40, 'a'), "pack", "index", "reverse"));
+        return txn.AddPack(id, staging);
+      };
+      ASSERT_THAT(owner.Run({}, push).status, IsOk());
+      ASSERT_THAT(owner.Unadopt(id, "out.git"), IsOk());
+      if (is_deferred) {
+        nodes.faulty(1).AddRule({.path_suffix = "refs/heads/main",
+                                 .status = storage::ErrnoStatus(EIO, "rename"),
+                                 .is_sticky = true});
+      }
+      ASSERT_THAT(nodes.Follow(1), IsOk());
+      ASSERT_THAT(follower.store().RunBackgroundWork(), IsOk());
+      EXPECT_EQ(ReleasedMain(follower).empty(), is_deferred);
+      nodes.faulty(1).ClearRules();
+      if (is_killed) {
+        nodes.Crash(1, {CrashSurvival::kEverything, 0, 0});
+        ASSERT_THAT(nodes.Open(1), IsOk());
+        ASSERT_THAT(nodes.Follow(1), IsOk());
+      }
+      EXPECT_THAT(follower.store().Checkpoint(), IsOk());
+      EXPECT_EQ(ReleasedMain(follower), World::At(1).oid().ToHex() + "\n");
+      EXPECT_THAT(follower.fs().Stat(storage::StorePath::Literal("out.git/HEAD")), IsOk());
+    }
+  }
 }
 
 TEST(ConfiguredGraceTest, KeepsEverythingWhenInDoubt) {
