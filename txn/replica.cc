@@ -243,6 +243,8 @@ absl::Status StoreCore::ApplyFollowed(const wal::DecodedEntry& entry) {
   DropPackedRefs(entry.dropped, &effects);
   REPOTXN_ASSIGN_OR_RETURN(const auto opened, OpenStatesOf(effects, publisher_->committed_lsn()));
   payload_retention_.Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
+  // Recovery has to find a release in this node's log, or it would apply earlier entries to a directory that has left.
+  if (!effects.released.empty()) REPOTXN_RETURN_IF_ERROR(replica_->log()->WriteWaiting());
   deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   publisher_->PublishFollowed({entry.lsn, entry.chain}, [&] { PublishEntry(effects, entry.lsn); });
   // Whoever sees the new LSN may look for repositories/<path>.git next.

@@ -416,7 +416,7 @@ TEST(ReleaseSafetyTest, AFollowerReleasesAllCommittedRefs) {
                                  .is_sticky = true});
       }
       ASSERT_THAT(nodes.Follow(1), IsOk());
-      ASSERT_THAT(follower.store().RunBackgroundWork(), IsOk());
+      ASSERT_THAT(follower.store().Materialize(), IsOk());
       EXPECT_EQ(ReleasedMain(follower).empty(), is_deferred);
       nodes.faulty(1).ClearRules();
       if (is_killed) {
