@@ -1,5 +1,6 @@
 #include "txn/file_checksums.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -41,6 +42,27 @@ void FileChecksums::NoteWritten(const RepositoryId& id, absl::string_view path,
   std::string value = content ? ChecksumValue(*content) : "";
   const storage::MutexLock lock(&mutex_);
   unstored_.insert_or_assign(ChecksumKey(id, path), std::move(value));
+}
+
+absl::Status FileChecksums::NoteRemoved(const RepositoryId& id,
+                                        const std::vector<std::string>& paths) {
+  if (paths.empty()) return absl::OkStatus();
+  const std::string prefix = ChecksumKey(id, "");
+  {
+    // Memory first: a checkpoint moves checksums from there to the rows.
+    const storage::MutexLock lock(&mutex_);
+    for (const std::string& path : paths) {
+      if (const auto found = unstored_.find(prefix + path); found != unstored_.end())
+        found->second.clear();
+    }
+  }
+  return metadata_->Scan(prefix + paths.front(), prefix + paths.back() + '\0',
+                         [&](absl::string_view key, absl::string_view) {
+                           key.remove_prefix(prefix.size());
+                           if (std::binary_search(paths.begin(), paths.end(), key))
+                             NoteWritten(id, key, std::nullopt);
+                           return true;
+                         });
 }
 
 void FileChecksums::SetReplayed(const RepositoryId& id, bool is_replayed) {

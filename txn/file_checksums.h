@@ -37,6 +37,8 @@ class FileChecksums {
   // No content: the file was removed.
   void NoteWritten(const RepositoryId& id, absl::string_view path,
                    std::optional<absl::string_view> content);
+  // For many sorted paths, most of which never had a file.
+  absl::Status NoteRemoved(const RepositoryId& id, const std::vector<std::string>& paths);
   void NotePurged(const RepositoryId& id);
   // False if the file is known to have had other content.
   absl::StatusOr<bool> Matches(const RepositoryId& id, absl::string_view path,

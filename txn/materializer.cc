@@ -235,10 +235,10 @@ absl::StatusOr<std::shared_ptr<const DiskRefs>> Materializer::WriteRefs(
   for (const std::string& name : plan.remove_loose) {
     // A ref that was packed before it was written never had a file.
     const bool has_file = disk->loose.erase(name) + disk->faults.erase(name) > 0;
-    if (has_file || batch.is_rewrite || is_replayed) NoteWritten(repository.id(), name, std::nullopt);
     if (!has_file && !batch.is_rewrite) continue;
     REPOTXN_RETURN_IF_ERROR(RemoveFile(directory / KeptRefDirectory(name), directory / name));
   }
+  if (checksums_ != nullptr) REPOTXN_RETURN_IF_ERROR(checksums_->NoteRemoved(repository.id(), plan.remove_loose));
   for (const auto& [name, value] : plan.put_loose) {
     // Even if the file already shows the value: after a failed sync it may do so only in the page cache.
     const std::string content = refs::EncodeLooseRef(value);
