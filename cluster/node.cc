@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/disk_name.h"
 #include "cluster/etcd_sequencer.h"
+#include "cluster/fault_watch.h"
 #include "cluster/grpc_peer_link.h"
 #include "cluster/owner_watch.h"
 #include "cluster/pem.h"
@@ -91,7 +92,9 @@ class Node::Impl {
       opened = txn::Store::Open(root, store_options, &replication_);
     }
     REPOTXN_ASSIGN_OR_RETURN(store_, std::move(opened));
-    IgnoreBecause(SaveDiskName(file_system_.get(), self_), "the next start tries again");
+    if (const absl::Status saved = SaveDiskName(file_system_.get(), self_); !saved.ok()) {
+      storage::LogWarning(absl::StrCat("cannot save the disk's name; the next start tries again: ", saved.message()));
+    }
     damage_ = std::make_unique<DamageReports>(store_.get(), link_.get());
     members_->Attach(store_->replica());
     // What was copied is of several moments until then.
@@ -114,6 +117,7 @@ class Node::Impl {
       begins_again_ = true;
       wake_.SignalAll();
     });
+    faults_ = std::make_unique<FaultWatch>(store_.get(), link_.get(), storage::Clock::System(), options_.lease);
     thread_ = std::thread([this] { Work(); });
     watcher_ = std::thread([this] { WatchOwner(); });
     return absl::OkStatus();
@@ -147,6 +151,7 @@ class Node::Impl {
   txn::Store* store() { return store_.get(); }
   const NodeOptions& options() const { return options_; }
   Recovery* recovery() { return recovery_.get(); }
+  FaultWatch* faults() { return faults_.get(); }
   Members* members() { return members_.get(); }
   std::vector<NodeDamage> CollectDamage(DamageReports::Depth depth) {
     const auto record = store_->replica()->log()->record();
@@ -417,6 +422,15 @@ class Node::Impl {
     }
   }
 
+  absl::Status HandOverIfFaulty() {
+    for (const wal::NodeName& node : faults_->Successors()) {
+      if (!AwaitSuccessor(node).ok()) continue;
+      faults_->NoteHandOver();
+      return Transfer(node);
+    }
+    return absl::OkStatus();
+  }
+
   // Only a copy repairs meta/. It is not requested without a healthy source, since the node serves nothing until it is done.
   bool RequestCopyForMetadata() {
     const absl::Duration now = storage::Clock::System()->Monotonic();
@@ -425,7 +439,7 @@ class Node::Impl {
     if (store_->ScrubStatus().metadata.ok()) return false;
     const std::vector<NodeDamage> nodes = CollectDamage(DamageReports::Depth::kKnown);
     const bool has_source = std::any_of(nodes.begin(), nodes.end(), [](const NodeDamage& node) { return !node.is_metadata_damaged; });
-    if (!has_source || !txn::AskForCopy(file_system_.get()).ok()) return false;
+    if (!has_source || !txn::AskForCopyAfterDamage(file_system_.get()).ok()) return false;
     storage::LogError("meta/ is damaged: the node restarts with a copy of another node's store");
     return true;
   }
@@ -446,7 +460,18 @@ class Node::Impl {
       IgnoreBecause(members_->Withdraw(), "it lapses when this node ends");
       return fault;
     }
-    if (round == 0) IgnoreBecause(members_->Announce(), "it is tried again in the background");
+    // The others wait for an announced node that has claimed the log, even if it cannot catch up.
+    if (replica->is_stalled() && is_announced_) {
+      const auto record = replica->log()->ReadRecord();
+      if (record.ok() && *record && (*record)->owner == self_) {
+        is_announced_ = false;
+        REPOTXN_RETURN_IF_ERROR(members_->Withdraw());
+      }
+    }
+    if (!replica->is_stalled() && !std::exchange(is_announced_, true)) {
+      IgnoreBecause(members_->Announce(), "it is tried again in the background");
+    }
+    REPOTXN_RETURN_IF_ERROR(HandOverIfFaulty());
     while (true) {
       REPOTXN_ASSIGN_OR_RETURN(const int applied, replica->Follow());
       if (applied == 0) break;
@@ -537,6 +562,7 @@ class Node::Impl {
   std::unique_ptr<txn::Store> store_;
   std::unique_ptr<Recovery> recovery_;
   std::unique_ptr<DamageReports> damage_;
+  std::unique_ptr<FaultWatch> faults_;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::SteadyCondVar wake_;
@@ -547,6 +573,7 @@ class Node::Impl {
   std::thread thread_, watcher_;
   absl::Duration next_look_;  // of the first thread: for a majority
   absl::Duration next_metadata_look_;  // of the first thread
+  bool is_announced_ = false;          // of the first thread
 };
 
 Node::Node(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -578,6 +605,7 @@ absl::Status Node::Transfer(const wal::NodeName& to) { return impl_->Transfer(to
 Recovery* Node::recovery() { return impl_->recovery(); }
 std::vector<NodeDamage> Node::CollectDamage(DamageReports::Depth depth) { return impl_->CollectDamage(depth); }
 absl::StatusOr<wal::NodeName> Node::AwaitSuccessor(const wal::NodeName& wanted) { return impl_->AwaitSuccessor(wanted); }
+std::vector<std::string> Node::CollectFaults() { return impl_->faults()->Risks(); }
 absl::Status Node::Stop() { return impl_->Stop(); }
 
 }  // namespace repotxn::cluster

@@ -9,6 +9,7 @@
 //   * founds the store's rows when there are none: the first of `nodes` by name does, once all are there;
 //   * gives the log up when it reaches no majority of the replicas for a lease, and takes it only when it does: who can talk to the
 //     sequencer alone could commit nothing that has payload;
+//   * hands the log over when a local fault makes it refuse writes (cluster/fault_watch.h);
 //   * reports how far it can do without the log, trims as the owner, removes payload that nobody will commit;
 //   * begins with a copy of another node's store when it has none, its own is too damaged to open, or it was away for longer
 //     than the log is kept;
@@ -91,6 +92,8 @@ class Node {
   Recovery* recovery();
   // The damage on each replica that answers.
   std::vector<NodeDamage> CollectDamage(DamageReports::Depth depth);
+  // One printable line for each replica that answers and has a local fault, such as a full disk.
+  std::vector<std::string> CollectFaults();
 
   // Hands over when it can, takes the announcement away, closes the store.
   absl::Status Stop();

@@ -201,6 +201,7 @@ absl::Status ClusterRecovery::AddRisks(Json& status) {
   std::vector<std::string> risks = cluster::RisksOf(survey);
   const std::vector<std::string> damage = DamageLines(node_->CollectDamage(cluster::DamageReports::Depth::kKnown));
   risks.insert(risks.end(), damage.begin(), damage.end());
+  for (std::string& fault : node_->CollectFaults()) risks.push_back(std::move(fault));
   status["at_risk"] = !risks.empty();
   status["risks"] = risks;
   if (survey.payload_copies_min) status["payload_copies_min"] = *survey.payload_copies_min;

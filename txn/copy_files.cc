@@ -15,6 +15,7 @@
 #include "storage/status_macros.h"
 #include "txn/catalogue.h"
 #include "txn/damage_scan.h"
+#include "txn/disputes.h"
 #include "txn/layout.h"
 #include "txn/set_aside.h"
 
@@ -32,6 +33,10 @@ RepositoryFile SplitRepositoryFile(const storage::StorePath& path) {
   if (parts.size() < 5 || !path.IsWithin(layout::RepositoryDirectories())) return {};
   const auto id = RepositoryId::FromHex(absl::StripSuffix(parts[3], ".git"));
   return id.ok() ? RepositoryFile{*id, std::string(parts[4])} : RepositoryFile();
+}
+
+bool IsPlainRepositoryFile(const RepositoryFile& file) {
+  return !file.name.empty() && !objects::IsObjectFile(file.name);
 }
 
 bool IsPackOrLooseFile(absl::string_view name) {
@@ -67,9 +72,16 @@ bool HasObjectsOf(storage::FileSystem& fs, const RepositoryFile& file,
 absl::StatusOr<FileCopier::Result> FileCopier::Run(const std::vector<Witness>& witnesses) {
   REPOTXN_ASSIGN_OR_RETURN(std::vector<CopiedItem> items, voters_.front()->List());
   for (const CopiedItem& item : std::exchange(items, {})) wanted_.emplace(item.path, item);
+  REPOTXN_ASSIGN_OR_RETURN(old_disputes_, Disputes(fs_).List());
+  REPOTXN_RETURN_IF_ERROR(LoadDisputes(voters_.front()));
+  std::vector<Witness> answering;
   for (const Witness& witness : witnesses) {
+    if (LoadDisputes(witness.session).ok()) answering.push_back(witness);
+  }
+  for (const Witness& witness : answering) {
     if (!witness.is_current || !AddVoter(witness.session).ok()) others_.push_back(witness.session);
   }
+  for (CopySession* const node : others_) REPOTXN_RETURN_IF_ERROR(DisputeFilesOnlyOn(node));
   AddMissingPackFiles();
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, layout::Repositories()));
   REPOTXN_RETURN_IF_ERROR(RemoveOthers(layout::Repositories()));
@@ -77,7 +89,61 @@ absl::StatusOr<FileCopier::Result> FileCopier::Run(const std::vector<Witness>& w
   for (const auto& [path, item] : wanted_) REPOTXN_RETURN_IF_ERROR(Bring(item));
   REPOTXN_RETURN_IF_ERROR(fs_->SyncAll());
   REPOTXN_RETURN_IF_ERROR(PruneBackup());
+  for (const RepositoryId& id : old_disputes_) {
+    if (SourceDecides(id) && !new_disputes_.contains(id))
+      REPOTXN_RETURN_IF_ERROR(Disputes(fs_).Remove(id));
+  }
   return std::move(result_);
+}
+
+absl::Status FileCopier::LoadDisputes(CopySession* node) {
+  return node->VisitRows(kDisputeRowPrefix, [&](absl::string_view key, absl::string_view) {
+    const auto id = RepositoryId::FromBytes(key.substr(kDisputeRowPrefix.size()));
+    if (id.ok()) old_disputes_.insert(*id);
+    return id.status();
+  });
+}
+
+bool FileCopier::SourceDecides(const RepositoryId& id) const {
+  return options_.is_source_chosen && old_disputes_.contains(id);
+}
+
+absl::Status FileCopier::Dispute(const RepositoryId& id) {
+  return new_disputes_.insert(id).second ? Disputes(fs_).Add(id) : absl::OkStatus();
+}
+
+absl::Status FileCopier::DisputeFilesOnlyOn(CopySession* node) {
+  if (options_.is_source_chosen) return absl::OkStatus();
+  for (const CopiedItem& item : node->List().value_or(std::vector<CopiedItem>())) {
+    if (item.kind != storage::FileKind::kRegular || wanted_.contains(item.path)) continue;
+    const RepositoryFile file = SplitRepositoryFile(item.path);
+    if (IsPlainRepositoryFile(file)) REPOTXN_RETURN_IF_ERROR(Dispute(file.id));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status FileCopier::DisputeIfTied(const storage::StorePath& path,
+                                       const storage::StorePath& local, const CopySession* origin,
+                                       const std::string& own_digest,
+                                       const std::set<CopySession*>& damaged) {
+  const RepositoryFile file = SplitRepositoryFile(path);
+  if (!IsPlainRepositoryFile(file) || new_disputes_.contains(file.id)) return absl::OkStatus();
+  if (options_.is_source_chosen && origin == voters_.front()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, Sha256OfFile(*fs_, local));
+  int same = digest == own_digest ? 2 : 1;
+  int different = 0;
+  // A node that lags may object too. If lag was the reason, the next scrub ends the dispute.
+  for (const auto* nodes : {&voters_, &others_}) {
+    for (CopySession* const node : *nodes) {
+      if (node == origin || damaged.contains(node)) continue;
+      const auto theirs = node->Sha256Of(path);
+      if (!theirs.ok() && !absl::IsNotFound(theirs.status())) continue;
+      ++(theirs.value_or("") == digest ? same : different);
+    }
+  }
+  // After an earlier dispute, equal files may be copies of each other.
+  if (old_disputes_.contains(file.id)) same = 1;
+  return same > different ? absl::OkStatus() : Dispute(file.id);
 }
 
 absl::Status FileCopier::AddVoter(CopySession* witness) {
@@ -110,6 +176,9 @@ absl::Status FileCopier::AddVoter(CopySession* witness) {
     if (objects::LooseObjectOfFile(file.name) && packed.contains(file.id) &&
         !with_loose.contains(file.id))
       continue;
+    if (SourceDecides(file.id) && item.kind == storage::FileKind::kRegular &&
+        IsPlainRepositoryFile(file) && file.name != "HEAD")
+      continue;
     const auto parent = wanted_.find(item.path.Parent());
     const bool has_parent = parent == wanted_.end()
                                 ? item.path.Parent() == layout::Repositories()
@@ -134,8 +203,10 @@ void FileCopier::AddMissingPackFiles() {
   }
 }
 
-bool FileCopier::HasSecondOpinion() const {
-  return absl::c_count_if(voters_, [](const CopySession* node) { return node->health().ok(); }) > 1;
+bool FileCopier::KeepsPlainFiles(const RepositoryId& id) const {
+  if (options_.keeps_history || old_disputes_.contains(id) || new_disputes_.contains(id))
+    return true;
+  return absl::c_count_if(voters_, [](const CopySession* node) { return node->health().ok(); }) < 2;
 }
 
 absl::Status FileCopier::RemoveOthers(const storage::StorePath& directory) {
@@ -147,9 +218,10 @@ absl::Status FileCopier::RemoveOthers(const storage::StorePath& directory) {
     if (wanted != wanted_.end() && wanted->second.kind == entry.kind) continue;
     const RepositoryFile file = SplitRepositoryFile(path);
     const bool may_be_needed =
-        objects::IsObjectFile(file.name) ? IsPackOrLooseFile(file.name) : !HasSecondOpinion();
+        objects::IsObjectFile(file.name) ? IsPackOrLooseFile(file.name) : KeepsPlainFiles(file.id);
     const bool keeps = entry.kind == storage::FileKind::kRegular && may_be_needed &&
-                       !absl::IsNotFound(catalogue_->Get(RepositoryKey(file.id)).status());
+                       (options_.keeps_history ||
+                        !absl::IsNotFound(catalogue_->Get(RepositoryKey(file.id)).status()));
     REPOTXN_RETURN_IF_ERROR(keeps ? MoveToBackup(path) : storage::RemoveTree(*fs_, path));
   }
   return absl::OkStatus();
@@ -174,6 +246,10 @@ FileCopier::Candidates FileCopier::Rank(const CopiedItem& item, absl::string_vie
   for (CopySession* const node : voters_) candidates.emplace_back(node, "");
   if (IsNamedAfterContent(name)) {
     for (CopySession* const node : others_) candidates.emplace_back(node, "");
+    return candidates;
+  }
+  if (SourceDecides(SplitRepositoryFile(item.path).id)) {
+    candidates.front().second = voters_.front()->Sha256Of(item.path).value_or("");
     return candidates;
   }
   // It takes three opinions to outvote the source.
@@ -204,6 +280,7 @@ absl::Status FileCopier::BringFile(const CopiedItem& item, bool exists) {
   const storage::StorePath rejected = layout::Staging() / "rejected";
   absl::Status failure;
   absl::Status damage;
+  std::set<CopySession*> damaged;
   for (const auto& [node, digest] : Rank(item, file.name, own_digest)) {
     const bool is_same = !digest.empty() && digest == own_digest;
     const absl::Status downloaded =
@@ -213,14 +290,20 @@ absl::Status FileCopier::BringFile(const CopiedItem& item, bool exists) {
     if (!absl::IsNotFound(downloaded) && node->health().ok()) failure.Update(downloaded);
     if (!downloaded.ok()) continue;
     result_.used.insert(node);
+    absl::Status verified = is_same ? own : VerifyRepositoryFile(*fs_, arrived, file.name);
+    if (verified.ok()) {
+      REPOTXN_RETURN_IF_ERROR(
+          DisputeIfTied(item.path, is_same ? item.path : arrived, node, own_digest, damaged));
+    }
     if (is_same) return keep();
-    absl::Status verified = VerifyRepositoryFile(*fs_, arrived, file.name);
     if (verified.ok())
       return Install(arrived, item.path,
-                     own.ok() && !objects::IsObjectFile(file.name) && !HasSecondOpinion());
+                     (options_.keeps_history ? exists : own.ok()) &&
+                         !objects::IsObjectFile(file.name) && KeepsPlainFiles(file.id));
     if (!absl::IsDataLoss(verified)) return verified;
     if (damage.ok()) REPOTXN_RETURN_IF_ERROR(fs_->Rename(arrived, rejected));
     damage.Update(verified);
+    damaged.insert(node);
   }
   if (damage.ok()) return failure;
   // Git does without derived files and cruft times, and this node's may be stale.

@@ -7,6 +7,8 @@
 //   - A file is verified before it replaces anything. If it fails, the other nodes are tried.
 //   - A file that the source lacks and a voter has is copied.
 //   - Of a file without a checksum, the most common version is taken; this node's counts too.
+//   - If no version is the most common, the repository becomes disputed (txn/disputes.h).
+//   - A source that the operator chose wins ties, and decides disputes from earlier copies.
 //   - A file that is damaged everywhere is reported. It does not stop the copy.
 //   - Local files that might be the last good copy are moved to `backup` instead of being deleted.
 //
@@ -28,10 +30,18 @@ namespace repotxn::txn {
 
 class FileCopier {
  public:
+  struct Options {
+    bool is_source_chosen = false;
+    bool keeps_history = false;  // This node may have commits that no other node has.
+  };
   // `catalogue` holds the source's rows.
   FileCopier(storage::FileSystem* fs, storage::MetadataStore* catalogue, CopySession* source,
-             storage::StorePath backup)
-      : fs_(fs), catalogue_(catalogue), backup_(std::move(backup)), voters_{source} {}
+             storage::StorePath backup, const Options& options)
+      : fs_(fs),
+        catalogue_(catalogue),
+        backup_(std::move(backup)),
+        options_(options),
+        voters_{source} {}
 
   struct Witness {
     CopySession* session = nullptr;
@@ -47,6 +57,16 @@ class FileCopier {
   absl::StatusOr<Result> Run(const std::vector<Witness>& witnesses);
 
  private:
+  absl::Status LoadDisputes(CopySession* node);
+  // Whether the source alone decides on the repository's plain files.
+  bool SourceDecides(const RepositoryId& id) const;
+  absl::Status Dispute(const RepositoryId& id);
+  absl::Status DisputeFilesOnlyOn(CopySession* node);
+  // Call before the version of `path` on `origin` is accepted; `local` holds it. The `damaged`
+  // nodes have no say.
+  absl::Status DisputeIfTied(const storage::StorePath& path, const storage::StorePath& local,
+                             const CopySession* origin, const std::string& own_digest,
+                             const std::set<CopySession*>& damaged);
   absl::Status AddVoter(CopySession* witness);
   void AddMissingPackFiles();
   absl::Status RemoveOthers(const storage::StorePath& directory);
@@ -60,11 +80,14 @@ class FileCopier {
   absl::Status MoveToBackup(const storage::StorePath& path);
   // Deletes the packs and loose objects in the backup whose objects are all in the copy.
   absl::Status PruneBackup();
-  bool HasSecondOpinion() const;
+  bool KeepsPlainFiles(const RepositoryId& id) const;
 
   storage::FileSystem* const fs_;
   storage::MetadataStore* const catalogue_;
   const storage::StorePath backup_;
+  const Options options_;
+  std::set<RepositoryId> old_disputes_;  // Of any node, from before this copy.
+  std::set<RepositoryId> new_disputes_;
   std::vector<CopySession*> voters_;  // The source is first.
   std::vector<CopySession*> others_;  // Only good for files that are named after their content.
   std::map<storage::StorePath, CopiedItem> wanted_;

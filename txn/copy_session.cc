@@ -1,7 +1,9 @@
 #include "txn/copy_session.h"
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "storage/checksum.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "wal/byte_order.h"
 #include "wal/replica_rows.h"
@@ -14,7 +16,13 @@ constexpr absl::Duration kCopyProbeTimeout = absl::Seconds(2);
 
 }  // namespace
 
-CopySession::~CopySession() { IgnoreBecause(End().status(), "the session expires by itself"); }
+CopySession::~CopySession() {
+  if (!health_.ok()) return;
+  if (const absl::Status ended = End().status(); !ended.ok()) {
+    storage::LogWarning(absl::StrCat("the copy session on node ", node_.text(),
+                                     " is left to expire: ", ended.message()));
+  }
+}
 
 absl::StatusOr<wal::LogPosition> CopySession::Begin() {
   const auto position = link_->Call(node_, kCopyBeginMethod, "", {}, {}, kCopyCallTimeout);

@@ -3,10 +3,12 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "storage/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/copy_stream.h"
+#include "txn/disputes.h"
 #include "txn/layout.h"
 #include "txn/scrub_records.h"
 #include "txn/store_copy.h"
@@ -138,6 +140,11 @@ void CopySource::EndSilent() {
 
 absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink& reply) {
   Gatherer gatherer(reply);
+  if (prefix == kDisputeRowPrefix) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto ids, Disputes(core_->file_system()).List());
+    for (const RepositoryId& id : ids) AppendCopiedRow(absl::StrCat(prefix, id.bytes()), "", gatherer.out());
+    return gatherer.Pass(1);
+  }
   absl::Status sent;
   REPOTXN_RETURN_IF_ERROR(core_->ScanMetadata([&](absl::string_view key, absl::string_view value) {
     if (key == kPositionsKey || absl::StartsWith(key, kFileChecksumPrefix)) return true;  // of this node's own

@@ -79,8 +79,11 @@ absl::Status CheckLayersExist(storage::FileSystem& fs, const storage::StorePath&
   return absl::OkStatus();
 }
 
-std::vector<FileDamage> FindMissingFiles(const std::vector<std::string>& names) {
-  std::set<std::string> required = {"HEAD", "config"};
+std::vector<FileDamage> FindMissingFiles(const std::vector<std::string>& names,
+                                         ObjectFormat format) {
+  std::set<std::string> required = {"HEAD"};
+  // SHA-1 is Git's default, so a transaction may remove the config of such a repository.
+  if (format != ObjectFormat::kSha1) required.insert("config");
   for (const std::string& name : names) {
     const std::string pack = objects::PackOfFile(name);
     if (pack.empty()) continue;
@@ -166,7 +169,7 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
   if (IndicatesDamage(names.status()))
     return std::vector<FileDamage>{{".", std::string(names.status().message())}};
   REPOTXN_RETURN_IF_ERROR(names.status());
-  std::vector<FileDamage> damage = FindMissingFiles(*names);
+  std::vector<FileDamage> damage = FindMissingFiles(*names, format);
   const auto lookup = objects::ObjectLookup::Open(&fs, repository / "objects", {.format = format});
   REPOTXN_RETURN_IF_ERROR(CollectDamage(kAlternatesFile, lookup.status(), &damage));
   for (const std::string& name : *names) {

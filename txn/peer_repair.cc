@@ -12,8 +12,10 @@
 #include "storage/check.h"
 #include "storage/checksum.h"
 #include "storage/file_digest.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/copy_stream.h"
+#include "txn/disputes.h"
 #include "txn/layout.h"
 #include "wal/byte_order.h"
 #include "wal/replica_rows.h"
@@ -82,7 +84,9 @@ struct PeerRepair::Attempt {
   std::vector<RepositoryId> alternates;
   std::vector<PeerListing> peers;
   int64_t majority = 0;
-  int64_t own_vote = 0;  // Zero unless this node is a replica.
+  int64_t own_vote = 0;  // Zero unless this node is a replica without a dispute.
+  int64_t other_replicas = 0;
+  bool is_disputed = false;
   storage::StorePath scratch;
   objects::ReadPacer pacer;
 
@@ -127,7 +131,10 @@ absl::StatusOr<std::string> PeerRepair::Answer(const wal::PeerRequest& request,
   REPOTXN_ASSIGN_OR_RETURN(const auto id,
                            RepositoryId::FromBytes(header.substr(0, RepositoryId::kBytes)));
   const absl::string_view argument = header.substr(RepositoryId::kBytes);
-  if (request.method == kScrubDigestMethod) return QuickDigest(id);
+  if (request.method == kScrubDigestMethod) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
+    return is_disputed ? std::string() : QuickDigest(id);
+  }
   if (request.method == kScrubListMethod) {
     if (argument.size() != 8) return absl::InvalidArgumentError("invalid request: expected an LSN");
     return AnswerList(id, wal::Lsn(wal::Load64(argument, 0)), reply);
@@ -149,8 +156,10 @@ absl::StatusOr<std::string> PeerRepair::AnswerList(const RepositoryId& id, wal::
   REPOTXN_RETURN_IF_ERROR(inventory.materialized);
   const wal::LogPosition position = publisher_->committed_position();
   REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_->CheckStructure(id));
-  const bool is_undamaged =
-      absl::c_all_of(damage, [](const FileDamage& one) { return objects::IsObjectFile(one.file); });
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
+  const bool is_undamaged = !is_disputed && absl::c_all_of(damage, [](const FileDamage& one) {
+    return objects::IsObjectFile(one.file);
+  });
   REPOTXN_RETURN_IF_ERROR(reply(EncodeInventory(inventory.files)));
   return absl::StrCat(is_undamaged ? "1" : "0", wal::EncodeReplicaPosition(position));
 }
@@ -198,6 +207,9 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   Attempt attempt;
   attempt.majority = static_cast<int64_t>(record->majority());
   attempt.own_vote = record->HasReplica(log->self()) ? 1 : 0;
+  attempt.other_replicas = std::ssize(record->replicas) - attempt.own_vote;
+  REPOTXN_ASSIGN_OR_RETURN(attempt.is_disputed, Disputes(fs_).Contains(id));
+  if (attempt.is_disputed && attempt.other_replicas > 0) attempt.own_vote = 0;
 
   // The usual case ends here, after one small call and without a lock on any node.
   REPOTXN_ASSIGN_OR_RETURN(const std::string digest, QuickDigest(id));
@@ -211,7 +223,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
       if (theirs.ok()) reachable.push_back(node);
       if (theirs.ok() && *theirs == digest) ++agreeing;
     }
-    if (damage.empty() && agreeing >= attempt.majority) return absl::OkStatus();
+    if (damage.empty() && agreeing >= attempt.majority) return Disputes(fs_).Remove(id);
   }
   if (reachable.empty()) return absl::UnavailableError("no other node answers");
 
@@ -220,7 +232,10 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   attempt.scratch = layout::Staging() / absl::StrCat("repair-", attempts_.fetch_add(1));
   const absl::Cleanup finish = [&] {
     registry_->LeaveDirectory(pinned);
-    IgnoreBecause(storage::RemoveTree(*fs_, attempt.scratch), "staging/ is wiped at open");
+    if (const absl::Status removed = storage::RemoveTree(*fs_, attempt.scratch); !removed.ok()) {
+      storage::LogWarning(
+          absl::StrCat("cannot remove the temporary files of a repair: ", removed.message()));
+    }
   };
   attempt.pacer = pacer;
   REPOTXN_ASSIGN_OR_RETURN(attempt.state, inspector_->Open(id));
@@ -355,8 +370,13 @@ absl::Status PeerRepair::RestoreObjectFile(const Attempt& attempt, const std::st
 
 absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result) {
   REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_->CheckStructure(attempt.state->id()));
-  if (attempt.VotesFor(attempt.own.files) + attempt.own_vote >= attempt.majority)
-    return absl::OkStatus();
+  const auto agrees = [&](const PeerListing& peer) {
+    return DifferentPlainFiles(attempt.own.files, peer.files).empty();
+  };
+  // Unanimity needs no votes. Otherwise two nodes with a dispute would wait for each other.
+  if (attempt.VotesFor(attempt.own.files) + attempt.own_vote >= attempt.majority ||
+      absl::c_count_if(attempt.peers, agrees) == attempt.other_replicas)
+    return Disputes(fs_).Remove(attempt.state->id());
   REPOTXN_RETURN_IF_ERROR(CheckUnchanged(attempt));
 
   const PeerListing* source = nullptr;
@@ -365,7 +385,9 @@ absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result
   for (const PeerListing& peer : attempt.peers) {
     if (!peer.is_undamaged) continue;
     ++voters;
-    if (const int64_t count = attempt.VotesFor(peer.files); count > votes) {
+    // In a dispute, the side to report is the one that this node did not copy.
+    if (const int64_t count = attempt.VotesFor(peer.files);
+        count > votes || (attempt.is_disputed && count == votes && !agrees(peer))) {
       source = &peer;
       votes = count;
     }
@@ -394,7 +416,8 @@ absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result
       result->differences.push_back({name, problem});
     }
   }
-  return replaced;
+  if (!replaced.ok() || votes < attempt.majority) return replaced;
+  return Disputes(fs_).Remove(attempt.state->id());
 }
 
 absl::Status PeerRepair::ReplacePlainFiles(const Attempt& attempt, const PeerListing& source,

@@ -5,6 +5,9 @@
 // other plain files have no checksum. They are replaced by what a majority of the replicas has or,
 // for a file that is known to be damaged, by what all undamaged peers that answer have.
 //
+// A node does not vote on a disputed repository (txn/disputes.h): its digest is empty and its list
+// counts as damaged. The dispute ends when it has the same plain files as the others.
+//
 // The nodes are not paused. This node lists its files at LSN a, each peer at an LSN of at least a,
 // and then this node catches up with all of them. If no entry since a changed the repository, all
 // lists describe the same state. Otherwise the plain files are left for another attempt.

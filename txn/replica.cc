@@ -66,18 +66,32 @@ absl::Status Replica::StandAt(wal::Lsn lsn, absl::FunctionRef<void()> then) {
 absl::StatusOr<int> Replica::FollowOnce(int entries_max) {
   REPOTXN_RETURN_IF_ERROR(core_->committer()->poison());
   StepAside();
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::DecodedEntry> entries, log_->Pull(entries_max));
-  for (const wal::DecodedEntry& entry : entries) {
-    if (absl::Status applied = core_->ApplyFollowed(entry); !applied.ok()) {
-      // It is committed, and this node cannot have it: nothing that comes later may be shown here.
-      storage::LogError(absl::StrCat("committed entry ", entry.lsn.value(), " cannot be applied: ", applied.message()));
-      core_->committer()->Poison(absl::UnavailableError("a committed entry could not be applied"));
-      return applied;
-    }
-    newest_epoch_ = std::max(newest_epoch_, entry.epoch);
+  if (pulled_.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<wal::DecodedEntry> entries, log_->Pull(entries_max));
+    for (wal::DecodedEntry& entry : entries) pulled_.push_back(std::move(entry));
   }
-  if (entries.empty()) complete_at_ns_.store(absl::ToInt64Nanoseconds(core_->clock()->Monotonic()));
-  return static_cast<int>(entries.size());
+  if (pulled_.empty()) complete_at_ns_.store(absl::ToInt64Nanoseconds(core_->clock()->Monotonic()));
+  int applied = 0;
+  for (; applied < entries_max && !pulled_.empty(); ++applied) {
+    REPOTXN_RETURN_IF_ERROR(Apply(pulled_.front()));
+    newest_epoch_ = std::max(newest_epoch_, pulled_.front().epoch);
+    pulled_.pop_front();
+  }
+  return applied;
+}
+
+absl::Status Replica::Apply(const wal::DecodedEntry& entry) {
+  // The last attempt may have failed on a damaged payload file.
+  if (is_stalled()) REPOTXN_RETURN_IF_ERROR(log_->BringPayload(entry));
+  absl::Status applied = core_->ApplyFollowed(entry);  // Changes nothing if it fails.
+  is_stalled_.store(!applied.ok());
+  if (applied.ok()) return applied;
+  const std::string message = absl::StrCat("committed entry ", entry.lsn.value(), " cannot be applied: ", applied.message());
+  if (!absl::IsInvalidArgument(applied) && ValidateManifest(entry.manifest).ok()) return absl::UnavailableError(message);
+  // The entry is invalid, so no retry helps, and no later entry may become visible.
+  storage::LogError(message);
+  core_->committer()->Poison(absl::UnavailableError("a committed entry could not be applied"));
+  return applied;
 }
 
 absl::StatusOr<wal::LogHead> Replica::Claim(const std::optional<wal::ReplicaRecord>& judged) {
@@ -101,6 +115,8 @@ absl::Status Replica::TakeOver(const std::optional<wal::ReplicaRecord>& judged) 
   if (log_->is_owner() && core_->committer()->refusal().ok()) return absl::OkStatus();
   core_->queue_->Suspend(absl::UnavailableError("this node is taking the store over"));
   StepAside();
+  // A node that cannot catch up must not fence the others.
+  if (is_stalled()) REPOTXN_RETURN_IF_ERROR(FollowOnce(kFollowedMax).status());
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogHead head, Claim(judged));
   while (core_->publisher()->committed_lsn() < head.position.lsn) {
     REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(kFollowedMax));

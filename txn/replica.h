@@ -22,6 +22,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <deque>
 #include <optional>
 #include <vector>
 
@@ -65,10 +66,12 @@ class Replica {
   // Applies committed entries that others have added, and returns how many; 0 when there is none now, or this node is the owner.
   //
   // Errors
-  //   kUnavailable  the sequencer, or a payload, cannot be reached. Call again.
+  //   kUnavailable  the sequencer, or a payload, cannot be reached, or the local disk fails. Call again.
   //   kOutOfRange   this node lags behind what the log still holds: it needs a copy of the store.
   //   kDataLoss     its log is another one than that of the others; it serves no reads beyond the difference, and needs a copy.
   absl::StatusOr<int> Follow() ABSL_LOCKS_EXCLUDED(role_mutex_);
+  // Whether a local error keeps this node from applying the next entry. Follow() retries it.
+  bool is_stalled() const { return is_stalled_.load(); }
   // Returns when Follow() may find something, after `timeout`, or for nothing.
   void AwaitNews(absl::Duration timeout) { log_->AwaitNews(timeout); }
 
@@ -121,6 +124,7 @@ class Replica {
   // The head as it stands still under a new epoch of this node.
   absl::StatusOr<wal::LogHead> Claim(const std::optional<wal::ReplicaRecord>& judged) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
   absl::StatusOr<int> FollowOnce(int entries_max) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
+  absl::Status Apply(const wal::DecodedEntry& entry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
 
   StoreCore* const core_;
   wal::SequencedReplicator* const log_;
@@ -128,7 +132,10 @@ class Replica {
   std::atomic<uint64_t> trimmed_lsn_{0};
   std::atomic<int64_t> taken_over_{0}, lost_{0};
   std::atomic<int64_t> complete_at_ns_;  // monotonic: when there was nothing more to follow
+  std::atomic<bool> is_stalled_{false};
   storage::Mutex role_mutex_{storage::MutexRank::kLifecycle};
+  // Not applied yet. The log returns each entry only once.
+  std::deque<wal::DecodedEntry> pulled_ ABSL_GUARDED_BY(role_mutex_);
   bool has_committed_ ABSL_GUARDED_BY(role_mutex_) = false;  // as the owner, since StepAside()
   uint64_t newest_epoch_ ABSL_GUARDED_BY(role_mutex_) = 0;   // of an entry that was applied here
   wal::Lsn reported_ ABSL_GUARDED_BY(role_mutex_);

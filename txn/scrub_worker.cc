@@ -186,6 +186,10 @@ void ScrubWorker::Loop() {
       pass.emplace(options_.interval, scrubber_.LoadCursor(), now);
       for (const RepositoryId& id : scrubber_.DamagedRepositories())
         Enqueue({id, ScrubQueue::Reason::kDamaged});
+      const auto disputed = scrubber_.DisputedRepositories();
+      LogScrubFailure(disputed.status());
+      for (const RepositoryId& id : disputed.value_or(std::set<RepositoryId>()))
+        Enqueue({id, ScrubQueue::Reason::kUncompared});
     }
     pass_due = AdvancePass(&*pass);
   }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -26,6 +27,7 @@ absl::StatusOr<Scrubber::Result> Scrubber::ScrubRepository(const RepositoryId& i
   auto damage = FindAndRepair(id, options, &result);
   if (absl::IsNotFound(inspector_->RowOf(id).status())) {
     RecordDamage(id, {});
+    if (options.peers != nullptr) REPOTXN_RETURN_IF_ERROR(Disputes(fs_).Remove(id));
     return Result();
   }
   REPOTXN_RETURN_IF_ERROR(damage.status());
@@ -182,6 +184,12 @@ ScrubOverview Scrubber::Overview() {
   {
     const storage::MutexLock lock(&mutex_);
     overview = totals_;
+  }
+  // A compaction may find a damaged table days before a pass does.
+  if (!metadata_->CanResume()) {
+    const absl::Status health = metadata_->Health();
+    if (absl::StrContains(health.message(), "Corruption"))
+      overview.metadata.Update(absl::DataLossError(health.message()));
   }
   overview.pass_completed_at = records_.PassCompletedAt();
   for (const RepositoryId& id : DamagedRepositories()) {

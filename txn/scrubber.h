@@ -8,9 +8,11 @@
 #define REPOTXN_TXN_SCRUBBER_H_
 
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "storage/sync.h"
+#include "txn/disputes.h"
 #include "txn/peer_repair.h"
 #include "txn/repository_inspector.h"
 #include "txn/scrub.h"
@@ -52,6 +54,7 @@ class Scrubber {
   RepositoryScrub StatusOf(const RepositoryId& id);
   ScrubOverview Overview();
   std::vector<RepositoryId> DamagedRepositories();
+  absl::StatusOr<std::set<RepositoryId>> DisputedRepositories() { return Disputes(fs_).List(); }
 
  private:
   absl::StatusOr<std::vector<FileDamage>> FindAndRepair(const RepositoryId& id,

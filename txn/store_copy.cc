@@ -13,6 +13,7 @@
 #include "storage/status_macros.h"
 #include "txn/consumer_table.h"
 #include "txn/copy_files.h"
+#include "txn/copy_history.h"
 #include "txn/layout.h"
 #include "txn/store_file.h"
 #include "wal/recovery.h"
@@ -24,6 +25,16 @@ namespace {
 // A witness that lags a moment behind the source is asked for another checkpoint.
 constexpr int kWitnessCheckpointsMax = 3;
 constexpr size_t kCopiedRowsAtOnce = 10'000;
+// Content of COPY. It is not a node name, so any source will do.
+constexpr absl::string_view kCopyAfterDamage = "(damaged)\n";
+
+absl::StatusOr<bool> ReplacesDamagedStore(storage::FileSystem& fs) {
+  const auto text = storage::ReadFile(fs, layout::CopyMarker());
+  if (absl::IsNotFound(text.status())) return storage::Exists(fs, layout::Repositories());
+  REPOTXN_RETURN_IF_ERROR(text.status());
+  // A crash may have cut the text short.
+  return *text == kCopyAfterDamage || !absl::EndsWith(*text, "\n");
+}
 
 class Receiver {
  public:
@@ -40,9 +51,15 @@ class Receiver {
     REPOTXN_ASSIGN_OR_RETURN(const auto metadata, storage::MetadataStore::Open(fs_, rows));
     REPOTXN_RETURN_IF_ERROR(BringRows(metadata.get()));
     REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName wanted, WantedSource(fs_));  // 2
-    REPOTXN_RETURN_IF_ERROR(AskForCopy(fs_, wanted));
-    REPOTXN_RETURN_IF_ERROR(BringFiles(metadata.get(), present));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_damaged, ReplacesDamagedStore(*fs_));
+    REPOTXN_RETURN_IF_ERROR(is_damaged ? AskForCopyAfterDamage(fs_) : AskForCopy(fs_, wanted));
+    const FileCopier::Options options{.is_source_chosen = is_source_chosen,
+                                      .keeps_history = is_damaged && !LogEndsAt(*fs_, copied_.position)};
+    const storage::StorePath backup =
+        layout::LostFound() / absl::StrCat("repair-copy-", absl::Hex(storage::NextUint64(*random_), absl::kZeroPad16));
+    REPOTXN_RETURN_IF_ERROR(BringFiles(metadata.get(), present, backup, options));
     REPOTXN_RETURN_IF_ERROR(metadata->Close());
+    if (options.keeps_history) REPOTXN_RETURN_IF_ERROR(SaveHistory(*fs_, backup));
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Metadata()));  // 3
     REPOTXN_RETURN_IF_ERROR(fs_->Rename(rows, layout::Metadata()));
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Log()));
@@ -81,10 +98,9 @@ class Receiver {
     return positions.AdvanceApplied(copied_.position, std::move(batch)).status();
   }
 
-  absl::Status BringFiles(storage::MetadataStore* metadata, const std::vector<FileCopier::Witness>& witnesses) {
-    const storage::StorePath backup =
-        layout::LostFound() / absl::StrCat("repair-copy-", absl::Hex(storage::NextUint64(*random_), absl::kZeroPad16));
-    REPOTXN_ASSIGN_OR_RETURN(FileCopier::Result files, FileCopier(fs_, metadata, &source_, backup).Run(witnesses));
+  absl::Status BringFiles(storage::MetadataStore* metadata, const std::vector<FileCopier::Witness>& witnesses,
+                          const storage::StorePath& backup, const FileCopier::Options& options) {
+    REPOTXN_ASSIGN_OR_RETURN(FileCopier::Result files, FileCopier(fs_, metadata, &source_, backup, options).Run(witnesses));
     copied_.files_sent = files.files_sent;
     copied_.files_kept = files.files_kept;
     for (const auto& [id, damage] : files.damage) {
@@ -146,6 +162,11 @@ absl::StatusOr<wal::NodeName> WantedSource(storage::FileSystem* file_system) {
 
 absl::Status AskForCopy(storage::FileSystem* file_system, const wal::NodeName& from) {
   REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*file_system, layout::CopyMarker(), from.text() + "\n"));
+  return file_system->SyncDirectory(storage::StorePath());
+}
+
+absl::Status AskForCopyAfterDamage(storage::FileSystem* file_system) {
+  REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*file_system, layout::CopyMarker(), kCopyAfterDamage));
   return file_system->SyncDirectory(storage::StorePath());
 }
 

@@ -102,6 +102,9 @@ absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage:
 absl::StatusOr<bool> WantsCopy(storage::FileSystem* file_system);
 // From the next opening on, of `from` when it can be had there. Synced.
 absl::Status AskForCopy(storage::FileSystem* file_system, const wal::NodeName& from = {});
+// The same for a damaged store. Unless its log ends where the source's does, the copy keeps log/, meta/ and the files that it
+// replaces in lost-found/. So does a copy over an existing store for which neither function was called.
+absl::Status AskForCopyAfterDamage(storage::FileSystem* file_system);
 // Whose copy is wanted; none: anybody's.
 absl::StatusOr<wal::NodeName> WantedSource(storage::FileSystem* file_system);
 

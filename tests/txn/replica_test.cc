@@ -1,7 +1,9 @@
 #include "txn/replica.h"
 
+#include <cerrno>
 #include <string>
 
+#include "storage/errno_status.h"
 #include "tests/txn/replicas.h"
 
 namespace repotxn::testing {
@@ -325,6 +327,33 @@ TEST_F(ReplicaTest, EndsWithTheSameFilesHoweverItsWritesFall) {
   const std::string tree = nodes_.world(0).fs().DumpTree(directory);
   EXPECT_EQ(nodes_.world(1).fs().DumpTree(directory), tree);
   EXPECT_EQ(nodes_.world(2).fs().DumpTree(directory), tree);
+}
+
+TEST_F(ReplicaTest, RetriesEntriesAfterAReadError) {
+  int stalls = 0;
+  for (int n = 1; n <= 8; ++n) {
+    const std::string content(200'000, static_cast<char>('a' + n));
+    const auto put = [&](txn::Transaction& txn) { return txn.PutFile(id_, "description", {.content = content}); };
+    ASSERT_THAT(nodes_.world(0).store().Run({}, put).status, IsOk());
+    ASSERT_TRUE(Set(0, "main", n).committed());
+    for (const size_t node : {size_t{1}, size_t{2}}) {
+      nodes_.faulty(node).AddRule({.operation = FileOperation::kOpenForRead, .path_prefix = "payload/", .occurrence = (n + 1) / 2,
+                                   .status = storage::ErrnoStatus(n % 2 == 0 ? EIO : EMFILE, "open"), .is_sticky = true});
+      if (!nodes_.Follow(node).ok() && nodes_.replica(node).is_stalled()) {
+        ++stalls;
+        EXPECT_FALSE(nodes_.replica(node).TakeOver().ok());
+        EXPECT_EQ(nodes_.record().owner, Node(0));
+      }
+      nodes_.faulty(node).ClearRules();
+    }
+    // Node 2 restarts instead of retrying.
+    ASSERT_THAT(nodes_.world(2).store().Close(), IsOk());
+    nodes_.Crash(2);
+    ASSERT_THAT(nodes_.Open(2), IsOk());
+    ExpectEverywhere(Refs(0));
+    EXPECT_EQ(nodes_.world(1).Begin()->ReadFile(id_, "description").value().content, content);
+  }
+  EXPECT_GE(stalls, 4);
 }
 
 TEST_F(ReplicaTest, CountsWhatItDoesForTheOthers) {

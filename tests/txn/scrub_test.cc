@@ -8,7 +8,10 @@
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
 #include "txn/damage_scan.h"
+#include "txn/disputes.h"
 #include "txn/scrub_schedule.h"
+#include "txn/scrubber.h"
+#include "wal/recovery.h"
 
 namespace repotxn::testing {
 namespace {
@@ -119,6 +122,25 @@ TEST_P(ScrubTest, AnOverriddenPackedRefMayNameAPrunedObject) {
   EXPECT_THAT(ScrubAndNameDamage(world_.store()), ::testing::IsEmpty());
 }
 
+TEST_P(ScrubTest, ARemovedConfigIsNotDamage) {
+  const absl::Status removed =
+      world_.Do([&](txn::Transaction& t) { return t.RemoveFile(id_, "config"); });
+  EXPECT_EQ(removed.ok(), GetParam() == ObjectFormat::kSha1);
+  ASSERT_THAT(world_.store().Checkpoint(), IsOk());
+  EXPECT_THAT(ScrubAndNameDamage(world_.store()), ::testing::IsEmpty());
+}
+
+TEST_P(ScrubTest, AnAdoptedRepositoryIsNotDamaged) {
+  world_.git().Run(
+      "cp -r source.git store/in.git && cd store/in.git && git repack -qad\n"
+      "rm -f objects/pack/*.rev && git symbolic-ref HEAD refs/heads/unborn\n"
+      "git tag loose $(echo loose | git hash-object -w --stdin)");
+  ASSERT_THAT(world_.store().Adopt("in.git", Path("in"), {.lock_age_min = absl::ZeroDuration()}),
+              IsOk());
+  // The first scrub records checksums and the second compares them.
+  for (int i = 0; i < 2; ++i) EXPECT_THAT(ScrubAndNameDamage(world_.store()), ::testing::IsEmpty());
+}
+
 TEST_P(ScrubTest, HousekeepingRefusesADamagedIndex) {
   const size_t end_of_first_id = 1032 + ObjectIdBytes(GetParam()) - 1;
   HarmFile(*fs_, Find(id_, ".idx"), Harm::kFlip, end_of_first_id);
@@ -162,6 +184,34 @@ TEST(ScrubRecordsTest, SurviveAPowerFailure) {
   EXPECT_FALSE(world.store().Scrub({.deadline = absl::InfinitePast()})->is_complete);
   ASSERT_THAT(world.store().Close(), IsOk());
   EXPECT_THAT(world.store().Scrub({}), StatusIs(absl::StatusCode::kUnavailable));
+}
+
+TEST(ScrubRecordsTest, IncludeCorruptionThatACompactionFinds) {
+  World world;
+  const storage::StorePath directory = txn::layout::Metadata();
+  ASSERT_THAT(storage::MakeDirectories(world.fs(), directory), IsOk());
+  const auto metadata =
+      storage::MetadataStore::Open(&world.fs(), directory,
+                                   {.create_if_missing = true, .is_synchronous = true})
+          .value();
+  const auto add_table = [&] {
+    storage::MetadataBatch batch;
+    batch.Put("key", "some value");
+    return metadata->Write(batch, storage::MetadataSync::kSynced).ok() && metadata->Flush().ok();
+  };
+  ASSERT_TRUE(add_table());
+  ASSERT_OK_AND_ASSIGN(const auto files, world.fs().List(directory));
+  for (const storage::DirectoryEntry& entry : files) {
+    if (!absl::EndsWith(entry.name, ".sst")) continue;
+    ASSERT_OK_AND_ASSIGN(const auto table, world.fs().OpenForWrite(directory / entry.name,
+                                                                   storage::OpenMode::kExisting));
+    ASSERT_THAT(table->WriteAt(4, "damage"), IsOk());
+  }
+  txn::Scrubber scrubber(&world.fs(), &world.clock(), metadata.get(), /*inspector=*/nullptr);
+  EXPECT_THAT(scrubber.Overview().metadata, IsOk());
+  for (int tables = 1; add_table(); ++tables) ASSERT_LT(tables, 100);
+  EXPECT_THAT(metadata->Resume(), StatusIs(absl::StatusCode::kDataLoss));
+  EXPECT_THAT(scrubber.Overview().metadata, StatusIs(absl::StatusCode::kDataLoss));
 }
 
 // Three nodes in memory. Node 0 owns the log.
@@ -316,6 +366,76 @@ TEST_F(ClusterScrubTest, CopyToAnEmptyDiskFallsBackToAWitness) {
   HarmFile(fs(0), PathOf("config"), Harm::kDelete);
   ASSERT_THAT(nodes_.Copy(2, 0, {Node(1)}), IsOk());
   EXPECT_EQ(Files(2), good_);
+}
+
+TEST_F(ClusterScrubTest, CopyDoesNotBreakATieUntilTheOperatorChooses) {
+  const auto copy = [&](size_t node, size_t from, const wal::NodeName& chosen) {
+    ASSERT_THAT(txn::AskForCopy(&fs(node), chosen), IsOk());
+    ASSERT_THAT(nodes_.Copy(node, from, {Node(3 - node - from)}), IsOk());
+    nodes_.Crash(node);
+  };
+  for (const char* name : {"refs/heads/main", "refs/heads/stray"}) {
+    for (const size_t source : {size_t{0}, size_t{1}}) {
+      for (const size_t repaired : {size_t{1}, size_t{2}}) {
+        SCOPED_TRACE(absl::StrCat(name, " ", source, " ", repaired));
+        nodes_.world(1).clock().Advance(absl::Seconds(1));  // Backups are named after the time.
+        Write(1, name, MakeCommit(2).oid.ToHex() + "\n");
+        nodes_.UseDisk(2, std::make_unique<MemoryFileSystem>());
+        // The second copy must not count what the first one brought.
+        for (int i = 0; i < 2; ++i) copy(2, source, {});
+        ASSERT_THAT(nodes_.Open(2), IsOk());
+        for (size_t node = 0; node < 3; ++node)
+          EXPECT_THAT(ScrubAndNameDamage(store(node)), ::testing::ElementsAre(name));
+        ASSERT_EQ(Files(0), good_);
+
+        nodes_.Crash(repaired);
+        copy(repaired, 0, Node(0));
+        ASSERT_THAT(nodes_.Open(repaired), IsOk());
+        for (size_t node = 0; node < 3; ++node) {
+          EXPECT_THAT(ScrubAndNameDamage(store(node)), ::testing::IsEmpty());
+          ASSERT_EQ(Files(node), good_);
+          EXPECT_FALSE(txn::Disputes(&fs(node)).Contains(id_).value());
+        }
+      }
+    }
+  }
+}
+
+TEST_F(ClusterScrubTest, ADisputeThatACommitCausedEndsByItself) {
+  nodes_.UseDisk(2, std::make_unique<MemoryFileSystem>());
+  ASSERT_TRUE(nodes_.world(0).Set(id_, Branch("main"), World::At(2)).committed());
+  ASSERT_THAT(nodes_.Copy(2, 0, {Node(1)}), IsOk());
+  ASSERT_THAT(nodes_.Open(2), IsOk());
+  EXPECT_TRUE(txn::Disputes(&fs(2)).Contains(id_).value());
+  ASSERT_THAT(txn::Disputes(&fs(1)).Add(id_), IsOk());
+  for (const size_t node : {size_t{2}, size_t{1}}) {
+    EXPECT_THAT(ScrubAndNameDamage(store(node)), ::testing::IsEmpty());
+    EXPECT_FALSE(txn::Disputes(&fs(node)).Contains(id_).value());
+  }
+}
+
+TEST_F(ClusterScrubTest, CopyOverADamagedStoreKeepsCommitsThatTheSourceLacks) {
+  ASSERT_TRUE(nodes_.world(0).Set(id_, Branch("main"), World::At(2)).committed());
+  const RepositoryId created = nodes_.world(0).Create("new");
+  ASSERT_THAT(store(0).Checkpoint(), IsOk());
+  const wal::Lsn newest = store(0).committed_lsn();
+  nodes_.Crash(0);
+  HarmFile(fs(0), txn::layout::Metadata() / "CURRENT", Harm::kFlip);
+  ASSERT_THAT(nodes_.Copy(0, 1, {Node(2)}), IsOk());
+  nodes_.Crash(0);
+
+  ASSERT_OK_AND_ASSIGN(const auto kept, fs(0).List(txn::layout::LostFound()));
+  ASSERT_EQ(kept.size(), 1u);
+  const storage::StorePath backup = txn::layout::LostFound() / kept[0].name;
+  EXPECT_EQ(storage::ReadFile(fs(0), backup / PathOf("refs/heads/main").text()).value(),
+            MakeCommit(2).oid.ToHex() + "\n");
+  EXPECT_THAT(fs(0).Stat(backup / txn::layout::RepositoryDirectory(created).text() / "HEAD"),
+              IsOk());
+  EXPECT_THAT(fs(0).Stat(backup / "meta/CURRENT"), IsOk());
+  ASSERT_OK_AND_ASSIGN(const auto segments, wal::ScanLog(&fs(0), backup / "log"));
+  ASSERT_EQ(segments.size(), 1u);
+  EXPECT_EQ(segments[0].scan.next_lsn, newest.Next());
+  EXPECT_THAT(nodes_.Open(0), IsOk());
 }
 
 TEST_F(ClusterScrubTest, CopyReportsAFileWithoutAGoodSource) {
