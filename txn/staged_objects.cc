@@ -82,7 +82,10 @@ StagedObjects::~StagedObjects() {
   if (!directory_.IsRoot()) {
     IgnoreBecause(storage::RemoveTree(*context_.fs, directory_), "staging/ is wiped at open");
   }
-  if (hook_directory_) IgnoreBecause(storage::RemoveTree(*context_.fs, *hook_directory_), "staging/ is wiped at open");
+  if (hook_directory_) {
+    const absl::Status removed = storage::RemoveTree(*context_.fs, *hook_directory_);
+    if (!removed.ok()) storage::LogWarning(absl::StrCat("cannot remove a hook's directory: ", removed.message()));
+  }
   if (context_.registry != nullptr) context_.registry->LeaveDirectory(kept_);
 }
 
