@@ -40,6 +40,10 @@ absl::Status CheckEmpty(storage::FileSystem& fs, absl::string_view directory,
       findings.AddNote("left-over", subject, "the meta/ that rebuild-catalogue replaced; remove it when all is well");
       continue;
     }
+    if (absl::StartsWith(subject, "lost-found/repair-disputed-")) {
+      findings.AddNote("left-over", subject, "the other nodes disagree about this repository; keep it, and see `cluster status`");
+      continue;
+    }
     if (absl::StartsWith(subject, "lost-found/repair-")) {
       findings.AddNote("left-over", subject, "replaced by a repair; remove it when all is well");
       continue;

@@ -178,6 +178,13 @@ class GatedCall {
   Gate* const gate_;
 };
 
+absl::Status VerifyTables(rocksdb::DB& db) {
+  rocksdb::Status status = db.VerifyChecksum();
+  // RocksDB 7.8 ignores a failed stat here and then reports corruption. Real damage shows twice.
+  if (status.IsCorruption()) status = db.VerifyChecksum();
+  return FromRocksdb(status, "verify");
+}
+
 // One opening of the database.
 struct Instance {
   const std::shared_ptr<Poison> poison = std::make_shared<Poison>();
@@ -196,7 +203,7 @@ class RocksdbMetadataStore final : public MetadataStore {
   absl::Status Start() {
     const MutexLock write(&write_mutex_);
     REPOTXN_RETURN_IF_ERROR(OpenInstance(options_.start_read_only, options_.create_if_missing));
-    return options_.start_read_only ? FromRocksdb(Current()->db->VerifyChecksum(), "verify") : absl::OkStatus();
+    return options_.start_read_only ? VerifyTables(*Current()->db) : absl::OkStatus();
   }
 
   absl::StatusOr<std::string> Get(absl::string_view key) override {
@@ -334,7 +341,7 @@ absl::Status RocksdbMetadataStore::Resume() {
   }
   // Otherwise a damaged table would fail the next compaction again.
   if (failed_ != nullptr && absl::StrContains(failed_->poison->status().message(), "Corruption")) {
-    const absl::Status verified = FromRocksdb(Current()->db->VerifyChecksum(), "verify");
+    const absl::Status verified = VerifyTables(*Current()->db);
     if (absl::IsDataLoss(verified)) permanent_->Set(verified);
     REPOTXN_RETURN_IF_ERROR(verified);
   }

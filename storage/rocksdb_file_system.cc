@@ -215,7 +215,7 @@ class SeamFileSystem final : public rocksdb::FileSystem {
   IOStatus GetFileSize(const std::string& name, const IOOptions&, uint64_t* result,
                        IODebugContext*) override {
     const absl::StatusOr<FileInfo> info = Stat(name);
-    if (info.ok()) *result = static_cast<uint64_t>(info->size);
+    *result = info.ok() ? static_cast<uint64_t>(info->size) : 0;
     return ToRocksdb(info.status());
   }
   IOStatus GetFileModificationTime(const std::string& name, const IOOptions&, uint64_t* result,

@@ -24,6 +24,7 @@ namespace {
 constexpr uint32_t kRefFilePermissions = 0444;
 constexpr uint32_t kSkeletonPermissions = 0644;
 constexpr int kObstaclesMax = 16;
+constexpr size_t kLostFoundReportsMax = 10'000;  // the rest is only logged
 
 storage::StorePath SkeletonPath(const RepositoryId& id) {
   return layout::Staging() / absl::StrCat("skeleton-", id.ToHex());
@@ -110,7 +111,7 @@ absl::Status Materializer::ClearObstacle(const storage::StorePath& path) {
     const std::string report = absl::StrCat(path.text(), " -> ", kept.text());
     storage::LogWarning(absl::StrCat("moved an unknown file out of the way: ", report));
     const storage::MutexLock lock(&reports_mutex_);
-    lost_found_.push_back(report);
+    if (lost_found_.size() < kLostFoundReportsMax) lost_found_.push_back(report);
     return absl::OkStatus();
   }
 }
