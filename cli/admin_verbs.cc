@@ -364,7 +364,7 @@ const std::vector<AdminVerb>& AdminVerbs() {
       {{"repo", "delete"}, {"PATH"}, 1, {id}, RepoDelete, "", {}, ""},
       {{"repo", "undelete"}, {"ID", "PATH"}, 2, {id}, RepoUndelete, "", {}, ""},
       {{"repo", "deleted"}, {}, 0, {}, RepoDeleted, "repositories", {"id", "path"}, ""},
-      {{"repo", "purge"}, {"ID"}, 1, {}, RepoPurge, "", {}, ""},
+      {{"repo", "purge"}, {"ID"}, 1, {id}, RepoPurge, "", {}, ""},
       {{"repo", "move"}, {"PATH", "NEW-PATH"}, 2, {id}, RepoMove, "", {}, ""},
       {{"repo", "fork"}, {"PATH", "NEW-PATH"}, 2, {id}, RepoFork, "", {}, ""},
       {{"repo", "pool"}, {"PATH", "POOL-PATH"}, 2, {id}, RepoPool, "", {}, ""},

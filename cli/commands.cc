@@ -38,6 +38,9 @@ Outcome RunRecover(const CommandLine& command, const std::string& root, std::ost
   Outcome outcome = WithStore(root, options, [&](txn::Store& store) -> Outcome {
     report = store.recovery_report();
     committed = store.committed_lsn().value();
+    if (const absl::Status written = store.Materialize(); !written.ok()) {
+      report.damage.push_back(absl::StrCat("committed changes are kept in meta/ but cannot be written: ", written.message()));
+    }
     return {};
   });
   if (outcome.code != ExitCode::kOk) return outcome;
@@ -60,7 +63,7 @@ Outcome RunRecover(const CommandLine& command, const std::string& root, std::ost
   for (const std::string& path : report.lost_found)
     out << "moved to lost-found: " << Printable(path) << "\n";
   for (const std::string& damage : report.damage) out << "damaged: " << Printable(damage) << "\n";
-  out << "at rest at LSN " << committed << "; stock Git may read its repositories now\n";
+  out << "at rest at LSN " << committed << (report.damage.empty() ? "; stock Git may read its repositories now\n" : "\n");
   return outcome;
 }
 

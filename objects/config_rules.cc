@@ -221,10 +221,26 @@ std::pair<bool, std::string> MatchValueType(const ValueRule& rule, const ConfigE
   return {false, ""};
 }
 
+// Git accepts any prefix of a rule's name; "t" means trailing-space.
+bool HasWhitespaceRule(absl::string_view rules, absl::string_view name) {
+  bool is_on = false;
+  for (absl::string_view rule : absl::StrSplit(rules, ',')) {
+    rule = absl::StripLeadingAsciiWhitespace(rule);
+    const bool is_negated = absl::ConsumePrefix(&rule, "-");
+    if (!rule.empty() && rule != "t" && absl::StartsWith(name, rule)) is_on = !is_negated;
+  }
+  return is_on;
+}
+
 // What is wrong with one setting; empty if nothing is.
 std::string SettingFault(const ConfigEntry& entry, ObjectFormat format) {
   const std::string name = SettingName(entry);
   if (name == "core.worktree") return "core.worktree is set: expected a bare repository";
+  if (name == "core.whitespace" && HasWhitespaceRule(entry.value, "tab-in-indent") &&
+      HasWhitespaceRule(entry.value, "indent-with-non-tab")) {
+    return "invalid value of core.whitespace: expected tab-in-indent or indent-with-non-tab, not "
+           "both";
+  }
   const ValueRule* const rule = FindValueRule(entry);
   if (rule == nullptr) {
     const bool is_refused = entry.section == "extensions" && name != "extensions.noop";

@@ -81,6 +81,8 @@ absl::Status RemoveTree(FileSystem& fs, const StorePath& path) {
   if (absl::IsNotFound(info.status())) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(info.status());
   if (info->kind != FileKind::kDirectory) return fs.Remove(path);
+  // A hook or an operator may have made it read-only.
+  if ((info->mode & 0700) != 0700) REPOTXN_RETURN_IF_ERROR(fs.SetPermissions(path, 0700));
   REPOTXN_RETURN_IF_ERROR(RemoveEntries(fs, path));
   return fs.RemoveDirectory(path);
 }

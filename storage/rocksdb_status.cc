@@ -30,7 +30,7 @@ absl::StatusCode CodeOf(const rocksdb::Status& status) {
 
 absl::Status FromRocksdb(const rocksdb::Status& status, absl::string_view operation) {
   if (status.ok()) return absl::OkStatus();
-  if (status.IsNoSpace()) return ErrnoStatus(ENOSPC, absl::StrCat(operation, ": ", status.ToString()));
+  if (status.IsNoSpace()) return ErrnoStatus(ENOSPC, operation);
   return absl::Status(CodeOf(status), absl::StrCat(operation, ": ", status.ToString()));
 }
 

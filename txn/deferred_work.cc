@@ -42,8 +42,9 @@ void DeferredWork::DoOrDefer(const EntryEffects& effects, const TransactionId& i
 }
 
 void DeferredWork::Defer(wal::Lsn lsn, Entry entry) {
-  storage::LogError(absl::StrCat("directory work of entry ", lsn.value(),
-                                 " is deferred: ", entry.failure.message()));
+  storage::LogError(
+      absl::StrCat("directory work of entry ", lsn.value(),
+                   " failed; its repositories are set aside: ", entry.failure.message()));
   is_empty_.store(false);
   generation_.fetch_add(1);
   for (const wal::CreateRepository& created : entry.effects.created) {
@@ -81,7 +82,8 @@ void DeferredWork::NoteFailure(Entry& entry) {
   if (!absl::IsResourceExhausted(entry.failure))
     entry.delay = std::min(2 * entry.delay, absl::Minutes(1));
   // The cause may have a code such as kNotFound, which a reader would take for an answer.
-  const absl::Status fault = absl::UnavailableError(entry.failure.message());
+  const absl::Status fault =
+      absl::UnavailableError(absl::StrCat("repository is set aside: ", entry.failure.message()));
   for (const RepositoryId& id : DirectoriesOf(entry.effects)) {
     const std::shared_ptr<RepositoryState> state = repositories_->Find(id);
     if (state == nullptr) continue;  // Purged.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <string>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "storage/errno_status.h"
@@ -16,6 +17,8 @@ namespace {
 
 // The disk is full below this. Leaving that state takes twice as much, so that it does not flap.
 constexpr int64_t kFreeBytesMin = 512 << 10;
+// About what a request with a Git process needs.
+constexpr size_t kProbeDescriptors = 16;
 
 absl::Status DiskFullError() {
   return storage::ErrnoStatus(
@@ -33,12 +36,13 @@ void DiskSpace::Update() {
     Release();
     return;
   }
-  if (has_reserve_ || clock_->Monotonic() < retry_at_) return;
-  // A small disk gets a small reserve.
+  if (clock_->Monotonic() < retry_at_ || *free_bytes < awaited_bytes_) return;
+  // A small disk gets a small reserve, which grows in large steps when space is freed.
   const int64_t bytes = std::max(reserve_bytes_, std::min(reserve_bytes_max_, *free_bytes / 4));
+  if (has_reserve_ && (bytes == reserve_bytes_ || *free_bytes / 8 < reserve_bytes_)) return;
   if (const auto found = fs_->Stat(layout::ReserveFile()); found.ok() && found->size >= bytes) {
     reserve_bytes_ = found->size;
-  } else if (*free_bytes < bytes + needed_bytes_ + 2 * kFreeBytesMin) {
+  } else if (*free_bytes < bytes + 2 * kFreeBytesMin) {
     return;
   } else if (const absl::Status written = WriteReserve(bytes); written.ok()) {
     reserve_bytes_ = bytes;
@@ -53,6 +57,8 @@ void DiskSpace::Update() {
 }
 
 absl::Status DiskSpace::WriteReserve(int64_t bytes) {
+  // The one inode that the reserve gave back is not enough to resume.
+  if (is_full()) REPOTXN_RETURN_IF_ERROR(Probe());
   REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForWrite(layout::ReserveFile(),
                                                               storage::OpenMode::kCreateTruncate));
   // Zeros would take no space on a file system that compresses.
@@ -79,13 +85,14 @@ bool DiskSpace::Release() {
 bool DiskSpace::NoteFailure(const absl::Status& failure, int64_t needed_bytes) {
   if (reserve_bytes_max_ == 0 || !storage::IsOutOfSpace(failure)) return false;
   const storage::MutexLock lock(&mutex_);
-  needed_bytes_ = std::max(needed_bytes_, needed_bytes);
-  return Release();
+  const bool has_freed = Release();
+  if (needed_bytes > 0) awaited_bytes_ = fs_->FreeBytes().value_or(0) + needed_bytes;
+  return has_freed;
 }
 
 void DiskSpace::NoteSuccess() {
   const storage::MutexLock lock(&mutex_);
-  needed_bytes_ = 0;
+  awaited_bytes_ = 0;
 }
 
 absl::Status DiskSpace::CheckNotFull() {
@@ -102,9 +109,18 @@ absl::Status DiskSpace::CheckRoomFor(int64_t bytes) {
 
 absl::Status DiskSpace::ProbeWrite() {
   const storage::MutexLock lock(&mutex_);
+  return Probe();
+}
+
+absl::Status DiskSpace::Probe() {
   const storage::StorePath directory = layout::Staging() / "probe";
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
   absl::Status status = storage::WriteFile(*fs_, directory / "file", "probe");
+  std::vector<absl::StatusOr<std::unique_ptr<storage::ReadableFile>>> descriptors;
+  while (status.ok() && descriptors.size() < kProbeDescriptors) {
+    status = descriptors.emplace_back(fs_->OpenForRead(directory / "file")).status();
+  }
+  descriptors.clear();
   status.Update(storage::RemoveTree(*fs_, directory));
   return status;
 }

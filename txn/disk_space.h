@@ -34,12 +34,13 @@ class DiskSpace {
   absl::Status CheckNotFull();
   // kResourceExhausted if `bytes` do not fit beside the reserve.
   absl::Status CheckRoomFor(int64_t bytes);
-  // Creates and removes a directory and a file, and returns the first error.
+  // Creates, opens and removes a file in a new directory, and returns the first error.
   absl::Status ProbeWrite();
 
  private:
   bool Release() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::Status WriteReserve(int64_t bytes);
+  absl::Status WriteReserve(int64_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::Status Probe() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   storage::FileSystem* const fs_;
   storage::Clock* const clock_;
@@ -49,7 +50,7 @@ class DiskSpace {
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   bool has_reserve_ ABSL_GUARDED_BY(mutex_) = false;
   int64_t reserve_bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // Kept while the reserve is released.
-  int64_t needed_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  int64_t awaited_bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // Free space that lets failed work succeed.
   absl::Duration retry_at_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -528,9 +528,10 @@ absl::Status Materializer::CondemnDirectory(const RepositoryId& id, RepositorySt
     const storage::StorePath directory = layout::RepositoryDirectory(id);
     REPOTXN_ASSIGN_OR_RETURN(const bool is_there, storage::Exists(*fs_, directory));
     if (!is_there) return absl::OkStatus();
-    return MoveInto(layout::PendingDelete(), directory,
-                    layout::PendingDelete() /
-                        absl::StrCat(id.ToHex(), ".", temporary_count_.fetch_add(1)));
+    const absl::Status moved = MoveInto(layout::PendingDelete(), directory,
+                                        layout::PendingDelete() / absl::StrCat(id.ToHex(), ".", temporary_count_.fetch_add(1)));
+    // A rename needs space and a writable directory; a removal needs neither.
+    return moved.ok() ? moved : storage::RemoveTree(*fs_, directory);
   };
   if (state == nullptr) return condemn();
   // Nobody lists or links it half moved.

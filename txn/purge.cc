@@ -85,11 +85,14 @@ absl::Status StoreCore::PurgeNow(const RepositoryId& id) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, PurgeRepository(removed, snapshot, "", /*waits_for_readers=*/false));
     if (!is_purged) return absl::AbortedError("the repository was undeleted or purged meanwhile");
   }
+  absl::Status removed = materializer_->CondemnDirectory(id, nullptr);
+  removed.Update(materializer_->EmptyPendingDelete());
   // Payload files are links to its newest packs until a checkpoint removes them.
-  absl::Status freed = materializer_->EmptyPendingDelete();
-  freed.Update(Checkpoint());
-  if (!freed.ok()) storage::LogWarning(absl::StrCat("space of a purged repository is freed later: ", freed.message()));
-  return absl::OkStatus();
+  if (const absl::Status freed = Checkpoint(); !freed.ok()) {
+    storage::LogWarning(absl::StrCat("some space of a purged repository is freed later: ", freed.message()));
+  }
+  if (removed.ok()) return removed;
+  return absl::UnknownError(absl::StrCat("the repository is purged, but files remain: ", removed.message()));
 }
 
 absl::Status Store::PurgeRepository(const RepositoryId& id) { return core_->PurgeNow(id); }

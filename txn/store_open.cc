@@ -34,6 +34,13 @@ std::vector<storage::StorePath> TopDirectories() {
           layout::PendingDelete(), layout::LostFound(),           layout::Metadata()};
 }
 
+absl::Status ReplaceMissingLog(storage::FileSystem* fs, const wal::LogPosition& applied, storage::Random* random) {
+  const auto segments = fs->List(layout::Log());
+  if (segments.ok() ? !segments->empty() : !absl::IsNotFound(segments.status())) return segments.status();
+  storage::LogWarning("log/ is missing or empty; the store was closed cleanly, so a new log is started");
+  return wal::BeginLogBehind(fs, layout::Log(), applied, storage::NextUint64(*random));
+}
+
 wal::RecoveryChecks LogChecks(storage::FileSystem* fs, storage::MetadataStore* metadata, bool is_replica) {
   wal::RecoveryChecks checks;
   checks.entry = [fs, is_replica](const wal::DecodedEntry& entry) {
@@ -259,10 +266,14 @@ void StoreCore::MakeReplicator(std::unique_ptr<wal::LocalReplicator> local) {
 }
 
 absl::Status StoreCore::OpenLog() {
+  bool may_drop_log = false;  // it holds nothing that is not also elsewhere
   {
     const storage::MutexLock lock(&checkpoint_mutex_);
     REPOTXN_ASSIGN_OR_RETURN(wal::Positions positions, ConsumerTable::Load(metadata_.get()));
     REPOTXN_ASSIGN_OR_RETURN(recovery_report_.was_clean, CheckCleanMarker(*fs_, positions.applied));
+    may_drop_log = recovery_report_.was_clean && wal::LowWaterMark(positions) == positions.applied &&
+                   environment_.replication == nullptr && outside_cluster_.ok();
+    if (may_drop_log) REPOTXN_RETURN_IF_ERROR(ReplaceMissingLog(fs_, positions.applied, environment_.random));
     checkpointed_at_ = environment_.clock->Monotonic();
     applied_lsn_ = positions.applied.lsn.value();
     wal::LocalReplicator::Options options;
@@ -281,7 +292,12 @@ absl::Status StoreCore::OpenLog() {
   outcome_expiry_ = std::make_unique<OutcomeExpiry>(options_.outcome_retention, clock(), metadata_.get(), rows_.get(),
                                                     &empty_commits_, &live_);
   REPOTXN_RETURN_IF_ERROR(outcome_expiry_->Load(wal::Lsn(applied_lsn_.load())));
-  REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, replicator_->Acquire());
+  const absl::StatusOr<wal::LogTail> acquired = replicator_->Acquire();
+  if (may_drop_log && absl::IsDataLoss(acquired.status())) {
+    return absl::DataLossError(absl::StrCat(acquired.status().message(),
+                                            ". The store was closed cleanly: move log/ out of it to start a new log"));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, acquired);
   REPOTXN_RETURN_IF_ERROR(PrepareForWriting());
   recovery_report_.torn_bytes_cut = replicator_->torn_bytes();
   if (recovery_report_.torn_bytes_cut > 0) {

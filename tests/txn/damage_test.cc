@@ -81,14 +81,70 @@ TEST_F(StoreDamageTest, MissingFilesAreNamedAndNothingChanges) {
   world_.Drop();
   const storage::StorePath meta = txn::layout::Metadata();
   const storage::StorePath away = storage::StorePath::Literal("away");
-  for (const storage::StorePath& path :
-       {txn::layout::StoreFile(), meta, meta / "CURRENT", Find(meta, "MANIFEST"),
-        Find(meta, ".sst"), txn::layout::Log()}) {
+  for (const storage::StorePath& path : {txn::layout::StoreFile(), meta, meta / "CURRENT",
+                                         Find(meta, "MANIFEST"), Find(meta, ".sst")}) {
     ASSERT_THAT(world_.fs().Rename(path, away), IsOk());
     ExpectRefusedTwiceUnchanged(path.text());
     ASSERT_THAT(world_.fs().Rename(away, path), IsOk());
   }
   EXPECT_THAT(world_.Open(options_), IsOk());
+}
+
+TEST_F(StoreDamageTest, OnlyACleanStoreOpensWithoutItsLog) {
+  const wal::Lsn last = world_.store().committed_lsn();
+  world_.Drop();
+  ASSERT_THAT(world_.fs().Remove(Find(txn::layout::Log(), ".seg")), IsOk());
+  ExpectRefusedTwiceUnchanged("move log/");
+  ASSERT_THAT(storage::RemoveTree(world_.fs(), txn::layout::Log()), IsOk());
+  ASSERT_THAT(world_.Open(options_), IsOk());
+  EXPECT_EQ(world_.Set(id_, Branch("main"), World::At(2)).lsn, last.Next());
+  Kill();
+  ASSERT_THAT(storage::RemoveTree(world_.fs(), txn::layout::Log()), IsOk());
+  ExpectRefusedTwiceUnchanged("log is damaged");
+}
+
+TEST_F(StoreDamageTest, TheReserveGrowsAndStaysReleasedWithoutInodes) {
+  world_.Drop();
+  ASSERT_THAT(world_.fs().Remove(txn::layout::ReserveFile()), IsOk());
+  world_.fs().SetFreeBytes(2 << 20);
+  ASSERT_THAT(world_.OpenOn(&fault_, options_), IsOk());
+  EXPECT_EQ(world_.fs().Stat(txn::layout::ReserveFile())->size, 512 << 10);
+  world_.fs().SetFreeBytes(1 << 30);
+  ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  EXPECT_EQ(world_.fs().Stat(txn::layout::ReserveFile())->size, 1 << 20);
+
+  ASSERT_THAT(Set("main", 2), IsOk());
+  fault_.AddRule({.operation = FileOperation::kOpenForWrite,
+                  .path_prefix = "staging/",
+                  .status = storage::ErrnoStatus(ENOSPC, "create"),
+                  .is_sticky = true});
+  EXPECT_FALSE(world_.store().RunBackgroundWork().ok());
+  EXPECT_TRUE(world_.store().Metrics().disk_is_full);
+  fault_.ClearRules();
+  EXPECT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  EXPECT_THAT(world_.store().Readiness(), IsOk());
+}
+
+TEST_F(StoreDamageTest, PurgeSaysWhenFilesRemain) {
+  ASSERT_THAT(Commit([&](auto& txn) { return txn.DeleteRepository(id_); }), IsOk());
+  fault_.AddRule({.operation = FileOperation::kRemove,
+                  .path_suffix = "/config",
+                  .status = storage::ErrnoStatus(EPERM, "remove"),
+                  .is_sticky = true});
+  EXPECT_THAT(world_.store().PurgeRepository(id_).ToString(), ::testing::HasSubstr("files remain"));
+  fault_.ClearRules();
+  EXPECT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  EXPECT_THAT(world_.fs().List(txn::layout::PendingDelete()).value(), ::testing::IsEmpty());
+}
+
+TEST_F(StoreDamageTest, ContradictoryWhitespaceRulesAreRefused) {
+  const auto put = [&](const std::string& rules) {
+    return Commit([&](auto& txn) {
+      return txn.PutFile(id_, "config", {"[core]\nwhitespace = " + rules + "\n", 0644});
+    });
+  };
+  EXPECT_THAT(put("tab-in-indent, indent"), StatusIs(absl::StatusCode::kInvalidArgument));
+  EXPECT_THAT(put("tab-in-indent,-indent-with-non-tab,tabwidth=4"), IsOk());
 }
 
 TEST_F(StoreDamageTest, AShortManifestDoesNotRollAKilledStoreBack) {
