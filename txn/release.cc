@@ -45,13 +45,6 @@ absl::StatusOr<bool> PrepareRelease(Transaction& transaction, StagedChanges* cha
   if (!row) return absl::NotFoundError("repository does not exist");
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, core.AlternatesOf(id, transaction.snapshot_lsn()));
   if (!pools.empty()) return absl::FailedPreconditionError("repository borrows objects");
-  // A deleted borrower could not be brought back without it.
-  REPOTXN_ASSIGN_OR_RETURN(const auto links, core.LinksTo(id, transaction.snapshot_lsn()));
-  if (!links.empty()) {
-    return absl::FailedPreconditionError(absl::StrCat("repository lends objects to ",
-                                                      links.front().member.ToHex(),
-                                                      ": unlink or purge that one first"));
-  }
   const std::shared_ptr<RepositoryState> state = core.OpenState(id, *row);
   if (!row->is_removed()) {
     // Packing refs conflicts with nothing, so the background must not start it after the

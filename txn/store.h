@@ -345,7 +345,7 @@ class Store {
   // Errors
   //   kNotFound            no such repository.
   //   kAlreadyExists       something stands at `target`.
-  //   kFailedPrecondition  it borrows or lends objects: unlink first, and purge deleted borrowers.
+  //   kFailedPrecondition  it borrows or lends objects: unlink first.
   //   kUnavailable         it is being written or is set aside, or it is deleted and an older snapshot is open: call again.
   // After these nothing has changed. After a disk failure the move may still follow: look the repository up.
   absl::Status Unadopt(const RepositoryId& id, absl::string_view target);
