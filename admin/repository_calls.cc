@@ -142,6 +142,10 @@ absl::StatusOr<Reply> PurgeRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   REPOTXN_ASSIGN_OR_RETURN(const std::string name, fields.String("repository"));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  // The key is recorded after the purge. A retry by path could meet a later repository of that path.
+  if (!matched.call.request_id.empty() && !RepositoryId::FromHex(name).ok()) {
+    return absl::InvalidArgumentError("a purge with an Idempotency-Key needs the repository's id, not its path");
+  }
   REPOTXN_ASSIGN_OR_RETURN(auto rows, matched.store.ListDeletedRepositories());
   std::erase_if(rows, [&](const txn::RepositoryInfo& row) { return row.id.ToHex() != name && row.path != name; });
   if (rows.empty()) return absl::NotFoundError("no deleted repository has this id or path: delete it first");

@@ -22,6 +22,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
+#include "bench/heap.h"
 #include "bench/load.h"
 #include "bench/program.h"
 #include "storage/child_process.h"
@@ -161,8 +162,8 @@ class GrowthBench {
     const int64_t visits_per_sample = (sizes_.commits - 1) / (kCommitsPerVisit * kSamples) + 1;
     const int committers = static_cast<int>(std::min<int64_t>(kCommitters, sizes_.repositories));
     const Work work = [&](int, int64_t) { return Visit(visits++); };
-    absl::PrintF("%8s %10s %10s %10s %10s\n", "seconds", "commits", "commits/s", "RSS MiB",
-                 "meta/ MiB");
+    absl::PrintF("%8s %10s %10s %10s %10s %10s\n", "seconds", "commits", "commits/s", "RSS MiB",
+                 "meta/ MiB", "heap MiB");
     double resident_max[2] = {}, meta_max[2] = {};
     for (int64_t sample = 0; sample < kSamples; ++sample) {
       const LoadResult load = RunLoad(committers, absl::Hours(24), work, visits_per_sample);
@@ -170,10 +171,10 @@ class GrowthBench {
       const double resident = ResidentMebibytes(getpid()),
                    meta = DirectoryMebibytes(root_ + "/meta");
       absl::PrintF(
-          "%8d %10d %10.0f %10.1f %10.1f\n", absl::ToInt64Seconds(absl::Now() - started_),
+          "%8d %10d %10.0f %10.1f %10.1f %10.1f\n", absl::ToInt64Seconds(absl::Now() - started_),
           visits * kCommitsPerVisit,
           static_cast<double>(load.done * kCommitsPerVisit) / absl::ToDoubleSeconds(load.elapsed),
-          resident, meta);
+          resident, meta, HeapBytes() / (1 << 20));
       static_cast<void>(std::fflush(stdout));
       const int64_t half = 2 * sample / kSamples;
       resident_max[half] = std::max(resident_max[half], resident);

@@ -314,6 +314,7 @@ void PushSession::RunPostReceive(BandWriter& out) const {
   if (!made.ok()) {
     storage::LogWarning(absl::StrCat("no snapshot for hook post-receive of transaction ",
                                      transaction_id_.ToHex(), ": ", made.message()));
+    out.Progress("warning: the push is committed, but the post-receive hook could not be run\n");
     return;
   }
   // The push is done; what the hook answers changes nothing.

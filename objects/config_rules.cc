@@ -16,6 +16,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
+#include "storage/host_checks.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -173,6 +174,11 @@ bool IsConfigColor(const std::string& text) {
   return true;
 }
 
+bool IsConfigPath(const std::string& text) {
+  const std::string first = text.substr(0, text.find('/'));
+  return !first.starts_with('~') || first == "~" || storage::UserExists(first.substr(1));
+}
+
 bool IsConfigSharing(const std::string& text) {
   char* end = nullptr;
   const int64_t mode = std::strtoll(text.c_str(), &end, 8);
@@ -204,9 +210,7 @@ std::pair<bool, std::string> MatchValueType(const ValueRule& rule, const ConfigE
     case ValueType::kText:
       return {entry.has_value, "a value"};
     case ValueType::kPath:
-      // Git exits if the user does not exist, which may differ from node to node.
-      return {entry.has_value && (!value.starts_with('~') || value.starts_with("~/")),
-              "a path without ~user"};
+      return {entry.has_value && IsConfigPath(value), "a path; ~user must name an existing user"};
     case ValueType::kCharacter:
       return {value.size() == 1, "one character"};
     case ValueType::kColor:

@@ -1,5 +1,6 @@
 #include "storage/host_checks.h"
 
+#include <pwd.h>
 #include <sys/stat.h>
 #include <sys/utsname.h>
 #include <unistd.h>
@@ -17,6 +18,14 @@ absl::Status CheckNotRootBeside(const std::string& path) {
       absl::StrCat("the store belongs to user id ", info.st_uid,
                    ", who could not write to files created by root: run as that user, or change "
                    "the owner of the whole store"));
+}
+
+bool UserExists(const std::string& name) {
+  struct passwd entry = {};
+  struct passwd* found = nullptr;
+  std::string buffer(16 << 10, '\0');
+  return getpwnam_r(name.c_str(), &entry, buffer.data(), buffer.size(), &found) == 0 &&
+         found != nullptr;
 }
 
 bool SyncfsReportsErrors() {

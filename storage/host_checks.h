@@ -12,6 +12,8 @@ namespace repotxn::storage {
 // who could not change the files that root would create. A missing file is OK.
 absl::Status CheckNotRootBeside(const std::string& path);
 
+bool UserExists(const std::string& name);
+
 // Whether syncfs reports write-back errors, which it does from Linux 5.8.
 bool SyncfsReportsErrors();
 

@@ -146,7 +146,7 @@ class RepositoryState {
   // Returns whether it was not set aside before. For whoever holds the latch, so that a fault never comes after the batch
   // that has mended it. `now` is monotonic: IsWorthATry() says when to try again, later and later up to a minute.
   bool SetAside(const absl::Status& fault, absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
-  // Nothing is materialized while it does (txn/owed_work.cc).
+  // Nothing is materialized while it does (txn/deferred_work.h).
   void SetOwesDirectoryWork(bool owes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
   bool IsWorthATry(absl::Duration now) const ABSL_LOCKS_EXCLUDED(mutex_);
 

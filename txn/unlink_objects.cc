@@ -16,6 +16,7 @@
 #include "txn/link_graph.h"
 #include "txn/live_objects.h"
 #include "txn/long_step.h"
+#include "txn/shallow_rules.h"
 #include "txn/store_core.h"
 #include "txn/visible_objects.h"
 
@@ -71,6 +72,12 @@ absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(StagedChanges* changes,
   REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> roots,
                            AllTips(member.live.get(), changes->snapshot_lsn));
   roots.insert(roots.end(), staged_uses.begin(), staged_uses.end());
+  // The copy stops at the member's shallow commits, but a borrower need not list them.
+  REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfShallowCommits(changes, member));
+  for (const ObjectId& parent : parents) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_lost, lost->Holds(parent));
+    if (is_lost) roots.push_back(parent);
+  }
   users.erase(member.id);
   std::map<RepositoryId, WatchedUser> unused;
   REPOTXN_RETURN_IF_ERROR(

@@ -93,12 +93,15 @@ TEST_F(RepeatedCallsTest, NeitherARetryNorAReplayTurnsToANewRepositoryOfTheSameP
 }
 
 TEST_F(RepeatedCallsTest, ARepeatedPurgeSparesTheNextRepositoryOfThatPath) {
-  for (const size_t left : {0u, 1u}) {
-    world_.Create("a");
-    ASSERT_EQ(Send("", "DELETE", "repositories/a").status, 200);
-    EXPECT_EQ(Send("k", "POST", "purge", R"({"repository":"a"})").status, 200);
-    EXPECT_EQ(world_.store().ListDeletedRepositories()->size(), left);
+  std::string body;
+  for (int round = 0; round < 2; ++round) {
+    Send("", "POST", "repositories", R"({"path":"a"})");
+    const Reply deleted = Send("", "DELETE", "repositories/a", "");
+    if (round == 0) body = Json{{"repository", deleted.body.at("id")}}.dump();
+    EXPECT_EQ(Send("by path", "POST", "purge", R"({"repository":"a"})").status, 400);
+    EXPECT_EQ(Send("k", "POST", "purge", body).status, 200);
   }
+  EXPECT_EQ(Send("", "POST", "purge", R"({"repository":"a"})").status, 200);
 }
 
 }  // namespace

@@ -137,7 +137,7 @@ TEST_F(StoreDamageTest, PurgeSaysWhenFilesRemain) {
   EXPECT_THAT(world_.fs().List(txn::layout::PendingDelete()).value(), ::testing::IsEmpty());
 }
 
-TEST_F(StoreDamageTest, ContradictoryWhitespaceRulesAreRefused) {
+TEST_F(StoreDamageTest, CoreSettingsThatStopGitAreRefused) {
   const auto put = [&](const std::string& rules) {
     return Commit([&](auto& txn) {
       return txn.PutFile(id_, "config", {"[core]\nwhitespace = " + rules + "\n", 0644});
@@ -145,6 +145,9 @@ TEST_F(StoreDamageTest, ContradictoryWhitespaceRulesAreRefused) {
   };
   EXPECT_THAT(put("tab-in-indent, indent"), StatusIs(absl::StatusCode::kInvalidArgument));
   EXPECT_THAT(put("tab-in-indent,-indent-with-non-tab,tabwidth=4"), IsOk());
+  EXPECT_THAT(put("\nhooksPath = ~root/hooks"), IsOk());
+  EXPECT_THAT(put("\nhooksPath = ~no-such-user/hooks"),
+              StatusIs(absl::StatusCode::kInvalidArgument));
 }
 
 TEST_F(StoreDamageTest, AShortManifestDoesNotRollAKilledStoreBack) {

@@ -355,6 +355,18 @@ TEST_P(DataSafetyTest, TheParentsOfAPoolsShallowCommitAreNotLeftToASecondPool) {
   ExpectSoundAtRest({fork, pool});
 }
 
+TEST_P(DataSafetyTest, AnUnlinkKeepsTheParentsOfAShallowCommitForItsBorrowers) {
+  const RepositoryId middle = Fork(id_, "middle");
+  Push(3, "refs/heads/main", 2, "middle");
+  const RepositoryId leaf = Fork(middle, "leaf");
+  ASSERT_THAT(Put(middle, "shallow", commits_[3] + "\n"), IsOk());
+  ASSERT_THAT(store().Materialize(), IsOk());
+  ASSERT_THAT(world_.Do([&](Transaction& txn) { return txn.UnlinkAlternate(middle, id_); }),
+              IsOk());
+  EXPECT_TRUE(Exists(0, "leaf"));
+  ExpectSoundAtRest({middle, leaf});
+}
+
 // The loose file of main and packed-refs of out.git, concatenated.
 std::string ReleasedMain(World& world) {
   const auto out = storage::StorePath::Literal("out.git");
