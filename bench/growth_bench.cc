@@ -29,6 +29,10 @@
 #include "storage/status_macros.h"
 #include "txn/store.h"
 
+#ifndef REPOTXND_PATH
+#define REPOTXND_PATH "repotxnd"
+#endif
+
 namespace repotxn::bench {
 namespace {
 

@@ -1,4 +1,4 @@
-// Interprets the values in a repository's configuration file. Pure and thread-safe.
+// Interprets the values in a repository's configuration file. Thread-safe.
 #ifndef REPOTXN_OBJECTS_CONFIG_RULES_H_
 #define REPOTXN_OBJECTS_CONFIG_RULES_H_
 

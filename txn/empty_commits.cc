@@ -74,7 +74,8 @@ absl::StatusOr<EmptyCommits::Expired> EmptyCommits::FindExpired(storage::Metadat
     expired.next = *id;
     return false;
   };
-  REPOTXN_RETURN_IF_ERROR(metadata.Scan(TransactionKey(start), TransactionKey(expired.next), visit));
+  REPOTXN_RETURN_IF_ERROR(
+      metadata.Scan(TransactionKey(start), TransactionKey(expired.next), visit));
   return expired;
 }
 

@@ -29,7 +29,8 @@ inline constexpr absl::string_view kFileChecksumPrefix = "m/sum/";
 
 class FileChecksums {
  public:
-  FileChecksums(storage::FileSystem* fs, storage::MetadataStore* metadata) : fs_(fs), metadata_(metadata) {}
+  FileChecksums(storage::FileSystem* fs, storage::MetadataStore* metadata)
+      : fs_(fs), metadata_(metadata) {}
 
   // Drops the rows unless they were written with this applied position.
   absl::Status DropUnlessAt(wal::Lsn applied);

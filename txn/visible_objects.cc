@@ -147,7 +147,8 @@ absl::Status ConflictOr(StagedChanges* changes, const RepositoryId& id,
   REPOTXN_RETURN_IF_ERROR(changes->core->Validate(*changes));
   for (const RepositoryId& each : chain) {
     const auto state = changes->core->FindState(each);
-    if (state != nullptr && state->objects_removed() > std::min(changes->snapshot_lsn, changes->advanced_from))
+    if (state != nullptr &&
+        state->objects_removed() > std::min(changes->snapshot_lsn, changes->advanced_from))
       return absl::AbortedError("objects were removed after the snapshot of the transaction");
   }
   return status;

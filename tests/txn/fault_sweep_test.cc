@@ -74,7 +74,7 @@ class SweptStore {
                   .status = storage::ErrnoStatus(fault.error, "injected"),
                   .is_sticky = fault.is_lasting,
                   .partial_bytes = 5});
-    const absl::Status status = step();
+    absl::Status status = step();
     if (fault.is_lasting && world_.is_open() && fs_->fault_count() > 0) {
       store().RunBackgroundWork().IgnoreError();
       if (store().Readiness().ok()) return absl::InternalError("ready while every call fails");
