@@ -65,7 +65,8 @@ class CrashSweep {
     const std::lock_guard<std::mutex> lock(mutex_);
     for (const CrashOptions& kind : CrashKinds()) {
       auto clone = fs_->CrashClone(kind);
-      if (!seen_.insert({is_acknowledged_, storage::Sha256(clone->DumpTree())}).second) continue;
+      // Not SHA-256: this also runs on the threads of RocksDB, which outlive the cleanup of OpenSSL.
+      if (!seen_.insert({is_acknowledged_, std::string(storage::Xxh3Wide(clone->DumpTree()).view())}).second) continue;
       images_.push_back({std::move(clone),
                          absl::StrCat(when, ", survival ", static_cast<int>(kind.survival), " seed ", kind.seed),
                          is_acknowledged_});
