@@ -28,7 +28,7 @@ include(CTest)
 repotxn_library(storage LINK absl::status absl::statusor absl::strings absl::str_format absl::time
   absl::synchronization absl::flat_hash_map absl::flat_hash_set absl::btree absl::span absl::cleanup
   absl::random_random Boost::filesystem RocksDB::rocksdb-shared spdlog::spdlog xxhash::xxhash OpenSSL::Crypto)
-repotxn_library(wal DEPS storage LINK protobuf::libprotobuf PROTO manifest.proto)
+repotxn_library(wal DEPS storage LINK protobuf::libprotobuf PROTO format/manifest.proto)
 repotxn_library(locks DEPS wal)
 repotxn_library(refs DEPS locks)
 repotxn_library(objects DEPS locks LINK ZLIB::ZLIB libgit2::libgit2)

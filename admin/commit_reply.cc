@@ -10,7 +10,7 @@
 #include "admin/error_json.h"
 #include "admin/position.h"
 #include "locks/verdict.h"
-#include "txn/request_stamp.h"
+#include "txn/format/request_stamp.h"
 
 namespace repotxn::admin {
 namespace {

@@ -4,7 +4,7 @@
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
 #include "storage/status_macros.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::bench {
 

@@ -9,7 +9,7 @@
 #include "absl/strings/string_view.h"
 #include "storage/status_macros.h"
 #include "storage/store_path.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::cli {
 namespace {

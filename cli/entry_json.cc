@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/time.h"
-#include "txn/catalogue.h"
+#include "txn/format/catalogue.h"
 
 namespace repotxn::cli {
 namespace {

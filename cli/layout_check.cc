@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 #include "storage/store_path.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 #include "txn/rebuild_catalogue.h"
 
 namespace repotxn::cli {

@@ -10,10 +10,10 @@
 #include "cli/log_entries.h"
 #include "storage/status_macros.h"
 #include "storage/store_path.h"
-#include "txn/layout.h"
-#include "wal/entry_codec.h"
-#include "wal/recovery.h"
-#include "wal/segment.h"
+#include "txn/format/layout.h"
+#include "wal/format/entry_codec.h"
+#include "wal/format/segment.h"
+#include "wal/log/recovery.h"
 
 namespace repotxn::cli {
 namespace {

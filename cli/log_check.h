@@ -15,7 +15,7 @@
 #include "absl/status/statusor.h"
 #include "cli/findings.h"
 #include "storage/file_system.h"
-#include "wal/entry_codec.h"
+#include "wal/format/entry_codec.h"
 
 namespace repotxn::cli {
 

@@ -11,8 +11,8 @@
 #include "cli/verify.h"
 #include "storage/status_macros.h"
 #include "storage/store_path.h"
-#include "txn/layout.h"
-#include "wal/segment.h"
+#include "txn/format/layout.h"
+#include "wal/format/segment.h"
 
 namespace repotxn::cli {
 namespace {

@@ -14,8 +14,8 @@
 #include "cli/command_line.h"
 #include "cli/session.h"
 #include "storage/file_system.h"
-#include "wal/entry_codec.h"
-#include "wal/recovery.h"
+#include "wal/format/entry_codec.h"
+#include "wal/log/recovery.h"
 
 namespace repotxn::cli {
 

@@ -12,7 +12,7 @@
 #include "objects/alternates.h"
 #include "objects/git_child.h"
 #include "storage/status_macros.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::cli {
 namespace {

@@ -9,7 +9,7 @@
 #include "absl/strings/string_view.h"
 #include "cli/repository_check.h"
 #include "storage/status_macros.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::cli {
 namespace {

@@ -8,7 +8,7 @@
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "storage/store_path.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::cli {
 namespace {

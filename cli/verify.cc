@@ -13,7 +13,7 @@
 #include "cli/log_check.h"
 #include "cli/repository_check.h"
 #include "storage/status_macros.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::cli {
 namespace {

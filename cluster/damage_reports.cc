@@ -7,13 +7,13 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
-#include "txn/copy_stream.h"
 #include "txn/replica.h"
+#include "txn/replication/copy_stream.h"
 
 namespace repotxn::cluster {
 namespace {
 
-// The answer is a list of rows (txn/copy_stream.h) with the keys below. Other keys are ignored.
+// The answer is a list of rows (txn/replication/copy_stream.h) with the keys below. Other keys are ignored.
 constexpr absl::string_view kDamageMethod = "node.damage";
 constexpr absl::string_view kFindingKey = "finding";
 constexpr absl::string_view kMetadataKey = "metadata";

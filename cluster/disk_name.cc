@@ -7,8 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "storage/status_macros.h"
-#include "txn/layout.h"
-#include "txn/store_file.h"
+#include "txn/format/layout.h"
+#include "txn/format/store_file.h"
 
 namespace repotxn::cluster {
 namespace {

@@ -13,7 +13,7 @@
 #include "storage/file_system.h"
 #include "storage/random.h"
 #include "wal/node_name.h"
-#include "wal/replica_rows.h"
+#include "wal/replicated/replica_rows.h"
 #include "wal/sequencer.h"
 
 namespace repotxn::cluster {

@@ -9,7 +9,7 @@
 #include "cluster/etcd_messages.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
-#include "wal/proposal_check.h"
+#include "wal/replicated/proposal_check.h"
 
 namespace repotxn::cluster {
 namespace {

@@ -16,7 +16,7 @@
 #include "storage/port_probe.h"
 #include "storage/status_macros.h"
 #include "storage/sync.h"
-#include "wal/peer_handlers.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::cluster {
 namespace {

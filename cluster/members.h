@@ -25,7 +25,7 @@
 #include "storage/sync.h"
 #include "txn/replica.h"
 #include "wal/node_name.h"
-#include "wal/replica_rows.h"
+#include "wal/replicated/replica_rows.h"
 #include "wal/sequencer.h"
 
 namespace repotxn::cluster {

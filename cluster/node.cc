@@ -20,9 +20,9 @@
 #include "storage/status_macros.h"
 #include "storage/steady_cond_var.h"
 #include "storage/sync.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 #include "txn/store_copy.h"
-#include "wal/replica_rows.h"
+#include "wal/replicated/replica_rows.h"
 
 namespace repotxn::cluster {
 namespace {

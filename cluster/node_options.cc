@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "nlohmann/json.hpp"
 #include "storage/status_macros.h"
-#include "wal/replica_rows.h"
+#include "wal/replicated/replica_rows.h"
 
 namespace repotxn::cluster {
 namespace {

@@ -18,7 +18,7 @@
 #include "storage/clock.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
-#include "wal/replica_rows.h"
+#include "wal/replicated/replica_rows.h"
 
 namespace repotxn::cluster {
 

@@ -6,7 +6,7 @@
 
 #include "storage/status_macros.h"
 #include "txn/store_copy.h"
-#include "wal/replica_view.h"
+#include "wal/replicated/replica_view.h"
 
 namespace repotxn::cluster {
 namespace {

@@ -20,8 +20,8 @@
 #include "txn/replica_comparison.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
-#include "wal/replica_rows.h"
-#include "wal/restore_plan.h"
+#include "wal/replicated/replica_rows.h"
+#include "wal/replicated/restore_plan.h"
 
 namespace repotxn::cluster {
 

@@ -12,7 +12,7 @@
 #include "absl/types/span.h"
 #include "wal/lsn.h"
 #include "wal/node_name.h"
-#include "wal/restore_plan.h"
+#include "wal/replicated/restore_plan.h"
 
 namespace repotxn::cluster {
 

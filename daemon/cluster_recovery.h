@@ -5,7 +5,7 @@
 //   POST /api/cluster/repair     {"node": NODE, "from": OTHER}: NODE begins again with a copy of another node's store, by default of
 //                                the one that has the newest
 //   POST /api/cluster/accept-loss  {"without": [NODE, ...], "confirm": DIGEST}: goes on without nodes that are gone for good and
-//                                what only they had (txn/accepted_loss.cc); without "confirm" only says what that is
+//                                what only they had (txn/replication/accepted_loss.cc); without "confirm" only says what that is
 //
 // Any node takes them.
 //

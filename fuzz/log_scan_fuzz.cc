@@ -9,8 +9,8 @@
 #include <cstring>
 #include <string>
 
-#include "wal/recovery.h"
-#include "wal/segment.h"
+#include "wal/format/segment.h"
+#include "wal/log/recovery.h"
 
 namespace {
 

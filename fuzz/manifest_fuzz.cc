@@ -3,7 +3,7 @@
 #include <cstdlib>
 #include <string>
 
-#include "wal/manifest_codec.h"
+#include "wal/format/manifest_codec.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string bytes(reinterpret_cast<const char*>(data), size);

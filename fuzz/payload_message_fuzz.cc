@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "wal/payload_message.h"
+#include "wal/transfer/payload_message.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string bytes(reinterpret_cast<const char*>(data), size);

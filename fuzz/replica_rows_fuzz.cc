@@ -4,8 +4,8 @@
 #include <cstdlib>
 #include <string>
 
-#include "wal/replica_rows.h"
-#include "wal/replica_view.h"
+#include "wal/replicated/replica_rows.h"
+#include "wal/replicated/replica_view.h"
 
 namespace {
 

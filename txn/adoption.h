@@ -8,7 +8,7 @@
 //      reverse index gets one. They are payload files, as of any transaction.
 //   3. Commit: one transaction registers path, id and links. It names the directory and what is set aside. If we die
 //      before it is durable, the repository is untouched at its place.
-//   4. Directory work (txn/adopted_directory.cc): the rename, and the moves to lost-found/adopt-<id>/. If we die before
+//   4. Directory work (txn/apply/adopted_directory.cc): the rename, and the moves to lost-found/adopt-<id>/. If we die before
 //      or inside, recovery does it again: the repository is adopted whole.
 //   5. A checkpoint, then the answer.
 // So at each moment the repository is whole, at one place or the other.

@@ -7,7 +7,7 @@
 //   refs                 created, updated, deleted, symbolic or not; HEAD set. From loose files and packed-refs.
 //   files                put with their permission bits, removed
 //   directories          made, removed when empty
-//   objects              new loose objects and packs; see txn/captured_objects.h
+//   objects              new loose objects and packs; see txn/staging/captured_objects.h
 // What Git leaves for its own use and nobody misses, ignored at the top of the repository: FETCH_HEAD, COMMIT_EDITMSG,
 // TAG_EDITMSG, NOTES_EDITMSG, EDIT_DESCRIPTION (scratch files); FETCH_HEAD is written in place, so snapshots have none.
 // Everything else is foreign (ForeignKind): it is reported by name and makes the capture fail; nothing is dropped.

@@ -34,8 +34,8 @@
 #include "absl/time/time.h"
 #include "storage/id128.h"
 #include "storage/sync.h"
-#include "txn/replica_comparison.h"
-#include "wal/sequenced_replicator.h"
+#include "txn/replication/replica_comparison.h"
+#include "wal/replicated/sequenced_replicator.h"
 
 namespace repotxn::txn {
 
@@ -93,7 +93,7 @@ class Replica {
 
   // Compares what `nodes` show, this one among them: ReplicaComparison::Run().
   absl::StatusOr<ComparedReplicas> Compare(const std::vector<wal::NodeName>& nodes);
-  // Changes who has the store, as its owner: txn/membership.h, errors there.
+  // Changes who has the store, as its owner: txn/replication/membership.h, errors there.
   absl::Status ChangeMembers(const wal::MemberChange& change) ABSL_LOCKS_EXCLUDED(role_mutex_);
   // A replica that is drained takes no ownership, until that is taken back.
   absl::Status SetDrained(const wal::NodeName& node, bool is_drained) ABSL_LOCKS_EXCLUDED(role_mutex_);

@@ -1,7 +1,7 @@
 // What a log entry says: the operations, which are the only ways in which an entry changes a store, and the note.
 //
 // Plain values. Names, object ids and paths are bytes here; refs/ and objects/ own the strong types and txn/ validates
-// a decoded manifest wholly before its first effect. wal/manifest.proto is the specification of the encoded form.
+// a decoded manifest wholly before its first effect. wal/format/manifest.proto is the specification of the encoded form.
 //
 // Two descriptions of ref changes stand in an entry: the note's RefChange (logical: lock keys, history and the overlay
 // of refs come from these alone) and file operations derived from them by one pure function in refs/ (the files come

@@ -58,7 +58,7 @@ struct KeyRange {
   int limit = 0;  // 0: all
 };
 
-// Its limits are those of wal/proposal_check.h.
+// Its limits are those of wal/replicated/proposal_check.h.
 struct Proposal {
   std::vector<Expectation> expectations;  // at most 120
   std::vector<SequencerChange> changes;   // at most 120; none puts a key that another one puts or deletes

@@ -10,7 +10,7 @@
 #include "gtest/gtest.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/status_matchers.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::cli {
 namespace {

@@ -12,9 +12,9 @@
 #include "gtest/gtest.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/status_matchers.h"
-#include "wal/entry_codec.h"
-#include "wal/local_replicator.h"
-#include "wal/segment.h"
+#include "wal/format/entry_codec.h"
+#include "wal/format/segment.h"
+#include "wal/log/local_replicator.h"
 
 namespace repotxn::cli {
 namespace {

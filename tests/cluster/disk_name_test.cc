@@ -8,9 +8,9 @@
 #include "tests/support/memory_sequencer.h"
 #include "tests/support/seeded_random.h"
 #include "tests/support/status_matchers.h"
-#include "txn/layout.h"
-#include "txn/store_file.h"
-#include "wal/replica_proposals.h"
+#include "txn/format/layout.h"
+#include "txn/format/store_file.h"
+#include "wal/replicated/replica_proposals.h"
 
 namespace repotxn::cluster {
 namespace {

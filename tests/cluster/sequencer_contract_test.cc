@@ -12,7 +12,7 @@
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/memory_sequencer.h"
 #include "tests/support/status_matchers.h"
-#include "wal/proposal_check.h"
+#include "wal/replicated/proposal_check.h"
 #include "wal/sequencer.h"
 
 namespace repotxn::cluster {

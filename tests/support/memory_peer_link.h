@@ -29,8 +29,8 @@
 #include "absl/strings/string_view.h"
 #include "storage/sync.h"
 #include "wal/node_name.h"
-#include "wal/peer_handlers.h"
 #include "wal/peer_link.h"
+#include "wal/transfer/peer_handlers.h"
 
 namespace repotxn::testing {
 

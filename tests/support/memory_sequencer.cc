@@ -6,7 +6,7 @@
 #include "storage/check.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
-#include "wal/proposal_check.h"
+#include "wal/replicated/proposal_check.h"
 
 namespace repotxn::testing {
 namespace {

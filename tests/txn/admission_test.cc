@@ -1,4 +1,4 @@
-#include "txn/admission.h"
+#include "txn/commit/admission.h"
 
 #include <atomic>
 #include <functional>

@@ -8,12 +8,12 @@
 #include "tests/support/fault_file_system.h"
 #include "tests/support/memory_metadata_store.h"
 #include "tests/txn/repack_world.h"
-#include "txn/housekeeping.h"
-#include "txn/outcome_expiry.h"
-#include "txn/partition.h"
-#include "txn/reconcile_scan.h"
-#include "txn/repository_table.h"
-#include "txn/transaction_id.h"
+#include "txn/commit/outcome_expiry.h"
+#include "txn/commit/partition.h"
+#include "txn/format/transaction_id.h"
+#include "txn/maintenance/housekeeping.h"
+#include "txn/maintenance/reconcile_scan.h"
+#include "txn/state/repository_table.h"
 
 namespace repotxn::testing {
 namespace {

@@ -3,7 +3,7 @@
 #include "storage/check.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
-#include "txn/staged_objects.h"
+#include "txn/staging/staged_objects.h"
 
 namespace repotxn::testing {
 namespace {

@@ -1,10 +1,10 @@
 // Goal: a removed pack is nobody's answer, an added one is everybody's, in whatever order the two come.
-#include "txn/condemned_files.h"
+#include "txn/state/condemned_files.h"
 
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
-#include "txn/catalogue.h"
-#include "txn/layout.h"
+#include "txn/format/catalogue.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::txn {
 namespace {

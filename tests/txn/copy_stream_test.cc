@@ -1,4 +1,4 @@
-#include "txn/copy_stream.h"
+#include "txn/replication/copy_stream.h"
 
 #include <string>
 #include <utility>

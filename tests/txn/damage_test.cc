@@ -4,7 +4,7 @@
 #include "storage/errno_status.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/world.h"
-#include "txn/staged_objects.h"
+#include "txn/staging/staged_objects.h"
 
 namespace repotxn::testing {
 namespace {

@@ -7,7 +7,7 @@
 #include "tests/txn/repack_world.h"
 #include "tests/txn/replicas.h"
 #include "txn/capture.h"
-#include "txn/staged_objects.h"
+#include "txn/staging/staged_objects.h"
 #include "txn/write_snapshot.h"
 
 namespace repotxn::txn {

@@ -1,18 +1,18 @@
-#include "txn/entry_effects.h"
+#include "txn/format/entry_effects.h"
 
 #include <algorithm>
 
 #include "objects/derived_path.h"
 #include "refs/ref_operations.h"
 #include "storage/check.h"
+#include "storage/metadata_store.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/world.h"
-#include "storage/metadata_store.h"
-#include "wal/local_replicator.h"
-#include "wal/manifest_codec.h"
-#include "wal/log_queue.h"
-#include "wal/payload_store.h"
-#include "wal/positions.h"
+#include "wal/format/manifest_codec.h"
+#include "wal/log/local_replicator.h"
+#include "wal/log/log_queue.h"
+#include "wal/log/payload_store.h"
+#include "wal/log/positions.h"
 
 namespace repotxn::testing {
 namespace {

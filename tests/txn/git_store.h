@@ -18,7 +18,7 @@
 #include "tests/objects/git_sandbox.h"
 #include "tests/support/status_matchers.h"
 #include "tests/txn/world.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 #include "txn/store.h"
 
 namespace repotxn::testing {

@@ -5,8 +5,8 @@
 #include "tests/support/fault_file_system.h"
 #include "tests/support/hooked_random.h"
 #include "tests/txn/world.h"
-#include "txn/materializer.h"
-#include "txn/staged_objects.h"
+#include "txn/apply/materializer.h"
+#include "txn/staging/staged_objects.h"
 
 namespace repotxn::testing {
 namespace {

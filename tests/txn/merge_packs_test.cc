@@ -11,7 +11,7 @@
 #include "gtest/gtest.h"
 #include "storage/posix_file_system.h"
 #include "tests/txn/git_store.h"
-#include "txn/staged_objects.h"
+#include "txn/staging/staged_objects.h"
 
 namespace repotxn::txn {
 namespace {

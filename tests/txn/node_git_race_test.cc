@@ -19,7 +19,7 @@
 #include "tests/txn/git_store.h"
 #include "txn/capture.h"
 #include "txn/replica.h"
-#include "txn/staged_objects.h"
+#include "txn/staging/staged_objects.h"
 #include "txn/write_snapshot.h"
 
 namespace repotxn::testing {

@@ -1,7 +1,7 @@
 #include "storage/sync.h"
 #include "tests/txn/world.h"
-#include "txn/live_transactions.h"
-#include "txn/transaction_id.h"
+#include "txn/commit/live_transactions.h"
+#include "txn/format/transaction_id.h"
 
 namespace repotxn::testing {
 namespace {

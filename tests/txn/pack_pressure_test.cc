@@ -1,5 +1,5 @@
 // Goal: who adds packs faster than they are merged waits for the merge, and for no longer than his patience.
-#include "txn/pack_pressure.h"
+#include "txn/commit/pack_pressure.h"
 
 #include <atomic>
 #include <thread>

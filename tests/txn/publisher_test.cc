@@ -1,11 +1,11 @@
-#include "txn/publisher.h"
+#include "txn/state/publisher.h"
 
 #include <thread>
 
 #include "tests/txn/world.h"
-#include "txn/committer.h"
-#include "wal/local_replicator.h"
-#include "wal/manifest_codec.h"
+#include "txn/commit/committer.h"
+#include "wal/format/manifest_codec.h"
+#include "wal/log/local_replicator.h"
 
 namespace repotxn::testing {
 namespace {

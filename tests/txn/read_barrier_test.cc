@@ -1,4 +1,4 @@
-#include "txn/read_barrier.h"
+#include "txn/commit/read_barrier.h"
 
 #include <atomic>
 #include <thread>

@@ -19,7 +19,7 @@
 #include "tests/support/fault_file_system.h"
 #include "tests/support/notification.h"
 #include "tests/txn/repack_world.h"
-#include "txn/staged_objects.h"
+#include "txn/staging/staged_objects.h"
 
 namespace repotxn::txn {
 namespace {

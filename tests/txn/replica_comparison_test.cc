@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "tests/txn/replicas.h"
-#include "txn/state_digest.h"
+#include "txn/replication/state_digest.h"
 
 namespace repotxn::testing {
 namespace {

@@ -1,6 +1,6 @@
 // Rows at a snapshot, with those remembered of the metadata store: never another answer than the store and the versions
 // give. Method: a metadata store that is overtaken at a chosen moment, and a long random history beside a plain model.
-#include "txn/row_space.h"
+#include "txn/state/row_space.h"
 
 #include <functional>
 #include <map>
@@ -10,7 +10,7 @@
 #include "tests/support/memory_file_system.h"
 #include "tests/support/seeded_random.h"
 #include "tests/support/status_matchers.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::testing {
 namespace {

@@ -3,7 +3,7 @@
 #include <string>
 
 #include "tests/txn/replicas.h"
-#include "txn/store_file.h"
+#include "txn/format/store_file.h"
 
 namespace repotxn::testing {
 namespace {

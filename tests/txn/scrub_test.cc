@@ -7,11 +7,11 @@
 #include "objects/indexed_pack.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
-#include "txn/damage_scan.h"
-#include "txn/disputes.h"
-#include "txn/scrub_schedule.h"
-#include "txn/scrubber.h"
-#include "wal/recovery.h"
+#include "txn/maintenance/damage_scan.h"
+#include "txn/replication/disputes.h"
+#include "txn/scrub/scrub_schedule.h"
+#include "txn/scrub/scrubber.h"
+#include "wal/log/recovery.h"
 
 namespace repotxn::testing {
 namespace {

@@ -1,6 +1,6 @@
 // Goal: a repository whose directory cannot be written holds nobody else up and loses nothing, over checkpoints, restarts
 // and crashes, and comes back by itself [hard case B14]. Method: renames into one repository fail, the disk is in memory.
-#include "txn/set_aside.h"
+#include "txn/apply/set_aside.h"
 
 #include "storage/check.h"
 #include "tests/support/fault_file_system.h"

@@ -1,8 +1,8 @@
 #include <memory>
 
 #include "tests/txn/world.h"
-#include "txn/condemned_files.h"
-#include "txn/repository_table.h"
+#include "txn/state/condemned_files.h"
+#include "txn/state/repository_table.h"
 
 namespace repotxn::testing {
 namespace {

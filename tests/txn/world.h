@@ -25,7 +25,7 @@
 #include "tests/support/scripted_clock.h"
 #include "tests/support/seeded_random.h"
 #include "tests/support/status_matchers.h"
-#include "txn/layout.h"
+#include "txn/format/layout.h"
 #include "txn/store.h"
 
 namespace repotxn::testing {

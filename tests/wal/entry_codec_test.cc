@@ -1,4 +1,4 @@
-#include "wal/entry_codec.h"
+#include "wal/format/entry_codec.h"
 
 #include <string>
 

@@ -1,4 +1,4 @@
-#include "wal/local_replicator.h"
+#include "wal/log/local_replicator.h"
 
 #include <string>
 #include <vector>
@@ -7,7 +7,7 @@
 #include "storage/checksum.h"
 #include "storage/log.h"
 #include "tests/wal/wal_fixtures.h"
-#include "wal/payload_store.h"
+#include "wal/log/payload_store.h"
 
 namespace repotxn::wal {
 namespace {

@@ -1,4 +1,4 @@
-#include "wal/log_comparison.h"
+#include "wal/replicated/log_comparison.h"
 
 #include <string>
 #include <vector>

@@ -1,4 +1,4 @@
-#include "wal/log_queue.h"
+#include "wal/log/log_queue.h"
 
 #include <deque>
 #include <functional>
@@ -8,7 +8,7 @@
 
 #include "storage/check.h"
 #include "tests/wal/wal_fixtures.h"
-#include "wal/segment.h"
+#include "wal/format/segment.h"
 
 namespace repotxn::wal {
 namespace {

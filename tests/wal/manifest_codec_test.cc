@@ -1,11 +1,11 @@
-#include "wal/manifest_codec.h"
+#include "wal/format/manifest_codec.h"
 
 #include <string>
 #include <vector>
 
 #include "tests/support/seeded_random.h"
 #include "tests/wal/wal_fixtures.h"
-#include "wal/manifest.pb.h"
+#include "wal/format/manifest.pb.h"
 
 namespace repotxn::wal {
 namespace {

@@ -1,6 +1,6 @@
 // Goal: arrivals of one transaction that meet, from several senders or from one that comes again, never make one file
 // of two streams.
-#include "wal/payload_arrival.h"
+#include "wal/transfer/payload_arrival.h"
 
 #include <memory>
 #include <string>

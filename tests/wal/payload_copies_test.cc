@@ -1,7 +1,7 @@
 // Goal: what a node has acknowledged is there after any crash, and nothing else is ever taken for whole; copies cost no
 // more bytes than are missing. Real code on both sides, over a network and disks in memory that fail where the test
 // says.
-#include "wal/payload_copies.h"
+#include "wal/transfer/payload_copies.h"
 
 #include <map>
 #include <memory>

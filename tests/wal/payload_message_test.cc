@@ -1,4 +1,4 @@
-#include "wal/payload_message.h"
+#include "wal/transfer/payload_message.h"
 
 #include <limits>
 #include <string>

@@ -1,4 +1,4 @@
-#include "wal/payload_store.h"
+#include "wal/log/payload_store.h"
 
 #include <string>
 #include <vector>

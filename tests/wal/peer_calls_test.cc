@@ -1,4 +1,4 @@
-#include "wal/peer_calls.h"
+#include "wal/transfer/peer_calls.h"
 
 #include <atomic>
 #include <string>

@@ -1,4 +1,4 @@
-#include "wal/positions.h"
+#include "wal/log/positions.h"
 
 #include <string>
 

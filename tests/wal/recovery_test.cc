@@ -1,4 +1,4 @@
-#include "wal/recovery.h"
+#include "wal/log/recovery.h"
 
 #include <string>
 #include <vector>

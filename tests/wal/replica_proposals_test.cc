@@ -1,4 +1,4 @@
-#include "wal/replica_proposals.h"
+#include "wal/replicated/replica_proposals.h"
 
 #include <string>
 #include <vector>

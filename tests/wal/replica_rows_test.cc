@@ -1,10 +1,10 @@
-#include "wal/replica_rows.h"
+#include "wal/replicated/replica_rows.h"
 
 #include <string>
 #include <vector>
 
 #include "tests/wal/wal_fixtures.h"
-#include "wal/replica_view.h"
+#include "wal/replicated/replica_view.h"
 
 namespace repotxn::wal {
 namespace {

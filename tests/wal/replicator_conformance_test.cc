@@ -1,4 +1,4 @@
-// The contract of wal/replicator.h, for every implementation: a log on one node, and one that a sequencer and other nodes keep.
+// The contract of wal/log/replicator.h, for every implementation: a log on one node, and one that a sequencer and other nodes keep.
 //
 // Each gives a world that can be opened, and opened again as after a crash.
 #include <functional>
@@ -10,8 +10,8 @@
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/memory_sequencer.h"
 #include "tests/wal/wal_fixtures.h"
-#include "wal/payload_copies.h"
-#include "wal/sequenced_replicator.h"
+#include "wal/replicated/sequenced_replicator.h"
+#include "wal/transfer/payload_copies.h"
 
 namespace repotxn::wal {
 namespace {

@@ -1,10 +1,10 @@
-#include "wal/restore_plan.h"
+#include "wal/replicated/restore_plan.h"
 
 #include <string>
 #include <vector>
 
 #include "tests/wal/wal_fixtures.h"
-#include "wal/proposal_check.h"
+#include "wal/replicated/proposal_check.h"
 
 namespace repotxn::wal {
 namespace {

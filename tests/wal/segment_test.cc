@@ -1,4 +1,4 @@
-#include "wal/segment.h"
+#include "wal/format/segment.h"
 
 #include <string>
 #include <vector>

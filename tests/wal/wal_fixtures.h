@@ -12,10 +12,10 @@
 #include "tests/support/fault_file_system.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/status_matchers.h"
-#include "wal/entry_codec.h"
-#include "wal/local_replicator.h"
-#include "wal/manifest_codec.h"
-#include "wal/recovery.h"
+#include "wal/format/entry_codec.h"
+#include "wal/format/manifest_codec.h"
+#include "wal/log/local_replicator.h"
+#include "wal/log/recovery.h"
 
 namespace repotxn::wal {
 

@@ -1,0 +1,49 @@
+#include "txn/apply/empty_directories.h"
+
+#include "objects/repository_skeleton.h"
+#include "storage/status_macros.h"
+#include "txn/format/catalogue.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn {
+namespace {
+
+absl::Status RestoreDirectoriesOfGroup(storage::FileSystem& fs, absl::string_view path,
+                                       absl::string_view stored) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto versioned, SplitVersion(stored));
+  REPOTXN_ASSIGN_OR_RETURN(const PathRow row, DecodePathRow(versioned.second));
+  return row.repository ? absl::OkStatus()
+                        : storage::MakeDirectories(fs, layout::Repositories() / path);
+}
+
+absl::Status RestoreDirectoriesOfRepository(storage::FileSystem& fs, absl::string_view id_bytes) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(id_bytes));
+  for (const objects::SkeletonEntry& entry : objects::RepositorySkeleton(ObjectFormat::kSha1)) {
+    if (!entry.is_directory) continue;
+    absl::Status made = fs.MakeDirectory(layout::RepositoryDirectory(id) / entry.path);
+    if (!made.ok() && !absl::IsAlreadyExists(made)) return made;
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::Status RestoreEmptyDirectories(storage::FileSystem& fs, storage::MetadataStore& metadata) {
+  absl::Status status;
+  for (const absl::string_view prefix : {"p/", "r/"}) {
+    REPOTXN_RETURN_IF_ERROR(metadata.Scan(
+        prefix, storage::PrefixEnd(prefix), [&](absl::string_view key, absl::string_view value) {
+          key.remove_prefix(prefix.size());
+          const absl::Status restored = prefix == "p/" ? RestoreDirectoriesOfGroup(fs, key, value)
+                                                       : RestoreDirectoriesOfRepository(fs, key);
+          // One missing or obstructed directory must not keep the store closed.
+          if (!absl::IsNotFound(restored) && !absl::IsFailedPrecondition(restored))
+            status = restored;
+          return status.ok();
+        }));
+    REPOTXN_RETURN_IF_ERROR(status);
+  }
+  return fs.SyncAll();
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,208 @@
+#include "txn/apply/file_checksums.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "storage/checksum.h"
+#include "storage/status_macros.h"
+#include "txn/format/entry_effects.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn {
+namespace {
+
+std::string ChecksumKey(const RepositoryId& id, absl::string_view path) {
+  return absl::StrCat(kFileChecksumPrefix, id.bytes(), path);
+}
+
+std::string ChecksumValue(absl::string_view content) {
+  return absl::StrCat(
+      absl::Hex(storage::Xxh3(content) >> 4));  // Short enough to need no allocation.
+}
+
+bool IsChecksummedAtTop(absl::string_view name) {
+  return name == "HEAD" || name == "packed-refs" || name == "refs" || CheckWritablePath(name).ok();
+}
+
+}  // namespace
+
+absl::Status FileChecksums::DropUnlessAt(wal::Lsn applied) {
+  const absl::StatusOr<std::string> position = metadata_->Get(kFileChecksumPrefix);
+  if (absl::IsNotFound(position.status())) return absl::OkStatus();
+  if (!position.ok() || *position == absl::StrCat(applied.value())) return position.status();
+  storage::MetadataBatch batch;
+  batch.DeleteRange(kFileChecksumPrefix, storage::PrefixEnd(kFileChecksumPrefix));
+  return metadata_->Write(batch, storage::MetadataSync::kUnsynced);
+}
+
+void FileChecksums::NoteWritten(const RepositoryId& id, absl::string_view path,
+                                std::optional<absl::string_view> content) {
+  std::string value = content ? ChecksumValue(*content) : "";
+  const storage::MutexLock lock(&mutex_);
+  unstored_.insert_or_assign(ChecksumKey(id, path), std::move(value));
+}
+
+absl::Status FileChecksums::NoteRemoved(const RepositoryId& id,
+                                        const std::vector<std::string>& paths) {
+  if (paths.empty()) return absl::OkStatus();
+  const std::string prefix = ChecksumKey(id, "");
+  {
+    // Memory first: a checkpoint moves checksums from there to the rows.
+    const storage::MutexLock lock(&mutex_);
+    for (const std::string& path : paths) {
+      if (const auto found = unstored_.find(prefix + path); found != unstored_.end())
+        found->second.clear();
+    }
+  }
+  return metadata_->Scan(prefix + paths.front(), prefix + paths.back() + '\0',
+                         [&](absl::string_view key, absl::string_view) {
+                           key.remove_prefix(prefix.size());
+                           if (std::binary_search(paths.begin(), paths.end(), key))
+                             NoteWritten(id, key, std::nullopt);
+                           return true;
+                         });
+}
+
+void FileChecksums::SetReplayed(const RepositoryId& id, bool is_replayed) {
+  const storage::MutexLock lock(&mutex_);
+  if (is_replayed) {
+    replayed_.insert(id);
+  } else {
+    replayed_.erase(id);
+  }
+}
+
+bool FileChecksums::IsReplayed(const RepositoryId& id) const {
+  const storage::MutexLock lock(&mutex_);
+  return replayed_.contains(id);
+}
+
+void FileChecksums::NotePurged(const RepositoryId& id) {
+  const storage::MutexLock lock(&mutex_);
+  purged_.insert(id);
+}
+
+absl::StatusOr<bool> FileChecksums::Matches(const RepositoryId& id, absl::string_view path,
+                                            absl::string_view content) {
+  const std::string key = ChecksumKey(id, path);
+  const std::string value = ChecksumValue(content);
+  {
+    const storage::MutexLock lock(&mutex_);
+    const auto found = unstored_.find(key);
+    if (found != unstored_.end()) return found->second.empty() || found->second == value;
+  }
+  const absl::StatusOr<std::string> stored = metadata_->Get(key);
+  if (absl::IsNotFound(stored.status())) return true;
+  REPOTXN_RETURN_IF_ERROR(stored.status());
+  return *stored == value;
+}
+
+absl::StatusOr<FileChecksums::Checksums> FileChecksums::Recorded(const RepositoryId& id) {
+  const std::string begin = ChecksumKey(id, "");
+  const std::string end = storage::PrefixEnd(begin);
+  Checksums recorded;
+  {
+    // Memory first: a checkpoint moves checksums from there to the rows.
+    const storage::MutexLock lock(&mutex_);
+    recorded.insert(unstored_.lower_bound(begin), unstored_.lower_bound(end));
+  }
+  REPOTXN_RETURN_IF_ERROR(
+      metadata_->Scan(begin, end, [&](absl::string_view key, absl::string_view value) {
+        recorded.emplace(std::string(key), std::string(value));
+        return true;
+      }));
+  std::erase_if(recorded, [](const auto& row) { return row.second.empty(); });
+  return recorded;
+}
+
+absl::Status FileChecksums::ReadDirectory(const storage::StorePath& directory,
+                                          const std::string& key, bool is_top, Checksums* found) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory));
+  for (const storage::DirectoryEntry& entry : entries) {
+    if ((is_top && !IsChecksummedAtTop(entry.name)) || absl::EndsWith(entry.name, ".lock"))
+      continue;
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, directory.Child(entry.name));
+    if (entry.kind == storage::FileKind::kDirectory) {
+      REPOTXN_RETURN_IF_ERROR(
+          ReadDirectory(path, absl::StrCat(key, entry.name, "/"), false, found));
+    } else if (entry.kind == storage::FileKind::kRegular) {
+      const absl::StatusOr<std::string> content = storage::ReadFile(*fs_, path);
+      if (absl::IsOutOfRange(content.status())) continue;  // Larger than a transaction can write.
+      REPOTXN_RETURN_IF_ERROR(content.status());
+      found->emplace(key + entry.name, ChecksumValue(*content));
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<std::string>> FileChecksums::Check(const RepositoryId& id, bool accept) {
+  const std::string prefix = ChecksumKey(id, "");
+  REPOTXN_ASSIGN_OR_RETURN(const Checksums recorded, Recorded(id));
+  Checksums found;
+  REPOTXN_RETURN_IF_ERROR(ReadDirectory(layout::RepositoryDirectory(id), prefix, true, &found));
+  std::vector<std::string> damage;
+  for (const auto& [key, expected] : recorded) {
+    const std::string& actual = found[key];
+    if (actual != expected) {
+      damage.push_back(
+          absl::StrCat(key.substr(prefix.size()),
+                       actual.empty() ? " is missing" : " differs from what was committed"));
+    }
+    if (actual == expected || !accept) found.erase(key);
+  }
+  const storage::MutexLock lock(&mutex_);
+  for (auto& [key, value] : found) unstored_.insert_or_assign(key, std::move(value));
+  return damage;
+}
+
+absl::StatusOr<std::map<std::string, FileChecksums::Difference>> FileChecksums::Differences(
+    const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const Checksums recorded, Recorded(id));
+  Checksums found;
+  REPOTXN_RETURN_IF_ERROR(ReadDirectory(layout::RepositoryDirectory(id), "", true, &found));
+  std::map<std::string, Difference> differences;
+  for (const auto& [key, expected] : recorded) {
+    const std::string name = key.substr(ChecksumKey(id, "").size());
+    const auto actual = found.extract(name);
+    if (!actual) differences.emplace(name, Difference::kMissing);
+    if (actual && actual.mapped() != expected) differences.emplace(name, Difference::kChanged);
+  }
+  for (const auto& [name, value] : found) differences.emplace(name, Difference::kUnrecorded);
+  return differences;
+}
+
+absl::Status FileChecksums::AddRows(wal::Lsn applied, storage::MetadataBatch* batch) {
+  std::set<RepositoryId> purged;
+  {
+    const storage::MutexLock lock(&mutex_);
+    purged = purged_;
+  }
+  for (const RepositoryId& id : purged) {
+    REPOTXN_ASSIGN_OR_RETURN(const Checksums recorded, Recorded(id));
+    const storage::MutexLock lock(&mutex_);
+    for (const auto& [key, value] : recorded) unstored_[key].clear();
+    purged_.erase(id);
+  }
+  batch->Put(kFileChecksumPrefix, absl::StrCat(applied.value()));
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [key, value] : unstored_)
+    value.empty() ? batch->Delete(key) : batch->Put(key, value);
+  return absl::OkStatus();
+}
+
+void FileChecksums::NoteStored(const storage::MetadataBatch& batch) {
+  const storage::MutexLock lock(&mutex_);
+  for (const storage::MetadataBatch::Edit& edit : batch.edits()) {
+    const auto found = unstored_.find(edit.key);
+    if (found != unstored_.end() && found->second == edit.value) unstored_.erase(found);
+  }
+}
+
+size_t FileChecksums::unstored_count() const {
+  const storage::MutexLock lock(&mutex_);
+  return unstored_.size();
+}
+
+}  // namespace repotxn::txn

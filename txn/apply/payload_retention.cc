@@ -1,0 +1,58 @@
+#include "txn/apply/payload_retention.h"
+
+#include <algorithm>
+
+namespace repotxn::txn {
+
+void PayloadRetention::Note(wal::Lsn lsn, const TransactionId& id, int64_t manifest_bytes) {
+  const storage::MutexLock lock(&mutex_);
+  payloads_.push_back({lsn, id, manifest_bytes});
+  LowerFirst(payloads_.back());
+}
+
+void PayloadRetention::LowerFirst(const Payload& payload) {
+  wal::Lsn& first = payload.manifest_bytes > 0 ? first_manifest_ : first_plain_;
+  first = std::min(first, payload.lsn);
+}
+
+std::vector<TransactionId> PayloadRetention::Take(wal::Lsn applied, wal::Lsn low_water_mark) {
+  const storage::MutexLock lock(&mutex_);
+  const auto keep = std::stable_partition(
+      payloads_.begin(), payloads_.end(),
+      [&](const Payload& payload) { return payload.IsNeeded(applied, low_water_mark); });
+  std::vector<TransactionId> taken;
+  for (auto it = keep; it != payloads_.end(); ++it) taken.push_back(it->id);
+  payloads_.erase(keep, payloads_.end());
+  first_plain_ = first_manifest_ = wal::Lsn::Max();
+  for (const Payload& payload : payloads_) LowerFirst(payload);
+  return taken;
+}
+
+bool PayloadRetention::HasAny(wal::Lsn applied, wal::Lsn low_water_mark) const {
+  const storage::MutexLock lock(&mutex_);
+  return first_plain_ <= applied || first_manifest_ <= std::min(applied, low_water_mark);
+}
+
+absl::flat_hash_set<TransactionId> PayloadRetention::ids() const {
+  const storage::MutexLock lock(&mutex_);
+  absl::flat_hash_set<TransactionId> ids;
+  for (const Payload& payload : payloads_) ids.insert(payload.id);
+  return ids;
+}
+
+int64_t PayloadRetention::BytesAbove(wal::Lsn lsn) const {
+  const storage::MutexLock lock(&mutex_);
+  if (first_manifest_ == wal::Lsn::Max()) return 0;
+  int64_t bytes = 0;
+  for (const Payload& payload : payloads_) {
+    if (payload.lsn > lsn) bytes += payload.manifest_bytes;
+  }
+  return bytes;
+}
+
+bool PayloadRetention::Has(const TransactionId& id) const {
+  const storage::MutexLock lock(&mutex_);
+  return std::any_of(payloads_.begin(), payloads_.end(), [&](const Payload& payload) { return payload.id == id; });
+}
+
+}  // namespace repotxn::txn

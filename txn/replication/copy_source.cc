@@ -1,0 +1,202 @@
+// The sending side of txn/replication/store_copy.h.
+#include <memory>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "storage/file_digest.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/engine/store_core.h"
+#include "txn/format/layout.h"
+#include "txn/replication/copy_stream.h"
+#include "txn/replication/disputes.h"
+#include "txn/replication/scrub_records.h"
+#include "txn/replication/store_copy.h"
+#include "wal/format/byte_order.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr absl::Duration kSilenceMax = absl::Minutes(2);
+constexpr size_t kPieceBytes = 256 << 10;
+
+// Collects small items, so that each does not become a message of its own.
+class Gatherer {
+ public:
+  explicit Gatherer(const wal::ByteSink& sink) : sink_(sink) {}
+  std::string* out() { return &piece_; }
+  absl::Status Pass(size_t bytes_min = kPieceBytes) {
+    if (piece_.empty() || piece_.size() < bytes_min) return absl::OkStatus();
+    const absl::Status passed = sink_(piece_);
+    piece_.clear();
+    return passed;
+  }
+
+ private:
+  const wal::ByteSink& sink_;
+  std::string piece_;
+};
+
+}  // namespace
+
+CopySource::CopySource(StoreCore* core, wal::PeerLink* link) : core_(core), link_(link) {
+  link_->Serve(kCopyBeginMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
+    return Begin(request);
+  });
+  link_->Serve(kCopyEndMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
+    return End(request);
+  });
+  const auto serve = [this](absl::string_view method, auto answer) {
+    link_->Serve(method, [this, answer](const wal::PeerRequest& request, const wal::ByteSource&,
+                                        const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
+      REPOTXN_RETURN_IF_ERROR(Hear(request));
+      return answer(request, reply);
+    });
+  };
+  serve(kCopyRowsMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
+    REPOTXN_RETURN_IF_ERROR(SendRows(request.header, reply));
+    return std::string();
+  });
+  serve(kCopyListMethod, [this](const wal::PeerRequest&, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
+    REPOTXN_RETURN_IF_ERROR(SendList(layout::Repositories(), reply));
+    return std::string();
+  });
+  serve(kCopyDigestMethod, [this](const wal::PeerRequest& request, const wal::ByteSink&) {
+    return ReadThrough(request.header, {});
+  });
+  serve(kCopyReadMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) {
+    return ReadThrough(request.header, reply);
+  });
+}
+
+CopySource::~CopySource() {
+  for (const absl::string_view method :
+       {kCopyBeginMethod, kCopyRowsMethod, kCopyListMethod, kCopyDigestMethod, kCopyReadMethod, kCopyEndMethod}) {
+    link_->Serve(method, nullptr);
+  }
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [node, copy] : copies_) core_->registry()->LeaveDirectory(copy.pinned);
+}
+
+absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
+  // The pin first: what the checkpoint covers is still there when it is read.
+  const wal::Lsn pinned = core_->registry()->EnterDirectory();
+  const absl::Status checkpointed = core_->Checkpoint();
+  wal::Lsn released = pinned;
+  bool has_released = !checkpointed.ok();
+  if (checkpointed.ok()) {
+    const storage::MutexLock lock(&mutex_);
+    const auto [place, is_new] = copies_.try_emplace(request.from);
+    if (!is_new) {
+      released = place->second.pinned;
+      has_released = true;
+    }
+    place->second = Copy{pinned, core_->clock()->Monotonic()};
+  }
+  if (has_released) core_->registry()->LeaveDirectory(released);
+  REPOTXN_RETURN_IF_ERROR(checkpointed);
+  begun_.fetch_add(1, std::memory_order_relaxed);
+  const wal::LogPosition position = core_->AppliedPosition();
+  if (!core_->replica()->log()->HoldLogFor(request.from, position).ok()) {
+    storage::LogWarning("the log is not kept for a node that copies the store: it may have to begin again");
+  }
+  return wal::EncodeReplicaPosition(position);
+}
+
+absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    const auto found = copies_.find(request.from);
+    if (found == copies_.end()) return absl::FailedPreconditionError("no copy of this node is under way");
+    core_->registry()->LeaveDirectory(found->second.pinned);
+    copies_.erase(found);
+  }
+  std::string reply;
+  wal::Append64(core_->publisher()->committed_lsn().value(), &reply);
+  return reply;
+}
+
+absl::Status CopySource::Hear(const wal::PeerRequest& request) {
+  const storage::MutexLock lock(&mutex_);
+  const auto found = copies_.find(request.from);
+  if (found == copies_.end()) return absl::FailedPreconditionError("no copy of this node is under way");
+  found->second.heard_at = core_->clock()->Monotonic();
+  return absl::OkStatus();
+}
+
+void CopySource::EndSilent() {
+  const storage::MutexLock lock(&mutex_);
+  const absl::Duration now = core_->clock()->Monotonic();
+  for (auto copy = copies_.begin(); copy != copies_.end();) {
+    if (now - copy->second.heard_at < kSilenceMax) {
+      ++copy;
+      continue;
+    }
+    core_->registry()->LeaveDirectory(copy->second.pinned);
+    copy = copies_.erase(copy);
+  }
+}
+
+absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink& reply) {
+  Gatherer gatherer(reply);
+  if (prefix == kDisputeRowPrefix) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto ids, Disputes(core_->file_system()).List());
+    for (const RepositoryId& id : ids) AppendCopiedRow(absl::StrCat(prefix, id.bytes()), "", gatherer.out());
+    return gatherer.Pass(1);
+  }
+  absl::Status sent;
+  REPOTXN_RETURN_IF_ERROR(core_->ScanMetadata([&](absl::string_view key, absl::string_view value) {
+    if (key == kPositionsKey || absl::StartsWith(key, kFileChecksumPrefix)) return true;  // of this node's own
+    if (absl::StartsWith(key, kScrubRowPrefix)) return true;
+    if (!absl::StartsWith(key, prefix)) return key < prefix;
+    AppendCopiedRow(key, value, gatherer.out());
+    sent = gatherer.Pass();
+    return sent.ok();
+  }));
+  REPOTXN_RETURN_IF_ERROR(sent);
+  return gatherer.Pass(1);
+}
+
+absl::Status CopySource::SendList(const storage::StorePath& directory, const wal::ByteSink& reply) {
+  storage::FileSystem* const fs = core_->file_system();
+  Gatherer gatherer(reply);
+  std::vector<storage::StorePath> left = {directory};
+  while (!left.empty()) {
+    const storage::StorePath here = std::move(left.back());
+    left.pop_back();
+    const auto entries = fs->List(here);
+    // Removed meanwhile, by an entry behind P.
+    if (absl::IsNotFound(entries.status())) continue;
+    REPOTXN_RETURN_IF_ERROR(entries.status());
+    for (const storage::DirectoryEntry& entry : *entries) {
+      const auto path = here.Child(entry.name);
+      if (!path.ok() || entry.kind == storage::FileKind::kOther) continue;
+      std::string target;
+      auto info = entry.kind == storage::FileKind::kSymlink ? storage::FileInfo() : fs->Stat(*path);
+      if (entry.kind == storage::FileKind::kSymlink) {
+        const auto read = fs->ReadLink(*path);
+        if (read.ok()) target = *read;
+        if (!read.ok()) info = read.status();
+      }
+      if (absl::IsNotFound(info.status())) continue;
+      REPOTXN_RETURN_IF_ERROR(info.status());
+      if (entry.kind == storage::FileKind::kDirectory) left.push_back(*path);
+      AppendCopiedItem({entry.kind, info->mode, info->size, *path, std::move(target)}, gatherer.out());
+      REPOTXN_RETURN_IF_ERROR(gatherer.Pass());
+    }
+  }
+  return gatherer.Pass(1);
+}
+
+absl::StatusOr<std::string> CopySource::ReadThrough(const std::string& text, const wal::ByteSink& reply) {
+  REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, storage::StorePath::Parse(text));
+  if (!path.IsWithin(layout::Repositories())) return absl::InvalidArgumentError("only files of repositories are copied");
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, core_->file_system()->OpenForRead(path));
+  REPOTXN_ASSIGN_OR_RETURN(storage::FileDigest digest, storage::ReadThrough(*file, [&reply](absl::string_view bytes) {
+                             return reply ? reply(bytes) : absl::OkStatus();
+                           }));
+  return std::move(digest.sha256);
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,81 @@
+#include "txn/staging/file_rules.h"
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "objects/config_rules.h"
+#include "storage/checksum.h"
+
+namespace repotxn::txn {
+namespace {
+
+bool RedirectsGit(absl::string_view path) { return path == "commondir" || path == ".git"; }
+
+absl::Status CheckShallowSyntax(absl::string_view content, ObjectFormat format) {
+  if (content.empty()) return absl::OkStatus();
+  int number = 0;
+  for (absl::string_view line : absl::StrSplit(absl::StripSuffix(content, "\n"), '\n')) {
+    ++number;
+    if (ObjectId::FromHex(line, format).ok()) continue;
+    return absl::InvalidArgumentError(absl::StrCat("shallow line ", number, ": expected a ",
+                                                   ObjectFormatName(format), " commit id"));
+  }
+  return absl::OkStatus();
+}
+
+// A graft gives a commit parents that connectivity checks and repacking do not see.
+absl::Status CheckHasNoGrafts(absl::string_view content) {
+  for (absl::string_view line : absl::StrSplit(content, '\n', absl::SkipWhitespace())) {
+    if (line[0] != '#')
+      return absl::InvalidArgumentError("grafts are not supported: use refs/replace/");
+  }
+  return absl::OkStatus();
+}
+
+// `git fsck` and `git gc` read the index of a bare repository too.
+absl::Status CheckIndexFile(absl::string_view content, ObjectFormat format) {
+  constexpr size_t kHeaderBytes = 12;
+  if (absl::StartsWith(content, "DIRC") && content.size() >= kHeaderBytes + ObjectIdBytes(format)) {
+    const absl::string_view body = content.substr(0, content.size() - ObjectIdBytes(format));
+    if (absl::EndsWith(content,
+                       format == ObjectFormat::kSha1 ? storage::Sha1(body) : storage::Sha256(body)))
+      return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(
+      "invalid file named index: expected a Git index with a valid checksum");
+}
+
+}  // namespace
+
+absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, uint32_t mode,
+                            ObjectFormat format) {
+  if ((mode & 0400) == 0)
+    return absl::InvalidArgumentError("invalid mode: expected a file that its owner can read");
+  if (RedirectsGit(path)) {
+    return absl::InvalidArgumentError(
+        "commondir and .git are reserved: they send Git to another directory");
+  }
+  if (path == "config") return objects::CheckConfigIsUsable(content, format);
+  if (path == "config.worktree")
+    return objects::CheckConfigIsUsable(content, format, objects::ConfigFile::kWorktree);
+  if (path == "shallow") return CheckShallowSyntax(content, format);
+  if (path == "info/grafts") return CheckHasNoGrafts(content);
+  if (path == "index") return CheckIndexFile(content, format);
+  return absl::OkStatus();
+}
+
+absl::Status CheckFileRemoval(absl::string_view path, ObjectFormat format) {
+  if (path != "config" || format == ObjectFormat::kSha1) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      "cannot remove config: without it Git takes the object format for sha1");
+}
+
+absl::Status CheckDirectoryCreation(absl::string_view path) {
+  const bool is_git_file = path == "config" || path == "config.worktree" || path == "shallow" ||
+                           path == "info/grafts" || path == "index";
+  if (!is_git_file && !RedirectsGit(path)) return absl::OkStatus();
+  return absl::FailedPreconditionError("cannot create the directory: Git reserves its name");
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,105 @@
+#include "txn/staging/grace_period.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "objects/config_rules.h"
+#include "objects/object_packing.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/engine/store_core.h"
+#include "txn/staging/live_objects.h"
+#include "txn/staging/transaction_internal.h"
+
+namespace repotxn::txn {
+namespace {
+
+absl::Status SkipDamagedTip(const StagedRepository& repository, const absl::Status& status) {
+  if (!absl::IsDataLoss(status)) return status;
+  storage::LogWarning(absl::StrCat("a damaged old ref value gets no grace period in repository ",
+                                   repository.id.ToHex(), ": ", status.message()));
+  return absl::OkStatus();
+}
+
+absl::Status StageRenewal(const StagedChanges& changes, StagedRepository* repository,
+                          const std::vector<ObjectId>& tips) {
+  StoreCore& core = *changes.core;
+  REPOTXN_ASSIGN_OR_RETURN(auto staged,
+                           core.StageObjectsOf(changes.id, repository->live, repository->format()));
+  const auto packed =
+      objects::PackObjects(*core.file_system(), staged->directory(), tips,
+                           PackingOptions(core, repository->format(), changes.limit));
+  if (absl::IsDataLoss(packed.status()) && tips.size() > 1) {
+    // One damaged tip must not cost the others their grace period.
+    const auto middle = tips.begin() + std::ssize(tips) / 2;
+    REPOTXN_RETURN_IF_ERROR(StageRenewal(changes, repository, {tips.begin(), middle}));
+    return StageRenewal(changes, repository, {middle, tips.end()});
+  }
+  if (!packed.ok()) return SkipDamagedTip(*repository, packed.status());
+  // Packs are named by content, and one entry may name a pack only once.
+  for (const StagedObjects* other : repository->stagings()) {
+    if (other->pack_name() == packed->pack_name) return absl::OkStatus();
+  }
+  std::erase_if(repository->operations, [&packed](const wal::Operation& operation) {
+    const auto* const removal = std::get_if<wal::RemovePack>(&operation);
+    return removal != nullptr && removal->name == packed->pack_name;
+  });
+  return StagePacked(*packed, std::move(staged), repository);
+}
+
+absl::Status RenewTipsOf(const StagedChanges& changes, StagedRepository* repository,
+                         const absl::Status& room) {
+  std::vector<ObjectId>& tips = repository->dropped_tips;
+  std::sort(tips.begin(), tips.end());
+  tips.erase(std::unique(tips.begin(), tips.end()), tips.end());
+  const auto lookup = repository->live->Objects();
+  if (!lookup.ok()) return SkipDamagedTip(*repository, lookup.status());
+  std::vector<ObjectId> cruft;
+  for (const ObjectId& tip : tips) {
+    const absl::StatusOr<bool> is_cruft = (*lookup)->IsCruft(tip);
+    if (absl::IsNotFound(is_cruft.status())) continue;
+    REPOTXN_RETURN_IF_ERROR(SkipDamagedTip(*repository, is_cruft.status()));
+    if (is_cruft.value_or(false)) cruft.push_back(tip);
+  }
+  if (cruft.empty()) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(room);
+  return StageRenewal(changes, repository, cruft);
+}
+
+}  // namespace
+
+absl::Status RenewDroppedTips(StagedChanges* changes, const absl::Status& room) {
+  if (changes->core->options().unreachable_grace == absl::ZeroDuration()) return absl::OkStatus();
+  // A staged unlink has copied all that the refs of the snapshot reach, so the new pack names
+  // nothing that the unlink gives up.
+  for (auto& [id, repository] : changes->repositories) {
+    if (repository.dropped_tips.empty() || !repository.refs.has_changes()) continue;
+    const absl::Status cause = RenewTipsOf(*changes, &repository, room);
+    if (cause.ok()) continue;
+    // The cause may be a stale snapshot, which is a conflict.
+    REPOTXN_RETURN_IF_ERROR(changes->core->Validate(*changes));
+    absl::Status refusal(cause.code(),
+                         absl::StrCat("cannot restart the grace period of an old ref value in "
+                                      "repository ",
+                                      id.ToHex(), ": ", cause.message()));
+    cause.ForEachPayload([&refusal](absl::string_view url, const absl::Cord& payload) {
+      refusal.SetPayload(url, payload);
+    });
+    return refusal;
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<absl::Duration> LongestConfiguredGrace(StagedChanges* changes,
+                                                      const std::set<RepositoryId>& ids) {
+  absl::Duration longest = absl::ZeroDuration();
+  for (const RepositoryId& id : ids) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string config, ReadContentOrEmpty(changes, id, "config"));
+    longest = std::max(longest, objects::ConfiguredGrace(config));
+  }
+  return longest;
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,120 @@
+#include "txn/staging/link_graph.h"
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "objects/alternates.h"
+#include "storage/check.h"
+#include "storage/status_macros.h"
+#include "txn/engine/store_core.h"
+#include "txn/staging/staged_changes.h"
+
+namespace repotxn::txn {
+
+struct LinkGraph::Walk {
+  const RepositoryId& changed;
+  const std::vector<RepositoryId>& changed_pools;
+  std::vector<RepositoryId> path = {};
+  std::set<RepositoryId> reached = {};
+  int steps = 0;
+};
+
+absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Pools(const RepositoryId& id) {
+  if (const StagedRepository* const staged = changes_->Find(id)) {
+    if (staged->alternates) return *staged->alternates;
+    if (staged->created) return std::vector<RepositoryId>();
+  }
+  if (changes_->alternates_read.insert(id).second)
+    changes_->reads.files.push_back({id, "objects/info/alternates"});
+  return changes_->core->AlternatesOf(id, changes_->snapshot_lsn);
+}
+
+absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Chain(const RepositoryId& id) {
+  std::vector<RepositoryId> chain = {id};
+  for (size_t i = 0; i < chain.size(); ++i) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, Pools(chain[i]));
+    for (const RepositoryId& pool : pools) {
+      if (!absl::c_linear_search(chain, pool)) chain.push_back(pool);
+    }
+  }
+  return chain;
+}
+
+absl::StatusOr<std::set<RepositoryId>> LinkGraph::Members(const RepositoryId& pool,
+                                                          Deleted deleted) {
+  changes_->reads.links_to_pools.push_back(pool);
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links,
+                           changes_->core->LinksTo(pool, changes_->snapshot_lsn));
+  std::set<RepositoryId> members;
+  for (const LinkRow& link : links) {
+    // A deleted repository is among the staged ones only if this transaction undeletes it.
+    if (deleted == Deleted::kInclude || !link.member_is_removed ||
+        changes_->Find(link.member) != nullptr)
+      members.insert(link.member);
+  }
+  for (const auto& [id, staged] : changes_->repositories) {
+    if ((staged.is_removed && deleted == Deleted::kExclude) ||
+        (staged.alternates && !absl::c_linear_search(*staged.alternates, pool))) {
+      members.erase(id);
+    } else if (staged.alternates) {
+      members.insert(id);
+    }
+  }
+  return members;
+}
+
+absl::StatusOr<std::set<RepositoryId>> LinkGraph::Borrowers(const RepositoryId& pool,
+                                                            Deleted deleted) {
+  std::set<RepositoryId> borrowers;
+  std::vector<RepositoryId> queue = {pool};
+  for (size_t i = 0; i < queue.size(); ++i) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> members, Members(queue[i], deleted));
+    for (const RepositoryId& member : members) {
+      if (borrowers.insert(member).second) queue.push_back(member);
+    }
+  }
+  return borrowers;
+}
+
+absl::Status LinkGraph::CheckLimits(const RepositoryId& id,
+                                    const std::vector<RepositoryId>& pools) {
+  if (REPOTXN_PLANT("check.chain_limits")) return absl::OkStatus();
+  Walk own{id, pools};
+  REPOTXN_RETURN_IF_ERROR(Descend(id, &own));
+  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers,
+                           Borrowers(id, Deleted::kExclude));
+  for (const RepositoryId& borrower : borrowers) {
+    Walk walk{id, pools};
+    REPOTXN_RETURN_IF_ERROR(Descend(borrower, &walk));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status LinkGraph::Descend(const RepositoryId& id, Walk* walk) {
+  if (absl::c_linear_search(walk->path, id))
+    return absl::FailedPreconditionError("repository would borrow from itself");
+  if (std::ssize(walk->path) > objects::kAlternatesDepthMax) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("chain of alternates would be too deep: expected at most ",
+                     objects::kAlternatesDepthMax, " links"));
+  }
+  std::vector<RepositoryId> pools = walk->changed_pools;
+  if (id != walk->changed) {
+    REPOTXN_ASSIGN_OR_RETURN(pools, Pools(id));
+  }
+  walk->path.push_back(id);
+  for (const RepositoryId& pool : pools) {
+    walk->reached.insert(pool);
+    if (std::ssize(walk->reached) > objects::kAlternatesCountMax ||
+        ++walk->steps > objects::kAlternatesPathsMax) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("repository would have too many alternates: expected at most ",
+                       objects::kAlternatesCountMax, ", reached by at most ",
+                       objects::kAlternatesPathsMax, " paths"));
+    }
+    REPOTXN_RETURN_IF_ERROR(Descend(pool, walk));
+  }
+  walk->path.pop_back();
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,74 @@
+// Lets the snapshot of a transaction advance while it works on objects, which can take hours.
+// Private to txn/.
+//
+// Such a step needs the pack files of its snapshot, but no old versions. When versions or conflict
+// history pile up, the background work does for the transaction what Extend() does: it validates
+// the footprint and moves the snapshot to the newest LSN. The packs stay on disk until the
+// transaction ends. Pushes, forks and links since the first snapshot are found at commit without
+// the history (txn/staging/object_looks.h).
+#ifndef REPOTXN_TXN_LONG_STEP_H_
+#define REPOTXN_TXN_LONG_STEP_H_
+
+#include <functional>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "storage/status_macros.h"
+#include "storage/sync.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/state/snapshot_registry.h"
+
+namespace repotxn::txn {
+
+// The snapshot of a transaction during one step. Thread-safe.
+class MovableSnapshot {
+ public:
+  // Fails if the footprint was written after the given snapshot.
+  using Validator = std::function<absl::Status(wal::Lsn)>;
+
+  // The pointers must stay valid until Finish() returns.
+  MovableSnapshot(SnapshotRegistry* registry, TransactionLife* life, wal::Lsn lsn,
+                  Validator validate)
+      : registry_(registry), life_(life), validate_(std::move(validate)), lsn_(lsn) {}
+
+  // Moves to the newest committed LSN. A conflict fails the transaction, and the snapshot moves all
+  // the same. Does nothing after Finish().
+  void Advance();
+  // Returns the first conflict, if any, and sets `*lsn` to the snapshot.
+  absl::Status Finish(wal::Lsn* lsn);
+
+ private:
+  SnapshotRegistry* const registry_;
+  TransactionLife* const life_;
+  const Validator validate_;
+  storage::Mutex mutex_{storage::MutexRank::kSnapshot};
+  wal::Lsn lsn_ ABSL_GUARDED_BY(mutex_);
+  absl::Status conflict_ ABSL_GUARDED_BY(mutex_);
+  bool is_finished_ ABSL_GUARDED_BY(mutex_) = false;
+};
+
+// Declares that the following steps rewrite `packs` of a repository. Their removal is staged only
+// afterwards, so until then the packs, and the links and shallow files of the chain, are validated
+// in its place.
+absl::Status GuardPacks(StagedChanges* changes, const RepositoryId& id,
+                        const std::vector<std::string>& packs);
+
+// Runs `step` inside an ActiveCall. The step must not read refs, files or rows at the snapshot,
+// which may be newer on return. After kAborted every call of the transaction fails.
+absl::Status RunWithMovableSnapshot(StagedChanges* changes, absl::FunctionRef<void()> step);
+
+// The same for a step that returns a Status or a StatusOr.
+template <typename Step>
+std::invoke_result_t<Step> RunLongStep(StagedChanges* changes, Step step) {
+  std::invoke_result_t<Step> result;
+  REPOTXN_RETURN_IF_ERROR(RunWithMovableSnapshot(changes, [&] { result = step(); }));
+  return result;
+}
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_LONG_STEP_H_

@@ -1,0 +1,224 @@
+#include "txn/staging/shallow_rules.h"
+
+#include <algorithm>
+#include <set>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "objects/object_links.h"
+#include "objects/object_set.h"
+#include "storage/status_macros.h"
+#include "txn/engine/store_core.h"
+#include "txn/staging/link_graph.h"
+#include "txn/staging/live_objects.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/visible_objects.h"
+
+namespace repotxn::txn {
+namespace {
+
+using Boundary = std::set<ObjectId>;
+
+// Skips malformed lines, so that a damaged file can be replaced.
+Boundary ParseBoundary(absl::string_view content, ObjectFormat format) {
+  Boundary commits;
+  for (absl::string_view line : absl::StrSplit(content, '\n', absl::SkipEmpty())) {
+    if (const auto oid = ObjectId::FromHex(line, format); oid.ok()) commits.insert(*oid);
+  }
+  return commits;
+}
+
+absl::StatusOr<Boundary> ReadBoundary(StagedChanges* changes, const RepositoryId& id,
+                                      ObjectFormat format) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadContentOrEmpty(changes, id, "shallow"));
+  return ParseBoundary(content, format);
+}
+
+// The union over `pools` and all that they borrow from.
+absl::StatusOr<Boundary> ReadBorrowedBoundary(StagedChanges* changes,
+                                              const std::vector<RepositoryId>& pools,
+                                              ObjectFormat format) {
+  Boundary all;
+  for (const RepositoryId& pool : pools) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(changes).Chain(pool));
+    for (const RepositoryId& id : chain) {
+      REPOTXN_ASSIGN_OR_RETURN(Boundary commits, ReadBoundary(changes, id, format));
+      all.merge(commits);
+    }
+  }
+  return all;
+}
+
+struct IncompleteCommits {
+  Boundary absent;
+  Boundary lacking_parents;
+  Boundary not_commits;
+};
+
+// Examines the `commits` that are not in `except`. Parents that exist must still exist at commit.
+absl::StatusOr<IncompleteCommits> FindIncomplete(StagedChanges* changes,
+                                                 StagedRepository* repository, Boundary commits,
+                                                 const Boundary& except) {
+  std::erase_if(commits, [&except](const ObjectId& oid) { return except.contains(oid); });
+  IncompleteCommits found;
+  if (commits.empty()) return found;
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes).Chain(repository->id).status());
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(changes, *repository));
+  for (const ObjectId& commit : commits) {
+    const auto parents =
+        lookup != nullptr ? lookup->CommitParents(commit) : absl::NotFoundError("");
+    if (absl::IsNotFound(parents.status()) || absl::IsFailedPrecondition(parents.status())) {
+      (absl::IsNotFound(parents.status()) ? found.absent : found.not_commits).insert(commit);
+      continue;
+    }
+    REPOTXN_RETURN_IF_ERROR(parents.status());
+    for (const ObjectId& parent : *parents) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup->Exists(parent));
+      if (exists) {
+        repository->needed_objects.push_back(parent);
+      } else {
+        found.lacking_parents.insert(commit);
+      }
+    }
+  }
+  return found;
+}
+
+absl::Status RequireNoneCut(const Boundary& cut, absl::string_view whose) {
+  if (cut.empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat("the parents of shallow commit ", cut.begin()->ToHex(),
+                   " are missing: expected the commit in the shallow file of ", whose));
+}
+
+// Sorted. Skips the `commits` that the repository cannot see.
+absl::StatusOr<std::vector<ObjectId>> ParentsOfBoundary(StagedChanges* changes,
+                                                        const StagedRepository& repository,
+                                                        const Boundary& commits) {
+  if (commits.empty()) return std::vector<ObjectId>();
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(changes, repository));
+  if (lookup == nullptr) return std::vector<ObjectId>();
+  std::set<ObjectId> all;
+  for (const ObjectId& commit : commits) {
+    const auto parents = lookup->CommitParents(commit);
+    if (absl::IsNotFound(parents.status()) || absl::IsFailedPrecondition(parents.status()))
+      continue;
+    REPOTXN_RETURN_IF_ERROR(parents.status());
+    all.insert(parents->begin(), parents->end());
+  }
+  return std::vector<ObjectId>(all.begin(), all.end());
+}
+
+// Checks the `commits` that `pool` lists and that are not in `own`, the member's list.
+absl::Status RequireParentsHeld(StagedChanges* changes, const StagedRepository& member,
+                                const RepositoryId& pool, const Boundary& commits,
+                                const Boundary& own) {
+  REPOTXN_ASSIGN_OR_RETURN(Boundary exposed, ReadBoundary(changes, pool, member.format()));
+  std::erase_if(exposed,
+                [&](const ObjectId& oid) { return !commits.contains(oid) || own.contains(oid); });
+  REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfBoundary(changes, member, exposed));
+  if (parents.empty()) return absl::OkStatus();
+  // A concurrent repack may give the parents up.
+  AddReadsOfUses(member.id, &changes->reads);
+  REPOTXN_ASSIGN_OR_RETURN(const auto held,
+                           objects::ObjectSet::Open(*changes->core->file_system(),
+                                                    ObjectDirectories(*changes, {member.id, pool}),
+                                                    member.format(), RemovedAtSnapshot(*changes)));
+  for (const ObjectId& parent : parents) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_held, held->Holds(parent));
+    if (is_held) continue;
+    return absl::FailedPreconditionError(absl::StrCat(
+        "parent ", parent.ToHex(), " of a shallow commit of pool ", pool.ToHex(),
+        " is only in another pool: expected the borrower to hold the parent itself, or to list the "
+        "commit in its shallow file"));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckUnlisted(StagedChanges* changes, StagedRepository* repository,
+                           const Boundary& before, const Boundary& after) {
+  if (std::includes(after.begin(), after.end(), before.begin(), before.end()))
+    return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits unlisted,
+                           FindIncomplete(changes, repository, before, after));
+  REPOTXN_RETURN_IF_ERROR(RequireNoneCut(unlisted.lacking_parents, "the repository"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(changes).Pools(repository->id));
+  for (const RepositoryId& pool : pools)
+    REPOTXN_RETURN_IF_ERROR(RequireParentsHeld(changes, *repository, pool, before, after));
+  if (unlisted.absent.empty()) return absl::OkStatus();
+  // An absent commit may still arrive without parents: by a concurrent push, or in a pool that
+  // lists it.
+  AddReadsOfUses(repository->id, &changes->reads);
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary borrowed,
+                           ReadBorrowedBoundary(changes, pools, repository->format()));
+  std::erase_if(unlisted.absent,
+                [&borrowed](const ObjectId& oid) { return !borrowed.contains(oid); });
+  return RequireNoneCut(unlisted.absent, "the repository");
+}
+
+}  // namespace
+
+absl::Status CheckShallowChange(StagedChanges* changes, StagedRepository* repository,
+                                absl::string_view content) {
+  const ObjectFormat format = repository->format();
+  const Boundary after = ParseBoundary(content, format);
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary before, ReadBoundary(changes, repository->id, format));
+  REPOTXN_RETURN_IF_ERROR(CheckUnlisted(changes, repository, before, after));
+
+  REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits added,
+                           FindIncomplete(changes, repository, after, before));
+  if (!added.not_commits.empty()) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "shallow lists object ", added.not_commits.begin()->ToHex(), ": expected a commit"));
+  }
+  added.lacking_parents.merge(added.absent);
+  if (added.lacking_parents.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto borrowers, LinkGraph(changes).Borrowers(
+                                                     repository->id, LinkGraph::Deleted::kInclude));
+  for (const RepositoryId& borrower : borrowers) {
+    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed, ReadBoundary(changes, borrower, format));
+    Boundary cut = added.lacking_parents;
+    std::erase_if(cut, [&listed](const ObjectId& oid) { return listed.contains(oid); });
+    REPOTXN_RETURN_IF_ERROR(RequireNoneCut(cut, absl::StrCat("borrower ", borrower.ToHex())));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckShallowLink(StagedChanges* changes, StagedRepository* member,
+                              const RepositoryId& pool) {
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary borrowed,
+                           ReadBorrowedBoundary(changes, {pool}, member->format()));
+  if (borrowed.empty()) return absl::OkStatus();
+  // The member's borrowers need no check: they already account for what the member lists.
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary own, ReadBoundary(changes, member->id, member->format()));
+  REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits found, FindIncomplete(changes, member, borrowed, own));
+  found.lacking_parents.merge(found.absent);
+  REPOTXN_RETURN_IF_ERROR(RequireNoneCut(found.lacking_parents, "the borrower"));
+  return RequireParentsHeld(changes, *member, pool, borrowed, own);
+}
+
+absl::Status CheckShallowPack(StagedChanges* changes, StagedRepository* repository) {
+  const StagedObjects& pack = *repository->objects;
+  // Without a directory it was indexed in this process, which accepts no missing parent.
+  if (!pack.is_directory_made()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(
+      const objects::ShallowCommits assumed,
+      objects::ReadShallow(*changes->core->file_system(), pack.directory(), pack.format()));
+  if (assumed.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary own,
+                           ReadBoundary(changes, repository->id, pack.format()));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const IncompleteCommits found,
+      FindIncomplete(changes, repository, Boundary(assumed.begin(), assumed.end()), own));
+  return RequireNoneCut(found.lacking_parents, "the repository");
+}
+
+absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(StagedChanges* changes,
+                                                              const StagedRepository& repository) {
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
+                           ReadBorrowedBoundary(changes, {repository.id}, repository.format()));
+  return ParentsOfBoundary(changes, repository, listed);
+}
+
+}  // namespace repotxn::txn

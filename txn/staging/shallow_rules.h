@@ -1,0 +1,40 @@
+// Keeps shallow repositories and their borrowers cloneable. Private to txn/.
+//
+// Invariant: every commit that a repository can see, its own or borrowed, has its parents or is
+// listed in that repository's own `shallow` file. Git does not read the file of an alternate.
+// If a pool lists a commit and its member does not, one of those two holds the parents itself.
+// A third repository would not know that they are needed.
+//
+// Each check declares what it reads, so its result holds at commit. kFailedPrecondition means that
+// the change would break the invariant. Not thread-safe.
+#ifndef REPOTXN_TXN_SHALLOW_RULES_H_
+#define REPOTXN_TXN_SHALLOW_RULES_H_
+
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "txn/staging/staged_changes.h"
+
+namespace repotxn::txn {
+
+// Before `shallow` gets `content`. A removal is empty content.
+absl::Status CheckShallowChange(StagedChanges* changes, StagedRepository* repository,
+                                absl::string_view content);
+
+// Once the link from `member` to `pool` is in `member->alternates`.
+absl::Status CheckShallowLink(StagedChanges* changes, StagedRepository* member,
+                              const RepositoryId& pool);
+
+// Once `repository->objects` is set. The pack may have been indexed under an older `shallow` file.
+absl::Status CheckShallowPack(StagedChanges* changes, StagedRepository* repository);
+
+// The parents of the commits that `repository` or one of its pools lists, sorted. A repack must not
+// give them up.
+absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(StagedChanges* changes,
+                                                              const StagedRepository& repository);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_SHALLOW_RULES_H_

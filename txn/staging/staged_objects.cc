@@ -1,0 +1,222 @@
+#include "txn/staging/staged_objects.h"
+
+#include <algorithm>
+#include <atomic>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "objects/object_links.h"
+#include "objects/pack_indexer.h"
+#include "objects/quarantine.h"
+#include "objects/repository_skeleton.h"
+#include "objects/small_pack.h"
+#include "storage/check.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/staging/private_files.h"
+
+namespace repotxn::txn {
+namespace {
+
+// What `source` gives, up to `bytes_max`.
+absl::StatusOr<std::string> ReadUpTo(const ByteSource& source, int64_t bytes_max) {
+  constexpr size_t kStepBytes = 16 << 10;
+  std::string read;
+  while (static_cast<int64_t>(read.size()) < bytes_max) {
+    const size_t before = read.size();
+    const size_t room = std::min(kStepBytes, static_cast<size_t>(bytes_max) - before);
+    read.resize(before + room);
+    REPOTXN_ASSIGN_OR_RETURN(const size_t got, source(absl::MakeSpan(&read[before], room)));
+    read.resize(before + got);
+    if (got == 0) break;
+  }
+  return read;
+}
+
+}  // namespace
+
+StagedObjects::StagedObjects(const Context& context, const TransactionId& id,
+                             std::shared_ptr<RepositoryState> live, ObjectFormat format)
+    : context_(context), id_(id), live_(std::move(live)), format_(format) {
+  if (context_.registry != nullptr) kept_ = context_.registry->EnterDirectory();
+  links_from_ = context_.links_from;
+  // After that: what is removed from here on stays on disk, and is met at commit.
+  if (!context_.are_links_doubtful || !context_.are_links_doubtful()) links_checked_ = kept_;
+}
+
+absl::StatusOr<std::shared_ptr<StagedObjects>> StagedObjects::Create(
+    const Context& context, const TransactionId& id, std::shared_ptr<RepositoryState> live,
+    ObjectFormat format) {
+  // A transaction may stage objects for several repositories.
+  static std::atomic<uint64_t> count{0};
+  const storage::StorePath directory =
+      layout::Staging() / absl::StrCat("objects-", id.ToHex(), "-", count.fetch_add(1));
+  std::shared_ptr<StagedObjects> staged(new StagedObjects(context, id, std::move(live), format));
+  staged->directory_ = directory;
+  auto absolute = context.fs->AbsolutePath(directory);
+  if (absolute.ok()) {
+    staged->absolute_path_ = *std::move(absolute);
+  } else if (!absl::IsUnimplemented(absolute.status())) {
+    return absolute.status();
+  }
+  if (!context.options.waits_with_directory) REPOTXN_RETURN_IF_ERROR(staged->MakeDirectory());
+  return staged;
+}
+
+absl::Status StagedObjects::MakeDirectory() {
+  if (is_directory_made_) return absl::OkStatus();
+  objects::ObjectSnapshotOptions options;
+  options.format = format_;
+  options.shallow = context_.options.shallow;
+  if (live_ != nullptr) options.live_repository = live_->directory();
+  options.has_packs = has_pack();
+  REPOTXN_RETURN_IF_ERROR(objects::MakeObjectSnapshot(*context_.fs, directory_, options));
+  is_directory_made_ = true;
+  return absl::OkStatus();
+}
+
+StagedObjects::~StagedObjects() {
+  if (!directory_.IsRoot()) {
+    IgnoreBecause(storage::RemoveTree(*context_.fs, directory_), "staging/ is wiped at open");
+  }
+  if (hook_directory_) {
+    const absl::Status removed = storage::RemoveTree(*context_.fs, *hook_directory_);
+    if (!removed.ok()) storage::LogWarning(absl::StrCat("cannot remove a hook's directory: ", removed.message()));
+  }
+  if (context_.registry != nullptr) context_.registry->LeaveDirectory(kept_);
+}
+
+absl::Status StagedObjects::IndexPack(const ByteSource& source, const IndexPackOptions& options) {
+  if (context_.check_space) REPOTXN_RETURN_IF_ERROR(context_.check_space());
+  // A transaction is not idle while its objects come, however long a client takes to send them.
+  if (context_.registry != nullptr) context_.registry->EnterChild(id_);
+  const auto leave = absl::MakeCleanup([this] {
+    if (context_.registry != nullptr) context_.registry->LeaveChild(id_, context_.clock->Monotonic());
+  });
+  std::string head;
+  if (context_.small_pack_bytes_max > 0) {
+    REPOTXN_ASSIGN_OR_RETURN(head, ReadUpTo(source, context_.small_pack_bytes_max + 1));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_indexed, IndexHere(head, options));
+    if (is_indexed) return CopyPackForHooks();
+  }
+  REPOTXN_RETURN_IF_ERROR(MakeDirectory());
+  objects::PackIndexer::Options indexer;
+  indexer.input_bytes_max = options.pack_bytes_max;
+  indexer.timeout = options.timeout;
+  indexer.fsck = options.fsck_objects;
+  indexer.lock_fd = context_.lock_descriptor;
+  size_t given = 0;
+  const auto whole = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
+    if (given == head.size()) return source(out);
+    const size_t n = head.copy(out.data(), out.size(), given);
+    given += n;
+    return n;
+  };
+  REPOTXN_ASSIGN_OR_RETURN(const std::string git_directory, context_.fs->AbsolutePath(directory_));
+  REPOTXN_ASSIGN_OR_RETURN(const objects::PackIndexer::Result result,
+                           objects::PackIndexer(indexer).Index(git_directory, format_, whole));
+  if (!result.is_empty) pack_name_ = result.pack_name;
+  return CopyPackForHooks();
+}
+
+absl::Status StagedObjects::CopyPackForHooks() {
+  if (!hook_directory_) return absl::OkStatus();
+  return CopyTree(*context_.fs, directory_ / "objects/pack", *hook_directory_ / "objects/pack");
+}
+
+absl::StatusOr<bool> StagedObjects::IndexHere(absl::string_view pack, const IndexPackOptions& options) {
+  const int64_t bytes_max = std::min(context_.small_pack_bytes_max, options.pack_bytes_max);
+  if (options.fsck_objects || static_cast<int64_t>(pack.size()) > bytes_max) return false;
+  if (context_.options.shallow && !context_.options.shallow->empty()) return false;
+  std::shared_ptr<objects::ObjectLookup> known;
+  if (live_ != nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ShallowCommits shallow,
+                             objects::ReadShallow(*context_.fs, live_->directory(), format_));
+    if (!shallow.empty()) return false;
+    REPOTXN_ASSIGN_OR_RETURN(known, live_->Objects());
+  }
+  objects::SmallPackLimits limits;
+  limits.pack_bytes_max = bytes_max;
+  const auto indexed = objects::IndexSmallPack(pack, format_, known.get(), limits);
+  if (!indexed) return false;
+  REPOTXN_PROBE("txn.pack_indexed_here");
+  REPOTXN_RETURN_IF_ERROR(StageIndexedPack(indexed->name, indexed->pack, indexed->index, indexed->reverse_index));
+  // Nobody is answered from a removed file: unlike those of a child, these looks are not in doubt.
+  links_checked_ = kept_;
+  return true;
+}
+
+absl::Status StagedObjects::StageIndexedPack(absl::string_view name, absl::string_view pack,
+                                             absl::string_view index,
+                                             absl::string_view reverse_index) {
+  const storage::StorePath packs = directory_ / "objects/pack";
+  if (!is_directory_made_) REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*context_.fs, packs));
+  const std::pair<absl::string_view, absl::string_view> files[] = {
+      {".pack", pack}, {".rev", reverse_index}, {".idx", index}};
+  for (const auto& [suffix, content] : files) {
+    REPOTXN_RETURN_IF_ERROR(
+        storage::WriteFile(*context_.fs, packs / absl::StrCat(name, suffix), content, 0444));
+  }
+  pack_name_ = std::string(name.data(), name.size());
+  return absl::OkStatus();
+}
+
+absl::Status StagedObjects::CompleteWithRefs() {
+  REPOTXN_RETURN_IF_ERROR(MakeDirectory());
+  storage::FileSystem& fs = *context_.fs;
+  if (!hook_directory_) {
+    // The staged pack becomes a live file by hard link, so a hook must not reach it. The original
+    // moves, because callers may hold absolute_path() already.
+    const storage::StorePath moved = layout::Staging() / absl::StrCat(directory_.Name(), "-original");
+    REPOTXN_RETURN_IF_ERROR(fs.Rename(directory_, moved));
+    hook_directory_ = std::exchange(directory_, moved);
+    lookup_ = nullptr;
+  }
+  REPOTXN_RETURN_IF_ERROR(CopyTree(fs, directory_, *hook_directory_));
+  if (live_ == nullptr) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(context_.snapshots->LinkInto(live_.get(), *hook_directory_).status());
+  return BreakHardLinks(fs, *hook_directory_);
+}
+
+absl::Status StagedObjects::Seal() {
+  if (!has_pack() || is_sealed_) return absl::OkStatus();
+  payload_ = context_.payloads->Of(id_);
+  const storage::StorePath packs = directory_ / "objects/pack";
+  operation_.name = pack_name_;
+  REPOTXN_ASSIGN_OR_RETURN(operation_.pack,
+                           payload_->AddLinked(packs / absl::StrCat(pack_name_, ".pack")));
+  REPOTXN_ASSIGN_OR_RETURN(operation_.reverse_index,
+                           payload_->AddLinked(packs / absl::StrCat(pack_name_, ".rev")));
+  if (is_cruft_) {
+    REPOTXN_ASSIGN_OR_RETURN(operation_.cruft_times,
+                             payload_->AddLinked(packs / absl::StrCat(pack_name_, ".mtimes")));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(operation_.index,
+                           payload_->AddLinked(packs / absl::StrCat(pack_name_, ".idx")));
+  REPOTXN_RETURN_IF_ERROR(payload_->Seal());
+  is_sealed_ = true;
+  return absl::OkStatus();
+}
+
+std::shared_ptr<objects::ObjectLookup> StagedObjects::Lookup(
+    std::shared_ptr<objects::ObjectLookup> live) {
+  if (lookup_ != nullptr && lookup_live_ == live) return lookup_;
+  objects::ObjectLookup::Options options;
+  options.format = format_;
+  lookup_live_ = live;
+  lookup_ = objects::ObjectLookup::WithQuarantine(std::move(live), context_.fs,
+                                                  directory_ / "objects", options);
+  return lookup_;
+}
+
+wal::AddPack StagedObjects::AddPackTo(const RepositoryId& repository) const {
+  REPOTXN_DCHECK(is_sealed_ && has_pack());
+  wal::AddPack operation = operation_;
+  operation.id = repository;
+  return operation;
+}
+
+}  // namespace repotxn::txn

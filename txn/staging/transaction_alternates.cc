@@ -1,0 +1,123 @@
+// Transactions over what repositories borrow from one another: links, forks, members of a pool.
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "locks/derivation.h"
+#include "storage/status_macros.h"
+#include "txn/engine/store_core.h"
+#include "txn/staging/link_graph.h"
+#include "txn/staging/shallow_rules.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/unlink_objects.h"
+#include "txn/staging/visible_objects.h"
+#include "txn/transaction.h"
+
+namespace repotxn::txn {
+namespace {
+
+bool Contains(const std::vector<RepositoryId>& ids, const RepositoryId& id) {
+  return std::find(ids.begin(), ids.end(), id) != ids.end();
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<RepositoryId>> Transaction::Members(const RepositoryId& pool) {
+  const ActiveCall call(changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_RETURN_IF_ERROR(Touch(changes_.get(), pool).status());
+  REPOTXN_ASSIGN_OR_RETURN(const auto members, LinkGraph(changes_.get()).Members(pool, LinkGraph::Deleted::kExclude));
+  return std::vector<RepositoryId>(members.begin(), members.end());
+}
+
+absl::StatusOr<std::vector<RepositoryId>> Transaction::Alternates(const RepositoryId& id) {
+  const ActiveCall call(changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_RETURN_IF_ERROR(Touch(changes_.get(), id).status());
+  return LinkGraph(changes_.get()).Pools(id);
+}
+
+absl::Status Transaction::LinkAlternate(const RepositoryId& member, const RepositoryId& pool) {
+  const ActiveCall call(changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(changes_.get(), member));
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* lender, Touch(changes_.get(), pool));
+  if (borrower->format() != lender->format()) {
+    return absl::FailedPreconditionError("repositories have different object formats");
+  }
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(changes_.get()).Pools(member));
+  if (Contains(alternates, pool)) return absl::AlreadyExistsError("repository borrows from it already");
+  alternates.push_back(pool);
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes_.get()).CheckLimits(member, alternates));
+  auto previous = std::exchange(borrower->alternates, alternates);
+  const size_t needed = borrower->needed_objects.size();
+  if (absl::Status checked = CheckShallowLink(changes_.get(), borrower, pool); !checked.ok()) {
+    borrower->alternates = std::move(previous);
+    borrower->needed_objects.resize(needed);
+    return checked;
+  }
+  borrower->operations.push_back(wal::LinkAlternate{member, pool, std::move(alternates)});
+  return absl::OkStatus();
+}
+
+absl::Status Transaction::UnlinkAlternate(const RepositoryId& member, const RepositoryId& pool) {
+  const ActiveCall call(changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(changes_.get(), member));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(changes_.get()).Pools(member));
+  const auto link = std::find(alternates.begin(), alternates.end(), pool);
+  if (link == alternates.end()) return absl::NotFoundError("repository does not borrow from it");
+  if (borrower->live == nullptr || borrower->alternates) {
+    return absl::FailedPreconditionError("alternates were changed by the same transaction");
+  }
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), member, StageBorrowedObjects(changes_.get(), borrower, pool)));
+  alternates.erase(link);
+  // An undeletion restores the links that it names.
+  for (wal::Operation& operation : borrower->operations) {
+    if (auto* const set_path = std::get_if<wal::SetPath>(&operation)) set_path->facts.alternates = alternates;
+  }
+  borrower->alternates = alternates;
+  borrower->operations.push_back(wal::UnlinkAlternate{member, pool, std::move(alternates)});
+  return absl::OkStatus();
+}
+
+absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& source,
+                                                         const RepositoryPath& path,
+                                                         const ForkOptions& options) {
+  const ActiveCall call(changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* original, Touch(changes_.get(), source));
+  if (original->live == nullptr) {
+    return absl::FailedPreconditionError("repository is created by the same transaction");
+  }
+  const std::shared_ptr<RepositoryState> live = original->live;
+  // Read, and not declared: the fork is what the source was at the snapshot, and nobody can have seen it since.
+  const absl::StatusOr<refs::RefValue> head = live->ReadRef(refs::RefName::Head(), changes_->snapshot_lsn);
+  REPOTXN_RETURN_IF_ERROR(head.status());
+  CreateOptions create;
+  create.format = live->format();
+  if (head->is_symbolic()) create.head_target = head->target().text();
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
+  auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
+  changes_->repositories[id].is_fork = true;
+  REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, source, id));
+  REPOTXN_RETURN_IF_ERROR(LinkAlternate(id, source));
+  for (const std::string& prefix : options.ref_prefixes) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> refs,
+                             live->ListRefs(prefix, changes_->snapshot_lsn));
+    for (const refs::NamedRef& ref : refs) {
+      refs::RefUpdate update{.name = ref.name, .value = ref.value};
+      update.no_deref = true;
+      REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), source, UpdateRef(id, update)));
+    }
+  }
+  std::move(undo).Cancel();
+  StagePath(path, id, changes_.get());
+  return id;
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,164 @@
+#include "txn/staging/transaction_internal.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "storage/metadata_store.h"
+#include "storage/status_macros.h"
+#include "txn/engine/store_core.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn {
+namespace {
+
+absl::Status UnregisteredAt(const storage::StorePath& path) {
+  return absl::AlreadyExistsError(
+      absl::StrCat(path.text(), " exists and does not belong to the store: adopt it or move it away"));
+}
+
+// Fails if writing the symlink of `path` would displace something that the store did not make.
+absl::Status CheckLinkPlaceIsFree(const StagedChanges& changes, const RepositoryPath& path) {
+  storage::FileSystem& fs = *changes.core->file_system();
+  const storage::StorePath link = layout::RepositoryLink(path.text());
+  if (changes.adopted_directories.contains(link)) return absl::OkStatus();
+  const auto is_foreign = [&]() -> absl::StatusOr<bool> {
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(link));
+    if (info.kind == storage::FileKind::kSymlink) {
+      // The link of a deleted or moved repository stays until the materializer removes it.
+      REPOTXN_ASSIGN_OR_RETURN(const std::string target, fs.ReadLink(link));
+      return !absl::StrContains(target, "@id/");
+    }
+    if (info.kind != storage::FileKind::kDirectory) return true;
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(link));
+    return !entries.empty();
+  }();
+  if (absl::IsNotFound(is_foreign.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(is_foreign.status());
+  return *is_foreign ? UnregisteredAt(link) : absl::OkStatus();
+}
+
+}  // namespace
+
+ActiveCall::ActiveCall(StagedChanges* changes)
+    : changes_(changes),
+      entered_(changes->has_ended ? absl::FailedPreconditionError("transaction has ended")
+                                  : changes->life->EnterCall()) {}
+
+ActiveCall::~ActiveCall() {
+  if (entered_.ok() && changes_->life->LeaveCall(changes_->core->clock()->Monotonic())) {
+    changes_->core->LetGo(changes_->life.get());
+  }
+}
+
+absl::Status ActiveCall::CheckWritable() const {
+  REPOTXN_RETURN_IF_ERROR(entered_);
+  return changes_->access == Access::kReadOnly
+             ? absl::PermissionDeniedError("write in a read-only transaction")
+             : absl::OkStatus();
+}
+
+void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool has_row) {
+  if (has_row) {
+    changes->reads.files.push_back({id, ""});
+  } else {
+    changes->reads.repository_paths.push_back(locks::PathOfId(id));
+  }
+}
+
+absl::StatusOr<StagedRepository*> Touch(StagedChanges* changes, const RepositoryId& id) {
+  const auto it = changes->repositories.find(id);
+  if (it != changes->repositories.end()) {
+    if (it->second.is_removed) return absl::NotFoundError("repository does not exist");
+    return &it->second;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
+                           changes->core->RowOf(id, changes->snapshot_lsn));
+  DeclareRepositoryRead(changes, id, row.has_value());
+  if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
+  auto live = changes->core->OpenState(id, *row);
+  // Unadopt and a purge on request do not wait for older snapshots. A later one marks `live`; an earlier one shows here.
+  REPOTXN_ASSIGN_OR_RETURN(const auto newest, changes->core->rows()->Get(RepositoryKey(id), wal::Lsn::Max()));
+  if (!newest) return absl::AbortedError("repository left the store after the snapshot of the transaction");
+  StagedRepository& repository = changes->repositories[id];
+  repository.id = id;
+  repository.live = std::move(live);
+  return &repository;
+}
+
+absl::StatusOr<std::optional<PathRow>> LookUp(const StagedChanges& changes, const std::string& path) {
+  const auto staged = changes.paths.find(path);
+  if (staged != changes.paths.end()) return staged->second;
+  return changes.core->LookUpPath(path, changes.snapshot_lsn);
+}
+
+void DeclareAllKeysRead(StagedChanges* changes, const StagedRepository& repository, const RepositoryId& id) {
+  const wal::PartitionId partition =
+      repository.live != nullptr ? repository.live->partition() : repository.created->partition;
+  std::string prefix = KeyPrefixOfRepository(id);
+  std::string end = storage::PrefixEnd(prefix);
+  changes->reads.key_ranges.push_back({partition, std::move(prefix), std::move(end)});
+}
+
+absl::Status CheckPathIsFree(StagedChanges* changes, const RepositoryPath& path) {
+  for (const std::string& ancestor : path.Ancestors()) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes, ancestor));
+    if (row && row->repository) {
+      changes->reads.repository_paths.push_back(ancestor);
+      return absl::AlreadyExistsError("a repository stands at an ancestor of the path");
+    }
+    changes->reads.parent_groups.push_back(ancestor);
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes, path.text()));
+  // Also when it is free: a later call may give the path up again, and then no write locks it.
+  changes->reads.repository_paths.push_back(path.text());
+  if (row) return absl::AlreadyExistsError("path is taken");
+  REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*changes->core->file_system(), path.Ancestors()));
+  return CheckLinkPlaceIsFree(*changes, path);
+}
+
+absl::Status CheckGroupPlacesAreFree(storage::FileSystem& fs, const std::vector<std::string>& groups) {
+  for (const std::string& group : groups) {
+    const storage::StorePath directory = layout::Repositories() / group;
+    const auto info = fs.Stat(directory);
+    if (absl::IsNotFound(info.status())) break;
+    REPOTXN_RETURN_IF_ERROR(info.status());
+    if (info->kind != storage::FileKind::kDirectory) return UnregisteredAt(directory);
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> ReadContentOrEmpty(StagedChanges* changes, const RepositoryId& id, const std::string& path) {
+  const auto content_of = [](const FileState& file) { return file.content != nullptr ? *file.content : std::string(); };
+  const StagedRepository* const staged = changes->Find(id);
+  if (staged != nullptr && staged->files.contains(path)) return content_of(staged->files.at(path));
+  if (staged != nullptr && staged->created && staged->created->is_adopted()) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto source, storage::StorePath::Parse(staged->created->adopted_from));
+    auto content = storage::ReadFile(*changes->core->file_system(), source / path, kFileBytesMax);
+    return absl::IsNotFound(content.status()) ? std::string() : content;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, changes->core->RowOf(id, changes->snapshot_lsn));
+  if (!row) return std::string();
+  changes->reads.files.push_back({id, path});
+  REPOTXN_ASSIGN_OR_RETURN(const FileState file, changes->core->OpenState(id, *row)->ReadFile(path, changes->snapshot_lsn));
+  return content_of(file);
+}
+
+void StagePath(const RepositoryPath& path, const RepositoryId& id, StagedChanges* changes) {
+  for (const std::string& ancestor : path.Ancestors()) {
+    changes->groups.insert(ancestor);
+    changes->removed_groups.erase(ancestor);
+    changes->paths[ancestor] = PathRow{};
+  }
+  changes->paths[path.text()] = PathRow{id};
+}
+
+absl::Status CopyShallow(Transaction& transaction, const RepositoryId& from, const RepositoryId& to) {
+  absl::StatusOr<FileValue> shallow = transaction.ReadFile(from, "shallow");
+  if (absl::IsNotFound(shallow.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(shallow.status());
+  return transaction.PutFile(to, "shallow", *std::move(shallow));
+}
+
+}  // namespace repotxn::txn

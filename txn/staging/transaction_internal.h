@@ -1,0 +1,69 @@
+// What the files that implement Transaction share: private to txn/.
+//
+// Thread-compatible.
+#ifndef REPOTXN_TXN_TRANSACTION_INTERNAL_H_
+#define REPOTXN_TXN_TRANSACTION_INTERNAL_H_
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "objects/object_lookup.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/transaction.h"
+
+namespace repotxn::txn {
+
+// A call of the owner: while it lasts nobody takes its snapshot away. May be nested.
+class ActiveCall {
+ public:
+  explicit ActiveCall(StagedChanges* changes);
+  ~ActiveCall();
+  ActiveCall(const ActiveCall&) = delete;
+  ActiveCall& operator=(const ActiveCall&) = delete;
+
+  // kFailedPrecondition once the transaction has ended, or why it was ended.
+  const absl::Status& CheckOpen() const { return entered_; }
+  // The same, and kPermissionDenied for a write in a read-only one.
+  absl::Status CheckWritable() const;
+
+ private:
+  StagedChanges* const changes_;
+  const absl::Status entered_;
+};
+
+// Declares that the repository was found live or deleted (`has_row`), or not at all. The read conflicts with its creation,
+// deletion, return and move.
+void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool has_row);
+
+// The repository as this transaction has it, opened on first use. kNotFound: absent (a declared read), or removed by the
+// transaction.
+absl::StatusOr<StagedRepository*> Touch(StagedChanges* changes, const RepositoryId& id);
+
+// Declares every key of a repository as read, those that are not there included: the lock on its subtree, which covers
+// refs, files and objects, does not reach into the key space.
+void DeclareAllKeysRead(StagedChanges* changes, const StagedRepository& repository, const RepositoryId& id);
+
+// What a path names, with the transaction's own changes. Declares no read: whoever writes the path, or makes a group of
+// it, holds a key on it anyway.
+absl::StatusOr<std::optional<PathRow>> LookUp(const StagedChanges& changes, const std::string& path);
+// Whether a repository may get `path`: kAlreadyExists when it is taken or a repository stands at an ancestor. Declares
+// what it read. Also kAlreadyExists when something that the store did not make is at that place on disk.
+absl::Status CheckPathIsFree(StagedChanges* changes, const RepositoryPath& path);
+// kAlreadyExists when the place of one of `groups`, outermost first, holds something other than a directory.
+absl::Status CheckGroupPlacesAreFree(storage::FileSystem& fs, const std::vector<std::string>& groups);
+// A declared read of a file of any repository, a deleted one or one that is being adopted included. Empty if the file is
+// absent or belongs to the skeleton of a repository that this transaction creates.
+absl::StatusOr<std::string> ReadContentOrEmpty(StagedChanges* changes, const RepositoryId& id, const std::string& path);
+// Gives `path` to a repository: it, and its ancestors as groups.
+void StagePath(const RepositoryPath& path, const RepositoryId& id, StagedChanges* changes);
+
+// Who begins with the objects of `from` begins where its history is cut.
+absl::Status CopyShallow(Transaction& transaction, const RepositoryId& from, const RepositoryId& to);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_TRANSACTION_INTERNAL_H_

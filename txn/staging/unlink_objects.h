@@ -1,0 +1,17 @@
+// Copies the objects that a repository must own before it stops borrowing. Private to txn/.
+#ifndef REPOTXN_TXN_UNLINK_OBJECTS_H_
+#define REPOTXN_TXN_UNLINK_OBJECTS_H_
+
+#include "absl/status/status.h"
+#include "txn/staging/staged_changes.h"
+
+namespace repotxn::txn {
+
+// Stages a pack for `member` with every object that it or its borrowers use, in committed or staged
+// state, and would lose without the link to `pool`. Runs Git. Stages nothing on error.
+absl::Status StageBorrowedObjects(StagedChanges* changes, StagedRepository* member,
+                                  const RepositoryId& pool);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_UNLINK_OBJECTS_H_

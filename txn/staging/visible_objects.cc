@@ -1,0 +1,157 @@
+#include "txn/staging/visible_objects.h"
+
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "objects/object_set.h"
+#include "objects/pack_links.h"
+#include "objects/pack_list.h"
+#include "storage/status_macros.h"
+#include "txn/engine/store_core.h"
+#include "txn/format/layout.h"
+#include "txn/staging/link_graph.h"
+#include "txn/staging/live_objects.h"
+
+namespace repotxn::txn {
+namespace {
+
+using Lookup = std::shared_ptr<objects::ObjectLookup>;
+
+std::vector<StagedObjects*> StagingDirectories(const StagedRepository* repository) {
+  if (repository == nullptr) return {};
+  std::vector<StagedObjects*> all = repository->stagings();
+  if (repository->pooled_packs != nullptr) all.push_back(repository->pooled_packs.get());
+  return all;
+}
+
+Lookup WithStagedPacks(Lookup lookup, const StagedRepository* repository) {
+  for (StagedObjects* staging : StagingDirectories(repository))
+    lookup = staging->Lookup(std::move(lookup));
+  return lookup;
+}
+
+bool IsOnDisk(const StagedChanges& changes, const RepositoryId& id) {
+  const StagedRepository* const staged = changes.Find(id);
+  return staged == nullptr || !staged->created;
+}
+
+// The committed objects of `chain`. A repository's cached lookup follows the alternates files, so
+// it can serve only a part of the chain in which no link is staged.
+absl::StatusOr<Lookup> CommittedObjects(StagedChanges* changes,
+                                        const std::vector<RepositoryId>& chain,
+                                        ObjectFormat format) {
+  const auto has_staged_links = [changes](const RepositoryId& id) {
+    const StagedRepository* const staged = changes->Find(id);
+    return staged != nullptr && (staged->alternates || staged->created);
+  };
+  Lookup lookup;
+  std::vector<RepositoryId> covered;
+  for (const RepositoryId& id : chain) {
+    if (has_staged_links(id)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> part, LinkGraph(changes).Chain(id));
+    if (absl::c_any_of(part, has_staged_links)) continue;
+    const StagedRepository* const staged = changes->Find(id);
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto state,
+        staged != nullptr ? staged->live : changes->core->StateOf(id, changes->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(lookup, state->Objects());
+    covered = std::move(part);
+    break;
+  }
+  for (const RepositoryId& id : chain) {
+    if (!IsOnDisk(*changes, id) || absl::c_linear_search(covered, id)) continue;
+    lookup = objects::ObjectLookup::WithQuarantine(
+        std::move(lookup), changes->core->file_system(),
+        layout::RepositoryDirectory(id) / "objects",
+        {.format = format, .is_condemned = PackingOptions(*changes->core, format).is_condemned});
+  }
+  return lookup;
+}
+
+}  // namespace
+
+std::vector<storage::StorePath> ObjectDirectories(const StagedChanges& changes,
+                                                  const std::vector<RepositoryId>& ids) {
+  std::vector<storage::StorePath> directories;
+  for (const RepositoryId& id : ids) {
+    if (IsOnDisk(changes, id)) directories.push_back(layout::RepositoryDirectory(id) / "objects");
+    for (const StagedObjects* staging : StagingDirectories(changes.Find(id)))
+      directories.push_back(staging->directory() / "objects");
+  }
+  return directories;
+}
+
+absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
+    const StagedChanges& changes, const RepositoryId& id) {
+  absl::Status failure;
+  std::vector<storage::StorePath> directories;
+  for (const RepositoryId& each : changes.core->ChainOf(id, changes.snapshot_lsn, &failure)) {
+    if (each != id) directories.push_back(layout::RepositoryDirectory(each) / "objects");
+  }
+  REPOTXN_RETURN_IF_ERROR(failure);
+  return directories;
+}
+
+absl::StatusOr<Lookup> ObjectsOf(StagedChanges* changes, const StagedRepository& repository) {
+  // An ordinary push: nothing is staged elsewhere on the chain.
+  if (changes->repositories.size() == 1 && repository.live != nullptr && !repository.alternates) {
+    REPOTXN_ASSIGN_OR_RETURN(Lookup live, repository.live->Objects());
+    return WithStagedPacks(std::move(live), &repository);
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain,
+                           LinkGraph(changes).Chain(repository.id));
+  REPOTXN_ASSIGN_OR_RETURN(Lookup lookup, CommittedObjects(changes, chain, repository.format()));
+  for (const RepositoryId& id : chain)
+    lookup = WithStagedPacks(std::move(lookup), changes->Find(id));
+  return lookup;
+}
+
+absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
+                                                        const StagedObjects& staging,
+                                                        objects::ObjectLookup& lookup) {
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ShallowCommits shallow,
+                           objects::ReadShallow(fs, staging.directory(), staging.format()));
+  objects::RecentIds recent;
+  std::optional<ObjectId> missing;
+  const auto visit = [&](const ObjectId&, objects::ObjectType,
+                         absl::Span<const ObjectId> links) -> absl::Status {
+    for (const ObjectId& link : links) {
+      if (!recent.Insert(link)) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(link));
+      if (exists) continue;
+      missing = link;
+      return absl::CancelledError();  // ends the walk
+    }
+    return absl::OkStatus();
+  };
+  const absl::Status walked =
+      objects::VisitPackLinks(fs, staging.directory() / objects::kPackDirectory,
+                              staging.pack_name(), staging.format(), shallow, visit);
+  if (!missing) REPOTXN_RETURN_IF_ERROR(walked);
+  return missing;
+}
+
+objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(const StagedChanges& changes) {
+  return [condemned = &changes.core->condemned(),
+          at = changes.snapshot_lsn](const storage::StorePath& file) {
+    const wal::Lsn removed = condemned->RemovalOf(file);
+    return removed != wal::Lsn::Zero() && removed <= at;
+  };
+}
+
+absl::Status ConflictOr(StagedChanges* changes, const RepositoryId& id,
+                        const absl::Status& status) {
+  if (!absl::IsDataLoss(status) && !absl::IsNotFound(status) && !absl::IsFailedPrecondition(status))
+    return status;
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, LinkGraph(changes).Chain(id));
+  REPOTXN_RETURN_IF_ERROR(changes->core->Validate(*changes));
+  for (const RepositoryId& each : chain) {
+    const auto state = changes->core->FindState(each);
+    if (state != nullptr &&
+        state->objects_removed() > std::min(changes->snapshot_lsn, changes->advanced_from))
+      return absl::AbortedError("objects were removed after the snapshot of the transaction");
+  }
+  return status;
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,43 @@
+// The objects that a transaction can see, given the packs and links it has staged. Private to txn/.
+// Not thread-safe.
+#ifndef REPOTXN_TXN_VISIBLE_OBJECTS_H_
+#define REPOTXN_TXN_VISIBLE_OBJECTS_H_
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "objects/object_lookup.h"
+#include "txn/staging/staged_changes.h"
+
+namespace repotxn::txn {
+
+// The object directories, live and staged, that hold the own objects of `ids`.
+std::vector<storage::StorePath> ObjectDirectories(const StagedChanges& changes,
+                                                  const std::vector<RepositoryId>& ids);
+
+// The object directories that `id` borrows from at the snapshot, without anything staged.
+absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
+    const StagedChanges& changes, const RepositoryId& id);
+
+// A lookup over the repository and all that it borrows from. Null: only the empty tree exists.
+absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> ObjectsOf(
+    StagedChanges* changes, const StagedRepository& repository);
+
+// An object that the staged pack refers to and `lookup` does not have, if there is one.
+absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
+                                                        const StagedObjects& staging,
+                                                        objects::ObjectLookup& lookup);
+
+// Hides only the packs that were removed at or before the snapshot. Later removals leave their
+// files in place while the transaction is open, so a listing misses no object of the snapshot.
+objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(const StagedChanges& changes);
+
+// Object directories are not versioned, so work on those of `id` can fail merely because the
+// snapshot is stale. Returns kAborted in that case, and otherwise `status`.
+absl::Status ConflictOr(StagedChanges* changes, const RepositoryId& id, const absl::Status& status);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_VISIBLE_OBJECTS_H_

@@ -1,0 +1,175 @@
+// LocalReplicator: record space, files made ahead, and trimming.
+#include <algorithm>
+#include <utility>
+
+#include "storage/check.h"
+#include "storage/errno_status.h"
+#include "storage/status_macros.h"
+#include "wal/log/local_replicator.h"
+
+namespace repotxn::wal {
+
+using storage::MutexLock;
+
+absl::Status LocalReplicator::ReserveSpace(int64_t bytes) {
+  REPOTXN_DCHECK(bytes >= 0);
+  if (bytes > options_.segment_bytes / 4) {
+    return absl::ResourceExhaustedError("log record exceeds a quarter of a segment");
+  }
+  const int64_t needed = kGroupRecordBytes + (bytes + 7) / 8 * 8;
+  MutexLock lock(&mutex_);
+  REPOTXN_RETURN_IF_ERROR(AppendRefusal());
+  Place place = planned_;
+  const int64_t capacity =
+      place.segment == 0 ? segments_.back().file_bytes : options_.segment_bytes;
+  if (place.offset + needed > capacity) {
+    place = Place{place.segment + 1, kSegmentHeaderBytes};
+    if (place.segment > spares_.size()) {
+      REPOTXN_PROBE("wal.no_space");
+      return absl::ResourceExhaustedError("no space in the log's segments");
+    }
+  }
+  place.offset += needed;
+  planned_ = place;
+  return absl::OkStatus();
+}
+
+bool LocalReplicator::HasSpareSpaceLocked() const {
+  REPOTXN_DCHECK(planned_.segment <= spares_.size());
+  return spares_.size() - planned_.segment >= static_cast<size_t>(options_.spare_segments);
+}
+
+bool LocalReplicator::HasSpareSpace() const {
+  MutexLock lock(&mutex_);
+  return HasSpareSpaceLocked();
+}
+
+void LocalReplicator::BeginMaintenance() {
+  MutexLock lock(&mutex_);
+  while (maintenance_) maintenance_done_.Wait(&mutex_);
+  maintenance_ = true;
+}
+
+void LocalReplicator::EndMaintenance() {
+  MutexLock lock(&mutex_);
+  maintenance_ = false;
+  maintenance_done_.Signal();
+}
+
+absl::Status LocalReplicator::PrepareSpace() {
+  BeginMaintenance();
+  absl::Status status;
+  while (true) {
+    bool has_unused = false;
+    {
+      MutexLock lock(&mutex_);
+      has_unused = !unused_.empty();
+      status = AppendRefusal();
+      if (!status.ok() || HasSpareSpaceLocked()) break;
+    }
+    status = has_unused ? RetireOldest() : AddSpare();
+    if (!status.ok()) break;
+  }
+  EndMaintenance();
+  return status;
+}
+
+// Die here: a file without a valid header, which does not exist for recovery.
+absl::Status LocalReplicator::AddSpare() {
+  uint64_t number = 0;
+  {
+    MutexLock lock(&mutex_);
+    number = ++number_max_;
+  }
+  const storage::StorePath path = PathOf(number);
+  const absl::Status made = MakeZeroFilled(file_system_, path, options_.segment_bytes);
+  if (!made.ok()) {
+    // A full disk must not be kept full by half a segment.
+    IgnoreBecause(file_system_->Remove(path), "recovery removes it as well");
+    return made;
+  }
+  return TakeAsSpare(number);
+}
+
+absl::Status LocalReplicator::TakeAsSpare(uint64_t number) {
+  // A name that may vanish must not carry entries: used only after this.
+  const absl::Status synced = file_system_->SyncDirectory(options_.directory);
+  if (storage::IsFailedSync(synced)) return PoisonWith(synced);
+  absl::StatusOr<Spare> spare = synced.ok() ? OpenSpare(number) : synced;
+  MutexLock lock(&mutex_);
+  if (!spare.ok()) {
+    unused_.push_back(number);
+    return spare.status();
+  }
+  spares_.push_back(*std::move(spare));
+  return absl::OkStatus();
+}
+
+bool LocalReplicator::OldestIsBelow(Lsn lsn) const {
+  if (segments_.size() <= 1 || segments_.front().last_lsn > lsn) return false;
+  // A segment without a committed group may be the one that is being begun: its predecessor stays
+  // until then.
+  return segments_[1].header.first_lsn <= committed_;
+}
+
+bool LocalReplicator::HasSegmentsBelow(Lsn lsn) const {
+  MutexLock lock(&mutex_);
+  return OldestIsBelow(lsn) || !unused_.empty();
+}
+
+int64_t LocalReplicator::BytesAbove(Lsn lsn) const {
+  MutexLock lock(&mutex_);
+  int64_t bytes = 0;
+  for (const Segment& segment : segments_) {
+    if (segment.last_lsn <= lsn) continue;
+    const uint64_t first = segment.header.first_lsn.value();
+    const uint64_t entries = segment.last_lsn.value() - first + 1;
+    const uint64_t above = segment.last_lsn.value() - std::max(lsn.value(), first - 1);
+    const double share = static_cast<double>(above) / static_cast<double>(entries);
+    bytes += static_cast<int64_t>(static_cast<double>(segment.used_bytes) * share);
+  }
+  return bytes;
+}
+
+// The low-water mark is durable by now [B15]. Die between the steps: the older segments still count
+// or are gone one by one; recovery starts at the last segment that begins at or below its base, and
+// that one is never among them.
+absl::Status LocalReplicator::Applied(Lsn lsn) {
+  BeginMaintenance();
+  size_t count = 0;
+  {
+    MutexLock lock(&mutex_);
+    while (OldestIsBelow(lsn)) {
+      unused_.push_back(segments_.front().header.number);
+      segments_.pop_front();
+    }
+    count = unused_.size();
+  }
+  absl::Status status;
+  for (; count > 0 && status.ok(); --count) status = RetireOldest();
+  EndMaintenance();
+  return status;
+}
+
+absl::Status LocalReplicator::RetireOldest() {
+  uint64_t number = 0, spare = 0;
+  {
+    MutexLock lock(&mutex_);
+    number = unused_.front();
+    if (!HasSpareSpaceLocked()) spare = ++number_max_;
+  }
+  const absl::StatusOr<storage::FileInfo> info = file_system_->Stat(PathOf(number));
+  if (!absl::IsNotFound(info.status())) REPOTXN_RETURN_IF_ERROR(info.status());
+  const bool is_recycled = spare != 0 && info.ok() && info->size == options_.segment_bytes;
+  REPOTXN_RETURN_IF_ERROR(is_recycled ? file_system_->Rename(PathOf(number), PathOf(spare))
+                                      : storage::RemoveTree(*file_system_, PathOf(number)));
+  {
+    MutexLock lock(&mutex_);
+    unused_.pop_front();
+  }
+  if (is_recycled) return TakeAsSpare(spare);
+  const absl::Status synced = file_system_->SyncDirectory(options_.directory);
+  return storage::IsFailedSync(synced) ? PoisonWith(synced) : synced;
+}
+
+}  // namespace repotxn::wal

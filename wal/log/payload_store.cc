@@ -1,0 +1,213 @@
+#include "wal/log/payload_store.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "storage/check.h"
+#include "storage/checksum.h"
+#include "storage/file_digest.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::wal {
+namespace {
+
+using storage::StorePath;
+
+// Payload files have 0444: what is linked into a repository must not be writable.
+constexpr uint32_t kPayloadPermissions = 0444;
+
+StorePath DirectoryOf(const StorePath& root, const TransactionId& id) {
+  const std::string hex = id.ToHex();
+  return root / hex;
+}
+
+// `take` gets the bytes.
+absl::StatusOr<PayloadFile> Digest(const storage::ReadableFile& file, absl::FunctionRef<void(absl::string_view)> take) {
+  REPOTXN_ASSIGN_OR_RETURN(storage::FileDigest digest, storage::ReadThrough(file, [take](absl::string_view bytes) {
+                             take(bytes);
+                             return absl::OkStatus();
+                           }));
+  PayloadFile result;
+  result.size = digest.size;
+  result.sha256 = std::move(digest.sha256);
+  return result;
+}
+
+// `keep` gets the bytes when it is not null, all of them only of a file that has at most `keep_max`.
+absl::StatusOr<PayloadFile> Digest(storage::FileSystem& file_system, const StorePath& path, std::string* keep,
+                                   int64_t keep_max = INT64_MAX) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<storage::ReadableFile> file,
+                           file_system.OpenForRead(path));
+  return Digest(*file, [keep, keep_max](absl::string_view bytes) {
+    const bool is_kept = keep != nullptr && static_cast<int64_t>(keep->size() + bytes.size()) <= keep_max;
+    if (is_kept) keep->append(bytes.data(), bytes.size());
+  });
+}
+
+absl::Status Compare(const PayloadFile& found, const PayloadFile& expected) {
+  if (found.size == expected.size && found.sha256 == expected.sha256) return absl::OkStatus();
+  return absl::DataLossError("payload file has another size or digest than its entry says");
+}
+
+}  // namespace
+
+StorePath PayloadPath(const StorePath& root, const TransactionId& id, uint32_t index) {
+  const std::string name = absl::StrCat(index);
+  return DirectoryOf(root, id) / name;
+}
+
+StorePath StagedPayload::Directory() const { return DirectoryOf(root_, id_); }
+
+StorePath StagedPayload::path(const PayloadFile& file) const {
+  return PayloadPath(root_, id_, file.index);
+}
+
+absl::Status StagedPayload::Reopen() {
+  if (state_ == State::kSealed) state_ = State::kOpen;
+  return state_ == State::kOpen ? absl::OkStatus()
+                                : absl::FailedPreconditionError("payload is not open");
+}
+
+absl::StatusOr<PayloadFile> StagedPayload::AddBytes(absl::string_view content) {
+  REPOTXN_RETURN_IF_ERROR(Reopen());
+  PayloadFile file;
+  file.index = static_cast<uint32_t>(files_.size());
+  file.size = static_cast<int64_t>(content.size());
+  file.sha256 = storage::Sha256(content);
+  REPOTXN_ASSIGN_OR_RETURN(
+      const std::unique_ptr<storage::WritableFile> out,
+      file_system_->OpenForWrite(path(file), storage::OpenMode::kCreateTruncate,
+                                 kPayloadPermissions));
+  REPOTXN_RETURN_IF_ERROR(out->Append(content));
+  REPOTXN_RETURN_IF_ERROR(out->Close());
+  files_.push_back(file);
+  return file;
+}
+
+absl::StatusOr<PayloadFile> StagedPayload::AddLinked(const StorePath& source) {
+  REPOTXN_RETURN_IF_ERROR(Reopen());
+  PayloadFile file;
+  file.index = static_cast<uint32_t>(files_.size());
+  const StorePath target = PayloadPath(root_, id_, file.index);
+  REPOTXN_RETURN_IF_ERROR(file_system_->Link(source, target));
+  std::string content;
+  absl::StatusOr<PayloadFile> digest = Digest(*file_system_, target, &content, inline_bytes_left_);
+  if (!digest.ok()) {
+    // The name must be free again for the next file.
+    IgnoreBecause(file_system_->Remove(target), "the error of reading is the one to report");
+    return digest.status();
+  }
+  file.size = digest->size;
+  file.sha256 = std::move(digest->sha256);
+  if (file.size <= inline_bytes_left_) {
+    file.inline_bytes = std::move(content);
+    inline_bytes_left_ -= file.size;
+  }
+  files_.push_back(file);
+  return file;
+}
+
+absl::Status StagedPayload::SealFiles() {
+  std::vector<StorePath> unsynced;
+  for (size_t i = synced_files_; i < files_.size(); ++i) {
+    if (!files_[i].is_inline()) unsynced.push_back(path(files_[i]));
+  }
+  if (unsynced.empty()) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(file_system_->SyncFiles(unsynced));
+  synced_files_ = files_.size();
+  REPOTXN_RETURN_IF_ERROR(file_system_->SyncDirectory(Directory()));
+  return file_system_->SyncDirectory(root_);
+}
+
+absl::Status StagedPayload::Seal() {
+  if (state_ == State::kSealed) return absl::OkStatus();
+  if (state_ != State::kOpen) return absl::FailedPreconditionError("payload is not open");
+  const absl::Status sealed = files_.empty() ? absl::OkStatus() : SealFiles();
+  state_ = sealed.ok() ? State::kSealed : State::kFailed;
+  return sealed;
+}
+
+absl::Status StagedPayload::Discard() {
+  if (state_ == State::kDiscarded) return absl::OkStatus();
+  state_ = State::kDiscarded;
+  return storage::RemoveTree(*file_system_, Directory());
+}
+
+absl::Status PayloadStore::Initialize() {
+  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*file_system_, root_));
+  return file_system_->SyncDirectory(root_.Parent());
+}
+
+absl::StatusOr<std::unique_ptr<StagedPayload>> PayloadStore::Create(const TransactionId& id) {
+  REPOTXN_RETURN_IF_ERROR(file_system_->MakeDirectory(DirectoryOf(root_, id)));
+  return std::unique_ptr<StagedPayload>(new StagedPayload(file_system_, root_, id, inline_bytes_max_));
+}
+
+absl::StatusOr<std::vector<TransactionId>> PayloadStore::List() {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<storage::DirectoryEntry> entries,
+                           file_system_->List(root_));
+  std::vector<TransactionId> ids;
+  for (const storage::DirectoryEntry& entry : entries) {
+    if (entry.kind != storage::FileKind::kDirectory) continue;
+    const absl::StatusOr<TransactionId> id = TransactionId::FromHex(entry.name);
+    if (id.ok() && id->ToHex() == entry.name) ids.push_back(*id);
+  }
+  std::sort(ids.begin(), ids.end());
+  return ids;
+}
+
+absl::Status PayloadStore::Remove(const TransactionId& id) {
+  return storage::RemoveTree(*file_system_, DirectoryOf(root_, id));
+}
+
+absl::Status PayloadStore::Restore(const TransactionId& id, const PayloadFile& file) {
+  REPOTXN_DCHECK(file.is_inline());
+  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*file_system_, DirectoryOf(root_, id)));
+  const StorePath restored = PayloadPath(root_, id, file.index);
+  if (absl::Status removed = file_system_->Remove(restored); !removed.ok() && !absl::IsNotFound(removed)) return removed;
+  return storage::WriteFile(*file_system_, restored, file.inline_bytes, kPayloadPermissions);
+}
+
+absl::StatusOr<std::string> PayloadStore::Read(const TransactionId& id, const PayloadFile& file) {
+  const StorePath path = PayloadPath(root_, id, file.index);
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, file_system_->Stat(path));
+  if (info.size != file.size) return Compare(PayloadFile{}, file);
+  std::string bytes;
+  bytes.reserve(static_cast<size_t>(info.size));
+  REPOTXN_ASSIGN_OR_RETURN(const PayloadFile found, Digest(*file_system_, path, &bytes));
+  REPOTXN_RETURN_IF_ERROR(Compare(found, file));
+  return bytes;
+}
+
+absl::StatusOr<DecodedEntry> PayloadStore::Decode(const EntryHeader& header, absl::string_view bytes) {
+  const absl::string_view parts = bytes.substr(kEntryHeaderBytes);
+  const absl::string_view dropped = parts.substr(header.body_bytes);
+  if (!header.body_is_payload) return DecodeEntry(header, parts.substr(0, header.body_bytes), dropped);
+  PayloadFile file;
+  file.index = header.payload_index;
+  file.size = header.payload_size;
+  file.sha256 = std::string(reinterpret_cast<const char*>(header.body_sha256.data()),
+                            header.body_sha256.size());
+  REPOTXN_ASSIGN_OR_RETURN(const std::string body, Read(header.transaction_id, file));
+  return DecodeEntry(header, body, dropped);
+}
+
+absl::Status PayloadStore::Verify(const TransactionId& id, const PayloadFile& file) {
+  REPOTXN_ASSIGN_OR_RETURN(const PayloadFile found,
+                           Digest(*file_system_, PayloadPath(root_, id, file.index), nullptr));
+  return Compare(found, file);
+}
+
+absl::Status PayloadStore::SyncAndVerify(const StorePath& path, const PayloadFile& file,
+                                         absl::FunctionRef<void()> on_read) {
+  REPOTXN_RETURN_IF_ERROR(file_system_->SyncFile(path));
+  REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<storage::ReadableFile> found,
+                           file_system_->OpenPastCache(path));
+  REPOTXN_ASSIGN_OR_RETURN(const PayloadFile digest,
+                           Digest(*found, [on_read](absl::string_view) { on_read(); }));
+  return Compare(digest, file);
+}
+
+}  // namespace repotxn::wal

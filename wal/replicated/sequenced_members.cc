@@ -1,0 +1,55 @@
+// SequencedReplicator: the record changes under its owner.
+#include <algorithm>
+#include <utility>
+
+#include "storage/check.h"
+#include "storage/status_macros.h"
+#include "wal/replicated/sequenced_replicator.h"
+#include "wal/replicated/sequenced_turn.h"
+
+namespace repotxn::wal {
+
+using storage::MutexLock;
+
+bool SequencedReplicator::Adopt(const std::optional<ReplicaRecord>& shown) {
+  const MutexLock lock(&mutex_);
+  if (!is_owner_ || !shown || shown->owner != record_->owner || shown->epoch != record_->epoch) return false;
+  Remember(*shown);
+  // A read may show an older one.
+  if (shown->configuration > record_->configuration) record_ = shown;
+  return true;
+}
+
+absl::Status SequencedReplicator::ChangeRecord(const RecordChange& change) {
+  const Turn turn(this);
+  REPOTXN_ASSIGN_OR_RETURN(const auto own, Ownership());
+  REPOTXN_ASSIGN_OR_RETURN(const LogPosition trim, ReadTrim());
+  REPOTXN_ASSIGN_OR_RETURN(ReplicaRecord next, change(own.first, own.second, trim));
+  next.configuration = own.first.configuration + 1;
+  next.owner = own.first.owner;
+  next.epoch = own.first.epoch;
+  if (!next.HasReplica(next.owner)) return absl::InvalidArgumentError("owner of the log is to leave its replicas");
+  // Without an answer it may be applied until the next group: that hears of it, or is what makes it too late.
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ChangeProposal(keys_, own.first, own.second, trim, next)));
+  REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
+  if (!Adopt(shown.record)) {
+    Lose(absl::UnavailableError("this node does not own the store any more"));
+    return lost_because();
+  }
+  // Also when a first sending of it was applied.
+  if (shown.record == next) return absl::OkStatus();
+  return absl::AbortedError("log was trimmed, or its replicas were changed, meanwhile");
+}
+
+absl::Status SequencedReplicator::HoldLogFor(const NodeName& joining, const std::optional<LogPosition>& from) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto record, ReadRecord());
+  if (!record || record->HasReplica(joining)) return absl::OkStatus();
+  Proposal proposal;
+  // A replica tells by itself what it has, and nobody else does.
+  proposal.expectations = {{keys_.record(), EncodeRecord(*record)}};
+  proposal.changes = {{keys_.position(joining), std::nullopt, ""}};
+  if (from) proposal.changes.front().value = EncodeReplicaPosition(*from);
+  return Ask(proposal).status();
+}
+
+}  // namespace repotxn::wal

@@ -1,0 +1,128 @@
+// SequencedReplicator: committed entries and their payload, brought here one after the other.
+#include <algorithm>
+#include <utility>
+
+#include "storage/check.h"
+#include "storage/status_macros.h"
+#include "wal/format/manifest_codec.h"
+#include "wal/replicated/sequenced_replicator.h"
+
+namespace repotxn::wal {
+
+using storage::MutexLock;
+
+std::vector<NodeName> SequencedReplicator::AskedFor(const std::vector<NodeName>& holders) const {
+  std::vector<NodeName> asked = holders;
+  const MutexLock lock(&mutex_);
+  for (const NodeName& node : record_ ? record_->replicas : std::vector<NodeName>()) {
+    if (std::find(asked.begin(), asked.end(), node) == asked.end()) asked.push_back(node);
+  }
+  std::erase(asked, options_.self);
+  return asked;
+}
+
+absl::Status SequencedReplicator::AskForRecord() {
+  // A write: what follows from it may be that payload is lost.
+  Proposal proposal;
+  proposal.changes = {{keys_.barrier(), options_.self.text(), ""}};
+  proposal.reads = {{keys_.record(), "", 0}, {keys_.head(), "", 0}};
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(proposal));
+  REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
+  const MutexLock lock(&mutex_);
+  if (!is_owner_) record_ = shown.record;
+  return absl::OkStatus();
+}
+
+absl::StatusOr<DecodedEntry> SequencedReplicator::Bring(const LogRow& row, const SealedEntry& entry) {
+  REPOTXN_ASSIGN_OR_RETURN(
+      const EntryHeader header,
+      DecodeEntryHeader(absl::string_view(entry.header.data(), entry.header.size())));
+  std::string body_from_payload;
+  absl::string_view body(entry.body);
+  if (header.body_is_payload) {
+    PayloadFile file;
+    file.index = header.payload_index;
+    file.size = header.payload_size;
+    file.sha256.assign(reinterpret_cast<const char*>(header.body_sha256.data()), header.body_sha256.size());
+    REPOTXN_RETURN_IF_ERROR(transport_->Fetch(entry.transaction_id, {file}, AskedFor(row.holders), options_.fetch_timeout));
+    REPOTXN_ASSIGN_OR_RETURN(body_from_payload, payloads_->Read(entry.transaction_id, file));
+    body = body_from_payload;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(DecodedEntry decoded, DecodeEntry(header, body, entry.dropped));
+  const std::vector<PayloadFile> files = PayloadFilesOf(decoded.manifest);
+  if (!files.empty()) {
+    REPOTXN_RETURN_IF_ERROR(transport_->Fetch(entry.transaction_id, files, AskedFor(row.holders), options_.fetch_timeout));
+  }
+  return decoded;
+}
+
+absl::Status SequencedReplicator::BringPayload(const DecodedEntry& entry) {
+  const std::vector<PayloadFile> files = PayloadFilesOf(entry.manifest);
+  if (files.empty()) return absl::OkStatus();
+  if (!record()) IgnoreBecause(ReadRecord().status(), "then only this node is asked");
+  return transport_->Fetch(entry.transaction_id, files, AskedFor({}), options_.fetch_timeout);
+}
+
+absl::Status SequencedReplicator::CheckNotTrimmed(const LogPosition& behind) {
+  REPOTXN_ASSIGN_OR_RETURN(const LogPosition trim, ReadTrim());
+  if (trim.lsn > behind.lsn) return absl::OutOfRangeError("log is trimmed beyond what this node has");
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringBehind(LogPosition behind, int entries_max,
+                                                                            const Take& take) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows,
+                           sequencer_->Read({keys_.log(behind.lsn.Next()), keys_.log(Lsn::Max()), entries_max},
+                                            options_.answer_timeout));
+  const bool has_next = !rows.empty() && rows.front().key == keys_.log(behind.lsn.Next());
+  if (!has_next) {
+    REPOTXN_RETURN_IF_ERROR(CheckNotTrimmed(behind));
+    // A gap without a trim: an answer that was older than our own knowledge. It will come.
+    return std::vector<DecodedEntry>();
+  }
+  std::vector<DecodedEntry> entries;
+  for (const SequencerRow& found : rows) {
+    if (found.key != keys_.log(behind.lsn.Next())) break;
+    REPOTXN_ASSIGN_OR_RETURN(const LogRow row, DecodeLogRow(found.value));
+    REPOTXN_ASSIGN_OR_RETURN(SealedEntry entry, EntryOfRow(row, behind));
+    auto decoded = Bring(row, entry);
+    if (!decoded.ok() && entries.empty()) {
+      // Those that have it may have become members since this node looked.
+      REPOTXN_RETURN_IF_ERROR(AskForRecord());
+      decoded = Bring(row, entry);
+    }
+    // What came before it is good.
+    if (!decoded.ok() && !entries.empty()) break;
+    if (!decoded.ok()) return decoded.status();
+    behind = {entry.lsn, entry.chain};
+    take(std::move(entry));
+    entries.push_back(*std::move(decoded));
+  }
+  return entries;
+}
+
+absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::Pull(int entries_max) {
+  return BringBehind(head().position, entries_max, [this](SealedEntry entry) {
+    const uint64_t epoch = entry.epoch;
+    std::vector<SealedEntry> one;
+    one.push_back(std::move(entry));
+    TakeCommitted(std::move(one), epoch);
+  });
+}
+
+absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringAgain(const LogPosition& behind, int entries_max) {
+  return BringBehind(behind, entries_max, [](const SealedEntry&) {});
+}
+
+void SequencedReplicator::AwaitNews(absl::Duration timeout) {
+  const auto rows = sequencer_->Read({keys_.head(), "", 0}, options_.answer_timeout);
+  std::optional<std::string> seen;
+  if (rows.ok() && !rows->empty()) {
+    const auto shown = DecodeHead(rows->front().value);
+    if (shown.ok() && shown->position.lsn > head().position.lsn) return;
+    seen = rows->front().value;
+  }
+  IgnoreBecause(sequencer_->AwaitChange(keys_.head(), seen, timeout), "a hint; the next pull tells");
+}
+
+}  // namespace repotxn::wal

@@ -1,0 +1,320 @@
+// SequencedReplicator: ownership and the node's own log. Appending stands in sequenced_append.cc,
+// pulling in sequenced_pull.cc, changes of the replicas in sequenced_members.cc.
+#include "wal/replicated/sequenced_replicator.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "storage/check.h"
+#include "storage/metadata_store.h"
+#include "storage/status_macros.h"
+#include "wal/format/segment.h"
+#include "wal/replicated/sequenced_turn.h"
+
+namespace repotxn::wal {
+
+using storage::MutexLock;
+
+namespace {
+
+// Room for an entry in the node's own log.
+absl::Status ReserveFor(const SealedEntry& entry, LocalReplicator* local) {
+  const int64_t bytes = EntryRecordBytes(static_cast<int64_t>(entry.body.size()),
+                                         static_cast<int64_t>(entry.dropped.size()));
+  absl::Status reserved = local->ReserveSpace(bytes);
+  if (!absl::IsResourceExhausted(reserved)) return reserved;
+  REPOTXN_RETURN_IF_ERROR(local->PrepareSpace());
+  return local->ReserveSpace(bytes);
+}
+
+}  // namespace
+
+SequencedReplicator::SequencedReplicator(Sequencer* sequencer, PayloadTransport* transport, PayloadStore* payloads,
+                                         std::unique_ptr<LocalReplicator> local, Options options)
+    : sequencer_(sequencer),
+      transport_(transport),
+      payloads_(payloads),
+      local_(std::move(local)),
+      options_(std::move(options)),
+      keys_(options_.store) {}
+
+SequencedReplicator::~SequencedReplicator() = default;
+
+absl::StatusOr<LogTail> SequencedReplicator::Acquire() {
+  REPOTXN_ASSIGN_OR_RETURN(LogTail tail, local_->Acquire());
+  tail.epoch = 0;
+  const MutexLock lock(&mutex_);
+  head_ = LogHead{{tail.last, tail.chain}, 0};
+  lost_ = absl::UnavailableError("this node does not own the store");
+  return tail;
+}
+
+absl::StatusOr<Decision> SequencedReplicator::Ask(const Proposal& proposal) {
+  absl::StatusOr<Decision> decision = absl::UnavailableError("sequencer was not asked");
+  for (int i = 0; i < options_.attempts_max && absl::IsUnavailable(decision.status()); ++i) {
+    decision = sequencer_->Propose(proposal, options_.answer_timeout);
+  }
+  return decision;
+}
+
+absl::StatusOr<std::optional<ReplicaRecord>> SequencedReplicator::ReadRecord() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.record(), "", 0}, options_.answer_timeout));
+  if (rows.empty()) return std::nullopt;
+  REPOTXN_ASSIGN_OR_RETURN(ReplicaRecord record, DecodeRecord(rows.front().value));
+  // An owner's record is what it compares: only its own ownership goes on there.
+  if (Adopt(record)) return record;
+  const MutexLock lock(&mutex_);
+  if (!is_owner_) record_ = record;
+  Remember(record);
+  return record;
+}
+
+void SequencedReplicator::Remember(const ReplicaRecord& record) {
+  const auto age = [](const ReplicaRecord& one) { return std::make_pair(one.configuration, one.epoch); };
+  if (!newest_record_ || age(*newest_record_) < age(record)) newest_record_ = record;
+}
+
+absl::Status SequencedReplicator::Found(std::vector<NodeName> replicas, const LogPosition& start) {
+  ReplicaRecord record;
+  record.configuration = 1;
+  std::sort(replicas.begin(), replicas.end());
+  record.replicas = std::move(replicas);
+  if (!record.HasReplica(options_.self)) return absl::InvalidArgumentError("this node is none of the replicas");
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(FoundProposal(keys_, record, LogHead{start, 0})));
+  REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
+  // Of two who found the same, each may take the rows for his own: they say the same.
+  if (shown.record != record) return absl::AlreadyExistsError("store is founded already");
+  return absl::OkStatus();
+}
+
+absl::StatusOr<LogHead> SequencedReplicator::Claim(const ReplicaRecord& seen) {
+  if (!seen.HasReplica(options_.self)) return absl::FailedPreconditionError("this node is no replica of the store");
+  if (seen.IsDrained(options_.self)) return absl::FailedPreconditionError("this node is drained");
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ClaimProposal(keys_, seen, options_.self)));
+  REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
+  const MutexLock lock(&mutex_);
+  record_ = shown.record;
+  if (record_) Remember(*record_);
+  if (!decision.is_applied) return absl::AbortedError("ownership has changed meanwhile");
+  if (!shown.record || !shown.head) return absl::DataLossError("sequencer has no head of the log");
+  claimed_ = shown;
+  return *shown.head;
+}
+
+absl::StatusOr<LogTail> SequencedReplicator::Own() {
+  const MutexLock lock(&mutex_);
+  if (!claimed_) return absl::FailedPreconditionError("ownership was not claimed");
+  const LogHead& end = *claimed_->head;
+  if (head_.position.lsn < end.position.lsn) return absl::FailedPreconditionError("log is not complete here");
+  if (head_.position != end.position) return absl::DataLossError("this node has another log than the sequencer");
+  const ShownRows claimed = *std::exchange(claimed_, std::nullopt);
+  if (record_ && record_->epoch > claimed.record->epoch) return absl::AbortedError("ownership has changed meanwhile");
+  // Our own claim, not what was read last: that may be older.
+  record_ = claimed.record;
+  head_ = *claimed.head;
+  unknown_.clear();  // they are among what was pulled, or never will be
+  is_owner_ = true;
+  lost_ = absl::OkStatus();
+  return LogTail{head_.position.lsn, head_.position.chain, record_->epoch};
+}
+
+absl::Status SequencedReplicator::CheckOwnership() {
+  const auto own = Ownership();
+  if (!own.ok()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ReplicaRecord> shown, ReadRecord());
+  if (shown && shown->epoch > own->first.epoch) Lose(absl::UnavailableError("this node does not own the store any more"));
+  return absl::OkStatus();
+}
+
+void SequencedReplicator::Lose(const absl::Status& why) {
+  const MutexLock lock(&mutex_);
+  if (!is_owner_) return;
+  REPOTXN_PROBE("wal.ownership_lost");
+  is_owner_ = false;
+  lost_ = why;
+}
+
+absl::StatusOr<std::pair<ReplicaRecord, LogHead>> SequencedReplicator::Ownership() const {
+  const MutexLock lock(&mutex_);
+  if (!is_owner_) return lost_;
+  return std::make_pair(*record_, head_);
+}
+
+absl::Status SequencedReplicator::HandOver(const NodeName& to) {
+  const Turn turn(this);
+  REPOTXN_ASSIGN_OR_RETURN(const auto own, Ownership());
+  if (!to.IsNone() && !own.first.HasReplica(to)) return absl::InvalidArgumentError("no replica of this name");
+  if (own.first.IsDrained(to)) return absl::FailedPreconditionError("this replica is drained");
+  // Whatever becomes of the proposal: nothing is appended under an epoch that may be over.
+  Lose(absl::UnavailableError("ownership is handed over"));
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(HandOverProposal(keys_, own.first, own.second, to)));
+  REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
+  const MutexLock lock(&mutex_);
+  record_ = shown.record;
+  // `to` must not be told to go on: the sequencer may have been restored from a backup.
+  if (!record_ || record_->owner != to) return absl::AbortedError("sequencer shows another ownership than this node's");
+  return absl::OkStatus();
+}
+
+absl::StatusOr<LogPosition> SequencedReplicator::ReadTrim() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.trim(), "", 0}, options_.answer_timeout));
+  if (rows.empty()) return LogPosition();
+  return DecodeReplicaPosition(rows.front().value);
+}
+
+absl::StatusOr<Lsn> SequencedReplicator::TrimRows(bool force) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto own, Ownership());
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.positions(), storage::PrefixEnd(keys_.positions()), 0},
+                                                             options_.answer_timeout));
+  std::vector<ReplicaPosition> positions;
+  for (const SequencerRow& row : rows) {
+    auto node = NodeName::Parse(absl::string_view(row.key).substr(keys_.positions().size()));
+    auto position = DecodeReplicaPosition(row.value);
+    if (node.ok() && position.ok()) positions.push_back({*std::move(node), *position});
+  }
+  const LogPosition target = TrimTarget(own.first, std::move(positions), force);
+  REPOTXN_ASSIGN_OR_RETURN(const LogPosition from, ReadTrim());
+  if (target.lsn <= from.lsn) return from.lsn;
+  // Not applied: somebody else trims, or owns. Nothing is lost but this round.
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(TrimProposal(keys_, own.first, from, target)));
+  return decision.is_applied ? target.lsn : from.lsn;
+}
+
+absl::Status SequencedReplicator::ReportPosition(const LogPosition& applied) {
+  Proposal proposal;
+  proposal.changes = {{keys_.position(options_.self), EncodeReplicaPosition(applied), ""}};
+  return Ask(proposal).status();
+}
+
+absl::Status SequencedReplicator::ReadBarrier() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto own, Ownership());
+  // A write: who was fenced learns it, whatever a read would have shown.
+  Proposal proposal;
+  proposal.expectations = {{keys_.record(), EncodeRecord(own.first)}};
+  proposal.changes = {{keys_.barrier(), own.first.owner.text(), ""}};
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(proposal));
+  if (decision.is_applied) return absl::OkStatus();
+  // It may have new replicas only.
+  REPOTXN_RETURN_IF_ERROR(ReadRecord().status());
+  const auto now = record();
+  if (is_owner() && now->epoch == own.first.epoch && now->configuration > own.first.configuration) return ReadBarrier();
+  return absl::UnavailableError("this node does not own the store any more");
+}
+
+bool SequencedReplicator::is_owner() const {
+  const MutexLock lock(&mutex_);
+  return is_owner_;
+}
+absl::Status SequencedReplicator::lost_because() const {
+  const MutexLock lock(&mutex_);
+  return lost_;
+}
+std::optional<ReplicaRecord> SequencedReplicator::record() const {
+  const MutexLock lock(&mutex_);
+  return record_;
+}
+LogHead SequencedReplicator::head() const {
+  const MutexLock lock(&mutex_);
+  return head_;
+}
+
+absl::Status SequencedReplicator::Release() {
+  REPOTXN_RETURN_IF_ERROR(WriteWaiting());
+  Lose(absl::UnavailableError("store is closed"));
+  return local_->Release();
+}
+
+// The node's own log.
+
+void SequencedReplicator::TakeCommitted(std::vector<SealedEntry> entries, uint64_t epoch) {
+  const MutexLock lock(&mutex_);
+  for (SealedEntry& entry : entries) {
+    REPOTXN_DCHECK(entry.lsn == head_.position.lsn.Next());  // S1
+    head_ = LogHead{{entry.lsn, entry.chain}, epoch};
+    waiting_bytes_ += entry.size();
+    waiting_.push_back(std::move(entry));
+  }
+}
+
+absl::Status SequencedReplicator::WriteWaiting() {
+  const MutexLock writing(&local_mutex_);
+  std::vector<SealedEntry> entries;
+  {
+    const MutexLock lock(&mutex_);
+    entries.swap(waiting_);
+    waiting_bytes_ = 0;
+  }
+  absl::Status reserved;
+  auto next = entries.begin();
+  while (next != entries.end() && (reserved = ReserveFor(*next, local_.get())).ok()) ++next;
+  if (next != entries.end()) {
+    // On they wait, before what came meanwhile: the log has no gaps.
+    const MutexLock lock(&mutex_);
+    for (auto entry = next; entry != entries.end(); ++entry) waiting_bytes_ += entry->size();
+    waiting_.insert(waiting_.begin(), std::make_move_iterator(next), std::make_move_iterator(entries.end()));
+    entries.erase(next, entries.end());
+  }
+  if (entries.empty()) return reserved;
+  absl::Status status;
+  const AppendOutcome outcome = local_->Append(std::move(entries))->Wait(&status);
+  return outcome == AppendOutcome::kCommitted ? reserved : status;
+}
+
+absl::Status SequencedReplicator::ReserveSpace(int64_t bytes) {
+  const MutexLock lock(&mutex_);
+  if (!is_owner_) return lost_;
+  if (bytes > kReplicatedGroupBytesMax) return absl::ResourceExhaustedError("log record is too large");
+  if (waiting_bytes_ > options_.waiting_bytes_max) {
+    return absl::ResourceExhaustedError("this node's log lags behind the sequencer");
+  }
+  return absl::OkStatus();
+}
+
+absl::Status SequencedReplicator::PrepareSpace() {
+  REPOTXN_RETURN_IF_ERROR(WriteWaiting());
+  return local_->PrepareSpace();
+}
+
+bool SequencedReplicator::HasSpareSpace() const {
+  {
+    const MutexLock lock(&mutex_);
+    if (waiting_bytes_ > options_.waiting_bytes_max / 2) return false;
+  }
+  return local_->HasSpareSpace();
+}
+
+absl::Status SequencedReplicator::Applied(Lsn lsn) { return local_->Applied(lsn); }
+
+absl::StatusOr<Resolution> SequencedReplicator::Resolve(const TransactionId& id) {
+  {
+    const MutexLock lock(&mutex_);
+    if (unknown_.contains(id)) return Resolution{ProposalState::kUnknown, Lsn::Zero()};
+  }
+  REPOTXN_RETURN_IF_ERROR(WriteWaiting());
+  return local_->Resolve(id);
+}
+
+// Reads the node's own log, which gets first what still waits for it.
+class SequencedReplicator::Cursor : public EntryCursor {
+ public:
+  Cursor(SequencedReplicator* replicator, std::unique_ptr<EntryCursor> local)
+      : replicator_(replicator), local_(std::move(local)) {}
+  absl::StatusOr<DecodedEntry> Next() override {
+    absl::StatusOr<DecodedEntry> entry = local_->Next();
+    if (!absl::IsOutOfRange(entry.status())) return entry;
+    REPOTXN_RETURN_IF_ERROR(replicator_->WriteWaiting());
+    return local_->Next();
+  }
+
+ private:
+  SequencedReplicator* const replicator_;
+  const std::unique_ptr<EntryCursor> local_;
+};
+
+absl::StatusOr<std::unique_ptr<EntryCursor>> SequencedReplicator::Follow(Lsn from) {
+  REPOTXN_ASSIGN_OR_RETURN(auto local, local_->Follow(from));
+  return std::unique_ptr<EntryCursor>(std::make_unique<Cursor>(this, std::move(local)));
+}
+
+}  // namespace repotxn::wal

@@ -1,0 +1,138 @@
+// SequencedReplicator: puts the rows again that a sequencer lacks which was restored from a backup.
+//
+// Steps
+//   1  One proposal reopens the rows (wal/replicated/restore_plan.h): this node owns them under an epoch that nobody has heard of.
+//        Die here: the head is that of the backup, or newer, and all before it is there or trimmed.
+//   2  The entries behind it come from this node's log, group by group, as if they were appended for the first time.
+//        Die here: the head is an entry of the log, with all before it. Called again, it goes on from there.
+// At no time do the rows show anything else than a beginning of the log, so that a node that follows meanwhile is right.
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "storage/status_macros.h"
+#include "wal/replicated/sequenced_replicator.h"
+
+namespace repotxn::wal {
+namespace {
+
+// Cuts the entries of a log into groups that one proposal takes.
+class Groups {
+ public:
+  Groups(std::unique_ptr<EntryBytesCursor> cursor, const LogPosition& behind) : cursor_(std::move(cursor)), last_(behind) {}
+
+  // Entries up to `end`, at least one.
+  absl::StatusOr<std::vector<SealedEntry>> Next(Lsn end) {
+    std::vector<SealedEntry> group;
+    int64_t bytes = 0;
+    while (group.size() < static_cast<size_t>(kReplicatedGroupEntriesMax)) {
+      if (!waiting_ && last_.lsn < end) REPOTXN_RETURN_IF_ERROR(Read());
+      if (!waiting_ || (!group.empty() && bytes + waiting_->size() > kReplicatedGroupBytesMax)) break;
+      bytes += waiting_->size();
+      group.push_back(*std::exchange(waiting_, std::nullopt));
+    }
+    return group;
+  }
+
+ private:
+  absl::Status Read() {
+    LogRow row;
+    REPOTXN_ASSIGN_OR_RETURN(row.entry, cursor_->Next());
+    REPOTXN_ASSIGN_OR_RETURN(waiting_, EntryOfRow(row, last_));
+    last_ = {waiting_->lsn, waiting_->chain};
+    return absl::OkStatus();
+  }
+
+  const std::unique_ptr<EntryBytesCursor> cursor_;
+  LogPosition last_;  // that was read
+  std::optional<SealedEntry> waiting_;
+};
+
+}  // namespace
+
+absl::StatusOr<DecidingRows> SequencedReplicator::ReadRows() {
+  DecidingRows rows;
+  REPOTXN_ASSIGN_OR_RETURN(rows.record, ReadRecord());
+  REPOTXN_ASSIGN_OR_RETURN(const auto head, sequencer_->Read({keys_.head(), "", 0}, options_.answer_timeout));
+  if (!head.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(rows.head, DecodeHead(head.front().value));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto trim, sequencer_->Read({keys_.trim(), "", 0}, options_.answer_timeout));
+  if (!trim.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(rows.trim, DecodeReplicaPosition(trim.front().value));
+  }
+  return rows;
+}
+
+absl::StatusOr<std::vector<LogRow>> SequencedReplicator::ReadEntries(Lsn from, int limit) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto found,
+                           sequencer_->Read({keys_.log(from), keys_.log(Lsn::Max()), limit}, options_.answer_timeout));
+  std::vector<LogRow> rows;
+  for (const SequencerRow& row : found) {
+    REPOTXN_ASSIGN_OR_RETURN(rows.emplace_back(), DecodeLogRow(row.value));
+  }
+  return rows;
+}
+
+ComparedLog SequencedReplicator::RowsAsLog(const DecidingRows& rows) {
+  const auto chain_at = [this](Lsn lsn) -> absl::StatusOr<ChainChecksum> {
+    REPOTXN_ASSIGN_OR_RETURN(const auto found, sequencer_->Read({keys_.log(lsn), "", 0}, options_.answer_timeout));
+    if (found.empty()) return absl::DataLossError(absl::StrCat("sequencer has no entry at LSN ", lsn.value()));
+    REPOTXN_ASSIGN_OR_RETURN(const LogRow row, DecodeLogRow(found.front().value));
+    REPOTXN_ASSIGN_OR_RETURN(const EntryHeader header, HeaderOfRow(row));
+    return header.chain;
+  };
+  const LogPosition end = rows.head ? rows.head->position : LogPosition();
+  return {"the sequencer", rows.trim.value_or(LogPosition()), end, chain_at};
+}
+
+ReplicaView SequencedReplicator::View() const {
+  ReplicaView view;
+  view.behind = local_->retained_behind();
+  const storage::MutexLock lock(&mutex_);
+  view.committed = head_.position;
+  view.record = newest_record_;
+  view.epoch = std::max(head_.epoch, newest_record_ ? newest_record_->epoch : 0);
+  return view;
+}
+
+absl::StatusOr<ChainChecksum> SequencedReplicator::ChainAt(Lsn lsn) {
+  REPOTXN_RETURN_IF_ERROR(WriteWaiting());
+  REPOTXN_ASSIGN_OR_RETURN(const auto cursor, local_->FollowBytes(lsn));
+  LogRow row;
+  REPOTXN_ASSIGN_OR_RETURN(row.entry, cursor->Next());
+  REPOTXN_ASSIGN_OR_RETURN(const EntryHeader header, HeaderOfRow(row));
+  return header.chain;
+}
+
+absl::Status SequencedReplicator::Restore(const DecidingRows& seen, const RestorePlan& plan) {
+  REPOTXN_RETURN_IF_ERROR(WriteWaiting());
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ReopenProposal(keys_, seen, plan)));
+  REPOTXN_ASSIGN_OR_RETURN(const ShownRows reopened, RowsShownBy(decision));
+  // Sent twice, it was applied by the first sending.
+  if (reopened.record != plan.record) return absl::AbortedError("rows of the sequencer have changed meanwhile");
+  LogHead last = plan.head;
+  const Lsn end = head().position.lsn;
+  if (last.position.lsn >= end) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(auto cursor, local_->FollowBytes(last.position.lsn.Next()));
+  Groups groups(std::move(cursor), last.position);
+  while (last.position.lsn < end) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<SealedEntry> group, groups.Next(end));
+    std::vector<HeldEntry> held;
+    // Who has acknowledged their payload is not known any more: every replica is asked for it.
+    for (const SealedEntry& entry : group) held.push_back({&entry, {}});
+    REPOTXN_ASSIGN_OR_RETURN(const Decision put, Ask(AppendProposal(keys_, plan.record, last, held)));
+    REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(put));
+    if (JudgeAppend(plan.record, group.back(), put.is_applied, shown) != AppendVerdict::kCommitted) {
+      return absl::AbortedError("rows of the sequencer have changed meanwhile");
+    }
+    last = LogHead{{group.back().lsn, group.back().chain}, plan.record.epoch};
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::wal
