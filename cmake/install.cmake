@@ -1,18 +1,32 @@
-# Install rules: `find_package(repotxn)` gives repotxn::txn and what it stands on.
+# Install rules. The component `programs` has repotxnd and repotxn; `development` has the rest.
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
-set(repotxn_installed storage wal locks refs objects txn)
-foreach(folder ${repotxn_installed})
-  install(TARGETS repotxn_${folder} EXPORT repotxnTargets
-    ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
-  install(DIRECTORY ${CMAKE_SOURCE_DIR}/${folder} DESTINATION include/repotxn FILES_MATCHING PATTERN "*.h")
+foreach(program repotxnd repotxn)
+  if(REPOTXN_PROGRAMS AND TARGET ${program})
+    install(TARGETS ${program} COMPONENT programs)
+  endif()
 endforeach()
-if(TARGET repotxn_wal_proto)
-  install(TARGETS repotxn_wal_proto EXPORT repotxnTargets ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR})
+
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME development)
+set(repotxn_config_dir ${CMAKE_INSTALL_LIBDIR}/cmake/repotxn)
+
+# repotxn_export(name libraries...) installs repotxn_<library> and lists it in <name>.cmake.
+function(repotxn_export name)
+  list(TRANSFORM ARGN PREPEND repotxn_)
+  install(TARGETS ${ARGN} EXPORT ${name}
+    INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/repotxn ${CMAKE_INSTALL_INCLUDEDIR})
+  install(EXPORT ${name} NAMESPACE repotxn:: DESTINATION ${repotxn_config_dir})
+endfunction()
+
+set(repotxn_installed protocol txn objects refs locks wal storage)
+repotxn_export(repotxnTargets ${repotxn_installed} wal_proto)
+if(REPOTXN_CLUSTER)
+  repotxn_export(repotxnClusterTargets cluster cluster_grpc)
 endif()
-install(EXPORT repotxnTargets NAMESPACE repotxn:: DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/repotxn)
-configure_file(${CMAKE_SOURCE_DIR}/cmake/repotxnConfig.cmake.in ${CMAKE_BINARY_DIR}/repotxnConfig.cmake @ONLY)
-write_basic_package_version_file(${CMAKE_BINARY_DIR}/repotxnConfigVersion.cmake COMPATIBILITY SameMinorVersion)
-install(FILES ${CMAKE_BINARY_DIR}/repotxnConfig.cmake ${CMAKE_BINARY_DIR}/repotxnConfigVersion.cmake
-  DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/repotxn)
+install(DIRECTORY ${repotxn_include_dir}/repotxn TYPE INCLUDE)
+
+configure_file(cmake/repotxnConfig.cmake.in repotxnConfig.cmake @ONLY)
+write_basic_package_version_file(repotxnConfigVersion.cmake COMPATIBILITY SameMajorVersion)
+install(FILES ${PROJECT_BINARY_DIR}/repotxnConfig.cmake ${PROJECT_BINARY_DIR}/repotxnConfigVersion.cmake
+  DESTINATION ${repotxn_config_dir})

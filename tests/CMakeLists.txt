@@ -40,7 +40,7 @@ function(repotxn_keep_threaded list)
   return(PROPAGATE ${list})
 endfunction()
 
-foreach(folder storage wal locks refs objects txn cluster admin daemon cli)
+foreach(folder storage wal locks refs objects txn protocol cluster admin daemon cli)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*_test.cc)
   if(REPOTXN_THREADED_TESTS_ONLY AND folder MATCHES "^(storage|wal|locks|txn)$")
     repotxn_keep_threaded(sources)

@@ -1,0 +1,45 @@
+# Warnings, sanitizers and build tools. Not used when repotxn is a subproject.
+
+find_program(REPOTXN_CCACHE ccache)
+if(REPOTXN_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${REPOTXN_CCACHE})
+endif()
+
+target_compile_options(repotxn_flags INTERFACE -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # At -O3 GCC 12 takes a literal assigned to a std::string for overlapping memory (its bug 105651).
+  target_compile_options(repotxn_flags INTERFACE $<$<CONFIG:Release>:-Wno-restrict>)
+  if(CMAKE_UNITY_BUILD)
+    # GCC takes the sources of a unity build for headers.
+    target_compile_options(repotxn_flags INTERFACE -Wno-subobject-linkage)
+  endif()
+endif()
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  target_compile_options(repotxn_flags INTERFACE -Wthread-safety)
+endif()
+if(REPOTXN_TESTING)
+  target_compile_definitions(repotxn_flags INTERFACE REPOTXN_TESTING=1)
+endif()
+if(REPOTXN_SANITIZE)
+  add_compile_options(-fsanitize=${REPOTXN_SANITIZE} -fno-omit-frame-pointer)
+  if(REPOTXN_SANITIZE MATCHES "undefined")
+    add_compile_options(-fno-sanitize-recover=undefined)
+  endif()
+  add_link_options(-fsanitize=${REPOTXN_SANITIZE})
+endif()
+if(REPOTXN_FUZZ)
+  # In every object, not only in the targets': a fuzzer that does not see the branches of what it tests is blind.
+  add_compile_options(-fsanitize=fuzzer-no-link)
+  # Tracing comparisons helps to guess the bytes of a format. It only slows a custom mutator down.
+  option(REPOTXN_FUZZ_COMPARISONS "Let libFuzzer trace comparisons" ON)
+  if(NOT REPOTXN_FUZZ_COMPARISONS)
+    add_compile_options(-fno-sanitize-coverage=trace-cmp,indirect-calls,stack-depth,pc-table
+      -fsanitize-coverage-ignorelist=${PROJECT_SOURCE_DIR}/fuzz/scenario/coverage_ignorelist.txt
+      -Wno-unused-command-line-argument)
+  endif()
+endif()
+# The faster linker where there is one; it halves the time of a small change.
+find_program(REPOTXN_LLD ld.lld)
+if(REPOTXN_LLD)
+  add_link_options(-fuse-ld=lld)
+endif()
