@@ -1,21 +1,13 @@
-// Text of others, made safe to show to people and terminals.
-//
-// Pure. Thread-compatible.
+// Aliases for storage/clean_text.h.
 #ifndef REPOTXN_ADMIN_CLEAN_TEXT_H_
 #define REPOTXN_ADMIN_CLEAN_TEXT_H_
 
-#include <cstddef>
-#include <string>
-
-#include "absl/strings/string_view.h"
+#include "storage/clean_text.h"
 
 namespace repotxn::admin {
 
-// One line of text that is safe to show: control characters and what is no UTF-8 become '?', at
-// most `bytes_max` bytes, "unknown reason" when nothing is left.
-std::string CleanLine(absl::string_view text, size_t bytes_max = 1000);
-// The same for text of several lines; newlines and tabs stay. May be empty.
-std::string CleanText(absl::string_view text);
+using storage::CleanLine;
+using storage::CleanText;
 
 }  // namespace repotxn::admin
 

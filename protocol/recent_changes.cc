@@ -1,6 +1,6 @@
-#include "daemon/recent_changes.h"
+#include "protocol/recent_changes.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 
 void RecentChanges::Note(const RepositoryId& repository, absl::string_view ref,
                          const ObjectId& value, const Change& change) {
@@ -29,4 +29,4 @@ std::optional<RecentChanges::Change> RecentChanges::Find(const RepositoryId& rep
   return found->second->change;
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

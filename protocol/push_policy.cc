@@ -1,9 +1,9 @@
-#include "daemon/push_policy.h"
+#include "protocol/push_policy.h"
 
 #include "absl/strings/match.h"
 #include "absl/strings/strip.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 
 PushPolicy PushPolicy::FromConfig(const GitConfig& config) {
   PushPolicy policy;
@@ -39,4 +39,4 @@ bool PushPolicy::IsHidden(absl::string_view name) const {
   return is_hidden;
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

@@ -1,8 +1,8 @@
 // One push from its parsed commands to its report: steps 1 to 6 of receive_pack.h.
 //
 // Single-threaded.
-#ifndef REPOTXN_DAEMON_PUSH_SESSION_H_
-#define REPOTXN_DAEMON_PUSH_SESSION_H_
+#ifndef REPOTXN_PROTOCOL_PUSH_SESSION_H_
+#define REPOTXN_PROTOCOL_PUSH_SESSION_H_
 
 #include <memory>
 #include <optional>
@@ -11,18 +11,21 @@
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
-#include "daemon/band_writer.h"
-#include "daemon/git_hook.h"
-#include "daemon/push_judge.h"
-#include "daemon/push_report.h"
-#include "daemon/push_request.h"
-#include "daemon/receive_pack.h"
-#include "daemon/recent_changes.h"
+#include "protocol/band_writer.h"
+#include "protocol/git_hook.h"
+#include "protocol/options.h"
+#include "protocol/pending_push.h"
+#include "protocol/push_judge.h"
+#include "protocol/push_report.h"
+#include "protocol/push_request.h"
+#include "protocol/recent_changes.h"
+#include "protocol/request.h"
+#include "protocol/result.h"
 #include "txn/object_staging.h"
 #include "txn/repository_path.h"
 #include "txn/store.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 
 class PushSession {
  public:
@@ -30,10 +33,9 @@ class PushSession {
     txn::Store* store = nullptr;
     const ReceivePackOptions* options = nullptr;
     RecentChanges* changes = nullptr;
-    txn::RepositoryPath path;
-    std::string actor;   // for the log
-    std::string origin;  // address of the client, for the log
-    absl::Time deadline;
+    const Request* client = nullptr;
+    // The repository that this connection advertised, if any.
+    std::optional<RepositoryId> advertised;
   };
 
   // All of the context and `request` must outlive the session.
@@ -42,10 +44,16 @@ class PushSession {
   // Step 1. kNotFound when the repository is absent and not created by pushes; other errors are
   // the store's. The report has the refusals so far.
   absl::Status Prepare();
-  // Steps 2 to 6. The pack is read from `pack` unless nothing is left to do.
-  PushReport Execute(const txn::ByteSource& pack, BandWriter& out);
+  // Steps 2 to 6. The pack is read from `pack` unless nothing is left to do. Fills in `*result`.
+  PushReport Execute(const txn::ByteSource& pack, BandWriter& out, Result* result);
+  // Makes Execute() report `why` for every ref.
+  void RefuseAll(const absl::Status& why) { settled_.RefuseAll(CleanLine(why.message())); }
 
  private:
+  class Pending;
+
+  PushReport RunSteps(const txn::ByteSource& pack, BandWriter& out, Result* result);
+  std::vector<PushedRef> PushedRefs(const PushReport& report) const;
   bool is_atomic() const { return request_.capabilities.atomic; }
   // Whether something is left to commit in `report`; with `atomic` one refusal refuses all.
   bool Narrow(PushReport* report) const;
@@ -70,7 +78,8 @@ class PushSession {
   absl::Status CheckFastForwards(PushReport* report);
   absl::StatusOr<bool> IsFastForward(size_t index);
 
-  absl::Status Body(txn::Transaction& txn);
+  absl::Status Body(txn::Transaction& txn, BandWriter& out);
+  absl::Status RunCallback(const PushCallback& callback, txn::Transaction& txn, BandWriter& out);
   absl::Status StageHead(txn::Transaction& txn, const RepositoryId& id);
   absl::StatusOr<RepositoryId> OpenOrCreate(txn::Transaction& txn) const;
   void NoteChanges(const RepositoryId& id, wal::Lsn lsn) const;
@@ -97,6 +106,6 @@ class PushSession {
   bool has_nothing_left_ = false;
 };
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol
 
-#endif  // REPOTXN_DAEMON_PUSH_SESSION_H_
+#endif  // REPOTXN_PROTOCOL_PUSH_SESSION_H_

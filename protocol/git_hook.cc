@@ -1,4 +1,4 @@
-#include "daemon/git_hook.h"
+#include "protocol/git_hook.h"
 
 #include <algorithm>
 #include <array>
@@ -14,7 +14,7 @@
 #include "storage/errno_status.h"
 #include "storage/status_macros.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 namespace {
 
 // A silent hook is looked at this often, to notice its end when something it started still holds
@@ -147,4 +147,4 @@ absl::StatusOr<bool> RunHook(const HookPlace& place, absl::string_view name,
   return exit->ok();
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

@@ -1,4 +1,4 @@
-#include "daemon/push_request.h"
+#include "protocol/push_request.h"
 
 #include <algorithm>
 #include <optional>
@@ -10,7 +10,7 @@
 #include "refs/ref_name.h"
 #include "storage/status_macros.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 namespace {
 
 constexpr absl::string_view kShallowPrefix = "shallow ";
@@ -68,6 +68,10 @@ absl::Status PushRequestParser::Take(const Pkt& pkt) {
 }
 
 absl::Status PushRequestParser::TakeFlush() {
+  if (state_ == State::kShallow && is_stateful_) {
+    state_ = State::kComplete;
+    return absl::OkStatus();
+  }
   switch (state_) {
     case State::kStart:  // the probe
       state_ = State::kComplete;
@@ -160,4 +164,4 @@ absl::Status PushRequestParser::TakeCapabilities(absl::string_view list) {
   return absl::OkStatus();
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

@@ -1,4 +1,4 @@
-#include "daemon/push_judge.h"
+#include "protocol/push_judge.h"
 
 #include <utility>
 
@@ -13,7 +13,7 @@
 #include "storage/check.h"
 #include "storage/status_macros.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 namespace {
 
 using refs::RefName;
@@ -217,4 +217,4 @@ std::string RefusalOf(const absl::Status& status, const std::string& name, std::
   return absl::StrCat(reason::kUpdateFailed, ": ", status.message());
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

@@ -1,4 +1,4 @@
-#include "daemon/git_config.h"
+#include "protocol/git_config.h"
 
 #include <cstddef>
 #include <cstdint>
@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 
 // One pass over the text, byte by byte: a value may go on behind a newline.
 class GitConfigReader {
@@ -171,4 +171,4 @@ bool GitConfig::Bool(absl::string_view key, bool fallback) const {
   return absl::SimpleAtoi(value, &number) ? number != 0 : fallback;
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

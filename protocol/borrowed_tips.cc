@@ -1,11 +1,11 @@
-#include "daemon/borrowed_tips.h"
+#include "protocol/borrowed_tips.h"
 
 #include "absl/strings/string_view.h"
-#include "daemon/push_judge.h"
-#include "daemon/push_policy.h"
+#include "protocol/push_judge.h"
+#include "protocol/push_policy.h"
 #include "storage/status_macros.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 namespace {
 
 // Every repository on the chain once, near ones first. Chains are short (txn::Transaction::LinkAlternate).
@@ -47,4 +47,4 @@ absl::StatusOr<std::vector<ObjectId>> BorrowedTips(txn::Transaction& transaction
   return tips;
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

@@ -1,4 +1,4 @@
-#include "daemon/pkt_line.h"
+#include "protocol/pkt_line.h"
 
 #include <algorithm>
 #include <utility>
@@ -6,7 +6,7 @@
 #include "absl/status/status.h"
 #include "storage/check.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 namespace {
 
 // Value of a hex digit, -1 for anything else.
@@ -101,4 +101,4 @@ std::string PktDecoder::TakeRest() {
   return rest;
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

@@ -1,7 +1,9 @@
-#include "daemon/push_session.h"
+#include "protocol/push_session.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
@@ -12,7 +14,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 namespace {
 
 using refs::RefName;
@@ -22,6 +24,55 @@ constexpr absl::string_view kBranches = "refs/heads/";
 constexpr absl::Duration kAncestryTimeout = absl::Minutes(2);
 
 }  // namespace
+
+// What a callback sees of one attempt.
+class PushSession::Pending final : public PendingPush {
+ public:
+  Pending(PushSession& session, txn::Transaction& txn, BandWriter& out)
+      : session_(session), txn_(txn), out_(out) {
+    for (PushedRef& ref : session.PushedRefs(session.attempt_)) {
+      indexes_.emplace(ref.name, indexes_.size());
+      if (ref.ok()) refs_.push_back(std::move(ref));
+    }
+  }
+
+  const Request& request() const override { return *session_.context_.client; }
+  const std::vector<PushedRef>& refs() const override { return refs_; }
+  const std::vector<std::string>& push_options() const override {
+    return session_.request_.options;
+  }
+  txn::Transaction& transaction() override { return txn_; }
+  const RepositoryId& repository() const override { return session_.repository_; }
+  void Print(absl::string_view text) override { out_.Progress(CleanText(text)); }
+
+  absl::StatusOr<bool> IsFastForward(const PushedRef& ref) override {
+    REPOTXN_ASSIGN_OR_RETURN(const size_t index, IndexOf(ref));
+    const PushCommand& command = session_.request_.commands[index];
+    if (command.is_delete()) return false;
+    if (command.is_create()) return true;
+    return session_.IsFastForward(index);
+  }
+
+  void Refuse(const PushedRef& ref, absl::string_view why) override {
+    const absl::StatusOr<size_t> index = IndexOf(ref);
+    // A policy that names the wrong ref must not let the intended one through.
+    if (!index.ok()) return session_.attempt_.RefuseAll(index.status().message());
+    session_.attempt_.refs[*index].refusal = CleanLine(why);
+  }
+
+ private:
+  absl::StatusOr<size_t> IndexOf(const PushedRef& ref) const {
+    const auto found = indexes_.find(ref.name);
+    if (found != indexes_.end()) return found->second;
+    return absl::InvalidArgumentError("unknown ref in a push callback: expected one of refs()");
+  }
+
+  PushSession& session_;
+  txn::Transaction& txn_;
+  BandWriter& out_;
+  std::vector<PushedRef> refs_;
+  absl::flat_hash_map<std::string, size_t> indexes_;  // Of the commands, by name.
+};
 
 PushSession::PushSession(Context context, const PushRequest& request)
     : context_(std::move(context)),
@@ -48,15 +99,20 @@ bool PushSession::Narrow(PushReport* report) const {
 absl::Status PushSession::Prepare() {
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
-  begin.deadline = context_.deadline;
+  begin.deadline = context_.client->deadline;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, context_.store->Begin(begin));
-  absl::StatusOr<RepositoryId> id = txn->OpenRepository(context_.path);
+  absl::StatusOr<RepositoryId> id = txn->OpenRepository(context_.client->path);
   if (id.ok()) existing_ = *id;
+  if (context_.advertised && context_.advertised != existing_ &&
+      (id.ok() || absl::IsNotFound(id.status()))) {
+    return absl::FailedPreconditionError("the repository was deleted or moved during the push");
+  }
   if (!id.ok()) {
     if (!absl::IsNotFound(id.status()) || !context_.options->create_on_push) return id.status();
     judge_.JudgeWithoutRepository(&settled_);
-    if (request_.capabilities.object_format != ObjectFormat::kSha1) {
-      settled_.RefuseAll("a repository made by a push uses sha1");
+    if (request_.capabilities.object_format != context_.options->create_format) {
+      settled_.RefuseAll(absl::StrCat("a repository made by a push uses ",
+                                      ObjectFormatName(context_.options->create_format)));
     }
     return absl::OkStatus();
   }
@@ -95,21 +151,39 @@ void PushSession::FailUnpack(const absl::Status& status, PushReport* report) con
 
 absl::Status PushSession::IndexPack(const txn::ByteSource& pack) {
   REPOTXN_ASSIGN_OR_RETURN(staging_,
-                           context_.store->StageObjects(transaction_id_, context_.path,
+                           context_.store->StageObjects(transaction_id_, context_.client->path,
                                                         request_.capabilities.object_format));
   txn::IndexPackOptions options;
   options.pack_bytes_max = context_.options->pack_bytes_max;
-  options.timeout = context_.deadline - absl::Now();
+  options.timeout = context_.client->deadline - absl::Now();
   options.fsck_objects = policy_.fsck_objects;
   return staging_->IndexPack(pack, options);
 }
 
-PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out) {
+std::vector<PushedRef> PushSession::PushedRefs(const PushReport& report) const {
+  REPOTXN_DCHECK(report.refs.size() == request_.commands.size());
+  std::vector<PushedRef> pushed;
+  pushed.reserve(report.refs.size());
+  for (size_t i = 0; i < report.refs.size(); ++i) {
+    const PushCommand& command = request_.commands[i];
+    pushed.push_back({command.name, command.old_value, command.new_value, report.refs[i].refusal});
+  }
+  return pushed;
+}
+
+PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Result* result) {
+  PushReport report = RunSteps(pack, out, result);
+  result->refs = PushedRefs(report);
+  return report;
+}
+
+PushReport PushSession::RunSteps(const txn::ByteSource& pack, BandWriter& out, Result* result) {
   if (!Narrow(&settled_)) return settled_;
   if (request_.has_pack()) {
     const absl::Status status = IndexPack(pack);
     if (!status.ok()) {
       FailUnpack(status, &settled_);
+      result->status.Update(status);
       return settled_;
     }
   }
@@ -127,35 +201,49 @@ PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out) {
     const absl::Status status = staging_->Seal();
     if (!status.ok()) {
       FailUnpack(status, &settled_);
+      result->status.Update(status);
       return settled_;
     }
   }
   txn::RunOptions run;
-  run.begin.deadline = context_.deadline;
+  run.begin.deadline = context_.client->deadline;
   run.begin.transaction_id = transaction_id_;
   run.retries_max = context_.options->retries_max;
-  const txn::CommitResult result =
-      context_.store->Run(run, [this](txn::Transaction& txn) { return Body(txn); });
-  ReportOutcome(result);
-  if (result.committed() && hooks_.has_post_receive()) RunPostReceive(out);
+  const txn::CommitResult commit =
+      context_.store->Run(run, [this, &out](txn::Transaction& txn) { return Body(txn, out); });
+  ReportOutcome(commit);
+  if (!has_nothing_left_) {
+    result->commit = commit;
+    result->status.Update(commit.status);
+  }
+  if (commit.committed() && hooks_.has_post_receive()) RunPostReceive(out);
   return attempt_;
 }
 
 absl::StatusOr<RepositoryId> PushSession::OpenOrCreate(txn::Transaction& txn) const {
-  absl::StatusOr<RepositoryId> id = txn.OpenRepository(context_.path);
+  absl::StatusOr<RepositoryId> id = txn.OpenRepository(context_.client->path);
   if (existing_ && (id.ok() ? *id != *existing_ : absl::IsNotFound(id.status()))) {
     return absl::FailedPreconditionError("the repository was deleted or moved during the push");
   }
   if (id.ok() || !absl::IsNotFound(id.status()) || !context_.options->create_on_push) return id;
   txn::CreateOptions create;
   create.format = request_.capabilities.object_format;
-  return txn.CreateRepository(context_.path, create);
+  return txn.CreateRepository(context_.client->path, create);
 }
 
-absl::Status PushSession::Body(txn::Transaction& txn) {
+absl::Status PushSession::RunCallback(const PushCallback& callback, txn::Transaction& txn,
+                                      BandWriter& out) {
+  if (!callback) return absl::OkStatus();
+  Pending pending(*this, txn, out);
+  absl::Status status = callback(pending);
+  if (!status.ok()) attempt_.RefuseAll(CleanLine(status.message()));
+  return status;
+}
+
+absl::Status PushSession::Body(txn::Transaction& txn, BandWriter& out) {
   attempt_ = settled_;
   has_nothing_left_ = false;
-  txn.SetActor(context_.actor, context_.origin);
+  txn.SetActor(context_.client->actor, context_.client->origin);
   if (request_.capabilities.push_options) txn.SetPushOptions(request_.options);
 
   REPOTXN_ASSIGN_OR_RETURN(repository_, OpenOrCreate(txn));
@@ -175,8 +263,21 @@ absl::Status PushSession::Body(txn::Transaction& txn) {
     if (staging_ != nullptr && staging_->has_pack()) {
       REPOTXN_RETURN_IF_ERROR(txn.AddPack(repository_, staging_));
     }
+    REPOTXN_RETURN_IF_ERROR(RunCallback(context_.options->policy, txn, out));
+  }
+  if (Narrow(&attempt_)) {
     if (may_be_empty_) REPOTXN_RETURN_IF_ERROR(StageHead(txn, repository_));
     REPOTXN_RETURN_IF_ERROR(judge_.Stage(txn, repository_, &attempt_));
+  }
+  if (context_.options->before_commit && Narrow(&attempt_)) {
+    const auto accepted = [this] {
+      return std::count_if(attempt_.refs.begin(), attempt_.refs.end(),
+                           [](const RefReport& ref) { return ref.ok(); });
+    };
+    const auto staged = accepted();
+    REPOTXN_RETURN_IF_ERROR(RunCallback(context_.options->before_commit, txn, out));
+    // A staged update cannot be taken back alone.
+    if (accepted() != staged) attempt_.RefuseAll(reason::kAtomicFailed);
   }
   if (!Narrow(&attempt_)) {
     has_nothing_left_ = true;
@@ -286,7 +387,7 @@ absl::Status PushSession::MakeHookDirectory(const RepositoryId& id, const txn::R
 
 void PushSession::RunHooksBefore(BandWriter& out) {
   REPOTXN_DCHECK(existing_.has_value());
-  const absl::Status status = MakeHookDirectory(*existing_, context_.path, &staging_);
+  const absl::Status status = MakeHookDirectory(*existing_, context_.client->path, &staging_);
   if (!status.ok()) return settled_.RefuseAll(status.message());
   const HookPlace place = PlaceAt(staging_->absolute_path(), /*is_quarantine=*/true);
   if (hooks_.has_pre_receive() &&
@@ -356,4 +457,4 @@ absl::StatusOr<bool> PushSession::IsFastForward(size_t index) {
   return *fast_forwards_[index];
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

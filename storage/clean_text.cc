@@ -1,6 +1,6 @@
-#include "admin/clean_text.h"
+#include "storage/clean_text.h"
 
-namespace repotxn::admin {
+namespace repotxn::storage {
 namespace {
 
 // Bytes of the UTF-8 sequence at `offset`, 0 when there is none.
@@ -51,4 +51,4 @@ std::string CleanText(absl::string_view text) {
   return Clean(text, /*keep_lines=*/true, text.size());
 }
 
-}  // namespace repotxn::admin
+}  // namespace repotxn::storage

@@ -1,9 +1,9 @@
-#include "daemon/push_report.h"
+#include "protocol/push_report.h"
 
 #include "absl/strings/str_cat.h"
-#include "daemon/pkt_line.h"
+#include "protocol/pkt_line.h"
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 namespace {
 
 std::string ReportLines(const PushReport& report) {
@@ -60,4 +60,4 @@ std::string EncodeFatal(absl::string_view text) {
   return out;
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

@@ -1,9 +1,9 @@
-#include "daemon/pinned_snapshots.h"
+#include "protocol/pinned_snapshots.h"
 
 #include <algorithm>
 #include <utility>
 
-namespace repotxn::daemon {
+namespace repotxn::protocol {
 
 void PinnedSnapshots::DropExpired(std::vector<Snapshot>* dropped) {
   const absl::Duration now = clock_->Monotonic();
@@ -67,4 +67,4 @@ size_t PinnedSnapshots::size() {
   return entries_.size();
 }
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::protocol

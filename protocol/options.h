@@ -1,0 +1,77 @@
+// The settings and callbacks of a protocol::Server.
+//
+// Callbacks are optional. They run on the thread that called the server, concurrently for
+// concurrent sessions, and must not throw. The client sees the message of an error they return.
+#ifndef REPOTXN_PROTOCOL_OPTIONS_H_
+#define REPOTXN_PROTOCOL_OPTIONS_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "storage/clock.h"
+#include "storage/object_id.h"
+
+namespace repotxn::protocol {
+
+class PendingPush;
+struct Request;
+
+// Runs inside the push's transaction, and again if that is retried; wrap side effects in
+// Transaction::RunOnce(). An error refuses the whole push.
+using PushCallback = std::function<absl::Status(PendingPush&)>;
+
+// Limits on what precedes the pack.
+struct PushRequestLimits {
+  size_t commands_max = 100'000;
+  size_t shallow_max = 100'000;
+  size_t bytes_max = 64 << 20;
+  size_t options_max = 1'000;
+  size_t option_bytes_max = 64 << 10;
+};
+
+struct ReceivePackOptions {
+  // Shows a missing repository as empty, and creates it in the transaction of its first push.
+  bool create_on_push = false;
+  PushRequestLimits request_limits = {};
+  int64_t pack_bytes_max = int64_t{4} << 30;
+  // For each run of one of the repository's hooks.
+  absl::Duration hook_timeout = absl::Minutes(5);
+  // How often a client gets an empty packet while it waits for hooks and the commit. Zero: never.
+  absl::Duration keep_alive_interval = absl::Seconds(5);
+  // Retries after a conflict with another transaction.
+  int retries_max = 7;
+  // The format of repositories that pushes create. The server has to name it before the client
+  // sends anything.
+  ObjectFormat create_format = ObjectFormat::kSha1;
+  // Decides which updates are allowed. Runs after the repository's pre-receive and update hooks,
+  // while the refs still have their old values.
+  PushCallback policy = nullptr;
+  // Runs last, with exactly the updates that will commit, for writes that must be atomic with them.
+  // Refusing a ref here refuses the whole push.
+  PushCallback before_commit = nullptr;
+};
+
+struct UploadPackOptions {
+  // How long a snapshot that a stateless client was shown is kept for its next request, and how
+  // many are kept.
+  absl::Duration pin_duration = absl::Seconds(60);
+  size_t pins_max = 256;
+  // The most that a client may send in one request or one stateful negotiation.
+  size_t request_bytes_max = 64 << 20;
+};
+
+struct ServerOptions {
+  // Runs first in every call, before the repository is looked up. Unset, everything is allowed.
+  std::function<absl::Status(const Request&)> authorize = nullptr;
+  ReceivePackOptions push = {};
+  UploadPackOptions fetch = {};
+  // Measures pin_duration; null is the system's clock. Must outlive the server.
+  storage::Clock* clock = nullptr;
+};
+
+}  // namespace repotxn::protocol
+
+#endif  // REPOTXN_PROTOCOL_OPTIONS_H_

@@ -1,0 +1,46 @@
+// A push inside its transaction, as the callbacks in ReceivePackOptions see it.
+#ifndef REPOTXN_PROTOCOL_PENDING_PUSH_H_
+#define REPOTXN_PROTOCOL_PENDING_PUSH_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "protocol/request.h"
+#include "protocol/result.h"
+#include "txn/transaction.h"
+
+namespace repotxn::protocol {
+
+// Valid only during the callback. Not thread-safe.
+class PendingPush {
+ public:
+  virtual ~PendingPush() = default;
+
+  virtual const Request& request() const = 0;
+  // The updates that were still accepted when the callback began; never empty. Their names are
+  // valid and their old values are current.
+  virtual const std::vector<PushedRef>& refs() const = 0;
+  // The values of `git push --push-option`.
+  virtual const std::vector<std::string>& push_options() const = 0;
+
+  // Sees the pushed objects. Its reads are validated and its writes commit with the push. Do not
+  // commit or abort it.
+  virtual txn::Transaction& transaction() = 0;
+  virtual const RepositoryId& repository() const = 0;
+
+  // Whether the new value of `ref`, one of refs(), descends from the old one. True for a creation
+  // and false for a deletion. kFailedPrecondition if a value does not lead to a commit.
+  virtual absl::StatusOr<bool> IsFastForward(const PushedRef& ref) = 0;
+
+  // Refuses one of refs(). The others go on unless the push is atomic.
+  virtual void Refuse(const PushedRef& ref, absl::string_view why) = 0;
+
+  // Shows `text` to the user as "remote:" lines. End it with a newline.
+  virtual void Print(absl::string_view text) = 0;
+};
+
+}  // namespace repotxn::protocol
+
+#endif  // REPOTXN_PROTOCOL_PENDING_PUSH_H_

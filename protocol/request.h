@@ -1,0 +1,56 @@
+// What a Git client asks for, and parsers for the ways in which transports say it.
+//
+// The parsers are thread-safe. They return kInvalidArgument for bad syntax, an invalid repository
+// path or an unknown service.
+#ifndef REPOTXN_PROTOCOL_REQUEST_H_
+#define REPOTXN_PROTOCOL_REQUEST_H_
+
+#include <cstdint>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "absl/time/time.h"
+#include "protocol/stream.h"
+#include "txn/repository_path.h"
+
+namespace repotxn::protocol {
+
+enum class Service : uint8_t {
+  kUploadPack,   // Fetch, clone and ls-remote.
+  kReceivePack,  // Push.
+};
+
+enum class Version : uint8_t { kV0 = 0, kV1 = 1, kV2 = 2 };
+
+struct Request {
+  Service service = Service::kUploadPack;
+  txn::RepositoryPath path = {};
+  Version version = Version::kV0;
+  // The authenticated user and the client's address. A push records both in its log entry.
+  std::string actor = {};
+  std::string origin = {};
+  // The host and optional port of a git:// URL, as the client sent them.
+  std::string host = {};
+  // Bounds the session. It does not interrupt a blocked Stream call, a hook or a callback.
+  absl::Time deadline = absl::InfiniteFuture();
+};
+
+// Parses "git-upload-pack" or "git-receive-pack".
+absl::StatusOr<Service> ParseService(absl::string_view name);
+
+// Returns the highest known version in a Git-Protocol header or GIT_PROTOCOL variable, else kV0.
+Version ParseVersion(absl::string_view git_protocol);
+
+// Parses the command of an SSH session, such as "git-upload-pack '/team/app.git'". No shell is
+// involved. `git_protocol` is the session's GIT_PROTOCOL variable.
+absl::StatusOr<Request> ParseSshCommand(absl::string_view command,
+                                        absl::string_view git_protocol = "");
+
+// Reads the first packet of a git:// connection, and nothing beyond it. Also returns the stream's
+// errors. Pass an error to SendError() to tell the client.
+absl::StatusOr<Request> ReadGitRequest(Stream& stream);
+
+}  // namespace repotxn::protocol
+
+#endif  // REPOTXN_PROTOCOL_REQUEST_H_

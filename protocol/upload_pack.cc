@@ -1,0 +1,256 @@
+#include "protocol/upload_pack.h"
+
+#include <memory>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "objects/git_child.h"
+#include "protocol/fetch_relay.h"
+#include "protocol/pkt_line.h"
+#include "protocol/pkt_reader.h"
+#include "storage/child_process.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::protocol {
+namespace {
+
+constexpr size_t kPackPieceBytes = 64 << 10;
+
+enum class ChildMode : uint8_t { kAdvertise, kOneRequest, kSession };
+
+absl::StatusOr<std::string> ReadAll(Stream& stream, size_t bytes_max) {
+  std::string all;
+  std::vector<char> buffer(kPackPieceBytes);
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const size_t size, stream.Read(absl::MakeSpan(buffer)));
+    if (size == 0) return all;
+    if (all.size() + size > bytes_max) return FetchRequestTooLarge(bytes_max);
+    all.append(buffer.data(), size);
+  }
+}
+
+absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
+    const txn::SnapshotDirectory& snapshot, ChildMode mode, Version version, int lock_descriptor) {
+  objects::GitCommand git;
+  git.repository = snapshot.absolute_path();
+  git.arguments = {"upload-pack", "--strict"};
+  if (mode != ChildMode::kSession) git.arguments.push_back("--stateless-rpc");
+  if (mode == ChildMode::kAdvertise) git.arguments.push_back("--http-backend-info-refs");
+  git.arguments.push_back(snapshot.absolute_path());
+  if (version != Version::kV0) {
+    git.environment.emplace_back("GIT_PROTOCOL", absl::StrCat("version=", static_cast<int>(version)));
+  }
+  git.settings = snapshot.GitSettings();
+  git.settings.push_back("uploadpack.allowFilter=true");
+  git.lock_fd = lock_descriptor;
+  storage::ChildOptions options;
+  REPOTXN_ASSIGN_OR_RETURN(options.argv, objects::ClosedArguments(git));
+  REPOTXN_ASSIGN_OR_RETURN(options.environment, objects::ClosedEnvironment(git));
+  options.working_directory = snapshot.absolute_path();
+  options.stdin_stream = storage::ChildStream::NewPipe();
+  options.stdout_stream = storage::ChildStream::NewPipe();
+  if (lock_descriptor >= 0) options.inherited_descriptors = {lock_descriptor};
+  return storage::ChildProcess::Start(options);
+}
+
+// One version-2 command with its final flush packet. Empty when the client ends the session.
+absl::StatusOr<std::string> ReadCommand(PktReader& reader, size_t bytes_max) {
+  std::string command;
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<Pkt> pkt, reader.Next());
+    if (command.empty() && (!pkt || pkt->kind == PktKind::kFlush)) return command;
+    if (!pkt || pkt->kind == PktKind::kResponseEnd) {
+      return absl::InvalidArgumentError("incomplete fetch request: expected a flush packet");
+    }
+    if (pkt->kind == PktKind::kData) AppendPkt(pkt->payload, &command);
+    if (pkt->kind == PktKind::kDelimiter) AppendDelimiter(&command);
+    if (pkt->kind == PktKind::kFlush) AppendFlush(&command);
+    if (command.size() > bytes_max) return FetchRequestTooLarge(bytes_max);
+    if (pkt->kind == PktKind::kFlush) return command;
+  }
+}
+
+// Why a child ended without output. A request may be cut off or make no sense.
+absl::Status SilentChildError(bool is_advertisement) {
+  return is_advertisement ? absl::InternalError("the repository cannot be read")
+                          : absl::InvalidArgumentError("the fetch request was not understood");
+}
+
+// Whether output begins with the refusal of a want.
+bool IsWantRefusal(absl::string_view output) {
+  return output.size() > kPktHeaderBytes &&
+         absl::StartsWith(output.substr(kPktHeaderBytes), "ERR upload-pack: not our ref");
+}
+
+}  // namespace
+
+absl::StatusOr<PinnedSnapshots::Snapshot> UploadPack::NewestSnapshot(
+    const txn::RepositoryPath& path) {
+  auto snapshot = store_->ReadSnapshot(path);
+  if (!snapshot.ok()) store_->SuspectDamage(path);
+  return snapshot;
+}
+
+void UploadPack::Pin(const std::string& key, PinnedSnapshots::Snapshot snapshot) {
+  std::call_once(expiry_started_, [this] { pins_.StartExpiry(absl::Seconds(1)); });
+  pins_.Pin(key, std::move(snapshot));
+}
+
+absl::StatusOr<std::string> UploadPack::PinKey(const txn::RepositoryPath& path) {
+  txn::BeginOptions begin;
+  begin.access = txn::Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, store_->Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, txn->OpenRepository(path));
+  return id.ToHex();
+}
+
+UploadPack::ChildRun UploadPack::RunChild(const Request& request,
+                                          const txn::SnapshotDirectory& snapshot,
+                                          bool is_advertisement, const std::string& input,
+                                          absl::string_view prefix, bool holds_refusal,
+                                          Stream& out) {
+  const ChildMode mode = is_advertisement ? ChildMode::kAdvertise : ChildMode::kOneRequest;
+  auto started = StartChild(snapshot, mode, request.version, store_->lock_descriptor());
+  if (!started.ok()) {
+    storage::LogWarning(absl::StrCat("upload-pack did not start: ", started.status().message()));
+    return {ChildEnd::kFailed, SilentChildError(is_advertisement)};
+  }
+  const std::unique_ptr<storage::ChildProcess> child = *std::move(started);
+  // The child may answer before it has read everything, so both directions run at once.
+  std::thread feeder([&child, &input] {
+    if (!input.empty()) {
+      IgnoreBecause(storage::WriteDescriptor(child->stdin_descriptor(), input),
+                    "a child that ended early says why on its output");
+    }
+    child->CloseStdin();
+  });
+
+  ChildEnd end = ChildEnd::kFailed;
+  absl::Status status;
+  while (true) {
+    absl::StatusOr<std::string> piece = ReadPiece(*child, request.deadline);
+    status = piece.status();
+    if (piece.ok() && piece->empty()) {
+      status = CheckExit(*child);
+      if (!status.ok()) store_->SuspectDamage(request.path);
+    }
+    if (!piece.ok() || piece->empty()) break;
+    if (end == ChildEnd::kFailed) {
+      if (holds_refusal && IsWantRefusal(*piece)) {
+        end = ChildEnd::kNotOurRef;
+        break;
+      }
+      end = ChildEnd::kAnswered;
+      out.BeginResponse();
+      piece->insert(0, prefix.data(), prefix.size());
+    }
+    status = out.Write(*piece);
+    if (!status.ok()) {
+      store_->SuspectDamage(request.path);  // A client hangs up at the first corrupt object.
+      break;
+    }
+  }
+  // Also when the client went away or took too long: what still runs is of no use to anyone.
+  child->KillGroup();
+  feeder.join();
+  if (end == ChildEnd::kFailed) status = SilentChildError(is_advertisement);
+  if (end == ChildEnd::kAnswered && absl::StrContains(input, "want ")) {
+    store_->NoteFetched(request.path);
+  }
+  return {end, status};
+}
+
+absl::Status UploadPack::Negotiate(const Request& request, const txn::SnapshotDirectory& snapshot,
+                                   Stream& stream) {
+  const auto child =
+      StartChild(snapshot, ChildMode::kSession, request.version, store_->lock_descriptor());
+  if (!child.ok()) return SendError(child.status(), stream);
+  FetchRelay relay(child->get(), &stream, request.deadline, options_.request_bytes_max);
+  absl::Status status = relay.Run();
+  if (relay.has_child_finished()) {
+    status.ok() ? store_->NoteFetched(request.path) : store_->SuspectDamage(request.path);
+  }
+  return status;
+}
+
+absl::Status UploadPack::ServeCommands(const Request& request,
+                                       const txn::SnapshotDirectory& snapshot, Stream& stream) {
+  // Version 2 keeps no state between commands, so each gets a child of its own. The first round
+  // has no command and advertises the capabilities.
+  PktReader reader(&stream);
+  absl::StatusOr<std::string> command = std::string();
+  do {
+    const ChildRun run = RunChild(request, snapshot, /*is_advertisement=*/command->empty(),
+                                  *command, "", /*holds_refusal=*/false, stream);
+    if (run.end == ChildEnd::kFailed) return SendError(run.status, stream);
+    REPOTXN_RETURN_IF_ERROR(run.status);
+    command = ReadCommand(reader, options_.request_bytes_max);
+    if (!command.ok()) return SendError(command.status(), stream);
+  } while (!command->empty());
+  return absl::OkStatus();
+}
+
+Result UploadPack::Serve(const Request& request, Stream& stream) {
+  const auto snapshot = NewestSnapshot(request.path);
+  if (!snapshot.ok()) return {SendError(snapshot.status(), stream)};
+  return {.status = request.version == Version::kV2 ? ServeCommands(request, **snapshot, stream)
+                                                    : Negotiate(request, **snapshot, stream),
+          .snapshot_lsn = (*snapshot)->lsn()};
+}
+
+Result UploadPack::Advertise(const Request& request, Stream& stream) {
+  const absl::StatusOr<std::string> key = PinKey(request.path);
+  if (!key.ok()) return {key.status()};
+  const auto snapshot = NewestSnapshot(request.path);
+  if (!snapshot.ok()) return {snapshot.status()};
+  std::string prefix;
+  if (request.version != Version::kV2) {
+    // Version 2 shows only capabilities here.
+    Pin(*key, *snapshot);
+    AppendPkt("# service=git-upload-pack\n", &prefix);
+    AppendFlush(&prefix);
+  }
+  const ChildRun run = RunChild(request, **snapshot, /*is_advertisement=*/true, "", prefix,
+                                /*holds_refusal=*/false, stream);
+  return {.status = run.status, .snapshot_lsn = (*snapshot)->lsn()};
+}
+
+Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
+  const absl::StatusOr<std::string> input = ReadAll(stream, options_.request_bytes_max);
+  if (!input.ok()) return {input.status()};
+  const absl::StatusOr<std::string> key = PinKey(request.path);
+  if (!key.ok()) return {key.status()};
+  // Git probes with a lone flush packet before it sends a request larger than http.postBuffer.
+  if (*input == "0000") return {};
+  const auto newest = NewestSnapshot(request.path);
+  if (!newest.ok()) return {newest.status()};
+
+  const bool is_v2 = request.version == Version::kV2;
+  if (is_v2 && absl::StrContains(input->substr(0, 64), "command=ls-refs")) {
+    Pin(*key, *newest);
+  }
+  // Version 2 takes any object that exists. Before it a want must be a tip: if it is none any more
+  // it was one in what the client was shown.
+  // Held to the end in any case: a transfer may take longer than a pin, and what it sends must not go meanwhile.
+  const std::vector<PinnedSnapshots::Snapshot> shown = pins_.Of(*key);
+  std::vector<PinnedSnapshots::Snapshot> places = {*newest};
+  if (!is_v2) {
+    for (const PinnedSnapshots::Snapshot& pinned : shown) {
+      if (pinned != *newest) places.push_back(pinned);
+    }
+  }
+  for (size_t i = 0;; ++i) {
+    const bool is_last = i + 1 == places.size();
+    const ChildRun run = RunChild(request, *places[i], /*is_advertisement=*/false, *input, "",
+                                  /*holds_refusal=*/!is_last, stream);
+    if (run.end != ChildEnd::kNotOurRef) {
+      return {.status = run.status, .snapshot_lsn = places[i]->lsn()};
+    }
+  }
+}
+
+}  // namespace repotxn::protocol

@@ -1,0 +1,36 @@
+#include "storage/timed_write.h"
+
+#include <poll.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <climits>
+
+#include "storage/clock.h"
+#include "storage/descriptor.h"
+#include "storage/errno_status.h"
+
+namespace repotxn::storage {
+
+absl::StatusOr<size_t> WriteSomeWithin(int fd, absl::string_view data, absl::Duration timeout) {
+  const absl::Duration end = Clock::System()->Monotonic() + timeout;
+  while (true) {
+    const ssize_t sent = send(fd, data.data(), data.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+    if (sent >= 0) return static_cast<size_t>(sent);
+    const bool is_socket = errno != ENOTSOCK;
+    if (is_socket && errno != EAGAIN && errno != EINTR) return ErrnoStatus(errno, "send");
+
+    const absl::Duration left =
+        absl::Ceil(end - Clock::System()->Monotonic(), absl::Milliseconds(1));
+    const int64_t wait_ms = std::clamp<int64_t>(absl::ToInt64Milliseconds(left), 0, INT_MAX);
+    pollfd item = {fd, POLLOUT, 0};
+    const int ready = poll(&item, 1, static_cast<int>(wait_ms));
+    if (ready < 0 && errno != EINTR) return ErrnoStatus(errno, "poll");
+    // A writable pipe has room for PIPE_BUF bytes; a longer write could block.
+    if (ready > 0 && !is_socket) return WriteSomeDescriptor(fd, data.substr(0, PIPE_BUF));
+    if (ready == 0 && wait_ms < INT_MAX) return 0;
+  }
+}
+
+}  // namespace repotxn::storage
