@@ -17,8 +17,6 @@ foreach(source ${sources})
   add_dependencies(repotxn_examples example_${name})
   if(name STREQUAL "three_nodes")
     target_link_libraries(example_${name} PRIVATE repotxn::cluster)
-  elseif(name STREQUAL "git_server")
-    target_link_libraries(example_${name} PRIVATE httplib::httplib)
   endif()
 
   if(repotxn_tests)
