@@ -82,6 +82,7 @@ int main(int argc, char** argv) {
     return Fail("cannot listen: " + std::generic_category().message(errno));
   }
   struct sigaction stop = {};
+  stop.sa_flags = SA_RESTART;
   stop.sa_handler = [](int) { shutdown(listener, SHUT_RDWR); };
   for (const int number : {SIGINT, SIGTERM}) sigaction(number, &stop, nullptr);
 
