@@ -157,7 +157,9 @@ UploadPack::ChildRun UploadPack::RunChild(const Request& request,
   // Also when the client went away or took too long: what still runs is of no use to anyone.
   child->KillGroup();
   feeder.join();
-  if (end == ChildEnd::kFailed) status = SilentChildError(is_advertisement);
+  if (end == ChildEnd::kFailed && !absl::IsDeadlineExceeded(status)) {
+    status = SilentChildError(is_advertisement);
+  }
   if (end == ChildEnd::kAnswered && absl::StrContains(input, "want ")) {
     store_->NoteFetched(request.path);
   }
