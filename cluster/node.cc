@@ -585,6 +585,8 @@ Node::~Node() {
 
 absl::StatusOr<std::unique_ptr<Node>> Node::Open(const std::string& root, const txn::StoreOptions& store_options,
                                                  const NodeOptions& options, std::function<void()> restart) {
+  REPOTXN_RETURN_IF_ERROR(CheckNodeOptions(options));
+  if (!restart) return absl::InvalidArgumentError("invalid restart callback: expected a function");
   auto impl = std::make_unique<Impl>(options, std::move(restart));
   REPOTXN_RETURN_IF_ERROR(impl->Open(root, store_options));
   return std::unique_ptr<Node>(new Node(std::move(impl)));

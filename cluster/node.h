@@ -50,9 +50,10 @@ class Node {
  public:
   // Opens the store at `root`, made when it is absent, and starts the node's work. A node that has a store need not reach the
   // others yet. `restart` is called, once and from a thread of the node, when it can go on only if it is stopped and opened again:
-  // it needs a copy then.
+  // it needs a copy then. It must not be empty, and must not call Stop() itself, which joins that thread.
   //
-  // Errors: those of txn::Store::Open() and txn::CopyStore(), of the certificates and of the address for the other nodes.
+  // Errors: those of CheckNodeOptions(), txn::Store::Open() and txn::CopyStore(), of the certificates and of the address
+  // for the other nodes.
   static absl::StatusOr<std::unique_ptr<Node>> Open(const std::string& root, const txn::StoreOptions& store_options,
                                                     const NodeOptions& options, std::function<void()> restart);
   // As Stop().
@@ -85,6 +86,7 @@ class Node {
   // other than this node when that is none. kUnavailable: there is none.
   absl::StatusOr<wal::NodeName> AwaitSuccessor(const wal::NodeName& wanted);
   // Planned: `to` owns the log when this returns OK. The caller holds back new commits meanwhile, or they are refused.
+  // WriteRouter::HandOver() does both.
   // kFailedPrecondition: this node does not own it. kUnavailable: `to` did not take it; some node will, within a lease.
   absl::Status Transfer(const wal::NodeName& to);
 

@@ -86,6 +86,23 @@ std::vector<wal::NodeName> NodeOptions::names() const {
   return all;
 }
 
+absl::Status CheckNodeOptions(const NodeOptions& options) {
+  if (!options.nodes.contains(options.self)) return Wrong("self must be one of nodes");
+  if (options.nodes.size() > wal::kReplicasMax) return Wrong(absl::StrCat("expected at most ", wal::kReplicasMax, " nodes"));
+  for (const auto& [name, addresses] : options.nodes) {
+    if (name.IsNone() || name != name.plain()) return Wrong("a node name must have 1 to 23 characters of [a-z0-9-]");
+    if (addresses.peer.empty()) return Wrong(absl::StrCat("node ", name.text(), " needs a peer address (HOST:PORT)"));
+  }
+  if (options.endpoints.empty()) return Wrong("expected at least one etcd endpoint (HOST:PORT)");
+  for (const CertificateFiles* files : {&options.certificates, &options.etcd_certificates}) {
+    if (files->ca.empty() != files->certificate.empty() || files->ca.empty() != files->key.empty()) {
+      return Wrong("expected all of ca, certificate and key, or none");
+    }
+  }
+  if (options.lease < absl::Seconds(1) || options.lease > absl::Minutes(5)) return Wrong("lease must be between 1s and 5m");
+  return absl::OkStatus();
+}
+
 absl::StatusOr<NodeOptions> ParseNodeOptions(absl::string_view text) {
   // Parsing an unordered Json does not recurse, but copying parts of it below does.
   int deepest = 0;
@@ -115,7 +132,7 @@ absl::StatusOr<NodeOptions> ParseNodeOptions(absl::string_view text) {
   REPOTXN_ASSIGN_OR_RETURN(options.certificates, CertificatesOf(certificates, "certificates"));
   REPOTXN_ASSIGN_OR_RETURN(const std::string lease, TextOf(json, "lease"));
   if (!lease.empty() && !absl::ParseDuration(lease, &options.lease)) return Wrong("lease is a time such as 3s");
-  if (options.lease < absl::Seconds(1) || options.lease > absl::Minutes(5)) return Wrong("lease is from 1s to 5m");
+  REPOTXN_RETURN_IF_ERROR(CheckNodeOptions(options));
   return options;
 }
 

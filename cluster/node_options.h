@@ -55,6 +55,9 @@ struct NodeOptions {
 // kInvalidArgument with a sentence for people.
 absl::StatusOr<NodeOptions> ParseNodeOptions(absl::string_view text);
 
+// Checks options that were set in code. Unlike the file, they may have any text as a URL. kInvalidArgument.
+absl::Status CheckNodeOptions(const NodeOptions& options);
+
 }  // namespace repotxn::cluster
 
 #endif  // REPOTXN_CLUSTER_NODE_OPTIONS_H_

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "admin/bounded_json.h"
@@ -19,9 +18,6 @@ namespace {
 
 using admin::Json;
 
-// Writes under way may take so long before a hand-over gives up.
-constexpr absl::Duration kDrainPatience = absl::Seconds(10);
-constexpr absl::Duration kReconnectPause = absl::Milliseconds(100);
 constexpr absl::Duration kWatchPeriod = absl::Milliseconds(250);
 
 Json MemberJson(const cluster::MemberStatus& member, uint64_t head) {
@@ -71,7 +67,7 @@ void ReplyJsonText(const Json& json, ResponseWriter& out) {
 }  // namespace
 
 ClusterApi::ClusterApi(cluster::Node* node, absl::Duration idle_timeout)
-    : node_(node), idle_timeout_(idle_timeout), recovery_(node), watcher_([this] { WatchOwner(); }) {}
+    : node_(node), idle_timeout_(idle_timeout), recovery_(node), router_(node), watcher_([this] { WatchOwner(); }) {}
 
 ClusterApi::~ClusterApi() {
   is_stopping_.store(true);
@@ -145,82 +141,48 @@ void ClusterApi::Transfer(const HttpRequest& request, const BodyReader& body, Re
     }
     return;
   }
-  const auto successor = node_->AwaitSuccessor(*to);
-  if (!successor.ok()) return ReplyJsonError(successor.status(), out);
-  const auto held_back = WithoutWrites([&] { return node_->Transfer(*successor); });
-  if (!held_back.ok()) return ReplyJsonError(held_back.status(), out);
-  ReplyJsonText({{"owner", to->plain().text()}, {"writes_held_back_ms", absl::ToDoubleMilliseconds(*held_back)}}, out);
-}
-
-absl::StatusOr<absl::Duration> ClusterApi::WithoutWrites(absl::FunctionRef<absl::Status()> hand_over) {
-  if (!gate_.Close(kDrainPatience)) {
-    return absl::UnavailableError("a write, such as a large upload, is still under way, or another hand-over is: ask again later");
-  }
-  absl::Status moved = hand_over();
-  const absl::Duration held_back = gate_.Open();
-  REPOTXN_RETURN_IF_ERROR(std::move(moved));
-  return held_back;
+  const auto handover = router_.HandOver(*to);
+  if (!handover.ok()) return ReplyJsonError(handover.status(), out);
+  ReplyJsonText({{"owner", to->plain().text()}, {"writes_held_back_ms", absl::ToDoubleMilliseconds(handover->pause)}}, out);
 }
 
 void ClusterApi::GiveLogAway(absl::Duration patience) {
-  if (!node_->is_owner()) return;
-  const auto successor = node_->AwaitSuccessor(wal::NodeName());
-  if (!successor.ok()) return storage::LogWarning(absl::StrCat("the log is not handed over yet: ", successor.status().message()));
-  const bool is_closed = gate_.Close(patience);
-  const absl::Status moved = node_->Transfer(*successor);
-  if (is_closed) gate_.Open();
-  if (!moved.ok()) storage::LogWarning(moved.message());
+  const absl::Status moved = router_.HandOverToStop(patience);
+  if (!moved.ok()) storage::LogWarning(absl::StrCat("handover before shutdown failed: ", moved.message()));
 }
 
-std::string ClusterApi::UrlOf(const wal::NodeName& node) {
-  auto known = node_->members()->AddressesOf(node);
-  if (!known && node_->members()->Learn().ok()) known = node_->members()->AddressesOf(node);
-  return known ? known->url : "";
+cluster::ForwardResult ClusterApi::Forward(const cluster::OwnerAddress& owner, const HttpRequest& request,
+                                           const BodyReader& body, ResponseWriter& out) {
+  if (owner.url.empty() || IsForwardedInCircles(request)) return cluster::ForwardResult::kGiveUp;
+  ForwardedCall call(owner.url, node_->members()->self().text(), idle_timeout_);
+  {
+    const storage::MutexLock lock(&mutex_);
+    calls_.emplace(&call, Target{.node = owner.node});
+  }
+  const bool is_answered = call.Run(request, body, out);
+  {
+    const storage::MutexLock lock(&mutex_);
+    calls_.erase(&call);
+  }
+  if (!is_answered) return cluster::ForwardResult::kUnreachable;
+  forwarded_.fetch_add(1, std::memory_order_relaxed);
+  return cluster::ForwardResult::kSent;
 }
 
 bool ClusterApi::ForwardToOwner(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
                                 const std::function<void()>& serve) {
-  const wal::NodeName& self = node_->members()->self();
-  storage::Clock* const clock = storage::Clock::System();
-  const absl::Duration until = clock->Monotonic() + node_->options().lease + absl::Seconds(2);
-  while (true) {
-    const absl::Duration left = until - clock->Monotonic();
-    const wal::NodeName owner = node_->AwaitOwner(left);
-    if (owner == self) {
-      serve();
-      return true;
-    }
-    if (owner.IsNone() || IsForwardedInCircles(request)) return false;
-    const std::string url = UrlOf(owner);
-    if (url.empty()) return false;
-    ForwardedCall call(url, self.text(), idle_timeout_);
-    {
-      const storage::MutexLock lock(&mutex_);
-      calls_.emplace(&call, Target{.node = owner});
-    }
-    const bool is_answered = call.Run(request, body, out);
-    {
-      const storage::MutexLock lock(&mutex_);
-      calls_.erase(&call);
-    }
-    if (is_answered) {
-      forwarded_.fetch_add(1, std::memory_order_relaxed);
-      return true;
-    }
-    if (left <= absl::ZeroDuration()) return false;
-    // Another one, or the same that comes back.
-    node_->AwaitOtherOwner(owner, std::min(left, kReconnectPause));
-  }
+  const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out); };
+  return router_.RunOnOwner(serve, forward).ok();
 }
 
 void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
                        const std::function<void()>& serve) {
-  if (!node_->is_member()) {
+  const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out); };
+  const absl::Status routed = router_.Write(serve, forward);
+  if (routed.ok()) return;
+  if (absl::IsFailedPrecondition(routed)) {
     return out.Reply(503, "text/plain", "this node is no member of the store, use another one\n", {{"Retry-After", "5"}});
   }
-  gate_.Enter();
-  const auto leave = absl::MakeCleanup([this] { gate_.Leave(); });
-  if (ForwardToOwner(request, body, out, serve)) return;
   out.Reply(503, "text/plain", "no node owns the store now, try again\n", {{"Retry-After", "1"}});
 }
 

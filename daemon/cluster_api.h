@@ -25,16 +25,15 @@
 #include <string>
 #include <thread>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "cluster/node.h"
+#include "cluster/write_router.h"
 #include "daemon/cluster_recovery.h"
 #include "daemon/forwarder.h"
 #include "daemon/http_message.h"
-#include "daemon/write_gate.h"
 
 namespace repotxn::daemon {
 
@@ -67,10 +66,8 @@ class ClusterApi {
   void WatchOwner() ABSL_LOCKS_EXCLUDED(mutex_);
   void ShowStatus(bool asks_others, ResponseWriter& out);
   void Transfer(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
-  // Runs what hands the log over while no write is under way. Returns for how long none could begin. kUnavailable: one has lasted too long.
-  absl::StatusOr<absl::Duration> WithoutWrites(absl::FunctionRef<absl::Status()> hand_over);
-  // Empty: not known.
-  std::string UrlOf(const wal::NodeName& node);
+  cluster::ForwardResult Forward(const cluster::OwnerAddress& owner, const HttpRequest& request, const BodyReader& body,
+                                 ResponseWriter& out) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Of members (daemon/cluster_members.cc).
   static bool IsMemberVerb(absl::string_view verb);
@@ -79,7 +76,7 @@ class ClusterApi {
   cluster::Node* const node_;
   const absl::Duration idle_timeout_;
   ClusterRecovery recovery_;
-  WriteGate gate_;
+  cluster::WriteRouter router_;
   std::atomic<int64_t> forwarded_{0};
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};

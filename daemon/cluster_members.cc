@@ -75,16 +75,8 @@ void ClusterApi::ChangeMembers(absl::string_view verb, const HttpRequest& reques
     const bool leaves = verb != "add" && verb != "undrain" && wanted->node.plain() == node_->members()->self().plain();
     if (leaves) {
       // Who is to go hands the log over first, unless it is in vain; the next owner does the rest.
-      auto record = node_->store()->replica()->log()->record();
-      if (record) record->owner = {};
-      const wal::NodeName& self = node_->members()->self();
-      const absl::Status allowed = !record           ? absl::UnavailableError("ownership has just changed")
-                                   : verb == "drain" ? wal::DrainedRecord(*record, self, true).status()
-                                                     : wal::ChangedRecord(*record, {{}, self}).status();
-      if (!allowed.ok() && !absl::IsAlreadyExists(allowed)) return ReplyJsonError(allowed, out);
-      const auto successor = node_->AwaitSuccessor(wal::NodeName());
-      if (!successor.ok()) return ReplyJsonError(successor.status(), out);
-      const absl::Status moved = WithoutWrites([&] { return node_->Transfer(*successor); }).status();
+      const absl::Status moved =
+          router_.HandOverToDepart(verb == "drain" ? cluster::Departure::kDrain : cluster::Departure::kRemove);
       if (!moved.ok()) return ReplyJsonError(moved, out);
       if (!ForwardToOwner(request, TextBody(*text), out, nobody)) nobody();
       return;

@@ -1,11 +1,11 @@
-#include "daemon/write_gate.h"
+#include "cluster/write_gate.h"
 
 #include <atomic>
 #include <thread>
 
 #include "gtest/gtest.h"
 
-namespace repotxn::daemon {
+namespace repotxn::cluster {
 namespace {
 
 constexpr absl::Duration kPatienceOfHours = absl::Hours(1);
@@ -55,4 +55,4 @@ TEST(WriteGateTest, OnlyOneAtATimeClosesIt) {
 }
 
 }  // namespace
-}  // namespace repotxn::daemon
+}  // namespace repotxn::cluster

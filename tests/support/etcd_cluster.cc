@@ -36,6 +36,15 @@ bool IsFree(int port) {
 }
 
 // A member keeps its ports when it starts again, so they are below those that the kernel gives to connections.
+// The older version answers in one piece.
+std::string Get(int port, const std::string& path) {
+  return RawExchange(port, absl::StrCat("GET ", path, " HTTP/1.0\r\n\r\n"));
+}
+
+std::string Url(int port) { return absl::StrCat("http://127.0.0.1:", port); }
+
+}  // namespace
+
 int FreePort() {
   constexpr int kFirst = 20'000;
   constexpr int kCount = 12'000;
@@ -45,15 +54,6 @@ int FreePort() {
     if (IsFree(port)) return port;
   }
 }
-
-// The older version answers in one piece.
-std::string Get(int port, const std::string& path) {
-  return RawExchange(port, absl::StrCat("GET ", path, " HTTP/1.0\r\n\r\n"));
-}
-
-std::string Url(int port) { return absl::StrCat("http://127.0.0.1:", port); }
-
-}  // namespace
 
 EtcdCluster::EtcdCluster(const EtcdClusterOptions& options) : options_(options), members_(options.members) {
   for (Member& member : members_) {

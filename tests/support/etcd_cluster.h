@@ -22,6 +22,9 @@
 
 namespace repotxn::testing {
 
+// A loopback port that was free a moment ago.
+int FreePort();
+
 struct EtcdClusterOptions {
   size_t members = 1;
   int64_t quota_bytes = 0;  // 0: what etcd comes with

@@ -4,8 +4,8 @@
 // while the last ones leave, for a short time only: others do not wait for one long upload. Then it is tried again.
 //
 // Thread-safe.
-#ifndef REPOTXN_DAEMON_WRITE_GATE_H_
-#define REPOTXN_DAEMON_WRITE_GATE_H_
+#ifndef REPOTXN_CLUSTER_WRITE_GATE_H_
+#define REPOTXN_CLUSTER_WRITE_GATE_H_
 
 #include <cstdint>
 
@@ -14,7 +14,7 @@
 #include "storage/clock.h"
 #include "storage/sync.h"
 
-namespace repotxn::daemon {
+namespace repotxn::cluster {
 
 class WriteGate {
  public:
@@ -84,6 +84,6 @@ class WriteGate {
   absl::Duration closed_at_ ABSL_GUARDED_BY(mutex_), held_back_ ABSL_GUARDED_BY(mutex_);
 };
 
-}  // namespace repotxn::daemon
+}  // namespace repotxn::cluster
 
-#endif  // REPOTXN_DAEMON_WRITE_GATE_H_
+#endif  // REPOTXN_CLUSTER_WRITE_GATE_H_

@@ -1,0 +1,97 @@
+// Sends writes to the node that owns the log, and hands the log over between two writes.
+//
+// Only the owner can commit. The embedder supplies the transport that forwards a request to it.
+// Create one router per node and pass every write through it. A commit that bypasses the router is
+// still safe, but a handover can make it fail.
+//
+// Thread-safe. The node must outlive the router, and all calls must return before Node::Stop().
+// Callbacks run on the calling thread. Those of Write() must not call this router again, because a
+// handover waits for them.
+#ifndef REPOTXN_CLUSTER_WRITE_ROUTER_H_
+#define REPOTXN_CLUSTER_WRITE_ROUTER_H_
+
+#include <cstdint>
+#include <string>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "cluster/node.h"
+#include "cluster/write_gate.h"
+#include "wal/node_name.h"
+
+namespace repotxn::cluster {
+
+struct OwnerAddress {
+  wal::NodeName node;  // node.plain() is the name in the configuration.
+  std::string url;     // Its NodeAddresses::url.
+};
+
+enum class ForwardResult : uint8_t {
+  kSent,         // The owner may have received the request, so it is not sent again.
+  kUnreachable,  // Nothing was sent. The router retries, possibly with another owner.
+  kGiveUp,       // Nothing was sent, and the router must not retry: a hop limit, for example.
+};
+
+struct Handover {
+  wal::NodeName owner;   // The new owner.
+  absl::Duration pause;  // How long new writes had to wait.
+};
+
+enum class Departure : uint8_t { kDrain, kRemove };
+
+class WriteRouter {
+ public:
+  using Serve = absl::FunctionRef<void()>;
+  using Forward = absl::FunctionRef<ForwardResult(const OwnerAddress&)>;
+
+  static constexpr absl::Duration kDrainTimeout = absl::Seconds(10);
+
+  explicit WriteRouter(Node* node) : node_(node) {}
+
+  // Calls `serve` if this node owns the log, and `forward` otherwise. Waits for a handover in
+  // progress, then up to the lease plus two seconds for a reachable owner. OK means that the
+  // request was served or sent; the callback learns whether it committed.
+  //
+  // Errors, after which the request was neither served nor sent:
+  //   kFailedPrecondition  this node is not a member.
+  //   kUnavailable         no owner was reached.
+  absl::Status Write(Serve serve, Forward forward);
+
+  // Like Write(), for requests that commit nothing, such as membership changes. It also works on a
+  // node that is not a member, and `serve` may hand the log over.
+  absl::Status RunOnOwner(Serve serve, Forward forward);
+
+  // Makes `to` the owner without failing a write. The default is any other member that is up to
+  // date and not drained. Waits up to `drain_timeout` for a moment with no write in progress. On
+  // success the change is durable in etcd.
+  //
+  // Errors
+  //   kNotFound            `to` is not a member.
+  //   kFailedPrecondition  `to` is drained.
+  //   kUnavailable         this node is not the owner, the successor lags or is unreachable, or a
+  //                        write or another handover is still in progress.
+  //   kAborted             another node took the log first.
+  // If etcd or the successor fails during the transfer itself, some node takes the log within a
+  // lease of etcd being available.
+  absl::StatusOr<Handover> HandOver(const wal::NodeName& to = {},
+                                    absl::Duration drain_timeout = kDrainTimeout);
+
+  // The owner cannot drain or remove itself. This checks that the change would be allowed, then
+  // calls HandOver(). Ask the new owner for the change afterwards.
+  absl::Status HandOverToDepart(Departure departure);
+
+  // Call this before shutdown, while still serving requests. It hands over even if writes outlast
+  // `drain_timeout`; those then fail to commit. Does nothing on a follower. Errors are those of
+  // HandOver(), and the node may be stopped regardless.
+  absl::Status HandOverToStop(absl::Duration drain_timeout = kDrainTimeout);
+
+ private:
+  Node* const node_;
+  WriteGate gate_;
+};
+
+}  // namespace repotxn::cluster
+
+#endif  // REPOTXN_CLUSTER_WRITE_ROUTER_H_

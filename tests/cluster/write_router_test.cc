@@ -1,0 +1,109 @@
+#include "cluster/write_router.h"
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "gtest/gtest.h"
+#include "tests/support/etcd_cluster.h"
+#include "tests/support/status_matchers.h"
+#include "tests/support/temp_directory.h"
+
+namespace repotxn::cluster {
+namespace {
+
+class WriteRouterTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    auto etcd = testing::EtcdCluster::Start({});
+    if (absl::IsNotFound(etcd.status())) GTEST_SKIP() << "etcd is not installed";
+    ASSERT_OK(etcd);
+    etcd_ = *std::move(etcd);
+    options_.store = storage::NewId<StoreId>(*storage::SystemRandom());
+    options_.endpoints = etcd_->endpoints();
+    options_.lease = absl::Minutes(1);  // A slow machine must not cause a failover.
+    options_.self = a_;
+    Configure(a_);
+    Configure(b_);
+  }
+
+  void Configure(const wal::NodeName& name) {
+    options_.nodes[name] = {absl::StrCat("127.0.0.1:", testing::FreePort()), "url-" + name.text()};
+  }
+
+  absl::StatusOr<std::unique_ptr<Node>> Open(const wal::NodeName& name) {
+    options_.self = name;
+    return Node::Open(directory_.path() + "/" + name.text(), {.create_if_missing = true}, options_,
+                      [] { ADD_FAILURE() << "unexpected restart"; });
+  }
+
+  const wal::NodeName a_ = *wal::NodeName::Parse("a");
+  const wal::NodeName b_ = *wal::NodeName::Parse("b");
+  const wal::NodeName c_ = *wal::NodeName::Parse("c");
+  const testing::TempDirectory directory_;
+  std::unique_ptr<testing::EtcdCluster> etcd_;
+  NodeOptions options_;
+};
+
+TEST_F(WriteRouterTest, RoutesToTheOwnerAndHandsOverOnlyBetweenWrites) {
+  ASSERT_OK_AND_ASSIGN(const auto b, Open(b_));
+  ASSERT_OK_AND_ASSIGN(const auto a, Open(a_));
+  Configure(c_);
+  ASSERT_OK_AND_ASSIGN(const auto c, Open(c_));
+  for (Node* node : {a.get(), b.get(), c.get()}) {
+    ASSERT_EQ(node->AwaitOwner(absl::Minutes(1)).plain(), a_);
+  }
+  WriteRouter owner(a.get()), follower(b.get()), outsider(c.get());
+
+  int served = 0;
+  const auto serve = [&] { ++served; };
+  int attempts = 0;
+  const auto flaky = [&](const OwnerAddress& to) {
+    EXPECT_EQ(to.url, "url-a");
+    return ++attempts == 1 ? ForwardResult::kUnreachable : ForwardResult::kSent;
+  };
+  const auto give_up = [](const OwnerAddress&) { return ForwardResult::kGiveUp; };
+
+  EXPECT_OK(follower.Write(serve, flaky));
+  EXPECT_TRUE(absl::IsUnavailable(follower.Write(serve, give_up)));
+  EXPECT_TRUE(absl::IsFailedPrecondition(outsider.Write(serve, flaky)));
+  EXPECT_EQ(attempts, 2);
+  EXPECT_EQ(served, 0);
+
+  EXPECT_TRUE(absl::IsUnavailable(follower.HandOver().status()));
+  EXPECT_TRUE(absl::IsNotFound(owner.HandOver(c_).status()));
+  const auto hand_over_during_write = [&] {
+    EXPECT_TRUE(absl::IsUnavailable(owner.HandOver(b_, absl::ZeroDuration()).status()));
+  };
+  EXPECT_OK(owner.Write(hand_over_during_write, give_up));
+  // Neither of two members can be drained.
+  EXPECT_TRUE(absl::IsFailedPrecondition(owner.HandOverToDepart(Departure::kDrain)));
+  EXPECT_OK(owner.Write(serve, give_up));
+  EXPECT_EQ(served, 1);
+
+  ASSERT_OK(owner.HandOverToStop());
+  EXPECT_OK(follower.Write(serve, give_up));
+  EXPECT_TRUE(absl::IsUnavailable(owner.Write(serve, give_up)));
+  EXPECT_EQ(served, 2);
+}
+
+TEST_F(WriteRouterTest, NodeRejectsInvalidOptions) {
+  const std::vector<std::function<void(NodeOptions&)>> mistakes = {
+      [&](NodeOptions& options) { options.self = c_; },
+      [&](NodeOptions& options) { options.nodes[b_].peer.clear(); },
+      [](NodeOptions& options) { options.endpoints.clear(); },
+      [](NodeOptions& options) { options.etcd_certificates.key = "key.pem"; },
+      [](NodeOptions& options) { options.lease = absl::ZeroDuration(); },
+  };
+  const auto invalid = testing::StatusIs(absl::StatusCode::kInvalidArgument);
+  for (const auto& mistake : mistakes) {
+    NodeOptions options = options_;
+    mistake(options);
+    EXPECT_THAT(Node::Open(directory_.path(), {}, options, [] {}), invalid);
+  }
+  EXPECT_THAT(Node::Open(directory_.path(), {}, options_, nullptr), invalid);
+}
+
+}  // namespace
+}  // namespace repotxn::cluster
