@@ -12,7 +12,9 @@ set(CMAKE_POSITION_INDEPENDENT_CODE ON)
 # Where CMAKE_UNITY_BUILD is on: a build from nothing takes about half the time. So a name at file level, in an anonymous
 # namespace too, stands in one file of its folder only. Off in the presets `debug` and `clang`, for everyday work: there a
 # missing #include is noticed.
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 10)
+if(NOT DEFINED CMAKE_UNITY_BUILD_BATCH_SIZE)
+  set(CMAKE_UNITY_BUILD_BATCH_SIZE 10)
+endif()
 
 option(REPOTXN_CLUSTER "Build repotxn::cluster, which needs gRPC" ${PROJECT_IS_TOP_LEVEL})
 option(REPOTXN_PROGRAMS "Build repotxn and, with REPOTXN_CLUSTER, repotxnd" ${PROJECT_IS_TOP_LEVEL})
@@ -20,6 +22,7 @@ option(REPOTXN_INSTALL "Generate install rules" ${PROJECT_IS_TOP_LEVEL})
 option(REPOTXN_EXAMPLES "Build the examples even without the tests" OFF)
 if(PROJECT_IS_TOP_LEVEL)
   option(REPOTXN_TESTING "Compile probes and planted bugs in, and build the tests" ON)
+  option(REPOTXN_WERROR "Treat compiler warnings as errors" ON)
   option(REPOTXN_FUZZ "Build the libFuzzer targets (Clang only)" OFF)
   option(REPOTXN_BENCH "Build the benchmarks" OFF)
   option(REPOTXN_RELEASE_TESTS "Build the tests even without REPOTXN_TESTING" OFF)

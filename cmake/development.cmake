@@ -5,7 +5,8 @@ if(REPOTXN_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   set(CMAKE_CXX_COMPILER_LAUNCHER ${REPOTXN_CCACHE})
 endif()
 
-target_compile_options(repotxn_flags INTERFACE -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror)
+target_compile_options(repotxn_flags INTERFACE -Wall -Wextra -Wpedantic -Wshadow -Wconversion
+  $<$<BOOL:${REPOTXN_WERROR}>:-Werror>)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # At -O3 GCC 12 takes a literal assigned to a std::string for overlapping memory (its bug 105651).
   target_compile_options(repotxn_flags INTERFACE $<$<CONFIG:Release>:-Wno-restrict>)
@@ -24,6 +25,8 @@ if(REPOTXN_SANITIZE)
   add_compile_options(-fsanitize=${REPOTXN_SANITIZE} -fno-omit-frame-pointer)
   if(REPOTXN_SANITIZE MATCHES "undefined")
     add_compile_options(-fno-sanitize-recover=undefined)
+    # UBSan's source locations need millions of relocations, which a PIE applies at every start.
+    add_link_options(-no-pie)
   endif()
   add_link_options(-fsanitize=${REPOTXN_SANITIZE})
 endif()

@@ -30,3 +30,12 @@ configure_file(cmake/repotxnConfig.cmake.in repotxnConfig.cmake @ONLY)
 write_basic_package_version_file(repotxnConfigVersion.cmake COMPATIBILITY SameMajorVersion)
 install(FILES ${PROJECT_BINARY_DIR}/repotxnConfig.cmake ${PROJECT_BINARY_DIR}/repotxnConfigVersion.cmake
   DESTINATION ${repotxn_config_dir})
+
+include(${CMAKE_CURRENT_LIST_DIR}/pkg_config.cmake)
+
+# A build with planted bugs is never packaged.
+if(PROJECT_IS_TOP_LEVEL AND TARGET repotxnd AND NOT REPOTXN_TESTING)
+  add_subdirectory(packaging)
+elseif(PROJECT_IS_TOP_LEVEL)
+  file(REMOVE ${PROJECT_BINARY_DIR}/CPackConfig.cmake)
+endif()

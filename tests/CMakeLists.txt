@@ -108,6 +108,8 @@ add_test(NAME Lint.EveryOperationHasItsInvariantAndItsRace
   COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/invariants ${CMAKE_SOURCE_DIR})
 set_tests_properties(Lint.HouseRulesAreKept Lint.NoticesWhatItForbids Lint.EveryOperationHasItsInvariantAndItsRace
   PROPERTIES LABELS lint TIMEOUT 60)
+add_test(NAME Lint.SnippetsComeFromExamples COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/snippets ${CMAKE_SOURCE_DIR})
+set_tests_properties(Lint.SnippetsComeFromExamples PROPERTIES LABELS lint)
 add_test(NAME Lint.LintersCheckOnlyNewFiles COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/new_files_test)
 set_tests_properties(Lint.LintersCheckOnlyNewFiles PROPERTIES LABELS lint TIMEOUT 300)
 
@@ -115,7 +117,10 @@ set_tests_properties(Lint.LintersCheckOnlyNewFiles PROPERTIES LABELS lint TIMEOU
 add_test(NAME Install.ConsumerOfReadmeBuildsAndRuns
   COMMAND ${CMAKE_SOURCE_DIR}/tests/install/consumer_builds ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}
     ${CMAKE_CXX_COMPILER} ${REPOTXN_SANITIZE})
-set_tests_properties(Install.ConsumerOfReadmeBuildsAndRuns PROPERTIES LABELS install TIMEOUT 300)
+add_test(NAME Install.SubprojectBringsNoDevelopmentSettings
+  COMMAND ${CMAKE_SOURCE_DIR}/tests/install/subproject_settings)
+set_tests_properties(Install.ConsumerOfReadmeBuildsAndRuns Install.SubprojectBringsNoDevelopmentSettings
+  PROPERTIES LABELS install TIMEOUT 300)
 
 # Upgrades: a program and stores from release 0.1.0.
 add_test(NAME Upgrade.ReleasedProgramBuildsAndRuns
