@@ -39,7 +39,16 @@
 
 namespace repotxn::txn {
 
-class StoreCore;
+class Checkpointer;
+class CommitPipeline;
+class CommittedState;
+class CopySource;
+class EntryApplier;
+class Membership;
+class OutcomeTable;
+class PayloadManager;
+class ReplicaRole;
+class StoreRoot;
 
 struct ReplicaStatus {
   bool is_owner = false;
@@ -58,7 +67,11 @@ struct ReplicaMetrics {
 
 class Replica {
  public:
-  Replica(StoreCore* core, wal::SequencedReplicator* log);
+  // Constructed by the store. Answers other nodes through `link` until it is destroyed.
+  Replica(StoreRoot* root, CommittedState* state, PayloadManager* payloads, EntryApplier* applier,
+          CommitPipeline* pipeline, OutcomeTable* outcomes, Checkpointer* checkpointer, ReplicaRole* role,
+          wal::PeerLink* link);
+  ~Replica();
 
   // Gives a new store its replicas, this node among them, which begin where this node stands. kAlreadyExists: it has them.
   absl::Status Found(std::vector<wal::NodeName> replicas);
@@ -103,7 +116,7 @@ class Replica {
   // more than `entries_max` also what replicas that lag still need: they begin anew with a copy [hard case A20].
   absl::Status ReportAndTrim(uint64_t entries_max) ABSL_LOCKS_EXCLUDED(role_mutex_);
   // Newest entry whose row is known to be gone from the sequencer: no node will ask for its payload.
-  wal::Lsn trimmed_lsn() const { return wal::Lsn(trimmed_lsn_.load()); }
+  wal::Lsn trimmed_lsn() const;
   // Removes payload files of entries that will never be in the log [hard case A8]. Now and then.
   absl::Status RemoveDeadPayload() ABSL_LOCKS_EXCLUDED(role_mutex_);
 
@@ -113,6 +126,9 @@ class Replica {
   wal::ReplicaView Hold() ABSL_LOCKS_EXCLUDED(role_mutex_);
   // SequencedReplicator::Restore(), on a node that is held.
   absl::Status Restore(const wal::DecidingRows& seen, const wal::RestorePlan& plan) ABSL_LOCKS_EXCLUDED(role_mutex_);
+
+  // Ends copies and comparisons whose peer has gone silent. The store calls it periodically.
+  void EndSilentSessions();
 
   ReplicaStatus Status() const;
   ReplicaMetrics Metrics() const;
@@ -126,10 +142,16 @@ class Replica {
   absl::StatusOr<int> FollowOnce(int entries_max) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
   absl::Status Apply(const wal::DecodedEntry& entry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
 
-  StoreCore* const core_;
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  PayloadManager* const payloads_;
+  EntryApplier* const applier_;
+  CommitPipeline* const pipeline_;
+  OutcomeTable* const outcomes_;
+  Checkpointer* const checkpointer_;
+  ReplicaRole* const role_;
   wal::SequencedReplicator* const log_;
 
-  std::atomic<uint64_t> trimmed_lsn_{0};
   std::atomic<int64_t> taken_over_{0}, lost_{0};
   std::atomic<int64_t> complete_at_ns_;  // monotonic: when there was nothing more to follow
   std::atomic<bool> is_stalled_{false};
@@ -142,6 +164,11 @@ class Replica {
   absl::Duration paused_until_ ABSL_GUARDED_BY(role_mutex_);  // monotonic
   // Payload without an entry, and the epoch that was the newest when it was seen first: any owner up to it may still have sent it.
   absl::flat_hash_map<TransactionId, uint64_t> unclaimed_ ABSL_GUARDED_BY(role_mutex_);
+
+  // Last, because they call this object on behalf of other nodes.
+  std::unique_ptr<CopySource> copy_source_;
+  std::unique_ptr<ReplicaComparison> comparison_;
+  std::unique_ptr<Membership> membership_;
 };
 
 }  // namespace repotxn::txn

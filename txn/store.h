@@ -55,8 +55,6 @@
 namespace repotxn::txn {
 
 class Replica;
-class ScrubWorker;
-class StoreCore;
 
 struct StoreOptions {
   // Make a new store in an empty (or absent) root; otherwise opening one that is not there is kNotFound.
@@ -427,15 +425,9 @@ class Store {
   absl::Status Close();
 
  private:
-  struct Adoptee;
-  absl::StatusOr<std::vector<AdoptionReport>> AdoptAll(std::vector<Adoptee> adoptees, const AdoptOptions& options);
-  absl::Status AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOptions& options);
-  absl::StatusOr<RepositoryId> IdOf(const RepositoryPath& path);
-  void StartScrubber();
-
-  explicit Store(std::unique_ptr<StoreCore> core);
-  std::unique_ptr<StoreCore> core_;
-  std::unique_ptr<ScrubWorker> scrub_;  // Last: it uses the core.
+  class Impl;
+  explicit Store(std::unique_ptr<Impl> impl);
+  std::unique_ptr<Impl> impl_;
 };
 
 }  // namespace repotxn::txn

@@ -47,8 +47,14 @@
 
 namespace repotxn::txn {
 
+class CommittedState;
+class EntryApplier;
+class ObjectStager;
 class ObjectStaging;
-class StoreCore;
+class OutcomeTable;
+class TransactionCommitter;
+class TransactionManager;
+class TransactionValidator;
 class WriteSnapshot;
 struct CapturedChanges;
 struct StagedChanges;
@@ -318,13 +324,20 @@ class Transaction {
   void Abort();
 
  private:
-  friend class Store;
-  friend class StoreCore;
-  explicit Transaction(std::unique_ptr<StagedChanges> changes);
+  friend class TransactionManager;
+  Transaction(CommittedState* state, EntryApplier* applier, OutcomeTable* outcomes, TransactionValidator* validator,
+              ObjectStager* stager, TransactionCommitter* committer, std::unique_ptr<StagedChanges> changes);
   absl::Status RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action, std::any* result);
   // Does not take the path: the caller does so once nothing can fail any more.
   absl::StatusOr<RepositoryId> CreateIn(const RepositoryPath& path, const CreateOptions& options,
                                         uint64_t partition);
+
+  CommittedState* const state_;
+  EntryApplier* const applier_;
+  OutcomeTable* const outcomes_;
+  TransactionValidator* const validator_;
+  ObjectStager* const stager_;
+  TransactionCommitter* const committer_;
   std::unique_ptr<StagedChanges> changes_;
 };
 

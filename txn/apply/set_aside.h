@@ -6,7 +6,7 @@
 // together they bring the directory from whatever it shows to the state at the applied position, each name in one of them.
 // File contents are all inline; the old values of ref changes mean nothing. A row holds about kSetAsideRowBytes, or one file.
 //
-// Rows are written, replaced and removed in one synced batch with the applied position (StoreCore::Checkpoint): they hold
+// Rows are written, replaced and removed in one synced batch with the applied position (Checkpointer::Checkpoint): they hold
 // exactly the changes at or below that position that no disk has. If we die before the batch is durable, the old position
 // and the old rows hold, and the log has the rest; after it, the new ones do. At open their changes come first, then the
 // tail of the log over them. They go when a batch of the repository was written and a sync has followed.

@@ -9,9 +9,11 @@
 #include "absl/strings/str_cat.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
+#include "txn/maintenance/loose_objects.h"
+#include "txn/maintenance/ref_packer.h"
 #include "txn/maintenance/repository_sizes.h"
 #include "txn/staging/live_objects.h"
+#include "txn/staging/transaction_manager.h"
 
 namespace repotxn::txn {
 namespace {
@@ -70,17 +72,24 @@ TaskOutcome TaskResult::outcome() const {
   }
 }
 
-Housekeeper::Housekeeper(StoreCore* core) : core_(core), rules_(RulesOf(core->options())) {}
+Housekeeper::Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline* pipeline,
+                         TransactionManager* transactions, RefPacker* ref_packer)
+    : root_(root),
+      state_(state),
+      pipeline_(pipeline),
+      transactions_(transactions),
+      ref_packer_(ref_packer),
+      rules_(RulesOf(root->options())) {}
 
 void Housekeeper::Start() {
-  const StoreOptions& options = core_->options();
+  const StoreOptions& options = root_->options();
   const bool has_rounds = options.housekeeping_interval > absl::ZeroDuration();
   if (!has_rounds && options.packs_added_max == 0) return;
   const storage::MutexLock lock(&mutex_);
-  next_round_ = has_rounds ? core_->clock()->Monotonic() + options.housekeeping_interval : absl::InfiniteDuration();
+  next_round_ = has_rounds ? root_->clock()->Monotonic() + options.housekeeping_interval : absl::InfiniteDuration();
   if (has_rounds) {
     // From the wall clock, so that frequent restarts do not visit the same slice again and again.
-    const int64_t round = (core_->clock()->Now() - absl::UnixEpoch()) / options.housekeeping_interval;
+    const int64_t round = (root_->clock()->Now() - absl::UnixEpoch()) / options.housekeeping_interval;
     next_slice_ = static_cast<uint8_t>(round % 256 * kSliceBytesMin);
   }
   for (int i = 0; i < options.housekeeping_concurrency; ++i) workers_.emplace_back([this] { WorkerLoop(); });
@@ -112,8 +121,8 @@ void Housekeeper::NotePackAdded(const RepositoryState& repository) {
 
 void Housekeeper::NoteRead(RepositoryState* repository) {
   // A node that only follows merges nothing; it may own the log later.
-  if (rules_.packs_added_max == 0 || repository->were_packs_counted() || !core_->committer()->refusal().ok()) return;
-  const auto packs = ListPacks(*core_, repository->id());
+  if (rules_.packs_added_max == 0 || repository->were_packs_counted() || !pipeline_->refusal().ok()) return;
+  const auto packs = ListPacks(*state_, repository->id());
   if (!packs.ok()) return;
   repository->NotePacksCounted();
   if (static_cast<int64_t>(packs->size()) < PacksMax(rules_)) return;
@@ -128,7 +137,7 @@ void Housekeeper::Queue(const RepositoryId& id) {
 }
 
 bool Housekeeper::PostponeIndexes(const RepositoryId& id) {
-  const absl::Duration now = core_->clock()->Monotonic();
+  const absl::Duration now = root_->clock()->Monotonic();
   const storage::MutexLock lock(&mutex_);
   const absl::Duration until = histories_[id].indexes_rest_until;
   if (until <= now) return false;
@@ -164,10 +173,10 @@ bool Housekeeper::TakeQueued(RepositoryId* id) {
 bool Housekeeper::AwaitWork(RepositoryId* id, bool* is_round) {
   const storage::MutexLock lock(&mutex_);
   while (!stop_) {
-    const absl::Duration now = core_->clock()->Monotonic();
+    const absl::Duration now = root_->clock()->Monotonic();
     *is_round = !is_paused_ && next_round_ <= now;
     if (*is_round) {
-      next_round_ = now + core_->options().housekeeping_interval;
+      next_round_ = now + root_->options().housekeeping_interval;
       return true;
     }
     const absl::Duration left = std::min(next_round_, QueuePostponed(now)) - now;
@@ -212,7 +221,7 @@ absl::StatusOr<std::vector<RepositoryId>> Housekeeper::AllRepositories() {
   std::vector<RepositoryId> all;
   std::string after;
   while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto rows, core_->ListRepositories("", after, kListedAtOnce));
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->ListRepositories("", after, kListedAtOnce));
     for (const RepositoryInfo& row : rows) all.push_back(row.id);
     if (rows.size() < static_cast<size_t>(kListedAtOnce)) break;
     after = rows.back().path;
@@ -233,11 +242,11 @@ absl::StatusOr<std::vector<RepositoryId>> Housekeeper::NextSlice() {
     const storage::MutexLock lock(&mutex_);
     byte = next_slice_;
   }
-  const wal::Lsn at = core_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { core_->registry()->Leave(at); });
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
   for (int n = 0; n < 256 && (n < kSliceBytesMin || slice.size() < kSliceRepositoriesMin); ++n, ++byte) {
     const std::string prefix = {'r', '/', static_cast<char>(byte)};
-    REPOTXN_ASSIGN_OR_RETURN(const auto rows, core_->rows()->Scan(prefix, "", at, std::numeric_limits<int>::max()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->rows()->Scan(prefix, "", at, std::numeric_limits<int>::max()));
     for (const Row& row : rows) {
       REPOTXN_ASSIGN_OR_RETURN(slice.emplace_back(), RepositoryId::FromBytes(row.key.substr(2)));
     }
@@ -258,7 +267,7 @@ absl::Status Housekeeper::RunRound() {
 }
 
 bool Housekeeper::GoesOn(const Work& work) const {
-  if (!core_->CheckNotClosed().ok() || !core_->committer()->refusal().ok()) return false;
+  if (!root_->CheckNotClosed().ok() || !pipeline_->refusal().ok()) return false;
   if (!work.is_background) return true;
   const storage::MutexLock lock(&mutex_);
   return !stop_ && !is_paused_;
@@ -290,24 +299,24 @@ absl::Status Housekeeper::Tend(const RepositoryId& id, const Work& work) {
 }
 
 absl::StatusOr<std::shared_ptr<RepositoryState>> Housekeeper::Open(const RepositoryId& id) {
-  const wal::Lsn at = core_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { core_->registry()->Leave(at); });
-  return core_->StateOf(id, at);
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  return state_->StateOf(id, at);
 }
 
 absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
-  const wal::Lsn at = core_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { core_->registry()->Leave(at); });
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, core_->RowOf(id, at));
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, at));
   if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
-  REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepository(*core_->file_system(), core_->condemned(), id,
+  REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepository(*root_->file_system(), state_->condemned(), id,
                                                                     row->format, rules_.loose_refs_max));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, core_->AlternatesOf(id, at));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, at));
   sizes.borrows = static_cast<int64_t>(alternates.size());
   // Not opened only to be counted: its refs would stay in memory.
-  const std::optional<ClosedRepository> closed = core_->repositories().FindClosed(id);
-  std::shared_ptr<RepositoryState> state = closed ? nullptr : core_->FindState(id);
-  if (state == nullptr && sizes.loose_refs > rules_.loose_refs_max) state = core_->OpenState(id, *row);
+  const std::optional<ClosedRepository> closed = state_->repositories()->FindClosed(id);
+  std::shared_ptr<RepositoryState> state = closed ? nullptr : state_->FindState(id);
+  if (state == nullptr && sizes.loose_refs > rules_.loose_refs_max) state = state_->OpenState(id, *row);
   wal::Lsn changed;
   if (state != nullptr) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> loose, state->NewestLooseRefs());
@@ -336,7 +345,7 @@ absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
   REPOTXN_RETURN_IF_ERROR(sizes.status());
   HousekeepingPlan plan;
   plan.sizes = *std::move(sizes);
-  const absl::Time now = core_->clock()->Now();
+  const absl::Time now = root_->clock()->Now();
   plan.needs = WhatIsNeeded(plan.sizes, rules_, now);
   const storage::MutexLock lock(&mutex_);
   if (plan.needs.empty() && !records_.contains(id)) return plan;
@@ -374,8 +383,8 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
 TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run) {
   TaskResult result;
   result.task = task;
-  result.started_at = core_->clock()->Now();
-  const absl::Duration begun = core_->clock()->Monotonic();
+  result.started_at = root_->clock()->Now();
+  const absl::Duration begun = root_->clock()->Monotonic();
   const absl::StatusOr<std::shared_ptr<RepositoryState>> state = Open(id);
   if (!state.ok()) {
     result.status = state.status();
@@ -397,11 +406,11 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
   const bool rewrites_packs = task == HousekeepingTask::kMergePacks || task == HousekeepingTask::kRepack;
   if (rewrites_packs) {
     (*state)->NotePacksMerged();
-    core_->pack_pressure()->NoteMerge();
+    pipeline_->pack_pressure()->NoteMerge();
   }
   DoTask(state->get(), run, &result);
-  if (rewrites_packs) core_->pack_pressure()->NoteMerge();
-  result.duration = core_->clock()->Monotonic() - begun;
+  if (rewrites_packs) pipeline_->pack_pressure()->NoteMerge();
+  result.duration = root_->clock()->Monotonic() - begun;
   NoteResult(**state, seen, packs_seen, result);
   return result;
 }
@@ -409,7 +418,7 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
 void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, TaskResult* result) {
   const RepositoryId& id = repository->id();
   if (result->task == HousekeepingTask::kPackRefs) {
-    const absl::StatusOr<int64_t> packed = core_->PackLooseRefs(repository, 0);
+    const absl::StatusOr<int64_t> packed = ref_packer_->PackLooseRefs(repository, 0);
     result->status = packed.status();
     result->refs_packed = packed.value_or(0);
     result->did_work = result->refs_packed > 0;
@@ -418,11 +427,11 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   RepackOptions repack;
   repack.honors_prune_expire = !run.grace.has_value();
   const absl::Duration grace = run.grace.value_or(rules_.unreachable_grace);
-  repack.expire_before = grace > absl::ZeroDuration() ? core_->clock()->Now() - grace : absl::InfiniteFuture();
+  repack.expire_before = grace > absl::ZeroDuration() ? root_->clock()->Now() - grace : absl::InfiniteFuture();
   RunOptions options;
   options.begin.deadline = run.deadline;
   options.begin.cancellation = run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token();
-  const CommitResult committed = core_->Run(options, [&](Transaction& transaction) -> absl::Status {
+  const CommitResult committed = transactions_->Run(options, [&](Transaction& transaction) -> absl::Status {
     switch (result->task) {
       case HousekeepingTask::kPackRefs: break;
       case HousekeepingTask::kMergePacks: {
@@ -443,7 +452,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   result->status = committed.status;
   result->did_work = committed.committed() && committed.lsn != wal::Lsn::Zero();
   if (committed.committed() && result->merge.loose_objects > 0) {
-    result->status.Update(core_->DropPackedLooseObjects(*repository));
+    result->status.Update(DropPackedLooseObjects(*state_, *repository));
   }
 }
 
@@ -474,7 +483,7 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
       if (result.did_work) record.packs_rewritten_since_indexes = true;
       break;
     case HousekeepingTask::kIndexes:
-      record.indexes_rest_until = core_->clock()->Monotonic() + kIndexesPause;
+      record.indexes_rest_until = root_->clock()->Monotonic() + kIndexesPause;
       if (!result.is_success()) break;
       record.indexed_at = result.started_at;
       record.packs_rewritten_since_indexes = false;
@@ -526,11 +535,11 @@ HousekeepingOverview Housekeeper::Overview() {
       overview.repositories.push_back({id, "", record.tasks});
     }
   }
-  const wal::Lsn at = core_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { core_->registry()->Leave(at); });
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
   std::vector<RepositoryHousekeeping> live;
   for (RepositoryHousekeeping& repository : overview.repositories) {
-    absl::StatusOr<RepositoryInfo> row = core_->Describe(repository.id, at);
+    absl::StatusOr<RepositoryInfo> row = state_->Describe(repository.id, at);
     if (!row.ok()) continue;  // deleted; a round forgets it
     repository.path = std::move(row->path);
     live.push_back(std::move(repository));
@@ -541,7 +550,7 @@ HousekeepingOverview Housekeeper::Overview() {
 }
 
 void Housekeeper::AddTo(StoreMetrics* metrics) const {
-  const absl::Time now = core_->clock()->Now();
+  const absl::Time now = root_->clock()->Now();
   const storage::MutexLock lock(&mutex_);
   metrics->housekeeping_results = results_;
   metrics->housekeeping_is_paused = is_paused_;

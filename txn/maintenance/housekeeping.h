@@ -41,7 +41,11 @@
 
 namespace repotxn::txn {
 
-class StoreCore;
+class CommitPipeline;
+class CommittedState;
+class RefPacker;
+class StoreRoot;
+class TransactionManager;
 struct StoreMetrics;
 
 class Housekeeper {
@@ -50,8 +54,9 @@ class Housekeeper {
   // The last results are kept for so many recently handled repositories, and for all that need attention.
   static constexpr size_t kRecentRecords = 1024;
 
-  // `core` must outlive it.
-  explicit Housekeeper(StoreCore* core);
+  // The arguments must outlive it.
+  Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline* pipeline, TransactionManager* transactions,
+              RefPacker* ref_packer);
 
   // The workers. Stop() calls off what is under way, with its Git children, and begins nothing more; so it does with tasks that
   // others have asked for, unless they can call them off themselves. May be called again.
@@ -128,7 +133,11 @@ class Housekeeper {
   // Makes the record if there is none, and may free others.
   Record& UseRecord(const RepositoryId& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  StoreCore* const core_;
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  CommitPipeline* const pipeline_;
+  TransactionManager* const transactions_;
+  RefPacker* const ref_packer_;
   HousekeepingRules rules_;
   storage::CancellationSource stop_source_;
 

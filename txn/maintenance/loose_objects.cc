@@ -3,6 +3,8 @@
 //
 // No entry says so, since nothing changes: each object is in a pack that a committed entry has added. If we die here: some loose
 // files are left, and go with the next merge.
+#include "txn/maintenance/loose_objects.h"
+
 #include <set>
 #include <utility>
 #include <vector>
@@ -11,30 +13,30 @@
 #include "objects/object_reader.h"
 #include "objects/object_set.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/live_objects.h"
 
 namespace repotxn::txn {
 
-absl::Status StoreCore::DropPackedLooseObjects(const RepositoryState& repository) {
+absl::Status DropPackedLooseObjects(CommittedState& committed, const RepositoryState& repository) {
   const storage::StorePath objects = repository.directory() / "objects";
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose,
-                           objects::ListLooseObjects(*fs_, objects, repository.format()));
+                           objects::ListLooseObjects(*committed.file_system(), objects, repository.format()));
   if (loose.empty()) return absl::OkStatus();
   // Packs that are listed stay until they are read.
-  const wal::Lsn kept = registry_->EnterDirectory();
-  const auto leave = absl::MakeCleanup([&] { registry_->LeaveDirectory(kept); });
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacks(*this, repository.id()));
-  PacksOf packs(fs_, repository, std::move(names));
+  const wal::Lsn kept = committed.registry()->EnterDirectory();
+  const auto leave = absl::MakeCleanup([&] { committed.registry()->LeaveDirectory(kept); });
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacks(committed, repository.id()));
+  PacksOf packs(committed.file_system(), repository, std::move(names));
   std::set<std::string> changed;
   for (const ObjectId& oid : loose) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_packed, packs.Contains(oid));
     if (!is_packed) continue;
-    REPOTXN_RETURN_IF_ERROR(fs_->Remove(objects / objects::LooseObjectName(oid)));
+    REPOTXN_RETURN_IF_ERROR(committed.file_system()->Remove(objects / objects::LooseObjectName(oid)));
     changed.insert(oid.ToHex().substr(0, 2));
   }
   // What comes back after a power cut may name objects that are removed by then.
-  for (const std::string& directory : changed) REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(objects / directory));
+  for (const std::string& directory : changed)
+    REPOTXN_RETURN_IF_ERROR(committed.file_system()->SyncDirectory(objects / directory));
   return absl::OkStatus();
 }
 

@@ -7,12 +7,15 @@
 #include "storage/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/format/layout.h"
+#include "txn/replica.h"
 #include "txn/replication/copy_stream.h"
 #include "txn/replication/disputes.h"
 #include "txn/replication/scrub_records.h"
 #include "txn/replication/store_copy.h"
+#include "txn/retention/checkpointer.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/store_root.h"
 #include "wal/format/byte_order.h"
 
 namespace repotxn::txn {
@@ -40,7 +43,9 @@ class Gatherer {
 
 }  // namespace
 
-CopySource::CopySource(StoreCore* core, wal::PeerLink* link) : core_(core), link_(link) {
+CopySource::CopySource(StoreRoot* root, CommittedState* state, Checkpointer* checkpointer, Replica* replica,
+                       wal::PeerLink* link)
+    : root_(root), state_(state), checkpointer_(checkpointer), replica_(replica), link_(link) {
   link_->Serve(kCopyBeginMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
     return Begin(request);
   });
@@ -76,13 +81,13 @@ CopySource::~CopySource() {
     link_->Serve(method, nullptr);
   }
   const storage::MutexLock lock(&mutex_);
-  for (const auto& [node, copy] : copies_) core_->registry()->LeaveDirectory(copy.pinned);
+  for (const auto& [node, copy] : copies_) state_->registry()->LeaveDirectory(copy.pinned);
 }
 
 absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
   // The pin first: what the checkpoint covers is still there when it is read.
-  const wal::Lsn pinned = core_->registry()->EnterDirectory();
-  const absl::Status checkpointed = core_->Checkpoint();
+  const wal::Lsn pinned = state_->registry()->EnterDirectory();
+  const absl::Status checkpointed = checkpointer_->Checkpoint();
   wal::Lsn released = pinned;
   bool has_released = !checkpointed.ok();
   if (checkpointed.ok()) {
@@ -92,13 +97,13 @@ absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
       released = place->second.pinned;
       has_released = true;
     }
-    place->second = Copy{pinned, core_->clock()->Monotonic()};
+    place->second = Copy{pinned, root_->clock()->Monotonic()};
   }
-  if (has_released) core_->registry()->LeaveDirectory(released);
+  if (has_released) state_->registry()->LeaveDirectory(released);
   REPOTXN_RETURN_IF_ERROR(checkpointed);
   begun_.fetch_add(1, std::memory_order_relaxed);
-  const wal::LogPosition position = core_->AppliedPosition();
-  if (!core_->replica()->log()->HoldLogFor(request.from, position).ok()) {
+  const wal::LogPosition position = checkpointer_->AppliedPosition();
+  if (!replica_->log()->HoldLogFor(request.from, position).ok()) {
     storage::LogWarning("the log is not kept for a node that copies the store: it may have to begin again");
   }
   return wal::EncodeReplicaPosition(position);
@@ -109,11 +114,11 @@ absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
     const storage::MutexLock lock(&mutex_);
     const auto found = copies_.find(request.from);
     if (found == copies_.end()) return absl::FailedPreconditionError("no copy of this node is under way");
-    core_->registry()->LeaveDirectory(found->second.pinned);
+    state_->registry()->LeaveDirectory(found->second.pinned);
     copies_.erase(found);
   }
   std::string reply;
-  wal::Append64(core_->publisher()->committed_lsn().value(), &reply);
+  wal::Append64(state_->committed_lsn().value(), &reply);
   return reply;
 }
 
@@ -121,19 +126,19 @@ absl::Status CopySource::Hear(const wal::PeerRequest& request) {
   const storage::MutexLock lock(&mutex_);
   const auto found = copies_.find(request.from);
   if (found == copies_.end()) return absl::FailedPreconditionError("no copy of this node is under way");
-  found->second.heard_at = core_->clock()->Monotonic();
+  found->second.heard_at = root_->clock()->Monotonic();
   return absl::OkStatus();
 }
 
 void CopySource::EndSilent() {
   const storage::MutexLock lock(&mutex_);
-  const absl::Duration now = core_->clock()->Monotonic();
+  const absl::Duration now = root_->clock()->Monotonic();
   for (auto copy = copies_.begin(); copy != copies_.end();) {
     if (now - copy->second.heard_at < kSilenceMax) {
       ++copy;
       continue;
     }
-    core_->registry()->LeaveDirectory(copy->second.pinned);
+    state_->registry()->LeaveDirectory(copy->second.pinned);
     copy = copies_.erase(copy);
   }
 }
@@ -141,12 +146,12 @@ void CopySource::EndSilent() {
 absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink& reply) {
   Gatherer gatherer(reply);
   if (prefix == kDisputeRowPrefix) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto ids, Disputes(core_->file_system()).List());
+    REPOTXN_ASSIGN_OR_RETURN(const auto ids, Disputes(root_->file_system()).List());
     for (const RepositoryId& id : ids) AppendCopiedRow(absl::StrCat(prefix, id.bytes()), "", gatherer.out());
     return gatherer.Pass(1);
   }
   absl::Status sent;
-  REPOTXN_RETURN_IF_ERROR(core_->ScanMetadata([&](absl::string_view key, absl::string_view value) {
+  REPOTXN_RETURN_IF_ERROR(state_->metadata()->Scan("", "\xff", [&](absl::string_view key, absl::string_view value) {
     if (key == kPositionsKey || absl::StartsWith(key, kFileChecksumPrefix)) return true;  // of this node's own
     if (absl::StartsWith(key, kScrubRowPrefix)) return true;
     if (!absl::StartsWith(key, prefix)) return key < prefix;
@@ -159,7 +164,7 @@ absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink&
 }
 
 absl::Status CopySource::SendList(const storage::StorePath& directory, const wal::ByteSink& reply) {
-  storage::FileSystem* const fs = core_->file_system();
+  storage::FileSystem* const fs = root_->file_system();
   Gatherer gatherer(reply);
   std::vector<storage::StorePath> left = {directory};
   while (!left.empty()) {
@@ -192,7 +197,7 @@ absl::Status CopySource::SendList(const storage::StorePath& directory, const wal
 absl::StatusOr<std::string> CopySource::ReadThrough(const std::string& text, const wal::ByteSink& reply) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, storage::StorePath::Parse(text));
   if (!path.IsWithin(layout::Repositories())) return absl::InvalidArgumentError("only files of repositories are copied");
-  REPOTXN_ASSIGN_OR_RETURN(const auto file, core_->file_system()->OpenForRead(path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, root_->file_system()->OpenForRead(path));
   REPOTXN_ASSIGN_OR_RETURN(storage::FileDigest digest, storage::ReadThrough(*file, [&reply](absl::string_view bytes) {
                              return reply ? reply(bytes) : absl::OkStatus();
                            }));

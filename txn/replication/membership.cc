@@ -8,8 +8,11 @@
 #include "storage/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
+#include "txn/apply/payload_manager.h"
 #include "txn/replica.h"
+#include "txn/retention/checkpointer.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/store_root.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::txn {
@@ -26,8 +29,15 @@ constexpr int kMemberRowsAtOnce = 64;
 
 }  // namespace
 
-Membership::Membership(StoreCore* core, wal::PeerLink* link)
-    : core_(core), link_(link), has_payload_above_(core->AppliedPosition().lsn) {  // recovery has brought the rest
+Membership::Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
+                       Replica* replica, wal::PeerLink* link)
+    : root_(root),
+      state_(state),
+      payloads_(payloads),
+      checkpointer_(checkpointer),
+      replica_(replica),
+      link_(link),
+      has_payload_above_(checkpointer->AppliedPosition().lsn) {  // recovery has brought the rest
   link_->Serve(kCatchUpMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
     return Answer(request);
   });
@@ -50,23 +60,24 @@ absl::Status Membership::Ask(const wal::NodeName& node, const Needs& needs, absl
 }
 
 absl::Status Membership::CatchUp(const Needs& needs) {
-  const absl::Duration until = core_->clock()->Monotonic() + kCatchUpPatience;
-  while (core_->publisher()->committed_lsn() < needs.head.lsn) {
-    REPOTXN_ASSIGN_OR_RETURN(const int applied, core_->replica()->Follow());
-    if (applied > 0 && core_->clock()->Monotonic() < until) continue;
-    const wal::Lsn here = core_->publisher()->committed_lsn();
+  const absl::Duration until = root_->clock()->Monotonic() + kCatchUpPatience;
+  while (state_->committed_lsn() < needs.head.lsn) {
+    REPOTXN_ASSIGN_OR_RETURN(const int applied, replica_->Follow());
+    if (applied > 0 && root_->clock()->Monotonic() < until) continue;
+    const wal::Lsn here = state_->committed_lsn();
     if (here >= needs.head.lsn) break;
     return absl::UnavailableError(absl::StrCat("has the log up to ", here.value(), " of ", needs.head.lsn.value()));
   }
-  const wal::LogPosition newest = core_->publisher()->committed_position();
+  const wal::LogPosition newest = state_->publisher()->committed_position();
   if (newest.lsn == needs.head.lsn && newest != needs.head) return absl::DataLossError("has another log");
-  if (core_->AppliedPosition().lsn < needs.trim.lsn) REPOTXN_RETURN_IF_ERROR(core_->Checkpoint());
+  if (checkpointer_->AppliedPosition().lsn < needs.trim.lsn) REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
   REPOTXN_RETURN_IF_ERROR(BringPayloadAbove(needs.trim));
   return CheckHasState(needs);
 }
 
 absl::Status Membership::CheckHasState(const Needs& needs) const {
-  if (core_->AppliedPosition().lsn < needs.trim.lsn) return absl::UnavailableError("has no checkpoint that is new enough");
+  if (checkpointer_->AppliedPosition().lsn < needs.trim.lsn)
+    return absl::UnavailableError("has no checkpoint that is new enough");
   const storage::MutexLock lock(&payload_mutex_);
   if (has_payload_above_ <= needs.trim.lsn || REPOTXN_PLANT("txn.member_without_payload")) return absl::OkStatus();
   return absl::UnavailableError("lacks payload of entries that others may still need");
@@ -81,10 +92,10 @@ absl::Status Membership::BringPayloadAbove(const wal::LogPosition& trim) {
   }
   wal::LogPosition behind = trim;
   while (behind.lsn < until) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, core_->replica()->log()->BringAgain(behind, kMemberRowsAtOnce));
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, replica_->log()->BringAgain(behind, kMemberRowsAtOnce));
     if (entries.empty()) return absl::UnavailableError("sequencer does not show the newest entries yet");
     for (const wal::DecodedEntry& entry : entries) {
-      core_->KeepPayload(entry);
+      payloads_->KeepPayload(entry);
       behind = {entry.lsn, entry.chain};
     }
   }
@@ -95,7 +106,7 @@ absl::Status Membership::BringPayloadAbove(const wal::LogPosition& trim) {
 
 absl::Status Membership::CheckCount(std::vector<wal::NodeName> replicas, size_t wanted, const wal::NodeName& joins,
                                     const Needs& needs, bool is_final, std::vector<wal::NodeName>* absent) {
-  const wal::NodeName& self = core_->replica()->log()->self();
+  const wal::NodeName& self = replica_->log()->self();
   std::stable_partition(replicas.begin(), replicas.end(), [&](const wal::NodeName& node) { return node == joins || node == self; });
   size_t counted = 0;
   std::string others;
@@ -120,7 +131,7 @@ absl::Status Membership::CheckCount(std::vector<wal::NodeName> replicas, size_t 
 }
 
 absl::Status Membership::CheckCanDoWithout(const wal::NodeName& node) {
-  wal::SequencedReplicator* const log = core_->replica()->log();
+  wal::SequencedReplicator* const log = replica_->log();
   REPOTXN_ASSIGN_OR_RETURN(const auto record, log->ReadRecord());
   if (!record) return absl::UnavailableError("store is not founded yet");
   std::vector<wal::NodeName> others = record->replicas;
@@ -131,7 +142,7 @@ absl::Status Membership::CheckCanDoWithout(const wal::NodeName& node) {
 }
 
 absl::Status Membership::Change(const wal::MemberChange& change) {
-  wal::SequencedReplicator* const log = core_->replica()->log();
+  wal::SequencedReplicator* const log = replica_->log();
   absl::Status changed = absl::AbortedError("not tried");
   for (int i = 0; i < kAttemptsMax && absl::IsAborted(changed); ++i) {
     const auto record = log->record();
@@ -156,7 +167,7 @@ absl::Status Membership::Change(const wal::MemberChange& change) {
 }
 
 absl::Status Membership::SetDrained(const wal::NodeName& node, bool is_drained) {
-  const absl::Status changed = core_->replica()->log()->ChangeRecord(
+  const absl::Status changed = replica_->log()->ChangeRecord(
       [&](const wal::ReplicaRecord& own, const wal::LogHead&, const wal::LogPosition&) {
         return wal::DrainedRecord(own, node, is_drained);
       });

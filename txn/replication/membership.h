@@ -13,7 +13,7 @@
 //
 // Who is to leave hands the log over first. Who has left, or not joined, follows like any other and counts for nothing.
 //
-// Thread-safe. Lifetime: core and link must outlive it.
+// Thread-safe. Lifetime: the arguments must outlive it.
 #ifndef REPOTXN_TXN_MEMBERSHIP_H_
 #define REPOTXN_TXN_MEMBERSHIP_H_
 
@@ -32,12 +32,17 @@
 
 namespace repotxn::txn {
 
-class StoreCore;
+class Checkpointer;
+class CommittedState;
+class PayloadManager;
+class Replica;
+class StoreRoot;
 
 class Membership {
  public:
   // Answers other nodes that ask whether this one counts.
-  Membership(StoreCore* core, wal::PeerLink* link);
+  Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
+             Replica* replica, wal::PeerLink* link);
   ~Membership();
 
   // Of the owner. OK: the replicas are those.
@@ -71,7 +76,11 @@ class Membership {
   absl::Status CheckCount(std::vector<wal::NodeName> replicas, size_t wanted, const wal::NodeName& joins, const Needs& needs,
                           bool is_final, std::vector<wal::NodeName>* absent);
 
-  StoreCore* const core_;
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  PayloadManager* const payloads_;
+  Checkpointer* const checkpointer_;
+  Replica* const replica_;
   wal::PeerLink* const link_;
   mutable storage::Mutex payload_mutex_{storage::MutexRank::kLeaf};
   // The payload of every row above it is here.

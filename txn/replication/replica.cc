@@ -6,8 +6,10 @@
 #include "storage/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/replication/membership.h"
+#include "txn/replication/replica_role.h"
+#include "txn/replication/store_copy.h"
+#include "txn/retention/checkpointer.h"
 
 namespace repotxn::txn {
 namespace {
@@ -18,20 +20,44 @@ constexpr int kClaimsMax = 3;
 
 }  // namespace
 
-Replica::Replica(StoreCore* core, wal::SequencedReplicator* log)
-    : core_(core), log_(log), complete_at_ns_(absl::ToInt64Nanoseconds(core->clock()->Monotonic())) {}
+Replica::Replica(StoreRoot* root, CommittedState* state, PayloadManager* payloads, EntryApplier* applier,
+                 CommitPipeline* pipeline, OutcomeTable* outcomes, Checkpointer* checkpointer, ReplicaRole* role,
+                 wal::PeerLink* link)
+    : root_(root),
+      state_(state),
+      payloads_(payloads),
+      applier_(applier),
+      pipeline_(pipeline),
+      outcomes_(outcomes),
+      checkpointer_(checkpointer),
+      role_(role),
+      log_(role->log()),
+      complete_at_ns_(absl::ToInt64Nanoseconds(root->clock()->Monotonic())) {
+  copy_source_ = std::make_unique<CopySource>(root, state, checkpointer, this, link);
+  comparison_ = std::make_unique<ReplicaComparison>(root, state, this, link);
+  membership_ = std::make_unique<Membership>(root, state, payloads, checkpointer, this, link);
+}
+
+Replica::~Replica() = default;
+
+wal::Lsn Replica::trimmed_lsn() const { return role_->trimmed_lsn(); }
+
+void Replica::EndSilentSessions() {
+  copy_source_->EndSilent();
+  comparison_->EndSilent();
+}
 
 absl::Status Replica::Found(std::vector<wal::NodeName> replicas) {
   // Where it stands durably: the others begin with a copy of that.
-  REPOTXN_RETURN_IF_ERROR(core_->Checkpoint());
-  return log_->Found(std::move(replicas), core_->publisher()->committed_position());
+  REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
+  return log_->Found(std::move(replicas), state_->publisher()->committed_position());
 }
 
 void Replica::StepAside() {
   if (!has_committed_) return;
-  if (core_->committer()->refusal().ok()) core_->queue_->Suspend(log_->lost_because());
-  core_->committer()->AwaitNoneUnderWay();
-  core_->publisher()->BeginAnew();
+  if (pipeline_->refusal().ok()) pipeline_->Suspend(log_->lost_because());
+  pipeline_->committer()->AwaitNoneUnderWay();
+  state_->publisher()->BeginAnew();
   has_committed_ = false;
   lost_.fetch_add(1, std::memory_order_relaxed);
 }
@@ -39,38 +65,38 @@ void Replica::StepAside() {
 absl::StatusOr<int> Replica::Follow() {
   const storage::MutexLock role(&role_mutex_);
   REPOTXN_RETURN_IF_ERROR(log_->CheckOwnership());
-  if (log_->is_owner() || core_->clock()->Monotonic() < paused_until_) return 0;
+  if (log_->is_owner() || root_->clock()->Monotonic() < paused_until_) return 0;
   return FollowOnce(kFollowedMax);
 }
 
 wal::Lsn Replica::PauseFollowing(absl::Duration duration) {
   const storage::MutexLock role(&role_mutex_);
-  if (!log_->is_owner()) paused_until_ = core_->clock()->Monotonic() + duration;
-  return core_->publisher()->committed_lsn();
+  if (!log_->is_owner()) paused_until_ = root_->clock()->Monotonic() + duration;
+  return state_->committed_lsn();
 }
 
 absl::Status Replica::StandAt(wal::Lsn lsn, absl::FunctionRef<void()> then) {
   const storage::MutexLock role(&role_mutex_);
   paused_until_ = absl::ZeroDuration();
   if (log_->is_owner()) return absl::AbortedError("this node owns the log");
-  while (core_->publisher()->committed_lsn() < lsn) {
-    const uint64_t left = lsn.value() - core_->publisher()->committed_lsn().value();
+  while (state_->committed_lsn() < lsn) {
+    const uint64_t left = lsn.value() - state_->committed_lsn().value();
     REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(static_cast<int>(std::min<uint64_t>(left, kFollowedMax))));
     if (applied == 0) return absl::UnavailableError("sequencer does not show the newest entries yet");
   }
-  if (core_->publisher()->committed_lsn() != lsn) return absl::AbortedError("this node has gone on already");
+  if (state_->committed_lsn() != lsn) return absl::AbortedError("this node has gone on already");
   then();
   return absl::OkStatus();
 }
 
 absl::StatusOr<int> Replica::FollowOnce(int entries_max) {
-  REPOTXN_RETURN_IF_ERROR(core_->committer()->poison());
+  REPOTXN_RETURN_IF_ERROR(pipeline_->poison());
   StepAside();
   if (pulled_.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(std::vector<wal::DecodedEntry> entries, log_->Pull(entries_max));
     for (wal::DecodedEntry& entry : entries) pulled_.push_back(std::move(entry));
   }
-  if (pulled_.empty()) complete_at_ns_.store(absl::ToInt64Nanoseconds(core_->clock()->Monotonic()));
+  if (pulled_.empty()) complete_at_ns_.store(absl::ToInt64Nanoseconds(root_->clock()->Monotonic()));
   int applied = 0;
   for (; applied < entries_max && !pulled_.empty(); ++applied) {
     REPOTXN_RETURN_IF_ERROR(Apply(pulled_.front()));
@@ -83,14 +109,14 @@ absl::StatusOr<int> Replica::FollowOnce(int entries_max) {
 absl::Status Replica::Apply(const wal::DecodedEntry& entry) {
   // The last attempt may have failed on a damaged payload file.
   if (is_stalled()) REPOTXN_RETURN_IF_ERROR(log_->BringPayload(entry));
-  absl::Status applied = core_->ApplyFollowed(entry);  // Changes nothing if it fails.
+  absl::Status applied = applier_->ApplyFollowed(entry);  // Changes nothing if it fails.
   is_stalled_.store(!applied.ok());
   if (applied.ok()) return applied;
   const std::string message = absl::StrCat("committed entry ", entry.lsn.value(), " cannot be applied: ", applied.message());
   if (!absl::IsInvalidArgument(applied) && ValidateManifest(entry.manifest).ok()) return absl::UnavailableError(message);
   // The entry is invalid, so no retry helps, and no later entry may become visible.
   storage::LogError(message);
-  core_->committer()->Poison(absl::UnavailableError("a committed entry could not be applied"));
+  pipeline_->Poison(absl::UnavailableError("a committed entry could not be applied"));
   return applied;
 }
 
@@ -112,25 +138,25 @@ absl::StatusOr<wal::LogHead> Replica::Claim(const std::optional<wal::ReplicaReco
 absl::Status Replica::TakeOver(const std::optional<wal::ReplicaRecord>& judged) {
   const storage::MutexLock role(&role_mutex_);
   REPOTXN_RETURN_IF_ERROR(log_->CheckOwnership());
-  if (log_->is_owner() && core_->committer()->refusal().ok()) return absl::OkStatus();
-  core_->queue_->Suspend(absl::UnavailableError("this node is taking the store over"));
+  if (log_->is_owner() && pipeline_->refusal().ok()) return absl::OkStatus();
+  pipeline_->Suspend(absl::UnavailableError("this node is taking the store over"));
   StepAside();
   // A node that cannot catch up must not fence the others.
   if (is_stalled()) REPOTXN_RETURN_IF_ERROR(FollowOnce(kFollowedMax).status());
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogHead head, Claim(judged));
-  while (core_->publisher()->committed_lsn() < head.position.lsn) {
+  while (state_->committed_lsn() < head.position.lsn) {
     REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(kFollowedMax));
     if (applied == 0) return absl::UnavailableError("sequencer does not show the newest entries yet");
   }
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, log_->Own());
   // Who was turned away meanwhile is gone before the new histories count.
-  core_->committer()->AwaitNoneUnderWay();
-  core_->partitions_->BeginAnew(tail.last);  // R2
-  core_->publisher()->BeginAnew();
-  core_->live()->SettleUnknown();
+  pipeline_->committer()->AwaitNoneUnderWay();
+  pipeline_->partitions()->BeginAnew(tail.last);  // R2
+  state_->publisher()->BeginAnew();
+  outcomes_->live()->SettleUnknown();
   has_committed_ = true;
   taken_over_.fetch_add(1, std::memory_order_relaxed);
-  core_->queue_->Resume(tail);
+  pipeline_->Resume(tail);
   storage::LogInfo(absl::StrCat("this node owns the store from LSN ", tail.last.value(), " on, epoch ", tail.epoch));
   return absl::OkStatus();
 }
@@ -141,13 +167,13 @@ absl::Status Replica::HandOver(const wal::NodeName& to) {
   if (!log_->is_owner() || !record) return absl::FailedPreconditionError("this node does not own the store");
   if (!to.IsNone() && !record->HasReplica(to)) return absl::InvalidArgumentError("no replica of this name");
   if (record->IsDrained(to)) return absl::FailedPreconditionError("this replica is drained");
-  core_->queue_->Suspend(absl::UnavailableError("store is handed over to another node"));
+  pipeline_->Suspend(absl::UnavailableError("store is handed over to another node"));
   StepAside();
   return log_->HandOver(to);
 }
 
 absl::Status Replica::ReportAndTrim(uint64_t entries_max) {
-  const wal::LogPosition applied = core_->consumers_->positions().applied;
+  const wal::LogPosition applied = checkpointer_->AppliedPosition();
   {
     const storage::MutexLock role(&role_mutex_);
     if (applied.lsn != reported_) REPOTXN_RETURN_IF_ERROR(log_->ReportPosition(applied));
@@ -156,33 +182,33 @@ absl::Status Replica::ReportAndTrim(uint64_t entries_max) {
   wal::Lsn trimmed;
   if (log_->is_owner()) {
     REPOTXN_ASSIGN_OR_RETURN(trimmed, log_->TrimRows(/*force=*/false));
-    if (core_->publisher()->committed_lsn().value() - trimmed.value() > entries_max) {
+    if (state_->committed_lsn().value() - trimmed.value() > entries_max) {
       REPOTXN_ASSIGN_OR_RETURN(trimmed, log_->TrimRows(/*force=*/true));
     }
   } else {
     REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim, log_->ReadTrim());
     trimmed = trim.lsn;
     const auto record = log_->record();
-    if (record && !record->HasReplica(log_->self())) REPOTXN_RETURN_IF_ERROR(core_->membership()->BringPayloadAbove(trim));
+    if (record && !record->HasReplica(log_->self())) REPOTXN_RETURN_IF_ERROR(membership_->BringPayloadAbove(trim));
   }
-  trimmed_lsn_.store(trimmed.value());
+  role_->set_trimmed_lsn(trimmed);
   return absl::OkStatus();
 }
 
 absl::Status Replica::RemoveDeadPayload() {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<TransactionId> ids, core_->payload_store_->List());
-  const absl::flat_hash_set<TransactionId> logged = core_->payload_retention_.ids();
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<TransactionId> ids, payloads_->store()->List());
+  const absl::flat_hash_set<TransactionId> logged = payloads_->retention()->ids();
   const storage::MutexLock role(&role_mutex_);
   const auto record = log_->record();
   const uint64_t epoch = std::max(newest_epoch_, record ? record->epoch : 0);
   absl::flat_hash_map<TransactionId, uint64_t> unclaimed;
   for (const TransactionId& id : ids) {
-    if (logged.contains(id) || core_->payloads_->IsHeld(id)) continue;
+    if (logged.contains(id) || payloads_->transactions()->IsHeld(id)) continue;
     const auto known = unclaimed_.find(id);
     const uint64_t since = known == unclaimed_.end() ? epoch : known->second;
     // Entries of a later epoch stand behind all of its own: it was not among them, and no claim before can bring it back.
     if (newest_epoch_ > since) {
-      REPOTXN_RETURN_IF_ERROR(core_->payload_store_->Remove(id));
+      REPOTXN_RETURN_IF_ERROR(payloads_->store()->Remove(id));
     } else {
       unclaimed.emplace(id, since);
     }
@@ -193,7 +219,7 @@ absl::Status Replica::RemoveDeadPayload() {
 
 wal::ReplicaView Replica::View() const {
   wal::ReplicaView view = log_->View();
-  view.applied = core_->AppliedPosition();
+  view.applied = checkpointer_->AppliedPosition();
   return view;
 }
 
@@ -201,7 +227,7 @@ wal::ReplicaView Replica::Hold() {
   const storage::MutexLock role(&role_mutex_);
   if (log_->is_owner()) {
     const absl::Status why = absl::UnavailableError("sequencer is being restored");
-    core_->queue_->Suspend(why);
+    pipeline_->Suspend(why);
     StepAside();
     log_->Lose(why);
   }
@@ -215,16 +241,16 @@ absl::Status Replica::Restore(const wal::DecidingRows& seen, const wal::RestoreP
 }
 
 absl::StatusOr<ComparedReplicas> Replica::Compare(const std::vector<wal::NodeName>& nodes) {
-  return core_->comparison()->Run(nodes);
+  return comparison_->Run(nodes);
 }
 
 ReplicaStatus Replica::Status() const {
   ReplicaStatus status;
   status.is_owner = log_->is_owner();
-  status.refusal = core_->committer()->refusal();
+  status.refusal = pipeline_->refusal();
   status.record = log_->record();
-  status.committed_lsn = core_->publisher()->committed_lsn();
-  status.applied_lsn = wal::Lsn(core_->applied_lsn_.load());
+  status.committed_lsn = state_->committed_lsn();
+  status.applied_lsn = checkpointer_->applied_lsn();
   return status;
 }
 
@@ -232,40 +258,19 @@ ReplicaMetrics Replica::Metrics() const {
   ReplicaMetrics metrics;
   metrics.taken_over = taken_over_.load(std::memory_order_relaxed);
   metrics.lost = lost_.load(std::memory_order_relaxed);
-  if (!core_->committer()->refusal().ok()) {
-    metrics.behind = core_->clock()->Monotonic() - absl::Nanoseconds(complete_at_ns_.load());
+  if (!pipeline_->refusal().ok()) {
+    metrics.behind = root_->clock()->Monotonic() - absl::Nanoseconds(complete_at_ns_.load());
   }
-  metrics.payload_bytes_sent = core_->payload_copies_->bytes_sent();
-  metrics.payload_bytes_fetched = core_->payload_copies_->bytes_fetched();
-  metrics.copies_served = core_->copy_source_->begun();
+  metrics.payload_bytes_sent = role_->payload_copies().bytes_sent();
+  metrics.payload_bytes_fetched = role_->payload_copies().bytes_fetched();
+  metrics.copies_served = copy_source_->begun();
   return metrics;
 }
 
-void StoreCore::KeepPayload(const wal::DecodedEntry& entry) {
-  if (payload_retention_.Has(entry.transaction_id)) return;
-  payload_retention_.Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
-}
-
-absl::Status Replica::ChangeMembers(const wal::MemberChange& change) { return core_->membership()->Change(change); }
+absl::Status Replica::ChangeMembers(const wal::MemberChange& change) { return membership_->Change(change); }
 absl::Status Replica::SetDrained(const wal::NodeName& node, bool is_drained) {
-  return core_->membership()->SetDrained(node, is_drained);
+  return membership_->SetDrained(node, is_drained);
 }
-absl::Status Replica::CheckCanDoWithout(const wal::NodeName& node) { return core_->membership()->CheckCanDoWithout(node); }
-
-// Applying what another node has committed: the steps of a commit behind its durability.
-absl::Status StoreCore::ApplyFollowed(const wal::DecodedEntry& entry) {
-  REPOTXN_RETURN_IF_ERROR(ValidateManifest(entry.manifest));
-  REPOTXN_ASSIGN_OR_RETURN(EntryEffects effects, MakeEffectsOf(entry));
-  DropPackedRefs(entry.dropped, &effects);
-  REPOTXN_ASSIGN_OR_RETURN(const auto opened, OpenStatesOf(effects, publisher_->committed_lsn()));
-  payload_retention_.Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
-  // Recovery has to find a release in this node's log, or it would apply earlier entries to a directory that has left.
-  if (!effects.released.empty()) REPOTXN_RETURN_IF_ERROR(replica_->log()->WriteWaiting());
-  deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
-  publisher_->PublishFollowed({entry.lsn, entry.chain}, [&] { PublishEntry(effects, entry.lsn); });
-  // Whoever sees the new LSN may look for repositories/<path>.git next.
-  if (!effects.created.empty()) WakeBackground();
-  return absl::OkStatus();
-}
+absl::Status Replica::CheckCanDoWithout(const wal::NodeName& node) { return membership_->CheckCanDoWithout(node); }
 
 }  // namespace repotxn::txn

@@ -5,8 +5,10 @@
 #include <utility>
 
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
+#include "txn/replica.h"
 #include "txn/replication/copy_stream.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/store_root.h"
 #include "wal/format/byte_order.h"
 
 namespace repotxn::txn {
@@ -45,18 +47,19 @@ absl::StatusOr<wal::Lsn> DecodeLsn(absl::string_view bytes) {
 // A snapshot in use, until nobody reads it any more.
 class ReplicaComparison::HeldSnapshot {
  public:
-  HeldSnapshot(StoreCore* core, wal::Lsn at) : core_(core), at_(at) {}
-  ~HeldSnapshot() { core_->registry()->Leave(at_); }
+  HeldSnapshot(SnapshotRegistry* registry, wal::Lsn at) : registry_(registry), at_(at) {}
+  ~HeldSnapshot() { registry_->Leave(at_); }
   HeldSnapshot(const HeldSnapshot&) = delete;
   HeldSnapshot& operator=(const HeldSnapshot&) = delete;
   wal::Lsn at() const { return at_; }
 
  private:
-  StoreCore* const core_;
+  SnapshotRegistry* const registry_;
   const wal::Lsn at_;
 };
 
-ReplicaComparison::ReplicaComparison(StoreCore* core, wal::PeerLink* link) : core_(core), link_(link) {
+ReplicaComparison::ReplicaComparison(StoreRoot* root, CommittedState* state, Replica* replica, wal::PeerLink* link)
+    : root_(root), state_(state), replica_(replica), link_(link) {
   for (const absl::string_view method : {kPauseMethod, kOpenMethod, kPartsMethod, kItemsMethod, kCloseMethod}) {
     link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink& reply) {
       return Answer(request, reply);
@@ -73,7 +76,7 @@ ReplicaComparison::~ReplicaComparison() {
 // The side that is asked.
 
 absl::StatusOr<std::string> ReplicaComparison::Answer(const wal::PeerRequest& request, const wal::ByteSink& reply) {
-  if (request.method == kPauseMethod) return EncodeLsn(core_->replica()->PauseFollowing(kStandMax));
+  if (request.method == kPauseMethod) return EncodeLsn(replica_->PauseFollowing(kStandMax));
   if (request.method == kOpenMethod) {
     REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn at, Open(request.from, request.header));
     return EncodeLsn(at);
@@ -84,7 +87,7 @@ absl::StatusOr<std::string> ReplicaComparison::Answer(const wal::PeerRequest& re
     return std::string();
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<HeldSnapshot> held, Hear(request.from));
-  const StateDigest digest(core_, held->at());
+  const StateDigest digest(state_, held->at());
   const auto send = [&reply](absl::string_view name, absl::string_view value) {
     std::string item;
     AppendCopiedRow(name, value, &item);
@@ -103,18 +106,19 @@ absl::StatusOr<std::string> ReplicaComparison::Answer(const wal::PeerRequest& re
 absl::StatusOr<wal::Lsn> ReplicaComparison::Open(const wal::NodeName& asker, absl::string_view header) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn wanted, DecodeLsn(header));
   wal::Lsn at;
-  const auto enter = [&] { at = core_->registry()->Enter(); };
-  if (core_->replica()->log()->is_owner()) {
-    if (!core_->publisher()->AwaitCommitted(wanted, {.clock = core_->clock(), .deadline = core_->clock()->Now() + kStandMax})) {
+  const auto enter = [&] { at = state_->registry()->Enter(); };
+  if (replica_->log()->is_owner()) {
+    if (!state_->publisher()->AwaitCommitted(
+            wanted, {.clock = root_->clock(), .deadline = root_->clock()->Now() + kStandMax})) {
       return absl::UnavailableError("owner has not published its newest entries yet");
     }
     enter();
   } else {
-    REPOTXN_RETURN_IF_ERROR(core_->replica()->StandAt(wanted, enter));
+    REPOTXN_RETURN_IF_ERROR(replica_->StandAt(wanted, enter));
   }
-  const absl::Duration now = core_->clock()->Monotonic();
+  const absl::Duration now = root_->clock()->Monotonic();
   const storage::MutexLock lock(&mutex_);
-  snapshots_[asker] = {std::make_shared<HeldSnapshot>(core_, at), now, now};
+  snapshots_[asker] = {std::make_shared<HeldSnapshot>(state_->registry(), at), now, now};
   return at;
 }
 
@@ -122,12 +126,12 @@ absl::StatusOr<std::shared_ptr<ReplicaComparison::HeldSnapshot>> ReplicaComparis
   const storage::MutexLock lock(&mutex_);
   const auto found = snapshots_.find(asker);
   if (found == snapshots_.end()) return absl::FailedPreconditionError("comparison has taken too long, or was not begun");
-  found->second.heard_at = core_->clock()->Monotonic();
+  found->second.heard_at = root_->clock()->Monotonic();
   return found->second.held;
 }
 
 void ReplicaComparison::EndSilent() {
-  const absl::Duration now = core_->clock()->Monotonic();
+  const absl::Duration now = root_->clock()->Monotonic();
   const storage::MutexLock lock(&mutex_);
   std::erase_if(snapshots_, [now](const auto& item) {
     return now - item.second.heard_at > kDigestSilenceMax || now - item.second.taken_at > kSnapshotMax;
@@ -139,7 +143,7 @@ void ReplicaComparison::EndSilent() {
 absl::StatusOr<std::string> ReplicaComparison::Ask(const wal::NodeName& node, absl::string_view method, absl::string_view header,
                                                    const wal::ByteSink& reply) {
   const absl::Duration timeout = reply ? kDigestTimeout : kStandTimeout;
-  if (node != core_->replica()->log()->self()) return link_->Call(node, method, header, {}, reply, timeout);
+  if (node != replica_->log()->self()) return link_->Call(node, method, header, {}, reply, timeout);
   return Answer({std::string(method), node, std::string(header)}, reply);
 }
 
@@ -156,7 +160,7 @@ absl::StatusOr<std::vector<DigestedItem>> ReplicaComparison::AskForItems(const w
 }
 
 absl::Status ReplicaComparison::OpenAll(const std::vector<wal::NodeName>& nodes, ComparedReplicas* compared) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto record, core_->replica()->log()->ReadRecord());
+  REPOTXN_ASSIGN_OR_RETURN(const auto record, replica_->log()->ReadRecord());
   const wal::NodeName owner = record ? record->owner : wal::NodeName();
   // The owner first: whoever it is found to be, it tells the others where.
   std::vector<wal::NodeName> there;
@@ -206,7 +210,7 @@ absl::StatusOr<ReplicaDifference> ReplicaComparison::Explain(const ComparedRepli
   ReplicaDifference difference;
   if (part != std::string(kPartBytes, '\0')) {
     REPOTXN_ASSIGN_OR_RETURN(difference.repository, RepositoryId::FromBytes(part));
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, core_->RowOf(*difference.repository, core_->publisher()->committed_lsn()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(*difference.repository, state_->committed_lsn()));
     if (row) difference.path = row->path;
   }
   std::string after;

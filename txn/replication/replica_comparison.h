@@ -7,7 +7,7 @@
 //   5  The snapshots go; also after two minutes in which nobody asked, and ten minutes in all.
 // Nobody waits for it but who follows, and nothing is changed. If anybody dies, 5.
 //
-// Thread-safe. Lifetime: core and link must outlive it.
+// Thread-safe. Lifetime: the arguments must outlive it.
 #ifndef REPOTXN_TXN_REPLICA_COMPARISON_H_
 #define REPOTXN_TXN_REPLICA_COMPARISON_H_
 
@@ -30,6 +30,10 @@
 #include "wal/peer_link.h"
 
 namespace repotxn::txn {
+
+class CommittedState;
+class Replica;
+class StoreRoot;
 
 struct ReplicaDifference {
   std::optional<RepositoryId> repository;  // none: the catalogue, or keys
@@ -55,7 +59,7 @@ struct ComparedReplicas {
 class ReplicaComparison {
  public:
   // Answers other nodes from now on.
-  ReplicaComparison(StoreCore* core, wal::PeerLink* link);
+  ReplicaComparison(StoreRoot* root, CommittedState* state, Replica* replica, wal::PeerLink* link);
   ~ReplicaComparison();
 
   // kUnavailable: fewer than two nodes can be compared, or one went away meanwhile. Call again.
@@ -85,7 +89,9 @@ class ReplicaComparison {
   absl::Status Compare(ComparedReplicas* compared);
   absl::StatusOr<ReplicaDifference> Explain(const ComparedReplicas& compared, const std::string& part);
 
-  StoreCore* const core_;
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  Replica* const replica_;
   wal::PeerLink* const link_;
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   std::map<wal::NodeName, Snapshot> snapshots_ ABSL_GUARDED_BY(mutex_);  // by who asked

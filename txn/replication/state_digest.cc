@@ -10,8 +10,8 @@
 #include "storage/checksum.h"
 #include "storage/metadata_store.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/format/layout.h"
+#include "txn/state/committed_state.h"
 #include "wal/format/byte_order.h"
 
 namespace repotxn::txn {
@@ -56,16 +56,19 @@ absl::Status AddFiles(RepositoryState* live, wal::Lsn at, std::vector<DigestedIt
 }
 
 // A pack is named by what is in it; its size tells one that was cut.
-absl::Status AddPacks(const StoreCore& core, const RepositoryState& live, wal::Lsn at, std::vector<DigestedItem>* items) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names,
-                           objects::ListPackNames(*core.file_system(), live.directory() / "objects/pack", [&](absl::string_view name) {
-                             const wal::Lsn removed = core.condemned().RemovalOf(live.id(), name);
-                             return removed > wal::Lsn::Zero() && removed <= at;
-                           }));
+absl::Status AddPacks(const CommittedState& committed, const RepositoryState& live, wal::Lsn at,
+                      std::vector<DigestedItem>* items) {
+  REPOTXN_ASSIGN_OR_RETURN(
+      const std::vector<std::string> names,
+      objects::ListPackNames(*committed.file_system(), live.directory() / "objects/pack", [&](absl::string_view name) {
+        const wal::Lsn removed = committed.condemned().RemovalOf(live.id(), name);
+        return removed > wal::Lsn::Zero() && removed <= at;
+      }));
   for (const std::string& name : names) {
     REPOTXN_ASSIGN_OR_RETURN(const bool was_there, live.HadPackAt(name, at));
     if (!was_there) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, core.file_system()->Stat(layout::PackFile(live.id(), name, ".pack")));
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info,
+                             committed.file_system()->Stat(layout::PackFile(live.id(), name, ".pack")));
     Add(absl::StrCat("objects/pack/", name, ".pack"), absl::StrCat(info.size), items);
   }
   return absl::OkStatus();
@@ -94,7 +97,7 @@ absl::Status StateDigest::VisitRows(absl::string_view after, int limit, ItemVisi
     std::string last = absl::StartsWith(after, prefix) ? std::string(after) : "";
     while (left > 0) {
       const int wanted = std::min(left, kDigestRowsAtOnce);
-      REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, core_->rows()->Scan(prefix, last, at_, wanted));
+      REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, state_->rows()->Scan(prefix, last, at_, wanted));
       for (const Row& row : rows) REPOTXN_RETURN_IF_ERROR(visit(row.key, storage::Sha256(row.value)));
       left -= static_cast<int>(rows.size());
       if (rows.size() < static_cast<size_t>(wanted)) break;
@@ -106,12 +109,12 @@ absl::Status StateDigest::VisitRows(absl::string_view after, int limit, ItemVisi
 
 absl::StatusOr<std::vector<DigestedItem>> StateDigest::ItemsOf(const RepositoryId& id) const {
   std::vector<DigestedItem> items;
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, core_->RowOf(id, at_));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, at_));
   if (!row) return items;
-  const std::shared_ptr<RepositoryState> live = core_->OpenState(id, *row);
+  const std::shared_ptr<RepositoryState> live = state_->OpenState(id, *row);
   REPOTXN_RETURN_IF_ERROR(AddRefs(live.get(), at_, &items));
   REPOTXN_RETURN_IF_ERROR(AddFiles(live.get(), at_, &items));
-  REPOTXN_RETURN_IF_ERROR(AddPacks(*core_, *live, at_, &items));
+  REPOTXN_RETURN_IF_ERROR(AddPacks(*state_, *live, at_, &items));
   std::sort(items.begin(), items.end());
   return items;
 }
@@ -147,7 +150,7 @@ absl::Status StateDigest::VisitParts(absl::string_view after, int limit, ItemVis
     REPOTXN_RETURN_IF_ERROR(visit(CatalogueId(), digest));
   }
   const std::string last = after.empty() || after == CatalogueId() ? "" : absl::StrCat("r/", after);
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, core_->rows()->Scan("r/", last, at_, limit));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, state_->rows()->Scan("r/", last, at_, limit));
   for (const Row& row : rows) {
     const absl::string_view id = absl::string_view(row.key).substr(2);
     REPOTXN_ASSIGN_OR_RETURN(const std::string digest, DigestOf(id));

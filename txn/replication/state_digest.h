@@ -22,7 +22,7 @@
 
 namespace repotxn::txn {
 
-class StoreCore;
+class CommittedState;
 
 // Name and SHA-256 of an item.
 using DigestedItem = std::pair<std::string, std::string>;
@@ -34,7 +34,7 @@ std::optional<std::string> FirstDifference(const std::vector<std::vector<Digeste
 class StateDigest {
  public:
   // `at`: a snapshot in use, as long as this object is.
-  StateDigest(StoreCore* core, wal::Lsn at) : core_(core), at_(at) {}
+  StateDigest(CommittedState* state, wal::Lsn at) : state_(state), at_(at) {}
 
   // The ids of at most `limit` repositories behind `after`, in order, with the digest of each. Before all of them, when `after` is
   // empty, comes the catalogue, under 16 zeros. Memory: that of one repository's refs.
@@ -47,7 +47,7 @@ class StateDigest {
   absl::StatusOr<std::vector<DigestedItem>> ItemsOf(const RepositoryId& id) const;
   absl::StatusOr<std::string> DigestOf(absl::string_view part) const;
 
-  StoreCore* const core_;
+  CommittedState* const state_;
   const wal::Lsn at_;
 };
 

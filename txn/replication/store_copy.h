@@ -46,12 +46,15 @@
 
 namespace repotxn::txn {
 
-class StoreCore;
+class Checkpointer;
+class CommittedState;
+class Replica;
+class StoreRoot;
 
 // Answers other nodes while the store is open.
 class CopySource {
  public:
-  CopySource(StoreCore* core, wal::PeerLink* link);
+  CopySource(StoreRoot* root, CommittedState* state, Checkpointer* checkpointer, Replica* replica, wal::PeerLink* link);
   ~CopySource();
   // Lets copies go of which nothing was heard for so long. Now and then.
   void EndSilent() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -72,7 +75,10 @@ class CopySource {
   // Its digest; the bytes go to `reply` when there is one.
   absl::StatusOr<std::string> ReadThrough(const std::string& path, const wal::ByteSink& reply);
 
-  StoreCore* const core_;
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  Checkpointer* const checkpointer_;
+  Replica* const replica_;
   wal::PeerLink* const link_;
   std::atomic<int64_t> begun_{0};
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};

@@ -1,4 +1,6 @@
 // The end of a condemned pack (txn/state/condemned_files.h).
+#include "txn/retention/unlink_condemned.h"
+
 #include <algorithm>
 #include <memory>
 #include <string>
@@ -7,7 +9,6 @@
 
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn {
@@ -16,56 +17,25 @@ namespace {
 // The index first: a reader takes a pack without one for unfinished.
 constexpr absl::string_view kSuffixes[] = {".idx", ".rev", ".bitmap", ".mtimes", ".pack"};
 
-}  // namespace
-
-absl::Status StoreCore::UnlinkCondemned() {
-  if (materializer_->has_failed_sync()) return absl::UnavailableError("sync of a materialized file failed");
-  // Its row must be in the metadata store, so that it can be deleted there.
-  const wal::Lsn written(materialized_lsn_.load());
-  std::vector<CondemnedFiles::Pack> packs = condemned_.RemovedUpTo(std::min(written, registry_->OldestInUse()));
-  while (!packs.empty()) {
-    // Those of one repository together, in the order of removals.
-    const RepositoryId id = packs.front().id;
-    const auto others = std::stable_partition(packs.begin(), packs.end(), [&](const auto& pack) { return pack.id == id; });
-    const std::vector<CondemnedFiles::Pack> of_one(packs.begin(), others);
-    packs.erase(packs.begin(), others);
-    // The pack that replaces them may not be in place yet.
-    if (deferred_->Concerns(id)) continue;
-    if (absl::Status unlinked = UnlinkPacks(id, of_one); !unlinked.ok()) {
-      // The next round tries again; it must not stand in the way of what else there is to do.
-      storage::LogWarning(absl::StrCat("removed packs of repository ", id.ToHex(), " are not unlinked: ", unlinked.message()));
-    }
-  }
-  return absl::OkStatus();
-}
-
-int64_t StoreCore::CondemnedBytes() const {
-  int64_t bytes = 0;
-  for (const CondemnedFiles::Pack& pack : condemned_.RemovedUpTo(publisher_->committed_lsn())) {
-    const auto info = fs_->Stat(layout::PackFile(pack.id, pack.name, ".pack"));
-    if (info.ok()) bytes += info->size;  // else it has gone meanwhile
-  }
-  return bytes;
-}
-
-absl::Status StoreCore::UnlinkPacks(const RepositoryId& id, const std::vector<CondemnedFiles::Pack>& packs) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(id, publisher_->committed_lsn()));
+absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const RepositoryId& id,
+                         const std::vector<CondemnedFiles::Pack>& packs) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id, committed.committed_lsn()));
   storage::MetadataBatch batch;
   if (!row) {
     for (const CondemnedFiles::Pack& pack : packs) batch.Delete(CondemnedKey(id, pack.name));
-    REPOTXN_RETURN_IF_ERROR(metadata_->Write(batch, storage::MetadataSync::kUnsynced));
-    for (const CondemnedFiles::Pack& pack : packs) condemned_.Forget(id, pack.name);  // purged, with its directory
+    REPOTXN_RETURN_IF_ERROR(committed.metadata()->Write(batch, storage::MetadataSync::kUnsynced));
+    for (const CondemnedFiles::Pack& pack : packs) committed.condemned().Forget(id, pack.name);  // purged, with its directory
     return absl::OkStatus();
   }
-  const std::shared_ptr<RepositoryState> state = repositories_->Get(id, *row);
+  const std::shared_ptr<RepositoryState> state = committed.repositories()->Get(id, *row);
   // Until the rows are gone: whoever adds one of them again waits, and his row, when it is removed again, comes after.
   const storage::MutexLock latch(state->latch());
   std::vector<std::string> unlinked;
   for (const CondemnedFiles::Pack& pack : packs) {
     // Added again meanwhile; and perhaps removed once more, for which others are still there.
-    if (condemned_.RemovalOf(id, pack.name) != pack.lsn) continue;
+    if (committed.condemned().RemovalOf(id, pack.name) != pack.lsn) continue;
     for (const absl::string_view suffix : kSuffixes) {
-      const absl::Status removed = fs_->Remove(layout::PackFile(id, pack.name, suffix));
+      const absl::Status removed = committed.file_system()->Remove(layout::PackFile(id, pack.name, suffix));
       if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
     }
     state->NotePackRemoved(pack.name);
@@ -74,11 +44,45 @@ absl::Status StoreCore::UnlinkPacks(const RepositoryId& id, const std::vector<Co
   }
   if (unlinked.empty()) return absl::OkStatus();
   // A file that comes back after a power cut without its row would be believed, and its objects may name what is gone.
-  REPOTXN_RETURN_IF_ERROR(materializer_->NoteSync(fs_->SyncDirectory(layout::RepositoryDirectory(id) / "objects/pack")));
+  REPOTXN_RETURN_IF_ERROR(applier.materializer()->NoteSync(
+      committed.file_system()->SyncDirectory(layout::RepositoryDirectory(id) / "objects/pack")));
   // If we die before this is durable: the rows come back, and the files stay absent.
-  REPOTXN_RETURN_IF_ERROR(metadata_->Write(batch, storage::MetadataSync::kUnsynced));
-  for (const std::string& name : unlinked) condemned_.Forget(id, name);
+  REPOTXN_RETURN_IF_ERROR(committed.metadata()->Write(batch, storage::MetadataSync::kUnsynced));
+  for (const std::string& name : unlinked) committed.condemned().Forget(id, name);
   return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
+  if (applier.materializer()->has_failed_sync()) return absl::UnavailableError("sync of a materialized file failed");
+  // Its row must be in the metadata store, so that it can be deleted there.
+  const wal::Lsn written = applier.materialized_lsn();
+  std::vector<CondemnedFiles::Pack> packs =
+      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->OldestInUse()));
+  while (!packs.empty()) {
+    // Those of one repository together, in the order of removals.
+    const RepositoryId id = packs.front().id;
+    const auto others = std::stable_partition(packs.begin(), packs.end(), [&](const auto& pack) { return pack.id == id; });
+    const std::vector<CondemnedFiles::Pack> of_one(packs.begin(), others);
+    packs.erase(packs.begin(), others);
+    // The pack that replaces them may not be in place yet.
+    if (applier.deferred()->Concerns(id)) continue;
+    if (absl::Status unlinked = UnlinkPacks(committed, applier, id, of_one); !unlinked.ok()) {
+      // The next round tries again; it must not stand in the way of what else there is to do.
+      storage::LogWarning(absl::StrCat("removed packs of repository ", id.ToHex(), " are not unlinked: ", unlinked.message()));
+    }
+  }
+  return absl::OkStatus();
+}
+
+int64_t CondemnedBytes(const CommittedState& committed) {
+  int64_t bytes = 0;
+  for (const CondemnedFiles::Pack& pack : committed.condemned().RemovedUpTo(committed.committed_lsn())) {
+    const auto info = committed.file_system()->Stat(layout::PackFile(pack.id, pack.name, ".pack"));
+    if (info.ok()) bytes += info->size;  // else it has gone meanwhile
+  }
+  return bytes;
 }
 
 }  // namespace repotxn::txn

@@ -16,14 +16,18 @@
 #include "storage/object_id.h"
 #include "storage/store_path.h"
 #include "txn/staging/object_looks.h"
+#include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
 // Adds to `tips`, sorted then and each once, what `borrowers` name of the objects in
 // `directories` (…/objects) and have not themselves. `watched` gets what was looked at of each.
-absl::Status CollectNeedsOfBorrowers(StagedChanges* changes, const std::set<RepositoryId>& borrowers, ObjectFormat format,
-                                     const std::vector<storage::StorePath>& directories,
+absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
+                                     StagedChanges* changes, const std::set<RepositoryId>& borrowers,
+                                     ObjectFormat format, const std::vector<storage::StorePath>& directories,
                                      std::map<RepositoryId, WatchedUser>* watched, std::vector<ObjectId>* tips);
 
 }  // namespace repotxn::txn

@@ -18,14 +18,17 @@
 #include "absl/strings/str_cat.h"
 #include "refs/ref_reader.h"
 #include "storage/status_macros.h"
+#include "txn/apply/entry_applier.h"
 #include "txn/capture.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
+#include "txn/staging/object_stager.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
+#include "txn/staging/transaction_validator.h"
 #include "txn/staging/write_directories.h"
+#include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -177,9 +180,14 @@ absl::Status CompareValues(storage::FileSystem& fs, wal::Lsn at, FoundChanges* f
 // Step 4 for one repository.
 class Stager {
  public:
-  Stager(Transaction* transaction, StagedChanges* staged, const WriteDirectories& directories,
-         FoundChanges* found)
-      : transaction_(transaction), staged_(staged), directories_(directories), found_(found),
+  Stager(CommittedState* state, ObjectStager* stager, Transaction* transaction, StagedChanges* staged,
+         const WriteDirectories& directories, FoundChanges* found)
+      : state_(state),
+        stager_(stager),
+        transaction_(transaction),
+        staged_(staged),
+        directories_(directories),
+        found_(found),
         id_(found->part->id) {}
 
   absl::Status Stage() {
@@ -188,11 +196,11 @@ class Stager {
     REPOTXN_RETURN_IF_ERROR(StageRefs(false));
     REPOTXN_RETURN_IF_ERROR(StageFiles());
     StagedRepository& repository = staged_->repositories.at(id_);
-    return repository.objects == nullptr ? absl::OkStatus() : CheckShallowPack(staged_, &repository);
+    return repository.objects == nullptr ? absl::OkStatus() : CheckShallowPack(*state_, staged_, &repository);
   }
 
  private:
-  storage::FileSystem& fs() { return *staged_->core->file_system(); }
+  storage::FileSystem& fs() { return *state_->file_system(); }
 
   absl::StatusOr<std::string> Shallow() {
     auto text = storage::ReadFile(fs(), found_->part->path / "shallow");
@@ -207,9 +215,8 @@ class Stager {
       return absl::FailedPreconditionError("repository has a staged pack already");
     }
     REPOTXN_ASSIGN_OR_RETURN(std::string shallow, Shallow());
-    REPOTXN_ASSIGN_OR_RETURN(auto staging,
-                             staged_->core->StageObjectsOf(staged_->id, repository.live, repository.format(),
-                                                           {.shallow = std::move(shallow)}));
+    REPOTXN_ASSIGN_OR_RETURN(auto staging, stager_->StageObjectsOf(staged_->id, repository.live, repository.format(),
+                                                                   {.shallow = std::move(shallow)}));
     REPOTXN_ASSIGN_OR_RETURN(
         found_->changes.new_objects,
         StageNewObjects(&fs(), found_->part->path, repository.format(), objects,
@@ -248,6 +255,8 @@ class Stager {
     return absl::OkStatus();
   }
 
+  CommittedState* const state_;
+  ObjectStager* const stager_;
   Transaction* const transaction_;
   StagedChanges* const staged_;
   const WriteDirectories& directories_;
@@ -259,21 +268,21 @@ class Stager {
 
 absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<RepositoryId> ids,
                                                               const WriteSnapshotOptions& options) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   if (ids.empty()) return absl::InvalidArgumentError("write snapshot of no repository");
   std::sort(ids.begin(), ids.end());
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
   std::vector<StagedRepository*> repositories;
   for (const RepositoryId& id : ids) {
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
     if (HasStagedChanges(*repository)) {
       return absl::FailedPreconditionError("repository has staged changes, which a child would not see");
     }
     repositories.push_back(repository);
   }
   REPOTXN_ASSIGN_OR_RETURN(
-      auto made, WriteDirectories::Make(changes_->core, changes_.get(), repositories, options));
+      auto made, WriteDirectories::Make(state_, validator_, applier_->snapshots(), changes_.get(), repositories, options));
   if (options.tracking == ReadTracking::kWholeRepository) {
     for (const StagedRepository* repository : repositories) {
       if (repository->live != nullptr) REPOTXN_RETURN_IF_ERROR(ReadWholeRepository(repository->id));
@@ -284,7 +293,7 @@ absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<Reposi
 }
 
 absl::StatusOr<std::vector<CapturedChanges>> Transaction::Capture(WriteSnapshot* snapshot) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   const auto own = std::find_if(changes_->write_snapshots.begin(), changes_->write_snapshots.end(),
                                 [snapshot](const auto& each) { return each.get() == snapshot; });
@@ -294,14 +303,14 @@ absl::StatusOr<std::vector<CapturedChanges>> Transaction::Capture(WriteSnapshot*
   WriteDirectories& directories = **own;
   if (directories.is_captured()) return absl::FailedPreconditionError("write snapshot was captured already");
 
-  storage::FileSystem& fs = *changes_->core->file_system();
+  storage::FileSystem& fs = *state_->file_system();
   std::vector<FoundChanges> all;
   for (const WriteDirectories::Part& part : directories.parts()) {
     REPOTXN_ASSIGN_OR_RETURN(FoundChanges found, Look(fs, part));
     all.push_back(std::move(found));
   }
   if (changes_->snapshot_lsn != directories.lsn()) {
-    REPOTXN_RETURN_IF_ERROR(changes_->core->CheckReadsSince(Touched(all), directories.lsn()));
+    REPOTXN_RETURN_IF_ERROR(validator_->CheckReadsSince(Touched(all), directories.lsn()));
   }
   std::vector<ForeignChange> foreign;
   for (FoundChanges& found : all) {
@@ -312,7 +321,7 @@ absl::StatusOr<std::vector<CapturedChanges>> Transaction::Capture(WriteSnapshot*
   const std::map<RepositoryId, StagedRepository> staged_before = changes_->repositories;
   absl::Status staged;
   for (FoundChanges& found : all) {
-    if (staged.ok()) staged = Stager(this, changes_.get(), directories, &found).Stage();
+    if (staged.ok()) staged = Stager(state_, stager_, this, changes_.get(), directories, &found).Stage();
   }
   for (FoundChanges& found : all) {
     const auto& objects = changes_->repositories.at(found.part->id).objects;

@@ -6,7 +6,8 @@
 #include "objects/derived_path.h"
 #include "objects/multi_pack_index.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
+#include "txn/staging/object_stager.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -56,9 +57,9 @@ void DeclareDerivedRead(StagedChanges* changes, const RepositoryId& id, absl::st
   }
 }
 
-absl::Status StageDropOfPackIndexes(StagedChanges* changes, StagedRepository* repository,
+absl::Status StageDropOfPackIndexes(CommittedState& committed, StagedChanges* changes, StagedRepository* repository,
                                     const std::set<std::string>& removed_packs) {
-  storage::FileSystem& fs = *changes->core->file_system();
+  storage::FileSystem& fs = *committed.file_system();
   const RepositoryState& live = *repository->live;
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> there, objects::ListDerivedFiles(fs, live.directory()));
   DeclareDerivedRead(changes, repository->id, objects::kMultiPackIndex, there);
@@ -71,10 +72,10 @@ absl::Status StageDropOfPackIndexes(StagedChanges* changes, StagedRepository* re
   return absl::OkStatus();
 }
 
-absl::Status StageDropOfCommitGraph(StagedChanges* changes, StagedRepository* repository) {
+absl::Status StageDropOfCommitGraph(CommittedState& committed, StagedChanges* changes, StagedRepository* repository) {
   REPOTXN_ASSIGN_OR_RETURN(
       const std::vector<std::string> there,
-      objects::ListDerivedFiles(*changes->core->file_system(), repository->live->directory()));
+      objects::ListDerivedFiles(*committed.file_system(), repository->live->directory()));
   DeclareDerivedRead(changes, repository->id, objects::kCommitGraph, there);
   UnstageIndex(repository, /*of_packs=*/false);
   for (const std::string& path : there) {
@@ -83,14 +84,14 @@ absl::Status StageDropOfCommitGraph(StagedChanges* changes, StagedRepository* re
   return absl::OkStatus();
 }
 
-absl::Status StageDerivedFiles(StagedChanges* changes, StagedRepository* repository,
+absl::Status StageDerivedFiles(ObjectStager& stager, StagedChanges* changes, StagedRepository* repository,
                                const objects::DerivedFiles& written) {
   for (const objects::DerivedChange& change : written.changes) {
     if (change.is_removal) {
       StageRemoval(repository, change.path);
       continue;
     }
-    if (changes->payload == nullptr) changes->payload = changes->core->payloads()->Of(changes->id);
+    if (changes->payload == nullptr) changes->payload = stager.PayloadOf(changes->id);
     wal::ReplaceDerived put;
     put.id = repository->id;
     put.path = change.path;

@@ -16,20 +16,22 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "objects/derived_files.h"
+#include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
 // Removes the multi-pack-index of `repository`, with its bitmap, when it names one of `removed_packs` ("pack-<hex>") or cannot
 // be read. Requires a live repository.
-absl::Status StageDropOfPackIndexes(StagedChanges* changes, StagedRepository* repository,
+absl::Status StageDropOfPackIndexes(CommittedState& committed, StagedChanges* changes, StagedRepository* repository,
                                     const std::set<std::string>& removed_packs);
 
 // Removes the commit-graph of `repository`, in whatever form. Requires a live repository.
-absl::Status StageDropOfCommitGraph(StagedChanges* changes, StagedRepository* repository);
+absl::Status StageDropOfCommitGraph(CommittedState& committed, StagedChanges* changes, StagedRepository* repository);
 
 // Stages what was written: new files become payload.
-absl::Status StageDerivedFiles(StagedChanges* changes, StagedRepository* repository,
+absl::Status StageDerivedFiles(ObjectStager& stager, StagedChanges* changes, StagedRepository* repository,
                                const objects::DerivedFiles& written);
 
 // Declares all files of one kind as read, those that are not there included: `index` is objects::kMultiPackIndex, or

@@ -9,9 +9,11 @@
 #include "objects/object_packing.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/live_objects.h"
+#include "txn/staging/object_stager.h"
 #include "txn/staging/transaction_internal.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -23,19 +25,20 @@ absl::Status SkipDamagedTip(const StagedRepository& repository, const absl::Stat
   return absl::OkStatus();
 }
 
-absl::Status StageRenewal(const StagedChanges& changes, StagedRepository* repository,
+absl::Status StageRenewal(CommittedState& committed, ObjectStager& stager,
+                          const StagedChanges& changes, StagedRepository* repository,
                           const std::vector<ObjectId>& tips) {
-  StoreCore& core = *changes.core;
-  REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                           core.StageObjectsOf(changes.id, repository->live, repository->format()));
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto staged, stager.StageObjectsOf(changes.id, repository->live, repository->format()));
   const auto packed =
-      objects::PackObjects(*core.file_system(), staged->directory(), tips,
-                           PackingOptions(core, repository->format(), changes.limit));
+      objects::PackObjects(*committed.file_system(), staged->directory(), tips,
+                           PackingOptions(committed, repository->format(), changes.limit));
   if (absl::IsDataLoss(packed.status()) && tips.size() > 1) {
     // One damaged tip must not cost the others their grace period.
     const auto middle = tips.begin() + std::ssize(tips) / 2;
-    REPOTXN_RETURN_IF_ERROR(StageRenewal(changes, repository, {tips.begin(), middle}));
-    return StageRenewal(changes, repository, {middle, tips.end()});
+    REPOTXN_RETURN_IF_ERROR(
+        StageRenewal(committed, stager, changes, repository, {tips.begin(), middle}));
+    return StageRenewal(committed, stager, changes, repository, {middle, tips.end()});
   }
   if (!packed.ok()) return SkipDamagedTip(*repository, packed.status());
   // Packs are named by content, and one entry may name a pack only once.
@@ -49,7 +52,8 @@ absl::Status StageRenewal(const StagedChanges& changes, StagedRepository* reposi
   return StagePacked(*packed, std::move(staged), repository);
 }
 
-absl::Status RenewTipsOf(const StagedChanges& changes, StagedRepository* repository,
+absl::Status RenewTipsOf(CommittedState& committed, ObjectStager& stager,
+                         const StagedChanges& changes, StagedRepository* repository,
                          const absl::Status& room) {
   std::vector<ObjectId>& tips = repository->dropped_tips;
   std::sort(tips.begin(), tips.end());
@@ -65,21 +69,23 @@ absl::Status RenewTipsOf(const StagedChanges& changes, StagedRepository* reposit
   }
   if (cruft.empty()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(room);
-  return StageRenewal(changes, repository, cruft);
+  return StageRenewal(committed, stager, changes, repository, cruft);
 }
 
 }  // namespace
 
-absl::Status RenewDroppedTips(StagedChanges* changes, const absl::Status& room) {
-  if (changes->core->options().unreachable_grace == absl::ZeroDuration()) return absl::OkStatus();
+absl::Status RenewDroppedTips(CommittedState& committed, TransactionValidator& validator,
+                              ObjectStager& stager, StagedChanges* changes,
+                              const absl::Status& room) {
+  if (committed.root().options().unreachable_grace == absl::ZeroDuration()) return absl::OkStatus();
   // A staged unlink has copied all that the refs of the snapshot reach, so the new pack names
   // nothing that the unlink gives up.
   for (auto& [id, repository] : changes->repositories) {
     if (repository.dropped_tips.empty() || !repository.refs.has_changes()) continue;
-    const absl::Status cause = RenewTipsOf(*changes, &repository, room);
+    const absl::Status cause = RenewTipsOf(committed, stager, *changes, &repository, room);
     if (cause.ok()) continue;
     // The cause may be a stale snapshot, which is a conflict.
-    REPOTXN_RETURN_IF_ERROR(changes->core->Validate(*changes));
+    REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
     absl::Status refusal(cause.code(),
                          absl::StrCat("cannot restart the grace period of an old ref value in "
                                       "repository ",
@@ -92,11 +98,13 @@ absl::Status RenewDroppedTips(StagedChanges* changes, const absl::Status& room) 
   return absl::OkStatus();
 }
 
-absl::StatusOr<absl::Duration> LongestConfiguredGrace(StagedChanges* changes,
+absl::StatusOr<absl::Duration> LongestConfiguredGrace(CommittedState& committed,
+                                                      StagedChanges* changes,
                                                       const std::set<RepositoryId>& ids) {
   absl::Duration longest = absl::ZeroDuration();
   for (const RepositoryId& id : ids) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string config, ReadContentOrEmpty(changes, id, "config"));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string config,
+                             ReadContentOrEmpty(committed, changes, id, "config"));
     longest = std::max(longest, objects::ConfiguredGrace(config));
   }
   return longest;

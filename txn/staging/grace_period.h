@@ -10,7 +10,10 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
@@ -19,10 +22,13 @@ namespace repotxn::txn {
 // that their grace period starts again on every node. Does nothing if the store has no grace
 // period. Damaged tips are logged and skipped, so that their refs can be repaired. After any other
 // failure the transaction must not commit. `room` is the error of a full disk, or OK.
-absl::Status RenewDroppedTips(StagedChanges* changes, const absl::Status& room);
+absl::Status RenewDroppedTips(CommittedState& committed, TransactionValidator& validator,
+                              ObjectStager& stager, StagedChanges* changes,
+                              const absl::Status& room);
 
 // The longest grace period that the configuration of one of `ids` asks for. Declares its reads.
-absl::StatusOr<absl::Duration> LongestConfiguredGrace(StagedChanges* changes,
+absl::StatusOr<absl::Duration> LongestConfiguredGrace(CommittedState& committed,
+                                                      StagedChanges* changes,
                                                       const std::set<RepositoryId>& ids);
 
 }  // namespace repotxn::txn

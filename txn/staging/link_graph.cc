@@ -5,8 +5,8 @@
 #include "objects/alternates.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
@@ -25,7 +25,7 @@ absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Pools(const RepositoryId& i
   }
   if (changes_->alternates_read.insert(id).second)
     changes_->reads.files.push_back({id, "objects/info/alternates"});
-  return changes_->core->AlternatesOf(id, changes_->snapshot_lsn);
+  return state_->AlternatesOf(id, changes_->snapshot_lsn);
 }
 
 absl::StatusOr<std::vector<RepositoryId>> LinkGraph::Chain(const RepositoryId& id) {
@@ -43,7 +43,7 @@ absl::StatusOr<std::set<RepositoryId>> LinkGraph::Members(const RepositoryId& po
                                                           Deleted deleted) {
   changes_->reads.links_to_pools.push_back(pool);
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links,
-                           changes_->core->LinksTo(pool, changes_->snapshot_lsn));
+                           state_->LinksTo(pool, changes_->snapshot_lsn));
   std::set<RepositoryId> members;
   for (const LinkRow& link : links) {
     // A deleted repository is among the staged ones only if this transaction undeletes it.

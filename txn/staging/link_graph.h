@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "storage/id128.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
@@ -21,7 +22,8 @@ class LinkGraph {
   enum class Deleted : bool { kExclude, kInclude };
 
   // `changes` must outlive it.
-  explicit LinkGraph(StagedChanges* changes) : changes_(changes) {}
+  LinkGraph(CommittedState& committed, StagedChanges* changes)
+      : state_(&committed), changes_(changes) {}
 
   // What `id` borrows from directly, in the order of its alternates file.
   absl::StatusOr<std::vector<RepositoryId>> Pools(const RepositoryId& id);
@@ -39,6 +41,7 @@ class LinkGraph {
   struct Walk;
   absl::Status Descend(const RepositoryId& id, Walk* walk);
 
+  CommittedState* const state_;
   StagedChanges* const changes_;
 };
 

@@ -5,31 +5,33 @@
 
 #include "objects/pack_list.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/format/layout.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
-objects::ObjectPackingOptions PackingOptions(const StoreCore& core, ObjectFormat format, const storage::WaitLimit& limit) {
+objects::ObjectPackingOptions PackingOptions(const CommittedState& committed, ObjectFormat format,
+                                             const storage::WaitLimit& limit) {
   objects::ObjectPackingOptions options;
   options.format = format;
-  options.is_condemned = [&core](const storage::StorePath& file) { return core.condemned().Contains(file); };
-  options.lock_fd = core.lock_descriptor();
+  options.is_condemned = [&committed](const storage::StorePath& file) { return committed.condemned().Contains(file); };
+  options.lock_fd = committed.root().lock_descriptor();
   options.cancellation = limit.cancellation;
   return options;
 }
 
-absl::StatusOr<std::vector<std::string>> ListPacks(const StoreCore& core, const RepositoryId& id) {
-  return objects::ListPackNames(*core.file_system(), layout::RepositoryDirectory(id) / objects::kPackDirectory,
-                                [&](absl::string_view name) { return core.condemned().Contains(id, name); });
+absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committed, const RepositoryId& id) {
+  return objects::ListPackNames(*committed.file_system(), layout::RepositoryDirectory(id) / objects::kPackDirectory,
+                                [&](absl::string_view name) { return committed.condemned().Contains(id, name); });
 }
 
-absl::StatusOr<std::vector<std::string>> ListPacksAt(const StoreCore& core, const RepositoryState& live, wal::Lsn at) {
+absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& committed, const RepositoryState& live,
+                                                     wal::Lsn at) {
   // What was removed since is there still.
   bool is_removed_since = false;
   REPOTXN_ASSIGN_OR_RETURN(
       const std::vector<std::string> listed,
-      objects::ListPackNames(*core.file_system(), live.directory() / objects::kPackDirectory, [&](absl::string_view name) {
-        const wal::Lsn removed = core.condemned().RemovalOf(live.id(), name);
+      objects::ListPackNames(*committed.file_system(), live.directory() / objects::kPackDirectory, [&](absl::string_view name) {
+        const wal::Lsn removed = committed.condemned().RemovalOf(live.id(), name);
         is_removed_since |= removed > at;
         return removed > wal::Lsn::Zero() && removed <= at;
       }));

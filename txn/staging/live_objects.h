@@ -17,19 +17,21 @@
 #include "storage/object_id.h"
 #include "storage/wait_limit.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
 
 // Children end when `limit` is cancelled.
-objects::ObjectPackingOptions PackingOptions(const StoreCore& core, ObjectFormat format, const storage::WaitLimit& limit = {});
+objects::ObjectPackingOptions PackingOptions(const CommittedState& committed, ObjectFormat format,
+                                             const storage::WaitLimit& limit = {});
 
 // Packs of a repository ("pack-<hex>"), sorted, as they stood at one moment (objects/pack_list.h). Removed ones are left out.
-absl::StatusOr<std::vector<std::string>> ListPacks(const StoreCore& core, const RepositoryId& id);
+absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committed, const RepositoryId& id);
 
 // The packs as they were at `at`, a snapshot in use. kAborted when one of them was removed since: whoever packs them anew, or
 // names them, would only lose at the commit.
-absl::StatusOr<std::vector<std::string>> ListPacksAt(const StoreCore& core, const RepositoryState& live, wal::Lsn at);
+absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& committed, const RepositoryState& live, wal::Lsn at);
 
 // Answers from the indexes of some packs of one repository, opened at the first question.
 class PacksOf {

@@ -20,6 +20,7 @@
 #include "storage/status_macros.h"
 #include "storage/sync.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
 #include "txn/state/snapshot_registry.h"
 
 namespace repotxn::txn {
@@ -54,20 +55,8 @@ class MovableSnapshot {
 // Declares that the following steps rewrite `packs` of a repository. Their removal is staged only
 // afterwards, so until then the packs, and the links and shallow files of the chain, are validated
 // in its place.
-absl::Status GuardPacks(StagedChanges* changes, const RepositoryId& id,
+absl::Status GuardPacks(CommittedState& committed, StagedChanges* changes, const RepositoryId& id,
                         const std::vector<std::string>& packs);
-
-// Runs `step` inside an ActiveCall. The step must not read refs, files or rows at the snapshot,
-// which may be newer on return. After kAborted every call of the transaction fails.
-absl::Status RunWithMovableSnapshot(StagedChanges* changes, absl::FunctionRef<void()> step);
-
-// The same for a step that returns a Status or a StatusOr.
-template <typename Step>
-std::invoke_result_t<Step> RunLongStep(StagedChanges* changes, Step step) {
-  std::invoke_result_t<Step> result;
-  REPOTXN_RETURN_IF_ERROR(RunWithMovableSnapshot(changes, [&] { result = step(); }));
-  return result;
-}
 
 }  // namespace repotxn::txn
 

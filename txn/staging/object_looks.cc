@@ -13,11 +13,11 @@
 #include "objects/pack_list.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -101,7 +101,7 @@ std::set<std::string> Without(const std::set<std::string>& all, const std::set<s
 }  // namespace
 
 ObjectLooks::~ObjectLooks() {
-  if (is_entered_) core_->registry()->Leave(entered_);
+  if (is_entered_) state_->registry()->Leave(entered_);
 }
 
 absl::Status ObjectLooks::Take() {
@@ -111,13 +111,13 @@ absl::Status ObjectLooks::Take() {
   REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
   if (commit_->are_looks_outdated()) {
     REPOTXN_PROBE("txn.looks_outdated");
-    if (!REPOTXN_PLANT("txn.look_again_at_once")) core_->AwaitWinner(commit_->looks_outdated_by, changes_->limit);
+    if (!REPOTXN_PLANT("txn.look_again_at_once")) pipeline_->AwaitWinner(commit_->looks_outdated_by, changes_->limit);
   }
   if (rounds_ > kRoundsMax) return absl::AbortedError("objects are removed or used all the time");
   if (removal != nullptr && rounds_ > kRoundsBeforeTurn && !turn_.is_held()) TakeTurn(*removal);
   // Later files stay and later writes are remembered; those before are looked at.
-  const wal::Lsn at = core_->registry()->Enter();
-  if (is_entered_) core_->registry()->Leave(entered_);
+  const wal::Lsn at = state_->registry()->Enter();
+  if (is_entered_) state_->registry()->Leave(entered_);
   entered_ = at;
   is_entered_ = true;
   if (rounds_ > 1 || must_prove_) {
@@ -152,7 +152,7 @@ absl::Status ObjectLooks::TakeFirst() {
       const std::vector<RepositoryId>& from = staging->links_from();
       if (!std::includes(chain.begin(), chain.end(), from.begin(), from.end())) must_prove_ = true;
       // The chain may also have gained a link while the pack was indexed, and lost it again.
-      if (staging == repository.objects.get() && (unlinks || staging->unlinks_seen() != core_->unlinks())) must_prove_ = true;
+      if (staging == repository.objects.get() && (unlinks || staging->unlinks_seen() != state_->unlinks())) must_prove_ = true;
     }
   }
   for (const RepositoryId& id : used) {
@@ -160,11 +160,11 @@ absl::Status ObjectLooks::TakeFirst() {
     const auto staged = changes_->repositories.find(id);
     if (staged != changes_->repositories.end()) live = staged->second.live;
     if (live == nullptr) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, core_->RowOf(id, changes_->snapshot_lsn));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, changes_->snapshot_lsn));
       if (!row) continue;  // created by this transaction
-      live = core_->OpenState(id, *row);
+      live = state_->OpenState(id, *row);
     }
-    const std::shared_ptr<Partition> partition = core_->PartitionOf(live->partition());
+    const std::shared_ptr<Partition> partition = pipeline_->partitions()->Pin(live->partition());
     TakePartition(partition, commit_);
     commit_->object_uses.push_back({partition.get(), locks::LockKey::Objects(id), live});
   }
@@ -173,7 +173,7 @@ absl::Status ObjectLooks::TakeFirst() {
 
 // The repository and all that it borrows from after the transaction; sorted.
 absl::StatusOr<std::vector<RepositoryId>> ObjectLooks::ChainOf(const StagedRepository& repository) {
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> chain, LinkGraph(changes_).Chain(repository.id));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> chain, LinkGraph(*state_, changes_).Chain(repository.id));
   std::sort(chain.begin(), chain.end());
   return chain;
 }
@@ -195,11 +195,11 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   // Too much to prove again here; who adopts looks again.
   if (IsAdoptedBorrower(*repository)) return absl::AbortedError("objects that are borrowed were removed meanwhile");
   REPOTXN_PROBE("txn.objects_proved_again");
-  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(changes_, *repository));
+  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*state_, changes_, *repository));
   const auto exists = [&](const ObjectId& oid) {
     return objects != nullptr ? objects->Exists(oid) : absl::StatusOr<bool>(false);
   };
-  storage::FileSystem& fs = *core_->file_system();
+  storage::FileSystem& fs = *state_->file_system();
   for (StagedObjects* staging : stagings) {
     REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, *staging, *objects));
     if (!missing) continue;
@@ -216,9 +216,10 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
     if (!is_there) return Gone(oid);
   }
   if (repository->given_up_objects.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto pools, CommittedPoolDirectories(*changes_, repository->id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto borrowed, objects::ObjectSet::Open(fs, pools, repository->format(),
-                                                                         PackingOptions(*core_, repository->format()).is_condemned));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, CommittedPoolDirectories(*state_, *changes_, repository->id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto borrowed,
+                           objects::ObjectSet::Open(fs, pools, repository->format(),
+                                                    PackingOptions(*state_, repository->format()).is_condemned));
   for (const ObjectId& oid : repository->given_up_objects) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_there, borrowed->Holds(oid));
     if (!is_there) return Gone(oid);
@@ -228,16 +229,16 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
 
 absl::Status ObjectLooks::LookForUses(ObjectRemoval* removal, wal::Lsn at) {
   if (REPOTXN_PLANT("txn.remove_without_looking")) return absl::OkStatus();
-  storage::FileSystem* const fs = core_->file_system();
-  REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> ids, core_->BorrowersOf(removal->id, at));
+  storage::FileSystem* const fs = state_->file_system();
+  REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> ids, state_->BorrowersOf(removal->id, at));
   ids.insert(removal->id);
   for (const RepositoryId& id : ids) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, core_->RowOf(id, at));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
     if (!row) continue;  // purged
     WatchedUser& watched = removal->watched[id];
     const bool is_new = watched.live == nullptr;
-    if (is_new) watched.live = core_->OpenState(id, *row);
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, ListPacks(*core_, id));
+    if (is_new) watched.live = state_->OpenState(id, *row);
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, ListPacks(*state_, id));
     const std::set<std::string> packs(listed.begin(), listed.end());
     std::set<std::string> to_read = Without(packs, watched.packs);
     // A borrower that has packed anew may have given up what it had of its own.
@@ -280,7 +281,7 @@ absl::Status ObjectLooks::Watch(const ObjectRemoval& removal, wal::Lsn at) {
   for (const auto& [id, watched] : removal.watched) AddReadsOfUses(id, &reads);
   PendingCommit watch;
   watch.snapshot_lsn = at;
-  REPOTXN_RETURN_IF_ERROR(core_->SplitFootprint(wal::Manifest(), reads, &watch));
+  REPOTXN_RETURN_IF_ERROR(pipeline_->SplitFootprint(wal::Manifest(), reads, &watch));
   commit_->watched = std::move(watch.parts);
   commit_->watched_since = at;
   for (const PendingCommit::Part& part : commit_->watched) TakePartition(part.pin, commit_);
@@ -288,10 +289,10 @@ absl::Status ObjectLooks::Watch(const ObjectRemoval& removal, wal::Lsn at) {
 }
 
 void ObjectLooks::TakeTurn(const ObjectRemoval& removal) {
-  if (!core_->options().intent_queue) return;
+  if (!state_->root().options().intent_queue) return;
   std::vector<locks::IntentQueue::Claim> claims;
   for (const auto& [id, watched] : removal.watched) claims.push_back({locks::LockKey::Root(id), false});
-  turn_ = core_->intents()->LineUp(std::move(claims), changes_->limit, kTurnPatience);
+  turn_ = intents_->LineUp(std::move(claims), changes_->limit, kTurnPatience);
 }
 
 }  // namespace repotxn::txn

@@ -30,8 +30,10 @@
 #include "absl/status/status.h"
 #include "locks/intent_queue.h"
 #include "storage/object_id.h"
+#include "txn/commit/commit_pipeline.h"
 #include "txn/commit/committer.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
@@ -55,8 +57,9 @@ struct ObjectRemoval {
 class ObjectLooks {
  public:
   // `commit` is filled with what the critical section asks. Both must outlive the calls of Take().
-  ObjectLooks(StoreCore* core, StagedChanges* changes, PendingCommit* commit)
-      : core_(core), changes_(changes), commit_(commit) {}
+  ObjectLooks(CommittedState* state, CommitPipeline* pipeline, locks::IntentQueue* intents, StagedChanges* changes,
+              PendingCommit* commit)
+      : state_(state), pipeline_(pipeline), intents_(intents), changes_(changes), commit_(commit) {}
   ~ObjectLooks();
   ObjectLooks(const ObjectLooks&) = delete;
   ObjectLooks& operator=(const ObjectLooks&) = delete;
@@ -75,7 +78,9 @@ class ObjectLooks {
   absl::Status Watch(const ObjectRemoval& removal, wal::Lsn at);
   void TakeTurn(const ObjectRemoval& removal);
 
-  StoreCore* const core_;
+  CommittedState* const state_;
+  CommitPipeline* const pipeline_;
+  locks::IntentQueue* const intents_;
   StagedChanges* const changes_;
   PendingCommit* const commit_;
   int rounds_ = 0;

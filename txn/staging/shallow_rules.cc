@@ -9,11 +9,11 @@
 #include "objects/object_links.h"
 #include "objects/object_set.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -29,21 +29,22 @@ Boundary ParseBoundary(absl::string_view content, ObjectFormat format) {
   return commits;
 }
 
-absl::StatusOr<Boundary> ReadBoundary(StagedChanges* changes, const RepositoryId& id,
-                                      ObjectFormat format) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadContentOrEmpty(changes, id, "shallow"));
+absl::StatusOr<Boundary> ReadBoundary(CommittedState& committed, StagedChanges* changes,
+                                      const RepositoryId& id, ObjectFormat format) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           ReadContentOrEmpty(committed, changes, id, "shallow"));
   return ParseBoundary(content, format);
 }
 
 // The union over `pools` and all that they borrow from.
-absl::StatusOr<Boundary> ReadBorrowedBoundary(StagedChanges* changes,
+absl::StatusOr<Boundary> ReadBorrowedBoundary(CommittedState& committed, StagedChanges* changes,
                                               const std::vector<RepositoryId>& pools,
                                               ObjectFormat format) {
   Boundary all;
   for (const RepositoryId& pool : pools) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(changes).Chain(pool));
+    REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed, changes).Chain(pool));
     for (const RepositoryId& id : chain) {
-      REPOTXN_ASSIGN_OR_RETURN(Boundary commits, ReadBoundary(changes, id, format));
+      REPOTXN_ASSIGN_OR_RETURN(Boundary commits, ReadBoundary(committed, changes, id, format));
       all.merge(commits);
     }
   }
@@ -57,14 +58,14 @@ struct IncompleteCommits {
 };
 
 // Examines the `commits` that are not in `except`. Parents that exist must still exist at commit.
-absl::StatusOr<IncompleteCommits> FindIncomplete(StagedChanges* changes,
+absl::StatusOr<IncompleteCommits> FindIncomplete(CommittedState& committed, StagedChanges* changes,
                                                  StagedRepository* repository, Boundary commits,
                                                  const Boundary& except) {
   std::erase_if(commits, [&except](const ObjectId& oid) { return except.contains(oid); });
   IncompleteCommits found;
   if (commits.empty()) return found;
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes).Chain(repository->id).status());
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(changes, *repository));
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(committed, changes).Chain(repository->id).status());
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, *repository));
   for (const ObjectId& commit : commits) {
     const auto parents =
         lookup != nullptr ? lookup->CommitParents(commit) : absl::NotFoundError("");
@@ -93,11 +94,12 @@ absl::Status RequireNoneCut(const Boundary& cut, absl::string_view whose) {
 }
 
 // Sorted. Skips the `commits` that the repository cannot see.
-absl::StatusOr<std::vector<ObjectId>> ParentsOfBoundary(StagedChanges* changes,
+absl::StatusOr<std::vector<ObjectId>> ParentsOfBoundary(CommittedState& committed,
+                                                        StagedChanges* changes,
                                                         const StagedRepository& repository,
                                                         const Boundary& commits) {
   if (commits.empty()) return std::vector<ObjectId>();
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(changes, repository));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, repository));
   if (lookup == nullptr) return std::vector<ObjectId>();
   std::set<ObjectId> all;
   for (const ObjectId& commit : commits) {
@@ -111,20 +113,22 @@ absl::StatusOr<std::vector<ObjectId>> ParentsOfBoundary(StagedChanges* changes,
 }
 
 // Checks the `commits` that `pool` lists and that are not in `own`, the member's list.
-absl::Status RequireParentsHeld(StagedChanges* changes, const StagedRepository& member,
-                                const RepositoryId& pool, const Boundary& commits,
-                                const Boundary& own) {
-  REPOTXN_ASSIGN_OR_RETURN(Boundary exposed, ReadBoundary(changes, pool, member.format()));
+absl::Status RequireParentsHeld(CommittedState& committed, StagedChanges* changes,
+                                const StagedRepository& member, const RepositoryId& pool,
+                                const Boundary& commits, const Boundary& own) {
+  REPOTXN_ASSIGN_OR_RETURN(Boundary exposed,
+                           ReadBoundary(committed, changes, pool, member.format()));
   std::erase_if(exposed,
                 [&](const ObjectId& oid) { return !commits.contains(oid) || own.contains(oid); });
-  REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfBoundary(changes, member, exposed));
+  REPOTXN_ASSIGN_OR_RETURN(const auto parents,
+                           ParentsOfBoundary(committed, changes, member, exposed));
   if (parents.empty()) return absl::OkStatus();
   // A concurrent repack may give the parents up.
   AddReadsOfUses(member.id, &changes->reads);
-  REPOTXN_ASSIGN_OR_RETURN(const auto held,
-                           objects::ObjectSet::Open(*changes->core->file_system(),
-                                                    ObjectDirectories(*changes, {member.id, pool}),
-                                                    member.format(), RemovedAtSnapshot(*changes)));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto held, objects::ObjectSet::Open(
+                           *committed.file_system(), ObjectDirectories(*changes, {member.id, pool}),
+                           member.format(), RemovedAtSnapshot(committed, *changes)));
   for (const ObjectId& parent : parents) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_held, held->Holds(parent));
     if (is_held) continue;
@@ -136,22 +140,24 @@ absl::Status RequireParentsHeld(StagedChanges* changes, const StagedRepository& 
   return absl::OkStatus();
 }
 
-absl::Status CheckUnlisted(StagedChanges* changes, StagedRepository* repository,
-                           const Boundary& before, const Boundary& after) {
+absl::Status CheckUnlisted(CommittedState& committed, StagedChanges* changes,
+                           StagedRepository* repository, const Boundary& before,
+                           const Boundary& after) {
   if (std::includes(after.begin(), after.end(), before.begin(), before.end()))
     return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits unlisted,
-                           FindIncomplete(changes, repository, before, after));
+                           FindIncomplete(committed, changes, repository, before, after));
   REPOTXN_RETURN_IF_ERROR(RequireNoneCut(unlisted.lacking_parents, "the repository"));
-  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(changes).Pools(repository->id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(committed, changes).Pools(repository->id));
   for (const RepositoryId& pool : pools)
-    REPOTXN_RETURN_IF_ERROR(RequireParentsHeld(changes, *repository, pool, before, after));
+    REPOTXN_RETURN_IF_ERROR(
+        RequireParentsHeld(committed, changes, *repository, pool, before, after));
   if (unlisted.absent.empty()) return absl::OkStatus();
   // An absent commit may still arrive without parents: by a concurrent push, or in a pool that
   // lists it.
   AddReadsOfUses(repository->id, &changes->reads);
   REPOTXN_ASSIGN_OR_RETURN(const Boundary borrowed,
-                           ReadBorrowedBoundary(changes, pools, repository->format()));
+                           ReadBorrowedBoundary(committed, changes, pools, repository->format()));
   std::erase_if(unlisted.absent,
                 [&borrowed](const ObjectId& oid) { return !borrowed.contains(oid); });
   return RequireNoneCut(unlisted.absent, "the repository");
@@ -159,25 +165,28 @@ absl::Status CheckUnlisted(StagedChanges* changes, StagedRepository* repository,
 
 }  // namespace
 
-absl::Status CheckShallowChange(StagedChanges* changes, StagedRepository* repository,
-                                absl::string_view content) {
+absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* changes,
+                                StagedRepository* repository, absl::string_view content) {
   const ObjectFormat format = repository->format();
   const Boundary after = ParseBoundary(content, format);
-  REPOTXN_ASSIGN_OR_RETURN(const Boundary before, ReadBoundary(changes, repository->id, format));
-  REPOTXN_RETURN_IF_ERROR(CheckUnlisted(changes, repository, before, after));
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary before,
+                           ReadBoundary(committed, changes, repository->id, format));
+  REPOTXN_RETURN_IF_ERROR(CheckUnlisted(committed, changes, repository, before, after));
 
   REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits added,
-                           FindIncomplete(changes, repository, after, before));
+                           FindIncomplete(committed, changes, repository, after, before));
   if (!added.not_commits.empty()) {
     return absl::FailedPreconditionError(absl::StrCat(
         "shallow lists object ", added.not_commits.begin()->ToHex(), ": expected a commit"));
   }
   added.lacking_parents.merge(added.absent);
   if (added.lacking_parents.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto borrowers, LinkGraph(changes).Borrowers(
-                                                     repository->id, LinkGraph::Deleted::kInclude));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto borrowers,
+      LinkGraph(committed, changes).Borrowers(repository->id, LinkGraph::Deleted::kInclude));
   for (const RepositoryId& borrower : borrowers) {
-    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed, ReadBoundary(changes, borrower, format));
+    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
+                             ReadBoundary(committed, changes, borrower, format));
     Boundary cut = added.lacking_parents;
     std::erase_if(cut, [&listed](const ObjectId& oid) { return listed.contains(oid); });
     REPOTXN_RETURN_IF_ERROR(RequireNoneCut(cut, absl::StrCat("borrower ", borrower.ToHex())));
@@ -185,40 +194,45 @@ absl::Status CheckShallowChange(StagedChanges* changes, StagedRepository* reposi
   return absl::OkStatus();
 }
 
-absl::Status CheckShallowLink(StagedChanges* changes, StagedRepository* member,
-                              const RepositoryId& pool) {
+absl::Status CheckShallowLink(CommittedState& committed, StagedChanges* changes,
+                              StagedRepository* member, const RepositoryId& pool) {
   REPOTXN_ASSIGN_OR_RETURN(const Boundary borrowed,
-                           ReadBorrowedBoundary(changes, {pool}, member->format()));
+                           ReadBorrowedBoundary(committed, changes, {pool}, member->format()));
   if (borrowed.empty()) return absl::OkStatus();
   // The member's borrowers need no check: they already account for what the member lists.
-  REPOTXN_ASSIGN_OR_RETURN(const Boundary own, ReadBoundary(changes, member->id, member->format()));
-  REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits found, FindIncomplete(changes, member, borrowed, own));
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary own,
+                           ReadBoundary(committed, changes, member->id, member->format()));
+  REPOTXN_ASSIGN_OR_RETURN(IncompleteCommits found,
+                           FindIncomplete(committed, changes, member, borrowed, own));
   found.lacking_parents.merge(found.absent);
   REPOTXN_RETURN_IF_ERROR(RequireNoneCut(found.lacking_parents, "the borrower"));
-  return RequireParentsHeld(changes, *member, pool, borrowed, own);
+  return RequireParentsHeld(committed, changes, *member, pool, borrowed, own);
 }
 
-absl::Status CheckShallowPack(StagedChanges* changes, StagedRepository* repository) {
+absl::Status CheckShallowPack(CommittedState& committed, StagedChanges* changes,
+                              StagedRepository* repository) {
   const StagedObjects& pack = *repository->objects;
   // Without a directory it was indexed in this process, which accepts no missing parent.
   if (!pack.is_directory_made()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(
       const objects::ShallowCommits assumed,
-      objects::ReadShallow(*changes->core->file_system(), pack.directory(), pack.format()));
+      objects::ReadShallow(*committed.file_system(), pack.directory(), pack.format()));
   if (assumed.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const Boundary own,
-                           ReadBoundary(changes, repository->id, pack.format()));
-  REPOTXN_ASSIGN_OR_RETURN(
-      const IncompleteCommits found,
-      FindIncomplete(changes, repository, Boundary(assumed.begin(), assumed.end()), own));
+                           ReadBoundary(committed, changes, repository->id, pack.format()));
+  REPOTXN_ASSIGN_OR_RETURN(const IncompleteCommits found,
+                           FindIncomplete(committed, changes, repository,
+                                          Boundary(assumed.begin(), assumed.end()), own));
   return RequireNoneCut(found.lacking_parents, "the repository");
 }
 
-absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(StagedChanges* changes,
+absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(CommittedState& committed,
+                                                              StagedChanges* changes,
                                                               const StagedRepository& repository) {
-  REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
-                           ReadBorrowedBoundary(changes, {repository.id}, repository.format()));
-  return ParentsOfBoundary(changes, repository, listed);
+  REPOTXN_ASSIGN_OR_RETURN(
+      const Boundary listed,
+      ReadBorrowedBoundary(committed, changes, {repository.id}, repository.format()));
+  return ParentsOfBoundary(committed, changes, repository, listed);
 }
 
 }  // namespace repotxn::txn

@@ -16,23 +16,26 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
 // Before `shallow` gets `content`. A removal is empty content.
-absl::Status CheckShallowChange(StagedChanges* changes, StagedRepository* repository,
-                                absl::string_view content);
+absl::Status CheckShallowChange(CommittedState& committed, StagedChanges* changes,
+                                StagedRepository* repository, absl::string_view content);
 
 // Once the link from `member` to `pool` is in `member->alternates`.
-absl::Status CheckShallowLink(StagedChanges* changes, StagedRepository* member,
-                              const RepositoryId& pool);
+absl::Status CheckShallowLink(CommittedState& committed, StagedChanges* changes,
+                              StagedRepository* member, const RepositoryId& pool);
 
 // Once `repository->objects` is set. The pack may have been indexed under an older `shallow` file.
-absl::Status CheckShallowPack(StagedChanges* changes, StagedRepository* repository);
+absl::Status CheckShallowPack(CommittedState& committed, StagedChanges* changes,
+                              StagedRepository* repository);
 
 // The parents of the commits that `repository` or one of its pools lists, sorted. A repack must not
 // give them up.
-absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(StagedChanges* changes,
+absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(CommittedState& committed,
+                                                              StagedChanges* changes,
                                                               const StagedRepository& repository);
 
 }  // namespace repotxn::txn

@@ -26,7 +26,6 @@
 
 namespace repotxn::txn {
 
-class StoreCore;
 struct ObjectRemoval;
 
 struct StagedRepository {
@@ -84,7 +83,6 @@ struct StagedChanges {
   // Null if the transaction has not touched it.
   const StagedRepository* Find(const RepositoryId& repository) const;
 
-  StoreCore* core = nullptr;
   TransactionId id;
   std::unique_ptr<TransactionLife> life;
   std::shared_ptr<RunMemo> memo;

@@ -50,7 +50,7 @@ class StagedObjects final : public ObjectStaging {
     StagingOptions options;
     // Keeps new objects from using up the reserve of a full disk.
     std::function<absl::Status()> check_space = nullptr;
-    // StoreCore::unlinks() before any object was looked up.
+    // CommittedState::unlinks() before any object was looked up.
     uint64_t unlinks_seen = 0;
   };
 

@@ -1,3 +1,9 @@
+#include "txn/apply/entry_applier.h"
+#include "txn/commit/outcome_table.h"
+#include "txn/staging/object_stager.h"
+#include "txn/staging/transaction_committer.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
 #include <algorithm>
@@ -10,7 +16,6 @@
 #include "objects/repository_skeleton.h"
 #include "refs/directory_file_rule.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/format/layout.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/link_graph.h"
@@ -83,10 +88,11 @@ class TransactionView final : public refs::ExistingRefs {
 };
 
 // The value to stage for a ref: checked to exist, and peeled when it is an annotated tag.
-absl::StatusOr<refs::RefValue> CheckTip(StagedChanges* changes, const StagedRepository& repository,
-                                        const refs::RefName& name, const refs::RefValue& value) {
+absl::StatusOr<refs::RefValue> CheckTip(CommittedState& committed, StagedChanges* changes,
+                                        const StagedRepository& repository, const refs::RefName& name,
+                                        const refs::RefValue& value) {
   if (!value.is_object()) return value;
-  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(changes, repository));
+  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(committed, changes, repository));
   if (objects == nullptr) {
     return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kMissing));
   }
@@ -168,7 +174,16 @@ void DeclareBlockersRead(StagedChanges* changes, const RepositoryId& id, const s
 
 }  // namespace
 
-Transaction::Transaction(std::unique_ptr<StagedChanges> changes) : changes_(std::move(changes)) {}
+Transaction::Transaction(CommittedState* state, EntryApplier* applier, OutcomeTable* outcomes,
+                         TransactionValidator* validator, ObjectStager* stager, TransactionCommitter* committer,
+                         std::unique_ptr<StagedChanges> changes)
+    : state_(state),
+      applier_(applier),
+      outcomes_(outcomes),
+      validator_(validator),
+      stager_(stager),
+      committer_(committer),
+      changes_(std::move(changes)) {}
 
 Transaction::~Transaction() { Abort(); }
 
@@ -178,36 +193,36 @@ wal::Lsn Transaction::snapshot_lsn() const { return changes_->snapshot_lsn; }
 const absl::Status& Transaction::previous_conflict() const { return changes_->previous_conflict; }
 
 absl::Status Transaction::Extend() {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  return changes_->core->ExtendSnapshot(changes_.get());
+  return validator_->ExtendSnapshot(changes_.get());
 }
 
 absl::StatusOr<RepositoryId> Transaction::OpenRepository(const RepositoryPath& path) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   if (changes_->paths.count(path.text()) == 0) {
     changes_->reads.repository_paths.push_back(path.text());
   }
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes_, path.text()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
   if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
-  REPOTXN_RETURN_IF_ERROR(Touch(changes_.get(), *row->repository).status());
+  REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), *row->repository).status());
   return *row->repository;
 }
 
 absl::StatusOr<refs::RefValue> Transaction::ReadRef(const RepositoryId& id, const refs::RefName& name) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   if (auto staged = repository->refs.Staged(name)) return *std::move(staged);
   return ReadSnapshotRef(changes_.get(), *repository, name);
 }
 
 absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transaction::ListRefs(
     const RepositoryId& id, absl::string_view prefix) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   std::map<std::string, std::pair<refs::RefName, refs::RefValue>> listed;
   if (repository->live != nullptr) {
     changes_->reads.ref_prefixes.push_back({id, std::string(prefix.data(), prefix.size())});
@@ -235,9 +250,9 @@ absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transactio
 }
 
 absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdate& update) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   if (update.value.is_object() && update.value.oid().format() != repository->format()) {
     return absl::InvalidArgumentError("object id of another object format");
   }
@@ -263,7 +278,7 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     return absl::InvalidArgumentError("symbolic ref would name itself");
   }
   refs::RefUpdate checked = update;
-  REPOTXN_ASSIGN_OR_RETURN(checked.value, CheckTip(changes_.get(), *repository, target, update.value));
+  REPOTXN_ASSIGN_OR_RETURN(checked.value, CheckTip(*state_, changes_.get(), *repository, target, update.value));
   TransactionView view(repository, changes_->snapshot_lsn);
   if (!update.value.is_absent() && !target.IsHead()) {
     REPOTXN_ASSIGN_OR_RETURN(const bool exists, view.Exists(target.view()));
@@ -292,10 +307,10 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
 }
 
 absl::StatusOr<FileValue> Transaction::ReadFile(const RepositoryId& id, absl::string_view path) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   REPOTXN_ASSIGN_OR_RETURN(const FileState state,
                            ReadStagedFile(changes_.get(), *repository, std::string(path.data(), path.size())));
   if (state.kind != FileState::Kind::kFile) return absl::NotFoundError("file does not exist");
@@ -303,45 +318,45 @@ absl::StatusOr<FileValue> Transaction::ReadFile(const RepositoryId& id, absl::st
 }
 
 absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path, FileValue value) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
   if ((value.mode & ~uint32_t{0777}) != 0) return absl::InvalidArgumentError("mode of a file");
   if (static_cast<int64_t>(value.content.size()) > kFileBytesMax) {
     return absl::InvalidArgumentError("content of a file is larger than 64 MiB");
   }
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::string text(path.data(), path.size());
   REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
   if (before.kind == FileState::Kind::kDirectory) {
     return absl::FailedPreconditionError("path is a directory");
   }
   REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, repository->format()));
-  if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(changes_.get(), repository, value.content));
+  if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, value.content));
   return StageWithParents(changes_.get(), repository, text,
                           FileState{FileState::Kind::kFile, value.mode,
                                     std::make_shared<const std::string>(std::move(value.content))});
 }
 
 absl::Status Transaction::RemoveFile(const RepositoryId& id, absl::string_view path) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::string text(path.data(), path.size());
   REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
   if (before.kind != FileState::Kind::kFile) return absl::NotFoundError("file does not exist");
   REPOTXN_RETURN_IF_ERROR(CheckFileRemoval(path, repository->format()));
-  if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(changes_.get(), repository, ""));
+  if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, ""));
   repository->files[text] = FileState{};
   return absl::OkStatus();
 }
 
 absl::Status Transaction::MakeDirectory(const RepositoryId& id, absl::string_view path) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::string text(path.data(), path.size());
   // Not a declared read: making a directory that is there commutes with making it.
   REPOTXN_ASSIGN_OR_RETURN(const FileState before, PeekFile(*changes_, *repository, text));
@@ -353,10 +368,10 @@ absl::Status Transaction::MakeDirectory(const RepositoryId& id, absl::string_vie
 }
 
 absl::Status Transaction::RemoveDirectory(const RepositoryId& id, absl::string_view path) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::string text(path.data(), path.size());
   REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListDirectory(id, path));
@@ -369,10 +384,10 @@ absl::Status Transaction::RemoveDirectory(const RepositoryId& id, absl::string_v
 
 absl::StatusOr<std::vector<std::string>> Transaction::ListDirectory(const RepositoryId& id,
                                                                    absl::string_view path) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   if (!path.empty()) REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   std::set<std::string> names;
   if (repository->live != nullptr) {
     changes_->reads.directories.push_back({id, std::string(path.data(), path.size())});
@@ -397,32 +412,32 @@ absl::StatusOr<std::vector<std::string>> Transaction::ListDirectory(const Reposi
 }
 
 absl::Status Transaction::ReadWholeRepository(const RepositoryId& id) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(*state_, changes_.get(), id));
   changes_->reads.whole_repositories.push_back(id);
   DeclareAllKeysRead(changes_.get(), *repository, id);
   return absl::OkStatus();
 }
 
 absl::StatusOr<bool> Transaction::ObjectExists(const RepositoryId& id, const ObjectId& oid) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(changes_.get(), *repository));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*state_, changes_.get(), *repository));
   if (objects == nullptr) return false;
   REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
   if (!exists || changes_->access == Access::kReadOnly) return exists;
   repository->needed_objects.push_back(oid);
   // Declares where it was looked for.
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes_.get()).Chain(id).status());
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).Chain(id).status());
   return exists;
 }
 
 absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   auto staged = std::dynamic_pointer_cast<StagedObjects>(std::move(staging));
   if (staged == nullptr) return absl::InvalidArgumentError("staging of another store");
   if (staged->transaction_id() != changes_->id) {
@@ -438,7 +453,7 @@ absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<Object
   REPOTXN_RETURN_IF_ERROR(staged->Seal());
   auto previous = std::exchange(repository->objects, std::move(staged));
   const size_t needed = repository->needed_objects.size();
-  absl::Status checked = CheckShallowPack(changes_.get(), repository);
+  absl::Status checked = CheckShallowPack(*state_, changes_.get(), repository);
   if (!checked.ok()) {
     repository->objects = std::move(previous);
     repository->needed_objects.resize(needed);
@@ -457,7 +472,7 @@ void Transaction::SetPushOptions(std::vector<std::string> options) {
 
 absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action,
                                         std::any* result) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   std::map<std::string, std::any>& results = changes_->memo->results;
   const std::string key(step.data(), step.size());
@@ -469,16 +484,16 @@ absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRe
 }
 
 absl::Status Transaction::DryRun() {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  return changes_->core->DryRunChanges(*changes_);
+  return validator_->DryRunChanges(*changes_);
 }
 
 absl::StatusOr<std::vector<std::string>> Transaction::DescribeLocks() {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   PendingCommit commit;
-  REPOTXN_RETURN_IF_ERROR(changes_->core->DeriveFootprint(*changes_, &commit));
+  REPOTXN_RETURN_IF_ERROR(validator_->DeriveFootprint(*changes_, &commit));
   std::vector<std::string> described;
   for (const PendingCommit::Part& part : commit.parts) {
     for (const locks::Lock& lock : part.footprint.locks()) described.push_back(lock.ToString());
@@ -489,16 +504,16 @@ absl::StatusOr<std::vector<std::string>> Transaction::DescribeLocks() {
 CommitResult Transaction::Commit() {
   CommitResult result;
   result.transaction_id = changes_->id;
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   result.status = call.CheckOpen();
   if (!result.status.ok()) return result;
-  result = changes_->core->CommitChanges(changes_.get());
-  changes_->core->End(changes_.get(), result.outcome == CommitOutcome::kUnknown);
+  result = committer_->CommitChanges(changes_.get());
+  committer_->End(changes_.get(), result.outcome == CommitOutcome::kUnknown);
   return result;
 }
 
 void Transaction::Abort() {
-  if (!changes_->has_ended) changes_->core->End(changes_.get(), false);
+  if (!changes_->has_ended) committer_->End(changes_.get(), false);
 }
 
 }  // namespace repotxn::txn

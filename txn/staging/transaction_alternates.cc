@@ -8,13 +8,15 @@
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/link_graph.h"
+#include "txn/staging/object_stager.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
+#include "txn/staging/transaction_validator.h"
 #include "txn/staging/unlink_objects.h"
 #include "txn/staging/visible_objects.h"
+#include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -27,35 +29,35 @@ bool Contains(const std::vector<RepositoryId>& ids, const RepositoryId& id) {
 }  // namespace
 
 absl::StatusOr<std::vector<RepositoryId>> Transaction::Members(const RepositoryId& pool) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_RETURN_IF_ERROR(Touch(changes_.get(), pool).status());
-  REPOTXN_ASSIGN_OR_RETURN(const auto members, LinkGraph(changes_.get()).Members(pool, LinkGraph::Deleted::kExclude));
+  REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), pool).status());
+  REPOTXN_ASSIGN_OR_RETURN(const auto members, LinkGraph(*state_, changes_.get()).Members(pool, LinkGraph::Deleted::kExclude));
   return std::vector<RepositoryId>(members.begin(), members.end());
 }
 
 absl::StatusOr<std::vector<RepositoryId>> Transaction::Alternates(const RepositoryId& id) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_RETURN_IF_ERROR(Touch(changes_.get(), id).status());
-  return LinkGraph(changes_.get()).Pools(id);
+  REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), id).status());
+  return LinkGraph(*state_, changes_.get()).Pools(id);
 }
 
 absl::Status Transaction::LinkAlternate(const RepositoryId& member, const RepositoryId& pool) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(changes_.get(), member));
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* lender, Touch(changes_.get(), pool));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(*state_, changes_.get(), member));
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* lender, Touch(*state_, changes_.get(), pool));
   if (borrower->format() != lender->format()) {
     return absl::FailedPreconditionError("repositories have different object formats");
   }
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(changes_.get()).Pools(member));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
   if (Contains(alternates, pool)) return absl::AlreadyExistsError("repository borrows from it already");
   alternates.push_back(pool);
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes_.get()).CheckLimits(member, alternates));
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(member, alternates));
   auto previous = std::exchange(borrower->alternates, alternates);
   const size_t needed = borrower->needed_objects.size();
-  if (absl::Status checked = CheckShallowLink(changes_.get(), borrower, pool); !checked.ok()) {
+  if (absl::Status checked = CheckShallowLink(*state_, changes_.get(), borrower, pool); !checked.ok()) {
     borrower->alternates = std::move(previous);
     borrower->needed_objects.resize(needed);
     return checked;
@@ -65,16 +67,18 @@ absl::Status Transaction::LinkAlternate(const RepositoryId& member, const Reposi
 }
 
 absl::Status Transaction::UnlinkAlternate(const RepositoryId& member, const RepositoryId& pool) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(changes_.get(), member));
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(changes_.get()).Pools(member));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(*state_, changes_.get(), member));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
   const auto link = std::find(alternates.begin(), alternates.end(), pool);
   if (link == alternates.end()) return absl::NotFoundError("repository does not borrow from it");
   if (borrower->live == nullptr || borrower->alternates) {
     return absl::FailedPreconditionError("alternates were changed by the same transaction");
   }
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), member, StageBorrowedObjects(changes_.get(), borrower, pool)));
+  REPOTXN_RETURN_IF_ERROR(
+      ConflictOr(*state_, *validator_, changes_.get(), member,
+                 StageBorrowedObjects(*state_, *validator_, *stager_, changes_.get(), borrower, pool)));
   alternates.erase(link);
   // An undeletion restores the links that it names.
   for (wal::Operation& operation : borrower->operations) {
@@ -88,9 +92,9 @@ absl::Status Transaction::UnlinkAlternate(const RepositoryId& member, const Repo
 absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& source,
                                                          const RepositoryPath& path,
                                                          const ForkOptions& options) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* original, Touch(changes_.get(), source));
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* original, Touch(*state_, changes_.get(), source));
   if (original->live == nullptr) {
     return absl::FailedPreconditionError("repository is created by the same transaction");
   }
@@ -112,7 +116,7 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
     for (const refs::NamedRef& ref : refs) {
       refs::RefUpdate update{.name = ref.name, .value = ref.value};
       update.no_deref = true;
-      REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), source, UpdateRef(id, update)));
+      REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), source, UpdateRef(id, update)));
     }
   }
   std::move(undo).Cancel();

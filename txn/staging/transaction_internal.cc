@@ -7,8 +7,9 @@
 #include "absl/strings/str_cat.h"
 #include "storage/metadata_store.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
+#include "txn/commit/outcome_table.h"
 #include "txn/format/layout.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -19,8 +20,8 @@ absl::Status UnregisteredAt(const storage::StorePath& path) {
 }
 
 // Fails if writing the symlink of `path` would displace something that the store did not make.
-absl::Status CheckLinkPlaceIsFree(const StagedChanges& changes, const RepositoryPath& path) {
-  storage::FileSystem& fs = *changes.core->file_system();
+absl::Status CheckLinkPlaceIsFree(CommittedState& committed, const StagedChanges& changes, const RepositoryPath& path) {
+  storage::FileSystem& fs = *committed.file_system();
   const storage::StorePath link = layout::RepositoryLink(path.text());
   if (changes.adopted_directories.contains(link)) return absl::OkStatus();
   const auto is_foreign = [&]() -> absl::StatusOr<bool> {
@@ -41,15 +42,14 @@ absl::Status CheckLinkPlaceIsFree(const StagedChanges& changes, const Repository
 
 }  // namespace
 
-ActiveCall::ActiveCall(StagedChanges* changes)
-    : changes_(changes),
+ActiveCall::ActiveCall(OutcomeTable* outcomes, StagedChanges* changes)
+    : outcomes_(outcomes),
+      changes_(changes),
       entered_(changes->has_ended ? absl::FailedPreconditionError("transaction has ended")
                                   : changes->life->EnterCall()) {}
 
 ActiveCall::~ActiveCall() {
-  if (entered_.ok() && changes_->life->LeaveCall(changes_->core->clock()->Monotonic())) {
-    changes_->core->LetGo(changes_->life.get());
-  }
+  if (entered_.ok()) outcomes_->LeaveCall(changes_->life.get());
 }
 
 absl::Status ActiveCall::CheckWritable() const {
@@ -67,19 +67,19 @@ void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool 
   }
 }
 
-absl::StatusOr<StagedRepository*> Touch(StagedChanges* changes, const RepositoryId& id) {
+absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges* changes, const RepositoryId& id) {
   const auto it = changes->repositories.find(id);
   if (it != changes->repositories.end()) {
     if (it->second.is_removed) return absl::NotFoundError("repository does not exist");
     return &it->second;
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
-                           changes->core->RowOf(id, changes->snapshot_lsn));
+                           committed.RowOf(id, changes->snapshot_lsn));
   DeclareRepositoryRead(changes, id, row.has_value());
   if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
-  auto live = changes->core->OpenState(id, *row);
+  auto live = committed.OpenState(id, *row);
   // Unadopt and a purge on request do not wait for older snapshots. A later one marks `live`; an earlier one shows here.
-  REPOTXN_ASSIGN_OR_RETURN(const auto newest, changes->core->rows()->Get(RepositoryKey(id), wal::Lsn::Max()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto newest, committed.rows()->Get(RepositoryKey(id), wal::Lsn::Max()));
   if (!newest) return absl::AbortedError("repository left the store after the snapshot of the transaction");
   StagedRepository& repository = changes->repositories[id];
   repository.id = id;
@@ -87,10 +87,11 @@ absl::StatusOr<StagedRepository*> Touch(StagedChanges* changes, const Repository
   return &repository;
 }
 
-absl::StatusOr<std::optional<PathRow>> LookUp(const StagedChanges& changes, const std::string& path) {
+absl::StatusOr<std::optional<PathRow>> LookUp(CommittedState& committed, const StagedChanges& changes,
+                                              const std::string& path) {
   const auto staged = changes.paths.find(path);
   if (staged != changes.paths.end()) return staged->second;
-  return changes.core->LookUpPath(path, changes.snapshot_lsn);
+  return committed.LookUpPath(path, changes.snapshot_lsn);
 }
 
 void DeclareAllKeysRead(StagedChanges* changes, const StagedRepository& repository, const RepositoryId& id) {
@@ -101,21 +102,21 @@ void DeclareAllKeysRead(StagedChanges* changes, const StagedRepository& reposito
   changes->reads.key_ranges.push_back({partition, std::move(prefix), std::move(end)});
 }
 
-absl::Status CheckPathIsFree(StagedChanges* changes, const RepositoryPath& path) {
+absl::Status CheckPathIsFree(CommittedState& committed, StagedChanges* changes, const RepositoryPath& path) {
   for (const std::string& ancestor : path.Ancestors()) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes, ancestor));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(committed, *changes, ancestor));
     if (row && row->repository) {
       changes->reads.repository_paths.push_back(ancestor);
       return absl::AlreadyExistsError("a repository stands at an ancestor of the path");
     }
     changes->reads.parent_groups.push_back(ancestor);
   }
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes, path.text()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(committed, *changes, path.text()));
   // Also when it is free: a later call may give the path up again, and then no write locks it.
   changes->reads.repository_paths.push_back(path.text());
   if (row) return absl::AlreadyExistsError("path is taken");
-  REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*changes->core->file_system(), path.Ancestors()));
-  return CheckLinkPlaceIsFree(*changes, path);
+  REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*committed.file_system(), path.Ancestors()));
+  return CheckLinkPlaceIsFree(committed, *changes, path);
 }
 
 absl::Status CheckGroupPlacesAreFree(storage::FileSystem& fs, const std::vector<std::string>& groups) {
@@ -129,19 +130,20 @@ absl::Status CheckGroupPlacesAreFree(storage::FileSystem& fs, const std::vector<
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::string> ReadContentOrEmpty(StagedChanges* changes, const RepositoryId& id, const std::string& path) {
+absl::StatusOr<std::string> ReadContentOrEmpty(CommittedState& committed, StagedChanges* changes,
+                                               const RepositoryId& id, const std::string& path) {
   const auto content_of = [](const FileState& file) { return file.content != nullptr ? *file.content : std::string(); };
   const StagedRepository* const staged = changes->Find(id);
   if (staged != nullptr && staged->files.contains(path)) return content_of(staged->files.at(path));
   if (staged != nullptr && staged->created && staged->created->is_adopted()) {
     REPOTXN_ASSIGN_OR_RETURN(const auto source, storage::StorePath::Parse(staged->created->adopted_from));
-    auto content = storage::ReadFile(*changes->core->file_system(), source / path, kFileBytesMax);
+    auto content = storage::ReadFile(*committed.file_system(), source / path, kFileBytesMax);
     return absl::IsNotFound(content.status()) ? std::string() : content;
   }
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, changes->core->RowOf(id, changes->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id, changes->snapshot_lsn));
   if (!row) return std::string();
   changes->reads.files.push_back({id, path});
-  REPOTXN_ASSIGN_OR_RETURN(const FileState file, changes->core->OpenState(id, *row)->ReadFile(path, changes->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const FileState file, committed.OpenState(id, *row)->ReadFile(path, changes->snapshot_lsn));
   return content_of(file);
 }
 

@@ -12,7 +12,9 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "objects/object_lookup.h"
+#include "txn/commit/outcome_table.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -20,7 +22,7 @@ namespace repotxn::txn {
 // A call of the owner: while it lasts nobody takes its snapshot away. May be nested.
 class ActiveCall {
  public:
-  explicit ActiveCall(StagedChanges* changes);
+  ActiveCall(OutcomeTable* outcomes, StagedChanges* changes);
   ~ActiveCall();
   ActiveCall(const ActiveCall&) = delete;
   ActiveCall& operator=(const ActiveCall&) = delete;
@@ -31,6 +33,7 @@ class ActiveCall {
   absl::Status CheckWritable() const;
 
  private:
+  OutcomeTable* const outcomes_;
   StagedChanges* const changes_;
   const absl::Status entered_;
 };
@@ -41,7 +44,7 @@ void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool 
 
 // The repository as this transaction has it, opened on first use. kNotFound: absent (a declared read), or removed by the
 // transaction.
-absl::StatusOr<StagedRepository*> Touch(StagedChanges* changes, const RepositoryId& id);
+absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges* changes, const RepositoryId& id);
 
 // Declares every key of a repository as read, those that are not there included: the lock on its subtree, which covers
 // refs, files and objects, does not reach into the key space.
@@ -49,15 +52,16 @@ void DeclareAllKeysRead(StagedChanges* changes, const StagedRepository& reposito
 
 // What a path names, with the transaction's own changes. Declares no read: whoever writes the path, or makes a group of
 // it, holds a key on it anyway.
-absl::StatusOr<std::optional<PathRow>> LookUp(const StagedChanges& changes, const std::string& path);
+absl::StatusOr<std::optional<PathRow>> LookUp(CommittedState& committed, const StagedChanges& changes, const std::string& path);
 // Whether a repository may get `path`: kAlreadyExists when it is taken or a repository stands at an ancestor. Declares
 // what it read. Also kAlreadyExists when something that the store did not make is at that place on disk.
-absl::Status CheckPathIsFree(StagedChanges* changes, const RepositoryPath& path);
+absl::Status CheckPathIsFree(CommittedState& committed, StagedChanges* changes, const RepositoryPath& path);
 // kAlreadyExists when the place of one of `groups`, outermost first, holds something other than a directory.
 absl::Status CheckGroupPlacesAreFree(storage::FileSystem& fs, const std::vector<std::string>& groups);
 // A declared read of a file of any repository, a deleted one or one that is being adopted included. Empty if the file is
 // absent or belongs to the skeleton of a repository that this transaction creates.
-absl::StatusOr<std::string> ReadContentOrEmpty(StagedChanges* changes, const RepositoryId& id, const std::string& path);
+absl::StatusOr<std::string> ReadContentOrEmpty(CommittedState& committed, StagedChanges* changes,
+                                               const RepositoryId& id, const std::string& path);
 // Gives `path` to a repository: it, and its ancestors as groups.
 void StagePath(const RepositoryPath& path, const RepositoryId& id, StagedChanges* changes);
 

@@ -9,9 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "storage/metadata_store.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
+#include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -27,9 +27,9 @@ struct Place {
   std::string Of(absl::string_view key) const { return absl::StrCat(prefix, key); }
 };
 
-absl::StatusOr<Place> PlaceOf(const KeySpace& space, StagedChanges* changes) {
+absl::StatusOr<Place> PlaceOf(CommittedState& committed, const KeySpace& space, StagedChanges* changes) {
   if (!space.repository) return Place{space.partition, std::string(kKeyPrefixOfPartition)};
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(changes, *space.repository));
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(committed, changes, *space.repository));
   // The repository's root: its keys go with it.
   changes->reads.files.push_back({*space.repository, ""});
   return Place{repository->live != nullptr ? repository->live->partition() : repository->created->partition,
@@ -46,45 +46,44 @@ absl::Status CheckKey(absl::string_view key) {
 
 absl::StatusOr<std::optional<std::string>> Transaction::GetKey(const KeySpace& space,
                                                                absl::string_view key) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   REPOTXN_RETURN_IF_ERROR(CheckKey(key));
-  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(space, changes_.get()));
+  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
   const std::string name = place.Of(key);
   const auto staged = changes_->keys.find({place.partition, name});
   if (staged != changes_->keys.end()) return staged->second;
   changes_->reads.keys.push_back({place.partition, name});
   REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> row,
-                           changes_->core->rows()->Get(KeyOfKeySpace(place.partition, name),
-                                                       changes_->snapshot_lsn));
+                           state_->rows()->Get(KeyOfKeySpace(place.partition, name), changes_->snapshot_lsn));
   return row ? std::optional<std::string>(std::move(row->value)) : std::nullopt;
 }
 
 absl::Status Transaction::PutKey(const KeySpace& space, absl::string_view key, absl::string_view value) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_RETURN_IF_ERROR(CheckKey(key));
   if (value.size() > kValueBytesMax) return absl::InvalidArgumentError("value is larger than 1 MiB");
-  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(space, changes_.get()));
+  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
   changes_->keys[{place.partition, place.Of(key)}] = std::string(value.data(), value.size());
   return absl::OkStatus();
 }
 
 absl::Status Transaction::DeleteKey(const KeySpace& space, absl::string_view key) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_RETURN_IF_ERROR(CheckKey(key));
-  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(space, changes_.get()));
+  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
   changes_->keys[{place.partition, place.Of(key)}] = std::nullopt;
   return absl::OkStatus();
 }
 
 absl::StatusOr<std::vector<std::pair<std::string, std::string>>> Transaction::ScanKeys(
     const KeySpace& space, absl::string_view first, absl::string_view end, int limit) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   if (limit <= 0) return absl::InvalidArgumentError("limit of a scan");
-  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(space, changes_.get()));
+  REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
   const std::string from = place.Of(first);
   const std::string to = end.empty() ? storage::PrefixEnd(place.prefix) : place.Of(end);
   std::map<std::string, std::optional<std::string>> found;
@@ -96,12 +95,11 @@ absl::StatusOr<std::vector<std::pair<std::string, std::string>>> Transaction::Sc
   const size_t cut = KeyOfKeySpace(place.partition, "").size();
   std::string after = KeyOfKeySpace(place.partition, from);
   // A scan begins behind `after`: the first key itself is asked for alone.
-  REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> exact, changes_->core->rows()->Get(after, changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> exact, state_->rows()->Get(after, changes_->snapshot_lsn));
   if (exact && from < to) found.emplace(from, std::move(exact->value));
   for (bool is_done = from >= to; !is_done;) {
-    REPOTXN_ASSIGN_OR_RETURN(std::vector<Row> rows,
-                             changes_->core->rows()->Scan(row_prefix, after, changes_->snapshot_lsn,
-                                                          std::min(limit, kReadKeysAtOnce)));
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<Row> rows, state_->rows()->Scan(row_prefix, after, changes_->snapshot_lsn,
+                                                                         std::min(limit, kReadKeysAtOnce)));
     is_done = rows.empty();
     for (Row& row : rows) {
       std::string name = row.key.substr(cut);

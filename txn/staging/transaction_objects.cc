@@ -21,15 +21,17 @@
 #include "objects/pack_merge.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/format/layout.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
+#include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
+#include "txn/staging/transaction_validator.h"
 #include "txn/staging/visible_objects.h"
+#include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -87,21 +89,23 @@ std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, cons
   return objects::CopyPacks(sources, live.format());
 }
 
-absl::StatusOr<objects::PackedObjects> PackInLongStep(StagedChanges* changes, const StagedObjects& staged,
+absl::StatusOr<objects::PackedObjects> PackInLongStep(CommittedState& committed, TransactionValidator& validator,
+                                                      StagedChanges* changes, const StagedObjects& staged,
                                                       const std::vector<ObjectId>& ids) {
-  return RunLongStep(changes, [&] {
-    return objects::PackObjects(*changes->core->file_system(), staged.directory(), ids,
-                                PackingOptions(*changes->core, staged.format(), changes->limit));
+  return validator.RunLongStep(changes, [&] {
+    return objects::PackObjects(*committed.file_system(), staged.directory(), ids,
+                                PackingOptions(committed, staged.format(), changes->limit));
   });
 }
 
 // Gives `pool` the committed and staged packs of `member`, by link. What is pushed meanwhile may be among them, whole, or not;
 // the member keeps its own in any case.
-absl::Status StagePooledPacks(StagedChanges* changes, const RepositoryId& member, StagedRepository* pool) {
-  storage::FileSystem& fs = *changes->core->file_system();
-  changes->payload = changes->core->payloads()->Of(changes->id);
-  REPOTXN_ASSIGN_OR_RETURN(pool->pooled_packs, changes->core->StageObjectsOf(changes->id, nullptr, pool->format()));
-  const auto is_removed = RemovedAtSnapshot(*changes);
+absl::Status StagePooledPacks(CommittedState& committed, ObjectStager& stager, StagedChanges* changes,
+                              const RepositoryId& member, StagedRepository* pool) {
+  storage::FileSystem& fs = *committed.file_system();
+  changes->payload = stager.PayloadOf(changes->id);
+  REPOTXN_ASSIGN_OR_RETURN(pool->pooled_packs, stager.StageObjectsOf(changes->id, nullptr, pool->format()));
+  const auto is_removed = RemovedAtSnapshot(committed, *changes);
   std::map<std::string, storage::StorePath> directory_of;
   for (const storage::StorePath& objects : ObjectDirectories(*changes, {member})) {
     const storage::StorePath packs = objects / "pack";
@@ -129,9 +133,10 @@ absl::Status StagePooledPacks(StagedChanges* changes, const RepositoryId& member
 
 // A pushed pack may build on objects that the member has lost since it was indexed. The commit checks it for the member, who can
 // get them back meanwhile; the pool cannot.
-absl::Status CheckPushedPackInPool(StagedChanges* changes, const StagedObjects& pushed, const StagedRepository& pool) {
-  storage::FileSystem& fs = *changes->core->file_system();
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(changes, pool));
+absl::Status CheckPushedPackInPool(CommittedState& committed, StagedChanges* changes, const StagedObjects& pushed,
+                                   const StagedRepository& pool) {
+  storage::FileSystem& fs = *committed.file_system();
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, pool));
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, pushed, *lookup));
   if (!missing) return absl::OkStatus();
   return objects::WithDetail(absl::FailedPreconditionError("an object that the staged pack builds on is missing"), "oid",
@@ -141,16 +146,16 @@ absl::Status CheckPushedPackInPool(StagedChanges* changes, const StagedObjects& 
 }  // namespace
 
 absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const PackMergeOptions& options) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
   if (repository->removes_packs()) return absl::FailedPreconditionError("transaction packs a repository anew already");
-  storage::FileSystem* const fs = changes_->core->file_system();
+  storage::FileSystem* const fs = state_->file_system();
   // Whatever was there at the snapshot stays until this transaction ends; what was added since waits for the next [hard
   // case A7].
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(*changes_->core, *live, changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(*state_, *live, changes_->snapshot_lsn));
   const int64_t packs_before = static_cast<int64_t>(names.size());
   REPOTXN_RETURN_IF_ERROR(LeaveOutKept(*fs, live->directory() / objects::kPackDirectory, &names));
   std::map<std::string, std::unique_ptr<objects::PackIndex>> indexes;
@@ -166,18 +171,18 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
                            objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
   merge.loose_objects = static_cast<int64_t>(loose.size());
   if (chosen.size() < 2 && loose.empty()) return merge;
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(changes_.get(), id, chosen));
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), id, chosen));
   // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied.
   for (const std::string& name : chosen) {
     REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, ".idx"));
   }
   std::optional<objects::IndexedPack> copied;
   if (loose.empty()) {
-    const int64_t bytes_max = kCopiedSmallPacks * changes_->core->options().small_pack_bytes_max;
+    const int64_t bytes_max = kCopiedSmallPacks * state_->root().options().small_pack_bytes_max;
     copied = CopySmallPacks(*fs, *live, indexes, chosen, bytes_max);
   }
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, changes_->core->StageObjectsOf(changes_->id, live, live->format(),
-                                                                       {.waits_with_directory = copied.has_value()}));
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsOf(changes_->id, live, live->format(),
+                                                                {.waits_with_directory = copied.has_value()}));
   objects::PackedObjects packed;
   if (copied) {
     REPOTXN_PROBE("txn.packs_copied");
@@ -185,13 +190,14 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
     REPOTXN_RETURN_IF_ERROR(staged->StageIndexedPack(copied->name, copied->pack, copied->index, copied->reverse_index));
   } else {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, IdsOf(indexes, chosen, loose));
-    REPOTXN_ASSIGN_OR_RETURN(packed, PackInLongStep(changes_.get(), *staged, ids));
+    REPOTXN_ASSIGN_OR_RETURN(packed, PackInLongStep(*state_, *validator_, changes_.get(), *staged, ids));
   }
-  REPOTXN_RETURN_IF_ERROR(RunLongStep(changes_.get(), [&] { return StagePacked(packed, std::move(staged), repository); }));
+  REPOTXN_RETURN_IF_ERROR(
+      validator_->RunLongStep(changes_.get(), [&] { return StagePacked(packed, std::move(staged), repository); }));
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
   for (const std::string& name : removed) repository->operations.push_back(wal::RemovePack{id, name});
-  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(changes_.get(), repository, removed));
+  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(*state_, changes_.get(), repository, removed));
   merge.packs_merged = static_cast<int64_t>(chosen.size());
   merge.objects = packed.objects;
   return merge;
@@ -199,14 +205,14 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
 
 absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
                                                      const RepositoryPath& path) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* borrower, Touch(changes_.get(), member));
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* borrower, Touch(*state_, changes_.get(), member));
   const std::shared_ptr<RepositoryState> live = borrower->live;
   if (live == nullptr) {
     return absl::FailedPreconditionError("repository is created by the same transaction");
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, LinkGraph(changes_.get()).Pools(member));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
   if (!alternates.empty()) {
     return absl::FailedPreconditionError("repository borrows objects itself");
   }
@@ -215,20 +221,23 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
   auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
   StagedRepository& pool = changes_->repositories[id];
-  storage::FileSystem* const fs = changes_->core->file_system();
+  storage::FileSystem* const fs = state_->file_system();
   // Loose objects first: a merge may move them into a pack meanwhile, and then they are in both lists.
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose_ids,
                            objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(changes_.get(), member, {}));
-  const absl::Status pooled = RunLongStep(changes_.get(), [&] { return StagePooledPacks(changes_.get(), member, &pool); });
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), member, pooled));
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), member, {}));
+  const absl::Status pooled = validator_->RunLongStep(
+      changes_.get(), [&] { return StagePooledPacks(*state_, *stager_, changes_.get(), member, &pool); });
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), member, pooled));
   if (!loose_ids.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                             changes_->core->StageObjectsOf(changes_->id, live, live->format()));
-    REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects loose, PackInLongStep(changes_.get(), *staged, loose_ids));
+                             stager_->StageObjectsOf(changes_->id, live, live->format()));
+    REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects loose,
+                             PackInLongStep(*state_, *validator_, changes_.get(), *staged, loose_ids));
     REPOTXN_RETURN_IF_ERROR(StagePacked(loose, std::move(staged), &pool));
   }
-  if (borrower->objects != nullptr) REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(changes_.get(), *borrower->objects, pool));
+  if (borrower->objects != nullptr)
+    REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(*state_, changes_.get(), *borrower->objects, pool));
   REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, member, id));
   REPOTXN_RETURN_IF_ERROR(LinkAlternate(member, id));
   std::move(undo).Cancel();

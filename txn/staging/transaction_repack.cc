@@ -14,7 +14,7 @@
 #include "objects/object_set.h"
 #include "objects/repack.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
+#include "txn/apply/entry_applier.h"
 #include "txn/format/layout.h"
 #include "txn/staging/borrower_needs.h"
 #include "txn/staging/derived_staging.h"
@@ -23,10 +23,13 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
 #include "txn/staging/object_looks.h"
+#include "txn/staging/object_stager.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
+#include "txn/staging/transaction_validator.h"
 #include "txn/staging/visible_objects.h"
+#include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -43,8 +46,8 @@ absl::Status CheckNothingIsKept(storage::FileSystem& fs, const storage::StorePat
 }
 
 // The objects of a ref that the disk has lost look unreachable, and must be there when the ref is restored.
-absl::Status CheckNoRefIsLost(StoreCore& core, const RepositoryId& id) {
-  const auto findings = core.CheckFiles(id, /*accept=*/false);
+absl::Status CheckNoRefIsLost(EntryApplier& applier, const RepositoryId& id) {
+  const auto findings = applier.CheckFiles(id, /*accept=*/false);
   if (absl::IsNotFound(findings.status())) return absl::OkStatus();  // purged meanwhile
   REPOTXN_RETURN_IF_ERROR(findings.status());
   for (const std::string& finding : *findings) {
@@ -55,9 +58,9 @@ absl::Status CheckNoRefIsLost(StoreCore& core, const RepositoryId& id) {
 }
 
 // Whether history is cut in the repository or one that it borrows from; that it is not stays so until the commit.
-absl::StatusOr<bool> IsChainShallow(StagedChanges* changes, const RepositoryId& id) {
+absl::StatusOr<bool> IsChainShallow(CommittedState& committed, StagedChanges* changes, const RepositoryId& id) {
   absl::Status failure;
-  const std::vector<RepositoryId> chain = changes->core->ChainOf(id, changes->snapshot_lsn, &failure);
+  const std::vector<RepositoryId> chain = committed.ChainOf(id, changes->snapshot_lsn, &failure);
   REPOTXN_RETURN_IF_ERROR(failure);
   bool is_shallow = false;
   for (const RepositoryId& each : chain) {
@@ -65,7 +68,7 @@ absl::StatusOr<bool> IsChainShallow(StagedChanges* changes, const RepositoryId& 
     // It may be one that this transaction undeletes.
     const StagedRepository* const staged = changes->Find(each);
     REPOTXN_ASSIGN_OR_RETURN(const auto state,
-                             staged != nullptr ? staged->live : changes->core->StateOf(each, changes->snapshot_lsn));
+                             staged != nullptr ? staged->live : committed.StateOf(each, changes->snapshot_lsn));
     REPOTXN_ASSIGN_OR_RETURN(const FileState shallow, state->ReadFile("shallow", changes->snapshot_lsn));
     is_shallow |= shallow.kind != FileState::Kind::kAbsent;
   }
@@ -75,9 +78,9 @@ absl::StatusOr<bool> IsChainShallow(StagedChanges* changes, const RepositoryId& 
 }  // namespace
 
 absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const RepackOptions& options) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
   // One: what a second one relies on may be what the first one gives up.
@@ -86,17 +89,16 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
       return absl::FailedPreconditionError("transaction packs a repository anew already");
     }
   }
-  StoreCore& core = *changes_->core;
-  storage::FileSystem& fs = *core.file_system();
+  storage::FileSystem& fs = *state_->file_system();
   const storage::StorePath objects = live->directory() / "objects";
-  const objects::ObjectPackingOptions packing = PackingOptions(core, live->format(), changes_->limit);
+  const objects::ObjectPackingOptions packing = PackingOptions(*state_, live->format(), changes_->limit);
   REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs, objects / "pack"));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs, objects, live->format()));
   if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
 
   objects::RepackRequest request;
-  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(core, *live, changes_->snapshot_lsn));  // [hard case A7]
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(changes_.get(), id, request.packs));
+  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(*state_, *live, changes_->snapshot_lsn));  // [hard case A7]
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), id, request.packs));
   auto removal = std::make_unique<ObjectRemoval>();
   removal->id = id;
   removal->format = live->format();
@@ -105,41 +107,41 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   own.packs.insert(request.packs.begin(), request.packs.end());
   own.refs_seen = changes_->snapshot_lsn;
   REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes_->snapshot_lsn));
-  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers, core.BorrowersOf(id, changes_->snapshot_lsn));
-  REPOTXN_RETURN_IF_ERROR(
-      CollectNeedsOfBorrowers(changes_.get(), borrowers, live->format(), {objects}, &removal->watched, &request.tips));
+  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers, state_->BorrowersOf(id, changes_->snapshot_lsn));
+  REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(*state_, *validator_, *stager_, changes_.get(), borrowers,
+                                                  live->format(), {objects}, &removal->watched, &request.tips));
   // The chain must not change: what it has is given up here.
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes_.get()).Chain(id).status());
-  REPOTXN_ASSIGN_OR_RETURN(request.alternates, CommittedPoolDirectories(*changes_, id));
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).Chain(id).status());
+  REPOTXN_ASSIGN_OR_RETURN(request.alternates, CommittedPoolDirectories(*state_, *changes_, id));
   request.objects = objects;
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, core.StageObjectsOf(changes_->id, live, live->format()));
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsOf(changes_->id, live, live->format()));
   request.snapshot = staged->directory();
   // Where history is cut Git does not know what is reachable.
-  REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(*state_, changes_.get(), id));
   if (request.is_chain_shallow) {
-    REPOTXN_ASSIGN_OR_RETURN(request.never_borrowed, ParentsOfShallowCommits(changes_.get(), *repository));
+    REPOTXN_ASSIGN_OR_RETURN(request.never_borrowed, ParentsOfShallowCommits(*state_, changes_.get(), *repository));
   } else {
     request.expire_before = options.expire_before;
   }
-  request.now = core.clock()->Now();
+  request.now = state_->root().clock()->Now();
   if (options.honors_prune_expire) {
     // What a borrower's refs leave behind may be stored here.
     std::set<RepositoryId> users = borrowers;
     users.insert(id);
-    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, LongestConfiguredGrace(changes_.get(), users));
+    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, LongestConfiguredGrace(*state_, changes_.get(), users));
     if (grace > absl::ZeroDuration()) request.expire_before = std::min(request.expire_before, *request.now - grace);
   }
 
-  auto repacked = RunLongStep(changes_.get(), [&] { return objects::RepackObjects(fs, request, packing); });
+  auto repacked = validator_->RunLongStep(changes_.get(), [&] { return objects::RepackObjects(fs, request, packing); });
   if (absl::IsDataLoss(repacked.status())) {
     // Nothing is missing when what it was looked for in has been packed anew meanwhile.
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(core, id));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(*state_, id));
     if (now != request.packs) return absl::AbortedError("packs of the repository changed meanwhile");
   }
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(changes_.get(), id, repacked.status()));
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), id, repacked.status()));
   objects::RepackedObjects& packed = *repacked;
   if (!packed.expired.empty()) {
-    for (const auto& [user, watched] : removal->watched) REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(core, user));
+    for (const auto& [user, watched] : removal->watched) REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(*applier_, user));
   }
   Repack result;
   result.packs_before = static_cast<int64_t>(request.packs.size());
@@ -153,16 +155,16 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   stays.insert(packed.reachable_pack);
   stays.insert(packed.cruft_pack);
   if (!packed.cruft_pack.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(auto cruft, core.StageObjectsOf(changes_->id, live, live->format()));
+    REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager_->StageObjectsOf(changes_->id, live, live->format()));
     for (const absl::string_view suffix : {".pack", ".rev", ".mtimes", ".idx"}) {
       const std::string name = absl::StrCat("objects/pack/", packed.cruft_pack, suffix);
       REPOTXN_RETURN_IF_ERROR(fs.Rename(staged->directory() / name, cruft->directory() / name));
     }
-    REPOTXN_RETURN_IF_ERROR(RunLongStep(changes_.get(), [&] {
+    REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_.get(), [&] {
       return StagePacked({packed.cruft_pack, packed.cruft}, std::move(cruft), repository, /*is_cruft=*/true);
     }));
   }
-  REPOTXN_RETURN_IF_ERROR(RunLongStep(changes_.get(), [&] {
+  REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_.get(), [&] {
     return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged), repository);
   }));
   for (const std::string& name : request.packs) {
@@ -170,9 +172,10 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
     repository->operations.push_back(wal::RemovePack{id, name});
     removal->removed_packs.insert(name);
   }
-  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(changes_.get(), repository, removal->removed_packs));
+  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(*state_, changes_.get(), repository, removal->removed_packs));
   // Git believes it about commits that are gone; those that are given up may go elsewhere later.
-  if (!packed.expired.empty() || !packed.borrowed.empty()) REPOTXN_RETURN_IF_ERROR(StageDropOfCommitGraph(changes_.get(), repository));
+  if (!packed.expired.empty() || !packed.borrowed.empty())
+    REPOTXN_RETURN_IF_ERROR(StageDropOfCommitGraph(*state_, changes_.get(), repository));
   repository->given_up_objects = std::move(packed.borrowed);
   if (!packed.expired.empty()) {
     removal->objects.insert(packed.expired.begin(), packed.expired.end());

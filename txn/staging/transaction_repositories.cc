@@ -5,10 +5,11 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -33,34 +34,34 @@ void DropMoves(StagedRepository* repository) {
 }
 
 // The path that a repository has in this transaction.
-absl::StatusOr<std::string> PathOf(const StagedChanges& changes, const StagedRepository& repository) {
+absl::StatusOr<std::string> PathOf(CommittedState& committed, const StagedChanges& changes,
+                                   const StagedRepository& repository) {
   for (auto op = repository.operations.rbegin(); op != repository.operations.rend(); ++op) {
     if (const auto* move = std::get_if<wal::SetPath>(&*op)) return move->path;
   }
   if (repository.created) return repository.created->path;
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info,
-                           changes.core->Describe(repository.id, changes.snapshot_lsn));
+                           committed.Describe(repository.id, changes.snapshot_lsn));
   return info.path;
 }
 
-absl::StatusOr<wal::RowFacts> FactsOf(StagedChanges* changes, const StagedRepository& repository) {
+absl::StatusOr<wal::RowFacts> FactsOf(CommittedState& committed, StagedChanges* changes, const StagedRepository& repository) {
   wal::RowFacts facts;
   facts.partition = repository.live->partition();
   facts.format = repository.live->format();
-  REPOTXN_ASSIGN_OR_RETURN(facts.alternates, LinkGraph(changes).Pools(repository.id));
+  REPOTXN_ASSIGN_OR_RETURN(facts.alternates, LinkGraph(committed, changes).Pools(repository.id));
   return facts;
 }
 
 // Names directly below `group` in the name space, as the transaction has it.
-absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(const StagedChanges& changes,
+absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(CommittedState& committed, const StagedChanges& changes,
                                                      const std::string& group) {
   const std::string prefix = group.empty() ? "" : absl::StrCat(group, "/");
   std::map<std::string, PathRow> found;
   std::string after;
   while (true) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
-                             changes.core->rows()->Scan(PathKey(prefix), after, changes.snapshot_lsn,
-                                                        kListedRows));
+                             committed.rows()->Scan(PathKey(prefix), after, changes.snapshot_lsn, kListedRows));
     if (rows.empty()) break;
     for (const Row& row : rows) {
       after = row.key;
@@ -90,10 +91,10 @@ absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(const StagedChanges& change
 }  // namespace
 
 absl::StatusOr<RepositoryInfo> Transaction::Describe(const RepositoryId& id) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*changes_, *repository));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
   if (IsOwnCreation(*repository)) {
     return RepositoryInfo{id, path, repository->created->format, wal::Lsn(), repository->created->partition};
   }
@@ -101,26 +102,26 @@ absl::StatusOr<RepositoryInfo> Transaction::Describe(const RepositoryId& id) {
     return RepositoryInfo{id, path, repository->format(), wal::Lsn(), repository->live->partition()};
   }
   REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo info,
-                           changes_->core->Describe(id, changes_->snapshot_lsn));
+                           state_->Describe(id, changes_->snapshot_lsn));
   changes_->reads.repository_paths.push_back(info.path);
   info.path = path;
   return info;
 }
 
 absl::Status Transaction::EnsureGroup(absl::string_view text) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
   std::vector<std::string> groups = path.Ancestors();
   groups.push_back(path.text());
   for (const std::string& group : groups) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes_, group));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
     if (row && row->repository) {
       changes_->reads.repository_paths.push_back(group);
       return absl::AlreadyExistsError("a repository stands at a path of the group");
     }
   }
-  REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*changes_->core->file_system(), groups));
+  REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*state_->file_system(), groups));
   for (const std::string& group : groups) {
     changes_->groups.insert(group);
     changes_->removed_groups.erase(group);
@@ -130,17 +131,17 @@ absl::Status Transaction::EnsureGroup(absl::string_view text) {
 }
 
 absl::Status Transaction::RemoveGroup(absl::string_view text) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes_, path.text()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
   // Declared in every case: if the group is created again below, no operation locks it.
   changes_->reads.repository_paths.push_back(path.text());
   if (!row || row->repository) return absl::NotFoundError("group does not exist");
   changes_->reads.groups.push_back(path.text());
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, EntriesBelow(*changes_, path.text()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, EntriesBelow(*state_, *changes_, path.text()));
   if (!entries.empty()) return absl::FailedPreconditionError("group is not empty");
-  REPOTXN_ASSIGN_OR_RETURN(const auto committed, changes_->core->LookUpPath(path.text(), changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const auto committed, state_->LookUpPath(path.text(), changes_->snapshot_lsn));
   changes_->groups.erase(path.text());
   // The operation erases the path's row, which may be that of a repository that has moved away for the moment.
   if (committed && !committed->repository) changes_->removed_groups.insert(path.text());
@@ -149,29 +150,29 @@ absl::Status Transaction::RemoveGroup(absl::string_view text) {
 }
 
 absl::StatusOr<std::vector<GroupEntry>> Transaction::ListGroup(absl::string_view text) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   std::string group(text.data(), text.size());
   if (!group.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
     group = path.text();
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*changes_, group));
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
     if (!row || row->repository) {
       changes_->reads.repository_paths.push_back(group);
       return absl::NotFoundError("group does not exist");
     }
   }
   changes_->reads.groups.push_back(group);
-  return EntriesBelow(*changes_, group);
+  return EntriesBelow(*state_, *changes_, group);
 }
 
 absl::StatusOr<RepositoryId> Transaction::CreateRepository(const RepositoryPath& path,
                                                            const CreateOptions& options) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   wal::PartitionId partition = wal::kNameSpacePartition;
   while (partition == wal::kNameSpacePartition) {
-    partition = storage::NextUint64(*changes_->core->random());
+    partition = storage::NextUint64(*state_->root().random());
   }
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, options, partition));
   StagePath(path, id, changes_.get());
@@ -182,9 +183,9 @@ absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, c
                                                    uint64_t partition) {
   const auto head = refs::RefName::Parse(options.head_target);
   if (!head.ok() || head->IsHead()) return absl::InvalidArgumentError("malformed target of HEAD");
-  REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(changes_.get(), path));
+  REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
   wal::CreateRepository created;
-  created.id = storage::NewId<RepositoryId>(*changes_->core->random());
+  created.id = storage::NewId<RepositoryId>(*state_->root().random());
   created.path = path.text();
   created.partition = partition;
   created.format = options.format;
@@ -197,7 +198,7 @@ absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, c
 
 absl::StatusOr<RepositoryId> Transaction::EnsureRepository(const RepositoryPath& path,
                                                            const CreateOptions& options) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   absl::StatusOr<RepositoryId> existing = OpenRepository(path);
   if (!absl::IsNotFound(existing.status())) return existing;
@@ -205,9 +206,9 @@ absl::StatusOr<RepositoryId> Transaction::EnsureRepository(const RepositoryPath&
 }
 
 absl::Status Transaction::DeleteRepository(const RepositoryId& id) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   if (IsOwnCreation(*repository)) {
     return absl::FailedPreconditionError("repository is created by the same transaction");
   }
@@ -219,11 +220,11 @@ absl::Status Transaction::DeleteRepository(const RepositoryId& id) {
     return absl::FailedPreconditionError(
         absl::StrCat("repository lends objects to ", members.size(), " others"));
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*changes_, *repository));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
   REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo before,
-                           changes_->core->Describe(id, changes_->snapshot_lsn));
+                           state_->Describe(id, changes_->snapshot_lsn));
   DeclareAllKeysRead(changes_.get(), *repository, id);
-  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(changes_.get(), *repository));
+  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*state_, changes_.get(), *repository));
   // What it was given before stays with it, should it be brought back: its links too, which its refs may need.
   DropMoves(repository);
   repository->is_removed = true;
@@ -233,13 +234,13 @@ absl::Status Transaction::DeleteRepository(const RepositoryId& id) {
 }
 
 absl::Status Transaction::MoveRepository(const RepositoryId& id, const RepositoryPath& to) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   if (IsOwnCreation(*repository)) {
     return absl::FailedPreconditionError("repository is created by the same transaction");
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::string from, PathOf(*changes_, *repository));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string from, PathOf(*state_, *changes_, *repository));
   if (from == to.text()) {
     changes_->reads.repository_paths.push_back(from);
     return absl::OkStatus();
@@ -247,7 +248,7 @@ absl::Status Transaction::MoveRepository(const RepositoryId& id, const Repositor
   // The path that it leaves is free for it and for everybody.
   const std::optional<PathRow> left = changes_->paths.count(from) > 0 ? changes_->paths[from] : PathRow{id};
   changes_->paths[from] = std::nullopt;
-  if (absl::Status free = CheckPathIsFree(changes_.get(), to); !free.ok()) {
+  if (absl::Status free = CheckPathIsFree(*state_, changes_.get(), to); !free.ok()) {
     changes_->paths[from] = left;
     return free;
   }
@@ -257,8 +258,8 @@ absl::Status Transaction::MoveRepository(const RepositoryId& id, const Repositor
     return absl::OkStatus();
   }
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo before,
-                           changes_->core->Describe(id, changes_->snapshot_lsn));
-  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(changes_.get(), *repository));
+                           state_->Describe(id, changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*state_, changes_.get(), *repository));
   StagePath(to, id, changes_.get());
   // Only the last move counts.
   DropMoves(repository);
@@ -269,36 +270,36 @@ absl::Status Transaction::MoveRepository(const RepositoryId& id, const Repositor
 }
 
 absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const RepositoryPath& path) {
-  const ActiveCall call(changes_.get());
+  const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
-                           changes_->core->RowOf(id, changes_->snapshot_lsn));
+                           state_->RowOf(id, changes_->snapshot_lsn));
   DeclareRepositoryRead(changes_.get(), id, row.has_value());
   if (!row || !row->is_removed()) return absl::NotFoundError("no removed repository with this id");
   if (changes_->repositories.count(id) > 0) {
     return absl::FailedPreconditionError("repository was touched by the same transaction");
   }
-  REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(changes_.get(), path));
+  REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
   wal::RowFacts facts;
   facts.partition = row->partition;
   facts.format = row->format;
   facts.removed_at_ns = row->removed_at_ns;
   REPOTXN_ASSIGN_OR_RETURN(facts.alternates,
-                           changes_->core->AlternatesOf(id, changes_->snapshot_lsn));
+                           state_->AlternatesOf(id, changes_->snapshot_lsn));
   for (const RepositoryId& pool : facts.alternates) {
-    if (absl::Status there = Touch(changes_.get(), pool).status(); !there.ok()) {
+    if (absl::Status there = Touch(*state_, changes_.get(), pool).status(); !there.ok()) {
       return absl::IsNotFound(there) ? absl::FailedPreconditionError(
                                            "a repository that it borrowed from does not exist any more")
                                      : there;
     }
   }
   // Its pools may have been linked further while it was deleted.
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(changes_.get()).CheckLimits(id, facts.alternates));
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(id, facts.alternates));
   // An open snapshot does not keep a deleted repository's directory. A later purge tells this state; an earlier one shows here.
-  std::shared_ptr<RepositoryState> live = changes_->core->OpenState(id, *row);
+  std::shared_ptr<RepositoryState> live = state_->OpenState(id, *row);
   locks::DeclaredReads root;
   root.files.push_back({id, ""});
-  REPOTXN_RETURN_IF_ERROR(changes_->core->CheckReadsSince(root, changes_->snapshot_lsn));
+  REPOTXN_RETURN_IF_ERROR(validator_->CheckReadsSince(root, changes_->snapshot_lsn));
   StagedRepository& repository = changes_->repositories[id];
   repository.id = id;
   repository.live = std::move(live);

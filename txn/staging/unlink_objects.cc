@@ -12,13 +12,15 @@
 #include "objects/pack_list.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/borrower_needs.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
+#include "txn/staging/object_stager.h"
 #include "txn/staging/shallow_rules.h"
+#include "txn/staging/transaction_validator.h"
 #include "txn/staging/visible_objects.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -48,20 +50,22 @@ absl::Status AddStagedUses(storage::FileSystem& fs, const StagedRepository& user
 }
 
 // The objects, beyond those that its committed objects name, from which the copy starts.
-absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(StagedChanges* changes,
+absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
+                                                  TransactionValidator& validator,
+                                                  ObjectStager& stager, StagedChanges* changes,
                                                   const StagedRepository& member,
                                                   const RepositoryId& pool) {
-  storage::FileSystem& fs = *changes->core->file_system();
-  LinkGraph graph(changes);
+  storage::FileSystem& fs = *committed.file_system();
+  LinkGraph graph(committed, changes);
   // Its borrowers reach the pool through it, and lose the pool too.
   REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> users,
                            graph.Borrowers(member.id, LinkGraph::Deleted::kInclude));
   users.insert(member.id);
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, graph.Chain(pool));
   const std::vector<storage::StorePath> directories = ObjectDirectories(*changes, chain);
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto lost,
-      objects::ObjectSet::Open(fs, directories, member.format(), RemovedAtSnapshot(*changes)));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lost,
+                           objects::ObjectSet::Open(fs, directories, member.format(),
+                                                    RemovedAtSnapshot(committed, *changes)));
   std::set<ObjectId> staged_uses;
   for (const RepositoryId& user : users) {
     // A ref or a pack that is committed after the snapshot may name more.
@@ -73,27 +77,28 @@ absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(StagedChanges* changes,
                            AllTips(member.live.get(), changes->snapshot_lsn));
   roots.insert(roots.end(), staged_uses.begin(), staged_uses.end());
   // The copy stops at the member's shallow commits, but a borrower need not list them.
-  REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfShallowCommits(changes, member));
+  REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfShallowCommits(committed, changes, member));
   for (const ObjectId& parent : parents) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_lost, lost->Holds(parent));
     if (is_lost) roots.push_back(parent);
   }
   users.erase(member.id);
   std::map<RepositoryId, WatchedUser> unused;
-  REPOTXN_RETURN_IF_ERROR(
-      CollectNeedsOfBorrowers(changes, users, member.format(), directories, &unused, &roots));
+  REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed, validator, stager, changes, users,
+                                                  member.format(), directories, &unused, &roots));
   return roots;
 }
 
 // The repositories whose objects need not be copied: the member and what it keeps borrowing from.
-absl::StatusOr<std::vector<RepositoryId>> KeptChain(StagedChanges* changes,
+absl::StatusOr<std::vector<RepositoryId>> KeptChain(CommittedState& committed,
+                                                    StagedChanges* changes,
                                                     const RepositoryId& member,
                                                     const RepositoryId& pool) {
   absl::Status failure;
-  const std::vector<RepositoryId> committed =
-      changes->core->ChainOf(member, changes->snapshot_lsn, &failure);
+  const std::vector<RepositoryId> committed_chain =
+      committed.ChainOf(member, changes->snapshot_lsn, &failure);
   REPOTXN_RETURN_IF_ERROR(failure);
-  LinkGraph graph(changes);
+  LinkGraph graph(committed, changes);
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, graph.Pools(member));
   std::vector<RepositoryId> kept = {member};
   for (const RepositoryId& other : pools) {
@@ -101,7 +106,7 @@ absl::StatusOr<std::vector<RepositoryId>> KeptChain(StagedChanges* changes,
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, graph.Chain(other));
     for (const RepositoryId& id : chain) {
       // A pool whose link is only staged can still prune without regard to this member.
-      if (absl::c_linear_search(committed, id) && !absl::c_linear_search(kept, id))
+      if (absl::c_linear_search(committed_chain, id) && !absl::c_linear_search(kept, id))
         kept.push_back(id);
     }
   }
@@ -110,33 +115,34 @@ absl::StatusOr<std::vector<RepositoryId>> KeptChain(StagedChanges* changes,
 
 }  // namespace
 
-absl::Status StageBorrowedObjects(StagedChanges* changes, StagedRepository* member,
-                                  const RepositoryId& pool) {
-  StoreCore& core = *changes->core;
-  storage::FileSystem& fs = *core.file_system();
+absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidator& validator,
+                                  ObjectStager& stager, StagedChanges* changes,
+                                  StagedRepository* member, const RepositoryId& pool) {
+  storage::FileSystem& fs = *committed.file_system();
   objects::BorrowedObjects request;
-  REPOTXN_ASSIGN_OR_RETURN(request.tips, UnlinkRoots(changes, *member, pool));
+  REPOTXN_ASSIGN_OR_RETURN(request.tips,
+                           UnlinkRoots(committed, validator, stager, changes, *member, pool));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> kept,
-                           KeptChain(changes, member->id, pool));
+                           KeptChain(committed, changes, member->id, pool));
   request.kept = ObjectDirectories(*changes, kept);
   request.objects = member->live->directory() / "objects";
   REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                           core.StageObjectsOf(changes->id, member->live, member->format()));
+                           stager.StageObjectsOf(changes->id, member->live, member->format()));
   request.snapshot = staged->directory();
 
   // Git has to read staged packs, and pools that no alternates file on disk names yet.
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain,
-                           LinkGraph(changes).Chain(member->id));
+                           LinkGraph(committed, changes).Chain(member->id));
   const storage::StorePath own = request.snapshot / "objects";
   REPOTXN_RETURN_IF_ERROR(
       storage::WriteFile(fs, own / "info/alternates",
                          objects::FormatAlternates(own, ObjectDirectories(*changes, chain))));
 
-  return RunLongStep(changes, [&]() -> absl::Status {
+  return validator.RunLongStep(changes, [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(
         const objects::PackedObjects packed,
         objects::PackBorrowedObjects(fs, request,
-                                     PackingOptions(core, member->format(), changes->limit)));
+                                     PackingOptions(committed, member->format(), changes->limit)));
     return StagePacked(packed, std::move(staged), member);
   });
 }

@@ -3,14 +3,18 @@
 #define REPOTXN_TXN_UNLINK_OBJECTS_H_
 
 #include "absl/status/status.h"
+#include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
 // Stages a pack for `member` with every object that it or its borrowers use, in committed or staged
 // state, and would lose without the link to `pool`. Runs Git. Stages nothing on error.
-absl::Status StageBorrowedObjects(StagedChanges* changes, StagedRepository* member,
-                                  const RepositoryId& pool);
+absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidator& validator,
+                                  ObjectStager& stager, StagedChanges* changes,
+                                  StagedRepository* member, const RepositoryId& pool);
 
 }  // namespace repotxn::txn
 

@@ -7,10 +7,11 @@
 #include "objects/pack_links.h"
 #include "objects/pack_list.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/format/layout.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -37,7 +38,7 @@ bool IsOnDisk(const StagedChanges& changes, const RepositoryId& id) {
 
 // The committed objects of `chain`. A repository's cached lookup follows the alternates files, so
 // it can serve only a part of the chain in which no link is staged.
-absl::StatusOr<Lookup> CommittedObjects(StagedChanges* changes,
+absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges* changes,
                                         const std::vector<RepositoryId>& chain,
                                         ObjectFormat format) {
   const auto has_staged_links = [changes](const RepositoryId& id) {
@@ -48,12 +49,13 @@ absl::StatusOr<Lookup> CommittedObjects(StagedChanges* changes,
   std::vector<RepositoryId> covered;
   for (const RepositoryId& id : chain) {
     if (has_staged_links(id)) continue;
-    REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> part, LinkGraph(changes).Chain(id));
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> part,
+                             LinkGraph(committed, changes).Chain(id));
     if (absl::c_any_of(part, has_staged_links)) continue;
     const StagedRepository* const staged = changes->Find(id);
-    REPOTXN_ASSIGN_OR_RETURN(
-        const auto state,
-        staged != nullptr ? staged->live : changes->core->StateOf(id, changes->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const auto state, staged != nullptr
+                                                   ? staged->live
+                                                   : committed.StateOf(id, changes->snapshot_lsn));
     REPOTXN_ASSIGN_OR_RETURN(lookup, state->Objects());
     covered = std::move(part);
     break;
@@ -61,9 +63,8 @@ absl::StatusOr<Lookup> CommittedObjects(StagedChanges* changes,
   for (const RepositoryId& id : chain) {
     if (!IsOnDisk(*changes, id) || absl::c_linear_search(covered, id)) continue;
     lookup = objects::ObjectLookup::WithQuarantine(
-        std::move(lookup), changes->core->file_system(),
-        layout::RepositoryDirectory(id) / "objects",
-        {.format = format, .is_condemned = PackingOptions(*changes->core, format).is_condemned});
+        std::move(lookup), committed.file_system(), layout::RepositoryDirectory(id) / "objects",
+        {.format = format, .is_condemned = PackingOptions(committed, format).is_condemned});
   }
   return lookup;
 }
@@ -82,25 +83,27 @@ std::vector<storage::StorePath> ObjectDirectories(const StagedChanges& changes,
 }
 
 absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
-    const StagedChanges& changes, const RepositoryId& id) {
+    CommittedState& committed, const StagedChanges& changes, const RepositoryId& id) {
   absl::Status failure;
   std::vector<storage::StorePath> directories;
-  for (const RepositoryId& each : changes.core->ChainOf(id, changes.snapshot_lsn, &failure)) {
+  for (const RepositoryId& each : committed.ChainOf(id, changes.snapshot_lsn, &failure)) {
     if (each != id) directories.push_back(layout::RepositoryDirectory(each) / "objects");
   }
   REPOTXN_RETURN_IF_ERROR(failure);
   return directories;
 }
 
-absl::StatusOr<Lookup> ObjectsOf(StagedChanges* changes, const StagedRepository& repository) {
+absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* changes,
+                                 const StagedRepository& repository) {
   // An ordinary push: nothing is staged elsewhere on the chain.
   if (changes->repositories.size() == 1 && repository.live != nullptr && !repository.alternates) {
     REPOTXN_ASSIGN_OR_RETURN(Lookup live, repository.live->Objects());
     return WithStagedPacks(std::move(live), &repository);
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain,
-                           LinkGraph(changes).Chain(repository.id));
-  REPOTXN_ASSIGN_OR_RETURN(Lookup lookup, CommittedObjects(changes, chain, repository.format()));
+                           LinkGraph(committed, changes).Chain(repository.id));
+  REPOTXN_ASSIGN_OR_RETURN(Lookup lookup,
+                           CommittedObjects(committed, changes, chain, repository.format()));
   for (const RepositoryId& id : chain)
     lookup = WithStagedPacks(std::move(lookup), changes->Find(id));
   return lookup;
@@ -131,22 +134,25 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
   return missing;
 }
 
-objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(const StagedChanges& changes) {
-  return [condemned = &changes.core->condemned(),
+objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& committed,
+                                                            const StagedChanges& changes) {
+  return [condemned = &committed.condemned(),
           at = changes.snapshot_lsn](const storage::StorePath& file) {
     const wal::Lsn removed = condemned->RemovalOf(file);
     return removed != wal::Lsn::Zero() && removed <= at;
   };
 }
 
-absl::Status ConflictOr(StagedChanges* changes, const RepositoryId& id,
+absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,
+                        StagedChanges* changes, const RepositoryId& id,
                         const absl::Status& status) {
   if (!absl::IsDataLoss(status) && !absl::IsNotFound(status) && !absl::IsFailedPrecondition(status))
     return status;
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, LinkGraph(changes).Chain(id));
-  REPOTXN_RETURN_IF_ERROR(changes->core->Validate(*changes));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain,
+                           LinkGraph(committed, changes).Chain(id));
+  REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
   for (const RepositoryId& each : chain) {
-    const auto state = changes->core->FindState(each);
+    const auto state = committed.FindState(each);
     if (state != nullptr &&
         state->objects_removed() > std::min(changes->snapshot_lsn, changes->advanced_from))
       return absl::AbortedError("objects were removed after the snapshot of the transaction");

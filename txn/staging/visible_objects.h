@@ -10,6 +10,8 @@
 #include "absl/status/statusor.h"
 #include "objects/object_lookup.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 
@@ -19,11 +21,11 @@ std::vector<storage::StorePath> ObjectDirectories(const StagedChanges& changes,
 
 // The object directories that `id` borrows from at the snapshot, without anything staged.
 absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
-    const StagedChanges& changes, const RepositoryId& id);
+    CommittedState& committed, const StagedChanges& changes, const RepositoryId& id);
 
 // A lookup over the repository and all that it borrows from. Null: only the empty tree exists.
 absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> ObjectsOf(
-    StagedChanges* changes, const StagedRepository& repository);
+    CommittedState& committed, StagedChanges* changes, const StagedRepository& repository);
 
 // An object that the staged pack refers to and `lookup` does not have, if there is one.
 absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
@@ -32,11 +34,13 @@ absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
 
 // Hides only the packs that were removed at or before the snapshot. Later removals leave their
 // files in place while the transaction is open, so a listing misses no object of the snapshot.
-objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(const StagedChanges& changes);
+objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& committed,
+                                                            const StagedChanges& changes);
 
 // Object directories are not versioned, so work on those of `id` can fail merely because the
 // snapshot is stale. Returns kAborted in that case, and otherwise `status`.
-absl::Status ConflictOr(StagedChanges* changes, const RepositoryId& id, const absl::Status& status);
+absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,
+                        StagedChanges* changes, const RepositoryId& id, const absl::Status& status);
 
 }  // namespace repotxn::txn
 

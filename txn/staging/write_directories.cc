@@ -9,8 +9,9 @@
 #include "storage/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/staging/private_files.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
 namespace {
@@ -49,38 +50,43 @@ absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath&
 }
 
 absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
-    StoreCore* core, StagedChanges* changes, const std::vector<StagedRepository*>& repositories,
-    const WriteSnapshotOptions& options) {
-  std::unique_ptr<WriteDirectories> made(new WriteDirectories(core, changes->id));
+    CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots, StagedChanges* changes,
+    const std::vector<StagedRepository*>& repositories, const WriteSnapshotOptions& options) {
+  std::unique_ptr<WriteDirectories> made(new WriteDirectories(state, validator, snapshots, changes->id));
   for (const StagedRepository* repository : repositories) {
     REPOTXN_RETURN_IF_ERROR(made->AddPart(*repository));
   }
   REPOTXN_RETURN_IF_ERROR(made->LinkAtOneLsn(changes));
   for (Part& part : made->parts_) {
-    REPOTXN_RETURN_IF_ERROR(BreakHardLinks(*core->file_system(), part.path));
-    REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*core->file_system(), part.path));
+    REPOTXN_RETURN_IF_ERROR(BreakHardLinks(*state->file_system(), part.path));
+    REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
     if (options.with_copied_logs && part.live != nullptr) {
       for (const char* name : {"logs", "FETCH_HEAD"}) {
         REPOTXN_RETURN_IF_ERROR(
-            CopyTree(*core->file_system(), part.live->directory() / name, part.path / name));
+            CopyTree(*state->file_system(), part.live->directory() / name, part.path / name));
       }
     }
-    REPOTXN_ASSIGN_OR_RETURN(part.before, ReadDirectoryState(*core->file_system(), part.path));
+    REPOTXN_ASSIGN_OR_RETURN(part.before, ReadDirectoryState(*state->file_system(), part.path));
   }
   return made;
 }
 
-WriteDirectories::WriteDirectories(StoreCore* core, const TransactionId& id)
-    : core_(core), transaction_id_(id), kept_(core->registry()->EnterDirectory()) {}
+WriteDirectories::WriteDirectories(CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots,
+                                   const TransactionId& id)
+    : state_(state),
+      validator_(validator),
+      snapshots_(snapshots),
+      transaction_id_(id),
+      kept_(state->registry()->EnterDirectory()) {}
 
 WriteDirectories::~WriteDirectories() {
   for (const Part& part : parts_) {
-    if (absl::Status removed = storage::RemoveTree(*core_->file_system(), part.path); !removed.ok()) {
+    if (absl::Status removed = storage::RemoveTree(*state_->file_system(), part.path); !removed.ok()) {
       // It is wiped at the next open.
       storage::LogWarning(absl::StrCat("write snapshot is not removed: ", removed.message()));
     }
   }
-  core_->registry()->LeaveDirectory(kept_);
+  state_->registry()->LeaveDirectory(kept_);
 }
 
 absl::Status WriteDirectories::AddPart(const StagedRepository& repository) {
@@ -89,33 +95,33 @@ absl::Status WriteDirectories::AddPart(const StagedRepository& repository) {
   part.live = repository.live;
   part.format = repository.format();
   if (repository.created) part.created_head = repository.created->head_target;
-  part.path = core_->snapshots()->NewPath();
-  REPOTXN_ASSIGN_OR_RETURN(part.absolute_path, core_->file_system()->AbsolutePath(part.path));
+  part.path = snapshots_->NewPath();
+  REPOTXN_ASSIGN_OR_RETURN(part.absolute_path, state_->file_system()->AbsolutePath(part.path));
   ids_.push_back(part.id);
   parts_.push_back(part);  // from here on the destructor removes it
-  if (part.live != nullptr) return core_->snapshots()->MakeObjectsOnly(*part.live, part.path);
-  return objects::WriteSkeleton(*core_->file_system(), part.path, part.format, part.created_head);
+  if (part.live != nullptr) return snapshots_->MakeObjectsOnly(*part.live, part.path);
+  return objects::WriteSkeleton(*state_->file_system(), part.path, part.format, part.created_head);
 }
 
 absl::Status WriteDirectories::LinkAtOneLsn(StagedChanges* changes) {
   const Latches latches(parts_);
-  SnapshotRegistry* const registry = core_->registry();
+  SnapshotRegistry* const registry = state_->registry();
   const wal::Lsn target = registry->Enter();
   if (absl::Status linked = LinkAll(changes, target); !linked.ok()) {
     registry->Leave(target);
     return linked;
   }
-  core_->MoveSnapshot(changes, target);
+  validator_->MoveSnapshot(changes, target);
   lsn_ = target;
   return absl::OkStatus();
 }
 
 // The latches are held, which the analysis cannot see of a list.
 absl::Status WriteDirectories::LinkAll(StagedChanges* changes, wal::Lsn target) ABSL_NO_THREAD_SAFETY_ANALYSIS {
-  REPOTXN_RETURN_IF_ERROR(core_->Validate(*changes));
+  REPOTXN_RETURN_IF_ERROR(validator_->Validate(*changes));
   for (const Part& part : parts_) {
     if (part.live == nullptr) continue;
-    REPOTXN_RETURN_IF_ERROR(core_->snapshots()->LinkAt(part.live.get(), target, part.path));
+    REPOTXN_RETURN_IF_ERROR(snapshots_->LinkAt(part.live.get(), target, part.path));
     REPOTXN_DCHECK(part.live->materialized_lsn() == target);
   }
   return absl::OkStatus();
@@ -133,7 +139,7 @@ objects::GitCommand WriteDirectories::Command(const RepositoryId& id,
   objects::GitCommand command;
   command.repository = PartOf(id).absolute_path;
   command.arguments = std::move(arguments);
-  command.lock_fd = core_->lock_descriptor();
+  command.lock_fd = state_->root().lock_descriptor();
   return command;
 }
 
@@ -146,11 +152,11 @@ absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitComma
   if (part == parts_.end()) {
     return absl::InvalidArgumentError("command runs outside of the write snapshot");
   }
-  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*core_->file_system(), part->path));
+  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state_->file_system(), part->path));
   // A transaction is not idle while its child works.
-  core_->registry()->EnterChild(transaction_id_);
+  state_->registry()->EnterChild(transaction_id_);
   const auto leave = absl::MakeCleanup([this] {
-    core_->registry()->LeaveChild(transaction_id_, core_->clock()->Monotonic());
+    state_->registry()->LeaveChild(transaction_id_, state_->root().clock()->Monotonic());
   });
   return objects::RunGit(command, objects::TextSource(std::move(input)), limits);
 }

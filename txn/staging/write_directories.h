@@ -25,7 +25,9 @@
 
 namespace repotxn::txn {
 
-class StoreCore;
+class CommittedState;
+class SnapshotMaker;
+class TransactionValidator;
 struct StagedChanges;
 struct StagedRepository;
 
@@ -43,7 +45,8 @@ class WriteDirectories final : public WriteSnapshot {
   };
 
   // Moves the transaction's snapshot. `repositories` are its own, sorted by id.
-  static absl::StatusOr<std::unique_ptr<WriteDirectories>> Make(StoreCore* core, StagedChanges* changes,
+  static absl::StatusOr<std::unique_ptr<WriteDirectories>> Make(CommittedState* state, TransactionValidator* validator,
+                                                                SnapshotMaker* snapshots, StagedChanges* changes,
                                                                 const std::vector<StagedRepository*>& repositories,
                                                                 const WriteSnapshotOptions& options);
   ~WriteDirectories() override;
@@ -61,7 +64,7 @@ class WriteDirectories final : public WriteSnapshot {
   void set_captured() { is_captured_ = true; }
 
  private:
-  WriteDirectories(StoreCore* core, const TransactionId& id);
+  WriteDirectories(CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots, const TransactionId& id);
 
   const Part& PartOf(const RepositoryId& id) const;
   absl::Status AddPart(const StagedRepository& repository);
@@ -69,7 +72,9 @@ class WriteDirectories final : public WriteSnapshot {
   absl::Status LinkAtOneLsn(StagedChanges* changes);
   absl::Status LinkAll(StagedChanges* changes, wal::Lsn target);
 
-  StoreCore* const core_;
+  CommittedState* const state_;
+  TransactionValidator* const validator_;
+  SnapshotMaker* const snapshots_;
   const TransactionId transaction_id_;
   const wal::Lsn kept_;      // registered: object files that were there then stay on disk
   std::vector<Part> parts_;  // sorted by id

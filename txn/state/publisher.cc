@@ -1,7 +1,6 @@
 #include "txn/state/publisher.h"
 
 #include "storage/check.h"
-#include "txn/commit/committer.h"
 
 namespace repotxn::txn {
 

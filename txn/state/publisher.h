@@ -17,19 +17,81 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <string>
+#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "locks/footprint.h"
 #include "storage/sync.h"
 #include "storage/wait_limit.h"
+#include "txn/format/entry_effects.h"
+#include "txn/outcome.h"
 #include "wal/format/entry_codec.h"
+#include "wal/log/log_queue.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
 
-struct PendingCommit;
+struct Partition;
+class RepositoryState;
+
+// A transaction on its way through the pipeline.
+struct PendingCommit {
+  // What one partition has to check and to remember.
+  struct Part {
+    Partition* partition = nullptr;
+    locks::Footprint footprint;
+    std::shared_ptr<Partition> pin = nullptr;  // keeps `partition` in its table
+  };
+  // Names that a packing moves into packed-refs, sorted: those written since the snapshot are dropped.
+  struct Packing {
+    RepositoryId id;
+    Partition* partition = nullptr;
+    std::vector<std::string> names;
+  };
+
+  // A repository whose objects it relies on.
+  struct ObjectUse {
+    Partition* partition = nullptr;
+    locks::LockKey removals;
+    std::shared_ptr<const RepositoryState> repository;
+  };
+
+  TransactionId id;
+  wal::Lsn snapshot_lsn;
+  storage::WaitLimit limit;
+  bool is_of_store = false;  // housekeeping: stands in no queue
+  // Called once when the outcome of a detached commit is known; by any thread, with nothing held.
+  std::function<void(const CommitResult&)> settle;
+  std::vector<Part> parts;  // sorted by partition id
+  std::vector<Packing> packings;
+  // Looks at objects, taken outside (txn/staging/object_looks.h): none of `object_uses` may have lost objects after `objects_checked`,
+  // and nothing of `watched`, whose partitions are among those of `parts`, may have been written after `watched_since`.
+  std::vector<ObjectUse> object_uses;
+  wal::Lsn objects_checked;
+  std::vector<Part> watched;
+  wal::Lsn watched_since;
+  wal::PreparedEntry prepared;
+  EntryEffects effects;
+
+  bool are_looks_outdated() const { return looks_outdated_by > wal::Lsn::Zero(); }
+
+  // Filled by the pipeline.
+  std::optional<locks::LockKey> lost_on;  // my key that met a newer commit, after a conflict
+  wal::Lsn looks_outdated_by;             // not committed: this write came after a look, which has to be taken again
+  std::vector<wal::DroppedRef> dropped;
+  wal::LogQueue::Ticket ticket;
+  std::atomic<bool> is_ready{false};  // effects are final, and no directory work is left
+  bool is_published = false;          // guarded by the publisher's mutex
+  storage::CondVar published;
+  // Guarded by the committer's detached_mutex_.
+  bool is_being_advanced = false;
+  bool is_durable = false;            // step 4 is done too
+};
 
 class Publisher {
  public:

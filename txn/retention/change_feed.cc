@@ -1,5 +1,5 @@
 // Reading the log for consumers. The contract is in txn/consumers.h, positions are in txn/retention/consumer_table.h.
-#include "txn/consumers.h"
+#include "txn/retention/change_feed.h"
 
 #include <algorithm>
 #include <map>
@@ -9,7 +9,6 @@
 #include "absl/strings/ascii.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 
 namespace repotxn::txn {
 namespace {
@@ -63,30 +62,30 @@ absl::Status CheckConsumerName(absl::string_view name) {
                  : absl::InvalidArgumentError("name of a consumer has 1 to 64 of [A-Za-z0-9._-]");
 }
 
-absl::StatusOr<wal::LogPosition> StoreCore::PositionBefore(wal::Lsn from) {
+absl::StatusOr<wal::LogPosition> ChangeFeed::PositionBefore(wal::Lsn from) {
   const wal::LogPosition mark = wal::LowWaterMark(consumers_->positions());
-  if (from == wal::Lsn::Zero() || from > publisher_->committed_lsn().Next()) {
+  if (from == wal::Lsn::Zero() || from > state_->committed_lsn().Next()) {
     return absl::InvalidArgumentError("no entry has this LSN yet");
   }
   const wal::Lsn before = from.Previous();
   if (before == mark.lsn) return mark;
   if (before < mark.lsn) return absl::OutOfRangeError("log is trimmed beyond this entry");
-  REPOTXN_ASSIGN_OR_RETURN(const auto cursor, replicator_->Follow(before));
+  REPOTXN_ASSIGN_OR_RETURN(const auto cursor, log_->Follow(before));
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecodedEntry entry, cursor->Next());
   return wal::LogPosition{entry.lsn, entry.chain};
 }
 
-absl::Status StoreCore::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
+absl::Status ChangeFeed::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
   REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
-  wal::LogPosition position = publisher_->committed_position();
+  wal::LogPosition position = state_->publisher()->committed_position();
   if (start.from) {
     REPOTXN_ASSIGN_OR_RETURN(position, PositionBefore(*start.from));
   }
   return consumers_->Create(name, position);
 }
 
-std::vector<ConsumerInfo> StoreCore::ListConsumers() {
-  const uint64_t committed = publisher_->committed_lsn().value();
+std::vector<ConsumerInfo> ChangeFeed::ListConsumers() {
+  const uint64_t committed = state_->committed_lsn().value();
   std::vector<ConsumerInfo> list;
   for (const wal::ConsumerPosition& consumer : consumers_->positions().consumers) {
     const wal::Lsn lsn = consumer.acknowledged.lsn;
@@ -96,28 +95,27 @@ std::vector<ConsumerInfo> StoreCore::ListConsumers() {
   return list;
 }
 
-int64_t StoreCore::BytesHeldBy(wal::Lsn acknowledged) const {
-  return replicator_->BytesAbove(acknowledged) + payload_retention_.BytesAbove(acknowledged);
+int64_t ChangeFeed::BytesHeldBy(wal::Lsn acknowledged) const {
+  return log_->BytesAbove(acknowledged) + payloads_->retention()->BytesAbove(acknowledged);
 }
 
-absl::Status StoreCore::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {
+absl::Status ChangeFeed::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {
   return consumers_->Acknowledge(name, lsn);
 }
 
-absl::Status StoreCore::DropConsumer(absl::string_view name) {
+absl::Status ChangeFeed::DropConsumer(absl::string_view name) {
   REPOTXN_RETURN_IF_ERROR(consumers_->Remove(name));
-  publisher_->WakeWaiters();
+  state_->publisher()->WakeWaiters();
   return absl::OkStatus();
 }
 
-absl::Status StoreCore::InterruptConsumer(absl::string_view name) {
+absl::Status ChangeFeed::InterruptConsumer(absl::string_view name) {
   REPOTXN_RETURN_IF_ERROR(consumers_->Interrupt(name));
-  publisher_->WakeWaiters();
+  state_->publisher()->WakeWaiters();
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::vector<ConsumedEntry>> StoreCore::NextEntries(absl::string_view name,
-                                                                  const NextOptions& options) {
+absl::StatusOr<std::vector<ConsumedEntry>> ChangeFeed::NextEntries(absl::string_view name, const NextOptions& options) {
   REPOTXN_RETURN_IF_ERROR(CheckNextOptions(options));
   wal::LogPosition acknowledged;
   REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<ConsumerReader> reader,
@@ -132,39 +130,38 @@ absl::StatusOr<std::vector<ConsumedEntry>> StoreCore::NextEntries(absl::string_v
   return entries;
 }
 
-absl::StatusOr<bool> StoreCore::AwaitEntry(absl::string_view name, ConsumerReader* reader, wal::Lsn lsn,
-                                           absl::Duration wait) {
-  const absl::Duration until = environment_.clock->Monotonic() + wait;
+absl::StatusOr<bool> ChangeFeed::AwaitEntry(absl::string_view name, ConsumerReader* reader, wal::Lsn lsn,
+                                            absl::Duration wait) {
+  const absl::Duration until = root_->clock()->Monotonic() + wait;
   while (true) {
     if (reader->is_interrupted.exchange(false)) {
       // Dropped, removed, or the store closes: say so rather than "interrupted".
       REPOTXN_RETURN_IF_ERROR(consumers_->Check(name));
       return absl::CancelledError("wait of a consumer was interrupted");
     }
-    if (publisher_->committed_lsn() >= lsn) return true;
-    const absl::Duration left = until - environment_.clock->Monotonic();
+    if (state_->committed_lsn() >= lsn) return true;
+    const absl::Duration left = until - root_->clock()->Monotonic();
     if (left <= absl::ZeroDuration()) return false;
-    switch (publisher_->AwaitChange(lsn, left, reader->is_interrupted)) {
+    switch (state_->publisher()->AwaitChange(lsn, left, reader->is_interrupted)) {
       case Publisher::Wake::kChanged: break;
-      case Publisher::Wake::kTimedOut: return publisher_->committed_lsn() >= lsn;
+      case Publisher::Wake::kTimedOut: return state_->committed_lsn() >= lsn;
       case Publisher::Wake::kFailed: return absl::UnavailableError("store takes no more entries");
     }
   }
 }
 
-absl::StatusOr<std::vector<ConsumedEntry>> StoreCore::ReadEntries(absl::string_view name,
-                                                                  ConsumerReader* reader, wal::Lsn from,
-                                                                  const NextOptions& options,
-                                                                  std::vector<wal::LogPosition>* delivered) {
+absl::StatusOr<std::vector<ConsumedEntry>> ChangeFeed::ReadEntries(absl::string_view name, ConsumerReader* reader,
+                                                                   wal::Lsn from, const NextOptions& options,
+                                                                   std::vector<wal::LogPosition>* delivered) {
   std::vector<ConsumedEntry> entries;
   REPOTXN_ASSIGN_OR_RETURN(const bool is_there, AwaitEntry(name, reader, from, options.wait));
   if (!is_there) return entries;
   if (reader->cursor == nullptr || reader->cursor_at != from) {
-    REPOTXN_ASSIGN_OR_RETURN(reader->cursor, replicator_->Follow(from));
+    REPOTXN_ASSIGN_OR_RETURN(reader->cursor, log_->Follow(from));
     reader->cursor_at = from;
   }
   // Never beyond what is committed: the log may hold entries that are not visible yet.
-  const wal::Lsn committed = publisher_->committed_lsn();
+  const wal::Lsn committed = state_->committed_lsn();
   int64_t bytes = 0;
   while (reader->cursor_at <= committed && static_cast<int>(entries.size()) < options.entries_max &&
          bytes < options.bytes_max) {
@@ -184,7 +181,7 @@ absl::StatusOr<std::vector<ConsumedEntry>> StoreCore::ReadEntries(absl::string_v
   return entries;
 }
 
-absl::StatusOr<ConsumedEntry> StoreCore::Consume(const wal::DecodedEntry& entry) {
+absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry) {
   const wal::Manifest& manifest = entry.manifest;
   ConsumedEntry consumed;
   consumed.lsn = entry.lsn;
@@ -198,8 +195,8 @@ absl::StatusOr<ConsumedEntry> StoreCore::Consume(const wal::DecodedEntry& entry)
   for (const ConsumedRepositoryChange& change : consumed.repository_changes) {
     if (change.kind != Kind::kRemoved) paths[change.repository] = change.path;
   }
-  const wal::Lsn at = registry_->Enter();
-  const auto leave = absl::MakeCleanup([&] { registry_->Leave(at); });
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
   for (const wal::RefChange& change : manifest.note.ref_changes) {
     ConsumedRefChange ref;
     ref.repository = change.id;
@@ -209,7 +206,7 @@ absl::StatusOr<ConsumedEntry> StoreCore::Consume(const wal::DecodedEntry& entry)
     if (const auto known = paths.find(change.id); known != paths.end()) {
       ref.path = known->second;
     } else {
-      auto row = Describe(change.id, at);
+      auto row = state_->Describe(change.id, at);
       if (!row.ok() && !absl::IsNotFound(row.status())) return row.status();
       ref.path = row.ok() ? row->path : "";
       paths.emplace(change.id, ref.path);
@@ -219,55 +216,8 @@ absl::StatusOr<ConsumedEntry> StoreCore::Consume(const wal::DecodedEntry& entry)
   return consumed;
 }
 
-bool StoreCore::IsConsumerLagging(const wal::ConsumerPosition& consumer) const {
-  return BytesHeldBy(consumer.acknowledged.lsn) > options_.consumer_bytes_max;
+bool ChangeFeed::IsConsumerLagging(const wal::ConsumerPosition& consumer) const {
+  return BytesHeldBy(consumer.acknowledged.lsn) > root_->options().consumer_bytes_max;
 }
-
-absl::Status StoreCore::TrimBehindConsumers() {
-  const wal::Positions positions = consumers_->positions();
-  const bool has_laggard =
-      std::any_of(positions.consumers.begin(), positions.consumers.end(),
-                  [this](const auto& consumer) { return !consumer.dropped && IsConsumerLagging(consumer); });
-  const wal::Lsn mark = wal::LowWaterMark(positions).lsn;
-  const bool frees = replicator_->HasSegmentsBelow(mark) ||
-                     payload_retention_.HasAny(PayloadMark(positions.applied.lsn), mark);
-  if (!has_laggard && !frees) return absl::OkStatus();
-  const storage::MutexLock lock(&checkpoint_mutex_);
-  const wal::Lsn applied(applied_lsn_.load());
-  const auto synced = consumers_->SyncMark([this](const auto& consumer) { return IsConsumerLagging(consumer); });
-  REPOTXN_RETURN_IF_ERROR(NoteMetadataResult(synced.status()));
-  if (has_laggard) publisher_->WakeWaiters();  // who was dropped is told
-  return Trim(applied, synced->lsn);
-}
-
-wal::Lsn StoreCore::PayloadMark(wal::Lsn applied) const {
-  // While its row is in the sequencer a node may come that has to get it.
-  if (!outside_cluster_.ok()) return wal::Lsn::Zero();
-  return replica_ == nullptr ? applied : std::min(applied, replica_->trimmed_lsn());
-}
-
-absl::Status StoreCore::Trim(wal::Lsn applied, wal::Lsn low_water_mark) {
-  REPOTXN_RETURN_IF_ERROR(replicator_->Applied(low_water_mark));
-  absl::Status status;
-  for (const TransactionId& id : payload_retention_.Take(PayloadMark(applied), low_water_mark)) {
-    const absl::Status removed = payload_store_->Remove(id);
-    if (!removed.ok()) payload_retention_.Note(wal::Lsn::Zero(), id, 0);  // for the next round
-    status.Update(removed);
-  }
-  return status;
-}
-
-absl::Status Store::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
-  return core_->CreateConsumer(name, start);
-}
-std::vector<ConsumerInfo> Store::ListConsumers() const { return core_->ListConsumers(); }
-absl::StatusOr<std::vector<ConsumedEntry>> Store::NextEntries(absl::string_view name, const NextOptions& options) {
-  return core_->NextEntries(name, options);
-}
-absl::Status Store::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {
-  return core_->AcknowledgeEntries(name, lsn);
-}
-absl::Status Store::DropConsumer(absl::string_view name) { return core_->DropConsumer(name); }
-absl::Status Store::InterruptConsumer(absl::string_view name) { return core_->InterruptConsumer(name); }
 
 }  // namespace repotxn::txn

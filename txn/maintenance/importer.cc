@@ -1,4 +1,4 @@
-#include "txn/adoption.h"
+#include "txn/maintenance/importer.h"
 
 #include <algorithm>
 #include <map>
@@ -15,17 +15,16 @@
 #include "objects/pack_index.h"
 #include "objects/quarantine.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/format/layout.h"
 #include "txn/maintenance/adoption_survey.h"
-#include "txn/staging/release.h"
+#include "txn/maintenance/release.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {
 
 // A repository on its way into the store.
-struct Store::Adoptee {
+struct Importer::Adoptee {
   RepositoryPath path;
   Survey survey;
   wal::Lsn surveyed_at;  // before the survey
@@ -144,11 +143,11 @@ absl::Status RefusalOf(const AdoptionReport& report) {
 
 }  // namespace
 
-absl::Status Store::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOptions& options) {
-  storage::FileSystem& fs = *core_->file_system();
+absl::Status Importer::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOptions& options) {
+  storage::FileSystem& fs = *root_->file_system();
   RunOptions run;
-  run.begin.transaction_id = core_->NewTransactionId();
-  const std::shared_ptr<TransactionPayload> payload = core_->payloads()->Of(run.begin.transaction_id);
+  run.begin.transaction_id = outcomes_->NewTransactionId();
+  const std::shared_ptr<TransactionPayload> payload = payloads_->Of(run.begin.transaction_id);
   const StorePath staging =
       layout::Staging() / absl::StrCat("adopt-", run.begin.transaction_id.ToHex());
   const auto wipe = absl::MakeCleanup([&] {
@@ -166,19 +165,19 @@ absl::Status Store::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOp
     REPOTXN_RETURN_IF_ERROR(objects::MakeObjectSnapshot(fs, snapshot, make));
     for (const std::string& name : survey.packs_without_rev) {
       REPOTXN_ASSIGN_OR_RETURN(wal::AddPack pack, StageReverseIndex(fs, survey, name, snapshot, options.timeout,
-                                                                    lock_descriptor(), payload.get()));
+                                                                    root_->lock_descriptor(), payload.get()));
       group[i]->packs.push_back(std::move(pack));
     }
     for (const auto& [new_name, old_name] : survey.renamed_packs) {
       REPOTXN_ASSIGN_OR_RETURN(wal::AddPack pack, StageReverseIndex(fs, survey, old_name, snapshot, options.timeout,
-                                                                    lock_descriptor(), payload.get()));
+                                                                    root_->lock_descriptor(), payload.get()));
       pack.name = new_name;
       group[i]->packs.push_back(std::move(pack));
     }
     if (survey.split_packs.empty()) continue;
-    REPOTXN_ASSIGN_OR_RETURN(std::optional<wal::AddPack> pack,
-                             StageClosedObjects(fs, survey, snapshot, options.timeout, lock_descriptor(),
-                                                payload.get()));
+    REPOTXN_ASSIGN_OR_RETURN(
+        std::optional<wal::AddPack> pack,
+        StageClosedObjects(fs, survey, snapshot, options.timeout, root_->lock_descriptor(), payload.get()));
     if (pack) group[i]->packs.push_back(*std::move(pack));
   }
   REPOTXN_RETURN_IF_ERROR(payload->Seal());
@@ -188,7 +187,8 @@ absl::Status Store::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOp
   std::map<StorePath, RepositoryId> ids;
   const auto body = [&](Transaction& txn) -> absl::Status {
     ids.clear();
-    for (const Adoptee* adoptee : group) txn.changes_->adopted_directories.insert(adoptee->survey.source);
+    StagedChanges* const changes = TransactionManager::ChangesOf(txn);
+    for (const Adoptee* adoptee : group) changes->adopted_directories.insert(adoptee->survey.source);
     for (Adoptee* adoptee : group) {
       const Survey& survey = adoptee->survey;
       REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(survey.source));
@@ -198,7 +198,7 @@ absl::Status Store::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOp
       create.head_target = survey.head_target;
       REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, txn.CreateRepository(adoptee->path, create));
       ids[survey.source] = id;
-      StagedRepository& staged = txn.changes_->repositories[id];
+      StagedRepository& staged = changes->repositories[id];
       staged.created->adopted_from = survey.source.text();
       staged.created->set_aside.clear();
       for (const AdoptionFinding& finding : survey.report.set_aside) {
@@ -213,13 +213,13 @@ absl::Status Store::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOp
       for (const StorePath& lender : adoptee->survey.lenders) {
         const auto sibling = ids.find(lender);
         const RepositoryId pool = sibling != ids.end() ? sibling->second : *IdOfDirectory(lender);
-        if (sibling == ids.end()) REPOTXN_RETURN_IF_ERROR(core_->CheckNoObjectsRemoved(pool, adoptee->surveyed_at));
+        if (sibling == ids.end()) REPOTXN_RETURN_IF_ERROR(state_->CheckNoObjectsRemoved(pool, adoptee->surveyed_at));
         REPOTXN_RETURN_IF_ERROR(txn.LinkAlternate(ids.at(adoptee->survey.source), pool));
       }
     }
     return absl::OkStatus();
   };
-  const CommitResult result = Run(run, body);
+  const CommitResult result = transactions_->Run(run, body);
   if (!result.committed()) return result.status;
   for (Adoptee* adoptee : group) {
     adoptee->survey.report.id = ids.at(adoptee->survey.source);
@@ -229,12 +229,12 @@ absl::Status Store::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOp
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptAll(std::vector<Adoptee> adoptees,
-                                                            const AdoptOptions& options) {
+absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptAll(std::vector<Adoptee> adoptees,
+                                                               const AdoptOptions& options) {
   if (!options.dry_run) {
-    REPOTXN_RETURN_IF_ERROR(CheckNotOutsideCluster());
+    REPOTXN_RETURN_IF_ERROR(role_->CheckNotOutsideCluster());
     // The entry names a directory that the other nodes do not have.
-    if (replica() != nullptr) return absl::FailedPreconditionError("a cluster cannot adopt a repository; push it instead");
+    if (role_->is_replica()) return absl::FailedPreconditionError("a cluster cannot adopt a repository; push it instead");
   }
   std::map<StorePath, size_t> by_source;
   for (size_t i = 0; i < adoptees.size(); ++i) {
@@ -282,7 +282,7 @@ absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptAll(std::vector<Adoptee>
       has_adopted = has_adopted || adopted.ok();
     }
   }
-  if (has_adopted) REPOTXN_RETURN_IF_ERROR(core_->Checkpoint());
+  if (has_adopted) REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
   std::vector<AdoptionReport> reports;
   for (Adoptee& adoptee : adoptees) {
     adoptee.survey.report.path = adoptee.path.text();
@@ -291,16 +291,16 @@ absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptAll(std::vector<Adoptee>
   return reports;
 }
 
-absl::StatusOr<AdoptionReport> Store::Adopt(absl::string_view source, const RepositoryPath& path,
-                                            const AdoptOptions& options) {
-  storage::FileSystem& fs = *core_->file_system();
+absl::StatusOr<AdoptionReport> Importer::Adopt(absl::string_view source, const RepositoryPath& path,
+                                               const AdoptOptions& options) {
+  storage::FileSystem& fs = *root_->file_system();
   REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, BelowRoot(fs, source));
   REPOTXN_RETURN_IF_ERROR(CheckAdoptable(directory.text()));
   Adoptee adoptee;
   adoptee.path = path;
-  adoptee.surveyed_at = core_->publisher()->committed_lsn();
-  REPOTXN_ASSIGN_OR_RETURN(adoptee.survey, SurveyRepository(fs, directory, core_->clock()->Now(), options,
-                                                            lock_descriptor()));
+  adoptee.surveyed_at = state_->committed_lsn();
+  REPOTXN_ASSIGN_OR_RETURN(adoptee.survey,
+                           SurveyRepository(fs, directory, root_->clock()->Now(), options, root_->lock_descriptor()));
   std::vector<Adoptee> adoptees;
   adoptees.push_back(std::move(adoptee));
   REPOTXN_ASSIGN_OR_RETURN(std::vector<AdoptionReport> reports, AdoptAll(std::move(adoptees), options));
@@ -308,9 +308,9 @@ absl::StatusOr<AdoptionReport> Store::Adopt(absl::string_view source, const Repo
   return std::move(reports[0]);
 }
 
-absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptTree(absl::string_view root, absl::string_view prefix,
-                                                             const AdoptOptions& options) {
-  storage::FileSystem& fs = *core_->file_system();
+absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_view root, absl::string_view prefix,
+                                                                const AdoptOptions& options) {
+  storage::FileSystem& fs = *root_->file_system();
   REPOTXN_ASSIGN_OR_RETURN(const StorePath top, BelowRoot(fs, root));
   REPOTXN_RETURN_IF_ERROR(CheckAdoptable(top.text()));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<StorePath> sources, FindRepositories(fs, top));
@@ -323,9 +323,9 @@ absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptTree(absl::string_view r
     if (below.empty()) below = source.Name();
     const std::string text = prefix.empty() ? std::string(below.data(), below.size()) : absl::StrCat(prefix, "/", below);
     const auto path = RepositoryPath::ParseUrl(text);
-    adoptee.surveyed_at = core_->publisher()->committed_lsn();
-    REPOTXN_ASSIGN_OR_RETURN(adoptee.survey, SurveyRepository(fs, source, core_->clock()->Now(), options,
-                                                              lock_descriptor()));
+    adoptee.surveyed_at = state_->committed_lsn();
+    REPOTXN_ASSIGN_OR_RETURN(adoptee.survey,
+                             SurveyRepository(fs, source, root_->clock()->Now(), options, root_->lock_descriptor()));
     if (path.ok()) {
       adoptee.path = *path;
     } else {
@@ -337,36 +337,37 @@ absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptTree(absl::string_view r
   return AdoptAll(std::move(adoptees), options);
 }
 
-absl::Status Store::Unadopt(const RepositoryId& id, absl::string_view target) {
-  REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, BelowRoot(*core_->file_system(), target));
+absl::Status Importer::Unadopt(const RepositoryId& id, absl::string_view target) {
+  REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, BelowRoot(*root_->file_system(), target));
   REPOTXN_RETURN_IF_ERROR(CheckAdoptable(directory.text()));
   bool is_deleted = false;
-  const CommitResult result = Run({}, [&](Transaction& txn) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(is_deleted, PrepareRelease(txn, txn.changes_.get(), id, directory));
-    return is_deleted ? absl::OkStatus() : StageRelease(txn, txn.changes_.get(), id, directory);
+  const CommitResult result = transactions_->Run({}, [&](Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(is_deleted, PrepareRelease(*state_, *ref_packer_, *checkpointer_, txn, id, directory));
+    return is_deleted ? absl::OkStatus() : StageRelease(*root_->clock(), txn, id, directory);
   });
   if (absl::IsAborted(result.status)) return absl::UnavailableError("repository is being written: nothing was changed");
   if (!result.committed()) return result.status;
-  if (is_deleted) REPOTXN_RETURN_IF_ERROR(core_->Unadopt(id, directory.text()));
-  const absl::Status checkpointed = core_->Checkpoint();
+  if (is_deleted) REPOTXN_RETURN_IF_ERROR(ReleaseDeleted(id, directory.text()));
+  const absl::Status checkpointed = checkpointer_->Checkpoint();
   // The entry is durable, so recovery repeats the move if the checkpoint did not make it durable.
-  if (storage::Exists(*core_->file_system(), directory).value_or(checkpointed.ok())) return absl::OkStatus();
+  if (storage::Exists(*root_->file_system(), directory).value_or(checkpointed.ok())) return absl::OkStatus();
   return absl::UnknownError(
       absl::StrCat("repository has left the store, and its directory has yet to be moved: ", checkpointed.message()));
 }
 
-absl::Status StoreCore::Unadopt(const RepositoryId& id, absl::string_view target) {
-  const wal::Lsn snapshot = registry_->Enter();
-  const auto leave = absl::MakeCleanup([&] { registry_->Leave(snapshot); });
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(id, snapshot));
+absl::Status Importer::ReleaseDeleted(const RepositoryId& id, absl::string_view target) {
+  const wal::Lsn snapshot = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, snapshot));
   if (!row || !row->is_removed()) return absl::UnavailableError("repository was brought back");
-  const std::shared_ptr<RepositoryState> state = repositories_->Find(id);
+  const std::shared_ptr<RepositoryState> state = state_->repositories()->Find(id);
   if (state != nullptr && (state->has_dirty() || !state->fault().ok())) {
     return absl::UnavailableError(
         absl::StrCat("committed changes are not in its directory yet: ", state->fault().message()));
   }
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_released, PurgeRepository(RemovedRow{row->removed_at_ns, id}, snapshot,
-                                                                   std::string(target.data(), target.size())));
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_released,
+                           purger_->PurgeRepository(RemovedRow{row->removed_at_ns, id}, snapshot,
+                                                    std::string(target.data(), target.size())));
   return is_released ? absl::OkStatus() : absl::UnavailableError("somebody reads the repository");
 }
 

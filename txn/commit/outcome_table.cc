@@ -1,10 +1,10 @@
 // Answers what became of a transaction or request. "Not committed" is said only behind a fence.
+#include "txn/commit/outcome_table.h"
+
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "locks/verdict.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/format/transaction_id.h"
 
 namespace repotxn::txn {
@@ -34,15 +34,15 @@ CommitResult CommittedAt(const TransactionId& id, wal::Lsn lsn) {
 
 }  // namespace
 
-TransactionId StoreCore::NewTransactionId() {
-  return DrawTransactionId(*environment_.random, environment_.clock->Now());
+TransactionId OutcomeTable::NewTransactionId() {
+  return DrawTransactionId(*root_->random(), root_->clock()->Now());
 }
 
-absl::StatusOr<std::optional<StoreCore::KnownOutcome>> StoreCore::FindOutcome(const TransactionId& id) {
+absl::StatusOr<std::optional<OutcomeTable::KnownOutcome>> OutcomeTable::FindOutcome(const TransactionId& id) {
   const bool is_buffered = empty_commits_.IsBuffered(id);
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, rows_->Get(TransactionKey(id), publisher_->committed_lsn()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->rows()->Get(TransactionKey(id), state_->committed_lsn()));
   if (row && row->version != wal::Lsn::Zero()) return KnownOutcome{CommittedAt(id, row->version), true};
-  REPOTXN_ASSIGN_OR_RETURN(const auto recorded, RecordedRequest(OutcomeRequest(id), publisher_->committed_lsn()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto recorded, RecordedRequest(OutcomeRequest(id), state_->committed_lsn()));
   if (recorded && !recorded->committed()) {
     return KnownOutcome{Answer(id, CommitOutcome::kNotCommitted, absl::NotFoundError("transaction was not committed")), true};
   }
@@ -50,7 +50,7 @@ absl::StatusOr<std::optional<StoreCore::KnownOutcome>> StoreCore::FindOutcome(co
   return std::nullopt;
 }
 
-absl::Status StoreCore::CheckIdIsUnused(const TransactionId& id, bool is_retry) {
+absl::Status OutcomeTable::CheckIdIsUnused(const TransactionId& id, bool is_retry) {
   if (REPOTXN_PLANT("check.id_reuse")) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const auto known, FindOutcome(id));
   if (known) {
@@ -58,20 +58,20 @@ absl::Status StoreCore::CheckIdIsUnused(const TransactionId& id, bool is_retry) 
                                                       CommitOutcomeName(known->result.outcome), "\": expected a new id"));
   }
   // The earlier of the two, so that new ids stay usable after the clock is set back.
-  const absl::Time oldest = std::min(clock()->Now() - std::max(options_.outcome_retention, kIdLifetimeMin),
-                                     outcome_expiry_->forgotten_before());
+  const absl::Time oldest = std::min(
+      root_->clock()->Now() - std::max(root_->options().outcome_retention, kIdLifetimeMin), expiry_.forgotten_before());
   if (!is_retry && DrawnAt(id) < oldest) {
     return absl::FailedPreconditionError("transaction id is older than the retention time of outcomes: expected a new id");
   }
   return absl::OkStatus();
 }
 
-absl::Status StoreCore::CheckRequestId(absl::string_view request_id) {
+absl::Status OutcomeTable::CheckRequestId(absl::string_view request_id) {
   if (!absl::StartsWith(request_id, kOutcomeRequestPrefix)) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat("request ids that start with ", kOutcomeRequestPrefix, " are reserved"));
 }
 
-CommitResult StoreCore::OutcomeOf(const TransactionId& id) {
+CommitResult OutcomeTable::OutcomeOf(const TransactionId& id, absl::FunctionRef<bool()> is_follower, Recorder record) {
   // Fence, then look: whatever was committed before the fence has its row.
   const LiveTransactions::State state = *live_.Fence(id);
   if (state == LiveTransactions::State::kLive) return Answer(id, CommitOutcome::kPending, absl::OkStatus());
@@ -87,33 +87,20 @@ CommitResult StoreCore::OutcomeOf(const TransactionId& id) {
     if (state == LiveTransactions::State::kUnknown) {
       return unknown(absl::UnavailableError("outcome is decided when the store is opened again"));
     }
-    if (replica_ != nullptr && !committer_->refusal().ok()) {
+    if (is_follower()) {
       return known ? known->result : unknown(absl::UnavailableError("only the node that owns the store can tell"));
     }
-    if (!known && DrawnAt(id) < OldestKnown()) return unknown(absl::OutOfRangeError("outcome is older than the retention time"));
+    if (!known && DrawnAt(id) < expiry_.OldestKnown())
+      return unknown(absl::OutOfRangeError("outcome is older than the retention time"));
     // The answer has to hold after a restart and on the next owner, so it goes through the log first.
-    const absl::Status recorded = RecordRequest(OutcomeRequest(id), /*is_fence=*/!known);
+    const absl::Status recorded = record(OutcomeRequest(id), /*is_fence=*/!known);
     if (!recorded.ok() && !absl::IsAborted(recorded)) return known ? known->result : unknown(recorded);
   }
 }
 
-absl::Status StoreCore::RecordRequest(absl::string_view request_id, bool is_fence) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, Begin(BeginOptions(), false));
-  StagedChanges* const changes = transaction->changes_.get();
-  // It may have been recorded since the caller looked: this look is at the entry's own snapshot.
-  REPOTXN_ASSIGN_OR_RETURN(const auto recorded, RecordedRequest(request_id, changes->snapshot_lsn));
-  if (recorded) return absl::AbortedError("request was recorded meanwhile");
-  changes->request_id = std::string(request_id.data(), request_id.size());
-  changes->fences_request = is_fence;
-  const absl::Status status = transaction->Commit().status;
-  if (const auto conflict = locks::ConflictDetailOf(status)) AwaitWinner(conflict->conflicting_lsn, changes->limit);
-  return status;
-}
-
-absl::StatusOr<std::optional<CommitResult>> StoreCore::RecordedRequest(absl::string_view request_id,
-                                                                       wal::Lsn at) {
+absl::StatusOr<std::optional<CommitResult>> OutcomeTable::RecordedRequest(absl::string_view request_id, wal::Lsn at) {
   if (request_id.empty()) return std::optional<CommitResult>();
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(RequestKey(request_id), at));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, state_->rows()->Get(RequestKey(request_id), at));
   if (!row) return std::optional<CommitResult>();
   REPOTXN_ASSIGN_OR_RETURN(const RequestRow request, DecodeRequestRow(row->value));
   if (request.committed) return std::optional<CommitResult>(CommittedAt(*request.committed, row->version));
@@ -122,29 +109,34 @@ absl::StatusOr<std::optional<CommitResult>> StoreCore::RecordedRequest(absl::str
              absl::FailedPreconditionError("request was given up: its outcome was asked for")));
 }
 
-CommitResult StoreCore::OutcomeOfRequest(absl::string_view request_id, absl::Time issued_at) {
+CommitResult OutcomeTable::OutcomeOfRequest(absl::string_view request_id, absl::Time issued_at, Recorder record) {
   if (absl::Status valid = CheckRequestId(request_id); !valid.ok()) {
     return Answer(TransactionId(), CommitOutcome::kUnknown, std::move(valid));
   }
   while (true) {
-    auto recorded = RecordedRequest(request_id, publisher_->committed_lsn());
+    auto recorded = RecordedRequest(request_id, state_->committed_lsn());
     if (!recorded.ok()) return Answer(TransactionId(), CommitOutcome::kUnknown, recorded.status());
     if (*recorded) return **std::move(recorded);
     if (live_.HasRequest(request_id)) {
       return Answer(TransactionId(), CommitOutcome::kPending, absl::OkStatus());
     }
-    if (issued_at < OldestKnown()) {
+    if (issued_at < expiry_.OldestKnown()) {
       return Answer(TransactionId(), CommitOutcome::kUnknown,
                     absl::OutOfRangeError("outcome is older than the retention time"));
     }
     // The fence is an entry of its own: it meets a commit of this request, so one of the two comes first.
-    const absl::Status fenced = RecordRequest(request_id, /*is_fence=*/true);
+    const absl::Status fenced = record(request_id, /*is_fence=*/true);
     if (fenced.ok()) {
       return Answer(TransactionId(), CommitOutcome::kNotCommitted,
                     absl::NotFoundError("request was not committed"));
     }
     if (!absl::IsAborted(fenced)) return Answer(TransactionId(), CommitOutcome::kUnknown, fenced);
   }
+}
+
+void OutcomeTable::LeaveCall(TransactionLife* life) {
+  if (!life->LeaveCall(root_->clock()->Monotonic())) return;
+  if (state_->registry()->Close(life) && !life->is_attempt()) live_.GiveUp(life->id());
 }
 
 }  // namespace repotxn::txn

@@ -1,4 +1,4 @@
-#include "txn/reconciler.h"
+#include "txn/maintenance/catalogue_checker.h"
 
 #include <algorithm>
 
@@ -8,7 +8,6 @@
 #include "absl/strings/strip.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/engine/store_core.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 #include "txn/maintenance/reconcile_scan.h"
@@ -72,33 +71,33 @@ std::vector<Discrepancy> Reconciler::Decide(const std::vector<Discrepancy>& foun
   return due;
 }
 
-absl::StatusOr<bool> StoreCore::ActOn(const Discrepancy& discrepancy) {
+absl::StatusOr<bool> CatalogueChecker::ActOn(const Discrepancy& discrepancy) {
   REPOTXN_ASSIGN_OR_RETURN(const StorePath path, StorePath::Parse(discrepancy.path));
-  const wal::Lsn at = registry_->Enter();
-  const auto leave = absl::MakeCleanup([&] { registry_->Leave(at); });
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
   if (discrepancy.kind == DiscrepancyKind::kUnregisteredDirectory) {
     const auto id = RepositoryId::FromHex(absl::StripSuffix(path.Name(), ".git"));
     if (id.ok()) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(*id, at));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(*id, at));
       if (row) return false;  // it has come meanwhile
-      if (deferred_->Concerns(*id)) return false;  // a committed entry has yet to move it
+      if (applier_->deferred()->Concerns(*id)) return false;  // a committed entry has yet to move it
     }
-    return materializer_->MoveToLostFound(path).ok();
+    return applier_->materializer()->MoveToLostFound(path).ok();
   }
   absl::string_view name = discrepancy.path;
   if (!absl::ConsumePrefix(&name, absl::StrCat(layout::Repositories().text(), "/")) ||
       !absl::ConsumeSuffix(&name, ".git")) {
     return false;
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(PathKey(name), at));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, state_->rows()->Get(PathKey(name), at));
   std::optional<std::string> value;
   if (row) value = row->value;
-  return materializer_->RepairPath(name, value).ok();
+  return applier_->materializer()->RepairPath(name, value).ok();
 }
 
-absl::StatusOr<ReconcileReport> StoreCore::Reconcile(const ReconcileOptions& options) {
+absl::StatusOr<ReconcileReport> CatalogueChecker::Reconcile(const ReconcileOptions& options) {
   const storage::MutexLock lock(&reconcile_mutex_);
-  ReconcileScan scan(fs_, rows_.get());
+  ReconcileScan scan(root_->file_system(), state_->rows());
   std::optional<ReconcileReport> report;
   while (!report) {
     REPOTXN_ASSIGN_OR_RETURN(report, ReconcileStep(&scan, options));
@@ -106,16 +105,16 @@ absl::StatusOr<ReconcileReport> StoreCore::Reconcile(const ReconcileOptions& opt
   return *std::move(report);
 }
 
-absl::StatusOr<std::optional<ReconcileReport>> StoreCore::ReconcileStep(ReconcileScan* scan,
-                                                                        const ReconcileOptions& options) {
+absl::StatusOr<std::optional<ReconcileReport>> CatalogueChecker::ReconcileStep(ReconcileScan* scan,
+                                                                               const ReconcileOptions& options) {
   // What lags is no discrepancy.
-  REPOTXN_RETURN_IF_ERROR(MaterializeTo(publisher_->committed_lsn(), Materializer::Try::kWhatIsWorthIt).status());
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_complete, StepAtNewest(scan, registry_.get()));
+  REPOTXN_RETURN_IF_ERROR(checkpointer_->MaterializeTo(state_->committed_lsn(), Materializer::Try::kWhatIsWorthIt).status());
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_complete, StepAtNewest(scan, state_->registry()));
   if (!is_complete) return std::nullopt;
   ReconcileReport report;
   report.found = scan->TakeFound();
   discrepancies_.store(static_cast<int64_t>(report.found.size()), std::memory_order_relaxed);
-  for (const Discrepancy& discrepancy : reconciler_.Decide(report.found, clock()->Now(), options)) {
+  for (const Discrepancy& discrepancy : reconciler_.Decide(report.found, root_->clock()->Now(), options)) {
     REPOTXN_ASSIGN_OR_RETURN(const bool has_acted, ActOn(discrepancy));
     if (!has_acted) continue;
     storage::LogWarning(absl::StrCat("reconciled ", DiscrepancyName(discrepancy.kind), ": ", discrepancy.path));
@@ -125,9 +124,9 @@ absl::StatusOr<std::optional<ReconcileReport>> StoreCore::ReconcileStep(Reconcil
   return report;
 }
 
-absl::Status StoreCore::ReconcileWhenDue() {
-  if (options_.reconcile_interval == absl::ZeroDuration() || !queue_->refusal().ok()) return absl::OkStatus();
-  const absl::Duration now = clock()->Monotonic(), interval = options_.reconcile_interval;
+absl::Status CatalogueChecker::ReconcileWhenDue() {
+  if (root_->options().reconcile_interval == absl::ZeroDuration() || !pipeline_->refusal().ok()) return absl::OkStatus();
+  const absl::Duration now = root_->clock()->Monotonic(), interval = root_->options().reconcile_interval;
   ReconcileProgress& progress = reconcile_progress_;
   // Checked without the mutex, which a caller of Reconcile() holds for a whole scan.
   if (absl::ToInt64Nanoseconds(now) < progress.next_step_ns.load()) return absl::OkStatus();
@@ -137,7 +136,7 @@ absl::Status StoreCore::ReconcileWhenDue() {
     return absl::OkStatus();
   }
   if (!progress.scan) {
-    progress.scan.emplace(fs_, rows_.get());
+    progress.scan.emplace(root_->file_system(), state_->rows());
     progress.started_at = now;
   }
   const auto report = ReconcileStep(&*progress.scan, {});
@@ -150,8 +149,9 @@ absl::Status StoreCore::ReconcileWhenDue() {
   return report.status();
 }
 
-absl::StatusOr<ReconcileReport> Store::Reconcile(const ReconcileOptions& options) {
-  return core_->Reconcile(options);
+void CatalogueChecker::AddTo(StoreMetrics* metrics) const {
+  metrics->discrepancies = discrepancies_.load(std::memory_order_relaxed);
+  metrics->reconciled = reconciled_.load(std::memory_order_relaxed);
 }
 
 }  // namespace repotxn::txn

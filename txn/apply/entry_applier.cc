@@ -1,0 +1,237 @@
+#include "txn/apply/entry_applier.h"
+
+#include <algorithm>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "storage/check.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/apply/payload_recovery.h"
+#include "txn/apply/released_directory.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Says where an operator has to look.
+absl::Status Located(const absl::Status& status, const RepositoryId& id) {
+  if (status.ok()) return status;
+  absl::Status located(
+      status.code(), absl::StrCat(layout::RepositoryDirectory(id).text(), ": ", status.message()));
+  status.ForEachPayload(
+      [&](absl::string_view url, const absl::Cord& payload) { located.SetPayload(url, payload); });
+  return located;
+}
+
+}  // namespace
+
+EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* role,
+                           PayloadManager* payloads, wal::Lsn applied,
+                           std::function<void()> wake_background,
+                           std::function<void(const RepositoryState&)> on_pack_added)
+    : root_(root),
+      state_(state),
+      role_(role),
+      payloads_(payloads),
+      wake_background_(std::move(wake_background)),
+      on_pack_added_(std::move(on_pack_added)),
+      checksums_(role->is_only_copy()
+                     ? std::make_unique<FileChecksums>(root->file_system(), state->metadata())
+                     : nullptr),
+      materializer_(std::make_unique<Materializer>(root->file_system(), state->repositories(),
+                                                   state->rows(), state->registry(),
+                                                   checksums_.get())),
+      deferred_(
+          std::make_unique<DeferredWork>(state->repositories(), root->clock(),
+                                         std::bind_front(&EntryApplier::DoDirectoryWork, this))),
+      snapshots_(root->file_system(), materializer_.get(), state->publisher(), state->registry(),
+                 storage::NextUint64(*root->random())),
+      materialized_lsn_(applied.value()) {}
+
+absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, RecoveryReport* report) {
+  REPOTXN_RETURN_IF_ERROR(payloads_->RestoreInlineFiles(entry));
+  // What was damaged here meanwhile the others have.
+  REPOTXN_RETURN_IF_ERROR(role_->FetchPayload(entry));
+  REPOTXN_ASSIGN_OR_RETURN(EntryEffects effects, MakeEffectsOf(entry));
+  DropPackedRefs(entry.dropped, &effects);
+  DropWorkOfReleased(*state_->repositories(), &effects);
+  if (!role_->is_replica()) {
+    REPOTXN_RETURN_IF_ERROR(PayloadRecovery(root_->file_system(), entry.transaction_id)
+                                .Repair(&effects, &state_->condemned(), &report->damage));
+    for (const RepositoryEffects& changed : effects.repositories) {
+      if (checksums_ == nullptr) break;
+      const auto edits_packed_refs = [](const auto& ref) {
+        return ref.second.is_packed || ref.second.value.is_absent();
+      };
+      if (std::any_of(changed.refs.begin(), changed.refs.end(), edits_packed_refs))
+        checksums_->SetReplayed(changed.id, true);
+    }
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened, state_->OpenStatesOf(effects, entry.lsn));
+  // A release needs the repository's state, which publication drops.
+  const bool releases = !effects.released.empty();
+  if (releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
+  state_->PublishEntry(effects, entry.lsn);
+  payloads_->retention()->Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
+  if (!releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
+  ++report->entries_redone;
+  return absl::OkStatus();
+}
+
+// Applying what another node has committed: the steps of a commit behind its durability.
+absl::Status EntryApplier::ApplyFollowed(const wal::DecodedEntry& entry) {
+  REPOTXN_RETURN_IF_ERROR(ValidateManifest(entry.manifest));
+  REPOTXN_ASSIGN_OR_RETURN(EntryEffects effects, MakeEffectsOf(entry));
+  DropPackedRefs(entry.dropped, &effects);
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened,
+                           state_->OpenStatesOf(effects, state_->committed_lsn()));
+  payloads_->retention()->Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
+  // Recovery has to find a release in this node's log, or it would apply earlier entries to a
+  // directory that has left.
+  if (!effects.released.empty()) REPOTXN_RETURN_IF_ERROR(role_->FlushLog());
+  deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
+  state_->publisher()->PublishFollowed({entry.lsn, entry.chain},
+                                       [&] { state_->PublishEntry(effects, entry.lsn); });
+  // Whoever sees the new LSN may look for repositories/<path>.git next.
+  if (!effects.created.empty()) wake_background_();
+  return absl::OkStatus();
+}
+
+absl::StatusOr<EntryEffects> EntryApplier::MakeEffectsOf(const wal::DecodedEntry& entry) {
+  return MakeEffects(entry.manifest, [&](const wal::PutFile& put) {
+    return PayloadRecovery(root_->file_system(), entry.transaction_id).ReadContent(put);
+  });
+}
+
+absl::Status EntryApplier::DoDirectoryWork(const EntryEffects& effects, const TransactionId& id,
+                                           wal::Lsn lsn) {
+  if (materializer_->has_failed_sync())
+    return absl::UnavailableError("sync of a materialized file failed");
+  for (const wal::CreateRepository& created : effects.created) {
+    REPOTXN_RETURN_IF_ERROR(Located(materializer_->CreateRepositoryDirectory(created), created.id));
+  }
+  for (const wal::AddPack& pack : effects.packs) {
+    REPOTXN_RETURN_IF_ERROR(Located(AddPackFiles(pack, id, effects.created_at, lsn), pack.id));
+  }
+  // After the packs that a multi-pack-index names.
+  for (const wal::ReplaceDerived& derived : effects.derived) {
+    REPOTXN_RETURN_IF_ERROR(Located(materializer_->ReplaceDerived(derived, id), derived.id));
+  }
+  // After the packs: what an unlinked repository borrowed is its own by now.
+  REPOTXN_RETURN_IF_ERROR(DoAlternatesWork(effects));
+  return DoPurgeWork(effects);
+}
+
+absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const TransactionId& id,
+                                        absl::Time created_at, wal::Lsn lsn) {
+  const auto state = state_->repositories()->Find(pack.id);
+  if (state != nullptr) {
+    auto before = RepositoryState::PackBefore::kNone;
+    bool was_condemned = false;
+    // Redone or owed, it has been settled already.
+    const bool is_published = lsn <= state_->committed_lsn();
+    if (!is_published && !state_->condemned().PardonAhead(pack.id, pack.name)) {
+      // Whoever unlinks it holds the latch, and looks again under it.
+      const storage::MutexLock latch(state->latch());
+      was_condemned = state_->condemned().Pardon(pack.id, pack.name);
+    }
+    if (was_condemned) {
+      before = RepositoryState::PackBefore::kCondemned;
+    } else if (root_->file_system()->Stat(layout::PackFile(pack.id, pack.name, ".idx")).ok()) {
+      before = RepositoryState::PackBefore::kLive;
+    }
+    // Before the file is there: who lists the directory asks since when.
+    state->NotePackAdded(pack.name, lsn, before);
+    state_->repositories()->MarkKeeping(pack.id);
+  }
+  REPOTXN_RETURN_IF_ERROR(materializer_->LinkPack(pack, id, created_at));
+  if (state == nullptr) return absl::OkStatus();
+  on_pack_added_(*state);
+  return absl::OkStatus();
+}
+
+absl::Status EntryApplier::DoAlternatesWork(const EntryEffects& effects) {
+  for (const ChangedAlternates& changed : effects.alternates) {
+    REPOTXN_RETURN_IF_ERROR(Located(materializer_->WriteAlternates(changed), changed.id));
+  }
+  // A lookup finds a new pool at its next miss, but would go on answering from one that is
+  // unlinked. The chain is not resolved here: the entry is durable, and other entries may be
+  // changing the same chain.
+  if (!effects.has_unlink || REPOTXN_PLANT("check.stale_lookup")) return absl::OkStatus();
+  for (const auto& state : state_->repositories()->All()) state->DropObjectLookup();
+  state_->NoteUnlink();
+  return absl::OkStatus();
+}
+
+absl::Status EntryApplier::DoPurgeWork(const EntryEffects& effects) {
+  std::vector<std::shared_ptr<RepositoryState>> leaving = effects.released_states;
+  for (const auto& [id, target] : effects.released) {
+    if (auto state = state_->repositories()->Find(id)) leaving.push_back(std::move(state));
+  }
+  for (const auto& state : leaving) {
+    REPOTXN_RETURN_IF_ERROR(Located(CompleteForRelease(*root_->file_system(), *materializer_,
+                                                       state.get(), state_->committed_lsn()),
+                                    state->id()));
+  }
+  for (const RepositoryId& id : effects.purged) {
+    if (const auto state = state_->repositories()->Find(id)) state->NotePurged();
+    if (checksums_ != nullptr) checksums_->NotePurged(id);
+  }
+  for (const auto& [id, target] : effects.released) {
+    REPOTXN_RETURN_IF_ERROR(
+        materializer_->ReleaseDirectory(id, target, state_->repositories()->Find(id).get()));
+  }
+  for (const RepositoryId& id : effects.purged) {
+    if (absl::Status moved =
+            materializer_->CondemnDirectory(id, state_->repositories()->Find(id).get());
+        !moved.ok()) {
+      // No row names it any more: reconciliation finds it.
+      storage::LogError(
+          absl::StrCat("directory of purged repository ", id.ToHex(), " stays: ", moved.message()));
+    }
+    has_pending_delete_.store(true);
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFiles(const RepositoryId& id,
+                                                                  bool accept) {
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
+  if (!row) return absl::NotFoundError("repository does not exist");
+  if (checksums_ == nullptr) return std::vector<std::string>();
+  const std::shared_ptr<RepositoryState> state = state_->repositories()->Get(id, *row);
+  const storage::MutexLock latch(state->latch());
+  if (state->has_dirty() || !state->fault().ok()) {
+    REPOTXN_RETURN_IF_ERROR(materializer_->MaterializeRepository(state.get(), at));
+  }
+  return checksums_->Check(id, accept);
+}
+
+Materializer::Round EntryApplier::MaterializeUpTo(wal::Lsn target, Materializer::Try which) {
+  Materializer::Round round =
+      materializer_->MaterializeAll(target, root_->clock()->Monotonic(), which);
+  if (!round.status.ok()) return round;
+  uint64_t shown = materialized_lsn_.load();
+  while (shown < target.value() &&
+         !materialized_lsn_.compare_exchange_weak(shown, target.value())) {
+  }
+  return round;
+}
+
+absl::Status EntryApplier::RemovePurgedDirectories() {
+  if (!has_pending_delete_.exchange(false)) return absl::OkStatus();
+  absl::Status emptied = materializer_->EmptyPendingDelete();
+  if (!emptied.ok()) has_pending_delete_.store(true);
+  return emptied;
+}
+
+}  // namespace repotxn::txn

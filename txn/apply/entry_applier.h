@@ -1,0 +1,80 @@
+// Applies durable log entries to the repository directories, for commits, recovery and followers.
+// Thread-safe. The arguments of the constructor must outlive it.
+#ifndef REPOTXN_TXN_APPLY_ENTRY_APPLIER_H_
+#define REPOTXN_TXN_APPLY_ENTRY_APPLIER_H_
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "txn/apply/deferred_work.h"
+#include "txn/apply/file_checksums.h"
+#include "txn/apply/materializer.h"
+#include "txn/apply/payload_manager.h"
+#include "txn/apply/snapshot_maker.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/node_role.h"
+#include "txn/state/store_root.h"
+
+namespace repotxn::txn {
+
+class EntryApplier {
+ public:
+  // The directories hold every entry up to `applied`.
+  EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* role, PayloadManager* payloads,
+               wal::Lsn applied, std::function<void()> wake_background,
+               std::function<void(const RepositoryState&)> on_pack_added);
+
+  // Directory work that fails is deferred, and its repositories are set aside.
+  //
+  // A local commit: does the directory work. The publisher publishes the entry afterwards.
+  void ApplyCommitted(const PendingCommit& commit) {
+    deferred_->DoOrDefer(commit.effects, commit.id, commit.ticket.lsn());
+  }
+  // A commit of another node: does the directory work, then publishes. An error changes nothing.
+  absl::Status ApplyFollowed(const wal::DecodedEntry& entry);
+  // Recovery: publishes, then does the directory work.
+  absl::Status ApplyRecovered(const wal::DecodedEntry& entry, RecoveryReport* report);
+
+  // Writes refs, files and rows up to `target`. They are not durable before a checkpoint.
+  Materializer::Round MaterializeUpTo(wal::Lsn target, Materializer::Try which);
+  wal::Lsn materialized_lsn() const { return wal::Lsn(materialized_lsn_.load()); }
+  // Removes the directories of repositories that were purged since the last successful call.
+  absl::Status RemovePurgedDirectories();
+  // See Store::CheckFiles().
+  absl::StatusOr<std::vector<std::string>> CheckFiles(const RepositoryId& id, bool accept);
+
+  Materializer* materializer() { return materializer_.get(); }
+  DeferredWork* deferred() { return deferred_.get(); }
+  SnapshotMaker* snapshots() { return &snapshots_; }
+  // Null on a node of a cluster.
+  FileChecksums* checksums() { return checksums_.get(); }
+
+ private:
+  absl::StatusOr<EntryEffects> MakeEffectsOf(const wal::DecodedEntry& entry);
+  absl::Status DoDirectoryWork(const EntryEffects& effects, const TransactionId& id, wal::Lsn lsn);
+  absl::Status AddPackFiles(const wal::AddPack& pack, const TransactionId& id,
+                            absl::Time created_at, wal::Lsn lsn);
+  absl::Status DoAlternatesWork(const EntryEffects& effects);
+  absl::Status DoPurgeWork(const EntryEffects& effects);
+
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  NodeRole* const role_;
+  PayloadManager* const payloads_;
+  const std::function<void()> wake_background_;
+  const std::function<void(const RepositoryState&)> on_pack_added_;
+  const std::unique_ptr<FileChecksums> checksums_;
+  const std::unique_ptr<Materializer> materializer_;
+  const std::unique_ptr<DeferredWork> deferred_;
+  SnapshotMaker snapshots_;
+  std::atomic<uint64_t> materialized_lsn_;
+  std::atomic<bool> has_pending_delete_{false};
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_APPLY_ENTRY_APPLIER_H_

@@ -1,0 +1,83 @@
+#include "txn/apply/payload_manager.h"
+
+#include <vector>
+
+#include "storage/check.h"
+#include "storage/status_macros.h"
+#include "txn/format/catalogue.h"
+#include "wal/format/manifest_codec.h"
+
+namespace repotxn::txn {
+
+void PayloadManager::KeepPayload(const CommitResult& result, TransactionPayload* payload,
+                                 const TransactionId& id, int64_t manifest_bytes) {
+  payload->ReleaseToLog();
+  if (!result.committed()) return;
+  if (payload->is_beside_log()) {
+    retention_.Note(result.lsn, id, manifest_bytes);
+  } else {
+    // Small files are in the entry, and have gone to their places.
+    payload->RemoveLeftovers();
+  }
+}
+
+void PayloadManager::KeepPayload(const wal::DecodedEntry& entry) {
+  if (retention_.Has(entry.transaction_id)) return;
+  retention_.Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
+}
+
+absl::StatusOr<bool> PayloadManager::KeepManifestPayload(wal::Replicator& log,
+                                                         const TransactionId& id,
+                                                         wal::Lsn low_water_mark) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::Resolution found, log.Resolve(id));
+  if (found.state != wal::ProposalState::kCommitted || found.lsn <= low_water_mark) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const auto cursor, log.Follow(found.lsn));
+  const auto entry = cursor->Next();
+  if (entry.ok() && entry->body_payload_bytes == 0) return false;
+  // A manifest that cannot be read is told to the consumer that wants it; it must not keep the
+  // store shut.
+  retention_.Note(found.lsn, id, entry.ok() ? entry->body_payload_bytes : 1);
+  return true;
+}
+
+absl::Status PayloadManager::KeepCommittedPayload(RowSpace& rows, wal::Lsn committed) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<TransactionId> ids, store_.List());
+  const absl::flat_hash_set<TransactionId> kept = retention_.ids();
+  for (const TransactionId& id : ids) {
+    if (kept.contains(id)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, rows.Get(TransactionKey(id), committed));
+    if (row) retention_.Note(row->version, id, /*manifest_bytes=*/0);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status PayloadManager::RemoveDeadPayload(wal::Replicator& log, wal::Lsn mark) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<TransactionId> ids, store_.List());
+  const absl::flat_hash_set<TransactionId> of_tail = retention_.ids();
+  for (const TransactionId& id : ids) {
+    if (of_tail.contains(id)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_kept, KeepManifestPayload(log, id, mark));
+    if (!is_kept) REPOTXN_RETURN_IF_ERROR(store_.Remove(id));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status PayloadManager::RemoveUpTo(wal::Lsn mark, wal::Lsn low_water_mark) {
+  absl::Status status;
+  for (const TransactionId& id : retention_.Take(mark, low_water_mark)) {
+    const absl::Status removed = store_.Remove(id);
+    if (!removed.ok()) retention_.Note(wal::Lsn::Zero(), id, 0);  // for the next round
+    status.Update(removed);
+  }
+  return status;
+}
+
+absl::Status PayloadManager::RestoreInlineFiles(const wal::DecodedEntry& entry) {
+  for (const wal::PayloadFile& file : wal::PayloadFilesOf(entry.manifest)) {
+    if (!file.is_inline() || REPOTXN_PLANT("txn.skip_payload_restore")) continue;
+    REPOTXN_RETURN_IF_ERROR(store_.Restore(entry.transaction_id, file));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,64 @@
+// Keeps the payload files of transactions and log entries for as long as they are needed.
+// Thread-safe. The arguments of the constructor must outlive it.
+#ifndef REPOTXN_TXN_APPLY_PAYLOAD_MANAGER_H_
+#define REPOTXN_TXN_APPLY_PAYLOAD_MANAGER_H_
+
+#include <functional>
+#include <memory>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "txn/apply/payload_retention.h"
+#include "txn/apply/transaction_payload.h"
+#include "txn/format/layout.h"
+#include "txn/outcome.h"
+#include "txn/state/row_space.h"
+#include "wal/log/replicator.h"
+
+namespace repotxn::txn {
+
+class PayloadManager {
+ public:
+  // `on_discarded` is called when the payload of an uncommitted transaction has been removed.
+  PayloadManager(storage::FileSystem* fs, int64_t inline_bytes_max,
+                 std::function<void(const TransactionId&)> on_discarded)
+      : store_(fs, layout::Payload(), inline_bytes_max),
+        transactions_(&store_, std::move(on_discarded)) {}
+
+  std::shared_ptr<TransactionPayload> Of(const TransactionId& id) { return transactions_.Of(id); }
+  bool IsNeeded(const TransactionId& id) { return retention_.Has(id) || transactions_.IsHeld(id); }
+
+  // Keeps the payload of a local commit that is, or may be, in the log.
+  void KeepPayload(const CommitResult& result, TransactionPayload* payload, const TransactionId& id,
+                   int64_t manifest_bytes);
+  // Keeps the payload of a committed entry that was fetched from another node.
+  void KeepPayload(const wal::DecodedEntry& entry);
+  // Removes the payload of entries up to `mark`, except what consumers behind `low_water_mark` have
+  // yet to read.
+  absl::Status RemoveUpTo(wal::Lsn mark, wal::Lsn low_water_mark);
+
+  // During recovery: writes the files whose content is in the entry.
+  absl::Status RestoreInlineFiles(const wal::DecodedEntry& entry);
+  // After recovery on a replica: keeps the payload of applied entries, which other nodes may need.
+  absl::Status KeepCommittedPayload(RowSpace& rows, wal::Lsn committed);
+  // After recovery on a single node: removes the payload of transactions that are not in the log.
+  // `mark` is the low-water mark.
+  absl::Status RemoveDeadPayload(wal::Replicator& log, wal::Lsn mark);
+
+  wal::PayloadStore* store() { return &store_; }
+  TransactionPayloads* transactions() { return &transactions_; }
+  PayloadRetention* retention() { return &retention_; }
+
+ private:
+  // Keeps an applied entry's payload if it holds a manifest that a consumer has yet to read.
+  absl::StatusOr<bool> KeepManifestPayload(wal::Replicator& log, const TransactionId& id,
+                                           wal::Lsn low_water_mark);
+
+  wal::PayloadStore store_;
+  TransactionPayloads transactions_;
+  PayloadRetention retention_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_APPLY_PAYLOAD_MANAGER_H_

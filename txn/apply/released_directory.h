@@ -1,0 +1,28 @@
+// Applies and replays an entry that moves a repository's directory out of the store
+// (Store::Unadopt).
+#ifndef REPOTXN_TXN_APPLY_RELEASED_DIRECTORY_H_
+#define REPOTXN_TXN_APPLY_RELEASED_DIRECTORY_H_
+
+#include "txn/apply/materializer.h"
+#include "txn/state/repository_table.h"
+#include "wal/log/replicator.h"
+
+namespace repotxn::txn {
+
+// Writes the changes up to `committed` that the directory lacks, then marks the state as purged.
+// The checkpoint of PrepareRelease covers neither other nodes nor a later packing of refs.
+absl::Status CompleteForRelease(storage::FileSystem& fs, Materializer& materializer,
+                                RepositoryState* state, wal::Lsn committed);
+
+// Before recovery replays the entries in (applied, last]: opens the repositories that they release,
+// whose rows may be gone already. Marks those whose directories have left as purged.
+absl::Status OpenReleasedInTail(storage::FileSystem& fs, wal::Replicator& log, wal::Lsn applied,
+                                wal::Lsn last, RepositoryTable* repositories);
+
+// Drops replayed work on directories that have left. It would create a partial directory, and the
+// replayed release would put that in the place of the whole one.
+void DropWorkOfReleased(RepositoryTable& repositories, EntryEffects* effects);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_APPLY_RELEASED_DIRECTORY_H_

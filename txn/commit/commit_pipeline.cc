@@ -1,0 +1,230 @@
+#include "txn/commit/commit_pipeline.h"
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "locks/derivation.h"
+#include "locks/verdict.h"
+#include "storage/status_macros.h"
+#include "txn/format/transaction_id.h"
+#include "wal/format/manifest_codec.h"
+
+namespace repotxn::txn {
+
+CommitResult NotCommitted(const TransactionId& id, absl::Status why) {
+  CommitResult result;
+  result.transaction_id = id;
+  result.status = std::move(why);
+  return result;
+}
+
+CommitPipeline::CommitPipeline(StoreRoot* root, CommittedState* state, NodeRole* role,
+                               PayloadManager* payloads, EntryApplier* applier,
+                               std::unique_ptr<wal::Replicator> log, const wal::LogTail& tail,
+                               wal::LogQueue::Options queue)
+    : root_(root),
+      state_(state),
+      role_(role),
+      payloads_(payloads),
+      replicator_(std::move(log)),
+      partitions_(std::make_unique<PartitionTable>(tail.last)) {
+  queue.clock = root_->clock();
+  queue.is_shared = !role_->is_only_copy();
+  queue.durable_observer = [this](wal::Lsn lsn) {
+    log_syncs_.fetch_add(1, std::memory_order_relaxed);
+    state_->publisher()->OnDurable(lsn);
+  };
+  queue_ = std::make_unique<wal::LogQueue>(replicator_.get(), tail, std::move(queue));
+  if (const absl::Status outside = role_->CheckNotOutsideCluster(); !outside.ok()) Suspend(outside);
+  Committer::Options committer;
+  committer.admission.queue_max = root_->options().admission_queue_max;
+  committer.admission.in_flight_max = root_->options().commits_in_flight_max;
+  committer.clock = root_->clock();
+  committer_ = std::make_unique<Committer>(
+      queue_.get(), state_->publisher(), state_->registry(),
+      [applier](const PendingCommit& commit) {
+        applier->ApplyCommitted(commit);
+        return absl::OkStatus();
+      },
+      [this] { return replicator_->PrepareSpace(); }, committer);
+}
+
+absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
+                                            const locks::DeclaredReads& reads,
+                                            PendingCommit* commit) {
+  absl::flat_hash_map<RepositoryId, wal::PartitionId> created;
+  for (const wal::Operation& operation : manifest.operations) {
+    if (const auto* create = std::get_if<wal::CreateRepository>(&operation)) {
+      created[create->id] = create->partition;
+    }
+  }
+  absl::Status unknown_repository;
+  const wal::Lsn at = commit->snapshot_lsn;
+  locks::RepositoryFacts facts;
+  facts.path_of = [&](const RepositoryId& id) -> std::optional<std::string> {
+    const auto row = state_->RowOf(id, at);
+    unknown_repository.Update(row.status());
+    if (!row.ok() || !*row || (*row)->is_removed()) return std::nullopt;
+    return (*row)->path;
+  };
+  facts.alternates_of = [&](const RepositoryId& id) {
+    if (created.contains(id)) return std::vector<RepositoryId>();
+    auto alternates = state_->AlternatesOf(id, at);
+    unknown_repository.Update(alternates.status());
+    return alternates.ok() ? *std::move(alternates) : std::vector<RepositoryId>();
+  };
+  facts.is_group = [&](absl::string_view path) {
+    const auto row = state_->LookUpPath(path, at);
+    unknown_repository.Update(row.status());
+    return row.ok() && *row && !(*row)->repository;
+  };
+  auto split = locks::SplitByPartition(
+      locks::DeriveLocks(manifest, reads, facts), [&](const RepositoryId& id) {
+        const auto it = created.find(id);
+        if (it != created.end()) return it->second;
+        if (const auto state = state_->repositories()->Find(id)) return state->partition();
+        const auto row = state_->RowOf(id, at);
+        if (row.ok() && *row) return (*row)->partition;
+        unknown_repository.Update(
+            row.ok() ? absl::InternalError("footprint names an unknown repository") : row.status());
+        return wal::kNameSpacePartition;
+      });
+  for (auto& [id, footprint] : split) {
+    std::shared_ptr<Partition> pin = partitions_->Pin(id);
+    commit->parts.push_back(PendingCommit::Part{pin.get(), std::move(footprint), std::move(pin)});
+  }
+  return unknown_repository;
+}
+
+absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
+                                             const locks::DeclaredReads& reads,
+                                             TransactionPayload* payload, PendingCommit* commit) {
+  if (absl::Status valid = ValidateManifest(manifest); !valid.ok()) {
+    return absl::InternalError(absl::StrCat("staged a malformed manifest: ", valid.message()));
+  }
+  auto prepared = wal::PrepareEntry(manifest);
+  if (absl::IsResourceExhausted(prepared.status())) {
+    // Too large to stand in the record: the manifest itself travels as a payload file.
+    REPOTXN_ASSIGN_OR_RETURN(const wal::PayloadFile body,
+                             payload->AddBytes(wal::EncodeManifest(manifest)));
+    prepared = wal::PreparePayloadEntry(manifest.transaction_id, body);
+  }
+  if (!prepared.ok()) return prepared.status();
+  commit->id = manifest.transaction_id;
+  commit->prepared = *std::move(prepared);
+  REPOTXN_RETURN_IF_ERROR(SplitFootprint(manifest, reads, commit));
+  REPOTXN_RETURN_IF_ERROR(payload->Seal());
+  std::vector<wal::PayloadFile> files = payload->files();
+  if (files.empty()) return absl::OkStatus();
+  const absl::Duration begun = root_->clock()->Monotonic();
+  absl::Status staged = replicator_->StagePayload(manifest.transaction_id, files);
+  payload_times_.Add(root_->clock()->Monotonic() - begun);
+  return staged;
+}
+
+wal::Manifest CommitPipeline::NewOwnManifest() {
+  wal::Manifest manifest;
+  manifest.transaction_id = DrawTransactionId(*root_->random(), root_->clock()->Now());
+  manifest.created_at = root_->clock()->Now();
+  manifest.note.actor = "repotxn";
+  return manifest;
+}
+
+CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
+                                       std::unique_ptr<PendingCommit> commit) {
+  const auto payload = payloads_->Of(manifest.transaction_id);
+  const auto prepare = [&]() -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(
+        PrepareManifest(manifest, locks::DeclaredReads(), payload.get(), commit.get()));
+    REPOTXN_ASSIGN_OR_RETURN(commit->effects, MakeEffects(manifest, nullptr));
+    return absl::OkStatus();
+  };
+  if (absl::Status prepared = prepare(); !prepared.ok()) {
+    return NotCommitted(manifest.transaction_id, std::move(prepared));
+  }
+  commit->is_of_store = true;
+  const int64_t manifest_bytes = commit->prepared.body_payload.size;
+  CommitResult result = committer_->Commit(&commit);
+  if (result.outcome == CommitOutcome::kNotCommitted) return result;
+  payloads_->KeepPayload(result, payload.get(), manifest.transaction_id, manifest_bytes);
+  return result;
+}
+
+absl::Status CommitPipeline::CheckReadsSince(const locks::DeclaredReads& reads, wal::Lsn since) {
+  PendingCommit check;
+  check.snapshot_lsn = since;
+  REPOTXN_RETURN_IF_ERROR(SplitFootprint(wal::Manifest(), reads, &check));
+  return CheckFootprint(check);
+}
+
+absl::Status CommitPipeline::CheckFootprint(const PendingCommit& check) {
+  if (is_follower() && !check.parts.empty()) {
+    // What other nodes have committed is in no history here: it is as if one began behind the
+    // newest entry.
+    const locks::ConflictHistory followed(role_->LogHead());
+    const locks::Footprint& read = check.parts.front().footprint;
+    REPOTXN_RETURN_IF_ERROR(locks::ToStatus(followed.Check(read, check.snapshot_lsn), read));
+  }
+  return committer_->DryRun(check);
+}
+
+void CommitPipeline::AwaitWinner(wal::Lsn lsn, const storage::WaitLimit& limit) {
+  // Nobody may be on the way to write it.
+  committer_->AdvanceDetached(lsn, limit);
+  state_->publisher()->AwaitCommitted(lsn, limit);
+}
+
+void CommitPipeline::AwaitPackMerge(const EntryEffects& effects, const storage::WaitLimit& limit) {
+  // Who removes packs makes them fewer; and without a thread that merges there is nothing to wait
+  // for.
+  if (effects.packs.empty() || !effects.removed_packs.empty()) return;
+  if (root_->options().packs_added_max == 0 || !root_->options().background_thread) return;
+  for (const wal::AddPack& pack : effects.packs) {
+    const auto state = state_->repositories()->Find(pack.id);
+    if (state != nullptr)
+      pack_pressure_.Await(limit, root_->clock(), [&state] { return state->packs_added(); });
+  }
+}
+
+absl::StatusOr<wal::Lsn> CommitPipeline::PassReadBarrier() {
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  // The committed LSN is read last: it has all that this node has acknowledged, and the log was no
+  // other node's at a moment since the question.
+  REPOTXN_RETURN_IF_ERROR(read_barrier_.Pass());
+  return state_->committed_lsn();
+}
+
+absl::Status CommitPipeline::SealIfIdle() {
+  const uint64_t committed = state_->committed_lsn().value();
+  if (idle_since_.exchange(committed) != committed || !refusal().ok()) return absl::OkStatus();
+  return queue_->WriteEmptyGroup(wal::LogQueue::WhenBusy::kGiveUp);
+}
+
+absl::Status CommitPipeline::FlushLog() {
+  absl::Status written = role_->FlushLog();
+  if (!written.ok() && !absl::IsResourceExhausted(written)) {
+    Poison(absl::UnavailableError("this node's log takes nothing more"));
+  }
+  return written;
+}
+
+void CommitPipeline::AddTo(StoreMetrics* metrics) const {
+  metrics->commits = committer_->commits();
+  metrics->conflicts = committer_->conflicts();
+  metrics->critical_section = committer_->section_times();
+  metrics->payload_staged = payload_times_.counts();
+  metrics->group_awaited = queue_->wait_times();
+  metrics->group_appended = queue_->append_times();
+  metrics->entry_applied = committer_->apply_times();
+  metrics->log_syncs = log_syncs_.load(std::memory_order_relaxed);
+  metrics->commits_waiting = committer_->admission()->waiting();
+  metrics->commits_in_flight = committer_->admission()->in_flight();
+  metrics->commits_detached = committer_->detached();
+  metrics->poisoned = !committer_->poison().ok();
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,96 @@
+// Takes a manifest through validation into the log: derives its locks, stages its payload and
+// commits it (txn/commit/committer.h). Thread-safe. The arguments of the constructor must outlive
+// it.
+#ifndef REPOTXN_TXN_COMMIT_COMMIT_PIPELINE_H_
+#define REPOTXN_TXN_COMMIT_COMMIT_PIPELINE_H_
+
+#include <atomic>
+#include <memory>
+
+#include "absl/status/statusor.h"
+#include "locks/derivation.h"
+#include "txn/apply/entry_applier.h"
+#include "txn/apply/payload_manager.h"
+#include "txn/commit/committer.h"
+#include "txn/commit/pack_pressure.h"
+#include "txn/commit/read_barrier.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/node_role.h"
+#include "txn/state/store_root.h"
+
+namespace repotxn::txn {
+
+CommitResult NotCommitted(const TransactionId& id, absl::Status why);
+
+class CommitPipeline {
+ public:
+  // `log` has been acquired and ends at `tail`. `queue` gives the group limits and the space
+  // observer.
+  CommitPipeline(StoreRoot* root, CommittedState* state, NodeRole* role, PayloadManager* payloads,
+                 EntryApplier* applier, std::unique_ptr<wal::Replicator> log,
+                 const wal::LogTail& tail, wal::LogQueue::Options queue);
+
+  // Derives the locks of `manifest` and `reads` at the snapshot of `commit`, by partition.
+  absl::Status SplitFootprint(const wal::Manifest& manifest, const locks::DeclaredReads& reads,
+                              PendingCommit* commit);
+  // The same; also encodes the entry and makes its payload durable.
+  absl::Status PrepareManifest(const wal::Manifest& manifest, const locks::DeclaredReads& reads,
+                               TransactionPayload* payload, PendingCommit* commit);
+  // Both return kAborted with the conflict if a locked key was written after the snapshot.
+  absl::Status CheckFootprint(const PendingCommit& check);
+  absl::Status CheckReadsSince(const locks::DeclaredReads& reads, wal::Lsn since);
+
+  // Entries of the store itself bypass admission. Their file contents must be inline.
+  wal::Manifest NewOwnManifest();
+  CommitResult CommitOwn(const wal::Manifest& manifest, std::unique_ptr<PendingCommit> commit);
+
+  // Waits until the conflicting entry `lsn` is visible. An earlier retry would conflict again.
+  void AwaitWinner(wal::Lsn lsn, const storage::WaitLimit& limit);
+  // Waits for a merge if the entry adds a pack to a repository that has too many.
+  void AwaitPackMerge(const EntryEffects& effects, const storage::WaitLimit& limit);
+  // See Store::ReadBarrier().
+  absl::StatusOr<wal::Lsn> PassReadBarrier();
+
+  // If nothing was committed since the last call, appends an empty group, which lets recovery tell
+  // damage to the last entry from a torn write.
+  absl::Status SealIfIdle();
+  // NodeRole::FlushLog(). Any failure but a full disk poisons the pipeline, so that another node
+  // takes over.
+  absl::Status FlushLog();
+
+  // Refuses commits until Resume().
+  void Suspend(const absl::Status& why) { queue_->Suspend(why); }
+  void Resume(const wal::LogTail& tail) { queue_->Resume(tail); }
+  // Refuses commits until the store is reopened.
+  void Poison(const absl::Status& why) { committer_->Poison(why); }
+  absl::Status poison() const { return queue_->poison(); }
+  // Not OK while poisoned or suspended.
+  absl::Status refusal() const { return queue_->refusal(); }
+  bool is_follower() const { return role_->is_replica() && !refusal().ok(); }
+
+  wal::Replicator* log() { return replicator_.get(); }
+  wal::LogQueue* queue() { return queue_.get(); }
+  Committer* committer() { return committer_.get(); }
+  PartitionTable* partitions() { return partitions_.get(); }
+  PackPressure* pack_pressure() { return &pack_pressure_; }
+  void AddTo(StoreMetrics* metrics) const;
+
+ private:
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  NodeRole* const role_;
+  PayloadManager* const payloads_;
+  const std::unique_ptr<wal::Replicator> replicator_;
+  const std::unique_ptr<PartitionTable> partitions_;
+  std::unique_ptr<wal::LogQueue> queue_;
+  std::unique_ptr<Committer> committer_;
+  PackPressure pack_pressure_;
+  ReadBarrier read_barrier_{[this] { return replicator_->ReadBarrier(); }};
+  std::atomic<uint64_t> idle_since_{0};
+  std::atomic<int64_t> log_syncs_{0};
+  storage::TimeHistogram payload_times_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_COMMIT_COMMIT_PIPELINE_H_

@@ -1,0 +1,120 @@
+#include "txn/staging/manifest_builder.h"
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "refs/ref_operations.h"
+#include "storage/status_macros.h"
+#include "txn/state/store_root.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Content above the inline bound becomes a payload file. Without `payload` it is left out.
+absl::StatusOr<wal::FileContent> ContentOf(const std::string& bytes, TransactionPayload* payload) {
+  wal::FileContent content;
+  if (payload == nullptr) return content;
+  if (static_cast<int64_t>(bytes.size()) <= wal::kInlineContentBytesMax) {
+    content.inline_bytes = bytes;
+    return content;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(content.payload, payload->AddBytes(bytes));
+  return content;
+}
+
+absl::Status AppendFileOperations(const StagedRepository& repository, TransactionPayload* payload,
+                                  std::vector<wal::Operation>* operations) {
+  for (const auto& [path, state] : repository.files) {
+    switch (state.kind) {
+      case FileState::Kind::kFile: {
+        REPOTXN_ASSIGN_OR_RETURN(wal::FileContent content, ContentOf(*state.content, payload));
+        operations->push_back(wal::PutFile{repository.id, path, state.mode, std::move(content)});
+        break;
+      }
+      case FileState::Kind::kDirectory:
+        if (state.replaces_file) operations->push_back(wal::RemoveFile{repository.id, path});
+        operations->push_back(wal::MakeDirectory{repository.id, path});
+        break;
+      case FileState::Kind::kAbsent:
+        // A removed directory is staged with its mode cleared (Transaction::RemoveDirectory).
+        if (state.mode == 0) {
+          operations->push_back(wal::RemoveDirectory{repository.id, path});
+        } else {
+          operations->push_back(wal::RemoveFile{repository.id, path});
+        }
+        break;
+    }
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+bool ChangesNothing(const StagedChanges& changes) {
+  if (!changes.groups.empty() || !changes.removed_groups.empty() || !changes.keys.empty() ||
+      changes.fences_request) {
+    return false;
+  }
+  for (const auto& [id, repository] : changes.repositories) {
+    if (repository.created || !repository.operations.empty() || !repository.packs.empty() ||
+        !repository.files.empty() || repository.objects != nullptr ||
+        repository.refs.has_changes()) {
+      return false;
+    }
+  }
+  return true;
+}
+
+absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedChanges& changes,
+                                            TransactionPayload* payload) {
+  wal::Manifest manifest;
+  manifest.transaction_id = changes.id;
+  manifest.request_id = changes.request_id;
+  manifest.created_at = changes.created_at.value_or(root.clock()->Now());
+  manifest.note.actor = changes.actor;
+  manifest.note.origin = changes.origin;
+  manifest.note.push_options = changes.push_options;
+  manifest.note.fences_request = changes.fences_request;
+  for (const std::string& group : changes.removed_groups) {
+    manifest.operations.push_back(wal::RemoveGroup{group});
+  }
+  for (const std::string& group : changes.groups) {
+    manifest.operations.push_back(wal::EnsureGroup{group});
+  }
+  // Refs of a fork go straight to packed-refs: they are many, and alike in many forks.
+  refs::RefOperationOptions options, fork_options;
+  options.packed_threshold = static_cast<size_t>(root.options().direct_pack_refs_min);
+  fork_options.packed_threshold = 0;
+  std::vector<wal::Operation> of_refs;
+  for (const auto& [id, repository] : changes.repositories) {
+    if (repository.created) manifest.operations.push_back(*repository.created);
+    manifest.operations.insert(manifest.operations.end(), repository.operations.begin(), repository.operations.end());
+    REPOTXN_RETURN_IF_ERROR(AppendFileOperations(repository, payload, &manifest.operations));
+    if (repository.objects != nullptr && repository.objects->has_pack()) {
+      manifest.operations.push_back(repository.objects->AddPackTo(id));
+    }
+    manifest.operations.insert(manifest.operations.end(), repository.packs.begin(), repository.packs.end());
+    if (!repository.removed_objects.empty()) {
+      wal::ObjectsRemoved& removed = manifest.note.objects_removed.emplace_back();
+      removed.id = id;
+      for (const ObjectId& oid : repository.removed_objects) removed.oids.emplace_back(oid.bytes());
+    }
+    std::vector<wal::RefChange> changed = repository.refs.Changes(id);
+    std::vector<wal::Operation> derived =
+        refs::DeriveRefOperations(changed, {}, repository.is_fork ? fork_options : options);
+    std::move(changed.begin(), changed.end(), std::back_inserter(manifest.note.ref_changes));
+    std::move(derived.begin(), derived.end(), std::back_inserter(of_refs));
+  }
+  for (const auto& [key, value] : changes.keys) {
+    if (value) {
+      manifest.operations.push_back(wal::PutKey{key.first, key.second, *value});
+    } else {
+      manifest.operations.push_back(wal::DeleteKey{key.first, key.second});
+    }
+  }
+  std::move(of_refs.begin(), of_refs.end(), std::back_inserter(manifest.operations));
+  return manifest;
+}
+
+}  // namespace repotxn::txn

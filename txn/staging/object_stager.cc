@@ -1,0 +1,51 @@
+#include "txn/staging/object_stager.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn {
+
+absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjects(
+    const TransactionId& id, const RepositoryPath& path, ObjectFormat format_if_absent) {
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), at));
+  std::shared_ptr<RepositoryState> live;
+  if (row && row->repository) {
+    REPOTXN_ASSIGN_OR_RETURN(live, state_->StateOf(*row->repository, at));
+  }
+  const ObjectFormat format = live != nullptr ? live->format() : format_if_absent;
+  return StageObjectsOf(id, std::move(live), format, {.waits_with_directory = true});
+}
+
+absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
+    const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format,
+    const StagingOptions& options) {
+  StagedObjects::Context context;
+  context.fs = root_->file_system();
+  context.payloads = payloads_->transactions();
+  context.snapshots = snapshots_;
+  context.registry = state_->shared_registry();
+  context.clock = root_->clock();
+  context.lock_descriptor = root_->lock_descriptor();
+  context.small_pack_bytes_max = root_->options().small_pack_bytes_max;
+  context.options = options;
+  context.check_space = [this] { return root_->space()->CheckNotFull(); };
+  context.unlinks_seen = state_->unlinks();
+  if (live != nullptr) {
+    absl::Status failure;
+    context.links_from = state_->ChainOf(live->id(), state_->committed_lsn(), &failure);
+    REPOTXN_RETURN_IF_ERROR(failure);
+    std::sort(context.links_from.begin(), context.links_from.end());
+    context.are_links_doubtful = [this, repository = live->id()] {
+      return state_->HasRemovedObjectsOnDisk(repository);
+    };
+  }
+  return StagedObjects::Create(context, id, std::move(live), format);
+}
+
+}  // namespace repotxn::txn

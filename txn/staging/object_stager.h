@@ -1,0 +1,43 @@
+// Provides the private directories and payload files in which transactions stage objects.
+// Thread-safe. The arguments of the constructor must outlive it.
+#ifndef REPOTXN_TXN_STAGING_OBJECT_STAGER_H_
+#define REPOTXN_TXN_STAGING_OBJECT_STAGER_H_
+
+#include <memory>
+
+#include "absl/status/statusor.h"
+#include "txn/apply/payload_manager.h"
+#include "txn/staging/staged_objects.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/store_root.h"
+
+namespace repotxn::txn {
+
+class ObjectStager {
+ public:
+  ObjectStager(StoreRoot* root, CommittedState* state, PayloadManager* payloads,
+               SnapshotMaker* snapshots)
+      : root_(root), state_(state), payloads_(payloads), snapshots_(snapshots) {}
+
+  // See Store::StageObjects().
+  absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjects(const TransactionId& id,
+                                                              const RepositoryPath& path,
+                                                              ObjectFormat format_if_absent);
+  // `live` is null for a repository that does not exist yet.
+  absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjectsOf(
+      const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format,
+      const StagingOptions& options = {});
+  std::shared_ptr<TransactionPayload> PayloadOf(const TransactionId& id) {
+    return payloads_->Of(id);
+  }
+
+ private:
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  PayloadManager* const payloads_;
+  SnapshotMaker* const snapshots_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_OBJECT_STAGER_H_

@@ -1,0 +1,197 @@
+#include "txn/staging/transaction_committer.h"
+
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "storage/status_macros.h"
+#include "txn/staging/grace_period.h"
+#include "txn/staging/manifest_builder.h"
+#include "txn/staging/object_looks.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Whether the entry is accepted on a full disk.
+bool OnlyDeletes(const wal::Manifest& manifest) {
+  return std::all_of(manifest.operations.begin(), manifest.operations.end(),
+                     [](const wal::Operation& operation) {
+                       if (const auto* edit = std::get_if<wal::EditPackedRefs>(&operation))
+                         return edit->set.empty();
+                       return std::holds_alternative<wal::RemoveRepository>(operation) ||
+                              std::holds_alternative<wal::RemoveGroup>(operation) ||
+                              std::holds_alternative<wal::RemoveFile>(operation) ||
+                              std::holds_alternative<wal::RemoveDirectory>(operation) ||
+                              std::holds_alternative<wal::DeleteKey>(operation);
+                     });
+}
+
+}  // namespace
+
+CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
+  if (absl::Status open = root_->CheckNotClosed(); !open.ok())
+    return NotCommitted(changes->id, std::move(open));
+  if (!changes->request_id.empty() && !changes->fences_request) {
+    auto recorded = outcomes_->RecordedRequest(changes->request_id, changes->snapshot_lsn);
+    if (!recorded.ok()) return NotCommitted(changes->id, recorded.status());
+    if (*recorded) return **std::move(recorded);
+  }
+  if (ChangesNothing(*changes) && changes->request_id.empty()) {
+    outcomes_->empty_commits()->Add(changes->id);
+    CommitResult result;
+    result.outcome = CommitOutcome::kCommitted;
+    result.transaction_id = changes->id;
+    return result;
+  }
+  if (state_->OverlayBytes() > root_->options().overlay_bytes_max) {
+    return NotCommitted(changes->id,
+                        absl::ResourceExhaustedError("too much waits to be materialized"));
+  }
+  absl::Status room = root_->space()->CheckNotFull();
+  if (!room.ok()) {
+    const auto outline = BuildManifest(*root_, *changes, nullptr);
+    if (!outline.ok() || !OnlyDeletes(*outline)) return NotCommitted(changes->id, std::move(room));
+  }
+  if (absl::Status renewed = RenewDroppedTips(*state_, *validator_, *stager_, changes, room);
+      !renewed.ok())
+    return NotCommitted(changes->id, std::move(renewed));
+  const std::shared_ptr<TransactionPayload> payload = payloads_->Of(changes->id);
+  auto commit = std::make_unique<PendingCommit>();
+  auto manifest = BuildManifest(*root_, *changes, payload.get());
+  if (!manifest.ok()) return NotCommitted(changes->id, manifest.status());
+  std::vector<RepositoryId> created;
+  const absl::Status prepared = Prepare(*changes, *manifest, payload.get(), commit.get());
+  *manifest = {};  // It can be large, and the commit may have to wait.
+  for (const wal::CreateRepository& operation : commit->effects.created)
+    created.push_back(operation.id);
+  // What is left to do once the outcome is known, by whoever gets to know it.
+  const auto conclude = [this, payload, created = std::move(created), id = changes->id,
+                         manifest_bytes =
+                             commit->prepared.body_payload.size](const CommitResult& result) {
+    if (result.outcome == CommitOutcome::kNotCommitted) {
+      for (const RepositoryId& repository : created)
+        applier_->materializer()->DiscardSkeleton(repository);
+      return;
+    }
+    payloads_->KeepPayload(result, payload.get(), id, manifest_bytes);
+  };
+  const auto refuse = [&conclude, changes](absl::Status why) {
+    CommitResult result = NotCommitted(changes->id, std::move(why));
+    conclude(result);
+    return result;
+  };
+  if (!prepared.ok()) return refuse(prepared);
+  if (absl::Status set_aside = CheckNotSetAside(commit->effects); !set_aside.ok())
+    return refuse(std::move(set_aside));
+  if (!changes->has_turn) {
+    for (const PendingCommit::Part& part : commit->parts) {
+      for (locks::IntentQueue::Claim& claim : intents_->Contended(part.footprint)) {
+        changes->lines_to_stand_in.push_back(std::move(claim));
+      }
+    }
+    if (!changes->lines_to_stand_in.empty()) {
+      changes->was_put_off = true;
+      return refuse(absl::AbortedError("others stand in line for a key"));
+    }
+  }
+  commit->settle = [this, conclude, id = changes->id](const CommitResult& result) {
+    conclude(result);
+    outcomes_->live()->Leave(id, result.outcome == CommitOutcome::kUnknown);
+  };
+  pipeline_->AwaitPackMerge(commit->effects, changes->limit);
+  ObjectLooks looks(state_, pipeline_, intents_, changes, commit.get());
+  CommitResult result;
+  do {
+    if (absl::Status looked = looks.Take(); !looked.ok()) return refuse(std::move(looked));
+    if (absl::Status whole = CheckNotDeferred(*changes, commit->effects); !whole.ok())
+      return refuse(std::move(whole));
+    result = pipeline_->committer()->Commit(&commit);
+  } while (commit != nullptr && commit->are_looks_outdated());
+  if (commit == nullptr) {
+    changes->is_detached = true;
+    // Nobody may come by: then the background carries it on.
+    wake_background_();
+    return result;
+  }
+  if (commit->lost_on) {
+    if (auto line = locks::IntentQueue::LineFor(*commit->lost_on))
+      changes->lines_to_stand_in.push_back(*std::move(line));
+  }
+  conclude(result);
+  return result;
+}
+
+void TransactionCommitter::End(StagedChanges* changes, bool outcome_unknown) {
+  changes->has_ended = true;
+  changes->write_snapshots.clear();
+  if (!state_->registry()->Close(changes->life.get())) return;  // it was ended from outside before
+  // The attempts of Run share one id, which Run itself lets go; a detached commit lets go its own.
+  if (!changes->is_attempt && !changes->is_detached)
+    outcomes_->live()->Leave(changes->id, outcome_unknown);
+}
+
+absl::Status TransactionCommitter::Prepare(const StagedChanges& changes,
+                                           const wal::Manifest& manifest,
+                                           TransactionPayload* payload, PendingCommit* commit) {
+  commit->snapshot_lsn = changes.snapshot_lsn;
+  commit->limit = changes.limit;
+  REPOTXN_RETURN_IF_ERROR(pipeline_->PrepareManifest(manifest, changes.reads, payload, commit));
+  REPOTXN_ASSIGN_OR_RETURN(commit->effects, MakeEffects(manifest, [&](const wal::PutFile& put) {
+                             return changes.repositories.at(put.id).files.at(put.path).content;
+                           }));
+  for (const wal::CreateRepository& created : commit->effects.created) {
+    if (created.is_adopted()) continue;
+    REPOTXN_RETURN_IF_ERROR(applier_->materializer()->StageSkeleton(created));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status TransactionCommitter::CheckNotSetAside(const EntryEffects& effects) const {
+  const auto check = [this](const RepositoryId& id) -> absl::Status {
+    const auto state = state_->repositories()->Find(id);
+    const absl::Status fault = state == nullptr ? absl::OkStatus() : state->fault();
+    if (fault.ok()) return absl::OkStatus();
+    return absl::UnavailableError(absl::StrCat(
+        "repository is set aside, its directory cannot be written: ", fault.message()));
+  };
+  for (const RepositoryEffects& changed : effects.repositories)
+    REPOTXN_RETURN_IF_ERROR(check(changed.id));
+  for (const wal::AddPack& pack : effects.packs) REPOTXN_RETURN_IF_ERROR(check(pack.id));
+  for (const wal::ReplaceDerived& derived : effects.derived)
+    REPOTXN_RETURN_IF_ERROR(check(derived.id));
+  for (const ChangedAlternates& changed : effects.alternates)
+    REPOTXN_RETURN_IF_ERROR(check(changed.id));
+  return absl::OkStatus();
+}
+
+absl::Status TransactionCommitter::CheckNotDeferred(const StagedChanges& changes,
+                                                    const EntryEffects& effects) {
+  // These decide from the directories of a whole fork network which objects are needed.
+  const bool moves_objects = !effects.removed_packs.empty() || !effects.alternates.empty();
+  if (!applier_->deferred()->empty() &&
+      (moves_objects || effects.has_directory_work() || !effects.repositories.empty())) {
+    for (const auto& [id, repository] : changes.repositories) {
+      std::set<RepositoryId> related;
+      if (moves_objects) {
+        REPOTXN_ASSIGN_OR_RETURN(related, state_->BorrowersOf(id, changes.snapshot_lsn));
+      }
+      absl::Status failure;
+      for (const RepositoryId& pool : state_->ChainOf(id, changes.snapshot_lsn, &failure))
+        related.insert(pool);
+      REPOTXN_RETURN_IF_ERROR(failure);
+      for (const RepositoryId& other : related) {
+        if (!applier_->deferred()->Concerns(other)) continue;
+        return absl::UnavailableError(absl::StrCat("the transaction depends on repository ",
+                                                   other.ToHex(), ", which is set aside"));
+      }
+    }
+  }
+  if (!moves_objects || applier_->deferred()->generation() == changes.deferred_generation)
+    return absl::OkStatus();
+  return absl::AbortedError("a repository was set aside or restored during the transaction");
+}
+
+}  // namespace repotxn::txn

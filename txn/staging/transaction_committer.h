@@ -1,0 +1,65 @@
+// Commits and ends open transactions. Does the checks and I/O that precede the critical section.
+// Thread-safe. The arguments of the constructor must outlive it.
+#ifndef REPOTXN_TXN_STAGING_TRANSACTION_COMMITTER_H_
+#define REPOTXN_TXN_STAGING_TRANSACTION_COMMITTER_H_
+
+#include <functional>
+#include <utility>
+
+#include "locks/intent_queue.h"
+#include "txn/apply/entry_applier.h"
+#include "txn/apply/payload_manager.h"
+#include "txn/commit/commit_pipeline.h"
+#include "txn/commit/outcome_table.h"
+#include "txn/staging/object_stager.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/store_root.h"
+
+namespace repotxn::txn {
+
+class TransactionCommitter {
+ public:
+  TransactionCommitter(StoreRoot* root, CommittedState* state, EntryApplier* applier,
+                       PayloadManager* payloads, CommitPipeline* pipeline, OutcomeTable* outcomes,
+                       TransactionValidator* validator, ObjectStager* stager,
+                       locks::IntentQueue* intents, std::function<void()> wake_background)
+      : root_(root),
+        state_(state),
+        applier_(applier),
+        payloads_(payloads),
+        pipeline_(pipeline),
+        outcomes_(outcomes),
+        validator_(validator),
+        stager_(stager),
+        intents_(intents),
+        wake_background_(std::move(wake_background)) {}
+
+  // See Transaction::Commit(). The caller then calls End().
+  CommitResult CommitChanges(StagedChanges* changes);
+  // Releases the snapshot, directories and id of a transaction.
+  void End(StagedChanges* changes, bool outcome_unknown);
+
+ private:
+  absl::Status Prepare(const StagedChanges& changes, const wal::Manifest& manifest,
+                       TransactionPayload* payload, PendingCommit* commit);
+  // kUnavailable if the entry changes a repository whose directory cannot be written.
+  absl::Status CheckNotSetAside(const EntryEffects& effects) const;
+  // Refuses a commit that may depend on a directory whose work is, or was, deferred.
+  absl::Status CheckNotDeferred(const StagedChanges& changes, const EntryEffects& effects);
+
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  EntryApplier* const applier_;
+  PayloadManager* const payloads_;
+  CommitPipeline* const pipeline_;
+  OutcomeTable* const outcomes_;
+  TransactionValidator* const validator_;
+  ObjectStager* const stager_;
+  locks::IntentQueue* const intents_;
+  const std::function<void()> wake_background_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_TRANSACTION_COMMITTER_H_

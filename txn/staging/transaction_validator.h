@@ -1,0 +1,55 @@
+// Checks an open transaction against later commits, and moves its snapshot forward.
+// Thread-safe. The arguments of the constructor must outlive it.
+#ifndef REPOTXN_TXN_STAGING_TRANSACTION_VALIDATOR_H_
+#define REPOTXN_TXN_STAGING_TRANSACTION_VALIDATOR_H_
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "storage/status_macros.h"
+#include "txn/commit/commit_pipeline.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/store_root.h"
+
+namespace repotxn::txn {
+
+class TransactionValidator {
+ public:
+  TransactionValidator(StoreRoot* root, CommittedState* state, CommitPipeline* pipeline)
+      : root_(root), state_(state), pipeline_(pipeline) {}
+
+  // kAborted with the conflict if something that it read or staged was written after its snapshot.
+  absl::Status Validate(const StagedChanges& changes);
+  // The same for `reads` and `since`, a snapshot in use.
+  absl::Status CheckReadsSince(const locks::DeclaredReads& reads, wal::Lsn since) {
+    return pipeline_->CheckReadsSince(reads, since);
+  }
+  // See Transaction::DryRun() and Transaction::Extend().
+  absl::Status DryRunChanges(const StagedChanges& changes);
+  absl::Status ExtendSnapshot(StagedChanges* changes);
+  // Sets the snapshot and the locks of `commit` without writing any payload.
+  absl::Status DeriveFootprint(const StagedChanges& changes, PendingCommit* commit);
+  // Makes `entered`, from SnapshotRegistry::Enter(), the snapshot of the transaction.
+  void MoveSnapshot(StagedChanges* changes, wal::Lsn entered);
+
+  // Runs `step` inside an ActiveCall. The step must not read refs, files or rows at the snapshot,
+  // which may be newer on return. After kAborted every call of the transaction fails.
+  absl::Status RunWithMovableSnapshot(StagedChanges* changes, absl::FunctionRef<void()> step);
+
+  // The same for a step that returns a Status or a StatusOr.
+  template <typename Step>
+  std::invoke_result_t<Step> RunLongStep(StagedChanges* changes, Step step) {
+    std::invoke_result_t<Step> result;
+    REPOTXN_RETURN_IF_ERROR(RunWithMovableSnapshot(changes, [&] { result = step(); }));
+    return result;
+  }
+
+ private:
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  CommitPipeline* const pipeline_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_TRANSACTION_VALIDATOR_H_

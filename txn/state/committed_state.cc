@@ -1,0 +1,293 @@
+#include "txn/state/committed_state.h"
+
+#include <algorithm>
+#include <bit>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/cleanup/cleanup.h"
+#include "locks/derivation.h"
+#include "storage/check.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr int kRowsPerScan = 1000;
+// Room for the store's own commits, which bypass admission: one for each thread that packs refs or
+// purges.
+constexpr uint64_t kOwnCommitsMax = 4000;
+
+}  // namespace
+
+CommittedState::CommittedState(StoreRoot* root, std::unique_ptr<storage::MetadataStore> metadata,
+                               std::function<void()> wake_background,
+                               std::function<void(const RepositoryId&)> on_purged)
+    : root_(root),
+      wake_background_(std::move(wake_background)),
+      on_purged_(std::move(on_purged)),
+      metadata_(std::move(metadata)),
+      rows_(std::make_unique<RowSpace>(metadata_.get())) {}
+
+void CommittedState::Start(const wal::LogTail& tail) {
+  REPOTXN_DCHECK(publisher_ == nullptr);
+  repositories_ = std::make_unique<RepositoryTable>(root_->file_system(), &condemned_);
+  publisher_ = std::make_unique<Publisher>(
+      wal::LogPosition{tail.last, tail.chain},
+      [this](const PendingCommit& commit) { PublishEntry(commit.effects, commit.ticket.lsn()); },
+      std::bit_ceil(static_cast<uint64_t>(root_->options().commits_in_flight_max) +
+                    kOwnCommitsMax));
+  registry_ = std::make_shared<SnapshotRegistry>(publisher_->committed_lsn_cell());
+}
+
+absl::StatusOr<std::optional<PathRow>> CommittedState::LookUpPath(absl::string_view path,
+                                                                  wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(PathKey(path), at));
+  if (!row) return std::optional<PathRow>();
+  REPOTXN_ASSIGN_OR_RETURN(const PathRow decoded, DecodePathRow(row->value));
+  return std::optional<PathRow>(decoded);
+}
+
+absl::StatusOr<std::optional<RepositoryRow>> CommittedState::RowOf(const RepositoryId& id,
+                                                                   wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(RepositoryKey(id), at));
+  if (!row) return std::optional<RepositoryRow>();
+  REPOTXN_ASSIGN_OR_RETURN(RepositoryRow decoded, DecodeRepositoryRow(row->value));
+  return std::optional<RepositoryRow>(std::move(decoded));
+}
+
+absl::StatusOr<std::shared_ptr<RepositoryState>> CommittedState::StateOf(const RepositoryId& id,
+                                                                         wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, RowOf(id, at));
+  if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
+  std::shared_ptr<RepositoryState> state = repositories_->Get(id, *row);
+  // A purge on request or on another node does not wait for readers, and the directory would read
+  // as empty.
+  if (at.value() < purged_lsn_.load()) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto newest, RowOf(id, wal::Lsn(purged_lsn_.load())));
+    if (!newest) {
+      state->NotePurged();
+      repositories_->Remove(id);
+    }
+  }
+  return state;
+}
+
+absl::StatusOr<RepositoryInfo> CommittedState::Describe(const RepositoryId& id, wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(RepositoryKey(id), at));
+  if (!row) return absl::NotFoundError("repository does not exist");
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow decoded, DecodeRepositoryRow(row->value));
+  if (decoded.is_removed()) return absl::NotFoundError("repository does not exist");
+  return RepositoryInfo{id, decoded.path, decoded.format, row->version, decoded.partition};
+}
+
+absl::StatusOr<std::vector<RepositoryId>> CommittedState::AlternatesOf(const RepositoryId& id,
+                                                                       wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(AlternatesKey(id), at));
+  if (!row) return std::vector<RepositoryId>();
+  return DecodeIds(row->value);
+}
+
+std::vector<RepositoryId> CommittedState::ChainOf(const RepositoryId& id, wal::Lsn at,
+                                                  absl::Status* failure) {
+  locks::RepositoryFacts facts;
+  facts.alternates_of = [&](const RepositoryId& each) {
+    auto alternates = AlternatesOf(each, at);
+    failure->Update(alternates.status());
+    return alternates.ok() ? *std::move(alternates) : std::vector<RepositoryId>();
+  };
+  return locks::AlternatesChain(id, facts);
+}
+
+absl::StatusOr<std::vector<LinkRow>> CommittedState::LinksTo(const RepositoryId& pool,
+                                                             wal::Lsn at) {
+  std::vector<LinkRow> links;
+  std::string after;
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
+                             rows_->Scan(LinksToPoolPrefix(pool), after, at, kRowsPerScan));
+    for (const Row& row : rows) {
+      REPOTXN_ASSIGN_OR_RETURN(links.emplace_back(), DecodeLinkRow(row.key, row.value));
+    }
+    if (std::ssize(rows) < kRowsPerScan) return links;
+    after = rows.back().key;
+  }
+}
+
+absl::StatusOr<std::set<RepositoryId>> CommittedState::BorrowersOf(const RepositoryId& id,
+                                                                   wal::Lsn at) {
+  std::set<RepositoryId> borrowers;
+  std::vector<RepositoryId> to_ask = {id};
+  while (!to_ask.empty()) {
+    const RepositoryId pool = to_ask.back();
+    to_ask.pop_back();
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, LinksTo(pool, at));
+    for (const LinkRow& link : links) {
+      if (borrowers.insert(link.member).second) to_ask.push_back(link.member);
+    }
+  }
+  return borrowers;
+}
+
+bool CommittedState::HasRemovedObjectsOnDisk(const RepositoryId& id) {
+  if (condemned_.size() == 0) return false;
+  absl::Status failure;
+  const std::vector<RepositoryId> chain = ChainOf(id, publisher_->committed_lsn(), &failure);
+  // What cannot be read is looked at again at the commit.
+  if (!failure.ok()) return true;
+  return std::any_of(chain.begin(), chain.end(), [&](const RepositoryId& each) {
+    const auto state = repositories_->Find(each);
+    return state != nullptr && condemned_.HasRemovedUpTo(each, state->objects_removed());
+  });
+}
+
+absl::Status CommittedState::CheckNoObjectsRemoved(const RepositoryId& id, wal::Lsn since) {
+  absl::Status failure;
+  const std::vector<RepositoryId> chain = ChainOf(id, publisher_->committed_lsn(), &failure);
+  REPOTXN_RETURN_IF_ERROR(failure);
+  for (const RepositoryId& each : chain) {
+    const auto state = repositories_->Find(each);
+    if (state == nullptr) continue;
+    if (state->objects_removed() > since ||
+        condemned_.HasRemovedUpTo(each, state->objects_removed())) {
+      return absl::FailedPreconditionError(
+          "objects of a repository that it borrows from were removed meanwhile; try again");
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<RepositoryInfo>> CommittedState::ListRepositories(
+    absl::string_view prefix, absl::string_view after, int limit) {
+  const wal::Lsn at = registry_->Enter();
+  const auto leave = absl::MakeCleanup([&] { registry_->Leave(at); });
+  std::vector<RepositoryInfo> listed;
+  std::string next = after.empty() ? std::string() : PathKey(after);
+  while (static_cast<int>(listed.size()) < limit) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
+                             rows_->Scan(PathKey(prefix), next, at, limit));
+    if (rows.empty()) break;
+    for (const Row& row : rows) {
+      REPOTXN_ASSIGN_OR_RETURN(const PathRow path, DecodePathRow(row.value));
+      if (!path.repository || static_cast<int>(listed.size()) >= limit) continue;
+      REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo info, Describe(*path.repository, at));
+      listed.push_back(std::move(info));
+    }
+    next = rows.back().key;
+  }
+  return listed;
+}
+
+absl::StatusOr<std::vector<std::shared_ptr<RepositoryState>>> CommittedState::OpenStatesOf(
+    const EntryEffects& effects, wal::Lsn at) {
+  std::set<RepositoryId> ids = DirectoriesOf(effects);
+  ids.insert(effects.objects_removed.begin(), effects.objects_removed.end());
+  for (const RepositoryEffects& changed : effects.repositories) ids.insert(changed.id);
+  std::vector<std::shared_ptr<RepositoryState>> states;
+  for (const RepositoryId& id : ids) {
+    if (states.emplace_back(repositories_->Find(id)) != nullptr) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(id, at));
+    if (row) states.back() = repositories_->Get(id, *row);
+  }
+  return states;
+}
+
+absl::Status CommittedState::LoadCondemned() {
+  absl::Status damage;
+  REPOTXN_RETURN_IF_ERROR(
+      metadata_->Scan(kCondemnedPrefix, storage::PrefixEnd(kCondemnedPrefix),
+                      [&](absl::string_view key, absl::string_view value) {
+                        const auto row = DecodeCondemnedKey(key);
+                        const auto split = SplitVersion(value);
+                        damage.Update(row.status());
+                        damage.Update(split.status());
+                        if (damage.ok()) condemned_.Condemn({row->id, row->pack, split->first});
+                        return damage.ok();
+                      }));
+  return damage;
+}
+
+void CommittedState::PublishEntry(const EntryEffects& effects, wal::Lsn lsn) {
+  int64_t bytes = rows_->Publish(effects.keys, lsn);
+  for (const wal::CreateRepository& created : effects.created) {
+    repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});
+  }
+  for (const RepositoryEffects& changed : effects.repositories) {
+    std::shared_ptr<RepositoryState> state = repositories_->Find(changed.id);
+    if (state == nullptr) {
+      // Only in recovery: whoever commits has opened the repository. The tables may be ahead of the
+      // entry: a repository without a row is purged by a later one.
+      const auto row = RowOf(changed.id, lsn);
+      if (REPOTXN_NEVER(!row.ok()) || !*row) continue;
+      state = repositories_->Get(changed.id, **row);
+    }
+    bytes += state->Publish(changed, lsn);
+    repositories_->MarkDirty(changed.id);
+  }
+  for (const wal::AddPack& pack : effects.packs) {
+    if (!condemned_.Settle(pack.id, pack.name)) continue;
+    bytes += rows_->Publish({{CondemnedKey(pack.id, pack.name), std::nullopt}}, lsn);
+  }
+  for (const RepositoryId& id : effects.objects_removed) {
+    std::shared_ptr<RepositoryState> state = repositories_->Find(id);
+    if (state == nullptr) {
+      // Only in recovery; no row: purged by a later entry.
+      const auto row = RowOf(id, lsn);
+      if (REPOTXN_NEVER(!row.ok()) || !*row) continue;
+      state = repositories_->Get(id, **row);
+    }
+    state->NoteObjectsRemoved(lsn);
+  }
+  // After NoteObjectsRemoved(): a lookup that misses an object can then tell why.
+  for (const wal::RemovePack& pack : effects.removed_packs)
+    condemned_.Condemn({pack.id, pack.name, lsn});
+  if (!effects.purged.empty()) purged_lsn_.store(lsn.value());
+  for (const RepositoryId& id : effects.purged) {
+    repositories_->Remove(id);
+    on_purged_(id);
+  }
+  const int64_t before = overlay_bytes_.fetch_add(bytes, std::memory_order_relaxed);
+  if (before <= root_->options().overlay_bytes_high &&
+      before + bytes > root_->options().overlay_bytes_high)
+    wake_background_();
+}
+
+absl::StatusOr<RepositoryId> CommittedState::IdOf(const RepositoryPath& path) {
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  const wal::Lsn at = registry_->Enter();
+  const auto leave = absl::MakeCleanup([&] { registry_->Leave(at); });
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUpPath(path.text(), at));
+  if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
+  return *row->repository;
+}
+
+absl::StatusOr<std::vector<RepositoryInfo>> CommittedState::ListDeleted(wal::Lsn snapshot) {
+  std::vector<RepositoryInfo> deleted;
+  std::string after;
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> keys,
+                             rows_->Scan("d/", after, snapshot, kRowsPerScan));
+    if (keys.empty()) return deleted;
+    for (const Row& key : keys) {
+      REPOTXN_ASSIGN_OR_RETURN(const RemovedRow removed, DecodeRemovedKey(key.key));
+      REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, RowOf(removed.id, snapshot));
+      if (row && row->is_removed())
+        deleted.push_back({removed.id, row->path, row->format, key.version, row->partition});
+    }
+    after = keys.back().key;
+  }
+}
+
+int64_t CommittedState::TrimVersions(wal::Lsn oldest) {
+  rows_->Trim(oldest);
+  const int64_t bytes = rows_->bytes() + repositories_->Trim(oldest).bytes;
+  overlay_bytes_.store(bytes, std::memory_order_relaxed);
+  return bytes;
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,110 @@
+// The committed state of a store by LSN: the catalogue, keys, refs and files, and the snapshots
+// that read them. Each `at` below must be a snapshot in use. Thread-safe. The arguments of the
+// constructor must outlive it.
+#ifndef REPOTXN_TXN_STATE_COMMITTED_STATE_H_
+#define REPOTXN_TXN_STATE_COMMITTED_STATE_H_
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "storage/metadata_store.h"
+#include "txn/state/condemned_files.h"
+#include "txn/state/publisher.h"
+#include "txn/state/repository_table.h"
+#include "txn/state/row_space.h"
+#include "txn/state/snapshot_registry.h"
+#include "txn/state/store_root.h"
+
+namespace repotxn::txn {
+
+class CommittedState {
+ public:
+  // Both callbacks may run under the publisher's mutex.
+  CommittedState(StoreRoot* root, std::unique_ptr<storage::MetadataStore> metadata,
+                 std::function<void()> wake_background,
+                 std::function<void(const RepositoryId&)> on_purged);
+
+  // Sets the committed position to the end of the log. Only metadata() and rows() may be used
+  // before this call.
+  void Start(const wal::LogTail& tail);
+  // Reads which packs await deletion.
+  absl::Status LoadCondemned();
+
+  absl::StatusOr<std::optional<PathRow>> LookUpPath(absl::string_view path, wal::Lsn at);
+  // The repository at `path` now; kNotFound.
+  absl::StatusOr<RepositoryId> IdOf(const RepositoryPath& path);
+  // Includes deleted repositories. Nullopt if it never existed or is purged.
+  absl::StatusOr<std::optional<RepositoryRow>> RowOf(const RepositoryId& id, wal::Lsn at);
+  // Both return kNotFound for a deleted repository.
+  absl::StatusOr<std::shared_ptr<RepositoryState>> StateOf(const RepositoryId& id, wal::Lsn at);
+  absl::StatusOr<RepositoryInfo> Describe(const RepositoryId& id, wal::Lsn at);
+  absl::StatusOr<std::vector<RepositoryInfo>> ListRepositories(absl::string_view prefix,
+                                                               absl::string_view after, int limit);
+  absl::StatusOr<std::vector<RepositoryInfo>> ListDeleted(wal::Lsn snapshot);
+  std::shared_ptr<RepositoryState> OpenState(const RepositoryId& id, const RepositoryRow& row) {
+    return repositories_->Get(id, row);
+  }
+  // Null unless the repository is open.
+  std::shared_ptr<RepositoryState> FindState(const RepositoryId& id) const {
+    return repositories_->Find(id);
+  }
+
+  absl::StatusOr<std::vector<RepositoryId>> AlternatesOf(const RepositoryId& id, wal::Lsn at);
+  // The repository and all that it borrows from. A read error leaves some out and sets `*failure`.
+  std::vector<RepositoryId> ChainOf(const RepositoryId& id, wal::Lsn at, absl::Status* failure);
+  absl::StatusOr<std::vector<LinkRow>> LinksTo(const RepositoryId& pool, wal::Lsn at);
+  // Direct and indirect borrowers, deleted ones included.
+  absl::StatusOr<std::set<RepositoryId>> BorrowersOf(const RepositoryId& id, wal::Lsn at);
+  // Whether Git could still find a pruned object in a pack of the chain that awaits deletion.
+  bool HasRemovedObjectsOnDisk(const RepositoryId& id);
+  // kFailedPrecondition if so, or if the chain lost objects after `since`.
+  absl::Status CheckNoObjectsRemoved(const RepositoryId& id, wal::Lsn since);
+  // The number of entries that removed a link since the store was opened.
+  uint64_t unlinks() const { return unlinks_.load(); }
+  void NoteUnlink() { unlinks_.fetch_add(1); }
+
+  // Opens the repositories of an entry that was not staged here, because PublishEntry() must not
+  // fail or wait for the disk.
+  absl::StatusOr<std::vector<std::shared_ptr<RepositoryState>>> OpenStatesOf(
+      const EntryEffects& effects, wal::Lsn at);
+  // Adds the versions of a durable entry. Called in LSN order.
+  void PublishEntry(const EntryEffects& effects, wal::Lsn lsn);
+  // Drops versions that no snapshot from `oldest` on needs. Returns OverlayBytes().
+  int64_t TrimVersions(wal::Lsn oldest);
+  int64_t OverlayBytes() const { return overlay_bytes_.load(std::memory_order_relaxed); }
+
+  wal::Lsn committed_lsn() const { return publisher_->committed_lsn(); }
+  const StoreRoot& root() const { return *root_; }
+  storage::FileSystem* file_system() const { return root_->file_system(); }
+  storage::MetadataStore* metadata() { return metadata_.get(); }
+  RowSpace* rows() { return rows_.get(); }
+  CondemnedFiles& condemned() { return condemned_; }
+  const CondemnedFiles& condemned() const { return condemned_; }
+  RepositoryTable* repositories() { return repositories_.get(); }
+  Publisher* publisher() { return publisher_.get(); }
+  SnapshotRegistry* registry() { return registry_.get(); }
+  const std::shared_ptr<SnapshotRegistry>& shared_registry() { return registry_; }
+
+ private:
+  StoreRoot* const root_;
+  const std::function<void()> wake_background_;
+  const std::function<void(const RepositoryId&)> on_purged_;
+  const std::unique_ptr<storage::MetadataStore> metadata_;
+  const std::unique_ptr<RowSpace> rows_;
+  CondemnedFiles condemned_;
+  std::unique_ptr<RepositoryTable> repositories_;
+  std::unique_ptr<Publisher> publisher_;
+  std::shared_ptr<SnapshotRegistry> registry_;
+  std::atomic<int64_t> overlay_bytes_{0};
+  std::atomic<uint64_t> unlinks_{0};
+  std::atomic<uint64_t> purged_lsn_{0};  // of the newest purge
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STATE_COMMITTED_STATE_H_

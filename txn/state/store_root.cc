@@ -1,0 +1,191 @@
+#include "txn/state/store_root.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "storage/lock_holders.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/format/store_file.h"
+#include "txn/state/open_checks.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr absl::Duration kLockPoll = absl::Milliseconds(20);
+
+std::vector<storage::StorePath> TopDirectories() {
+  return {layout::Repositories(),  layout::Repositories() / "@id",
+          layout::Log(),           layout::Payload(),
+          layout::Staging(),       layout::Snapshots(),
+          layout::PendingDelete(), layout::LostFound(),
+          layout::Metadata()};
+}
+
+}  // namespace
+
+absl::Status StoreRoot::LockRoot() {
+  storage::Mutex mutex(storage::MutexRank::kLeaf);
+  storage::CondVar never;
+  const absl::Duration until = clock_->Monotonic() + options_.lock_wait;
+  while (true) {
+    auto lock = fs_->Lock(layout::LockFile(), absl::StrCat(storage::CurrentProcessId(), "\n"));
+    if (lock.ok()) {
+      lock_ = *std::move(lock);
+      lock_descriptor_.store(lock_->descriptor());
+      return absl::OkStatus();
+    }
+    if (!absl::IsUnavailable(lock.status()) || clock_->Monotonic() >= until) {
+      return lock.status();
+    }
+    // A process that ends, or its last Git child, gives no signal: look again.
+    const storage::MutexLock wait(&mutex);
+    never.WaitFor(&mutex, kLockPoll);
+  }
+}
+
+void StoreRoot::ReleaseLock() {
+  lock_descriptor_.store(-1);
+  lock_.reset();
+}
+
+absl::Status StoreRoot::CreateRoot(const Replication* replication) {
+  // Only an empty root, or what a creation that died left: empty directories of ours.
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(storage::StorePath()));
+  for (const storage::DirectoryEntry& entry : entries) {
+    const auto ours = TopDirectories();
+    const bool is_ours = std::any_of(ours.begin(), ours.end(), [&](const storage::StorePath& path) {
+      return path.text() == entry.name;
+    });
+    const bool is_known =
+        entry.name == layout::LockFile().text() || entry.name == layout::NodeFile().text();
+    if (!is_ours && !is_known && entry.name != "lost+found") {
+      return absl::FailedPreconditionError("directory is neither empty nor a store");
+    }
+  }
+  for (const storage::StorePath& directory : TopDirectories()) {
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
+  }
+  // Replicas are one store.
+  store_id_ = replication != nullptr ? replication->store : storage::NewId<StoreId>(*random_);
+  incarnation_ = replication != nullptr ? replication->store : storage::NewId<StoreId>(*random_);
+  const storage::StorePath temporary = layout::Staging() / "STORE";
+  REPOTXN_RETURN_IF_ERROR(
+      storage::WriteFileSynced(*fs_, temporary, StoreFileContent(store_id_, incarnation_)));
+  REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(layout::Repositories()));
+  REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(storage::StorePath()));
+  REPOTXN_RETURN_IF_ERROR(fs_->Rename(temporary, layout::StoreFile()));
+  return fs_->SyncDirectory(storage::StorePath());
+}
+
+absl::Status StoreRoot::WipeTemporary() {
+  // Renamed first, so that a child that outlived its daemon loses the names it knows before
+  // anything is removed.
+  for (const storage::StorePath& directory : {layout::Staging(), layout::Snapshots()}) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory));
+    int number = 0;
+    for (const storage::DirectoryEntry& entry : entries) {
+      const storage::StorePath path = directory / entry.name;
+      storage::StorePath wiped = path;
+      if (!absl::StartsWith(entry.name, "wiped-")) {
+        do {
+          wiped = directory / absl::StrCat("wiped-", number++);
+        } while (fs_->Stat(wiped).ok());
+        REPOTXN_RETURN_IF_ERROR(fs_->Rename(path, wiped));
+      }
+      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, wiped));
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status StoreRoot::CheckNotClosed() const {
+  return is_closed_.load() ? absl::UnavailableError("store is closed") : absl::OkStatus();
+}
+
+absl::StatusOr<bool> StoreRoot::Open(const Replication* replication) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool wants_copy, storage::Exists(*fs_, layout::CopyMarker()));
+  if (wants_copy)
+    return absl::FailedPreconditionError("this node needs a copy of the store of another one");
+  REPOTXN_ASSIGN_OR_RETURN(bool is_store, storage::Exists(*fs_, layout::StoreFile()));
+  REPOTXN_ASSIGN_OR_RETURN(bool has_data, HasStoreData(*fs_));
+  if (!is_store && has_data)
+    return absl::DataLossError("STORE is missing: restore it from its copy meta/STORE");
+  if (!is_store && !options_.create_if_missing) return absl::NotFoundError("no store here");
+  REPOTXN_RETURN_IF_ERROR(LockRoot());
+  if (!has_data) {
+    // The previous holder of the lock may have created the store.
+    REPOTXN_ASSIGN_OR_RETURN(is_store, storage::Exists(*fs_, layout::StoreFile()));
+    if (is_store) {
+      REPOTXN_ASSIGN_OR_RETURN(has_data, HasStoreData(*fs_));
+    }
+  }
+  if (!is_store) REPOTXN_RETURN_IF_ERROR(CreateRoot(replication));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           storage::ReadFile(*fs_, layout::StoreFile(), 4096));
+  REPOTXN_ASSIGN_OR_RETURN(const auto ids, ParseStoreFile(content));
+  if (has_data) REPOTXN_RETURN_IF_ERROR(CheckStoreFileCopy(*fs_, content));
+  store_id_ = ids.first;
+  incarnation_ = ids.second;
+  if (replication != nullptr && store_id_ != replication->store) {
+    return absl::FailedPreconditionError(
+        "this directory holds another store than the one that is replicated");
+  }
+  // Of a store that one node had before: all nodes tell the same.
+  if (replication != nullptr) incarnation_ = store_id_;
+  return has_data;
+}
+
+absl::Status StoreRoot::PrepareDirectories(absl::FunctionRef<absl::Status()> restore_empty) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(storage::StorePath()));
+  const auto has = [&entries](const storage::StorePath& directory) {
+    return std::any_of(entries.begin(), entries.end(),
+                       [&](const auto& entry) { return entry.name == directory.text(); });
+  };
+  // These are normally empty, so a copy that has dropped them has dropped others too.
+  if (!has(layout::Staging()) || !has(layout::PendingDelete())) {
+    REPOTXN_RETURN_IF_ERROR(restore_empty());
+  }
+  for (const storage::StorePath& directory : TopDirectories()) {
+    if (!has(directory)) REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
+  }
+  return WipeTemporary();
+}
+
+absl::Status StoreRoot::RemoveCleanMarker() {
+  const absl::Status removed = fs_->Remove(layout::CleanMarker());
+  if (absl::IsNotFound(removed)) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(removed);
+  return fs_->SyncDirectory(storage::StorePath());
+}
+
+absl::Status StoreRoot::WriteCleanMarker(const wal::LogPosition& position) {
+  REPOTXN_RETURN_IF_ERROR(
+      storage::WriteFileSynced(*fs_, layout::CleanMarker(), CleanMarkerContent(position)));
+  return fs_->SyncDirectory(storage::StorePath());
+}
+
+absl::Status StoreRoot::Close(absl::FunctionRef<absl::StatusOr<wal::LogPosition>()> shut_down) {
+  {
+    const storage::MutexLock lock(&close_mutex_);
+    while (is_closing_) close_ended_.Wait(&close_mutex_);
+    if (is_closed_.exchange(true)) return close_status_;
+    is_closing_ = true;
+  }
+  const absl::StatusOr<wal::LogPosition> position = shut_down();
+  absl::Status status = position.ok() ? WriteCleanMarker(*position) : position.status();
+  // After a failure files may still be open, so LOCK is held until destruction.
+  if (status.ok()) ReleaseLock();
+  const storage::MutexLock lock(&close_mutex_);
+  close_status_ = status;
+  is_closing_ = false;
+  close_ended_.SignalAll();
+  return status;
+}
+
+}  // namespace repotxn::txn

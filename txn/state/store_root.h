@@ -1,0 +1,79 @@
+// The root directory of a store: its lock, its identity, its free space and the CLEAN marker.
+// Thread-safe after MarkOpen(). What the environment points to must outlive it.
+#ifndef REPOTXN_TXN_STATE_STORE_ROOT_H_
+#define REPOTXN_TXN_STATE_STORE_ROOT_H_
+
+#include <atomic>
+#include <memory>
+#include <utility>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "txn/state/disk_space.h"
+#include "txn/store.h"
+#include "wal/format/entry_codec.h"
+
+namespace repotxn::txn {
+
+class StoreRoot {
+ public:
+  // `owned` is null or the file system of `environment`.
+  StoreRoot(const Environment& environment, std::shared_ptr<storage::FileSystem> owned,
+            const StoreOptions& options)
+      : owned_file_system_(std::move(owned)),
+        fs_(environment.file_system),
+        clock_(environment.clock),
+        random_(environment.random),
+        options_(options),
+        space_(fs_, clock_, options.reserve_bytes) {}
+
+  // Takes LOCK, then reads STORE or creates it. Returns whether the store holds data already.
+  absl::StatusOr<bool> Open(const Replication* replication);
+  // Creates missing directories and empties the temporary ones. Calls `restore_empty` first if the
+  // store is a copy that lacks its empty directories.
+  absl::Status PrepareDirectories(absl::FunctionRef<absl::Status()> restore_empty);
+  // Durable on return.
+  absl::Status RemoveCleanMarker();
+  void MarkOpen() { is_closed_.store(false); }
+  // The first call after MarkOpen() runs `shut_down`, writes its position to CLEAN and releases
+  // LOCK. Later calls wait for it and return the same status.
+  absl::Status Close(absl::FunctionRef<absl::StatusOr<wal::LogPosition>()> shut_down);
+
+  bool is_closed() const { return is_closed_.load(); }
+  // kUnavailable after Close().
+  absl::Status CheckNotClosed() const;
+
+  storage::FileSystem* file_system() const { return fs_; }
+  storage::Clock* clock() const { return clock_; }
+  storage::Random* random() const { return random_; }
+  const StoreOptions& options() const { return options_; }
+  DiskSpace* space() { return &space_; }
+  const StoreId& incarnation() const { return incarnation_; }
+  int lock_descriptor() const { return lock_descriptor_.load(); }
+
+ private:
+  absl::Status LockRoot();
+  void ReleaseLock();
+  absl::Status CreateRoot(const Replication* replication);
+  absl::Status WipeTemporary();
+  absl::Status WriteCleanMarker(const wal::LogPosition& position);
+
+  const std::shared_ptr<storage::FileSystem> owned_file_system_;
+  storage::FileSystem* const fs_;
+  storage::Clock* const clock_;
+  storage::Random* const random_;
+  const StoreOptions options_;
+  DiskSpace space_;
+  StoreId store_id_, incarnation_;
+  std::unique_ptr<storage::FileLock> lock_;
+  std::atomic<int> lock_descriptor_{-1};
+  std::atomic<bool> is_closed_{true};
+  storage::Mutex close_mutex_{storage::MutexRank::kLeaf};
+  storage::CondVar close_ended_;
+  bool is_closing_ ABSL_GUARDED_BY(close_mutex_) = false;
+  absl::Status close_status_ ABSL_GUARDED_BY(close_mutex_);
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STATE_STORE_ROOT_H_
