@@ -116,11 +116,11 @@ Parts PartsOf(absl::string_view path) {
 
 absl::Status CheckShape(const RouteRule& rule, const Call& call) {
   if (!rule.takes_body && !call.body.empty()) {
-    return absl::InvalidArgumentError("a body where none is expected");
+    return absl::InvalidArgumentError("unexpected request body");
   }
   for (const auto& [name, value] : call.query) {
     const auto is_it = [&name = name](const char* known) { return name == known; };
-    if (!absl::c_any_of(rule.query, is_it)) return FieldError("a parameter is unknown", name);
+    if (!absl::c_any_of(rule.query, is_it)) return FieldError("unknown parameter", name);
   }
   return absl::OkStatus();
 }
@@ -147,14 +147,14 @@ absl::StatusOr<int> LimitOf(const Call& call) {
   if (found == call.query.end()) return kLimitDefault;
   int limit = 0;
   if (!absl::SimpleAtoi(found->second, &limit) || limit < 1 || limit > kLimitMax) {
-    return FieldError("limit is a number from 1 to 1000", "limit");
+    return FieldError("invalid limit: expected a number from 1 to 1000", "limit");
   }
   return limit;
 }
 
 absl::StatusOr<txn::RepositoryPath> NewPath(const std::string& text) {
   if (text == "api" || absl::StartsWith(text, "api/")) {
-    return absl::InvalidArgumentError("the path is reserved for the interface itself");
+    return absl::InvalidArgumentError("the path is reserved for the API");
   }
   return txn::RepositoryPath::Parse(text);
 }
@@ -178,7 +178,7 @@ Reply AdminApi::Handle(const Call& call) const {
   const RouteRule* rule = FindRule(call.method, parts.resource, &is_known);
   if (rule == nullptr) {
     Reply reply = ErrorReply(absl::NotFoundError(
-        is_known ? "this address does not take the method" : "there is nothing at this address"));
+        is_known ? "method not allowed for this endpoint" : "no such endpoint"));
     if (is_known) reply.status = 405;
     return reply;
   }

@@ -31,8 +31,7 @@ class JsonLimitChecker final : public Json::json_sax_t {
 
   bool key(string_t& name) override {
     if (!fields_.back().insert(name).second) {
-      status_ = objects::WithDetail(absl::InvalidArgumentError("a field stands there twice"),
-                                    "field", name);
+      status_ = objects::WithDetail(absl::InvalidArgumentError("duplicate field"), "field", name);
       return false;
     }
     if (fields_.back().size() <= kObjectFieldsMax) return true;

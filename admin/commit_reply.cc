@@ -72,8 +72,9 @@ Reply ResultReply(const txn::CommitResult& result, int committed_status) {
   reply.status = committed_status;
   const bool is_unknown = result.outcome == txn::CommitOutcome::kUnknown;
   if (!result.committed()) {
-    reply = ErrorReply(result.status.ok() ? absl::InternalError("an outcome without a reason")
-                                          : result.status);
+    reply =
+        ErrorReply(result.status.ok() ? absl::InternalError("commit failed without an error status")
+                                      : result.status);
   }
   if (is_unknown) {
     const bool waits = absl::IsDeadlineExceeded(result.status) || absl::IsCancelled(result.status);

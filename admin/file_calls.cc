@@ -13,11 +13,11 @@ namespace {
 absl::StatusOr<uint32_t> ParseMode(const std::string& text) {
   uint32_t mode = 0;
   for (const char c : text) {
-    if (c < '0' || c > '7') return FieldError("mode is written in octal", "mode");
+    if (c < '0' || c > '7') return FieldError("invalid mode: expected an octal number", "mode");
     mode = mode * 8 + static_cast<uint32_t>(c - '0');
     if (mode > 0777) break;
   }
-  if (text.empty() || mode > 0777) return FieldError("mode is one of 0000 to 0777", "mode");
+  if (text.empty() || mode > 0777) return FieldError("invalid mode: expected 0000 to 0777", "mode");
   return mode;
 }
 

@@ -93,15 +93,22 @@ absl::StatusOr<txn::HousekeepingRun> ReadRun(JsonFields& fields, const Call& cal
   txn::HousekeepingRun run;
   run.deadline = call.deadline;
   REPOTXN_ASSIGN_OR_RETURN(const auto names, fields.OptionalStrings("tasks"));
-  if (names && names->empty()) return FieldError("a list of tasks is empty", "tasks");
+  if (names && names->empty()) {
+    return FieldError("empty task list: expected at least one task", "tasks");
+  }
   for (const std::string& name : names.value_or(std::vector<std::string>())) {
     REPOTXN_ASSIGN_OR_RETURN(const HousekeepingTask task, txn::ParseHousekeepingTask(name));
     run.tasks.push_back(task);
   }
   REPOTXN_ASSIGN_OR_RETURN(run.all, fields.BoolOr("all", false));
-  if (run.all && names) return FieldError("all tasks, and some by name", "tasks");
+  if (run.all && names) {
+    return FieldError("invalid task selection: expected all tasks or a list of tasks, not both",
+                      "tasks");
+  }
   REPOTXN_ASSIGN_OR_RETURN(const auto grace, fields.OptionalInteger("grace_seconds"));
-  if (grace && *grace < 0) return FieldError("a grace below zero", "grace_seconds");
+  if (grace && *grace < 0) {
+    return FieldError("invalid grace period: expected zero or more", "grace_seconds");
+  }
   if (grace) run.grace = absl::Seconds(*grace);
   return run;
 }
@@ -176,7 +183,9 @@ absl::StatusOr<Reply> RunHousekeeping(const Matched& matched) {
 
 absl::StatusOr<Reply> ShowAllHousekeeping(const Matched& matched) {
   const std::string look = QueryOr(matched.call, "look", "false");
-  if (look != "true" && look != "false") return FieldError("a parameter is neither true nor false", "look");
+  if (look != "true" && look != "false") {
+    return FieldError("invalid parameter: expected true or false", "look");
+  }
   if (look == "true") {
     REPOTXN_RETURN_IF_ERROR(ForEachRepository(matched.store, [&](const txn::RepositoryPath& path) {
       return matched.store.PlanHousekeeping(path).status();

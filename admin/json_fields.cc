@@ -9,7 +9,7 @@ namespace repotxn::admin {
 namespace {
 
 absl::StatusOr<std::string> AsString(const Json& value, const std::string& name) {
-  if (!value.is_string()) return FieldError("a field is no string", name);
+  if (!value.is_string()) return FieldError("invalid field: expected a string", name);
   return value.get<std::string>();
 }
 
@@ -42,7 +42,7 @@ absl::StatusOr<std::optional<std::string>> JsonFields::OptionalString(const std:
 
 absl::StatusOr<std::string> JsonFields::String(const std::string& name) {
   REPOTXN_ASSIGN_OR_RETURN(std::optional<std::string> text, OptionalString(name));
-  if (!text) return FieldError("a field is missing", name);
+  if (!text) return FieldError("missing required field", name);
   return *std::move(text);
 }
 
@@ -55,12 +55,12 @@ absl::StatusOr<std::string> JsonFields::StringOr(const std::string& name,
 absl::StatusOr<bool> JsonFields::BoolOr(const std::string& name, bool fallback) {
   const Json* found = Find(name);
   if (found == nullptr) return fallback;
-  if (!found->is_boolean()) return FieldError("a field is neither true nor false", name);
+  if (!found->is_boolean()) return FieldError("invalid field: expected true or false", name);
   return found->get<bool>();
 }
 
 absl::StatusOr<bool> JsonFields::Bool(const std::string& name) {
-  if (Find(name) == nullptr) return FieldError("a field is missing", name);
+  if (Find(name) == nullptr) return FieldError("missing required field", name);
   return BoolOr(name, false);
 }
 
@@ -69,7 +69,7 @@ absl::StatusOr<std::optional<int64_t>> JsonFields::OptionalInteger(const std::st
   if (found == nullptr) return std::optional<int64_t>();
   // One above the range of int64_t is kept as unsigned, and would come out negative.
   const bool fits = found->is_number_integer() && !(found->is_number_unsigned() && found->get<uint64_t>() > INT64_MAX);
-  if (!fits) return FieldError("a field is no whole number", name);
+  if (!fits) return FieldError("invalid field: expected an integer", name);
   return std::optional<int64_t>(found->get<int64_t>());
 }
 
@@ -78,12 +78,12 @@ absl::StatusOr<std::string> JsonFields::Bytes(const std::string& name) {
   const std::string hex_name = name + "_hex";
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> hex, OptionalString(hex_name));
   if (text.has_value() == hex.has_value()) {
-    return FieldError("a field is needed once, as text or as _hex", name);
+    return FieldError("expected exactly one of the field and its _hex form", name);
   }
   if (text) return *std::move(text);
   if (hex->size() % 2 != 0 ||
       hex->find_first_not_of("0123456789abcdefABCDEF") != std::string::npos) {
-    return FieldError("a field is no hexadecimal text", hex_name);
+    return FieldError("invalid field: expected pairs of hexadecimal digits", hex_name);
   }
   return absl::HexStringToBytes(*hex);
 }
@@ -92,7 +92,7 @@ absl::StatusOr<std::optional<std::vector<std::string>>> JsonFields::OptionalStri
     const std::string& name) {
   const Json* found = Find(name);
   if (found == nullptr) return std::optional<std::vector<std::string>>();
-  if (!found->is_array()) return FieldError("a field is no array", name);
+  if (!found->is_array()) return FieldError("invalid field: expected an array", name);
   std::vector<std::string> list;
   for (const Json& item : *found) {
     REPOTXN_ASSIGN_OR_RETURN(std::string text, AsString(item, name));
@@ -103,11 +103,11 @@ absl::StatusOr<std::optional<std::vector<std::string>>> JsonFields::OptionalStri
 
 absl::StatusOr<std::vector<JsonFields>> JsonFields::Objects(const std::string& name) {
   const Json* found = Find(name);
-  if (found == nullptr) return FieldError("a field is missing", name);
-  if (!found->is_array()) return FieldError("a field is no array", name);
+  if (found == nullptr) return FieldError("missing required field", name);
+  if (!found->is_array()) return FieldError("invalid field: expected an array", name);
   std::vector<JsonFields> list;
   for (const Json& item : *found) {
-    if (!item.is_object()) return FieldError("a field is no array of objects", name);
+    if (!item.is_object()) return FieldError("invalid field: expected an array of objects", name);
     list.push_back(JsonFields(item));
   }
   return list;
@@ -115,7 +115,7 @@ absl::StatusOr<std::vector<JsonFields>> JsonFields::Objects(const std::string& n
 
 absl::Status JsonFields::Finish() const {
   for (const auto& [name, value] : object_.items()) {
-    if (asked_.count(name) == 0) return FieldError("a field is unknown", name);
+    if (asked_.count(name) == 0) return FieldError("unknown field", name);
   }
   return absl::OkStatus();
 }

@@ -17,7 +17,7 @@ absl::StatusOr<Reply> GetOne(const Matched& matched, SpaceOf space_of, const std
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const txn::KeySpace space, space_of(matched, *transaction));
   REPOTXN_ASSIGN_OR_RETURN(const auto value, transaction->GetKey(space, key));
-  if (!value) return absl::NotFoundError("key is absent");
+  if (!value) return absl::NotFoundError("key does not exist");
   Reply reply;
   SetBytes(reply.body, "key", key);
   SetBytes(reply.body, "value", *value);
@@ -70,12 +70,13 @@ absl::StatusOr<Reply> Keys(const Matched& matched, SpaceOf space_of) {
   if (is_one && (matched.call.query.count("first") + matched.call.query.count("end") +
                      matched.call.query.count("limit") >
                  0)) {
-    return FieldError("one key is asked for, or a range", "key");
+    return FieldError("invalid query: expected either key or a range (first, end, limit), not both",
+                      "key");
   }
   const bool is_get = matched.call.method == "GET" || matched.call.method == "HEAD";
   if (!is_one) {
     if (is_get) return GetRange(matched, space_of);
-    return FieldError("a parameter is missing", "key");
+    return FieldError("missing required parameter", "key");
   }
   if (is_get) return GetOne(matched, space_of, found->second);
   return matched.call.method == "PUT" ? Put(matched, space_of, found->second)
@@ -95,7 +96,7 @@ absl::StatusOr<Reply> PartitionKeys(const Matched& matched) {
     uint64_t partition = 0;
     // Zero is the store's own.
     if (!absl::SimpleAtoi(call.owner, &partition) || partition == 0) {
-      return absl::InvalidArgumentError("a partition is a positive number");
+      return absl::InvalidArgumentError("invalid partition: expected a positive number");
     }
     return txn::KeySpace::OfPartition(partition);
   });

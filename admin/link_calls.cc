@@ -52,7 +52,7 @@ absl::StatusOr<Reply> LinkAlternate(const Matched& matched) {
 
 absl::StatusOr<Reply> UnlinkAlternate(const Matched& matched) {
   const std::string text = QueryOr(matched.call, "pool", "");
-  if (text.empty()) return FieldError("a parameter is missing", "pool");
+  if (text.empty()) return FieldError("missing required parameter", "pool");
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, txn::RepositoryPath::Parse(text));
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId member, OpenOwner(matched, transaction));

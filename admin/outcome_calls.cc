@@ -34,13 +34,14 @@ absl::StatusOr<Reply> OutcomeOfTransaction(const Matched& matched) {
 
 absl::StatusOr<Reply> OutcomeOfRequest(const Matched& matched) {
   const std::string id = QueryOr(matched.call, "id", "");
-  if (id.empty()) return FieldError("a parameter is missing", "id");
+  if (id.empty()) return FieldError("missing required parameter", "id");
   // Without it nobody could tell "never committed" from "forgotten since".
   absl::Time issued_at;
   std::string fault;
   if (!absl::ParseTime(absl::RFC3339_full, QueryOr(matched.call, "issued_at", ""), &issued_at,
                        &fault)) {
-    return FieldError("a time such as 2026-01-31T12:00:00Z is needed", "issued_at");
+    return FieldError("invalid time: expected a timestamp such as 2026-01-31T12:00:00Z",
+                      "issued_at");
   }
   return ToReply(matched.store.OutcomeOfRequest(id, issued_at));
 }

@@ -16,9 +16,12 @@ absl::StatusOr<wal::Lsn> ParsePosition(absl::string_view text, const StoreId& in
   uint64_t lsn = 0;
   const auto named = StoreId::FromHex(text.substr(0, dot));
   if (dot == absl::string_view::npos || !named.ok() || !absl::SimpleAtoi(text.substr(dot + 1), &lsn)) {
-    return absl::InvalidArgumentError("a position is what the answer to a write says");
+    return absl::InvalidArgumentError("invalid position: expected <incarnation>.<lsn>");
   }
-  if (*named != incarnation) return absl::FailedPreconditionError("the store was restored since this position was told");
+  if (*named != incarnation) {
+    return absl::FailedPreconditionError(
+        "stale position: the store was restored after it was issued");
+  }
   return wal::Lsn(lsn);
 }
 

@@ -65,12 +65,14 @@ absl::StatusOr<RefValue> ParseRefValue(const std::string& text) {
   absl::string_view rest = text;
   if (absl::ConsumePrefix(&rest, "ref: ")) {
     REPOTXN_ASSIGN_OR_RETURN(RefName target, RefName::Parse(rest));
-    if (target.IsHead()) return absl::InvalidArgumentError("a symbolic ref names one below refs/");
+    if (target.IsHead()) {
+      return absl::InvalidArgumentError("invalid symbolic ref target: expected a name under refs/");
+    }
     return RefValue::Symbolic(std::move(target));
   }
   const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(text);
   if (!oid.ok()) {
-    return FieldError("a value is 'absent', 'ref: NAME' or an object id", "value");
+    return FieldError("invalid ref value: expected 'absent', 'ref: NAME' or an object id", "value");
   }
   return RefValue::Object(*oid);
 }
@@ -117,7 +119,7 @@ absl::StatusOr<Reply> GetRef(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
   REPOTXN_ASSIGN_OR_RETURN(const RefValue value, transaction->ReadRef(id, name));
-  if (value.is_absent()) return absl::NotFoundError("ref is absent");
+  if (value.is_absent()) return absl::NotFoundError("ref does not exist");
   return Reply{200, ToJson(name, value)};
 }
 
@@ -140,7 +142,7 @@ absl::StatusOr<Reply> DeleteRef(const Matched& matched) {
   return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
     REPOTXN_ASSIGN_OR_RETURN(const RefValue found, transaction.ReadRef(id, update.name));
-    if (found.is_absent() && !update.expected) return absl::NotFoundError("ref is absent");
+    if (found.is_absent() && !update.expected) return absl::NotFoundError("ref does not exist");
     return transaction.UpdateRef(id, update);
   });
 }
@@ -149,7 +151,9 @@ absl::StatusOr<Reply> UpdateRefs(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   REPOTXN_ASSIGN_OR_RETURN(std::vector<JsonFields> items, fields.Objects("updates"));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  if (items.size() > kUpdatesMax) return absl::ResourceExhaustedError("too many updates at once");
+  if (items.size() > kUpdatesMax) {
+    return absl::ResourceExhaustedError("too many updates: expected at most 10000");
+  }
   std::vector<RefUpdate> updates;
   for (JsonFields& item : items) {
     REPOTXN_ASSIGN_OR_RETURN(const std::string text, item.Bytes("name"));

@@ -47,7 +47,7 @@ absl::StatusOr<std::vector<TokenLine>> SplitTokenLines(absl::string_view file) {
     line.words = absl::StrSplit(text, absl::ByAnyChar(" \t"), absl::SkipEmpty());
     lines.push_back(line);
   }
-  if (lines.empty()) return absl::InvalidArgumentError("the token file holds no token");
+  if (lines.empty()) return absl::InvalidArgumentError("the token file contains no token");
   return lines;
 }
 
@@ -126,7 +126,8 @@ absl::Status CheckTokenWord(const TokenLine& line) {
         "token");
   }
   if (token.size() < kTokenBytesMin)
-    return line.Error(absl::StrCat("a token has at least ", kTokenBytesMin, " bytes"));
+    return line.Error(
+        absl::StrCat("token is too short: expected at least ", kTokenBytesMin, " bytes"));
   if ((token.front() == '"' || token.front() == '\'') && token.back() == token.front()) {
     return line.Error("expected a token without quotes");
   }

@@ -139,7 +139,9 @@ void Complain(const Json& body, std::ostream& err) {
     }
     err << (detail.empty() ? "" : ")");
   }
-  if (body.contains("ask")) err << "; ask with `outcome " << Text(body.value("transaction_id", Json("ID"))) << "`";
+  if (body.contains("ask")) {
+    err << "; check with `outcome " << Text(body.value("transaction_id", Json("ID"))) << "`";
+  }
   err << "\n";
 }
 
@@ -192,8 +194,8 @@ Outcome RunAdminVerb(CommandLine command, const std::string& root, std::ostream&
       return Show(command, Send(**backend, command), out, err);
     } catch (const Json::exception& error) {
       // Valid JSON with a field of the wrong type, for example from another service.
-      return Outcome::CannotOpen(
-          absl::UnavailableError(absl::StrCat("cannot read the server's answer: ", error.what())));
+      return Outcome::CannotOpen(absl::UnavailableError(
+          absl::StrCat("cannot read the server's response: ", error.what())));
     }
   }
   txn::StoreOptions options;

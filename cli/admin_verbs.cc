@@ -110,7 +110,8 @@ CallOr RepoUnlink(const Arguments& a) {
 // Address of a ref of a repository.
 CallOr RefCall(const std::string& method, const Arguments& a) {
   if (!absl::StartsWith(a.Operand(1), "refs/")) {
-    return absl::InvalidArgumentError("a ref has a full name, such as refs/heads/main");
+    return absl::InvalidArgumentError(
+        "invalid ref name: expected a full name such as refs/heads/main");
   }
   return Of(method, Repository(a, a.Operand(1)), a);
 }
@@ -156,7 +157,7 @@ CallOr FileList(const Arguments& a) {
 CallOr FileGet(const Arguments& a) { return FileCall("GET", a); }
 CallOr FilePut(const Arguments& a) {
   if ((a.operands.size() > 2) == (a.options.count(std::string(kContentOf)) > 0)) {
-    return absl::InvalidArgumentError("file put takes the content, or --content-of and the name of a file that has it");
+    return absl::InvalidArgumentError("file put needs exactly one of CONTENT and --content-of LOCAL-FILE");
   }
   Call call = FileCall("PUT", a);
   Json body = BytesField("content", a.Operand(2));
@@ -176,7 +177,7 @@ CallOr KeyCall(const std::string& method, const Arguments& a) {
   const bool of_partition = a.options.count("partition") > 0;
   const bool of_repository = a.options.count("repository") > 0;
   if (of_partition && of_repository) {
-    return absl::InvalidArgumentError("--partition and --repository exclude one another");
+    return absl::InvalidArgumentError("--partition and --repository are mutually exclusive");
   }
   std::string path = "keys";
   if (of_partition) path = absl::StrCat("partitions/", a.Option("partition"), "/-/keys");
@@ -221,7 +222,8 @@ absl::StatusOr<int64_t> ReadGrace(const std::string& text) {
       grace <= absl::Hours(24) * kGraceDaysMax) {
     return absl::ToInt64Seconds(absl::Ceil(grace, absl::Seconds(1)));
   }
-  return absl::InvalidArgumentError("--expire is now, or a time such as 14d, 36h or 90m");
+  return absl::InvalidArgumentError(
+      "invalid value for --expire: expected now or a duration such as 14d, 36h or 90m");
 }
 // Housekeeping of one repository, or of all.
 Call HousekeepingCall(const std::string& method, const Arguments& a) {
@@ -238,7 +240,9 @@ CallOr HousekeepingRun(const Arguments& a) {
   if (a.operands.empty()) body["run"] = true;
   if (a.options.count("all") > 0) body["all"] = true;
   if (a.options.count("task") > 0) {
-    if (body.contains("all")) return absl::InvalidArgumentError("--all and --task exclude one another");
+    if (body.contains("all")) {
+      return absl::InvalidArgumentError("--all and --task are mutually exclusive");
+    }
     const std::vector<std::string> tasks = absl::StrSplit(a.Option("task"), ',');
     for (const std::string& task : tasks) REPOTXN_RETURN_IF_ERROR(txn::ParseHousekeepingTask(task).status());
     body["tasks"] = tasks;
@@ -327,16 +331,16 @@ absl::StatusOr<std::string> ReadPath(const std::string& text) {
   const auto path = txn::RepositoryPath::ParseUrl(text);
   if (path.ok()) return path->text();
   return absl::InvalidArgumentError(
-      absl::StrCat("no repository path: ", text, ": ", path.status().message()));
+      absl::StrCat("invalid repository path: ", text, ": ", path.status().message()));
 }
 
 absl::Status CheckOption(const std::string& name, std::string& value) {
   int number = 0;
   if (name == "object-format" && !ParseObjectFormat(value).ok()) {
-    return absl::InvalidArgumentError("--object-format is sha1 or sha256");
+    return absl::InvalidArgumentError("invalid value for --object-format: expected sha1 or sha256");
   }
   if (name == "limit" && (!absl::SimpleAtoi(value, &number) || number < 1)) {
-    return absl::InvalidArgumentError("--limit is a positive number");
+    return absl::InvalidArgumentError("invalid value for --limit: expected a positive number");
   }
   if (name == "repository") {
     REPOTXN_ASSIGN_OR_RETURN(value, ReadPath(value));
@@ -446,7 +450,7 @@ absl::StatusOr<AdminArguments> ReadAdminArguments(
   }
   if (count > verb.operands.size()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "unexpected argument ", arguments.operands[verb.operands.size()], " behind ", name));
+        "unexpected argument ", arguments.operands[verb.operands.size()], " after ", name));
   }
   for (size_t i = 0; i < count; ++i) {
     if (!IsPath(verb.operands[i])) continue;
@@ -455,7 +459,7 @@ absl::StatusOr<AdminArguments> ReadAdminArguments(
   arguments.options = options;
   for (auto& [option, value] : arguments.options) {
     if (std::find(verb.options.begin(), verb.options.end(), option) == verb.options.end()) {
-      return absl::InvalidArgumentError(absl::StrCat("--", option, " makes no sense for ", name));
+      return absl::InvalidArgumentError(absl::StrCat("--", option, " is not valid for ", name));
     }
     REPOTXN_RETURN_IF_ERROR(CheckOption(option, value));
   }

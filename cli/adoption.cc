@@ -113,7 +113,8 @@ Outcome RunUnadopt(const CommandLine& command, const std::string& root, std::ost
     if (command.json) {
       WriteJson(out, Json{{"id", id.ToHex()}, {"directory", command.directory}});
     } else {
-      out << "gave " << command.repository.text() << " back at " << Printable(command.directory) << "\n";
+      out << "moved " << command.repository.text() << " out of the store to "
+          << Printable(command.directory) << "\n";
     }
     return {};
   });

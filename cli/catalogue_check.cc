@@ -40,7 +40,7 @@ absl::Status ReadIdDirectories(storage::FileSystem& fs, Tree& tree, Findings& fi
   REPOTXN_ASSIGN_OR_RETURN(const auto fans, ListOrNothing(fs, ids));
   for (const DirectoryEntry& fan : fans) {
     if (fan.kind != FileKind::kDirectory) {
-      findings.Add(kCatalogue, (ids / fan.name).text(), "no directory of repositories");
+      findings.Add(kCatalogue, (ids / fan.name).text(), "expected a directory of repositories");
       continue;
     }
     REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListOrNothing(fs, ids / fan.name));
@@ -48,7 +48,8 @@ absl::Status ReadIdDirectories(storage::FileSystem& fs, Tree& tree, Findings& fi
       if (entry.kind == FileKind::kDirectory) {
         tree.directories.insert((ids / fan.name / entry.name).text());
       } else {
-        findings.Add(kCatalogue, (ids / fan.name / entry.name).text(), "no repository directory");
+        findings.Add(kCatalogue, (ids / fan.name / entry.name).text(),
+                     "not a repository directory");
       }
     }
   }
@@ -97,7 +98,7 @@ void MatchRow(const txn::RepositoryInfo& row, Tree& tree, Findings& findings) {
   if (const std::string expected = txn::layout::RepositoryLinkTarget(row.path, row.id);
       link->second != expected) {
     findings.Add(kCatalogue, row.path,
-                 absl::StrCat("its symlink leads to ", link->second, " instead of ", expected));
+                 absl::StrCat("its symlink points to ", link->second, " instead of ", expected));
   }
   tree.links.erase(link);
 }

@@ -138,7 +138,7 @@ absl::StatusOr<const VerbRule*> FindRule(const std::vector<std::string>& words) 
                                                                                   : " needs a repository path"));
     if (operands > rule.operands_max) {
       return Usage(absl::StrCat("unexpected argument ",
-                                words[rule.words.size() + rule.operands_max], " behind ",
+                                words[rule.words.size() + rule.operands_max], " after ",
                                 Joined(rule.words)));
     }
     return &rule;
@@ -164,10 +164,10 @@ absl::Status ReadAdminVerb(const AdminVerb& verb, const std::vector<std::string>
     return Usage("--store is missing (or --server)");
   }
   if (options.token_file.has_value() && command.server.empty()) {
-    return Usage("--token-file makes no sense without --server");
+    return Usage("--token-file requires --server");
   }
   if (options.dry_run || options.tree) {
-    return Usage(absl::StrCat(options.dry_run ? "--dry-run" : "--tree", " makes no sense for ", Joined(verb.words)));
+    return Usage(absl::StrCat(options.dry_run ? "--dry-run" : "--tree", " is not valid for ", Joined(verb.words)));
   }
   command.token_file = options.token_file.value_or("");
   std::map<std::string, std::string> given = GivenOptions(options);
@@ -186,21 +186,21 @@ absl::Status CheckOptions(const VerbRule& rule, const Options& options) {
   if (options.token_file.has_value()) given["token-file"] = "";
   if (given.empty()) return absl::OkStatus();
   return Usage(
-      absl::StrCat("--", given.begin()->first, " makes no sense for ", Joined(rule.words)));
+      absl::StrCat("--", given.begin()->first, " is not valid for ", Joined(rule.words)));
 }
 
 absl::Status ReadLogBounds(const VerbRule& rule, const std::vector<std::string>& words,
                            const Options& options, CommandLine& command) {
   const std::string lsn = rule.verb == Verb::kLogShow ? words.back() : options.from.value_or("1");
   if (!absl::SimpleAtoi(lsn, &command.from_lsn) || command.from_lsn == 0) {
-    return Usage(absl::StrCat("no LSN: ", lsn));
+    return Usage(absl::StrCat("invalid LSN ", lsn, ": expected a positive number"));
   }
   const std::map<std::string, std::string> given = GivenOptions(options);
   const auto limit = given.find("limit");
   if (limit == given.end()) return absl::OkStatus();
   uint64_t number = 0;
   if (!absl::SimpleAtoi(limit->second, &number) || number == 0) {
-    return Usage("--limit is a positive number");
+    return Usage("invalid value for --limit: expected a positive number");
   }
   command.limit = number;
   return absl::OkStatus();
@@ -229,11 +229,13 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arg
     command.verb = options.help ? Verb::kHelp : Verb::kVersion;
     return command;
   }
-  if (words.empty()) return Usage("no command is given");
+  if (words.empty()) return Usage("no command given");
   if (options.server.has_value() && options.store.has_value()) {
-    return Usage("--store and --server exclude one another");
+    return Usage("--store and --server are mutually exclusive");
   }
-  if (options.accept_files && words.front() != "verify") return Usage("--accept-files is an option of verify");
+  if (options.accept_files && words.front() != "verify") {
+    return Usage("--accept-files is only valid for verify");
+  }
   command.accept_files = options.accept_files;
   command.store = options.store.value_or("");
   command.server = options.server.value_or("");
@@ -250,10 +252,10 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arg
     return command;
   }
   if (options.dry_run && !rule->takes_dry_run) {
-    return Usage(absl::StrCat("--dry-run makes no sense for ", Joined(rule->words)));
+    return Usage(absl::StrCat("--dry-run is not valid for ", Joined(rule->words)));
   }
   if (options.tree && rule->verb != Verb::kAdopt) {
-    return Usage(absl::StrCat("--tree makes no sense for ", Joined(rule->words)));
+    return Usage(absl::StrCat("--tree is not valid for ", Joined(rule->words)));
   }
   command.dry_run = options.dry_run;
   command.tree = options.tree;
@@ -268,7 +270,8 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arg
     const std::string& path = words.back();
     auto parsed = txn::RepositoryPath::ParseUrl(absl::string_view(path.data(), path.size()));
     if (!parsed.ok())
-      return Usage(absl::StrCat("no repository path: ", path, ": ", parsed.status().message()));
+      return Usage(
+          absl::StrCat("invalid repository path: ", path, ": ", parsed.status().message()));
     command.repository = *std::move(parsed);
     command.has_repository = true;
   }
@@ -279,100 +282,109 @@ std::string UsageText() {
   return R"(usage: repotxn --store DIR COMMAND [--json]
        repotxn --server URL [--token-file FILE] COMMAND [--json]
 
-Works on a repotxn store that no daemon has open, or, where it says so, on a running server.
+Manages a repotxn store, either directly while no server has it open (--store) or through a running
+server (--server).
 
-on both
+commands for --store or --server
   repo create PATH [--object-format sha1|sha256] [--head REF]
-                             create a repository, and the groups above it
-  repo list [--prefix P]     all repositories: id, object format, path
-  repo show PATH             one repository: id, format, partition, HEAD, links, refs
-  repo delete PATH           its path is free at once; prints the id to bring it back with
-  repo undelete ID PATH      bring a deleted repository back
+                             create a repository and its parent groups
+  repo list [--prefix P]     list repositories: id, object format, path
+  repo show PATH             show a repository: id, format, partition, HEAD, links, refs
+  repo delete PATH           delete a repository and free its path; prints the id for undelete
+  repo undelete ID PATH      restore a deleted repository
   repo deleted               list the deleted repositories that can still be restored
-  repo purge ID|PATH         remove a deleted repository for good and free its space
-  repo move PATH NEW         give it another path
-  repo fork PATH NEW         a new repository that borrows its objects and begins with its refs
-  repo pool PATH NEW         a new repository with all its objects, from which it borrows from then on
+  repo purge ID|PATH         permanently remove a deleted repository and free its space
+  repo move PATH NEW         rename a repository
+  repo fork PATH NEW         create NEW with the refs of PATH, borrowing its objects
+  repo pool PATH NEW         create the pool NEW with all objects of PATH, and link PATH to it
   repo link PATH POOL        borrow the objects of POOL
-  repo unlink PATH POOL      copy what is borrowed, then borrow no more
+  repo unlink PATH POOL      copy the borrowed objects and stop borrowing from POOL
   refs list PATH [--prefix P]
   refs get PATH NAME
   refs set PATH NAME VALUE [--old VALUE]
   refs delete PATH NAME [--old VALUE]
-                             a value is an object id, 'ref: NAME', or 'absent'
+                             VALUE is an object id, 'ref: NAME', or 'absent'
   head get PATH
   head set PATH NAME [--old VALUE]
-  file list PATH [DIRECTORY] config, hooks, description and whatever else is no ref and no object
-  file get PATH FILE         its content, byte for byte
+  file list PATH [DIRECTORY] list files other than refs and objects, such as config and hooks
+  file get PATH FILE         print a file's exact content
   file put PATH FILE CONTENT [--mode 0755]
   file put PATH FILE --content-of LOCAL-FILE [--mode 0755]
   file delete PATH FILE
   group list [GROUP]
-  group remove GROUP         an empty one
-  key get KEY                key space of the store, of --partition N or of --repository PATH
+  group remove GROUP         remove an empty group
+  key get KEY                keys belong to the store, to --partition N or to --repository PATH
   key put KEY VALUE
   key delete KEY
   key list [--first KEY] [--end KEY]
-  housekeeping plan [PATH]   what a repository needs, or what all of them do: tasks and reasons
+  housekeeping plan [PATH]   show the tasks that one or all repositories need, and why
   housekeeping run [PATH] [--all | --task NAMES] [--expire now|TIME]
-                             does now what is needed, or all tasks, or those with these names, with commas between: pack-refs,
-                             merge-packs, repack, indexes. A repack removes unreachable objects that are older than
-                             TIME (14d, 36h, ...; 14 days when not given)
-  housekeeping status [PATH] what is needed since when, what runs, and how each task ended the last time
+                             run the needed tasks, all tasks, or a comma-separated list of
+                             pack-refs, merge-packs, repack and indexes. A repack removes
+                             unreachable objects older than TIME (such as 36h; default 14d)
+  housekeeping status [PATH] show pending and running tasks and the last result of each
   housekeeping pause, housekeeping resume
-                             the work in the background, until the server is started again
-  scrub run [PATH]           verifies checksums now; a cluster node also repairs itself from the others
-  scrub status [PATH]        known damage and the time of the last verification
-  cluster members            nodes of a replicated store: who lives, who owns the log, how far each is
-  cluster status             whether anything is at risk and what, then the same for each node, and the log
-  cluster transfer NODE      gives the log to another node; no push fails
+                             pause or resume background tasks; a server restart resumes them
+  scrub run [PATH]           verify checksums now; a cluster node also repairs itself from its peers
+  scrub status [PATH]        show known damage and the time of the last verification
+  cluster members            list the nodes, their liveness and progress, and the log owner
+  cluster status             show current risks and the state of each node and of the log
+  cluster transfer NODE      transfer log ownership to NODE without failing pushes
   cluster add NODE [--peer ADDRESS] [--url URL]
-                             makes a node that was started a member, once it has everything
-  cluster remove NODE        its copy counts no more; then it may be stopped
+                             add a running node as a member once it has caught up
+  cluster remove NODE        remove a member; it can then be stopped
   cluster replace NODE [NEW-NODE]
-                             both at once; without NEW-NODE: the same node has another disk
+                             remove NODE and add NEW-NODE in one step; omit NEW-NODE if NODE
+                             has a new disk
   cluster drain NODE, cluster undrain NODE
-                             it owns the log no more, or may again; says whether it may be stopped
-  cluster verify             whether all nodes show the same; else the first file that differs, and on which nodes
+                             forbid or allow log ownership; reports whether NODE can be stopped
+  cluster verify             compare all nodes; reports the first file that differs, and where
   cluster repair NODE [--from OTHER]
-                             NODE begins again with a copy of another node's store, of which only what differs travels
+                             rebuild NODE from another node's store, copying only what differs
   cluster restore [--without NODES]
-                             after etcd was restored from a backup: gives it what the nodes know. NODES, with commas between,
-                             are gone for good
+                             update etcd from the nodes after it was restored from a backup.
+                             NODES is a comma-separated list of permanently lost nodes
   cluster accept-loss [--without NODES] [--confirm DIGEST]
-                             goes on without nodes that are gone for good, and without what only they had. Without --confirm it
-                             only says what that is, and its digest
-  outcome ID                 what became of a transaction; if nobody knows it, it never will be done
+                             continue without permanently lost nodes and the data only they had.
+                             Without --confirm, only print what would be lost and its DIGEST
+  outcome ID                 show a transaction's outcome; an id reported as not committed can
+                             no longer commit
   outcome --request ID --issued-at TIME
-                             the same of a request id
-  Lists take --limit N, and repo list and refs list --after. Writes take --request-id ID: the same
-  command with the same id is done once.
+                             show the outcome of a request id
+  List commands accept --limit N; repo list and refs list also accept --after. Write commands accept
+  --request-id ID: a command repeated with the same id is applied only once.
 
-on a store only
-  init                       make an empty store at DIR
+commands for --store only
+  init                       create an empty store at DIR
   adopt [--dry-run] SOURCE PATH
-                             take the bare repository at SOURCE, a directory below DIR, into the store, by a rename
+                             move the bare repository SOURCE, a directory under DIR, into the store
   adopt [--dry-run] --tree SOURCE [GROUP]
-                             the same for all bare repositories below SOURCE
-  unadopt TARGET PATH        give a repository back: its directory moves to TARGET, below DIR
-  reconcile [--dry-run]      find what differs between catalogue and disk, and mend what can be
-  log verify                 read the write-ahead log and check every entry; opens nothing
+                             adopt all bare repositories under SOURCE
+  unadopt TARGET PATH        move a repository out of the store to TARGET, under DIR
+  reconcile [--dry-run]      compare the catalogue with the disk and fix differences where possible
+  log verify                 check every write-ahead log entry without opening the store
   log list [--from LSN] [--limit N]
-                             entries of the log: LSN, transaction, size, what they do
-  log show LSN               one entry, decoded
-  recover                    open the store, apply what its log holds, close it cleanly
-  rebuild-catalogue          replace a lost or damaged meta/ from the directories and the log; prints what is lost
-  verify [PATH]              check a cleanly closed store, or one repository of it, in depth: log, catalogue,
-                             left-over files, git fsck, refs as Git and as a transaction see them, file checksums
-    --accept-files           take refs and files that were changed outside the store as correct
-  consumers list             readers of the log: how far each is, and what it holds back
-  consumers drop NAME        remove one; what it had not acknowledged it will never get
+                             list log entries: LSN, transaction, size, summary
+  log show LSN               decode one log entry
+  recover                    open the store, replay its log and close it cleanly
+  rebuild-catalogue          rebuild a lost or damaged meta/ from the directories and the log;
+                             prints what could not be recovered
+  verify [PATH]              check a cleanly closed store or one repository: log, catalogue,
+                             leftover files, git fsck, refs (compared with Git), file checksums
+    --accept-files           accept refs and files that were changed outside the store
+  consumers list             list log consumers with their position and lag
+  consumers drop NAME        remove a consumer; its unacknowledged entries are never delivered
 
-  --json                     answer as one JSON document
+  --json                     print the result as one JSON document
   --help, --version
 
-exit codes: 0 fine, 1 something is wrong (see output), 2 usage, 3 the store cannot be opened or the server gives no
-answer, 4 refused, 5 not known whether it was done
+exit codes
+  0 success
+  1 problems found (see output)
+  2 usage error
+  3 the store cannot be opened or the server does not respond
+  4 refused
+  5 outcome unknown
 )";
 }
 

@@ -18,7 +18,7 @@ namespace {
 
 Outcome RunInit(const CommandLine& command, const std::string& root, std::ostream& out) {
   if (OpenRoot(root).ok())
-    return Outcome::Refused(absl::AlreadyExistsError("there is a store already"));
+    return Outcome::Refused(absl::AlreadyExistsError("a store already exists in this directory"));
   txn::StoreOptions options = OpenOptions();
   options.create_if_missing = true;
   const Outcome outcome = WithStore(root, options, [](txn::Store&) { return Outcome{}; });
@@ -26,7 +26,7 @@ Outcome RunInit(const CommandLine& command, const std::string& root, std::ostrea
   if (command.json) {
     WriteJson(out, Json{{"ok", true}});
   } else {
-    out << "made an empty store\n";
+    out << "created an empty store\n";
   }
   return outcome;
 }

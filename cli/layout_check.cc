@@ -33,11 +33,14 @@ absl::Status CheckEmpty(storage::FileSystem& fs, absl::string_view directory,
   for (const storage::DirectoryEntry& entry : *entries) {
     const std::string subject = absl::StrCat(directory, "/", entry.name);
     if (absl::StartsWith(subject, "lost-found/adopt-")) {
-      findings.AddNote("left-over", subject, "set aside by an adoption; remove it when all is well");
+      findings.AddNote("left-over", subject,
+                       "set aside by an adoption; remove it when no longer needed");
       continue;
     }
     if (absl::StartsWith(subject, absl::StrCat("lost-found/", txn::kOldCataloguePrefix))) {
-      findings.AddNote("left-over", subject, "the meta/ that rebuild-catalogue replaced; remove it when all is well");
+      findings.AddNote(
+          "left-over", subject,
+          "the meta/ that rebuild-catalogue replaced; remove it when no longer needed");
       continue;
     }
     if (absl::StartsWith(subject, "lost-found/repair-disputed-")) {
@@ -45,7 +48,8 @@ absl::Status CheckEmpty(storage::FileSystem& fs, absl::string_view directory,
       continue;
     }
     if (absl::StartsWith(subject, "lost-found/repair-")) {
-      findings.AddNote("left-over", subject, "replaced by a repair; remove it when all is well");
+      findings.AddNote("left-over", subject,
+                       "replaced by a repair; remove it when no longer needed");
       continue;
     }
     findings.Add("left-over", subject, text);
@@ -70,9 +74,9 @@ absl::Status CheckLayout(storage::FileSystem& fs, Findings& findings) {
   REPOTXN_RETURN_IF_ERROR(
       CheckEmpty(fs, "staging", "left behind by a transaction that has ended", findings));
   REPOTXN_RETURN_IF_ERROR(
-      CheckEmpty(fs, "snapshots", "left behind by a snapshot nobody holds", findings));
+      CheckEmpty(fs, "snapshots", "left behind by a snapshot that is no longer in use", findings));
   REPOTXN_RETURN_IF_ERROR(CheckEmpty(
-      fs, "lost-found", "stood in the way of a committed change and was moved aside", findings));
+      fs, "lost-found", "blocked a committed change and was moved aside", findings));
   return absl::OkStatus();
 }
 

@@ -90,7 +90,7 @@ absl::Status CheckLogEnd(storage::FileSystem& fs, const LogSummary& log, Finding
   if (clean != found) {
     findings.Add(kLog, "log",
                  absl::StrCat("ends at LSN ", log.end.lsn.value(),
-                              ", which is not where the clean close left it"));
+                              ", which does not match the position recorded at the clean close"));
   }
   if (log.torn_bytes > 0)
     findings.Add(kLog, "log", "has a torn tail although it was closed cleanly");

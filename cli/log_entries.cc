@@ -118,7 +118,9 @@ Outcome RunLogShow(const CommandLine& command, const std::string& root, std::ost
     return false;
   });
   if (!status.ok()) return Outcome::CannotOpen(status);
-  if (shown.is_null()) return Outcome::Refused(absl::NotFoundError("the log does not hold this LSN"));
+  if (shown.is_null()) {
+    return Outcome::Refused(absl::NotFoundError("the log does not contain this LSN"));
+  }
   // The indented document is what people read, too: an entry is a tree.
   WriteJson(out, shown);
   return {};

@@ -57,9 +57,9 @@ absl::Status CheckFsck(const GitRunner& git, const std::string& path, Findings& 
   }
   if (result.exit_code == 0 || !damage.empty()) return absl::OkStatus();
   if (absl::StrContains(text, "error in ")) {
-    findings.AddNote("fsck", path, "holds objects whose content stock Git's strict check refuses");
+    findings.AddNote("fsck", path, "contains objects that fail Git's strict checks");
   } else {
-    findings.Add("fsck", path, absl::StrCat("git fsck ended with ", result.exit_code));
+    findings.Add("fsck", path, absl::StrCat("git fsck exited with status ", result.exit_code));
   }
   return absl::OkStatus();
 }
@@ -80,7 +80,8 @@ absl::StatusOr<std::string> ListingOfGit(const GitRunner& git) {
           {"for-each-ref",
            "--format=%(refname) %(if)%(symref)%(then)ref: %(symref)%(else)%(objectname)%(end)"}));
   if (refs.exit_code != 0) {
-    return absl::DataLossError(absl::StrCat("git for-each-ref ended with ", refs.exit_code));
+    return absl::DataLossError(
+        absl::StrCat("git for-each-ref exited with status ", refs.exit_code));
   }
   return absl::StrCat(listing, refs.output);
 }

@@ -23,15 +23,15 @@ constexpr int kDepthMax = 600;
 
 // Why a file of this name has no business in a repository at rest; empty when it may be there.
 absl::string_view Leftover(const StorePath& directory, const std::string& name) {
-  if (absl::EndsWith(name, ".lock")) return "a lock file that nobody holds";
-  if (name == "gc.pid") return "the mark of a running gc";
+  if (absl::EndsWith(name, ".lock")) return "a stale lock file";
+  if (name == "gc.pid") return "a pid file left by git gc";
   const bool in_objects =
       absl::StrContains(absl::StrCat("/", directory.text(), "/"), ".git/objects/");
   if (in_objects && (absl::StartsWith(name, "tmp_") || absl::StartsWith(name, ".tmp-"))) {
     return "a temporary file";
   }
   if (in_objects && absl::EndsWith(name, ".keep"))
-    return "a keep file, which holds its pack for ever";
+    return "a keep file, which prevents its pack from being removed";
   return "";
 }
 
@@ -46,7 +46,7 @@ absl::Status Walk(storage::FileSystem& fs, const StorePath& directory, int depth
     }
     findings.Looked("files");
     if (entry.kind != FileKind::kRegular) {
-      findings.Add("files", path.text(), "no regular file");
+      findings.Add("files", path.text(), "not a regular file");
     } else if (const absl::string_view why = Leftover(directory, entry.name); !why.empty()) {
       findings.Add("files", path.text(), why);
     }
@@ -67,7 +67,7 @@ absl::Status CheckLooseRefs(storage::FileSystem& fs, const StorePath& directory,
       REPOTXN_RETURN_IF_ERROR(CheckLooseRefs(fs, path, depth + 1, findings));
     } else if (entry.kind == FileKind::kRegular) {
       REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(path));
-      if (info.size == 0) findings.Add("files", path.text(), "a loose ref without content");
+      if (info.size == 0) findings.Add("files", path.text(), "an empty loose ref");
     }
   }
   return absl::OkStatus();
@@ -112,7 +112,7 @@ absl::StatusOr<StorePath> ResolveAlternate(const StorePath& objects, absl::strin
       REPOTXN_ASSIGN_OR_RETURN(path, path.Child(component));
       continue;
     }
-    if (path.IsRoot()) return absl::InvalidArgumentError("leaves the store");
+    if (path.IsRoot()) return absl::InvalidArgumentError("points outside the store");
     path = path.Parent();
   }
   return path;
@@ -134,11 +134,13 @@ absl::Status CheckAlternates(storage::FileSystem& fs, const StorePath& repositor
     }
     const auto target = ResolveAlternate(repository / "objects", line);
     if (!target.ok()) {
-      findings.Add("alternates", file.text(), absl::StrCat("leads out of the store: ", line));
+      findings.Add("alternates", file.text(), absl::StrCat("points outside the store: ", line));
       continue;
     }
     REPOTXN_ASSIGN_OR_RETURN(const bool there, storage::Exists(fs, *target));
-    if (!there) findings.Add("alternates", file.text(), absl::StrCat("leads nowhere: ", line));
+    if (!there) {
+      findings.Add("alternates", file.text(), absl::StrCat("target does not exist: ", line));
+    }
   }
   return absl::OkStatus();
 }

@@ -81,11 +81,12 @@ class ServerBackend final : public Backend {
     const httplib::Result result = client_.send(request);
     if (!result) {
       return absl::UnavailableError(
-          absl::StrCat("the server gave no answer: ", httplib::to_string(result.error())));
+          absl::StrCat("no response from the server: ", httplib::to_string(result.error())));
     }
     absl::StatusOr<admin::Json> body = admin::ParseBoundedJson(result->body, kAnswerDepthMax);
     if (!body.ok() && absl::StartsWith(result->body, "{")) {
-      return Foreign(result->status, absl::StrCat("cannot read the server's answer: ", body.status().message()));
+      return Foreign(result->status,
+                     absl::StrCat("cannot read the server's response: ", body.status().message()));
     }
     if (!body.ok() || !body->is_object()) return Foreign(result->status, result->body);
     return admin::Reply{result->status, *std::move(body)};
@@ -114,11 +115,13 @@ absl::StatusOr<std::unique_ptr<Backend>> ConnectToServer(const std::string& url,
   const bool is_url = absl::StartsWith(url, "http://") || absl::StartsWith(url, "https://");
   const std::string plain = absl::EndsWith(url, "/") ? url.substr(0, url.size() - 1) : url;
   if (!is_url || plain.find('/', host + 3) != std::string::npos) {
-    return absl::InvalidArgumentError("a server is http://HOST:PORT or https://HOST:PORT");
+    return absl::InvalidArgumentError(
+        "invalid server URL: expected http://HOST:PORT or https://HOST:PORT");
   }
   auto backend = std::make_unique<ServerBackend>(plain, token);
   if (!backend->is_valid()) {
-    return absl::InvalidArgumentError("a server is http://HOST:PORT or https://HOST:PORT");
+    return absl::InvalidArgumentError(
+        "invalid server URL: expected http://HOST:PORT or https://HOST:PORT");
   }
   return backend;
 }

@@ -27,7 +27,7 @@ absl::StatusOr<std::unique_ptr<storage::FileSystem>> OpenRoot(const std::string&
   REPOTXN_ASSIGN_OR_RETURN(
       auto fs, storage::OpenPosixFileSystem(absl::string_view(root.data(), root.size())));
   REPOTXN_ASSIGN_OR_RETURN(const bool is_store, storage::Exists(*fs, txn::layout::StoreFile()));
-  if (!is_store) return absl::NotFoundError("no store there");
+  if (!is_store) return absl::NotFoundError("directory does not contain a store");
   return fs;
 }
 
@@ -56,7 +56,7 @@ Outcome WithStore(const std::string& root, const txn::StoreOptions& options,
   const absl::Status closed = (*store)->Close();
   if (!closed.ok() && outcome.status.ok()) {
     return Outcome::Refused(
-        absl::Status(closed.code(), absl::StrCat("close the store: ", closed.message())));
+        absl::Status(closed.code(), absl::StrCat("cannot close the store: ", closed.message())));
   }
   return outcome;
 }

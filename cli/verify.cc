@@ -32,8 +32,8 @@ void WriteLog(std::ostream& out, const LogSummary& log) {
   out << ", in " << log.segments << " segments (" << log.spare_segments << " spare)\n";
   if (log.torn_bytes > 0) {
     out << "log: " << log.torn_bytes
-        << " bytes of a torn write behind the last entry; nobody was answered for them, "
-        << "and the next open cuts them off\n";
+        << " bytes of a torn write after the last entry; they were never acknowledged, "
+        << "and the next open truncates them\n";
   }
 }
 

@@ -47,8 +47,8 @@ absl::StatusOr<wal::NodeName> NameOfDisk(storage::FileSystem* file_system, wal::
   const auto known = wal::NodeName::Parse(absl::StripSuffix(content.value_or(""), "\n"));
   if (known.ok() && absl::EndsWith(*content, "\n")) {
     if (known->plain() == node) return *known;
-    return absl::FailedPreconditionError(absl::StrCat("this directory is that of node ", known->plain().text(),
-                                                      ": a new node begins with an empty one"));
+    return absl::FailedPreconditionError(absl::StrCat("this directory belongs to node ", known->plain().text(),
+                                                      ": a new node needs an empty directory"));
   }
   // A store without the file is the one that the others are to copy. Who cannot be read any more is somebody else from now on.
   REPOTXN_ASSIGN_OR_RETURN(const bool has_store, storage::Exists(*file_system, txn::layout::StoreFile()));
@@ -74,7 +74,7 @@ absl::Status CheckDiskIsOfStore(storage::FileSystem* file_system, const StoreId&
     if (ids.ok() && ids->first == store) return absl::OkStatus();
     names_other = names_other || ids.ok();
   }
-  if (names_other) return absl::FailedPreconditionError("this directory holds another store than the one that is replicated");
+  if (names_other) return absl::FailedPreconditionError("the store id in this directory does not match the cluster's");
   REPOTXN_ASSIGN_OR_RETURN(const bool is_node, storage::Exists(*file_system, txn::layout::NodeFile()));
   const auto repositories = file_system->List(txn::layout::RepositoryDirectories());
   if (is_node || !repositories.ok() || repositories->empty()) return absl::OkStatus();

@@ -96,7 +96,7 @@ absl::Status EtcdAnnouncer::Serve(const Request& request) {
     if (row.seconds != request.seconds && !row.is_lease_doubtful) row.lease = 0;
     row.seconds = request.seconds;
   }
-  if (!is_reachable_) return absl::UnavailableError("etcd does not answer");
+  if (!is_reachable_) return absl::UnavailableError("etcd is not responding");
   const absl::Status status = PutRight(request.key, &row);
   if (status.ok() && row.is_withdrawn) rows_.erase(request.key);
   return status;

@@ -268,7 +268,9 @@ absl::StatusOr<std::vector<int64_t>> EtcdClient::RenewLeases(absl::Span<const in
         if (response.ttl() <= 0) gone.push_back(response.id());
       }
       const grpc::Status ended = stream->Finish();
-      return !ended.ok() || answers == some.size() ? ended : grpc::Status(grpc::StatusCode::UNAVAILABLE, "cut short");
+      return !ended.ok() || answers == some.size()
+                 ? ended
+                 : grpc::Status(grpc::StatusCode::UNAVAILABLE, "response is truncated");
     }));
   }
   return gone;

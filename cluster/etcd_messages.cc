@@ -71,13 +71,15 @@ TxnRequest EncodeProposal(const wal::Proposal& proposal) {
 absl::StatusOr<wal::Decision> DecodeDecision(const wal::Proposal& proposal, etcdserverpb::TxnResponse response) {
   const size_t changes = !response.succeeded() ? 0 : proposal.changes.empty() ? 1 : proposal.changes.size();
   if (static_cast<size_t>(response.responses_size()) != changes + proposal.reads.size()) {
-    return absl::UnavailableError("etcd gave an answer to something else");
+    return absl::UnavailableError("etcd response does not match the request");
   }
   wal::Decision decision;
   decision.is_applied = response.succeeded();
   for (size_t i = 0; i < proposal.reads.size(); ++i) {
     auto* read = response.mutable_responses(static_cast<int>(changes + i));
-    if (!read->has_response_range()) return absl::UnavailableError("etcd gave an answer to something else");
+    if (!read->has_response_range()) {
+      return absl::UnavailableError("etcd response does not match the request");
+    }
     decision.reads.push_back(DecodeRows(std::move(*read->mutable_response_range())));
   }
   return decision;

@@ -62,10 +62,12 @@ absl::StatusOr<wal::Decision> JudgeRefusal(const wal::Proposal& proposal, const 
   }
   if (is_there) return decision;
   // An earlier sending may still arrive, and find space.
-  if (!route.was_direct) return absl::UnavailableError("it was sent before");
+  if (!route.was_direct) {
+    return absl::UnavailableError("an earlier attempt to send the proposal may still be applied");
+  }
   for (const wal::Expectation& expected : proposal.expectations) {
     REPOTXN_ASSIGN_OR_RETURN(const bool holds, view.Shows(expected.key, "", expected.value));
-    if (!holds) return absl::UnavailableError("it may have been applied, and its changes be gone again");
+    if (!holds) return absl::UnavailableError("the proposal may have been applied and then overwritten");
   }
   return refusal;
 }
@@ -73,10 +75,13 @@ absl::StatusOr<wal::Decision> JudgeRefusal(const wal::Proposal& proposal, const 
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<EtcdSequencer>> EtcdSequencer::Create(const EtcdOptions& options) {
-  if (options.endpoints.empty()) return absl::InvalidArgumentError("an etcd cluster has at least one endpoint");
+  if (options.endpoints.empty()) {
+    return absl::InvalidArgumentError("invalid etcd options: expected at least one endpoint");
+  }
   const bool has_ca = !options.ca_certificates.empty();
   if (has_ca == options.certificate.empty() || has_ca == options.private_key.empty()) {
-    return absl::InvalidArgumentError("an etcd client has all of its certificates or none");
+    return absl::InvalidArgumentError(
+        "invalid etcd options: expected a CA, a certificate and a key, or none of them");
   }
   return std::unique_ptr<EtcdSequencer>(new EtcdSequencer(options));
 }
@@ -126,7 +131,7 @@ absl::Status EtcdSequencer::Withdraw(const std::string& key) { return announcer_
 
 absl::StatusOr<SpaceUse> EtcdSequencer::Space() {
   const std::vector<etcdserverpb::StatusResponse> members = client_->AskMembers();
-  if (members.empty()) return absl::UnavailableError("no member of the etcd cluster answers");
+  if (members.empty()) return absl::UnavailableError("no etcd member is reachable");
   SpaceUse use;
   for (const etcdserverpb::StatusResponse& member : members) {
     use.file_bytes = std::max(use.file_bytes, member.dbsize());

@@ -77,7 +77,7 @@ class OutgoingCall {
     const gpr_timespec deadline = gpr_time_add(
         gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_micros(absl::ToInt64Microseconds(timeout_), GPR_TIMESPAN));
     if (queue_.AsyncNext(&tag, &ok, deadline) == grpc::CompletionQueue::TIMEOUT) {
-      Abort(absl::UnavailableError("the node has been silent for too long"));
+      Abort(absl::UnavailableError("timed out waiting for the node"));
       queue_.Next(&tag, &ok);
     }
     --under_way_;
@@ -108,7 +108,7 @@ class OutgoingCall {
   void Receive() {
     if (!received_.chunk().empty()) {
       const absl::Status taken = reply_ ? reply_(received_.chunk())
-                                        : absl::InvalidArgumentError("the node sent a stream that nobody asked for");
+                                        : absl::InvalidArgumentError("the node sent an unexpected stream");
       if (!taken.ok()) Abort(taken);
     }
     if (received_.has_head()) answer_ = std::move(*received_.mutable_head());
@@ -172,13 +172,17 @@ class Answering final : public pb::Peer::Service {
                                      pb::CallPart* part) {
     wal::PeerRequest request;
     REPOTXN_ASSIGN_OR_RETURN(request.from, CallerOf(*context, part->head().from()));
-    if (part->head().to() != name_.text()) return absl::UnavailableError("node has another disk now");
+    if (part->head().to() != name_.text()) {
+      return absl::UnavailableError("the node's disk has been replaced");
+    }
     request.method = std::move(*part->mutable_head()->mutable_method());
     request.header = std::move(*part->mutable_head()->mutable_header());
     bool is_unread = true;
     const ByteSource body = [&]() -> absl::StatusOr<std::string> {
       if (!is_unread && part->last()) return std::string();
-      if (!is_unread && !stream->Read(part)) return absl::UnavailableError("the caller went away");
+      if (!is_unread && !stream->Read(part)) {
+        return absl::UnavailableError("the caller disconnected");
+      }
       is_unread = false;
       return std::move(*part->mutable_chunk());
     };
@@ -186,7 +190,7 @@ class Answering final : public pb::Peer::Service {
       pb::CallPart sent;
       for (; !bytes.empty(); bytes.remove_prefix(sent.chunk().size())) {
         sent.set_chunk(std::string(bytes.substr(0, wal::kPeerChunkBytesMax)));
-        if (!stream->Write(sent)) return absl::UnavailableError("the caller went away");
+        if (!stream->Write(sent)) return absl::UnavailableError("the caller disconnected");
       }
       return absl::OkStatus();
     };
@@ -201,7 +205,7 @@ class Answering final : public pb::Peer::Service {
     const std::vector<grpc::string_ref> proved =
         context.auth_context()->FindPropertyValues(GRPC_PEER_DNS_PROPERTY_NAME);
     if (std::find(proved.begin(), proved.end(), name.plain().text()) != proved.end()) return name;
-    return absl::PermissionDeniedError("the caller's certificate has another name");
+    return absl::PermissionDeniedError("the caller's certificate does not match its node name");
   }
 
   const NodeName name_;
@@ -238,7 +242,8 @@ class GrpcPeerLink::Impl {
     builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
     server_ = builder.BuildAndStart();
     if (server_ != nullptr && port_ > 0) return absl::OkStatus();
-    return absl::UnavailableError("cannot listen: the address is taken, or certificate and key do not fit");
+    return absl::UnavailableError(
+        "cannot listen: the address is in use, or the certificate does not match the key");
   }
 
   void SetCertificates(const Certificates& pem) {
@@ -254,7 +259,10 @@ class GrpcPeerLink::Impl {
 
   absl::Status SetPeers(const Addresses& addresses) ABSL_LOCKS_EXCLUDED(mutex_) {
     for (const auto& [name, address] : addresses) {
-      if (!is_proved_ && !IsLoopback(address)) return absl::InvalidArgumentError("only loopback without certificates");
+      if (!is_proved_ && !IsLoopback(address)) {
+        return absl::InvalidArgumentError(
+            "peer addresses other than loopback require TLS certificates");
+      }
     }
     const storage::MutexLock lock(&mutex_);
     std::map<NodeName, std::shared_ptr<Node>> nodes;
@@ -273,7 +281,7 @@ class GrpcPeerLink::Impl {
       const storage::MutexLock lock(&mutex_);
       if (is_stopped_) return absl::UnavailableError("this node's link is stopped");
       const auto known = nodes_.find(to.plain());
-      if (known == nodes_.end()) return absl::NotFoundError("no node of this name is known");
+      if (known == nodes_.end()) return absl::NotFoundError("unknown node");
       node = known->second;
       calls_.insert(call);
     }
@@ -366,14 +374,15 @@ class GrpcPeerLink::Impl {
 absl::StatusOr<std::unique_ptr<GrpcPeerLink>> GrpcPeerLink::Create(Options options) {
   const bool is_in_range = !options.name.IsNone() && options.calls_max >= 1 && options.calls_max <= 4096 &&
                            options.silence_max >= absl::Seconds(8) && options.silence_max <= absl::Hours(1);
-  if (!is_in_range) return absl::InvalidArgumentError("option of the link between nodes is out of range");
+  if (!is_in_range) return absl::InvalidArgumentError("a peer link option is out of range");
   Certificates pem;
   if (!options.certificates.is_empty()) {
     REPOTXN_ASSIGN_OR_RETURN(pem.authority, LoadPem(options.certificates.authority));
     REPOTXN_ASSIGN_OR_RETURN(pem.certificate, LoadPem(options.certificates.certificate));
     REPOTXN_ASSIGN_OR_RETURN(pem.key, LoadPem(options.certificates.key));
   } else if (!IsLoopback(options.listen_address)) {
-    return absl::InvalidArgumentError("only loopback without certificates");
+    return absl::InvalidArgumentError(
+        "peer addresses other than loopback require TLS certificates");
   }
   auto impl = std::make_unique<Impl>(options);
   impl->SetCertificates(pem);

@@ -114,7 +114,7 @@ absl::StatusOr<std::vector<MemberStatus>> Members::List(const std::optional<wal:
 absl::StatusOr<wal::ReplicaRecord> Members::Record() {
   REPOTXN_RETURN_IF_ERROR(Learn());
   REPOTXN_ASSIGN_OR_RETURN(auto record, replica_->log()->ReadRecord());
-  if (!record) return absl::UnavailableError("store is not founded yet");
+  if (!record) return absl::UnavailableError("cluster is not initialized yet");
   return *std::move(record);
 }
 
@@ -123,7 +123,7 @@ absl::StatusOr<wal::NodeName> Members::Find(const wal::NodeName& node) {
   for (const wal::NodeName& replica : record.replicas) {
     if (replica == node || replica.plain() == node) return replica;
   }
-  return absl::NotFoundError(absl::StrCat("no member is called ", node.text()));
+  return absl::NotFoundError(absl::StrCat("no member is named ", node.text()));
 }
 
 std::optional<wal::NodeName> Members::FindJoining(const wal::ReplicaRecord& record, const wal::NodeName& node) const {
@@ -138,11 +138,20 @@ absl::Status Members::Add(const wal::NodeName& node, const NodeAddresses& expect
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
   const auto joining = FindJoining(record, node);
   const auto member = Find(node);
-  if (member.ok() && joining) return Refused(node, "is a member with another disk: replace it by itself");
-  if (!member.ok() && !joining) return Refused(node, "is not there: start it first, with a configuration that names it and this store");
+  if (member.ok() && joining) {
+    return Refused(node, "is already a member with a different disk: use `cluster replace`");
+  }
+  if (!member.ok() && !joining) {
+    return Refused(
+        node, "is not running: start it first, with a configuration that names it and this store");
+  }
   const NodeAddresses told = AddressesOf(joining ? *joining : *member).value_or(NodeAddresses());
-  if (!expected.peer.empty() && expected.peer != told.peer) return Refused(node, absl::StrCat("says that its peer address is ", told.peer));
-  if (!expected.url.empty() && expected.url != told.url) return Refused(node, absl::StrCat("says that its URL is ", told.url));
+  if (!expected.peer.empty() && expected.peer != told.peer) {
+    return Refused(node, absl::StrCat("reports a different peer address: ", told.peer));
+  }
+  if (!expected.url.empty() && expected.url != told.url) {
+    return Refused(node, absl::StrCat("reports a different URL: ", told.url));
+  }
   return member.ok() ? absl::OkStatus() : DoneOr(replica_->ChangeMembers({*joining, {}}));
 }
 
@@ -158,10 +167,16 @@ absl::Status Members::Replace(const wal::NodeName& node, const wal::NodeName& by
   const auto successor = node == by ? member : Find(by);
   if (!joining) {
     const bool is_done = successor.ok() && (node == by ? IsAlive(*successor) : absl::IsNotFound(member.status()));
-    return is_done ? absl::OkStatus() : Refused(by, "is not there, or a member already: start one with an empty disk first");
+    return is_done ? absl::OkStatus()
+                   : Refused(by,
+                             "is not running or is already a member: start a node with an empty "
+                             "disk first");
   }
   if (!member.ok()) return member.status();
-  if (node != by && successor.ok()) return Refused(by, "is a member with another disk: replace it by itself first");
+  if (node != by && successor.ok()) {
+    return Refused(
+        by, "is already a member with a different disk: run `cluster replace` on it alone first");
+  }
   return DoneOr(replica_->ChangeMembers({*joining, *member}));
 }
 
@@ -181,8 +196,10 @@ absl::Status Members::TidyUp() {
     const auto reborn = IsAlive(member) ? std::nullopt : FindJoining(record, member.plain());
     if (!reborn) continue;
     const absl::Status replaced = replica_->ChangeMembers({*reborn, member});
-    storage::LogInfo(absl::StrCat("node ", member.plain().text(), " has lost its disk, and ",
-                                  replaced.ok() ? "is a member again" : absl::StrCat("is none yet: ", replaced.message())));
+    storage::LogInfo(
+        absl::StrCat("node ", member.plain().text(), " lost its disk and ",
+                     replaced.ok() ? "has rejoined"
+                                   : absl::StrCat("has not rejoined yet: ", replaced.message())));
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto positions, RowsBelow(keys_.positions()));
   for (const auto& [text, position] : positions) {

@@ -137,7 +137,9 @@ class Node::Impl {
     if (is_owner()) {
       const auto next = AwaitSuccessor(wal::NodeName());
       const absl::Status moved = next.ok() ? Transfer(*next) : next.status();
-      if (!moved.ok()) storage::LogWarning(absl::StrCat("the log is not handed over: ", moved.message()));
+      if (!moved.ok()) {
+        storage::LogWarning(absl::StrCat("cannot transfer log ownership: ", moved.message()));
+      }
     }
     // Not before: who does not answer is replaced.
     link_->Serve(kPingMethod, nullptr);
@@ -199,7 +201,9 @@ class Node::Impl {
       const storage::MutexLock lock(&mutex_);
       if (!health_.ok()) return health_;
     }
-    return is_member() ? absl::OkStatus() : absl::FailedPreconditionError("node is no member of the store, or not yet");
+    return is_member()
+               ? absl::OkStatus()
+               : absl::FailedPreconditionError("node is not currently a member of the cluster");
   }
 
   absl::StatusOr<ClusterStatus> Status() {
@@ -237,8 +241,8 @@ class Node::Impl {
     const absl::Status taken = link_->Call(to, kTakeOverMethod, "", {}, {}, options_.lease).status();
     Wake();
     if (taken.ok()) return taken;
-    return absl::UnavailableError(absl::StrCat("node ", to.plain().text(), " was given the log and has not taken it (", taken.message(),
-                                               "): another node takes it within a lease"));
+    return absl::UnavailableError(absl::StrCat("node ", to.plain().text(), " did not take over the log (", taken.message(),
+                                               "); another node will within one lease period"));
   }
 
   absl::StatusOr<wal::NodeName> AwaitSuccessor(const wal::NodeName& wanted) {
@@ -261,10 +265,10 @@ class Node::Impl {
         if (behind <= kBehindMax) return name;
         least_behind = std::min(behind, least_behind.value_or(behind));
       }
-      const std::string who = wanted.IsNone() ? "no other node that may own the log" : absl::StrCat("node ", wanted.plain().text());
-      if (!least_behind) return absl::UnavailableError(absl::StrCat(who, wanted.IsNone() ? " answers" : " does not answer"));
+      const std::string who = wanted.IsNone() ? "every other eligible node" : absl::StrCat("node ", wanted.plain().text());
+      if (!least_behind) return absl::UnavailableError(absl::StrCat(who, " is unreachable"));
       if (clock->Monotonic() >= until) {
-        return absl::UnavailableError(absl::StrCat(who, " has the newest entries, ", *least_behind, " are missing: ask again later"));
+        return absl::UnavailableError(absl::StrCat(who, " is at least ", *least_behind, " entries behind: try again later"));
       }
       const storage::MutexLock lock(&mutex_);
       wake_.WaitFor(&mutex_, kLookPeriod);
@@ -275,7 +279,9 @@ class Node::Impl {
   absl::StatusOr<wal::Lsn> AskForBarrier(const wal::NodeName& owner) {
     REPOTXN_ASSIGN_OR_RETURN(const std::string answer, link_->Call(owner, kBarrierMethod, "", {}, {}, kAnswerTimeout));
     uint64_t newest = 0;
-    if (!absl::SimpleAtoi(answer, &newest)) return absl::DataLossError("a node answers what is no LSN");
+    if (!absl::SimpleAtoi(answer, &newest)) {
+      return absl::DataLossError("invalid response from a node: expected an LSN");
+    }
     return wal::Lsn(newest);
   }
 
@@ -317,7 +323,7 @@ class Node::Impl {
   absl::StatusOr<wal::Lsn> CopyFromAnyNode() {
     REPOTXN_RETURN_IF_ERROR(members_->Learn());
     REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.record(), "", 0}, options_.lease));
-    absl::Status last = absl::UnavailableError("there is no other node to copy the store of");
+    absl::Status last = absl::UnavailableError("there is no other node to copy the store from");
     // A sequencer that has lost its rows is given them again by nodes that run.
     std::vector<wal::NodeName> others = options_.names();
     bool is_named_owner = false;
@@ -336,8 +342,9 @@ class Node::Impl {
       const auto copied = txn::CopyStore(file_system_.get(), storage::SystemRandom(), replication_, name, witnesses);
       last = copied.status();
       if (!copied.ok()) continue;
-      storage::LogInfo(absl::StrCat("copied the store of node ", name.text(), " at LSN ", copied->position.lsn.value(), ": ",
-                                    copied->files_sent, " files came, ", copied->files_kept, " were here"));
+      storage::LogInfo(absl::StrCat("copied the store of node ", name.text(), " at LSN ",
+                                    copied->position.lsn.value(), ": ", copied->files_sent,
+                                    " files transferred, ", copied->files_kept, " reused"));
       if (copied->files_damaged > 0) {
         storage::LogError(absl::StrCat("no node had a good copy of ", copied->files_damaged, " files; see `repotxn scrub status`"));
       }
@@ -368,7 +375,9 @@ class Node::Impl {
     const bool has_stranger = std::any_of(record.replicas.begin(), record.replicas.end(),
                                           [this](const wal::NodeName& name) { return !members_->AddressesOf(name); });
     if (has_stranger) REPOTXN_RETURN_IF_ERROR(members_->Learn());
-    if (!ReachesMajority(record)) return absl::UnavailableError("node reaches no majority of the others");
+    if (!ReachesMajority(record)) {
+      return absl::UnavailableError("node cannot reach a majority of the cluster");
+    }
     REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayOwn(record));
     const absl::Status taken = TakeOver(record);
     return absl::IsAborted(taken) ? absl::OkStatus() : taken;
@@ -407,15 +416,16 @@ class Node::Impl {
       }
       const absl::Status done = WorkOnce(round);
       if (absl::IsOutOfRange(done) && txn::AskForCopy(file_system_.get()).ok()) {
-        storage::LogWarning("node was away for longer than the log is kept: it begins again with a copy");
+        storage::LogWarning(
+            "node is behind the retained log; restarting with a copy of another node's store");
         return restart_();
       }
       // Whoever follows has waited for news; the others look now and then.
       const bool has_waited = done.ok() && !store_->replica()->log()->is_owner();
       const storage::MutexLock lock(&mutex_);
       if (health_.ok() != done.ok()) {
-        storage::LogWarning(done.ok() ? "node follows the others"
-                                      : absl::StrCat("node cannot follow the others: ", done.message()));
+        storage::LogWarning(done.ok() ? "node is following the log"
+                                      : absl::StrCat("node cannot follow the log: ", done.message()));
       }
       health_ = done;
       if (!has_waited && !is_stopped_) wake_.WaitFor(&mutex_, RoundTime());
@@ -515,16 +525,19 @@ class Node::Impl {
       if (!is_reached && clock->Monotonic() - reached_at_ < options_.lease) return absl::OkStatus();
     }
     if (is_reached) return recovery_->CheckStillOwns();
-    storage::LogWarning("node reaches no majority of the others, and gives the log up");
+    storage::LogWarning("node cannot reach a majority of the cluster; releasing log ownership");
     return store_->replica()->HandOver(wal::NodeName());
   }
 
   // The first by name does: the others have no log of their own to begin with. Their disks are those that the record will name.
   absl::Status FoundWithAll() {
-    if (options_.nodes.begin()->first != options_.self) return absl::UnavailableError("store is not founded yet");
+    if (options_.nodes.begin()->first != options_.self) {
+      return absl::UnavailableError("cluster is not initialized yet");
+    }
     for (const auto& [name, addresses] : options_.nodes) {
       if (name == self_ || link_->Call(name, kPingMethod, "", {}, {}, kPingTimeout).ok()) continue;
-      return absl::UnavailableError(absl::StrCat("store is not founded yet: node ", name.text(), " has not been started"));
+      return absl::UnavailableError(absl::StrCat("cluster is not initialized yet: node ",
+                                                 name.text(), " has not been started"));
     }
     REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayFound());
     const absl::Status founded = store_->replica()->Found(options_.names());

@@ -18,14 +18,14 @@ using Json = nlohmann::json;
 constexpr int kNodeFileDepthMax = 8;
 
 absl::Status Wrong(absl::string_view what) {
-  return absl::InvalidArgumentError(absl::StrCat("configuration of the node: ", what));
+  return absl::InvalidArgumentError(absl::StrCat("node configuration: ", what));
 }
 
 absl::Status CheckFields(const Json& object, absl::string_view where, std::initializer_list<const char*> known) {
   if (!object.is_object()) return Wrong(absl::StrCat(where, " is not an object"));
   for (const auto& [name, value] : object.items()) {
     const bool is_known = std::any_of(known.begin(), known.end(), [&name = name](const char* field) { return name == field; });
-    if (!is_known) return Wrong(absl::StrCat(where, " has no field ", name));
+    if (!is_known) return Wrong(absl::StrCat(where, " has an unknown field ", name));
   }
   return absl::OkStatus();
 }
@@ -49,11 +49,14 @@ absl::StatusOr<CertificateFiles> CertificatesOf(const Json& object, absl::string
 
 absl::Status ReadNodes(const Json& nodes, NodeOptions* options) {
   if (!nodes.is_object() || nodes.empty() || nodes.size() > wal::kReplicasMax) {
-    return Wrong(absl::StrCat("nodes is an object of 1 to ", wal::kReplicasMax, " nodes"));
+    return Wrong(absl::StrCat("invalid nodes: expected an object with 1 to ", wal::kReplicasMax,
+                              " entries"));
   }
   for (const auto& [name, fields] : nodes.items()) {
     REPOTXN_ASSIGN_OR_RETURN(wal::NodeName node, wal::NodeName::Parse(name));
-    if (node != node.plain()) return Wrong("name of a node has 1 to 23 of [a-z0-9-]");
+    if (node != node.plain()) {
+      return Wrong("invalid node name: expected 1 to 23 characters from [a-z0-9-]");
+    }
     REPOTXN_RETURN_IF_ERROR(CheckFields(fields, name, {"peer", "url"}));
     NodeAddresses addresses;
     REPOTXN_ASSIGN_OR_RETURN(addresses.peer, TextOf(fields, "peer"));
@@ -114,24 +117,28 @@ absl::StatusOr<NodeOptions> ParseNodeOptions(absl::string_view text) {
   if (deepest > kNodeFileDepthMax) {
     return Wrong(absl::StrCat("it is nested too deeply; expected at most ", kNodeFileDepthMax, " levels"));
   }
-  if (json.is_discarded()) return Wrong("it is no JSON");
+  if (json.is_discarded()) return Wrong("invalid JSON");
   REPOTXN_RETURN_IF_ERROR(CheckFields(json, "the file", {"store", "node", "nodes", "etcd", "certificates", "lease"}));
   NodeOptions options;
   REPOTXN_ASSIGN_OR_RETURN(const std::string store, TextOf(json, "store"));
   const auto id = StoreId::FromHex(store);
-  if (!id.ok()) return Wrong("store has 32 hex digits, the same on every node");
+  if (!id.ok()) return Wrong("invalid store: expected 32 hex digits, the same on every node");
   options.store = *id;
   REPOTXN_RETURN_IF_ERROR(ReadNodes(json.value("nodes", Json()), &options));
   REPOTXN_ASSIGN_OR_RETURN(const std::string self, TextOf(json, "node"));
   const auto name = wal::NodeName::Parse(self);
-  if (!name.ok() || !options.nodes.contains(*name)) return Wrong("node is the name of one of nodes");
+  if (!name.ok() || !options.nodes.contains(*name)) {
+    return Wrong("invalid node: expected a name listed in nodes");
+  }
   options.self = *name;
   REPOTXN_RETURN_IF_ERROR(ReadEtcd(json.value("etcd", Json()), &options));
   const Json certificates = json.value("certificates", Json::object());
   REPOTXN_RETURN_IF_ERROR(CheckFields(certificates, "certificates", {"ca", "certificate", "key"}));
   REPOTXN_ASSIGN_OR_RETURN(options.certificates, CertificatesOf(certificates, "certificates"));
   REPOTXN_ASSIGN_OR_RETURN(const std::string lease, TextOf(json, "lease"));
-  if (!lease.empty() && !absl::ParseDuration(lease, &options.lease)) return Wrong("lease is a time such as 3s");
+  if (!lease.empty() && !absl::ParseDuration(lease, &options.lease)) {
+    return Wrong("invalid lease: expected a duration such as 3s");
+  }
   REPOTXN_RETURN_IF_ERROR(CheckNodeOptions(options));
   return options;
 }

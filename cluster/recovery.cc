@@ -79,7 +79,7 @@ absl::StatusOr<wal::NodeName> Recovery::Find(absl::string_view name) const {
   for (const wal::NodeName& node : NodesAndOthers()) {
     if (node.text() == name || node.plain().text() == name) return node;
   }
-  return absl::NotFoundError("no node of this name");
+  return absl::NotFoundError("no such node");
 }
 
 wal::ReplicaViews Recovery::Views(std::vector<wal::NodeName> nodes, size_t wanted, const wal::NodeName& last) {
@@ -102,7 +102,9 @@ absl::Status Recovery::CheckMayOwn(const wal::ReplicaRecord& record) {
 
 absl::Status Recovery::CheckMayFound() {
   const wal::ReplicaViews views = Views(configured_, configured_.size(), wal::NodeName());
-  if (views.size() <= configured_.size() / 2) return absl::UnavailableError("node reaches no majority of the others");
+  if (views.size() <= configured_.size() / 2) {
+    return absl::UnavailableError("node cannot reach a majority of the cluster");
+  }
   return wal::CheckMayFound(replica_->log()->self(), views);
 }
 
@@ -135,10 +137,10 @@ absl::StatusOr<Survey> Recovery::Look() {
 absl::Status Recovery::Repair(const wal::NodeName& node, const wal::NodeName& from) {
   if (node == from) return absl::InvalidArgumentError("a node cannot copy its own store");
   if (node != replica_->log()->self()) return link_->Call(node, kCopyMethod, from.text(), {}, {}, kRecoveryTimeout).status();
-  if (replica_->log()->is_owner()) return absl::FailedPreconditionError("node owns the log, and has to hand it over first");
+  if (replica_->log()->is_owner()) return absl::FailedPreconditionError("node owns the log: transfer ownership first");
   // A node that has begun opens no store before it has the whole copy.
   const std::vector<wal::NodeName> sources = from.IsNone() ? Nodes() : std::vector{from};
-  if (Views(sources, /*wanted=*/2, {}).size() < 2) return absl::UnavailableError("no node answers of whose store a copy could be made");
+  if (Views(sources, /*wanted=*/2, {}).size() < 2) return absl::UnavailableError("no reachable node can provide a copy of the store");
   REPOTXN_RETURN_IF_ERROR(txn::AskForCopy(file_system_, from));
   begin_again_();
   return absl::OkStatus();

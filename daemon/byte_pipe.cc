@@ -10,7 +10,7 @@ namespace repotxn::daemon {
 
 absl::Status BytePipe::Wait(absl::Time deadline) {
   const absl::Duration left = deadline - absl::Now();
-  if (left <= absl::ZeroDuration()) return absl::DeadlineExceededError("the exchange took too long");
+  if (left <= absl::ZeroDuration()) return absl::DeadlineExceededError("the request timed out");
   changed_.WaitFor(&mutex_, left);
   return absl::OkStatus();
 }

@@ -101,7 +101,7 @@ void ClusterApi::Handle(const HttpRequest& request, const BodyReader& body, Resp
     if (IsMemberVerb(verb)) return ChangeMembers(verb, request, body, out);
   }
   if (recovery_.Handle(request, body, out)) return;
-  ReplyJsonError(absl::NotFoundError("there is nothing at this address"), out);
+  ReplyJsonError(absl::NotFoundError("no such endpoint"), out);
 }
 
 void ClusterApi::ShowStatus(bool asks_others, ResponseWriter& out) {
@@ -128,7 +128,7 @@ void ClusterApi::Transfer(const HttpRequest& request, const BodyReader& body, Re
   if (!parsed.ok()) return ReplyJsonError(parsed.status(), out);
   const Json& json = *parsed;
   if (!json.is_object() || !json.contains("to") || !json["to"].is_string()) {
-    return ReplyJsonError(absl::InvalidArgumentError("the body is {\"to\": NODE}"), out);
+    return ReplyJsonError(absl::InvalidArgumentError("invalid body: expected {\"to\": NODE}"), out);
   }
   const auto name = wal::NodeName::Parse(json["to"].get<std::string>());
   if (!name.ok()) return ReplyJsonError(name.status(), out);
@@ -181,7 +181,9 @@ void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, Respo
   const absl::Status routed = router_.Write(serve, forward);
   if (routed.ok()) return;
   if (absl::IsFailedPrecondition(routed)) {
-    return out.Reply(503, "text/plain", "this node is no member of the store, use another one\n", {{"Retry-After", "5"}});
+    return out.Reply(503, "text/plain",
+                     "this node is not a member of the cluster; use another node\n",
+                     {{"Retry-After", "5"}});
   }
   out.Reply(503, "text/plain", "no node owns the store now, try again\n", {{"Retry-After", "1"}});
 }

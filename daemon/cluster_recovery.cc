@@ -123,7 +123,8 @@ absl::StatusOr<Json> Verify(cluster::Node* node, JsonFields fields) {
     const auto is_read = [&](const cluster::NodeDamage& report) { return report.node == name && report.was_fully_read; };
     if (std::any_of(reports.begin(), reports.end(), is_read)) continue;
     json["partly_read"].push_back(name.text());
-    absl::StrAppend(&summary, "node ", name.text(), " did not read all its packs; `scrub run` on that node does\n");
+    absl::StrAppend(&summary, "node ", name.text(),
+                    " did not read all its packs; use `scrub run` on that node to verify them\n");
   }
   json["summary"] = summary;
   return json;
@@ -133,7 +134,7 @@ absl::StatusOr<Json> Repair(cluster::Node* node, JsonFields fields) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName repaired, ReadNode(*node->recovery(), "node", &fields));
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName from, ReadNode(*node->recovery(), "from", &fields));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  if (repaired.IsNone()) return admin::FieldError("a node is needed", "node");
+  if (repaired.IsNone()) return admin::FieldError("missing node name", "node");
   REPOTXN_RETURN_IF_ERROR(node->recovery()->Repair(repaired, from));
   return Json{{"node", repaired.text()}, {"begins", "with a copy of another node's store"}};
 }
@@ -173,7 +174,7 @@ absl::StatusOr<Json> AcceptLoss(cluster::Node* node, JsonFields fields) {
                                {"subjects", subjects},
                                {"payload_bytes", lost.payload_bytes}});
     absl::StrAppend(&text, "  LSN ", lost.lsn.value(), ", ", lost.payload_bytes, " bytes of payload: ",
-                    lost.manifest ? absl::StrJoin(subjects, ", ") : "nobody knows what it did", "\n");
+                    lost.manifest ? absl::StrJoin(subjects, ", ") : "contents unknown", "\n");
   }
   json["trimmed_entries"] = loss.trimmed_entries;
   json["why"] = loss.why;

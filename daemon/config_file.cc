@@ -36,7 +36,8 @@ absl::Status ConfigError(int line, absl::string_view what) {
 
 absl::StatusOr<std::vector<Setting>> ParseConfig(absl::string_view text) {
   if (text.size() > kConfigBytesMax) {
-    return absl::InvalidArgumentError("the configuration file is too large");
+    return absl::InvalidArgumentError(
+        "the configuration file is too large: expected at most 64 KiB");
   }
   std::vector<Setting> settings;
   std::set<std::string> keys;
@@ -46,15 +47,17 @@ absl::StatusOr<std::vector<Setting>> ParseConfig(absl::string_view text) {
     line = WithoutBlanks(absl::StripSuffix(line, "\r"));
     if (line.empty() || line[0] == '#') continue;
     const size_t equals = line.find('=');
-    if (equals == absl::string_view::npos) return ConfigError(number, "not of the form key = value");
+    if (equals == absl::string_view::npos) return ConfigError(number, "expected key = value");
     const absl::string_view key = WithoutBlanks(line.substr(0, equals));
     const absl::string_view value = WithoutBlanks(line.substr(equals + 1));
-    if (!IsKey(key)) return ConfigError(number, "a key has small letters, digits and '-'");
+    if (!IsKey(key)) {
+      return ConfigError(number, "invalid key: expected lowercase letters, digits and '-'");
+    }
     if (value.empty()) return ConfigError(number, "the value is missing");
-    if (HasControl(value)) return ConfigError(number, "a control character in the value");
+    if (HasControl(value)) return ConfigError(number, "the value contains a control character");
     Setting setting{number, std::string(key.data(), key.size()),
                     std::string(value.data(), value.size())};
-    if (!keys.insert(setting.key).second) return ConfigError(number, "the key stands there twice");
+    if (!keys.insert(setting.key).second) return ConfigError(number, "duplicate key");
     settings.push_back(std::move(setting));
   }
   return settings;

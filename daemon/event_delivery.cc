@@ -38,7 +38,7 @@ void EventDelivery::Stop() {
   sink_->Cancel();
   // Removed meanwhile: then its wait has ended too.
   if (absl::Status status = store_->InterruptConsumer(name_); !status.ok() && !absl::IsNotFound(status)) {
-    storage::LogWarning(absl::StrCat("delivery of events: ", status.message()));
+    storage::LogWarning(absl::StrCat("event delivery: ", status.message()));
   }
   thread_.join();
 }
@@ -60,7 +60,7 @@ void EventDelivery::Run() {
     if (absl::IsCancelled(status)) status = absl::OkStatus();
   }
   if (!status.ok()) {
-    storage::LogError(absl::StrCat("delivery of events to ", name_, " has ended: ", status.message()));
+    storage::LogError(absl::StrCat("event delivery to ", name_, " stopped: ", status.message()));
   }
 }
 
@@ -81,8 +81,8 @@ bool EventDelivery::DeliverUntilDone(const txn::ConsumedEntry& entry) {
     const absl::Status status = sink_->Deliver(entry);
     if (status.ok()) return true;
     if (is_stopping()) return false;
-    storage::LogWarning(absl::StrCat("event of LSN ", entry.lsn.value(), " is not delivered to ", name_,
-                                     " yet: ", status.message()));
+    storage::LogWarning(absl::StrCat("cannot deliver the event at LSN ", entry.lsn.value(), " to ",
+                                     name_, " yet: ", status.message()));
     if (!Pause(BackoffAfter(failures, options_))) return false;
   }
   return false;

@@ -18,7 +18,9 @@ absl::StatusOr<int64_t> WholeLines(storage::FileSystem& fs, const storage::Store
     const int64_t begin = std::max<int64_t>(0, end - kBlockBytes);
     std::string block(static_cast<size_t>(end - begin), '\0');
     REPOTXN_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(begin, absl::MakeSpan(&block[0], block.size())));
-    if (read != block.size()) return absl::UnavailableError("file of events changes under us");
+    if (read != block.size()) {
+      return absl::UnavailableError("events file was modified by another process");
+    }
     const size_t newline = block.rfind('\n');
     if (newline != std::string::npos) return begin + static_cast<int64_t>(newline) + 1;
     end = begin;
@@ -60,7 +62,7 @@ absl::Status EventFile::Deliver(const txn::ConsumedEntry& entry) {
     return written;
   }
   if (absl::Status synced = file_->Sync(); !synced.ok()) {
-    poison_ = absl::UnavailableError("file of events takes no more: a sync failed");
+    poison_ = absl::UnavailableError("events file is no longer writable: a sync failed");
     return synced;
   }
   size_ += static_cast<int64_t>(line.size());

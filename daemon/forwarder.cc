@@ -92,11 +92,11 @@ bool ForwardedCall::Run(const HttpRequest& request, const BodyReader& body, Resp
                                         result.error() == httplib::Error::ConnectionTimeout);
   if (is_unreached) return false;
   if (!broken.ok()) {
-    out.Reply(400, "text/plain", "the request was cut off\n");
+    out.Reply(400, "text/plain", "the request is truncated\n");
     return true;
   }
   if (!result) {
-    out.Reply(503, "text/plain", "the node that owns the store does not answer; the outcome is not known\n",
+    out.Reply(503, "text/plain", "the node that owns the store did not respond; the outcome is not known\n",
               {{"Retry-After", "1"}});
     return true;
   }

@@ -45,8 +45,8 @@ void HttpExchange::Run(const HttpHandler& handler) {
     storage::LogError(absl::StrCat("a request handler failed: ", fault.what()));
     answer_.Break(absl::InternalError("the handler failed"));
   }
-  if (!is_started()) Reply(500, "text/plain", "the server failed to answer\n", {});
-  body_.Break(absl::CancelledError("the handler has answered"));
+  if (!is_started()) Reply(500, "text/plain", "internal server error\n", {});
+  body_.Break(absl::CancelledError("the handler has already responded"));
   answer_.Close();
 }
 
@@ -88,7 +88,7 @@ void HttpExchange::Break(const absl::Status& reason) {
 }
 
 void HttpExchange::Finish() {
-  Break(absl::UnavailableError("the client is gone"));
+  Break(absl::UnavailableError("the client disconnected"));
   storage::MutexLock lock(&mutex_);
   while (is_running_) changed_.Wait(&mutex_);
 }

@@ -100,7 +100,7 @@ bool StreamAnswer(HttpExchange& exchange, httplib::DataSink& sink) {
     if (!size.ok()) return false;  // the client sees an answer that is cut off
     if (*size == 0) return true;
     if (!sink.write(piece.data(), *size)) {
-      exchange.Break(absl::UnavailableError("the client is gone"));
+      exchange.Break(absl::UnavailableError("the client disconnected"));
       return false;
     }
   }
@@ -167,7 +167,7 @@ void HttpServer::Impl::Configure() {
       Refuse(refusal, response);
     } else if (request.method == "GET" || request.method == "HEAD") {
       if (HasBody(request)) {
-        Refuse({400, "a body where none is expected\n"}, response);
+        Refuse({400, "unexpected request body\n"}, response);
       } else {
         Serve(request, response, nullptr);
       }
@@ -271,7 +271,7 @@ bool HttpServer::Impl::ReadBody(HttpExchange& exchange, const httplib::ContentRe
   if (is_read) {
     exchange.EndBody();
   } else {
-    exchange.BreakBody(absl::InvalidArgumentError("the body was cut off, or came too slowly"));
+    exchange.BreakBody(absl::InvalidArgumentError("the request body is truncated or timed out"));
   }
   return is_read;
 }
@@ -283,7 +283,7 @@ void HttpServer::Impl::Serve(const httplib::Request& request, httplib::Response&
   if (!Enter(exchange)) return Refuse({503, "the server is stopping\n"}, response);
   if (!exchange->Begin(handler_, &handlers_)) {
     Leave(exchange);
-    return Refuse({503, "no thread is left\n"}, response);
+    return Refuse({503, "no thread is available for the request\n"}, response);
   }
   bool may_keep = true;
   if (body != nullptr && HasBody(request)) {
@@ -294,7 +294,7 @@ void HttpServer::Impl::Serve(const httplib::Request& request, httplib::Response&
   if (!exchange->WaitStarted()) {
     exchange->Finish();
     Leave(exchange);
-    return Refuse({503, "the request took too long\n"}, response);
+    return Refuse({503, "the request timed out\n"}, response);
   }
   Answer(exchange, may_keep, response);
 }
@@ -344,7 +344,7 @@ bool HttpServer::Impl::Stop(absl::Duration grace) {
     }
     was_graceful = running_.empty();
     for (const Exchange& exchange : running_) {
-      exchange->Break(absl::CancelledError("the server stops"));
+      exchange->Break(absl::CancelledError("the server is stopping"));
     }
   }
   server_.stop();

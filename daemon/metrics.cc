@@ -91,7 +91,7 @@ void RequestMetrics::AppendText(std::string* out) const {
                       count, "\n");
     }
   }
-  AppendHead("repotxn_request_seconds", "histogram", "Time of an HTTP request.", out);
+  AppendHead("repotxn_request_seconds", "histogram", "HTTP request duration.", out);
   for (size_t k = 0; k < kRequestKinds; ++k) {
     const int64_t micros = kinds_[k].total_microseconds.load(std::memory_order_relaxed);
     AppendHistogram("repotxn_request_seconds",
@@ -113,14 +113,14 @@ void AppendConsumerMetrics(const std::vector<txn::ConsumerInfo>& consumers, std:
          [](const auto& consumer) { return consumer.lag_entries; });
   append("repotxn_consumer_lag_bytes", "Bytes of log that a consumer has not acknowledged.",
          [](const auto& consumer) { return consumer.lag_bytes; });
-  append("repotxn_consumer_dropped", "1 when a consumer lagged too far and gets nothing any more.",
+  append("repotxn_consumer_dropped", "1 if the consumer was dropped for exceeding its lag limit.",
          [](const auto& consumer) { return consumer.is_dropped ? 1 : 0; });
 }
 
 namespace {
 
 void AppendHousekeepingMetrics(const txn::StoreMetrics& metrics, std::string* out) {
-  AppendHead("repotxn_housekeeping_tasks_total", "counter", "Tasks of housekeeping by name and outcome.", out);
+  AppendHead("repotxn_housekeeping_tasks_total", "counter", "Housekeeping tasks by name and outcome.", out);
   for (const txn::HousekeepingTask task : txn::kAllHousekeeping) {
     for (size_t o = 0; o < txn::kTaskOutcomes; ++o) {
       const int64_t count = metrics.housekeeping_results[static_cast<size_t>(task)][o];
@@ -131,11 +131,13 @@ void AppendHousekeepingMetrics(const txn::StoreMetrics& metrics, std::string* ou
   const Sample samples[] = {
       {"repotxn_housekeeping_repositories_waiting", "gauge", "Repositories that need housekeeping.",
        static_cast<double>(metrics.repositories_needing_housekeeping)},
-      {"repotxn_housekeeping_oldest_need_seconds", "gauge", "How long one of them has been waiting.",
+      {"repotxn_housekeeping_oldest_need_seconds", "gauge",
+       "Longest time that a repository has been waiting for housekeeping.",
        absl::ToDoubleSeconds(metrics.housekeeping_oldest_need)},
-      {"repotxn_housekeeping_paused", "gauge", "1 while the background begins no task.",
+      {"repotxn_housekeeping_paused", "gauge", "1 while background housekeeping is paused.",
        metrics.housekeeping_is_paused ? 1.0 : 0.0},
-      {"repotxn_condemned_bytes", "gauge", "Bytes of removed packs that older readers still keep on disk.",
+      {"repotxn_condemned_bytes", "gauge",
+       "Bytes of removed packs that older readers still keep on disk.",
        static_cast<double>(metrics.condemned_bytes)},
   };
   for (const Sample& sample : samples) {
@@ -156,8 +158,8 @@ void AppendTimesOfCommits(const txn::StoreMetrics& metrics, std::string* out) {
              "How long a commit held the mutexes of its partitions.", out);
   AppendTimes("repotxn_critical_section_seconds", "", metrics.critical_section, out);
   AppendHead("repotxn_commit_stage_seconds", "histogram",
-             "Stages of commits: payload brought to enough nodes, wait for a group, the group in the log, directory work and "
-             "publication.",
+             "Duration of commit stages: payload replication, waiting for a group, log append, "
+             "directory work and publication.",
              out);
   AppendTimes("repotxn_commit_stage_seconds", "stage=\"payload\",", metrics.payload_staged, out);
   AppendTimes("repotxn_commit_stage_seconds", "stage=\"wait\",", metrics.group_awaited, out);
@@ -173,27 +175,32 @@ void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out) {
   const auto number = [](auto value) { return static_cast<double>(value); };
   const Sample samples[] = {
       {"commits_total", "counter", "Transactions committed.", number(metrics.commits)},
-      {"conflicts_total", "counter", "Commits refused by a conflict.", number(metrics.conflicts)},
-      {"writers_in_line", "gauge", "Writers in line for a hot key.", number(metrics.writers_in_line)},
+      {"conflicts_total", "counter", "Commits aborted by a conflict.", number(metrics.conflicts)},
+      {"writers_in_line", "gauge", "Writers queued for a contended key.",
+       number(metrics.writers_in_line)},
       {"commits_waiting", "gauge", "Commits in admission queues.", number(metrics.commits_waiting)},
-      {"commits_detached", "gauge", "Commits under way whose callers have left.",
+      {"commits_detached", "gauge", "Commits in progress whose callers have stopped waiting.",
        number(metrics.commits_detached)},
-      {"transactions_ended_idle_total", "counter", "Transactions ended because nobody used them.",
+      {"transactions_ended_idle_total", "counter", "Transactions aborted for being idle.",
        number(metrics.transactions_ended_idle)},
       {"transactions_ended_too_old_total", "counter",
-       "Transactions ended because their snapshots kept too much.",
+       "Transactions aborted because their snapshots exceeded the memory limit.",
        number(metrics.transactions_ended_too_old)},
-      {"history_bytes", "gauge", "Memory of the conflict histories.", number(metrics.history_bytes)},
-      {"retries_total", "counter", "Bodies run again.", number(metrics.retries)},
+      {"history_bytes", "gauge", "Bytes of conflict history in memory.",
+       number(metrics.history_bytes)},
+      {"retries_total", "counter", "Transaction retries.", number(metrics.retries)},
       {"log_syncs_total", "counter", "Syncs of the log.", number(metrics.log_syncs)},
       {"materialized_batches_total", "counter", "Batches written into repositories.",
        number(metrics.materialized_batches)},
-      {"ref_packings_total", "counter", "Packings of loose refs.", number(metrics.ref_packings)},
+      {"ref_packings_total", "counter", "Times that loose refs were packed.",
+       number(metrics.ref_packings)},
       {"checkpoints_total", "counter", "Checkpoints.", number(metrics.checkpoints)},
-      {"discrepancies", "gauge", "Differences between catalogue and disk at the last look.",
+      {"discrepancies", "gauge",
+       "Differences between catalogue and disk at the last reconciliation.",
        number(metrics.discrepancies)},
-      {"reconciled_total", "counter", "Acts of reconciliation.", number(metrics.reconciled)},
-      {"snapshots_made_total", "counter", "Snapshot directories made.",
+      {"reconciled_total", "counter", "Repairs made by reconciliation.",
+       number(metrics.reconciled)},
+      {"snapshots_made_total", "counter", "Snapshot directories created.",
        number(metrics.snapshots_made)},
       {"snapshots_shared_total", "counter", "Requests served from a shared snapshot directory.",
        number(metrics.snapshots_shared)},
@@ -207,7 +214,8 @@ void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out) {
       {"applied_lsn", "gauge", "Newest LSN durable outside the log.", number(metrics.applied_lsn)},
       {"oldest_snapshot_lsn", "gauge", "Oldest snapshot LSN in use.",
        number(metrics.oldest_snapshot_lsn)},
-      {"pack_merges_total", "counter", "Merges of the packs of a repository.", static_cast<double>(metrics.pack_merges)},
+      {"pack_merges_total", "counter", "Merges of the packs of a repository.",
+       static_cast<double>(metrics.pack_merges)},
       {"packs_condemned", "gauge", "Removed packs that older readers still keep on disk.",
        static_cast<double>(metrics.packs_condemned)},
       {"repositories_set_aside", "gauge", "Repositories whose directories cannot be written.",
@@ -216,7 +224,7 @@ void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out) {
        metrics.disk_is_full ? 1.0 : 0.0},
       {"background_failing", "gauge", "1 while materialization or checkpoints fail.",
        metrics.background_is_failing ? 1.0 : 0.0},
-      {"poisoned", "gauge", "1 when the store takes no more writes.",
+      {"poisoned", "gauge", "1 if a failure has stopped the store from accepting writes.",
        metrics.poisoned ? 1.0 : 0.0},
   };
   for (const Sample& sample : samples) {
@@ -246,19 +254,24 @@ void AppendClusterMetrics(const ClusterMetrics& metrics, std::string* out) {
   const auto number = [](auto value) { return static_cast<double>(value); };
   const Sample samples[] = {
       {"cluster_owner", "gauge", "1 while this node owns the log.", metrics.is_owner ? 1.0 : 0.0},
-      {"cluster_epoch", "gauge", "Number of the ownership; grows with each.", number(metrics.epoch)},
-      {"cluster_follows", "gauge", "1 while this node follows the others, or owns the log.", metrics.follows ? 1.0 : 0.0},
-      {"cluster_taken_over_total", "counter", "How often this node became the owner.", number(replica.taken_over)},
-      {"cluster_lost_total", "counter", "How often it ceased to be the owner.", number(replica.lost)},
-      {"cluster_behind_seconds", "gauge", "Since this node had all that was committed.",
+      {"cluster_epoch", "gauge", "Ownership epoch; increases with each change of owner.",
+       number(metrics.epoch)},
+      {"cluster_follows", "gauge", "1 while this node follows or owns the log.",
+       metrics.follows ? 1.0 : 0.0},
+      {"cluster_taken_over_total", "counter", "Times that this node became the owner.",
+       number(replica.taken_over)},
+      {"cluster_lost_total", "counter", "Times that this node lost ownership.",
+       number(replica.lost)},
+      {"cluster_behind_seconds", "gauge", "Time since this node last had every committed entry.",
        absl::ToDoubleSeconds(replica.behind)},
-      {"cluster_payload_sent_bytes_total", "counter", "Payload that this node brought to others.",
+      {"cluster_payload_sent_bytes_total", "counter", "Payload bytes sent to other nodes.",
        number(replica.payload_bytes_sent)},
-      {"cluster_payload_fetched_bytes_total", "counter", "Payload that this node got from others after a commit.",
+      {"cluster_payload_fetched_bytes_total", "counter",
+       "Payload bytes fetched from other nodes after a commit.",
        number(replica.payload_bytes_fetched)},
-      {"cluster_copies_served_total", "counter", "Copies of the whole store that other nodes began here.",
-       number(replica.copies_served)},
-      {"forwarded_writes_total", "counter", "Writes that came here and were done by the owner.",
+      {"cluster_copies_served_total", "counter",
+       "Full store copies that other nodes started from this node.", number(replica.copies_served)},
+      {"forwarded_writes_total", "counter", "Writes that this node forwarded to the owner.",
        number(metrics.forwarded_writes)},
   };
   AppendSamples(samples, out);

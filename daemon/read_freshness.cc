@@ -24,7 +24,9 @@ absl::Status ReadFreshness::Await(const HttpRequest& request) {
     REPOTXN_ASSIGN_OR_RETURN(begin.at_least, admin::ParsePosition(position, store_->incarnation()));
   }
   if (!strict.empty()) {
-    if (strict != "true") return absl::InvalidArgumentError("Repotxn-Strict is true, or absent");
+    if (strict != "true") {
+      return absl::InvalidArgumentError("invalid Repotxn-Strict header: expected true");
+    }
     REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn newest, node_ == nullptr ? store_->ReadBarrier()
                                                                      : node_->ReadBarrier(begin.deadline - absl::Now()));
     begin.at_least = std::max(begin.at_least, newest);

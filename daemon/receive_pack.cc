@@ -27,7 +27,8 @@ void ReceivePack::Advertise(const txn::RepositoryPath& path, const HttpRequest& 
 void ReceivePack::Push(const txn::RepositoryPath& path, absl::string_view actor,
                        const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
   if (request.Header("content-type") != "application/x-git-receive-pack-request") {
-    return out.Reply(415, "text/plain", "not a push request\n");
+    return out.Reply(415, "text/plain",
+                     "invalid Content-Type: expected application/x-git-receive-pack-request\n");
   }
   HttpGitStream stream(&body, out, "application/x-git-receive-pack-result");
   stream.Finish(server_.ServeStateless(PushOf(path, actor, request), stream));

@@ -198,7 +198,7 @@ class Server::Impl {
       grace /= 2;
     }
     if (http_ != nullptr && !http_->Stop(grace)) {
-      storage::LogWarning("requests were cut off when the server stopped");
+      storage::LogWarning("server shutdown interrupted requests in progress");
     }
     upload_pack_.DropPins();
     for (const auto& delivery : deliveries_) delivery->Stop();
@@ -254,10 +254,10 @@ class Server::Impl {
 
   static void Deny(const Caller& caller, ResponseWriter& out) {
     if (caller.right == Right::kNone) {
-      return out.Reply(401, "text/plain", "a token is needed\n",
+      return out.Reply(401, "text/plain", "authentication required: expected a valid token\n",
                        {{"WWW-Authenticate", "Basic realm=\"repotxn\""}});
     }
-    out.Reply(403, "text/plain", "the token does not allow this\n");
+    out.Reply(403, "text/plain", "the token does not allow this operation\n");
   }
 
   void Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
@@ -271,9 +271,10 @@ class Server::Impl {
       case RequestKind::kPush:
       case RequestKind::kFetch: return Git(route, caller, request, body, out);
       case RequestKind::kOther:
-        return ReplyTextError(absl::NotFoundError("there is nothing at this address"), out);
+        return ReplyTextError(absl::NotFoundError("no such endpoint"), out);
     }
-    ReplyTextError(absl::InvalidArgumentError("encoded separator in the address"), out);
+    ReplyTextError(
+        absl::InvalidArgumentError("invalid URL: the path contains an encoded separator"), out);
   }
 
   void Probe(const HttpRequest& request, ResponseWriter& out) {
@@ -283,14 +284,17 @@ class Server::Impl {
         // The probe needs no token, so it does not show messages, which may name repositories.
         const int error = storage::ErrnoOf(ready);
         const std::string cause = error == 0 ? "" : absl::StrCat(": ", std::generic_category().message(error));
-        return out.Reply(503, "text/plain", absl::StrCat("the store takes no writes", cause, "\n"), {{"Retry-After", "5"}});
+        return out.Reply(503, "text/plain",
+                         absl::StrCat("the store is not accepting writes", cause, "\n"),
+                         {{"Retry-After", "5"}});
       }
       if (node_ != nullptr && !node_->is_member()) {
-        return out.Reply(503, "text/plain", "the node is no member of the store\n", {{"Retry-After", "5"}});
+        return out.Reply(503, "text/plain", "the node is not a member of the cluster\n",
+                         {{"Retry-After", "5"}});
       }
       // A node that does not follow would show old refs as new ones, and forward to nobody.
       if (node_ != nullptr && !node_->Health().ok()) {
-        return out.Reply(503, "text/plain", "the node does not follow the others\n", {{"Retry-After", "1"}});
+        return out.Reply(503, "text/plain", "the node is not following the log\n", {{"Retry-After", "1"}});
       }
       return out.Reply(200, "text/plain", "ready\n");
     }
@@ -307,10 +311,11 @@ class Server::Impl {
            const BodyReader& body, ResponseWriter& out) {
     const absl::string_view service = request.Query("service");
     if (route.kind == RequestKind::kAdvertise && service != kUpload && service != kReceive) {
-      return out.Reply(403, "text/plain", "only the smart protocol is served\n");
+      return out.Reply(403, "text/plain", "only the smart HTTP protocol is supported\n");
     }
     if (HasEncodedSeparator(request.raw_target)) {
-      return ReplyTextError(absl::InvalidArgumentError("encoded separator in the address"), out);
+      return ReplyTextError(
+          absl::InvalidArgumentError("invalid URL: the path contains an encoded separator"), out);
     }
     const auto path = txn::RepositoryPath::ParseUrl(route.repository);
     if (!path.ok()) return ReplyTextError(path.status(), out);
@@ -361,7 +366,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
     REPOTXN_ASSIGN_OR_RETURN(access, AccessList::Load(options.token_file));
   } else if (!IsLoopback(options.host)) {
     return absl::FailedPreconditionError(
-        "an address that others can reach needs --token-file");
+        "listening on an address other than loopback requires --token-file");
   }
   std::string root = options.store;
   if (!absl::StartsWith(root, "/")) {

@@ -23,7 +23,7 @@ constexpr absl::string_view kListenFlag = "--listen";
 constexpr absl::string_view kCreateFlag = "--create-on-push";
 
 absl::Status BadValue(absl::string_view flag, absl::string_view want) {
-  return absl::InvalidArgumentError(absl::StrCat(flag, " takes ", want));
+  return absl::InvalidArgumentError(absl::StrCat("invalid value for ", flag, ": expected ", want));
 }
 
 absl::Status SetInt(absl::string_view flag, const std::string& value, int min, int max, int* out) {
@@ -51,10 +51,10 @@ absl::Status SetDuration(absl::string_view flag, const std::string& value, absl:
   if (absl::SimpleAtoi(value, &seconds)) {
     duration = absl::Seconds(seconds);
   } else if (!absl::ParseDuration(value, &duration)) {
-    return BadValue(flag, "a time such as 30s or 5m");
+    return BadValue(flag, "a duration such as 30s or 5m");
   }
   if (duration <= absl::ZeroDuration() || duration > absl::Hours(24 * 30)) {
-    return BadValue(flag, "a time above zero and of at most 30 days");
+    return BadValue(flag, "a positive duration of at most 30 days");
   }
   *out = duration;
   return absl::OkStatus();
@@ -103,7 +103,7 @@ absl::Status SetFlag(absl::string_view flag, const std::string& value, ServerOpt
   if (flag == "--scrub-interval") {
     options->scrub_interval = absl::ZeroDuration();
     if (value == "off" || SetDuration(flag, value, &options->scrub_interval).ok()) return absl::OkStatus();
-    return BadValue(flag, "off, or a time such as 24h, above zero and of at most 30 days");
+    return BadValue(flag, "off, or a positive duration of at most 30 days, such as 24h");
   }
   if (flag == "--max-connections") {
     return SetInt(flag, value, 1, kManyMax, &options->connections_max);
@@ -205,7 +205,7 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& wor
     if (line.action != CommandLine::Action::kServe) return line;
   }
   if (words.empty() || words[0] != "serve") {
-    return absl::InvalidArgumentError("the first word is a command: serve (see --help)");
+    return absl::InvalidArgumentError("missing or unknown command: expected serve (see --help)");
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<Option> options, ReadOptions(words));
   bool has_listen = false;
@@ -244,31 +244,32 @@ std::string HelpText() {
 usage: repotxnd serve --store DIR --listen HOST:PORT [options]
        repotxnd --help | --version
 
-  --config FILE             lines `key = value`: the options below without their dashes; what the
-                            command line says wins
-  --store DIR               root directory of the store; made when absent
-  --listen HOST:PORT        address; [::1]:8080 for IPv6, port 0 picks a free one
-  --cluster FILE            one node of a replicated store; what stands in FILE: docs/cluster.md
-  --create-on-push          a push to an absent repository creates it
-  --token-file FILE         lines `token [name] [ro|rw]`; without it everybody may do
-                            everything, and only loopback addresses are listened on
+  --config FILE             read options from `key = value` lines, without the leading dashes;
+                            the command line takes precedence
+  --store DIR               root directory of the store; created if missing
+  --listen HOST:PORT        address to listen on; [::1]:8080 for IPv6; port 0 picks a free port
+  --cluster FILE            run as a cluster node; see docs/cluster.md for the format of FILE
+  --create-on-push          create a repository on the first push to it
+  --token-file FILE         access tokens, one `token [name] [ro|rw]` per line; without it all
+                            requests are allowed and HOST must be a loopback address
   --events-file FILE        append a line of JSON for every push to FILE
-  --webhook URL             POST the same to http://HOST[:PORT][/PATH], in order, until it answers 2xx
-  --scrub-interval TIME     verify every repository once in this time, or `off` (168h)
-  --scrub-rate N            bytes a second that this reads at most (16 MiB)
+  --webhook URL             POST each push event to http://HOST[:PORT][/PATH], in order,
+                            retrying until the response is 2xx
+  --scrub-interval TIME     how often every repository is verified, or `off` (168h)
+  --scrub-rate N            maximum bytes per second read by scrubbing (16 MiB)
 
-limits
-  --max-body-bytes N        bytes of one request, decompressed (4 GiB)
-  --request-timeout TIME    one request from its first byte to its last (1h)
-  --idle-timeout TIME       without a byte in either direction (30s)
-  --hook-timeout TIME       one hook (5m)
-  --pin-time TIME           how long what a client was shown stays fetchable (60s)
-  --stop-grace TIME         running requests after a signal (30s)
-  --max-connections N       connections served at once (256)
-  --concurrent-pushes N     pushes at once, more get 503 (64)
-  --concurrent-fetches N    fetches at once, more get 503 (64)
+limits (defaults in parentheses)
+  --max-body-bytes N        maximum request body size after decompression (4 GiB)
+  --request-timeout TIME    maximum duration of a request (1h)
+  --idle-timeout TIME       maximum time without traffic on a connection (30s)
+  --hook-timeout TIME       maximum duration of a hook (5m)
+  --pin-time TIME           how long advertised refs stay fetchable (60s)
+  --stop-grace TIME         time allowed for running requests to finish at shutdown (30s)
+  --max-connections N       maximum concurrent connections (256)
+  --concurrent-pushes N     maximum concurrent pushes; others get 503 (64)
+  --concurrent-fetches N    maximum concurrent fetches; others get 503 (64)
 
-It prints `listening on http://HOST:PORT` when it is ready, and stops on SIGTERM or SIGINT.
+The server prints `listening on http://HOST:PORT` when it is ready, and stops on SIGTERM or SIGINT.
 )";
 }
 

@@ -31,7 +31,8 @@ void UploadPack::Advertise(const txn::RepositoryPath& path, const HttpRequest& r
 void UploadPack::Serve(const txn::RepositoryPath& path, const HttpRequest& request,
                        const BodyReader& body, ResponseWriter& out) {
   if (request.Header("content-type") != "application/x-git-upload-pack-request") {
-    return out.Reply(415, "text/plain", "not a fetch request\n");
+    return out.Reply(415, "text/plain",
+                     "invalid Content-Type: expected application/x-git-upload-pack-request\n");
   }
   HttpGitStream stream(&body, out, "application/x-git-upload-pack-result");
   stream.Finish(server_.ServeStateless(FetchOf(path, request), stream));

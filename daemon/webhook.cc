@@ -35,7 +35,7 @@ class Webhook final : public EventSink {
         client_.Post(target_.c_str(), headers, EventJson(incarnation_, entry), "application/json");
     if (!result) return absl::UnavailableError(absl::StrCat("webhook: ", httplib::to_string(result.error())));
     if (result->status / 100 == 2) return absl::OkStatus();
-    return absl::UnavailableError(absl::StrCat("webhook answered ", result->status));
+    return absl::UnavailableError(absl::StrCat("webhook returned HTTP status ", result->status));
   }
 
   void Cancel() override {
@@ -53,7 +53,8 @@ class Webhook final : public EventSink {
 }  // namespace
 
 absl::StatusOr<WebhookUrl> ParseWebhookUrl(const std::string& url) {
-  const absl::Status fault = absl::InvalidArgumentError("--webhook takes http://HOST[:PORT][/PATH]");
+  const absl::Status fault =
+      absl::InvalidArgumentError("invalid value for --webhook: expected http://HOST[:PORT][/PATH]");
   if (!absl::StartsWith(url, kScheme)) return fault;
   for (const char c : url) {
     if (c <= ' ' || c == '\x7f' || c == '@' || c == '#') return fault;

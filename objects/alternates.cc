@@ -98,7 +98,7 @@ absl::StatusOr<StorePath> ResolveLine(absl::string_view line, const StorePath& o
   const auto target = StorePath::Parse(absl::StrJoin(components, "/"));
   if (!target.ok()) return absl::InvalidArgumentError("alternates line is malformed");
   if (*target == object_directory) {
-    return absl::InvalidArgumentError("alternate names its own directory");
+    return absl::InvalidArgumentError("alternate points to its own directory");
   }
   return target;
 }
@@ -149,7 +149,7 @@ class ChainWalker {
 
   absl::Status Check(const StorePath& target) {
     if (std::find(path_.begin(), path_.end(), target) != path_.end()) {
-      return Refused("alternates form a circle", target);
+      return Refused("alternates form a cycle", target);
     }
     if (path_.size() > static_cast<size_t>(kAlternatesDepthMax)) {
       return Refused("alternates are too deep", target);
@@ -164,7 +164,7 @@ class ChainWalker {
     }
     if (!info.ok()) return info.status();
     if (info->kind != storage::FileKind::kDirectory) {
-      return Refused("alternate is no directory", target);
+      return Refused("alternate is not a directory", target);
     }
     return absl::OkStatus();
   }
@@ -252,7 +252,7 @@ absl::StatusOr<int> ChainDepth(storage::FileSystem& fs, const StorePath& object_
 absl::Status CheckNewAlternate(storage::FileSystem& fs, const StorePath& object_directory,
                                const StorePath& target, int borrower_depth) {
   if (object_directory == target) {
-    return WithDetail(absl::InvalidArgumentError("alternate names its own directory"), "path",
+    return WithDetail(absl::InvalidArgumentError("alternate points to its own directory"), "path",
                       target.text());
   }
   const auto info = fs.Stat(target);
@@ -262,14 +262,14 @@ absl::Status CheckNewAlternate(storage::FileSystem& fs, const StorePath& object_
   }
   if (!info.ok()) return info.status();
   if (info->kind != storage::FileKind::kDirectory) {
-    return WithDetail(absl::FailedPreconditionError("alternate is no directory"), "path",
+    return WithDetail(absl::FailedPreconditionError("alternate is not a directory"), "path",
                       target.text());
   }
   ChainWalker walker(fs);
   REPOTXN_RETURN_IF_ERROR(walker.Walk(target));
   const std::vector<StorePath> reached = walker.TakeReached();
   if (std::find(reached.begin(), reached.end(), object_directory) != reached.end()) {
-    return WithDetail(absl::FailedPreconditionError("alternates form a circle"), "path",
+    return WithDetail(absl::FailedPreconditionError("alternates form a cycle"), "path",
                       target.text());
   }
   if (borrower_depth + 1 + walker.depth() > kAlternatesDepthMax) {

@@ -37,7 +37,7 @@ absl::StatusOr<std::string> Checksum::Digest() const {
   unsigned int size = 0;
   const bool is_done = state_->is_ready && copy != nullptr && EVP_MD_CTX_copy_ex(copy.get(), state_->context.get()) == 1 &&
                        EVP_DigestFinal_ex(copy.get(), digest.data(), &size) == 1;
-  if (!is_done) return absl::ResourceExhaustedError("no memory for hashing");
+  if (!is_done) return absl::ResourceExhaustedError("out of memory while hashing");
   return std::string(reinterpret_cast<const char*>(digest.data()), size);
 }
 

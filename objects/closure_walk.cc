@@ -169,7 +169,8 @@ absl::StatusOr<std::vector<ObjectId>> FindOpen(const Walker& walker,
     const uint32_t by = reverse.Number(oid);
     for (const ObjectId& link : links) reverse.Add(reverse.Number(link), by);
     if (reverse.count() <= links_max) return absl::OkStatus();
-    return absl::ResourceExhaustedError("too many links to find who names what is missing");
+    return absl::ResourceExhaustedError(
+        "too many object links to trace the references to missing objects");
   };
   REPOTXN_RETURN_IF_ERROR(walker.Walk(visit));
   std::vector<ObjectId> with_holes;

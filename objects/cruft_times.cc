@@ -34,16 +34,16 @@ absl::StatusOr<std::vector<uint32_t>> ParseCruftTimes(absl::string_view bytes, i
   const size_t hash_bytes = ObjectIdBytes(format);
   if (count < 0 || static_cast<uint64_t>(count) > bytes.size() ||
       bytes.size() != kCruftHeaderBytes + 4 * static_cast<size_t>(count) + 2 * hash_bytes) {
-    return absl::DataLossError("times of a cruft pack have another size than the pack asks for");
+    return absl::DataLossError("cruft pack .mtimes file has the wrong size for its pack");
   }
   if (LoadBigEndian32(bytes.data()) != kCruftTimesMagic || LoadBigEndian32(bytes.data() + 4) != kVersion ||
       LoadBigEndian32(bytes.data() + 8) != HashNumber(format)) {
-    return absl::DataLossError("times of a cruft pack have an unknown header");
+    return absl::DataLossError("cruft pack .mtimes file has an unknown header");
   }
   const absl::string_view covered = bytes.substr(0, bytes.size() - hash_bytes);
   const std::string checksum = format == ObjectFormat::kSha1 ? storage::Sha1(covered) : storage::Sha256(covered);
   if (absl::string_view(checksum) != bytes.substr(covered.size())) {
-    return absl::DataLossError("times of a cruft pack do not match their checksum");
+    return absl::DataLossError("cruft pack .mtimes file does not match its checksum");
   }
   std::vector<uint32_t> times;
   times.reserve(static_cast<size_t>(count));

@@ -127,10 +127,11 @@ class Writer {
   absl::Status Failed(const GitResult& result, absl::string_view what) {
     absl::Status status = absl::DataLossError(what);
     if (result.exit_code > 128) {
-      status = absl::UnavailableError("a Git child was ended by a signal");
+      status = absl::UnavailableError("Git process was killed by a signal");
     } else if (absl::StrContains(result.errors, "No space left on device") ||
                absl::StrContains(result.errors, "Out of memory")) {
-      status = absl::ResourceExhaustedError("no resources to write derived files");
+      status =
+          absl::ResourceExhaustedError("not enough disk space or memory to write derived files");
     }
     return WithDetail(status, "stderr", SanitisedErrors(result.errors, kErrorLinesMax, absolute_));
   }
@@ -186,7 +187,7 @@ class Writer {
       REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
       REPOTXN_ASSIGN_OR_RETURN(written, Run(arguments, input));
     }
-    if (written.exit_code != 0) return Failed(written, "a commit-graph cannot be written");
+    if (written.exit_code != 0) return Failed(written, "cannot write the commit-graph");
     REPOTXN_ASSIGN_OR_RETURN(const auto now, SoundLayers(request_.snapshot));
     // None: there is no commit. Or its base is a layer that a pool has got meanwhile, and may lose again.
     if (!now) return absl::OkStatus();
@@ -248,13 +249,13 @@ class Writer {
       REPOTXN_ASSIGN_OR_RETURN(const GitResult written, Run(std::move(with_bitmap), ""));
       if (written.exit_code == 0) return NotePackIndex();
       // A killed child says nothing, and leaves its lock.
-      if (written.exit_code > 128) return Failed(written, "a multi-pack-index cannot be written");
+      if (written.exit_code > 128) return Failed(written, "cannot write the multi-pack-index");
       // Tips reach objects that lie loose: there can be no bitmap until they are packed.
       REPOTXN_RETURN_IF_ERROR(RemoveWrittenPackIndex());
       if (request_.packs.size() == 1) return absl::OkStatus();
     }
     REPOTXN_ASSIGN_OR_RETURN(const GitResult written, Run(std::move(arguments), ""));
-    if (written.exit_code != 0) return Failed(written, "a multi-pack-index cannot be written");
+    if (written.exit_code != 0) return Failed(written, "cannot write the multi-pack-index");
     return NotePackIndex();
   }
 

@@ -99,7 +99,7 @@ absl::StatusOr<DerivedWatch::Verdict> DerivedWatch::VerdictOn(const StorePath& p
   REPOTXN_ASSIGN_OR_RETURN(Verdict verdict, Judge(path, format));
   verdict.info = info;
   if (!verdict.is_sound) {
-    storage::LogWarning(absl::StrCat("damaged, and not used until it is written anew: ", path.text()));
+    storage::LogWarning(absl::StrCat("ignoring a damaged file until it is rewritten: ", path.text()));
   }
   const storage::MutexLock lock(&mutex_);
   if (verdicts_.size() >= kVerdictsMax) verdicts_.clear();

@@ -56,7 +56,7 @@ absl::Status VerifyLooseFile(const storage::ReadableFile& file, absl::string_vie
     offset += static_cast<int64_t>(used);
   }
   REPOTXN_ASSIGN_OR_RETURN(const int64_t size, file.Size());
-  if (offset != size) return Damaged("object is followed by other bytes", name, offset);
+  if (offset != size) return Damaged("object has trailing bytes", name, offset);
   REPOTXN_ASSIGN_OR_RETURN(const std::string digest, hash.Digest());
   return digest == oid.bytes() ? absl::OkStatus()
                                : Damaged("object does not match its id", name, 0);

@@ -23,31 +23,33 @@ constexpr size_t kChunkBytes = 64 << 10;
 absl::Status Validate(const GitCommand& command) {
   if (!absl::StartsWith(command.repository, "/") ||
       command.repository.find('\n') != std::string::npos) {
-    return absl::InvalidArgumentError("repository of a Git child is not an absolute path");
+    return absl::InvalidArgumentError(
+        "invalid repository for a Git process: expected an absolute path without newlines");
   }
   if (!command.hooks_path.empty() && command.hooks_path[0] != '/') {
-    return absl::InvalidArgumentError("hooks path of a Git child is not an absolute path");
+    return absl::InvalidArgumentError(
+        "invalid hooks path for a Git process: expected an absolute path");
   }
   if (command.program.empty() || command.arguments.empty() ||
       absl::StartsWith(command.arguments[0], "-")) {
-    return absl::InvalidArgumentError("a Git child needs a program and a subcommand");
+    return absl::InvalidArgumentError("invalid Git command: expected a program and a subcommand");
   }
   for (const auto& [name, value] : command.environment) {
     if (name.empty() || name.find('=') != std::string::npos ||
         absl::StartsWith(name, "GIT_CONFIG")) {
-      return absl::InvalidArgumentError("variable of a Git child is not allowed");
+      return absl::InvalidArgumentError("environment variable is not allowed for a Git process");
     }
   }
   for (const std::string& setting : command.settings) {
     if (setting.find('=') == std::string::npos || absl::StartsWithIgnoreCase(setting, "include")) {
-      return absl::InvalidArgumentError("setting of a Git child is not allowed");
+      return absl::InvalidArgumentError("configuration setting is not allowed for a Git process");
     }
   }
   return absl::OkStatus();
 }
 
 absl::StatusOr<GitResult> ResultOf(storage::ChildOutput output, const storage::CancellationToken& cancellation) {
-  if (output.exit.was_signalled && cancellation.stop_requested()) return absl::CancelledError("a Git child was called off");
+  if (output.exit.was_signalled && cancellation.stop_requested()) return absl::CancelledError("Git process was cancelled");
   GitResult result;
   result.exit_code = output.exit.was_signalled ? 128 + output.exit.code : output.exit.code;
   result.output = std::move(output.out);
@@ -181,7 +183,7 @@ absl::StatusOr<GitResult> RunGit(const GitCommand& command, InputSource input,
   try {
     drain = std::thread([&] { output = child->Communicate("", output_limits, limits.timeout); });
   } catch (const std::system_error&) {
-    return absl::ResourceExhaustedError("no thread for a Git child");
+    return absl::ResourceExhaustedError("cannot start a thread for a Git process");
   }
   const absl::Status fed = FeedChild(input, std::move(pipe.writer));
   if (!fed.ok()) child->KillGroup();

@@ -50,7 +50,7 @@ absl::StatusOr<std::unique_ptr<GitStream>> GitStream::Start(const GitCommand& co
           });
     }
   } catch (const std::system_error&) {
-    return absl::ResourceExhaustedError("no thread for a Git child");
+    return absl::ResourceExhaustedError("cannot start a thread for a Git process");
   }
   return stream;
 }
@@ -94,9 +94,13 @@ absl::StatusOr<bool> GitStream::ReadLine(std::string* line) {
       return true;
     }
     const size_t waiting = buffer_.size() - consumed_;
-    if (waiting > kLineBytesMax) return absl::ResourceExhaustedError("line of a child is too long");
+    if (waiting > kLineBytesMax) {
+      return absl::ResourceExhaustedError("child process output has a line that is too long");
+    }
     REPOTXN_ASSIGN_OR_RETURN(const bool has_more, Fill());
-    if (!has_more && waiting > 0) return EndsEarly("output of a child ends in a line");
+    if (!has_more && waiting > 0) {
+      return EndsEarly("child process output ends in the middle of a line");
+    }
     if (!has_more) return false;
     searched = waiting;
   }
@@ -105,7 +109,7 @@ absl::StatusOr<bool> GitStream::ReadLine(std::string* line) {
 absl::StatusOr<std::string> GitStream::ReadExactly(size_t size) {
   while (buffer_.size() - consumed_ < size) {
     REPOTXN_ASSIGN_OR_RETURN(const bool has_more, Fill());
-    if (!has_more) return EndsEarly("output of a child ends early");
+    if (!has_more) return EndsEarly("child process output is truncated");
   }
   std::string bytes = buffer_.substr(consumed_, size);
   consumed_ += size;
@@ -115,7 +119,7 @@ absl::StatusOr<std::string> GitStream::ReadExactly(size_t size) {
 absl::Status GitStream::EndsEarly(absl::string_view what) {
   REPOTXN_ASSIGN_OR_RETURN(const GitResult result, Finish());
   // Somebody killed it; that says nothing about what it read.
-  if (result.exit_code > 128) return absl::UnavailableError("a Git child was ended by a signal");
+  if (result.exit_code > 128) return absl::UnavailableError("Git process was killed by a signal");
   return absl::DataLossError(what);
 }
 
@@ -125,7 +129,7 @@ absl::StatusOr<GitResult> GitStream::Finish() {
   Join();
   REPOTXN_RETURN_IF_ERROR(fed_);
   if (!ended_.ok()) return ended_.status();
-  if (ended_->exit.was_signalled && cancellation_.stop_requested()) return absl::CancelledError("a Git child was called off");
+  if (ended_->exit.was_signalled && cancellation_.stop_requested()) return absl::CancelledError("Git process was cancelled");
   GitResult result;
   result.exit_code = ended_->exit.was_signalled ? 128 + ended_->exit.code : ended_->exit.code;
   result.errors = ended_->err;

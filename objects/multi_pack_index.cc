@@ -47,7 +47,7 @@ class Reader {
   absl::StatusOr<std::string> Bytes(int64_t offset, int64_t bytes) const {
     std::string out(static_cast<size_t>(bytes), '\0');
     REPOTXN_ASSIGN_OR_RETURN(const size_t got, file_.ReadAt(offset, absl::MakeSpan(&out[0], out.size())));
-    if (got != out.size()) return Damage("multi-pack-index ends too early", offset);
+    if (got != out.size()) return Damage("multi-pack-index is truncated", offset);
     return out;
   }
 
@@ -57,9 +57,13 @@ class Reader {
     REPOTXN_ASSIGN_OR_RETURN(const std::string header, Bytes(0, kHeaderBytes));
     if (LoadBigEndian32(header.data()) != kMultiPackIndexMagic) return Damage("not a multi-pack-index", 0);
     if (header[4] != 1) {
-      return WithDetail(absl::UnimplementedError("multi-pack-index is not of version 1"), "file", name_);
+      return WithDetail(
+          absl::UnimplementedError("unsupported multi-pack-index version: expected 1"), "file",
+          name_);
     }
-    if (header[5] != (format_ == ObjectFormat::kSha1 ? 1 : 2)) return Damage("multi-pack-index has another hash", 5);
+    if (header[5] != (format_ == ObjectFormat::kSha1 ? 1 : 2)) {
+      return Damage("multi-pack-index uses the wrong hash algorithm", 5);
+    }
     if (header[7] != 0) return Damage("multi-pack-index has base files", 7);
     chunk_count_ = static_cast<uint8_t>(header[6]);
     pack_count_ = LoadBigEndian32(header.data() + 8);
@@ -70,7 +74,7 @@ class Reader {
   absl::Status ReadTable() {
     const int64_t table_bytes = (chunk_count_ + 1) * kRowBytes;
     const int64_t chunks_begin = kHeaderBytes + table_bytes;
-    if (chunks_begin > checksum_) return Damage("multi-pack-index ends in its table", size_);
+    if (chunks_begin > checksum_) return Damage("multi-pack-index chunk table is truncated", size_);
     REPOTXN_ASSIGN_OR_RETURN(const std::string table, Bytes(kHeaderBytes, table_bytes));
     uint64_t before = static_cast<uint64_t>(chunks_begin);
     uint32_t id = 0;
@@ -79,15 +83,19 @@ class Reader {
       const uint64_t begin = LoadBigEndian64(bytes + 4);
       const int64_t where = kHeaderBytes + row * kRowBytes;
       if (begin < before || begin > static_cast<uint64_t>(checksum_)) {
-        return Damage("chunk of a multi-pack-index lies outside", where);
+        return Damage("multi-pack-index chunk offset is out of range", where);
       }
       if (row > 0) {
         const Extent extent{static_cast<int64_t>(before), static_cast<int64_t>(begin)};
-        if (!chunks_.emplace(id, extent).second) return Damage("multi-pack-index has a chunk twice", where);
+        if (!chunks_.emplace(id, extent).second) {
+          return Damage("multi-pack-index has a duplicate chunk", where);
+        }
       }
       before = begin;
       id = LoadBigEndian32(bytes);
-      if ((id == 0) != (row == chunk_count_)) return Damage("table of a multi-pack-index ends elsewhere", where);
+      if ((id == 0) != (row == chunk_count_)) {
+        return Damage("multi-pack-index chunk table does not match the chunk count", where);
+      }
     }
     return absl::OkStatus();
   }
@@ -103,7 +111,8 @@ class Reader {
       absl::string_view stem = rest.substr(0, end);
       if (end == absl::string_view::npos || !absl::ConsumeSuffix(&stem, ".idx") || stem.empty() ||
           absl::StrContains(stem, "/") || (!names.empty() && stem <= before)) {
-        return Damage("name of a pack in a multi-pack-index", extent.end - static_cast<int64_t>(rest.size()));
+        return Damage("invalid or unsorted pack name in multi-pack-index",
+                      extent.end - static_cast<int64_t>(rest.size()));
       }
       names.emplace_back(stem.data(), stem.size());
       before = stem;

@@ -38,10 +38,10 @@ absl::StatusOr<ObjectId> HashObject(ObjectFormat format, ObjectType type, absl::
     REPOTXN_ASSIGN_OR_RETURN(const std::string digest, hash.Digest());
     return ObjectId::FromBytes(digest);
   }
-  if (!IsLibraryReady()) return absl::ResourceExhaustedError("no memory for hashing");
+  if (!IsLibraryReady()) return absl::ResourceExhaustedError("out of memory while hashing");
   git_oid oid;
   if (git_odb_hash(&oid, content.data(), content.size(), TypeOf(type)) != 0) {
-    return absl::InvalidArgumentError("object is a forged collision of SHA-1");
+    return absl::InvalidArgumentError("object is part of a SHA-1 collision attack");
   }
   return ObjectId::FromBytes(absl::string_view(reinterpret_cast<const char*>(oid.id), GIT_OID_RAWSZ));
 }

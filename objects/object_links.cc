@@ -66,7 +66,7 @@ absl::StatusOr<std::vector<ObjectLink>> TreeLinks(absl::string_view content, Obj
 absl::Status Unreadable(const GitResult& result, absl::string_view oid) {
   absl::Status status = absl::DataLossError("an object cannot be read");
   if (result.exit_code > 128) {
-    status = absl::UnavailableError("a Git child was ended by a signal");
+    status = absl::UnavailableError("Git process was killed by a signal");
   }
   if (!oid.empty()) status = WithDetail(status, "oid", oid);
   return WithDetail(status, "stderr", SanitisedErrors(result.errors, kErrorLinesMax, ""));
@@ -86,7 +86,7 @@ absl::StatusOr<Header> ParseHeader(absl::string_view line, ObjectFormat format) 
     return WithDetail(absl::DataLossError("an object is missing"), "oid", words[0]);
   }
   if (words.size() != 3 || !absl::SimpleAtoi(words[2], &header.size) || header.size < 0) {
-    return absl::InternalError("answer of cat-file is malformed");
+    return absl::InternalError("malformed output from git cat-file");
   }
   REPOTXN_ASSIGN_OR_RETURN(header.type, ParseObjectType(words[1]));
   return header;

@@ -69,7 +69,8 @@ std::shared_ptr<ObjectLookup> ObjectLookup::WithQuarantine(std::shared_ptr<Objec
 
 absl::Status ObjectLookup::CheckFormat(const ObjectId& oid) const {
   if (!oid.empty() && oid.format() == options_.format) return absl::OkStatus();
-  return WithDetail(absl::InvalidArgumentError("object id of another format"), "oid", oid.ToHex());
+  return WithDetail(absl::InvalidArgumentError("object id has the wrong object format"), "oid",
+                    oid.ToHex());
 }
 
 absl::StatusOr<bool> ObjectLookup::Exists(const ObjectId& oid) {
@@ -144,7 +145,7 @@ absl::StatusOr<ObjectLookup::Peeled> ObjectLookup::Peel(const ObjectId& oid) {
     if (!target.ok()) return WithDetail(target.status(), "oid", peeled.oid.ToHex());
     REPOTXN_ASSIGN_OR_RETURN(peeled.type, Type(target->oid));
     if (peeled.type != target->type) {
-      return WithDetail(absl::DataLossError("tag tells another type than its object has"), "oid",
+      return WithDetail(absl::DataLossError("tag declares the wrong type for its target"), "oid",
                         peeled.oid.ToHex());
     }
     peeled.oid = target->oid;
@@ -155,7 +156,7 @@ absl::StatusOr<ObjectLookup::Peeled> ObjectLookup::Peel(const ObjectId& oid) {
 absl::StatusOr<std::vector<ObjectId>> ObjectLookup::CommitParents(const ObjectId& oid) {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectType type, Type(oid));
   if (type != ObjectType::kCommit) {
-    return WithDetail(absl::FailedPreconditionError("object is no commit"), "oid", oid.ToHex());
+    return WithDetail(absl::FailedPreconditionError("object is not a commit"), "oid", oid.ToHex());
   }
   REPOTXN_ASSIGN_OR_RETURN(const ObjectContent commit, Read(oid));
   auto parents = ParseCommitParents(commit.content, options_.format);
@@ -241,7 +242,7 @@ absl::Status ObjectLookup::VisitLoose(const Directory& directory, const ObjectId
   const auto info = fs_->Stat(file);
   if (!info.ok()) return info.status();
   if (info->kind != storage::FileKind::kRegular) {
-    return Damaged("loose object is no file", file.text(), 0);
+    return Damaged("loose object is not a regular file", file.text(), 0);
   }
   if (IsCondemned(file)) return NoSuchObject();
   return visit({nullptr, 0, file});

@@ -32,10 +32,10 @@ GitCommand Command(const std::string& snapshot, std::vector<std::string> argumen
 absl::Status Failed(const GitResult& result, absl::string_view what, absl::string_view snapshot) {
   absl::Status status = absl::DataLossError(what);
   if (result.exit_code > 128) {
-    status = absl::UnavailableError("a Git child was ended by a signal");
+    status = absl::UnavailableError("Git process was killed by a signal");
   } else if (result.errors.find("No space left on device") != std::string::npos ||
              result.errors.find("Out of memory") != std::string::npos) {
-    status = absl::ResourceExhaustedError("no resources to pack objects");
+    status = absl::ResourceExhaustedError("not enough disk space or memory to pack objects");
   }
   return WithDetail(status, "stderr", SanitisedErrors(result.errors, kErrorLinesMax, snapshot));
 }
@@ -84,7 +84,7 @@ absl::Status VerifyPack(storage::FileSystem& fs, const StorePath& snapshot,
   };
   REPOTXN_RETURN_IF_ERROR(ids.ForEach(format, look_up));
   if (index->count() == ids.count()) return absl::OkStatus();
-  return absl::InternalError("pack holds other objects than were asked for");
+  return absl::InternalError("pack does not contain exactly the requested objects");
 }
 
 }  // namespace
@@ -117,7 +117,7 @@ absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const StorePat
   indexer.program = options.program;
   REPOTXN_ASSIGN_OR_RETURN(const PackIndexer::Result indexed,
                            PackIndexer(indexer).Index(absolute, options.format, source));
-  if (indexed.is_empty) return absl::InternalError("pack of some objects is empty");
+  if (indexed.is_empty) return absl::InternalError("generated pack is unexpectedly empty");
   REPOTXN_RETURN_IF_ERROR(VerifyPack(fs, snapshot, indexed.pack_name, ids, options.format));
   packed.pack_name = indexed.pack_name;
   packed.objects = ids.count();

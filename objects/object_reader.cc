@@ -101,7 +101,7 @@ absl::StatusOr<std::vector<Pack::Link>> Pack::Chain(int64_t offset) const {
   std::vector<Link> chain;
   for (int64_t at = offset;;) {
     if (chain.size() >= static_cast<size_t>(kDeltaDepthMax)) {
-      return Damaged("delta chain is too deep or a circle", file_->name(), offset);
+      return Damaged("delta chain is too deep or cyclic", file_->name(), offset);
     }
     REPOTXN_ASSIGN_OR_RETURN(const PackEntryHeader header, file_->ReadHeader(at));
     chain.push_back({at, header});
@@ -130,7 +130,7 @@ absl::StatusOr<ObjectContent> Pack::Read(int64_t offset, int64_t bytes_max) cons
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<Link> chain, Chain(offset));
   for (const Link& link : chain) {
     if (link.header.size > bytes_max) {
-      return absl::OutOfRangeError("object is larger than the bound");
+      return absl::OutOfRangeError("object exceeds the size limit");
     }
   }
   ObjectContent object;
@@ -170,7 +170,7 @@ absl::StatusOr<ObjectInfo> ParseLooseInfo(absl::string_view file_prefix) {
 
 absl::StatusOr<ObjectContent> ParseLooseObject(absl::string_view file, int64_t bytes_max) {
   REPOTXN_ASSIGN_OR_RETURN(const ObjectInfo info, ParseLooseInfo(file));
-  if (info.size > bytes_max) return absl::OutOfRangeError("object is larger than the bound");
+  if (info.size > bytes_max) return absl::OutOfRangeError("object exceeds the size limit");
   ZlibStream stream;
   std::string inflated;
   size_t used = 0;

@@ -99,7 +99,9 @@ absl::StatusOr<bool> ObjectSet::Contains(const ObjectId& oid) const {
 }
 
 absl::StatusOr<bool> ObjectSet::Holds(const ObjectId& oid) const {
-  if (oid.format() != format_) return absl::InvalidArgumentError("id of the other object format");
+  if (oid.format() != format_) {
+    return absl::InvalidArgumentError("object id has the wrong object format");
+  }
   if (loose_.contains(oid)) return true;
   for (const std::unique_ptr<PackIndex>& pack : packs_) {
     REPOTXN_ASSIGN_OR_RETURN(const auto offset, pack->Find(oid));
@@ -125,7 +127,7 @@ absl::StatusOr<std::vector<ObjectId>> ObjectSet::Cursor::Next(int64_t n) {
       continue;
     }
     REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> ids, pack.Ids(row_, n));
-    if (ids.empty()) return absl::DataLossError("pack index ends early");
+    if (ids.empty()) return absl::DataLossError("pack index is truncated");
     row_ += static_cast<int64_t>(ids.size());
     return ids;
   }

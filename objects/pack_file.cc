@@ -129,7 +129,7 @@ absl::StatusOr<std::string> ApplyDelta(absl::string_view base, absl::string_view
     return BadDelta();
   }
   if (result_size > static_cast<uint64_t>(bytes_max)) {
-    return absl::OutOfRangeError("object is larger than the bound");
+    return absl::OutOfRangeError("object exceeds the size limit");
   }
   std::string result;
   result.reserve(static_cast<size_t>(result_size));
@@ -201,7 +201,9 @@ absl::Status PackFile::ReadNear(int64_t offset, absl::Span<char> out) const {
   char bytes[kWindowBytes + kEntryHeaderBytesMax];
   const int64_t begin = offset - offset % static_cast<int64_t>(kWindowBytes);
   REPOTXN_ASSIGN_OR_RETURN(const size_t got, file_->ReadAt(begin, absl::MakeSpan(bytes)));
-  if (!copy(absl::string_view(bytes, got), begin)) return Damaged("pack ends early", name_, offset);
+  if (!copy(absl::string_view(bytes, got), begin)) {
+    return Damaged("pack is truncated", name_, offset);
+  }
   const storage::MutexLock lock(&window_mutex_);
   window_.assign(bytes, got);
   window_begin_ = begin;
@@ -238,7 +240,7 @@ absl::StatusOr<std::string> PackFile::Inflate(int64_t offset, const PackEntryHea
     const size_t wanted = std::min(input.size(), static_cast<size_t>(left));
     REPOTXN_ASSIGN_OR_RETURN(const size_t got,
                              file_->ReadAt(at, absl::MakeSpan(input.data(), wanted)));
-    if (got == 0) return Damaged("pack entry ends too early", name_, offset);
+    if (got == 0) return Damaged("pack entry is truncated", name_, offset);
     size_t used = 0;
     const absl::Status fed =
         stream.Feed(absl::string_view(input.data(), got), bytes_max, &out, &used);
@@ -252,7 +254,7 @@ absl::StatusOr<std::string> PackFile::Inflate(int64_t offset, const PackEntryHea
     }
   }
   if (out.size() != bytes_max)
-    return Damaged("pack entry is shorter than announced", name_, offset);
+    return Damaged("pack entry is shorter than its declared size", name_, offset);
   return out;
 }
 

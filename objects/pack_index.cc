@@ -56,12 +56,14 @@ absl::Status PackIndex::Load(int64_t resident_bytes_max) {
   }
   REPOTXN_ASSIGN_OR_RETURN(const uint32_t magic, ReadU32(0));
   if (magic != kPackIndexMagic) {
-    return WithDetail(absl::UnimplementedError("pack index is not of version 2"), "file", name_);
+    return WithDetail(absl::UnimplementedError("unsupported pack index version: expected 2"),
+                      "file", name_);
   }
   REPOTXN_ASSIGN_OR_RETURN(const uint32_t version, ReadU32(4));
   if (version != 2) {
     return WithDetail(
-        WithDetail(absl::UnimplementedError("pack index is not of version 2"), "file", name_),
+        WithDetail(absl::UnimplementedError("unsupported pack index version: expected 2"), "file",
+                   name_),
         "found", absl::StrCat(version));
   }
   REPOTXN_RETURN_IF_ERROR(LoadFanout());
@@ -83,7 +85,8 @@ absl::Status PackIndex::LoadFanout() {
   for (size_t i = 0; i < fanout_.size(); ++i) {
     fanout_[i] = LoadBigEndian32(bytes.data() + 4 * i);
     if (fanout_[i] < previous) {
-      return Damage("pack index fanout falls", kFanoutStart + static_cast<int64_t>(4 * i));
+      return Damage("pack index fanout is not monotonic",
+                    kFanoutStart + static_cast<int64_t>(4 * i));
     }
     previous = fanout_[i];
   }
@@ -101,14 +104,14 @@ absl::Status PackIndex::Damage(absl::string_view what, int64_t offset) const {
 
 absl::Status PackIndex::Read(int64_t offset, size_t bytes, char* out) const {
   if (offset < 0 || offset > size_ || static_cast<int64_t>(bytes) > size_ - offset) {
-    return Damage("pack index ends too early", size_);
+    return Damage("pack index is truncated", size_);
   }
   if (!resident_.empty()) {
     std::memcpy(out, resident_.data() + offset, bytes);
     return absl::OkStatus();
   }
   REPOTXN_ASSIGN_OR_RETURN(const size_t got, file_->ReadAt(offset, absl::MakeSpan(out, bytes)));
-  if (got != bytes) return Damage("pack index ends too early", offset);
+  if (got != bytes) return Damage("pack index is truncated", offset);
   return absl::OkStatus();
 }
 
@@ -164,11 +167,13 @@ absl::StatusOr<int64_t> PackIndex::OffsetAt(int64_t row) const {
   if ((offset & kLargeOffsetFlag) == 0) return int64_t{offset};
   const int64_t large_row = offset & ~kLargeOffsetFlag;
   const int64_t place = LargeOffsetsStart() + large_row * 8;
-  if (large_row >= large_count_) return Damage("pack index names no such large offset", place);
+  if (large_row >= large_count_) {
+    return Damage("pack index refers to a missing large offset", place);
+  }
   char bytes[8];
   REPOTXN_RETURN_IF_ERROR(Read(place, sizeof bytes, bytes));
   const uint64_t large = LoadBigEndian64(bytes);
-  if (large > uint64_t{INT64_MAX}) return Damage("pack index offset is impossible", place);
+  if (large > uint64_t{INT64_MAX}) return Damage("pack index offset is out of range", place);
   return static_cast<int64_t>(large);
 }
 

@@ -89,7 +89,7 @@ std::string MissingOid(absl::string_view errors) {
 
 absl::Status Refusal(const GitResult& result, absl::string_view object_snapshot) {
   const absl::string_view errors = result.errors;
-  absl::Status status = absl::InvalidArgumentError("pack is not sound");
+  absl::Status status = absl::InvalidArgumentError("invalid pack");
   const std::string missing = MissingOid(errors);
   if (absl::StrContains(errors, "did not receive expected object") ||
       absl::StrContains(errors, "unresolved delta")) {
@@ -100,10 +100,11 @@ absl::Status Refusal(const GitResult& result, absl::string_view object_snapshot)
              absl::StrContains(errors, "Disk quota exceeded") ||
              absl::StrContains(errors, "Out of memory") ||
              absl::StrContains(errors, "Too many open files")) {
-    status = absl::ResourceExhaustedError("no resources to index the pack");
+    status = absl::ResourceExhaustedError(
+        "not enough disk space, memory or file descriptors to index the pack");
   } else if (result.exit_code > 128) {
     // A signal: somebody killed the child; that says nothing about the pack.
-    status = absl::UnavailableError("index-pack was ended by a signal");
+    status = absl::UnavailableError("index-pack was killed by a signal");
   }
   if (!missing.empty()) status = WithDetail(status, "oid", missing);
   status = WithDetail(status, "exit", absl::StrCat(result.exit_code));
@@ -123,7 +124,7 @@ absl::StatusOr<std::string> JudgeIndexPack(const GitResult& result, ObjectFormat
   }
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId name,
                            ObjectId::FromHex(line.substr(0, hex_digits), format));
-  if (line.size() != hex_digits + 1) return NotAPack("bytes follow the pack");
+  if (line.size() != hex_digits + 1) return NotAPack("unexpected data after the pack");
   return absl::StrCat("pack-", name.ToHex());
 }
 
@@ -166,7 +167,7 @@ absl::StatusOr<PackIndexer::Result> PackIndexer::Index(const std::string& object
     REPOTXN_RETURN_IF_ERROR(watched.Drain());
     const int64_t empty_pack_bytes = kPackHeaderBytes + static_cast<int64_t>(ObjectIdBytes(format));
     if (watched.stream().bytes() != empty_pack_bytes || !watched.stream().EndsInItsTrailer()) {
-      return NotAPack("pack of no objects is not sound");
+      return NotAPack("invalid empty pack");
     }
     indexed.is_empty = true;
     return indexed;
@@ -181,14 +182,14 @@ absl::StatusOr<PackIndexer::Result> PackIndexer::Index(const std::string& object
   if (absl::IsResourceExhausted(name.status()) && watched.Drain().ok() &&
       !watched.stream().EndsInItsTrailer()) {
     // A damaged size makes Git ask for terabytes; that is the pack's fault, not the machine's.
-    return WithDetail(NotAPack("pack is not sound"), "stderr",
+    return WithDetail(NotAPack("invalid pack"), "stderr",
                       SanitisedErrors(result.errors, kErrorLinesMax, object_snapshot));
   }
   if (!name.ok()) return name.status();
   indexed.pack_name = *std::move(name);
   // The child may have stopped at the trailer before the source ended.
   REPOTXN_RETURN_IF_ERROR(watched.Drain());
-  if (!watched.stream().EndsInItsTrailer()) return NotAPack("bytes follow the pack");
+  if (!watched.stream().EndsInItsTrailer()) return NotAPack("unexpected data after the pack");
   indexed.sent_objects = *count;
   indexed.sent_bytes = watched.stream().bytes();
   indexed.is_self_contained = result.exit_code == 0;

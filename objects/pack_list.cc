@@ -56,7 +56,7 @@ absl::StatusOr<std::vector<std::string>> ListPackNames(storage::FileSystem& fs, 
     }
     before = std::move(listed);
   }
-  return absl::UnavailableError("packs of the repository change all the time");
+  return absl::UnavailableError("cannot list the repository's packs: they keep changing");
 }
 
 }  // namespace repotxn::objects

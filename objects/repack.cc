@@ -195,7 +195,7 @@ class Repacking {
       }
       if (!is_own && !is_borrowed && tip == EmptyTree(options_.format)) continue;  // needs nothing to be there
       if (is_borrowed && !walks_all) continue;
-      if (!is_own && !is_borrowed) return WithDetail(absl::DataLossError("an object that is named is missing"), "oid", tip.ToHex());
+      if (!is_own && !is_borrowed) return WithDetail(absl::DataLossError("a referenced object is missing"), "oid", tip.ToHex());
       AddRevision(tip, /*is_excluded=*/false, &lines);
       roots_.push_back(tip);
     }
@@ -321,8 +321,9 @@ class Repacking {
       for (const ObjectId& link : links) {
         const auto at = own_.Find(link);
         if (at && own_.fates[*at] == Fate::kExpired) {
-          return WithDetail(absl::InternalError("an object that stays names one that would be removed"), "oid",
-                            oid.ToHex());
+          return WithDetail(
+              absl::InternalError("a retained object refers to one that would be removed"), "oid",
+              oid.ToHex());
         }
       }
       return absl::OkStatus();

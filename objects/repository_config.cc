@@ -38,7 +38,7 @@ class ConfigScanner {
       } else if (!IsBlank(c) && c != '\n') {
         is_sound = ScanKey(c);
         if (is_sound && IsRefusedKey()) {
-          return Fault(absl::FailedPreconditionError("configuration has a refused setting"));
+          return Fault(absl::FailedPreconditionError("configuration has an unsupported setting"));
         }
         is_sound = is_sound && ScanValue();
         if (is_sound && entries_ != nullptr) {

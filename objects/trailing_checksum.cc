@@ -25,16 +25,16 @@ absl::StatusOr<std::string> VerifyTrailingChecksum(const storage::ReadableFile& 
   while (at < size - hash_bytes) {
     piece.resize(static_cast<size_t>(std::min(kHashedAtOnce, size - hash_bytes - at)));
     REPOTXN_ASSIGN_OR_RETURN(const size_t got, file.ReadAt(at, absl::MakeSpan(&piece[0], piece.size())));
-    if (got != piece.size()) return Damaged("file ends too early", name, at);
+    if (got != piece.size()) return Damaged("file is truncated", name, at);
     hash.Add(piece);
     at += static_cast<int64_t>(got);
   }
   std::string recorded(static_cast<size_t>(hash_bytes), '\0');
   REPOTXN_ASSIGN_OR_RETURN(const size_t got, file.ReadAt(at, absl::MakeSpan(&recorded[0], recorded.size())));
-  if (got != recorded.size()) return Damaged("file ends too early", name, at);
+  if (got != recorded.size()) return Damaged("file is truncated", name, at);
   REPOTXN_ASSIGN_OR_RETURN(const std::string digest, hash.Digest());
   if (recorded != digest) {
-    return Damaged("file does not end in its checksum", name, at);
+    return Damaged("file does not match its trailing checksum", name, at);
   }
   return absl::BytesToHexString(recorded);
 }

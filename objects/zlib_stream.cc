@@ -31,7 +31,7 @@ ZlibStream::~ZlibStream() {
 absl::Status ZlibStream::Feed(absl::string_view input, size_t bytes_max, std::string* out,
                               size_t* used) {
   *used = 0;
-  if (!state_->is_ready) return absl::ResourceExhaustedError("no memory for inflating");
+  if (!state_->is_ready) return absl::ResourceExhaustedError("out of memory while decompressing");
   z_stream& stream = state_->stream;
   // zlib does not write through next_in, but its type says so.
   stream.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(input.data()));
@@ -51,12 +51,14 @@ absl::Status ZlibStream::Feed(absl::string_view input, size_t bytes_max, std::st
     *used = input.size() - stream.avail_in;
     if (room > 0) out->resize(before + room - unused);
     if (result == Z_STREAM_END) is_finished_ = true;
-    if (result == Z_MEM_ERROR) return absl::ResourceExhaustedError("no memory for inflating");
+    if (result == Z_MEM_ERROR) {
+      return absl::ResourceExhaustedError("out of memory while decompressing");
+    }
     if (result != Z_OK && result != Z_STREAM_END && result != Z_BUF_ERROR) {
       return absl::DataLossError("zlib stream is damaged");
     }
     if (room == 0) {
-      return unused == 0 ? absl::DataLossError("zlib stream is longer than announced")
+      return unused == 0 ? absl::DataLossError("zlib stream is longer than its declared size")
                          : absl::OkStatus();
     }
     if (unused > 0) break;  // wants more input, or has ended
@@ -69,7 +71,7 @@ absl::StatusOr<std::string> Deflate(absl::string_view bytes) {
   std::string out(size, '\0');
   const int result = compress2(reinterpret_cast<Bytef*>(out.data()), &size, reinterpret_cast<const Bytef*>(bytes.data()),
                                static_cast<uLong>(bytes.size()), Z_DEFAULT_COMPRESSION);
-  if (result != Z_OK) return absl::ResourceExhaustedError("no memory for deflating");
+  if (result != Z_OK) return absl::ResourceExhaustedError("out of memory while compressing");
   out.resize(size);
   return out;
 }

@@ -15,7 +15,7 @@ constexpr absl::Duration kChildExitWait = absl::Seconds(1);
 // How long to wait for room in the child's input before looking at its output again.
 constexpr absl::Duration kChildInputWait = absl::Milliseconds(10);
 
-absl::Status FetchTookTooLong() { return absl::DeadlineExceededError("the fetch took too long"); }
+absl::Status FetchTookTooLong() { return absl::DeadlineExceededError("the fetch timed out"); }
 
 // "ACK <id>" without a status word, which only a client without multi_ack gets while negotiating.
 bool IsPlainAck(absl::string_view line) {

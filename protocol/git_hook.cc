@@ -50,7 +50,7 @@ absl::StatusOr<storage::ExitStatus> Relay(storage::ChildProcess& child, int fd, 
   bool is_open = true;
   while (true) {
     const absl::Duration left = deadline - absl::Now();
-    if (left <= absl::ZeroDuration()) return absl::DeadlineExceededError("a hook took too long");
+    if (left <= absl::ZeroDuration()) return absl::DeadlineExceededError("hook timed out");
     if (!is_open) return child.Wait(left);
     REPOTXN_ASSIGN_OR_RETURN(const bool is_readable,
                              storage::WaitReadable(fd, std::min(left, kPollInterval)));

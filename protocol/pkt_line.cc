@@ -71,7 +71,7 @@ void PktDecoder::Feed(absl::string_view bytes) {
 }
 
 absl::StatusOr<std::optional<Pkt>> PktDecoder::Next() {
-  if (is_broken_) return absl::InvalidArgumentError("malformed length of a frame");
+  if (is_broken_) return absl::InvalidArgumentError("malformed pkt-line length");
   const absl::string_view rest = absl::string_view(buffer_).substr(consumed_);
   if (rest.size() < kPktHeaderBytes) return std::optional<Pkt>();
 
@@ -79,7 +79,7 @@ absl::StatusOr<std::optional<Pkt>> PktDecoder::Next() {
   const int length_max = static_cast<int>(kPktHeaderBytes + kPktPayloadBytesMax);
   if (length < 0 || length == 3 || length > length_max) {
     is_broken_ = true;
-    return absl::InvalidArgumentError("malformed length of a frame");
+    return absl::InvalidArgumentError("malformed pkt-line length");
   }
   if (length < static_cast<int>(kPktHeaderBytes)) {
     consumed_ += kPktHeaderBytes;

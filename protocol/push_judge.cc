@@ -213,7 +213,9 @@ std::string RefusalOf(const absl::Status& status, const std::string& name, std::
     if (status.message() == known) return std::string(known);
   }
   // It was there when the pack was proved, or the ref judged.
-  if (!oid.empty()) return absl::StrCat(reason::kMissingObjects, ": removed meanwhile, push again");
+  if (!oid.empty()) {
+    return absl::StrCat(reason::kMissingObjects, ": removed concurrently, push again");
+  }
   return absl::StrCat(reason::kUpdateFailed, ": ", status.message());
 }
 

@@ -43,7 +43,7 @@ absl::Status PushRequestParser::Feed(absl::string_view bytes) {
 
 absl::Status PushRequestParser::Finish() const {
   if (is_complete()) return absl::OkStatus();
-  return Malformed("the push request ends before its commands do");
+  return Malformed("the push request's command list is truncated");
 }
 
 absl::Status PushRequestParser::Take(const Pkt& pkt) {
@@ -56,7 +56,7 @@ absl::Status PushRequestParser::Take(const Pkt& pkt) {
       break;
     case PktKind::kDelimiter:
     case PktKind::kResponseEnd:
-      return Malformed("a push request holds a frame that has no place in it");
+      return Malformed("unexpected delimiter or response-end packet in a push request");
   }
   absl::string_view line = pkt.payload;
   if (state_ == State::kOptions) return TakeOption(line);
@@ -109,7 +109,7 @@ absl::Status PushRequestParser::TakeCommand(absl::string_view line) {
       REPOTXN_RETURN_IF_ERROR(TakeCapabilities(line.substr(nul + 1)));
     }
   } else if (nul != absl::string_view::npos) {
-    return Malformed("capabilities stand behind a later command of a push request");
+    return Malformed("malformed push request: expected capabilities only after the first command");
   }
   line = absl::StripSuffix(line.substr(0, nul), "\n");
 
@@ -122,10 +122,12 @@ absl::Status PushRequestParser::TakeCommand(absl::string_view line) {
   absl::StatusOr<ObjectId> new_value = ObjectId::FromHex(line.substr(hex + 1, hex), format);
   if (!old_value.ok() || !new_value.ok()) return Malformed("malformed command in a push request");
   const absl::string_view name = line.substr(2 * hex + 2);
-  if (name.size() > refs::kRefNameBytesMax) return TooMuch("a ref name of a push is too long");
+  if (name.size() > refs::kRefNameBytesMax) {
+    return TooMuch("a ref name in the push request is too long");
+  }
   PushCommand command{*old_value, *new_value, std::string(name.data(), name.size())};
   if (!names_.insert(command.name).second) {
-    return Malformed("two commands of a push request are for one ref");
+    return Malformed("the push request has multiple commands for the same ref");
   }
   request_.commands.push_back(std::move(command));
   return absl::OkStatus();
@@ -136,7 +138,9 @@ absl::Status PushRequestParser::TakeOption(absl::string_view line) {
   if (request_.options.size() >= limits_.options_max || line.size() > limits_.option_bytes_max) {
     return TooMuch("the push options are too many or too long");
   }
-  if (line.find('\0') != absl::string_view::npos) return Malformed("a push option holds a NUL");
+  if (line.find('\0') != absl::string_view::npos) {
+    return Malformed("a push option contains a NUL byte");
+  }
   request_.options.emplace_back(line.data(), line.size());
   return absl::OkStatus();
 }

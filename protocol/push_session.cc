@@ -111,7 +111,7 @@ absl::Status PushSession::Prepare() {
     if (!absl::IsNotFound(id.status()) || !context_.options->create_on_push) return id.status();
     judge_.JudgeWithoutRepository(&settled_);
     if (request_.capabilities.object_format != context_.options->create_format) {
-      settled_.RefuseAll(absl::StrCat("a repository made by a push uses ",
+      settled_.RefuseAll(absl::StrCat("wrong object format: a repository created by a push uses ",
                                       ObjectFormatName(context_.options->create_format)));
     }
     return absl::OkStatus();
@@ -249,7 +249,8 @@ absl::Status PushSession::Body(txn::Transaction& txn, BandWriter& out) {
   REPOTXN_ASSIGN_OR_RETURN(repository_, OpenOrCreate(txn));
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn.Describe(repository_));
   if (info.format != request_.capabilities.object_format) {
-    return absl::FailedPreconditionError("the repository was made with another object format");
+    return absl::FailedPreconditionError(
+        "the repository was created with a different object format");
   }
   REPOTXN_ASSIGN_OR_RETURN(const HookSet hooks, ReadHookSet(txn, repository_));
   if (hooks != hooks_) {
@@ -413,8 +414,9 @@ void PushSession::RunPostReceive(BandWriter& out) const {
   const absl::StatusOr<txn::RepositoryPath> path = CurrentPath(repository_);
   const absl::Status made = path.ok() ? MakeHookDirectory(repository_, *path, &directory) : path.status();
   if (!made.ok()) {
-    storage::LogWarning(absl::StrCat("no snapshot for hook post-receive of transaction ",
-                                     transaction_id_.ToHex(), ": ", made.message()));
+    storage::LogWarning(
+        absl::StrCat("cannot create a snapshot for the post-receive hook of transaction ",
+                     transaction_id_.ToHex(), ": ", made.message()));
     out.Progress("warning: the push is committed, but the post-receive hook could not be run\n");
     return;
   }

@@ -77,7 +77,7 @@ absl::StatusOr<std::string> ReadCommand(PktReader& reader, size_t bytes_max) {
 // Why a child ended without output. A request may be cut off or make no sense.
 absl::Status SilentChildError(bool is_advertisement) {
   return is_advertisement ? absl::InternalError("the repository cannot be read")
-                          : absl::InvalidArgumentError("the fetch request was not understood");
+                          : absl::InvalidArgumentError("invalid fetch request");
 }
 
 // Whether output begins with the refusal of a want.

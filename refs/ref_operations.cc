@@ -134,7 +134,7 @@ absl::Status CheckChange(const wal::RefChange& change) {
 }
 
 absl::Status CheckPacking(const wal::RefsPacked& packing) {
-  if (packing.refs.empty()) return Malformed("packing of no refs");
+  if (packing.refs.empty()) return Malformed("ref packing is empty");
   const std::string* last = nullptr;
   for (const wal::PackedRef& ref : packing.refs) {
     if (last != nullptr && !(*last < ref.name)) return Malformed("packed refs are not sorted");
@@ -156,14 +156,14 @@ absl::Status CheckNote(const wal::Note& note, const NoteParts& parts) {
   for (const wal::RefsPacked& packing : note.refs_packed) {
     REPOTXN_RETURN_IF_ERROR(CheckPacking(packing));
     if (!packed_repositories.insert(packing.id).second) {
-      return Malformed("two packings of one repository");
+      return Malformed("duplicate ref packing for a repository");
     }
   }
   for (const auto& [id, part] : parts) {
     if (part.changes.size() + part.packed.size() == 1) continue;  // nothing can be there twice
     absl::flat_hash_set<absl::string_view> names;
     for (const wal::RefChange* change : part.changes) {
-      if (!names.insert(change->name).second) return Malformed("two changes of one ref");
+      if (!names.insert(change->name).second) return Malformed("duplicate change to a ref");
     }
     for (const wal::PackedRef* ref : part.packed) {
       if (names.contains(ref->name)) return Malformed("ref both changed and packed");
@@ -282,7 +282,9 @@ absl::Status VerifyRefOperations(const wal::Manifest& manifest) {
 absl::Status ApplyDropped(absl::Span<const wal::DroppedRef> dropped, wal::Manifest& manifest) {
   DroppedNames names;
   for (const wal::DroppedRef& ref : dropped) names[ref.id].insert(ref.name);
-  if (!AllArePacked(names, manifest.note)) return Malformed("dropped ref is not packed here");
+  if (!AllArePacked(names, manifest.note)) {
+    return Malformed("dropped ref is not packed by this entry");
+  }
   for (wal::RefsPacked& packing : manifest.note.refs_packed) {
     std::erase_if(packing.refs, [&](const wal::PackedRef& ref) {
       return IsDropped(names, packing.id, ref.name);

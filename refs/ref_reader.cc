@@ -24,7 +24,7 @@ bool IsSameFile(const storage::FileInfo& a, const storage::FileInfo& b) {
 absl::StatusOr<std::string> ReadAll(const storage::ReadableFile& file) {
   REPOTXN_ASSIGN_OR_RETURN(const int64_t size, file.Size());
   if (size > kPackedRefsBytesMax) {
-    return absl::OutOfRangeError("packed-refs larger than can be indexed");
+    return absl::OutOfRangeError("packed-refs is too large to index");
   }
   std::string bytes(static_cast<size_t>(size), '\0');
   REPOTXN_ASSIGN_OR_RETURN(const size_t count,
@@ -142,7 +142,7 @@ absl::StatusOr<ResolvedRef> RefReader::Resolve(const RefName& name) {
 
 absl::StatusOr<RefValue> RefReader::Head() {
   REPOTXN_ASSIGN_OR_RETURN(RefValue value, Read(RefName::Head()));
-  if (value.is_absent()) return absl::NotFoundError("repository without HEAD");
+  if (value.is_absent()) return absl::NotFoundError("repository has no HEAD");
   return value;
 }
 

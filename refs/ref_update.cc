@@ -22,7 +22,7 @@ absl::Status CheckNewValue(const RefName& name, const RefValue& value) {
     return absl::InvalidArgumentError("HEAD cannot be deleted");
   }
   if (value.is_symbolic() && value.target() == name) {
-    return absl::InvalidArgumentError("symbolic ref would name itself");
+    return absl::InvalidArgumentError("symbolic ref cannot point to itself");
   }
   return absl::OkStatus();
 }

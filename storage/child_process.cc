@@ -28,23 +28,29 @@ bool HasNul(const std::string& text) { return text.find('\0') != std::string::np
 
 absl::Status CheckOptions(const ChildOptions& options) {
   if (options.argv.empty() || options.argv[0].empty()) {
-    return absl::InvalidArgumentError("a child needs a program");
+    return absl::InvalidArgumentError("cannot start child process: no program given");
   }
   const bool has_nul =
       std::any_of(options.argv.begin(), options.argv.end(), HasNul) ||
       std::any_of(options.environment.begin(), options.environment.end(), HasNul) ||
       HasNul(options.working_directory);
-  if (has_nul) return absl::InvalidArgumentError("a child's string holds a NUL byte");
+  if (has_nul) {
+    return absl::InvalidArgumentError(
+        "cannot start child process: an argument, variable or path contains a NUL byte");
+  }
   if (!options.working_directory.empty() && options.working_directory[0] != '/') {
-    return absl::InvalidArgumentError("a child's working directory is not absolute");
+    return absl::InvalidArgumentError(
+        "invalid working directory for child process: expected an absolute path");
   }
   for (const int fd : options.inherited_descriptors) {
-    if (fd <= STDERR_FILENO) return absl::InvalidArgumentError("inherited descriptor is too low");
+    if (fd <= STDERR_FILENO) {
+      return absl::InvalidArgumentError("invalid inherited descriptor: expected a number above 2");
+    }
   }
   for (const ChildStream& stream :
        {options.stdin_stream, options.stdout_stream, options.stderr_stream}) {
     if (stream.kind == ChildStream::Kind::kDescriptor && stream.fd < 0) {
-      return absl::InvalidArgumentError("a child's stream has no descriptor");
+      return absl::InvalidArgumentError("child process stream has no file descriptor");
     }
   }
   return absl::OkStatus();
@@ -65,7 +71,7 @@ absl::StatusOr<std::string> FindProgram(const ChildOptions& options) {
       begin = end + 1;
     }
   }
-  return absl::NotFoundError("no such program in PATH of the child");
+  return absl::NotFoundError("program not found in the child process's PATH");
 }
 
 // Prepares one stream: the child's end goes to *child_fd (owned by *child_end when made here), ours
@@ -167,7 +173,9 @@ absl::Status Conversation::Run(OwnedDescriptor* in, OwnedDescriptor* out, OwnedD
     int wait_ms = -1;
     if (timeout != absl::InfiniteDuration()) {
       const absl::Duration left = end - clock->Monotonic();
-      if (left <= absl::ZeroDuration()) return absl::DeadlineExceededError("child took too long");
+      if (left <= absl::ZeroDuration()) {
+        return absl::DeadlineExceededError("child process timed out");
+      }
       wait_ms = static_cast<int>(
           std::min<int64_t>(absl::ToInt64Milliseconds(left) + 1, int64_t{INT_MAX}));
     }
@@ -211,7 +219,7 @@ absl::Status Conversation::DrainOut(OwnedDescriptor* out) {
       break;
     }
     if (output_.out.size() + chunk.size() > limits_.stdout_bytes_max) {
-      return absl::ResourceExhaustedError("child wrote more than its limit");
+      return absl::ResourceExhaustedError("child process output exceeds the size limit");
     }
     output_.out += chunk;
   }

@@ -101,10 +101,10 @@ REPOTXN_IN_CHILD int RunChild(void* argument) {
     _exit(kExecFailed);
   };
   umask(022);
-  if (!DieWithParent(start.parent)) fail("tie child to its parent");
+  if (!DieWithParent(start.parent)) fail("set parent-death signal");
   if (setpgid(0, 0) != 0) fail("set process group");
   if (!ResetSignals()) fail("reset signals");
-  if (!PlaceStreams(request.streams)) fail("place streams");
+  if (!PlaceStreams(request.streams)) fail("redirect standard streams");
   if (!KeepOnly(request.inherited)) fail("close descriptors");
   if (chdir(request.directory) != 0) fail("enter working directory");
   if (!SetLimits(request.limits)) fail("set limits");

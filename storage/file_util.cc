@@ -73,7 +73,7 @@ absl::Status MakeDirectories(FileSystem& fs, const StorePath& path, uint32_t per
   if (!absl::IsAlreadyExists(made)) return made;
   REPOTXN_ASSIGN_OR_RETURN(const FileInfo info, fs.Stat(path));
   if (info.kind == FileKind::kDirectory) return absl::OkStatus();
-  return absl::FailedPreconditionError("something that is no directory stands in the way");
+  return absl::FailedPreconditionError("path exists and is not a directory");
 }
 
 absl::Status RemoveTree(FileSystem& fs, const StorePath& path) {

@@ -83,7 +83,7 @@ absl::Status CheckManifest(FileSystem& fs, const StorePath& directory) {
   const absl::string_view name = absl::StripSuffix(current, "\n");
   const absl::StatusOr<StorePath> path = directory.Child(name);
   if (!path.ok() || !absl::StartsWith(name, "MANIFEST-") || name.size() == current.size()) {
-    return absl::DataLossError(absl::StrCat(directory.text(), "/CURRENT names no MANIFEST"));
+    return absl::DataLossError(absl::StrCat(directory.text(), "/CURRENT does not name a MANIFEST"));
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadRequiredFile(fs, *path));
   const absl::StatusOr<std::string> stored = ReadFile(fs, directory / kWitnessName);

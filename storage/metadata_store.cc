@@ -245,7 +245,7 @@ class RocksdbMetadataStore final : public MetadataStore {
 
   absl::Status Close() override {
     const absl::Status synced = Sync();
-    if (!gate_.Close()) return absl::FailedPreconditionError("metadata store is closed already");
+    if (!gate_.Close()) return absl::FailedPreconditionError("metadata store is already closed");
     const absl::Status closed = FromRocksdb(Current()->db->Close(), "close");
     return synced.ok() ? closed : synced;
   }
@@ -345,7 +345,7 @@ absl::Status RocksdbMetadataStore::Resume() {
     if (absl::IsDataLoss(verified)) permanent_->Set(verified);
     REPOTXN_RETURN_IF_ERROR(verified);
   }
-  if (failed_.use_count() > 1) return absl::UnavailableError("metadata store waits for its readers before it resumes");
+  if (failed_.use_count() > 1) return absl::UnavailableError("metadata store cannot resume until its readers finish");
   failed_.reset();
   REPOTXN_RETURN_IF_ERROR(permanent_->status());
   return OpenInstance(/*is_read_only=*/false, /*may_create=*/false);

@@ -20,7 +20,7 @@ absl::StatusOr<ObjectFormat> ParseObjectFormat(absl::string_view name) {
   for (const ObjectFormat format : {ObjectFormat::kSha1, ObjectFormat::kSha256}) {
     if (name == ObjectFormatName(format)) return format;
   }
-  return absl::InvalidArgumentError("unknown object format");
+  return absl::InvalidArgumentError("unknown object format: expected sha1 or sha256");
 }
 
 ObjectId ObjectId::Zero(ObjectFormat format) {

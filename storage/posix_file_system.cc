@@ -447,7 +447,7 @@ absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixFileSystem(absl::string_vie
   if (!fd.is_open()) return ErrnoStatus(errno, "open root");
   const OwnedDescriptor probe(OpenBeneath(fd.get(), ".", O_PATH, 0));
   if (!probe.is_open() && errno == ENOSYS) {
-    return absl::UnimplementedError("the kernel has no openat2");
+    return absl::UnimplementedError("the kernel does not support openat2");
   }
   return std::make_unique<PosixFileSystem>(std::move(fd), resolved.get());
 }

@@ -18,7 +18,7 @@ absl::Status MakeRootDirectory(absl::string_view root) {
     const int error = errno;
     boost::system::error_code ignored;
     if (!boost::filesystem::is_directory(path, ignored)) {
-      return absl::ErrnoToStatus(error, "making the root directory of a store failed");
+      return absl::ErrnoToStatus(error, "cannot create the store's root directory");
     }
   }
   return absl::OkStatus();

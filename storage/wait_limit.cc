@@ -14,7 +14,7 @@ constexpr absl::Duration kShortestWait = absl::Milliseconds(1);
 absl::Status WaitLimit::Check() const {
   if (cancellation.stop_requested()) return absl::CancelledError("call was cancelled");
   if (deadline != absl::InfiniteFuture() && clock->Now() > deadline) {
-    return absl::DeadlineExceededError("deadline passed");
+    return absl::DeadlineExceededError("deadline exceeded");
   }
   return absl::OkStatus();
 }

@@ -27,7 +27,9 @@ absl::Status CheckComponent(absl::string_view component, size_t offset) {
     return Malformed(offset, "component begins with '.' or '-'");
   }
   for (size_t i = 0; i < component.size(); ++i) {
-    if (!IsAllowed(component[i])) return Malformed(offset + i, "byte that is not allowed");
+    if (!IsAllowed(component[i])) {
+      return Malformed(offset + i, "expected only characters from [A-Za-z0-9._+@~-]");
+    }
   }
   if (component == "@id") return Malformed(offset, "reserved component");
   // Case-insensitively: a file system may fold names, and people's tools do.

@@ -301,7 +301,7 @@ class Transaction {
         RunOnceErased(step, [&action] { return std::any(Result(action())); }, &result);
     if (!status.ok()) return Result(status);
     if (Result* kept = std::any_cast<Result>(&result)) return *std::move(kept);
-    return Result(absl::InvalidArgumentError("step had a result of another type"));
+    return Result(absl::InvalidArgumentError("recorded step result has a different type"));
   }
 
   // Git children that write (txn/write_snapshot.h): private directories of these repositories, all at one LSN, to which

@@ -40,7 +40,10 @@ class NodeName {
     const bool is_disk = disk.empty() || (disk.size() == kDiskBytes && std::all_of(disk.begin() + 1, disk.end(), [](char c) {
       return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
     }));
-    if (!is_name || !is_disk) return absl::InvalidArgumentError("name of a node has 1 to 23 of [a-z0-9-]");
+    if (!is_name || !is_disk) {
+      return absl::InvalidArgumentError(
+          "invalid node name: expected 1 to 23 characters from [a-z0-9-]");
+    }
     return NodeName(std::string(text.data(), text.size()));
   }
 

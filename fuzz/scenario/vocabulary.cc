@@ -93,7 +93,7 @@ std::string WordOf(const absl::Status& status) {
     case absl::StatusCode::kAborted:
       return absl::StrContains(status.message(), "idle") ? "expired" : "aborted";
     case absl::StatusCode::kFailedPrecondition:
-      if (absl::StrContains(status.message(), "request was given up")) return "fenced";
+      if (absl::StrContains(status.message(), "request id can no longer be used")) return "fenced";
       return absl::StrContains(status.message(), "missing") ? "missing-object" : "refused";
     default:
       return status.ToString();

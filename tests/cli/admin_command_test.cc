@@ -293,7 +293,7 @@ TEST_P(ServerCommandTest, TellsMissingRightsAndMissingServersApart) {
   EXPECT_OK(server_->Stop());
   const AdminAnswer gone = Run({"repo", "list"});
   EXPECT_EQ(gone.code, ExitCode::kCannotOpen);
-  EXPECT_THAT(gone.err, HasSubstr("no answer"));
+  EXPECT_THAT(gone.err, HasSubstr("no response"));
   server_.reset();
 }
 
@@ -350,7 +350,7 @@ TEST(ServerAnswerTest, MalformedAnswerIsAnError) {
     std::ostringstream out, err;
     EXPECT_NE(Main({"--server", "http://127.0.0.1:" + std::to_string(server->port()), "repo", "list"}, out, err),
               ExitCode::kOk);
-    EXPECT_THAT(err.str(), HasSubstr("cannot read the server's answer"));
+    EXPECT_THAT(err.str(), HasSubstr("cannot read the server's response"));
   }
 }
 

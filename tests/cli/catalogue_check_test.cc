@@ -88,7 +88,7 @@ TEST_F(CatalogueCheckTest, TellsASymlinkThatLeadsElsewhere) {
   ASSERT_OK(fs_.Remove(StorePath::Literal("repositories/demo.git")));
   ASSERT_OK(fs_.Symlink("../outside", StorePath::Literal("repositories/demo.git")));
 
-  EXPECT_THAT(Texts(), ElementsAre(HasSubstr("leads to ../outside")));
+  EXPECT_THAT(Texts(), ElementsAre(HasSubstr("points to ../outside")));
 }
 
 TEST_F(CatalogueCheckTest, TellsStrangersAmongGroups) {

@@ -79,23 +79,23 @@ TEST(CommandLineTest, NamesWhatIsWrong) {
   EXPECT_THAT(MessageFor({"--store", "d", "repo", "create", "a", "--object-format", "md5"}),
               HasSubstr("sha1 or sha256"));
   EXPECT_THAT(MessageFor({"--store", "d", "repo", "list", "--object-format", "sha1"}),
-              HasSubstr("makes no sense for repo list"));
+              HasSubstr("is not valid for repo list"));
   EXPECT_THAT(MessageFor({"--store", "d", "verify", "--prefix", "x"}),
-              HasSubstr("--prefix makes no sense for verify"));
+              HasSubstr("--prefix is not valid for verify"));
   EXPECT_THAT(MessageFor({"--server", "http://h:1", "verify"}), HasSubstr("--store is missing"));
   EXPECT_THAT(MessageFor({"--server", "http://h:1", "--store", "d", "repo", "list"}),
-              HasSubstr("exclude one another"));
+              HasSubstr("mutually exclusive"));
   EXPECT_THAT(MessageFor({"--store", "d", "--token-file", "t", "repo", "list"}),
-              HasSubstr("without --server"));
+              HasSubstr("requires --server"));
   EXPECT_THAT(MessageFor({"--store", "d", "refs", "set", "a", "main", "absent"}),
               HasSubstr("full name"));
   EXPECT_THAT(MessageFor({"--store", "d", "refs", "set", "a", "refs/heads/x"}),
               HasSubstr("refs set needs VALUE"));
   EXPECT_THAT(MessageFor({"--store", "d", "outcome"}), HasSubstr("takes a transaction id"));
   EXPECT_THAT(MessageFor({"--store", "d", "key", "get", "k", "--partition=1", "--repository=a"}),
-              HasSubstr("exclude one another"));
+              HasSubstr("mutually exclusive"));
   EXPECT_THAT(MessageFor({"--store", "d", "repo", "list", "--limit", "0"}), HasSubstr("--limit"));
-  EXPECT_THAT(MessageFor({"--store", "d", "log", "show", "0"}), HasSubstr("no LSN: 0"));
+  EXPECT_THAT(MessageFor({"--store", "d", "log", "show", "0"}), HasSubstr("invalid LSN 0"));
   EXPECT_THAT(MessageFor({"--store", "d", "log", "show"}), HasSubstr("needs an LSN"));
 }
 
@@ -116,7 +116,7 @@ TEST(CommandLineTest, TakesEveryVerbOfTheAdministrationOnStoreAndServer) {
         std::vector<std::string> with_option = all;
         with_option.push_back("--" + option);
         with_option.emplace_back("1");
-        EXPECT_THAT(std::string(ParseCommandLine(with_option).status().message()), Not(HasSubstr("makes no sense")));
+        EXPECT_THAT(std::string(ParseCommandLine(with_option).status().message()), Not(HasSubstr("is not valid for")));
       }
     }
   }
@@ -136,7 +136,7 @@ TEST(CommandLineTest, UsageNamesEveryCommandAndExitCode) {
   const std::string usage = UsageText();
   for (const char* word :
        {"init", "repo create", "repo list", "repo show", "housekeeping plan", "housekeeping run", "log verify", "recover", "verify",
-        "--json", "0 fine", "1 something", "2 usage", "3 the store", "4 refused", "5 not known"}) {
+        "--json", "0 success", "1 problems", "2 usage", "3 the store", "4 refused", "5 outcome unknown"}) {
     EXPECT_THAT(usage, HasSubstr(word));
   }
 }

@@ -90,7 +90,7 @@ TEST_F(RepositoryFilesCheckTest, TellsTemporaryAndKeepFiles) {
 // C013
 TEST_F(RepositoryFilesCheckTest, TellsALooseRefWithoutContent) {
   Put("refs/heads/empty", "");
-  EXPECT_THAT(Check(), ElementsAre(HasSubstr("refs/heads/empty: a loose ref without content")));
+  EXPECT_THAT(Check(), ElementsAre(HasSubstr("refs/heads/empty: an empty loose ref")));
 }
 
 TEST_F(RepositoryFilesCheckTest, TellsUnpairedPackFiles) {
@@ -103,7 +103,7 @@ TEST_F(RepositoryFilesCheckTest, TellsUnpairedPackFiles) {
 
 TEST_F(RepositoryFilesCheckTest, TellsSymlinks) {
   ASSERT_OK(fs_.Symlink("/etc/passwd", txn::layout::RepositoryDirectory(row_.id) / "description"));
-  EXPECT_THAT(Check(), ElementsAre(HasSubstr("description: no regular file")));
+  EXPECT_THAT(Check(), ElementsAre(HasSubstr("description: not a regular file")));
 }
 
 // C060, C064
@@ -113,8 +113,8 @@ TEST_F(RepositoryFilesCheckTest, TellsAlternatesThatAreAbsoluteLeaveTheStoreOrLe
       "/srv/elsewhere/objects\n"
       "../../../../../../../../outside\n");
 
-  EXPECT_THAT(Check(), ElementsAre(HasSubstr("leads nowhere"), HasSubstr("absolute"),
-                                   HasSubstr("out of the store")));
+  EXPECT_THAT(Check(), ElementsAre(HasSubstr("target does not exist"), HasSubstr("absolute"),
+                                   HasSubstr("outside the store")));
 }
 
 TEST_F(RepositoryFilesCheckTest, AcceptsAnAlternateThatIsThere) {

@@ -65,10 +65,10 @@ TEST_F(CommandLineTest, SaysWhatIsWrong) {
   EXPECT_THAT(with({"--bogus"}), HasSubstr("unknown option --bogus"));
   EXPECT_THAT(with({"extra"}), HasSubstr("unknown option extra"));
   EXPECT_THAT(with({"--token-file"}), HasSubstr("--token-file"));
-  EXPECT_THAT(with({"--max-body-bytes", "-1"}), HasSubstr("--max-body-bytes takes"));
-  EXPECT_THAT(with({"--request-timeout", "soon"}), HasSubstr("--request-timeout takes"));
-  EXPECT_THAT(with({"--request-timeout", "0"}), HasSubstr("--request-timeout takes"));
-  EXPECT_THAT(with({"--max-connections", "0"}), HasSubstr("--max-connections takes"));
+  EXPECT_THAT(with({"--max-body-bytes", "-1"}), HasSubstr("--max-body-bytes: expected"));
+  EXPECT_THAT(with({"--request-timeout", "soon"}), HasSubstr("--request-timeout: expected"));
+  EXPECT_THAT(with({"--request-timeout", "0"}), HasSubstr("--request-timeout: expected"));
+  EXPECT_THAT(with({"--max-connections", "0"}), HasSubstr("--max-connections: expected"));
 }
 
 TEST_F(CommandLineTest, RefusesAddressesThatAreNone) {

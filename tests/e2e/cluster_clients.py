@@ -357,7 +357,7 @@ def raw_outcome(connection, ref):
     answer = connection.getresponse()
     text = answer.read().decode(errors="replace")
     if answer.status != 200:
-        outcome = "refused" if re.search("no node owns the store|no member of the store", text) else "unknown"
+        outcome = "refused" if re.search("no node owns the store|not a member of the cluster", text) else "unknown"
         return outcome, f"{answer.status} {text.strip()}"
     if f"ok {ref}\n" in text:
         return "acknowledged", ""

@@ -64,7 +64,7 @@ def fill_disk(scene):
     with small_disk(full) as give_room:
         cluster_checks.await_following(scene.cluster)
         sent = 0
-        while sent < 4 or "no room" not in full.status().get("reason", ""):
+        while sent < 4 or "not enough disk space" not in full.status().get("reason", ""):
             node = (owner, other)[sent % 2]
             if (large := scene.large_push(node).finish())[0] != "acknowledged":
                 e2e.fail(f"a large push through node {node.name} beside a full disk: {large}")
@@ -75,7 +75,7 @@ def fill_disk(scene):
         # It shows refs, or that it has no room for a client's view of them.
         code, text = ask(full.url, f"/{BEAT_REPOSITORY}.git/info/refs?service=git-upload-pack")
         told = full.status().get("reason", "follows")
-        if code not in (200, 413) or "no room" not in told or full.is_ready():
+        if code not in (200, 413) or "not enough disk space" not in told or full.is_ready():
             e2e.fail(f"node {full.name}, whose disk is full, says {told!r}, and {code} {text[:200]!r} to who fetches")
         give_room()
         began = time.monotonic()

@@ -23,7 +23,7 @@ BRANCHES_MAX = 6     # of one client in one repository; more are deleted
 RETIRED_MAX = 200    # commits without a branch that a client remembers
 PUSH_SECONDS = 120
 # What a server says when objects that the client did not send, since they were shown to it, are gone.
-SEND_AGAIN = re.compile(r"(send|push)( it| them)? again|removed meanwhile|missing necessary objects")
+SEND_AGAIN = re.compile(r"(send|push)( it| them)? again|removed concurrently|missing necessary objects")
 
 
 class Workshop:

@@ -50,7 +50,7 @@ class MemoryCall {
     const std::lock_guard<std::mutex> lock(mutex_);
     while (!bytes.empty()) {
       if (is_broken_) return Broken();
-      if (!reply_) return Break(absl::InvalidArgumentError("the node sent a stream that nobody asked for"));
+      if (!reply_) return Break(absl::InvalidArgumentError("the node sent an unexpected stream"));
       const absl::StatusOr<size_t> passed = back_(bytes.size());
       if (!passed.ok()) return Break(passed.status());
       const absl::Status taken = reply_(bytes.substr(0, *passed));
@@ -182,7 +182,7 @@ bool MemoryNetwork::IsUp(const NodeName& node) const {
 absl::StatusOr<std::shared_ptr<PeerHandlers>> MemoryNetwork::Reach(const Direction& request) {
   const storage::MutexLock lock(&mutex_);
   const auto node = nodes_.find(request.second);
-  if (node == nodes_.end()) return absl::NotFoundError("no node of this name is known");
+  if (node == nodes_.end()) return absl::NotFoundError("unknown node");
   const auto cut = cuts_.find(request);
   if (!IsUp(request.first) || !IsUp(request.second) || (cut != cuts_.end() && cut->second < 0)) return Broken();
   return node->second;

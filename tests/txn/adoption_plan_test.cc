@@ -103,7 +103,7 @@ TEST_F(AdoptionPlanTest, SetsReflogsAsideWhole) {
 TEST_F(AdoptionPlanTest, RefusesALockThatIsYoung) {
   File("packed-refs.lock", absl::Minutes(59));
 
-  EXPECT_THAT(Refused(), ElementsAre("packed-refs.lock: somebody may hold this lock"));
+  EXPECT_THAT(Refused(), ElementsAre("packed-refs.lock: lock file may still be in use"));
   EXPECT_THAT(SetAside(), IsEmpty());
 }
 
@@ -141,7 +141,7 @@ TEST_F(AdoptionPlanTest, TakesADetachedHeadAndRefusesAMalformedOne) {
   EXPECT_THAT(Refused(), IsEmpty());
   EXPECT_EQ(Plan().head_target, "refs/heads/main");
   listing_.head = "ref: ../x\n";
-  EXPECT_THAT(Refused(), ElementsAre("HEAD: HEAD names no ref"));
+  EXPECT_THAT(Refused(), ElementsAre("HEAD: HEAD does not point to a valid ref name"));
   listing_.head = "";
   EXPECT_THAT(Refused(), ElementsAre("HEAD: HEAD is malformed"));
 }

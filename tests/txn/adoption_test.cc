@@ -211,8 +211,8 @@ TEST_F(AdoptionCrashTest, RefusesWhatLeadsToAMissingObject) {
   options_.dry_run = true;
   ASSERT_OK_AND_ASSIGN(const AdoptionReport report, world_.store().Adopt("incoming/a.git", Path("a"), options_));
   EXPECT_THAT(report.refusals,
-              ElementsAre(AdoptionFinding{"refs/heads/broken", "leads to an object that is missing"},
-                          AdoptionFinding{"refs/heads/lost", "names an object that is missing"}));
+              ElementsAre(AdoptionFinding{"refs/heads/broken", "depends on an object that is missing"},
+                          AdoptionFinding{"refs/heads/lost", "points to a missing object"}));
   options_.dry_run = false;
   EXPECT_THAT(world_.store().Adopt("incoming/a.git", Path("a"), options_),
               StatusIs(absl::StatusCode::kFailedPrecondition));

@@ -100,7 +100,7 @@ TEST_P(RepackTest, APushThatBuildsOnWhatWasRemovedIsAskedToSendItAgain) {
   const CommitResult result = push.transaction->Commit();
   EXPECT_EQ(result.outcome, CommitOutcome::kNotCommitted);
   EXPECT_THAT(result.status, StatusIs(StatusCode::kFailedPrecondition));
-  EXPECT_THAT(std::string(result.status.message()), HasSubstr("send it again"));
+  EXPECT_THAT(std::string(result.status.message()), HasSubstr("resend the pack"));
   EXPECT_NE(objects::ErrorDetail(result.status, "oid"), "");
   push.transaction.reset();
   push.staging.reset();
@@ -120,7 +120,7 @@ TEST_P(RepackTest, ARemovalThatMeetsAPushLeavesWhatThePushUses) {
   const CommitResult result = repack->Commit();
   EXPECT_EQ(result.outcome, CommitOutcome::kNotCommitted);
   EXPECT_THAT(result.status, StatusIs(StatusCode::kAborted));
-  EXPECT_THAT(std::string(result.status.message()), HasSubstr("used again"));
+  EXPECT_THAT(std::string(result.status.message()), HasSubstr("referenced again"));
   push = Pushing();
   repack.reset();
   EXPECT_EQ(RepackNow().removed, 0);

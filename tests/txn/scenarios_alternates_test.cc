@@ -153,7 +153,7 @@ TEST_F(AlternatesScenarioTest, KeepsAPoolAsLongAsSomebodyMayNeedIt) {
   const auto remove = [&](Transaction& txn) { return txn.DeleteRepository(pool); };
   const absl::Status refused = Do(remove);
   EXPECT_THAT(refused, StatusIs(StatusCode::kFailedPrecondition));
-  EXPECT_THAT(std::string(refused.message()), ::testing::HasSubstr("2 others"));
+  EXPECT_THAT(std::string(refused.message()), ::testing::HasSubstr("2 other repositories"));
   EXPECT_THAT(*world_.Begin()->Members(pool), ::testing::UnorderedElementsAre(first, second));
   ASSERT_THAT(Do([&](Transaction& txn) -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(txn.DeleteRepository(first));

@@ -51,7 +51,7 @@ absl::Status Materializer::AdoptRepositoryDirectory(const wal::CreateRepository&
   if (!is_there) {
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath source, storage::StorePath::Parse(created.adopted_from));
     REPOTXN_ASSIGN_OR_RETURN(const bool is_waiting, storage::Exists(*fs_, source));
-    if (!is_waiting) return absl::DataLossError("directory of an adopted repository is gone");
+    if (!is_waiting) return absl::DataLossError("directory of an adopted repository is missing");
     REPOTXN_RETURN_IF_ERROR(EnsureDirectory(layout::Repositories(), directory.Parent()));
     REPOTXN_RETURN_IF_ERROR(MakeDurableDirectory(*fs_, this, directory.Parent()));
     REPOTXN_RETURN_IF_ERROR(MoveInto(layout::Repositories(), source, directory));

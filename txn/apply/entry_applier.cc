@@ -192,8 +192,8 @@ absl::Status EntryApplier::DoPurgeWork(const EntryEffects& effects) {
             materializer_->CondemnDirectory(id, state_->repositories()->Find(id).get());
         !moved.ok()) {
       // No row names it any more: reconciliation finds it.
-      storage::LogError(
-          absl::StrCat("directory of purged repository ", id.ToHex(), " stays: ", moved.message()));
+      storage::LogError(absl::StrCat("cannot remove the directory of purged repository ",
+                                     id.ToHex(), ": ", moved.message()));
     }
     has_pending_delete_.store(true);
   }

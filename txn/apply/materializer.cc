@@ -133,7 +133,8 @@ absl::Status Materializer::EnsureDirectory(const storage::StorePath& root,
     }
     if (at == root || at.IsRoot()) return made;
   }
-  return absl::UnavailableError("too many obstacles below a directory");
+  return absl::UnavailableError(
+      "cannot create the directory: too many conflicting files on its path");
 }
 
 absl::Status Materializer::MoveInto(const storage::StorePath& root, const storage::StorePath& from,
@@ -350,7 +351,7 @@ absl::Status Materializer::RepairPath(absl::string_view path, const std::optiona
 
 absl::Status Materializer::PassOver(absl::string_view path, const absl::Status& status) {
   if (status.ok() || absl::IsResourceExhausted(status)) return status;
-  storage::LogError(absl::StrCat("path ", path, " is not written: ", status.message()));
+  storage::LogError(absl::StrCat("cannot write path ", path, ": ", status.message()));
   return absl::OkStatus();
 }
 

@@ -90,7 +90,8 @@ absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
         const auto row = state_->RowOf(id, at);
         if (row.ok() && *row) return (*row)->partition;
         unknown_repository.Update(
-            row.ok() ? absl::InternalError("footprint names an unknown repository") : row.status());
+            row.ok() ? absl::InternalError("footprint refers to an unknown repository")
+                     : row.status());
         return wal::kNameSpacePartition;
       });
   for (auto& [id, footprint] : split) {
@@ -207,7 +208,7 @@ absl::Status CommitPipeline::SealIfIdle() {
 absl::Status CommitPipeline::FlushLog() {
   absl::Status written = role_->FlushLog();
   if (!written.ok() && !absl::IsResourceExhausted(written)) {
-    Poison(absl::UnavailableError("this node's log takes nothing more"));
+    Poison(absl::UnavailableError("cannot write to this node's log"));
   }
   return written;
 }

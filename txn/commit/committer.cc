@@ -173,7 +173,9 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
       }
     }
   }
-  if (commit->are_looks_outdated()) return absl::AbortedError("objects were removed or used meanwhile");
+  if (commit->are_looks_outdated()) {
+    return absl::AbortedError("objects were removed or referenced concurrently");
+  }
   if (failed.part == nullptr) return absl::OkStatus();
   conflicts_.fetch_add(1, std::memory_order_relaxed);
   if (failed.result.verdict == locks::Verdict::kConflict) {
@@ -260,7 +262,7 @@ CommitResult Committer::AwaitPublished(PendingCommit* commit) {
   result.transaction_id = commit->id;
   if (!publisher_->AwaitPublished(commit)) {
     result.outcome = CommitOutcome::kUnknown;
-    result.status = absl::UnavailableError("entry is durable and could not be made visible");
+    result.status = absl::UnavailableError("entry is durable but could not be made visible");
     return result;
   }
   result.outcome = CommitOutcome::kCommitted;

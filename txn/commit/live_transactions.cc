@@ -8,7 +8,9 @@ absl::Status LiveTransactions::Enter(const TransactionId& id, absl::string_view 
   const storage::MutexLock lock(&mutex_);
   if (is_closed_) return absl::UnavailableError("store is closing");
   if (fenced_.contains(id) || askers_.contains(id)) {
-    return absl::FailedPreconditionError("transaction id was given up: its outcome was asked for, or it was ended");
+    return absl::FailedPreconditionError(
+        "transaction id can no longer be used: its outcome was queried or the transaction was "
+        "aborted");
   }
   if (unknown_.contains(id) ||
       !live_.try_emplace(id, std::string(request_id.data(), request_id.size())).second) {

@@ -25,7 +25,7 @@ absl::Status OutcomeExpiry::Load(wal::Lsn applied) {
   if (!stored.ok()) return stored.status();
   int64_t nanoseconds = 0;
   if (!absl::SimpleAtoi(*stored, &nanoseconds)) {
-    return absl::DataLossError("damaged row of the metadata store: forgotten outcomes");
+    return absl::DataLossError("damaged row of the metadata store: outcome expiry time");
   }
   forgotten_before_.store(nanoseconds);
   return absl::OkStatus();

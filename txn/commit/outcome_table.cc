@@ -85,10 +85,12 @@ CommitResult OutcomeTable::OutcomeOf(const TransactionId& id, absl::FunctionRef<
     const std::optional<KnownOutcome>& known = *found;
     if (known && known->is_in_log) return known->result;
     if (state == LiveTransactions::State::kUnknown) {
-      return unknown(absl::UnavailableError("outcome is decided when the store is opened again"));
+      return unknown(absl::UnavailableError("outcome is unknown until the store is reopened"));
     }
     if (is_follower()) {
-      return known ? known->result : unknown(absl::UnavailableError("only the node that owns the store can tell"));
+      return known ? known->result
+                   : unknown(absl::UnavailableError(
+                         "outcome is unknown on this node: query the node that owns the store"));
     }
     if (!known && DrawnAt(id) < expiry_.OldestKnown())
       return unknown(absl::OutOfRangeError("outcome is older than the retention time"));
@@ -106,7 +108,8 @@ absl::StatusOr<std::optional<CommitResult>> OutcomeTable::RecordedRequest(absl::
   if (request.committed) return std::optional<CommitResult>(CommittedAt(*request.committed, row->version));
   return std::optional<CommitResult>(
       Answer(TransactionId(), CommitOutcome::kNotCommitted,
-             absl::FailedPreconditionError("request was given up: its outcome was asked for")));
+             absl::FailedPreconditionError(
+                 "request id can no longer be used: a query has reported it as not committed")));
 }
 
 CommitResult OutcomeTable::OutcomeOfRequest(absl::string_view request_id, absl::Time issued_at, Recorder record) {

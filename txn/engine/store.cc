@@ -16,7 +16,7 @@ constexpr int kHousekeepingConcurrencyMax = 64;
 
 absl::Status CheckOptions(const StoreOptions& options) {
   if (options.segment_bytes < 64 << 10 || options.segment_bytes > 1 << 30) {
-    return absl::InvalidArgumentError("segment_bytes is out of range");
+    return absl::InvalidArgumentError("segment_bytes is out of range: expected 64 KiB to 1 GiB");
   }
   if (options.reserve_bytes < 0 || options.loose_refs_max < 0 || options.direct_pack_refs_min < 1 ||
       options.admission_queue_max < 0 || options.commits_in_flight_max < 1 ||
@@ -29,7 +29,8 @@ absl::Status CheckOptions(const StoreOptions& options) {
       options.repack_interval < absl::ZeroDuration() || options.indexes_interval < absl::ZeroDuration() ||
       options.scrub_interval < absl::ZeroDuration() || options.scrub_bytes_per_second < 1 ||
       options.unused_repositories_kept < absl::ZeroDuration()) {
-    return absl::InvalidArgumentError("a bound of the store options is out of range");
+    return absl::InvalidArgumentError(
+        "a store option is out of range: see StoreOptions for the valid values");
   }
   return absl::OkStatus();
 }

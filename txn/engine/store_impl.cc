@@ -254,7 +254,8 @@ absl::Status Store::Impl::Readiness() {
   REPOTXN_RETURN_IF_ERROR(root_.space()->ProbeWrite());
   REPOTXN_RETURN_IF_ERROR(state_->metadata()->Health());
   if (state_->OverlayBytes() > root_.options().overlay_bytes_max)
-    return absl::ResourceExhaustedError("too much waits to be materialized");
+    return absl::ResourceExhaustedError(
+        "too many committed changes are waiting to be materialized");
   return background_.failure();
 }
 

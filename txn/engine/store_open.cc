@@ -70,7 +70,7 @@ absl::Status LoadSetAside(CommittedState& committed, EntryApplier& applier, wal:
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(effects.id, applied));
     const auto state = row ? committed.repositories()->Get(effects.id, *row) : committed.repositories()->Find(effects.id);
     if (state == nullptr) continue;  // purged
-    storage::LogWarning(absl::StrCat("repository ", effects.id.ToHex(), " was set aside; its changes are written again"));
+    storage::LogWarning(absl::StrCat("repository ", effects.id.ToHex(), " was set aside; reapplying its changes"));
     state->Publish(effects, applied);
     committed.repositories()->MarkDirty(effects.id);
     if (applier.checksums() != nullptr) applier.checksums()->SetReplayed(effects.id, true);
@@ -112,7 +112,8 @@ absl::StatusOr<wal::LogTail> AcquireLog(wal::Replicator& log, bool may_drop_log)
                                             ". The store was closed cleanly: move log/ out of it to start a new log"));
   }
   if (acquired.ok() && log.torn_bytes() > 0) {
-    storage::LogWarning(absl::StrCat("cut a torn tail of ", log.torn_bytes(), " bytes off the log"));
+    storage::LogWarning(
+        absl::StrCat("truncated a torn tail of ", log.torn_bytes(), " bytes from the log"));
   }
   return acquired;
 }
@@ -131,7 +132,8 @@ absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, Entry
   wal::Lsn applied = applier.materialized_lsn();
   if (applier.checksums() != nullptr) REPOTXN_RETURN_IF_ERROR(applier.checksums()->DropUnlessAt(applied));
   if (absl::Status emptied = applier.materializer()->EmptyPendingDelete(); !emptied.ok()) {
-    storage::LogError(absl::StrCat("what was purged takes space still: ", emptied.message()));
+    storage::LogError(
+        absl::StrCat("cannot free the space of purged repositories: ", emptied.message()));
   }
   REPOTXN_RETURN_IF_ERROR(committed.LoadCondemned());
   REPOTXN_RETURN_IF_ERROR(OpenReleasedInTail(*committed.file_system(), log, applied, last, committed.repositories()));

@@ -247,7 +247,7 @@ absl::Status AddFileEffects(const wal::Operation& operation, const ContentReader
 absl::Status CheckWritablePath(absl::string_view path) {
   const auto parsed = storage::StorePath::Parse(path);
   if (!parsed.ok()) return parsed.status();
-  if (path.empty()) return absl::InvalidArgumentError("path of a file is empty");
+  if (path.empty()) return absl::InvalidArgumentError("file path is empty");
   const std::vector<absl::string_view> components = absl::StrSplit(path, '/');
   static const std::set<std::string>* const reserved = new std::set<std::string>{
       "HEAD", "packed-refs", "refs", "objects", "logs", "FETCH_HEAD", "gc.pid"};
@@ -265,7 +265,7 @@ absl::Status CheckWritablePath(absl::string_view path) {
 absl::Status CheckAdoptable(absl::string_view source) {
   const auto path = storage::StorePath::Parse(source);
   if (!path.ok()) return path.status();
-  const absl::Status ours = absl::InvalidArgumentError("directory is one of the store's own");
+  const absl::Status ours = absl::InvalidArgumentError("directory is reserved by the store");
   if (path->IsRoot()) return ours;
   for (const storage::StorePath& directory :
        {layout::Log(), layout::Payload(), layout::Staging(), layout::Snapshots(),

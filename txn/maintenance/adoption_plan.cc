@@ -111,7 +111,7 @@ class Planner {
     if (name.ok() && !name->IsHead()) {
       plan_.head_target = name->text();
     } else {
-      Refuse("HEAD", "HEAD names no ref");
+      Refuse("HEAD", "HEAD does not point to a valid ref name");
     }
   }
 
@@ -121,7 +121,7 @@ class Planner {
     if (entry.kind == storage::FileKind::kOther) return Refuse(path, "special file");
     if (IsLock(path) || path == "gc.pid") {
       if (lock_age_min_ > absl::ZeroDuration() && now_ - entry.modified < lock_age_min_)
-        return Refuse(path, "somebody may hold this lock");
+        return Refuse(path, "lock file may still be in use");
       return SetAside(entry, "stale lock");
     }
     if (path == "logs") return SetAside(entry, "reflogs");
@@ -129,9 +129,13 @@ class Planner {
       return SetAside(entry, "left by Git");
     }
     if (path == "info/grafts" && entry.size > 0) return Refuse(path, "grafts");
-    if (path == "objects/info/http-alternates") return Refuse(path, "borrows over HTTP");
-    if (path == "commondir" || path == ".git") return Refuse(path, "sends Git to another directory");
-    if (path == "reftable") return Refuse(path, "refs are no files");
+    if (path == "objects/info/http-alternates") {
+      return Refuse(path, "HTTP alternates are not supported");
+    }
+    if (path == "commondir" || path == ".git") {
+      return Refuse(path, "redirects Git to another directory");
+    }
+    if (path == "reftable") return Refuse(path, "reftable is not supported");
     if (absl::StartsWith(path, "worktrees/")) return Refuse(path, "linked work tree");
     if (absl::StartsWith(path, "objects/")) JudgeObjectFile(entry);
   }

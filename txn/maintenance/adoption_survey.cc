@@ -45,7 +45,7 @@ absl::StatusOr<std::string> ReadIfThere(storage::FileSystem& fs, const StorePath
 
 absl::Status ListBelow(storage::FileSystem& fs, const StorePath& root, const std::string& prefix, int depth,
                        std::vector<AdoptionEntry>* entries) {
-  if (depth > kDepthMax) return absl::FailedPreconditionError("directories are nested too deep");
+  if (depth > kDepthMax) return absl::FailedPreconditionError("directories are nested too deeply");
   REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, prefix.empty() ? root : root.Child(prefix));
   REPOTXN_ASSIGN_OR_RETURN(const auto listed, fs.List(directory));
   const bool is_fan_out = absl::StartsWith(prefix, "objects/") && prefix.size() == 10;
@@ -166,7 +166,7 @@ class Surveyor {
     REPOTXN_RETURN_IF_ERROR(fault);
     for (const StorePath& line : *lines) {
       if (line.Name() != "objects") {
-        Refuse("objects/info/alternates", "borrows from what is no repository");
+        Refuse("objects/info/alternates", "alternate is not a repository's object directory");
         continue;
       }
       const StorePath lender = line.Parent();
@@ -195,7 +195,7 @@ class Surveyor {
       REPOTXN_ASSIGN_OR_RETURN(has_line, fsck->ReadLine(&line));
     }
     REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, fsck->Finish());
-    if (result.exit_code > 128) return absl::UnavailableError("git fsck was ended by a signal");
+    if (result.exit_code > 128) return absl::UnavailableError("git fsck was killed by a signal");
     bool is_damaged = result.exit_code == 128 || (result.exit_code & kFsckDamagedPack) != 0;
     for (const absl::string_view error : absl::StrSplit(result.errors, '\n')) {
       // "error in commit …" is about style, in which old histories are free.
@@ -233,9 +233,9 @@ class Surveyor {
     const std::vector<ObjectId>& open = survey_.report.open_objects;
     for (const auto& [name, oid] : tips_) {
       REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
-      if (!exists) Refuse(name, "names an object that is missing");
+      if (!exists) Refuse(name, "points to a missing object");
       if (std::binary_search(open.begin(), open.end(), oid)) {
-        Refuse(name, "leads to an object that is missing");
+        Refuse(name, "depends on an object that is missing");
       }
     }
     return absl::OkStatus();
@@ -245,17 +245,18 @@ class Surveyor {
     for (const ObjectId& oid : survey_.report.open_objects) {
       const std::string loose = absl::StrCat("objects/", objects::LooseObjectName(oid));
       REPOTXN_ASSIGN_OR_RETURN(const bool is_loose, storage::Exists(*fs_, survey_.source / loose));
-      if (is_loose) SetAside(loose, "leads to a missing object");
+      if (is_loose) SetAside(loose, "depends on a missing object");
     }
     REPOTXN_ASSIGN_OR_RETURN(survey_.split_packs, PacksWithOpenObjects());
     for (const std::string& stem : survey_.split_packs) {
-      SetAsidePack(stem, "holds objects that lead to a missing one; the others are packed anew");
+      SetAsidePack(stem,
+                   "contains objects that depend on a missing object; the others are repacked");
     }
     for (const std::string& file : files_) {
       // Both may answer for what is set aside.
       if (absl::StartsWith(file, "objects/pack/multi-pack-index") || file == "objects/info/commit-graph" ||
           file == "objects/info/commit-graphs") {
-        SetAside(file, "may name objects that are set aside");
+        SetAside(file, "may refer to objects that are set aside");
       }
     }
     return absl::OkStatus();
@@ -310,7 +311,9 @@ class Surveyor {
       SetAsidePack(stem, absl::StrCat("the pack is kept under the name ", name));
     }
     for (const std::string& file : files_) {
-      if (absl::StartsWith(file, "objects/pack/multi-pack-index")) SetAside(file, "may name packs that are renamed");
+      if (absl::StartsWith(file, "objects/pack/multi-pack-index")) {
+        SetAside(file, "may refer to packs that are renamed");
+      }
     }
     return absl::OkStatus();
   }
@@ -351,7 +354,9 @@ class Surveyor {
 absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const StorePath& source, absl::Time now,
                                         const AdoptOptions& options, int lock_descriptor) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(source));
-  if (info.kind != FileKind::kDirectory) return absl::FailedPreconditionError("source is no directory");
+  if (info.kind != FileKind::kDirectory) {
+    return absl::FailedPreconditionError("source is not a directory");
+  }
   return Surveyor(&fs, source, options, lock_descriptor).Run(now);
 }
 

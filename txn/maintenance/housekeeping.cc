@@ -199,7 +199,10 @@ void Housekeeper::WorkerLoop() {
   while (AwaitWork(&id, &is_round)) {
     if (is_round) {
       const auto all = NextSlice();
-      if (!all.ok()) storage::LogWarning(absl::StrCat("housekeeping: no list: ", all.status().message()));
+      if (!all.ok()) {
+        storage::LogWarning(
+            absl::StrCat("housekeeping cannot list repositories: ", all.status().message()));
+      }
       const storage::MutexLock lock(&mutex_);
       if (all.ok()) {
         for (const RepositoryId& each : *all) Queue(each);
@@ -360,8 +363,13 @@ absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
 }
 
 absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id, const HousekeepingRun& run) {
-  if (run.all && !run.tasks.empty()) return absl::InvalidArgumentError("all tasks, and some by name");
-  if (run.grace && *run.grace < absl::ZeroDuration()) return absl::InvalidArgumentError("a grace below zero");
+  if (run.all && !run.tasks.empty()) {
+    return absl::InvalidArgumentError(
+        "invalid task selection: expected all tasks or a list of tasks, not both");
+  }
+  if (run.grace && *run.grace < absl::ZeroDuration()) {
+    return absl::InvalidArgumentError("invalid grace period: expected zero or more");
+  }
   std::vector<TaskResult> results;
   const std::vector<HousekeepingTask> named = NamedTasks(run);
   for (const HousekeepingTask task : named) results.push_back(RunTask(id, task, run));
@@ -395,7 +403,7 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
     const storage::MutexLock lock(&mutex_);
     TaskStatus& status = UseRecord(id).tasks[IndexOf(task)];
     if (status.is_running) {
-      result.status = absl::AbortedError("the same task of the repository is under way");
+      result.status = absl::AbortedError("this task is already running for the repository");
       return result;
     }
     status.is_running = true;

@@ -192,7 +192,9 @@ absl::Status Importer::AdoptGroup(const std::vector<Adoptee*>& group, const Adop
     for (Adoptee* adoptee : group) {
       const Survey& survey = adoptee->survey;
       REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(survey.source));
-      if (info.kind != storage::FileKind::kDirectory) return absl::NotFoundError("source is gone");
+      if (info.kind != storage::FileKind::kDirectory) {
+        return absl::NotFoundError("source directory no longer exists");
+      }
       CreateOptions create;
       create.format = survey.report.format;
       create.head_target = survey.head_target;
@@ -330,7 +332,7 @@ absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_vie
       adoptee.path = *path;
     } else {
       adoptee.survey.report.refusals.push_back(
-          {"", absl::StrCat("is no path of a repository: ", text, ": ", path.status().message())});
+          {"", absl::StrCat("invalid repository path: ", text, ": ", path.status().message())});
     }
     adoptees.push_back(std::move(adoptee));
   }
@@ -351,15 +353,16 @@ absl::Status Importer::Unadopt(const RepositoryId& id, absl::string_view target)
   const absl::Status checkpointed = checkpointer_->Checkpoint();
   // The entry is durable, so recovery repeats the move if the checkpoint did not make it durable.
   if (storage::Exists(*root_->file_system(), directory).value_or(checkpointed.ok())) return absl::OkStatus();
-  return absl::UnknownError(
-      absl::StrCat("repository has left the store, and its directory has yet to be moved: ", checkpointed.message()));
+  return absl::UnknownError(absl::StrCat(
+      "repository was removed from the store, but its directory has not been moved yet: ",
+      checkpointed.message()));
 }
 
 absl::Status Importer::ReleaseDeleted(const RepositoryId& id, absl::string_view target) {
   const wal::Lsn snapshot = state_->registry()->Enter();
   const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, snapshot));
-  if (!row || !row->is_removed()) return absl::UnavailableError("repository was brought back");
+  if (!row || !row->is_removed()) return absl::UnavailableError("repository was undeleted");
   const std::shared_ptr<RepositoryState> state = state_->repositories()->Find(id);
   if (state != nullptr && (state->has_dirty() || !state->fault().ok())) {
     return absl::UnavailableError(
@@ -368,7 +371,8 @@ absl::Status Importer::ReleaseDeleted(const RepositoryId& id, absl::string_view 
   REPOTXN_ASSIGN_OR_RETURN(const bool is_released,
                            purger_->PurgeRepository(RemovedRow{row->removed_at_ns, id}, snapshot,
                                                     std::string(target.data(), target.size())));
-  return is_released ? absl::OkStatus() : absl::UnavailableError("somebody reads the repository");
+  return is_released ? absl::OkStatus()
+                     : absl::UnavailableError("repository is in use by a reader");
 }
 
 }  // namespace repotxn::txn

@@ -138,7 +138,7 @@ absl::Status ReplaceCatalogue(storage::FileSystem& fs, storage::Random& random, 
   if (absl::IsDataLoss(clean)) {
     return absl::DataLossError(
         absl::StrCat("log/ ends at LSN ", log.end.lsn.value(),
-                     ", which is not what CLEAN says: one of them is damaged"));
+                     ", which does not match CLEAN: one of them is damaged"));
   }
   REPOTXN_RETURN_IF_ERROR(clean);
   REPOTXN_ASSIGN_OR_RETURN(const bool is_intact, IsCatalogueIntact(fs, *files, log.end));

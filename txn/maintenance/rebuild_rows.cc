@@ -139,8 +139,8 @@ class RowRebuilder {
     for (const storage::StorePath& target : *targets) {
       const auto pool = target.IsRoot() ? std::nullopt : IdInLastComponent(target.Parent().text());
       if (!pool || !repositories_.contains(*pool)) {
-        notes_->push_back(absl::StrCat("damaged: ", file.text(), " names ", target.text(),
-                                       ", which is no repository of the store"));
+        notes_->push_back(absl::StrCat("damaged: ", file.text(), " refers to ", target.text(),
+                                       ", which is not a repository in this store"));
       } else if (!absl::c_linear_search(repository->pools, *pool)) {
         repository->pools.push_back(*pool);
         repositories_.at(*pool).members.push_back(id);

@@ -34,7 +34,7 @@ absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, in
     const auto peeled = objects->Peel(ref.value.oid());
     if (!peeled.ok()) {
       // A damaged ref stays as it is; it must not stop the others.
-      storage::LogWarning(absl::StrCat("ref is not packed: ", peeled.status().message()));
+      storage::LogWarning(absl::StrCat("cannot pack a ref: ", peeled.status().message()));
       continue;
     }
     const refs::RefValue value =
@@ -66,8 +66,8 @@ wal::Lsn RefPacker::PackCrowdedRepositories() {
       const absl::Status packed =
           PackLooseRefs(repository.get(), root_->options().loose_refs_max).status();
       if (!packed.ok() && !absl::IsAborted(packed)) {
-        storage::LogWarning(absl::StrCat("refs of repository ", repository->id().ToHex(),
-                                         " are not packed: ", packed.message()));
+        storage::LogWarning(absl::StrCat("cannot pack the refs of repository ",
+                                         repository->id().ToHex(), ": ", packed.message()));
       }
     }
   }

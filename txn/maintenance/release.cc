@@ -19,7 +19,7 @@ absl::Status CheckReleaseTarget(storage::FileSystem& fs, const TransactionId& id
   for (const storage::StorePath& marker :
        {layout::CleanMarker(), layout::CopyMarker(), layout::NodeFile()}) {
     if (target.IsWithin(marker))
-      return absl::InvalidArgumentError("target has the name of one of the store's own files");
+      return absl::InvalidArgumentError("target name is reserved by the store");
   }
   storage::StorePath nearest = target;
   for (; !nearest.IsRoot(); nearest = nearest.Parent()) {
@@ -27,7 +27,7 @@ absl::Status CheckReleaseTarget(storage::FileSystem& fs, const TransactionId& id
     if (absl::IsNotFound(info.status()) || absl::IsFailedPrecondition(info.status())) continue;
     REPOTXN_RETURN_IF_ERROR(info.status());
     if (nearest != target && info->kind == storage::FileKind::kDirectory) break;
-    return absl::AlreadyExistsError("something stands at the target");
+    return absl::AlreadyExistsError("target already exists");
   }
   const storage::StorePath probe = layout::Staging() / absl::StrCat("release-", id.ToHex());
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath moved, nearest.Child(".repotxn-probe"));
@@ -46,7 +46,9 @@ absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_pa
   if (!row) return absl::NotFoundError("repository does not exist");
   REPOTXN_ASSIGN_OR_RETURN(const auto pools,
                            committed.AlternatesOf(id, transaction.snapshot_lsn()));
-  if (!pools.empty()) return absl::FailedPreconditionError("repository borrows objects");
+  if (!pools.empty()) {
+    return absl::FailedPreconditionError("repository borrows objects: unlink it first");
+  }
   const std::shared_ptr<RepositoryState> state = committed.OpenState(id, *row);
   if (!row->is_removed()) {
     // Packing refs conflicts with nothing, so the background must not start it after the
@@ -60,7 +62,7 @@ absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_pa
         absl::StrCat("committed changes are not in its directory yet: ", fault.message()));
   }
   if (state->changed_lsn() > transaction.snapshot_lsn())
-    return absl::AbortedError("repository changed meanwhile");
+    return absl::AbortedError("repository changed concurrently");
   REPOTXN_RETURN_IF_ERROR(committed.file_system()->Stat(state->directory()).status());
   REPOTXN_RETURN_IF_ERROR(CheckReleaseTarget(*committed.file_system(), transaction.id(), target));
   return row->is_removed();

@@ -62,7 +62,10 @@ absl::StatusOr<AcceptedLoss> LogRestore::FindLoss(const wal::DecidingRows& rows,
   while (applied.ok() && *applied > 0) applied = replica_->Follow();  // 2
   const wal::LogPosition kept = replica_->View().committed;
   const wal::Lsn head = rows.head->position.lsn;
-  if (kept.lsn < head) loss.why = applied.ok() ? "the node does not follow" : std::string(applied.status().message());
+  if (kept.lsn < head) {
+    loss.why = applied.ok() ? "the node is not following the log"
+                            : std::string(applied.status().message());
+  }
   wal::Lsn next = kept.lsn.Next();
   while (next <= head) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::LogRow> found, replica_->log()->ReadEntries(next, kHeldRowsAtOnce));
@@ -87,33 +90,43 @@ absl::StatusOr<AcceptedLoss> LogRestore::AcceptLoss(const std::vector<wal::NodeN
     if (!IsAmong(node, gone)) {
       left.push_back(node);
     } else if (node == self || !absl::IsUnavailable(link_->Call(node, kLogViewMethod, "", {}, {}, kPatience).status())) {
-      return absl::FailedPreconditionError(absl::StrCat("node ", node.text(), " answers: it is not gone"));
+      return absl::FailedPreconditionError(
+          absl::StrCat("node ", node.text(), " is still reachable and cannot be declared lost"));
     }
   }
   REPOTXN_ASSIGN_OR_RETURN(wal::ReplicaViews views, Ask(kLogViewMethod, left));  // 1
   REPOTXN_ASSIGN_OR_RETURN(wal::DecidingRows rows, replica_->log()->ReadRows());
   const auto is_ahead = [&rows](const auto& view) { return wal::IsAheadOf(rows, view.second); };
-  if (rows.record && !rows.record->HasReplica(self)) return absl::FailedPreconditionError("this node is no replica of the store");
+  if (rows.record && !rows.record->HasReplica(self)) {
+    return absl::FailedPreconditionError("this node is not a replica of the store");
+  }
   if (!rows.record || !rows.head || std::any_of(views.begin(), views.end(), is_ahead)) {
-    return absl::FailedPreconditionError("sequencer lacks what the nodes know: `cluster restore` comes first");
+    return absl::FailedPreconditionError("sequencer is behind the nodes: run `cluster restore` first");
   }
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName newest, wal::NewestReplica(rows, views, nodes));
   if (newest != self && views[newest].committed.lsn > views[self].committed.lsn) {
-    return absl::FailedPreconditionError(absl::StrCat("node ", newest.text(), " has the newest entry of those that are left: ask it"));
+    return absl::FailedPreconditionError(
+        absl::StrCat("node ", newest.text(),
+                     " has the newest entry of the remaining nodes: send the request to it"));
   }
   REPOTXN_ASSIGN_OR_RETURN(AcceptedLoss loss, FindLoss(rows, gone));
   const size_t replicas_left = rows.record->replicas.size() - loss.nodes.size();
   if (loss.why.empty() && replicas_left >= rows.record->majority()) {
-    return absl::FailedPreconditionError("nothing would be lost: the nodes that are left are a majority, and have every entry");
+    return absl::FailedPreconditionError("nothing would be lost: the remaining nodes are a majority and have every entry");
   }
   if (confirmed.empty()) return loss;  // 3
-  if (confirmed != loss.digest) return absl::FailedPreconditionError("what would be lost is not what was confirmed: look again");
+  if (confirmed != loss.digest) {
+    return absl::FailedPreconditionError(
+        "confirmation digest does not match what would be lost: review the loss again");
+  }
   REPOTXN_ASSIGN_OR_RETURN(views, Ask(kLogHoldMethod, left));  // 4
   REPOTXN_ASSIGN_OR_RETURN(rows, replica_->log()->ReadRows());
-  if (DigestOf(loss, views[self].committed, *rows.head) != loss.digest) return absl::AbortedError("log has gone on meanwhile");
+  if (DigestOf(loss, views[self].committed, *rows.head) != loss.digest) {
+    return absl::AbortedError("the log advanced concurrently");
+  }
   REPOTXN_RETURN_IF_ERROR(replica_->Restore(rows, wal::PlanLoss(rows, views, self, gone)));
-  storage::LogWarning(absl::StrCat("an operator has accepted the loss of ", loss.nodes.size(), " nodes, and of ",
-                                   loss.entries.size() + loss.trimmed_entries, " entries behind LSN ",
+  storage::LogWarning(absl::StrCat("an operator accepted the loss of ", loss.nodes.size(), " nodes and ",
+                                   loss.entries.size() + loss.trimmed_entries, " entries after LSN ",
                                    views[self].committed.lsn.value()));
   loss.is_accepted = true;
   REPOTXN_RETURN_IF_ERROR(replica_->TakeOver());

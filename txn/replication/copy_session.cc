@@ -19,8 +19,8 @@ constexpr absl::Duration kCopyProbeTimeout = absl::Seconds(2);
 CopySession::~CopySession() {
   if (!health_.ok()) return;
   if (const absl::Status ended = End().status(); !ended.ok()) {
-    storage::LogWarning(absl::StrCat("the copy session on node ", node_.text(),
-                                     " is left to expire: ", ended.message()));
+    storage::LogWarning(absl::StrCat("cannot end the copy session on node ", node_.text(),
+                                     "; it will expire: ", ended.message()));
   }
 }
 
@@ -94,7 +94,9 @@ absl::Status CopySession::Download(const CopiedItem& item, storage::FileSystem& 
   };
   REPOTXN_ASSIGN_OR_RETURN(const std::string sent, Call(kCopyReadMethod, item.path.text(), append));
   REPOTXN_RETURN_IF_ERROR(file->Close());
-  if (sent != digest.Finish()) return absl::DataLossError("file arrived with other bytes");
+  if (sent != digest.Finish()) {
+    return absl::DataLossError("received file does not match its digest");
+  }
   return fs.SetPermissions(to, item.mode);
 }
 

@@ -104,7 +104,8 @@ absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
   begun_.fetch_add(1, std::memory_order_relaxed);
   const wal::LogPosition position = checkpointer_->AppliedPosition();
   if (!replica_->log()->HoldLogFor(request.from, position).ok()) {
-    storage::LogWarning("the log is not kept for a node that copies the store: it may have to begin again");
+    storage::LogWarning(
+        "cannot retain the log for a node that is copying the store; the copy may have to restart");
   }
   return wal::EncodeReplicaPosition(position);
 }
@@ -113,7 +114,9 @@ absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
   {
     const storage::MutexLock lock(&mutex_);
     const auto found = copies_.find(request.from);
-    if (found == copies_.end()) return absl::FailedPreconditionError("no copy of this node is under way");
+    if (found == copies_.end()) {
+      return absl::FailedPreconditionError("no copy session is open for this node");
+    }
     state_->registry()->LeaveDirectory(found->second.pinned);
     copies_.erase(found);
   }
@@ -125,7 +128,9 @@ absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
 absl::Status CopySource::Hear(const wal::PeerRequest& request) {
   const storage::MutexLock lock(&mutex_);
   const auto found = copies_.find(request.from);
-  if (found == copies_.end()) return absl::FailedPreconditionError("no copy of this node is under way");
+  if (found == copies_.end()) {
+    return absl::FailedPreconditionError("no copy session is open for this node");
+  }
   found->second.heard_at = root_->clock()->Monotonic();
   return absl::OkStatus();
 }
@@ -196,7 +201,9 @@ absl::Status CopySource::SendList(const storage::StorePath& directory, const wal
 
 absl::StatusOr<std::string> CopySource::ReadThrough(const std::string& text, const wal::ByteSink& reply) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, storage::StorePath::Parse(text));
-  if (!path.IsWithin(layout::Repositories())) return absl::InvalidArgumentError("only files of repositories are copied");
+  if (!path.IsWithin(layout::Repositories())) {
+    return absl::InvalidArgumentError("invalid copy request: expected a path under repositories/");
+  }
   REPOTXN_ASSIGN_OR_RETURN(const auto file, root_->file_system()->OpenForRead(path));
   REPOTXN_ASSIGN_OR_RETURN(storage::FileDigest digest, storage::ReadThrough(*file, [&reply](absl::string_view bytes) {
                              return reply ? reply(bytes) : absl::OkStatus();

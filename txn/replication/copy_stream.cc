@@ -123,7 +123,8 @@ absl::Status CopyStreamReader::Feed(absl::string_view bytes) {
 }
 
 absl::Status CopyStreamReader::Finish() const {
-  return waiting_.empty() ? absl::OkStatus() : absl::DataLossError("copy of the store was cut off");
+  return waiting_.empty() ? absl::OkStatus()
+                          : absl::DataLossError("copy of the store is truncated");
 }
 
 }  // namespace repotxn::txn

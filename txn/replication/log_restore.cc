@@ -44,7 +44,7 @@ LogRestore::LogRestore(Replica* replica, wal::PeerLink* link) : replica_(replica
   serve(kLogViewMethod, [this](const std::string&) { return wal::EncodeReplicaView(replica_->View()); });
   serve(kLogHoldMethod, [this](const std::string&) { return wal::EncodeReplicaView(replica_->Hold()); });
   serve(kChainMethod, [this](const std::string& header) -> absl::StatusOr<std::string> {
-    if (header.size() != 8) return absl::InvalidArgumentError("no LSN");
+    if (header.size() != 8) return absl::InvalidArgumentError("invalid request: expected an LSN");
     REPOTXN_ASSIGN_OR_RETURN(const wal::ChainChecksum chain, replica_->log()->ChainAt(wal::Lsn(wal::Load64(header, 0))));
     return std::string(chain.view().data(), chain.view().size());
   });
@@ -74,8 +74,9 @@ absl::StatusOr<wal::ReplicaViews> LogRestore::Ask(absl::string_view method, cons
     }
     const auto told = link_->Call(node, method, "", {}, {}, kAnswerTimeout);
     if (!told.ok()) {
-      return absl::UnavailableError(absl::StrCat("node ", node.text(), " may know entries that no other has, and does not answer: ",
-                                                 told.status().message()));
+      return absl::UnavailableError(absl::StrCat(
+          "node ", node.text(), " is unreachable and may have entries that no other node has: ",
+          told.status().message()));
     }
     REPOTXN_ASSIGN_OR_RETURN(views[node], wal::DecodeReplicaView(*told));
   }
@@ -110,7 +111,7 @@ absl::StatusOr<RestoredLog> LogRestore::Run(const std::vector<wal::NodeName>& no
   REPOTXN_RETURN_IF_ERROR(wal::PlanRestore(rows, views, newest, nodes).status());
   if (newest == replica_->log()->self()) return RunHere(asked);
   REPOTXN_ASSIGN_OR_RETURN(const std::string reply, link_->Call(newest, kRestoreMethod, EncodeNodes(asked), {}, {}, kRestoreTimeout));
-  if (reply.size() != 17) return absl::DataLossError("answer of a node has another form");
+  if (reply.size() != 17) return absl::DataLossError("malformed response from a node");
   return RestoredLog{reply[16] != 0 ? newest : wal::NodeName(), wal::Lsn(wal::Load64(reply, 0)), wal::Lsn(wal::Load64(reply, 8))};
 }
 
@@ -120,11 +121,11 @@ absl::StatusOr<RestoredLog> LogRestore::RunHere(const std::vector<wal::NodeName>
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, replica_->log()->ReadRows());
   REPOTXN_RETURN_IF_ERROR(Compare(rows, views));  // 2
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName newest, wal::NewestReplica(rows, views, nodes));
-  if (newest != self) return absl::AbortedError("another node has newer entries by now");
+  if (newest != self) return absl::AbortedError("another node now has newer entries");
   REPOTXN_ASSIGN_OR_RETURN(const wal::RestorePlan plan, wal::PlanRestore(rows, views, self, nodes));
   REPOTXN_RETURN_IF_ERROR(replica_->Restore(rows, plan));  // 3
   const wal::Lsn before = rows.head ? rows.head->position.lsn : wal::Lsn::Zero();
-  storage::LogInfo(absl::StrCat("sequencer ended at LSN ", before.value(), "; it was given all up to ",
+  storage::LogInfo(absl::StrCat("restored the sequencer from LSN ", before.value(), " to LSN ",
                                 views.at(self).committed.lsn.value()));
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows now, replica_->log()->ReadRows());
   const absl::Status may_own = wal::CheckMayOwn(now, views);

@@ -66,10 +66,13 @@ absl::Status Membership::CatchUp(const Needs& needs) {
     if (applied > 0 && root_->clock()->Monotonic() < until) continue;
     const wal::Lsn here = state_->committed_lsn();
     if (here >= needs.head.lsn) break;
-    return absl::UnavailableError(absl::StrCat("has the log up to ", here.value(), " of ", needs.head.lsn.value()));
+    return absl::UnavailableError(
+        absl::StrCat("has the log only up to LSN ", here.value(), " of ", needs.head.lsn.value()));
   }
   const wal::LogPosition newest = state_->publisher()->committed_position();
-  if (newest.lsn == needs.head.lsn && newest != needs.head) return absl::DataLossError("has another log");
+  if (newest.lsn == needs.head.lsn && newest != needs.head) {
+    return absl::DataLossError("has a diverged log");
+  }
   if (checkpointer_->AppliedPosition().lsn < needs.trim.lsn) REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
   REPOTXN_RETURN_IF_ERROR(BringPayloadAbove(needs.trim));
   return CheckHasState(needs);
@@ -93,7 +96,9 @@ absl::Status Membership::BringPayloadAbove(const wal::LogPosition& trim) {
   wal::LogPosition behind = trim;
   while (behind.lsn < until) {
     REPOTXN_ASSIGN_OR_RETURN(const auto entries, replica_->log()->BringAgain(behind, kMemberRowsAtOnce));
-    if (entries.empty()) return absl::UnavailableError("sequencer does not show the newest entries yet");
+    if (entries.empty()) {
+      return absl::UnavailableError("sequencer has not returned the newest entries yet");
+    }
     for (const wal::DecodedEntry& entry : entries) {
       payloads_->KeepPayload(entry);
       behind = {entry.lsn, entry.chain};
@@ -127,13 +132,13 @@ absl::Status Membership::CheckCount(std::vector<wal::NodeName> replicas, size_t 
     absl::StrAppend(&others, others.empty() ? "" : "; ", why);
   }
   if (counted >= wanted) return absl::OkStatus();
-  return absl::UnavailableError(absl::StrCat("too few of the members that stay have every acknowledged entry; ", others));
+  return absl::UnavailableError(absl::StrCat("too few of the remaining members have every acknowledged entry; ", others));
 }
 
 absl::Status Membership::CheckCanDoWithout(const wal::NodeName& node) {
   wal::SequencedReplicator* const log = replica_->log();
   REPOTXN_ASSIGN_OR_RETURN(const auto record, log->ReadRecord());
-  if (!record) return absl::UnavailableError("store is not founded yet");
+  if (!record) return absl::UnavailableError("cluster is not initialized yet");
   std::vector<wal::NodeName> others = record->replicas;
   std::erase(others, node);
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim, log->ReadTrim());
@@ -160,7 +165,7 @@ absl::Status Membership::Change(const wal::MemberChange& change) {
     });
   }
   if (changed.ok()) {
-    storage::LogInfo(absl::StrCat("members of the store have changed:", change.joins.IsNone() ? "" : " joined ",
+    storage::LogInfo(absl::StrCat("cluster membership changed:", change.joins.IsNone() ? "" : " joined ",
                                   change.joins.text(), change.leaves.IsNone() ? "" : " left ", change.leaves.text()));
   }
   return absl::IsAborted(changed) ? absl::UnavailableError(changed.message()) : changed;

@@ -225,7 +225,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
     }
     if (damage.empty() && agreeing >= attempt.majority) return Disputes(fs_).Remove(id);
   }
-  if (reachable.empty()) return absl::UnavailableError("no other node answers");
+  if (reachable.empty()) return absl::UnavailableError("no other node is reachable");
 
   // A pack that is removed from now on stays condemned, so it cannot be mistaken for a lost one.
   const wal::Lsn pinned = registry_->EnterDirectory();
@@ -354,7 +354,7 @@ absl::Status PeerRepair::RestoreObjectFile(const Attempt& attempt, const std::st
   const storage::StorePath fetched = attempt.scratch / "object";
   const auto inode = [&] { return fs_->Stat(target).value_or(storage::FileInfo()).inode; };
   const uint64_t inode_before = inode();
-  absl::Status status = absl::UnavailableError(absl::StrCat("no node that answers has ", name));
+  absl::Status status = absl::UnavailableError(absl::StrCat("no reachable node has ", name));
   for (const PeerListing& peer : attempt.peers) {
     if (!status.ok() && peer.files.contains(name)) status = Fetch(attempt, peer, name, fetched);
   }
@@ -392,8 +392,7 @@ absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result
       votes = count;
     }
   }
-  if (source == nullptr)
-    return absl::UnavailableError("no node that answers has an undamaged copy");
+  if (source == nullptr) return absl::UnavailableError("no reachable node has an undamaged copy");
 
   const std::string problem = absl::StrCat("differs from node ", source->node.text());
   std::vector<std::string> names;
@@ -483,7 +482,7 @@ absl::Status PeerRepair::Fetch(const Attempt& attempt, const PeerListing& peer,
   const std::string header = absl::StrCat(attempt.state->id().bytes(), name);
   REPOTXN_ASSIGN_OR_RETURN(const std::string mode, link_->Call(peer.node, kScrubReadMethod, header,
                                                                {}, append, kScrubTransferTimeout));
-  if (mode.size() != 4) return absl::DataLossError("invalid answer: expected a file mode");
+  if (mode.size() != 4) return absl::DataLossError("invalid response: expected a file mode");
   REPOTXN_RETURN_IF_ERROR(fs_->SetPermissions(to, wal::Load32(mode, 0) & 0777));
   REPOTXN_RETURN_IF_ERROR(file->Sync());
   REPOTXN_RETURN_IF_ERROR(file->Close());

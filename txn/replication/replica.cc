@@ -82,9 +82,13 @@ absl::Status Replica::StandAt(wal::Lsn lsn, absl::FunctionRef<void()> then) {
   while (state_->committed_lsn() < lsn) {
     const uint64_t left = lsn.value() - state_->committed_lsn().value();
     REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(static_cast<int>(std::min<uint64_t>(left, kFollowedMax))));
-    if (applied == 0) return absl::UnavailableError("sequencer does not show the newest entries yet");
+    if (applied == 0) {
+      return absl::UnavailableError("sequencer has not returned the newest entries yet");
+    }
   }
-  if (state_->committed_lsn() != lsn) return absl::AbortedError("this node has gone on already");
+  if (state_->committed_lsn() != lsn) {
+    return absl::AbortedError("this node is already past the requested LSN");
+  }
   then();
   return absl::OkStatus();
 }
@@ -124,7 +128,9 @@ absl::StatusOr<wal::LogHead> Replica::Claim(const std::optional<wal::ReplicaReco
   for (int i = 0; i < kClaimsMax; ++i) {
     REPOTXN_ASSIGN_OR_RETURN(const auto record, log_->ReadRecord());
     if (!record) return absl::FailedPreconditionError("store has no replicas yet");
-    if (judged && record != judged && record->owner != log_->self()) return absl::AbortedError("another node was faster");
+    if (judged && record != judged && record->owner != log_->self()) {
+      return absl::AbortedError("another node took ownership first");
+    }
     const auto head = log_->Claim(*record);
     if (!absl::IsAborted(head.status())) return head;
     // Our own name in the record may be that of a claim whose answer was lost, or of this node's life before: the next epoch tells
@@ -132,21 +138,23 @@ absl::StatusOr<wal::LogHead> Replica::Claim(const std::optional<wal::ReplicaReco
     const auto now = log_->record();
     if (now && now->owner != record->owner && now->owner != log_->self()) return head;
   }
-  return absl::AbortedError("ownership changes too fast");
+  return absl::AbortedError("cannot take over: ownership keeps changing");
 }
 
 absl::Status Replica::TakeOver(const std::optional<wal::ReplicaRecord>& judged) {
   const storage::MutexLock role(&role_mutex_);
   REPOTXN_RETURN_IF_ERROR(log_->CheckOwnership());
   if (log_->is_owner() && pipeline_->refusal().ok()) return absl::OkStatus();
-  pipeline_->Suspend(absl::UnavailableError("this node is taking the store over"));
+  pipeline_->Suspend(absl::UnavailableError("this node is still taking ownership of the store"));
   StepAside();
   // A node that cannot catch up must not fence the others.
   if (is_stalled()) REPOTXN_RETURN_IF_ERROR(FollowOnce(kFollowedMax).status());
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogHead head, Claim(judged));
   while (state_->committed_lsn() < head.position.lsn) {
     REPOTXN_ASSIGN_OR_RETURN(const int applied, FollowOnce(kFollowedMax));
-    if (applied == 0) return absl::UnavailableError("sequencer does not show the newest entries yet");
+    if (applied == 0) {
+      return absl::UnavailableError("sequencer has not returned the newest entries yet");
+    }
   }
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, log_->Own());
   // Who was turned away meanwhile is gone before the new histories count.
@@ -165,9 +173,9 @@ absl::Status Replica::HandOver(const wal::NodeName& to) {
   const storage::MutexLock role(&role_mutex_);
   const auto record = log_->record();
   if (!log_->is_owner() || !record) return absl::FailedPreconditionError("this node does not own the store");
-  if (!to.IsNone() && !record->HasReplica(to)) return absl::InvalidArgumentError("no replica of this name");
-  if (record->IsDrained(to)) return absl::FailedPreconditionError("this replica is drained");
-  pipeline_->Suspend(absl::UnavailableError("store is handed over to another node"));
+  if (!to.IsNone() && !record->HasReplica(to)) return absl::InvalidArgumentError("no such replica");
+  if (record->IsDrained(to)) return absl::FailedPreconditionError("target replica is drained");
+  pipeline_->Suspend(absl::UnavailableError("ownership is being transferred to another node"));
   StepAside();
   return log_->HandOver(to);
 }

@@ -38,7 +38,7 @@ std::string EncodeLsn(wal::Lsn lsn) {
 }
 
 absl::StatusOr<wal::Lsn> DecodeLsn(absl::string_view bytes) {
-  if (bytes.size() < 8) return absl::InvalidArgumentError("no LSN");
+  if (bytes.size() < 8) return absl::InvalidArgumentError("invalid request: expected an LSN");
   return wal::Lsn(wal::Load64(bytes, 0));
 }
 
@@ -97,7 +97,9 @@ absl::StatusOr<std::string> ReplicaComparison::Answer(const wal::PeerRequest& re
     REPOTXN_RETURN_IF_ERROR(digest.VisitParts(request.header, kPartsAtOnce, send));
     return std::string();
   }
-  if (request.header.size() < kPartBytes) return absl::InvalidArgumentError("no part");
+  if (request.header.size() < kPartBytes) {
+    return absl::InvalidArgumentError("invalid comparison request: expected a part to compare");
+  }
   const absl::string_view header = request.header;
   REPOTXN_RETURN_IF_ERROR(digest.VisitItems(header.substr(0, kPartBytes), header.substr(kPartBytes), kItemsAtOnce, send));
   return std::string();
@@ -125,7 +127,7 @@ absl::StatusOr<wal::Lsn> ReplicaComparison::Open(const wal::NodeName& asker, abs
 absl::StatusOr<std::shared_ptr<ReplicaComparison::HeldSnapshot>> ReplicaComparison::Hear(const wal::NodeName& asker) {
   const storage::MutexLock lock(&mutex_);
   const auto found = snapshots_.find(asker);
-  if (found == snapshots_.end()) return absl::FailedPreconditionError("comparison has taken too long, or was not begun");
+  if (found == snapshots_.end()) return absl::FailedPreconditionError("comparison has expired or was not started");
   found->second.heard_at = root_->clock()->Monotonic();
   return found->second.held;
 }
@@ -238,7 +240,9 @@ absl::StatusOr<ComparedReplicas> ReplicaComparison::Run(const std::vector<wal::N
   for (int i = 0; i < kTriesMax; ++i) {
     compared = ComparedReplicas();
     absl::Status done = OpenAll(nodes, &*compared);
-    if (done.ok() && compared->nodes.size() < 2) done = absl::UnavailableError("there are no two nodes to compare");
+    if (done.ok() && compared->nodes.size() < 2) {
+      done = absl::UnavailableError("fewer than two nodes are available to compare");
+    }
     if (done.ok()) done = Compare(&*compared);
     for (const wal::NodeName& node : compared->nodes) IgnoreBecause(Ask(node, kCloseMethod, "", {}).status(), "silence ends it as well");
     if (done.ok()) return compared;

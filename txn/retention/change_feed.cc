@@ -45,7 +45,8 @@ int64_t BytesOf(const ConsumedEntry& entry) {
 
 absl::Status CheckNextOptions(const NextOptions& options) {
   if (options.entries_max < 1 || options.entries_max > kEntriesMax || options.bytes_max < 1) {
-    return absl::InvalidArgumentError("a bound of an answer is out of range");
+    return absl::InvalidArgumentError(
+        "invalid read limits: expected entries_max from 1 to 10000 and a positive bytes_max");
   }
   return absl::OkStatus();
 }
@@ -59,17 +60,19 @@ absl::Status CheckConsumerName(absl::string_view name) {
                                 c == '_' || c == '-';
                        });
   return is_good ? absl::OkStatus()
-                 : absl::InvalidArgumentError("name of a consumer has 1 to 64 of [A-Za-z0-9._-]");
+                 : absl::InvalidArgumentError(
+                       "invalid consumer name: expected 1 to 64 characters from [A-Za-z0-9._-]");
 }
 
 absl::StatusOr<wal::LogPosition> ChangeFeed::PositionBefore(wal::Lsn from) {
   const wal::LogPosition mark = wal::LowWaterMark(consumers_->positions());
   if (from == wal::Lsn::Zero() || from > state_->committed_lsn().Next()) {
-    return absl::InvalidArgumentError("no entry has this LSN yet");
+    return absl::InvalidArgumentError(
+        "invalid start LSN: expected 1 to the committed LSN plus one");
   }
   const wal::Lsn before = from.Previous();
   if (before == mark.lsn) return mark;
-  if (before < mark.lsn) return absl::OutOfRangeError("log is trimmed beyond this entry");
+  if (before < mark.lsn) return absl::OutOfRangeError("entry has been trimmed from the log");
   REPOTXN_ASSIGN_OR_RETURN(const auto cursor, log_->Follow(before));
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecodedEntry entry, cursor->Next());
   return wal::LogPosition{entry.lsn, entry.chain};
@@ -137,7 +140,7 @@ absl::StatusOr<bool> ChangeFeed::AwaitEntry(absl::string_view name, ConsumerRead
     if (reader->is_interrupted.exchange(false)) {
       // Dropped, removed, or the store closes: say so rather than "interrupted".
       REPOTXN_RETURN_IF_ERROR(consumers_->Check(name));
-      return absl::CancelledError("wait of a consumer was interrupted");
+      return absl::CancelledError("consumer wait was interrupted");
     }
     if (state_->committed_lsn() >= lsn) return true;
     const absl::Duration left = until - root_->clock()->Monotonic();
@@ -145,7 +148,8 @@ absl::StatusOr<bool> ChangeFeed::AwaitEntry(absl::string_view name, ConsumerRead
     switch (state_->publisher()->AwaitChange(lsn, left, reader->is_interrupted)) {
       case Publisher::Wake::kChanged: break;
       case Publisher::Wake::kTimedOut: return state_->committed_lsn() >= lsn;
-      case Publisher::Wake::kFailed: return absl::UnavailableError("store takes no more entries");
+      case Publisher::Wake::kFailed:
+        return absl::UnavailableError("store no longer accepts writes");
     }
   }
 }

@@ -16,7 +16,7 @@ constexpr absl::string_view kAcknowledgedUrl = "repotxn/acknowledged_lsn";
 
 absl::Status Dropped(const wal::ConsumerPosition& consumer) {
   absl::Status status =
-      absl::OutOfRangeError("consumer lagged beyond its limit of bytes and was dropped");
+      absl::OutOfRangeError("consumer exceeded its lag limit and was dropped");
   status.SetPayload(kAcknowledgedUrl, absl::Cord(absl::StrCat(consumer.acknowledged.lsn.value())));
   return status;
 }
@@ -56,10 +56,10 @@ absl::Status ConsumerTable::Create(absl::string_view name, const wal::LogPositio
   const storage::MutexLock lock(&mutex_);
   if (is_closed_) return absl::UnavailableError("store is closing");
   if (wal::FindConsumer(positions_, name) != nullptr) {
-    return absl::AlreadyExistsError("there is a consumer of this name");
+    return absl::AlreadyExistsError("a consumer with this name already exists");
   }
   if (acknowledged.lsn < wal::LowWaterMark(positions_).lsn) {
-    return absl::OutOfRangeError("log is trimmed beyond this entry");
+    return absl::OutOfRangeError("entry has been trimmed from the log");
   }
   wal::Positions next = positions_;
   REPOTXN_RETURN_IF_ERROR(wal::Acknowledge(&next, name, acknowledged));
@@ -116,7 +116,7 @@ absl::StatusOr<std::shared_ptr<ConsumerReader>> ConsumerTable::BeginRead(absl::s
   const storage::MutexLock lock(&mutex_);
   REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<ConsumerReader> reader, Usable(name));
   if (reader->is_taken) {
-    return absl::FailedPreconditionError("somebody else reads for this consumer");
+    return absl::FailedPreconditionError("another call is already reading for this consumer");
   }
   reader->is_taken = true;
   *acknowledged = wal::FindConsumer(positions_, name)->acknowledged;
@@ -169,7 +169,7 @@ absl::StatusOr<wal::LogPosition> ConsumerTable::SyncMark(
   }
   positions_ = std::move(next);
   for (const std::string& name : dropped) {
-    storage::LogWarning(absl::StrCat("consumer ", name, " lagged beyond its limit and was dropped"));
+    storage::LogWarning(absl::StrCat("consumer ", name, " exceeded its lag limit and was dropped"));
     if (const auto reader = readers_.find(name); reader != readers_.end()) {
       reader->second->is_interrupted = true;
     }

@@ -47,7 +47,7 @@ void MemoryLimiter::EndIdleTransactions() {
   if (ended.empty()) return;
   GiveUp(ended);
   ended_idle_.fetch_add(static_cast<int64_t>(ended.size()), std::memory_order_relaxed);
-  storage::LogWarning("transactions were ended: idle longer than their lease");
+  storage::LogWarning("aborted transactions that were idle longer than their lease");
 }
 
 void MemoryLimiter::TrimToOldestReader() {
@@ -100,7 +100,8 @@ void MemoryLimiter::EndOldestTransactionsBeyondBounds() {
     if (ended.empty()) return;
     GiveUp(ended);
     ended_too_old_.fetch_add(static_cast<int64_t>(ended.size()), std::memory_order_relaxed);
-    storage::LogWarning("transactions were ended: what their snapshots keep is beyond the bound");
+    storage::LogWarning(
+        "aborted the oldest transactions: their snapshots exceeded the memory limit");
     TrimToOldestReader();
   }
 }

@@ -81,13 +81,16 @@ absl::Status Purger::PurgeNow(const RepositoryId& id) {
     removed.id = id;
     removed.removed_at_ns = row->removed_at_ns;
     REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, PurgeRepository(removed, snapshot, "", /*waits_for_readers=*/false));
-    if (!is_purged) return absl::AbortedError("the repository was undeleted or purged meanwhile");
+    if (!is_purged) {
+      return absl::AbortedError("the repository was undeleted or purged concurrently");
+    }
   }
   absl::Status removed = applier_->materializer()->CondemnDirectory(id, nullptr);
   removed.Update(applier_->materializer()->EmptyPendingDelete());
   // Payload files are links to its newest packs until a checkpoint removes them.
   if (const absl::Status freed = checkpointer_->Checkpoint(); !freed.ok()) {
-    storage::LogWarning(absl::StrCat("some space of a purged repository is freed later: ", freed.message()));
+    storage::LogWarning(
+        absl::StrCat("cannot free all the space of a purged repository yet: ", freed.message()));
   }
   if (removed.ok()) return removed;
   return absl::UnknownError(absl::StrCat("the repository is purged, but files remain: ", removed.message()));

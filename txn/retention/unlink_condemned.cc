@@ -70,7 +70,8 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
     if (applier.deferred()->Concerns(id)) continue;
     if (absl::Status unlinked = UnlinkPacks(committed, applier, id, of_one); !unlinked.ok()) {
       // The next round tries again; it must not stand in the way of what else there is to do.
-      storage::LogWarning(absl::StrCat("removed packs of repository ", id.ToHex(), " are not unlinked: ", unlinked.message()));
+      storage::LogWarning(absl::StrCat("cannot unlink the removed packs of repository ", id.ToHex(),
+                                       ": ", unlinked.message()));
     }
   }
   return absl::OkStatus();

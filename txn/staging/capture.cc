@@ -209,7 +209,8 @@ absl::Status ForeignChangesError(const std::vector<ForeignChange>& changes) {
     absl::StrAppend(&bytes, change.id.ToHex(), nul, static_cast<int>(change.kind), nul, change.path, nul);
   }
   absl::Status status = absl::FailedPreconditionError(
-      absl::StrCat("a child left what cannot be part of a transaction: ", ForeignKindText(changes[0].kind)));
+      absl::StrCat("write snapshot contains a change that cannot be captured: ",
+                   ForeignKindText(changes[0].kind)));
   status.SetPayload(kForeignUrl, absl::Cord(bytes));
   return status;
 }

@@ -212,7 +212,7 @@ class Stager {
     if (objects.empty()) return absl::OkStatus();
     StagedRepository& repository = staged_->repositories.at(id_);
     if (repository.objects != nullptr) {
-      return absl::FailedPreconditionError("repository has a staged pack already");
+      return absl::FailedPreconditionError("repository already has a staged pack");
     }
     REPOTXN_ASSIGN_OR_RETURN(std::string shallow, Shallow());
     REPOTXN_ASSIGN_OR_RETURN(auto staging, stager_->StageObjectsOf(staged_->id, repository.live, repository.format(),
@@ -270,14 +270,17 @@ absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<Reposi
                                                               const WriteSnapshotOptions& options) {
   const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  if (ids.empty()) return absl::InvalidArgumentError("write snapshot of no repository");
+  if (ids.empty()) {
+    return absl::InvalidArgumentError("invalid write snapshot: expected at least one repository");
+  }
   std::sort(ids.begin(), ids.end());
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
   std::vector<StagedRepository*> repositories;
   for (const RepositoryId& id : ids) {
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
     if (HasStagedChanges(*repository)) {
-      return absl::FailedPreconditionError("repository has staged changes, which a child would not see");
+      return absl::FailedPreconditionError(
+          "repository has staged changes, which a write snapshot would not include");
     }
     repositories.push_back(repository);
   }
@@ -298,10 +301,10 @@ absl::StatusOr<std::vector<CapturedChanges>> Transaction::Capture(WriteSnapshot*
   const auto own = std::find_if(changes_->write_snapshots.begin(), changes_->write_snapshots.end(),
                                 [snapshot](const auto& each) { return each.get() == snapshot; });
   if (own == changes_->write_snapshots.end()) {
-    return absl::InvalidArgumentError("write snapshot of another transaction");
+    return absl::InvalidArgumentError("write snapshot belongs to another transaction");
   }
   WriteDirectories& directories = **own;
-  if (directories.is_captured()) return absl::FailedPreconditionError("write snapshot was captured already");
+  if (directories.is_captured()) return absl::FailedPreconditionError("write snapshot was already captured");
 
   storage::FileSystem& fs = *state_->file_system();
   std::vector<FoundChanges> all;

@@ -81,7 +81,7 @@ absl::StatusOr<ByteSource> PackedSource(objects::GitCommand command, const std::
   return ByteSource([child](absl::Span<char> out) -> absl::StatusOr<size_t> {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_readable,
                              storage::WaitReadable(child->stdout_descriptor(), kPackingSilenceMax));
-    if (!is_readable) return absl::DeadlineExceededError("packing new objects takes too long");
+    if (!is_readable) return absl::DeadlineExceededError("timed out while packing new objects");
     REPOTXN_ASSIGN_OR_RETURN(const size_t size, storage::ReadDescriptor(child->stdout_descriptor(), out));
     if (size > 0) return size;
     REPOTXN_ASSIGN_OR_RETURN(const storage::ExitStatus exit, child->Wait(kPackingSilenceMax));

@@ -54,7 +54,7 @@ absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, u
     return absl::InvalidArgumentError("invalid mode: expected a file that its owner can read");
   if (RedirectsGit(path)) {
     return absl::InvalidArgumentError(
-        "commondir and .git are reserved: they send Git to another directory");
+        "commondir and .git are reserved: they redirect Git to another directory");
   }
   if (path == "config") return objects::CheckConfigIsUsable(content, format);
   if (path == "config.worktree")
@@ -68,7 +68,7 @@ absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, u
 absl::Status CheckFileRemoval(absl::string_view path, ObjectFormat format) {
   if (path != "config" || format == ObjectFormat::kSha1) return absl::OkStatus();
   return absl::FailedPreconditionError(
-      "cannot remove config: without it Git takes the object format for sha1");
+      "cannot remove config: without it Git assumes the sha1 object format");
 }
 
 absl::Status CheckDirectoryCreation(absl::string_view path) {

@@ -35,7 +35,9 @@ absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& commi
         is_removed_since |= removed > at;
         return removed > wal::Lsn::Zero() && removed <= at;
       }));
-  if (is_removed_since) return absl::AbortedError("packs of the repository were removed meanwhile");
+  if (is_removed_since) {
+    return absl::AbortedError("packs of the repository were removed concurrently");
+  }
   std::vector<std::string> packs;
   for (const std::string& name : listed) {
     REPOTXN_ASSIGN_OR_RETURN(const bool was_there, live.HadPackAt(name, at));

@@ -60,7 +60,8 @@ bool IsRepackAlone(const StagedChanges& changes) {
 }
 
 absl::Status Gone(const ObjectId& oid) {
-  return objects::WithDetail(absl::AbortedError("an object was removed meanwhile"), "oid", oid.ToHex());
+  return objects::WithDetail(absl::AbortedError("an object was removed concurrently"), "oid",
+                             oid.ToHex());
 }
 
 // Gives `commit` a part for a partition in which it has nothing to check, so that its history can be asked.
@@ -83,7 +84,9 @@ absl::Status CheckLooseLinks(storage::FileSystem* fs, const RepositoryState& liv
     const auto info = objects::LooseObjectInfo(*fs, file);
     if (info.ok() && info->type == objects::ObjectType::kBlob) continue;
     const auto object = info.ok() ? objects::ReadLooseObject(*fs, file, kLinkingBytesMax) : info.status();
-    if (absl::IsNotFound(object.status())) return absl::AbortedError("loose objects were packed meanwhile");
+    if (absl::IsNotFound(object.status())) {
+      return absl::AbortedError("loose objects were packed concurrently");
+    }
     REPOTXN_RETURN_IF_ERROR(object.status());
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> links,
                              objects::ParseObjectLinks(object->type, object->content, live.format()));
@@ -113,7 +116,10 @@ absl::Status ObjectLooks::Take() {
     REPOTXN_PROBE("txn.looks_outdated");
     if (!REPOTXN_PLANT("txn.look_again_at_once")) pipeline_->AwaitWinner(commit_->looks_outdated_by, changes_->limit);
   }
-  if (rounds_ > kRoundsMax) return absl::AbortedError("objects are removed or used all the time");
+  if (rounds_ > kRoundsMax) {
+    return absl::AbortedError(
+        "cannot validate objects: concurrent transactions keep removing or referencing them");
+  }
   if (removal != nullptr && rounds_ > kRoundsBeforeTurn && !turn_.is_held()) TakeTurn(*removal);
   // Later files stay and later writes are remembered; those before are looked at.
   const wal::Lsn at = state_->registry()->Enter();
@@ -133,7 +139,7 @@ absl::Status ObjectLooks::TakeFirst() {
   commit_->objects_checked = changes_->first_snapshot_lsn;
   if (!IsRepackAlone(*changes_) && !REPOTXN_PLANT("check.prune_alone")) {
     return absl::FailedPreconditionError(
-        "a transaction in which objects are removed or given up may change nothing else of repositories");
+        "a transaction that removes objects cannot make other changes to repositories");
   }
   const bool unlinks = std::any_of(changes_->repositories.begin(), changes_->repositories.end(), [](const auto& entry) {
     return entry.second.template has_operation<wal::UnlinkAlternate>();
@@ -193,7 +199,7 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, repository->NewTips());
   if (!UsesObjects(*repository, stagings, tips)) return absl::OkStatus();
   // Too much to prove again here; who adopts looks again.
-  if (IsAdoptedBorrower(*repository)) return absl::AbortedError("objects that are borrowed were removed meanwhile");
+  if (IsAdoptedBorrower(*repository)) return absl::AbortedError("borrowed objects were removed concurrently");
   REPOTXN_PROBE("txn.objects_proved_again");
   REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*state_, changes_, *repository));
   const auto exists = [&](const ObjectId& oid) {
@@ -206,7 +212,8 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
     // What this transaction has packed itself it packs anew.
     if (staging != repository->objects.get()) return Gone(*missing);
     return objects::WithDetail(
-        absl::FailedPreconditionError("an object that the pack builds on was removed meanwhile; send it again with it"),
+        absl::FailedPreconditionError("an object that the pack depends on was removed "
+                                      "concurrently; resend the pack with that object"),
         "oid", missing->ToHex());
   }
   std::vector<ObjectId> needed = tips;
@@ -251,7 +258,9 @@ absl::Status ObjectLooks::LookForUses(ObjectRemoval* removal, wal::Lsn at) {
       REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own.Contains(oid));
       if (is_own) return absl::OkStatus();
       REPOTXN_PROBE("txn.removal_met_a_use");
-      return objects::WithDetail(absl::AbortedError("an object that would be removed is used again"), "oid", oid.ToHex());
+      return objects::WithDetail(
+          absl::AbortedError("an object that would be removed is referenced again"), "oid",
+          oid.ToHex());
     };
     // Only one that was adopted has any, and it gets no more.
     if (is_new) REPOTXN_RETURN_IF_ERROR(CheckLooseLinks(fs, *watched.live, check));

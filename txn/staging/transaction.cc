@@ -254,7 +254,7 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   if (update.value.is_object() && update.value.oid().format() != repository->format()) {
-    return absl::InvalidArgumentError("object id of another object format");
+    return absl::InvalidArgumentError("object id does not match the repository's object format");
   }
   ObjectId old_tip;
   const auto lookup = [&](const refs::RefName& name) {
@@ -275,7 +275,7 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     target = std::move(resolved.name);
   }
   if (update.value.is_symbolic() && update.value.target() == target) {
-    return absl::InvalidArgumentError("symbolic ref would name itself");
+    return absl::InvalidArgumentError("symbolic ref cannot point to itself");
   }
   refs::RefUpdate checked = update;
   REPOTXN_ASSIGN_OR_RETURN(checked.value, CheckTip(*state_, changes_.get(), *repository, target, update.value));
@@ -323,7 +323,7 @@ absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
   if ((value.mode & ~uint32_t{0777}) != 0) return absl::InvalidArgumentError("mode of a file");
   if (static_cast<int64_t>(value.content.size()) > kFileBytesMax) {
-    return absl::InvalidArgumentError("content of a file is larger than 64 MiB");
+    return absl::InvalidArgumentError("file content is larger than 64 MiB");
   }
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::string text(path.data(), path.size());
@@ -439,16 +439,18 @@ absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<Object
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   auto staged = std::dynamic_pointer_cast<StagedObjects>(std::move(staging));
-  if (staged == nullptr) return absl::InvalidArgumentError("staging of another store");
+  if (staged == nullptr) {
+    return absl::InvalidArgumentError("staged objects belong to another store");
+  }
   if (staged->transaction_id() != changes_->id) {
-    return absl::InvalidArgumentError("staging of another transaction");
+    return absl::InvalidArgumentError("staged objects belong to another transaction");
   }
   if (staged->format() != repository->format()) {
-    return absl::InvalidArgumentError("pack of another object format");
+    return absl::InvalidArgumentError("pack does not match the repository's object format");
   }
   if (!staged->has_pack()) return absl::OkStatus();
   if (repository->objects != nullptr && repository->objects != staged) {
-    return absl::FailedPreconditionError("repository has a staged pack already");
+    return absl::FailedPreconditionError("repository already has a staged pack");
   }
   REPOTXN_RETURN_IF_ERROR(staged->Seal());
   auto previous = std::exchange(repository->objects, std::move(staged));

@@ -52,7 +52,9 @@ absl::Status Transaction::LinkAlternate(const RepositoryId& member, const Reposi
     return absl::FailedPreconditionError("repositories have different object formats");
   }
   REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
-  if (Contains(alternates, pool)) return absl::AlreadyExistsError("repository borrows from it already");
+  if (Contains(alternates, pool)) {
+    return absl::AlreadyExistsError("repository is already linked to this pool");
+  }
   alternates.push_back(pool);
   REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(member, alternates));
   auto previous = std::exchange(borrower->alternates, alternates);
@@ -72,7 +74,7 @@ absl::Status Transaction::UnlinkAlternate(const RepositoryId& member, const Repo
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * borrower, Touch(*state_, changes_.get(), member));
   REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
   const auto link = std::find(alternates.begin(), alternates.end(), pool);
-  if (link == alternates.end()) return absl::NotFoundError("repository does not borrow from it");
+  if (link == alternates.end()) return absl::NotFoundError("repository is not linked to this pool");
   if (borrower->live == nullptr || borrower->alternates) {
     return absl::FailedPreconditionError("alternates were changed by the same transaction");
   }
@@ -96,7 +98,8 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* original, Touch(*state_, changes_.get(), source));
   if (original->live == nullptr) {
-    return absl::FailedPreconditionError("repository is created by the same transaction");
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
   }
   const std::shared_ptr<RepositoryState> live = original->live;
   // Read, and not declared: the fork is what the source was at the snapshot, and nobody can have seen it since.

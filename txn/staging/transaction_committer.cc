@@ -47,8 +47,9 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
     return result;
   }
   if (state_->OverlayBytes() > root_->options().overlay_bytes_max) {
-    return NotCommitted(changes->id,
-                        absl::ResourceExhaustedError("too much waits to be materialized"));
+    return NotCommitted(
+        changes->id,
+        absl::ResourceExhaustedError("too many committed changes are waiting to be materialized"));
   }
   absl::Status room = root_->space()->CheckNotFull();
   if (!room.ok()) {
@@ -94,7 +95,7 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
     }
     if (!changes->lines_to_stand_in.empty()) {
       changes->was_put_off = true;
-      return refuse(absl::AbortedError("others stand in line for a key"));
+      return refuse(absl::AbortedError("other transactions are queued for a contended key"));
     }
   }
   commit->settle = [this, conclude, id = changes->id](const CommitResult& result) {
@@ -155,7 +156,7 @@ absl::Status TransactionCommitter::CheckNotSetAside(const EntryEffects& effects)
     const absl::Status fault = state == nullptr ? absl::OkStatus() : state->fault();
     if (fault.ok()) return absl::OkStatus();
     return absl::UnavailableError(absl::StrCat(
-        "repository is set aside, its directory cannot be written: ", fault.message()));
+        "repository is set aside because its directory cannot be written: ", fault.message()));
   };
   for (const RepositoryEffects& changed : effects.repositories)
     REPOTXN_RETURN_IF_ERROR(check(changed.id));

@@ -54,7 +54,10 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
-  if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
+  if (live == nullptr) {
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
+  }
   // Git would index the committed packs, which this transaction removes or has indexed already.
   if (repository->removes_packs() || repository->has_operation<wal::ReplaceDerived>()) {
     return IndexesAfter(*state_->file_system(), *repository);
@@ -107,7 +110,7 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
   if (absl::IsDataLoss(files.status())) {
     // Nothing is missing when what Git looked for lay loose, and is packed now.
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> now, list_loose());
-    if (now != loose) return absl::AbortedError("loose objects were packed meanwhile");
+    if (now != loose) return absl::AbortedError("loose objects were packed concurrently");
   }
   REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), id, files.status()));
   const objects::DerivedFiles& written = *files;

@@ -55,7 +55,7 @@ ActiveCall::~ActiveCall() {
 absl::Status ActiveCall::CheckWritable() const {
   REPOTXN_RETURN_IF_ERROR(entered_);
   return changes_->access == Access::kReadOnly
-             ? absl::PermissionDeniedError("write in a read-only transaction")
+             ? absl::PermissionDeniedError("cannot write in a read-only transaction")
              : absl::OkStatus();
 }
 
@@ -107,14 +107,14 @@ absl::Status CheckPathIsFree(CommittedState& committed, StagedChanges* changes, 
     REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(committed, *changes, ancestor));
     if (row && row->repository) {
       changes->reads.repository_paths.push_back(ancestor);
-      return absl::AlreadyExistsError("a repository stands at an ancestor of the path");
+      return absl::AlreadyExistsError("a parent of the path is a repository");
     }
     changes->reads.parent_groups.push_back(ancestor);
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(committed, *changes, path.text()));
   // Also when it is free: a later call may give the path up again, and then no write locks it.
   changes->reads.repository_paths.push_back(path.text());
-  if (row) return absl::AlreadyExistsError("path is taken");
+  if (row) return absl::AlreadyExistsError("path already exists");
   REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*committed.file_system(), path.Ancestors()));
   return CheckLinkPlaceIsFree(committed, *changes, path);
 }

@@ -82,7 +82,9 @@ absl::StatusOr<std::vector<std::pair<std::string, std::string>>> Transaction::Sc
     const KeySpace& space, absl::string_view first, absl::string_view end, int limit) {
   const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-  if (limit <= 0) return absl::InvalidArgumentError("limit of a scan");
+  if (limit <= 0) {
+    return absl::InvalidArgumentError("invalid scan limit: expected a positive number");
+  }
   REPOTXN_ASSIGN_OR_RETURN(const Place place, PlaceOf(*state_, space, changes_.get()));
   const std::string from = place.Of(first);
   const std::string to = end.empty() ? storage::PrefixEnd(place.prefix) : place.Of(end);

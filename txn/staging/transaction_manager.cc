@@ -50,7 +50,8 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Begin(const Beg
     const storage::WaitLimit limit = LimitOf(options);
     if (!state_->publisher()->AwaitCommitted(options.at_least, limit)) {
       REPOTXN_RETURN_IF_ERROR(limit.Check());
-      return absl::UnavailableError("this node does not get any further");
+      return absl::UnavailableError(
+          "cannot reach the requested LSN: this node has stopped applying entries");
     }
   }
   auto changes = std::make_unique<StagedChanges>();
@@ -181,7 +182,7 @@ absl::Status TransactionManager::RecordRequest(absl::string_view request_id, boo
   // It may have been recorded since the caller looked: this look is at the entry's own snapshot.
   REPOTXN_ASSIGN_OR_RETURN(const auto recorded,
                            outcomes_->RecordedRequest(request_id, changes->snapshot_lsn));
-  if (recorded) return absl::AbortedError("request was recorded meanwhile");
+  if (recorded) return absl::AbortedError("request id was recorded concurrently");
   changes->request_id = std::string(request_id.data(), request_id.size());
   changes->fences_request = is_fence;
   absl::Status status = transaction->Commit().status;

@@ -51,7 +51,8 @@ absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& dir
     if (absl::ConsumeSuffix(&stem, ".keep") || absl::ConsumeSuffix(&stem, ".mtimes")) kept.emplace(stem.data(), stem.size());
     // Of a later Git: a chain of them, which names packs as well.
     if (entry.name == "multi-pack-index.d") {
-      return absl::FailedPreconditionError(absl::StrCat("stands in the way of removing packs: ", entry.name));
+      return absl::FailedPreconditionError(
+          absl::StrCat("cannot remove packs while this exists: ", entry.name));
     }
   }
   std::erase_if(*packs, [&kept](const std::string& name) { return kept.contains(name); });
@@ -139,8 +140,9 @@ absl::Status CheckPushedPackInPool(CommittedState& committed, StagedChanges* cha
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, pool));
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, pushed, *lookup));
   if (!missing) return absl::OkStatus();
-  return objects::WithDetail(absl::FailedPreconditionError("an object that the staged pack builds on is missing"), "oid",
-                             missing->ToHex());
+  return objects::WithDetail(
+      absl::FailedPreconditionError("an object that the staged pack depends on is missing"), "oid",
+      missing->ToHex());
 }
 
 }  // namespace
@@ -150,8 +152,11 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
-  if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
-  if (repository->removes_packs()) return absl::FailedPreconditionError("transaction packs a repository anew already");
+  if (live == nullptr) {
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
+  }
+  if (repository->removes_packs()) return absl::FailedPreconditionError("transaction already repacks a repository");
   storage::FileSystem* const fs = state_->file_system();
   // Whatever was there at the snapshot stays until this transaction ends; what was added since waits for the next [hard
   // case A7].
@@ -210,11 +215,13 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
   REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* borrower, Touch(*state_, changes_.get(), member));
   const std::shared_ptr<RepositoryState> live = borrower->live;
   if (live == nullptr) {
-    return absl::FailedPreconditionError("repository is created by the same transaction");
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
   if (!alternates.empty()) {
-    return absl::FailedPreconditionError("repository borrows objects itself");
+    return absl::FailedPreconditionError(
+        "cannot create a pool from a repository that borrows objects");
   }
   CreateOptions create;
   create.format = live->format();

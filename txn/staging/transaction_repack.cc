@@ -40,7 +40,8 @@ absl::Status CheckNothingIsKept(storage::FileSystem& fs, const storage::StorePat
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(packs));
   for (const storage::DirectoryEntry& entry : entries) {
     if (!absl::EndsWith(entry.name, ".keep")) continue;
-    return absl::FailedPreconditionError(absl::StrCat("a pack is marked to be kept, by somebody else: ", entry.name));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "cannot repack: found a keep file that the store did not create: ", entry.name));
   }
   return absl::OkStatus();
 }
@@ -52,7 +53,8 @@ absl::Status CheckNoRefIsLost(EntryApplier& applier, const RepositoryId& id) {
   REPOTXN_RETURN_IF_ERROR(findings.status());
   for (const std::string& finding : *findings) {
     if (!finding.starts_with("refs/") && !finding.starts_with("packed-refs ") && !finding.starts_with("HEAD ")) continue;
-    return absl::DataLossError(absl::StrCat("no object is pruned while repository ", id.ToHex(), " is damaged: ", finding));
+    return absl::DataLossError(absl::StrCat("cannot prune objects while repository ", id.ToHex(),
+                                            " is damaged: ", finding));
   }
   return absl::OkStatus();
 }
@@ -82,11 +84,14 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
-  if (live == nullptr) return absl::FailedPreconditionError("repository is created by the same transaction");
+  if (live == nullptr) {
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
+  }
   // One: what a second one relies on may be what the first one gives up.
   for (const auto& [other, staged] : changes_->repositories) {
     if (staged.removes_packs() || !staged.given_up_objects.empty()) {
-      return absl::FailedPreconditionError("transaction packs a repository anew already");
+      return absl::FailedPreconditionError("transaction already repacks a repository");
     }
   }
   storage::FileSystem& fs = *state_->file_system();
@@ -136,7 +141,9 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   if (absl::IsDataLoss(repacked.status())) {
     // Nothing is missing when what it was looked for in has been packed anew meanwhile.
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(*state_, id));
-    if (now != request.packs) return absl::AbortedError("packs of the repository changed meanwhile");
+    if (now != request.packs) {
+      return absl::AbortedError("packs of the repository changed concurrently");
+    }
   }
   REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), id, repacked.status()));
   objects::RepackedObjects& packed = *repacked;

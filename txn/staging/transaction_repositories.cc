@@ -118,7 +118,7 @@ absl::Status Transaction::EnsureGroup(absl::string_view text) {
     REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
     if (row && row->repository) {
       changes_->reads.repository_paths.push_back(group);
-      return absl::AlreadyExistsError("a repository stands at a path of the group");
+      return absl::AlreadyExistsError("the group path or one of its parents is a repository");
     }
   }
   REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*state_->file_system(), groups));
@@ -182,7 +182,9 @@ absl::StatusOr<RepositoryId> Transaction::CreateRepository(const RepositoryPath&
 absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, const CreateOptions& options,
                                                    uint64_t partition) {
   const auto head = refs::RefName::Parse(options.head_target);
-  if (!head.ok() || head->IsHead()) return absl::InvalidArgumentError("malformed target of HEAD");
+  if (!head.ok() || head->IsHead()) {
+    return absl::InvalidArgumentError("invalid HEAD target: expected a ref name under refs/");
+  }
   REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
   wal::CreateRepository created;
   created.id = storage::NewId<RepositoryId>(*state_->root().random());
@@ -210,15 +212,18 @@ absl::Status Transaction::DeleteRepository(const RepositoryId& id) {
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   if (IsOwnCreation(*repository)) {
-    return absl::FailedPreconditionError("repository is created by the same transaction");
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
   }
   if (Undeletion(repository) != nullptr) {
-    return absl::FailedPreconditionError("repository is brought back by the same transaction");
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository undeleted in the same transaction");
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> members, Members(id));
   if (!members.empty()) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("repository lends objects to ", members.size(), " others"));
+    return absl::FailedPreconditionError(absl::StrCat("repository is an alternate of ",
+                                                      members.size(),
+                                                      " other repositories: unlink them first"));
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
   REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo before,
@@ -238,7 +243,8 @@ absl::Status Transaction::MoveRepository(const RepositoryId& id, const Repositor
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   if (IsOwnCreation(*repository)) {
-    return absl::FailedPreconditionError("repository is created by the same transaction");
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::string from, PathOf(*state_, *changes_, *repository));
   if (from == to.text()) {
@@ -275,9 +281,9 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
                            state_->RowOf(id, changes_->snapshot_lsn));
   DeclareRepositoryRead(changes_.get(), id, row.has_value());
-  if (!row || !row->is_removed()) return absl::NotFoundError("no removed repository with this id");
+  if (!row || !row->is_removed()) return absl::NotFoundError("no deleted repository has this id");
   if (changes_->repositories.count(id) > 0) {
-    return absl::FailedPreconditionError("repository was touched by the same transaction");
+    return absl::FailedPreconditionError("repository was already used in the same transaction");
   }
   REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
   wal::RowFacts facts;
@@ -289,7 +295,7 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
   for (const RepositoryId& pool : facts.alternates) {
     if (absl::Status there = Touch(*state_, changes_.get(), pool).status(); !there.ok()) {
       return absl::IsNotFound(there) ? absl::FailedPreconditionError(
-                                           "a repository that it borrowed from does not exist any more")
+                                           "one of the repository's alternates no longer exists")
                                      : there;
     }
   }

@@ -83,7 +83,7 @@ WriteDirectories::~WriteDirectories() {
   for (const Part& part : parts_) {
     if (absl::Status removed = storage::RemoveTree(*state_->file_system(), part.path); !removed.ok()) {
       // It is wiped at the next open.
-      storage::LogWarning(absl::StrCat("write snapshot is not removed: ", removed.message()));
+      storage::LogWarning(absl::StrCat("cannot remove a write snapshot: ", removed.message()));
     }
   }
   state_->registry()->LeaveDirectory(kept_);

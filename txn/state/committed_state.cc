@@ -156,7 +156,7 @@ absl::Status CommittedState::CheckNoObjectsRemoved(const RepositoryId& id, wal::
     if (state->objects_removed() > since ||
         condemned_.HasRemovedUpTo(each, state->objects_removed())) {
       return absl::FailedPreconditionError(
-          "objects of a repository that it borrows from were removed meanwhile; try again");
+          "objects were removed concurrently from one of the repository's alternates; try again");
     }
   }
   return absl::OkStatus();

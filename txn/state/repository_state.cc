@@ -395,7 +395,9 @@ absl::StatusOr<bool> RepositoryState::HadPackAt(absl::string_view name, wal::Lsn
   const storage::MutexLock lock(&mutex_);
   const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
   if (young == young_packs_.end() || young->second.lsn <= at) return true;
-  if (young->second.was_condemned) return absl::AbortedError("a pack was removed and added again meanwhile");
+  if (young->second.was_condemned) {
+    return absl::AbortedError("a pack was removed and added again concurrently");
+  }
   return false;
 }
 

@@ -111,12 +111,14 @@ absl::Status StoreRoot::CheckNotClosed() const {
 absl::StatusOr<bool> StoreRoot::Open(const Replication* replication) {
   REPOTXN_ASSIGN_OR_RETURN(const bool wants_copy, storage::Exists(*fs_, layout::CopyMarker()));
   if (wants_copy)
-    return absl::FailedPreconditionError("this node needs a copy of the store of another one");
+    return absl::FailedPreconditionError("this node must first copy the store from another node");
   REPOTXN_ASSIGN_OR_RETURN(bool is_store, storage::Exists(*fs_, layout::StoreFile()));
   REPOTXN_ASSIGN_OR_RETURN(bool has_data, HasStoreData(*fs_));
   if (!is_store && has_data)
     return absl::DataLossError("STORE is missing: restore it from its copy meta/STORE");
-  if (!is_store && !options_.create_if_missing) return absl::NotFoundError("no store here");
+  if (!is_store && !options_.create_if_missing) {
+    return absl::NotFoundError("directory does not contain a store");
+  }
   REPOTXN_RETURN_IF_ERROR(LockRoot());
   if (!has_data) {
     // The previous holder of the lock may have created the store.
@@ -134,7 +136,7 @@ absl::StatusOr<bool> StoreRoot::Open(const Replication* replication) {
   incarnation_ = ids.second;
   if (replication != nullptr && store_id_ != replication->store) {
     return absl::FailedPreconditionError(
-        "this directory holds another store than the one that is replicated");
+        "the store id in this directory does not match the cluster's");
   }
   // Of a store that one node had before: all nodes tell the same.
   if (replication != nullptr) incarnation_ = store_id_;

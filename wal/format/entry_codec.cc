@@ -39,7 +39,7 @@ constexpr uint32_t kBodyIsPayload = 1;
 absl::StatusOr<ChainChecksum> ChainChecksum::FromBytes(absl::string_view bytes) {
   ChainChecksum chain;
   if (bytes.size() != chain.bytes.size()) {
-    return absl::InvalidArgumentError("chain checksum has not 16 bytes");
+    return absl::InvalidArgumentError("invalid chain checksum: expected 16 bytes");
   }
   std::memcpy(chain.bytes.data(), bytes.data(), bytes.size());
   return chain;
@@ -54,7 +54,7 @@ absl::StatusOr<PreparedEntry> PrepareEntry(const Manifest& manifest) {
 absl::StatusOr<PreparedEntry> PrepareEncodedEntry(const TransactionId& id,
                                                   std::string encoded_manifest) {
   if (static_cast<int64_t>(encoded_manifest.size()) > kManifestInlineBytesMax) {
-    return absl::ResourceExhaustedError("manifest is too large to travel inline");
+    return absl::ResourceExhaustedError("manifest is too large to store inline");
   }
   PreparedEntry prepared;
   prepared.transaction_id = id;
@@ -68,7 +68,7 @@ absl::StatusOr<PreparedEntry> PrepareEncodedEntry(const TransactionId& id,
 absl::StatusOr<PreparedEntry> PreparePayloadEntry(const TransactionId& id,
                                                   const PayloadFile& body_payload) {
   if (body_payload.sha256.size() != storage::kSha256Bytes || body_payload.size <= 0) {
-    return absl::InvalidArgumentError("payload file of a manifest without digest or content");
+    return absl::InvalidArgumentError("manifest payload file is empty or has no digest");
   }
   PreparedEntry prepared;
   prepared.transaction_id = id;
@@ -119,7 +119,7 @@ std::string EntryBytes(const SealedEntry& entry) {
 
 absl::StatusOr<EntryHeader> DecodeEntryHeader(absl::string_view bytes) {
   if (bytes.size() != static_cast<size_t>(kEntryHeaderBytes)) {
-    return absl::DataLossError("entry header is cut short");
+    return absl::DataLossError("entry header is truncated");
   }
   const uint32_t level = Load32(bytes, kLevelAt);
   if (level > kEntryFormatLevel) return absl::UnimplementedError("entry has a newer format level: written by a newer version");
@@ -175,7 +175,7 @@ absl::StatusOr<DecodedEntry> DecodeEntry(const EntryHeader& header, absl::string
     const std::string digest = storage::Sha256(body);
     if (static_cast<int64_t>(body.size()) != header.payload_size ||
         std::memcmp(digest.data(), header.body_sha256.data(), header.body_sha256.size()) != 0) {
-      return absl::DataLossError("payload file of a manifest has another digest");
+      return absl::DataLossError("manifest payload file does not match its digest");
     }
   }
   DecodedEntry entry;

@@ -404,7 +404,7 @@ absl::StatusOr<bool> Decode(pb::Operation* from, Operation* out) {
       break;
   }
   if (from->GetReflection()->GetUnknownFields(*from).empty()) return false;
-  return absl::UnimplementedError("manifest holds an operation of a newer form: written by a newer version");
+  return absl::UnimplementedError("manifest contains an unknown operation: written by a newer version");
 }
 
 // For a message that is not in our encoding. Checksums rule out damage, so a field that this version

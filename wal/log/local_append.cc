@@ -46,7 +46,7 @@ AppendOutcome LocalReplicator::WriteGroup(const std::vector<SealedEntry>& group,
     if (!status->ok()) return AppendOutcome::kNotCommitted;
   }
   if (!group.empty() && REPOTXN_NEVER(group.front().lsn != written_.lsn.Next())) {
-    *status = PoisonWith(absl::InternalError("group does not continue the log"));
+    *status = PoisonWith(absl::InternalError("commit group does not start at the next LSN"));
     return AppendOutcome::kNotCommitted;
   }
   *status = WriteParts(group);

@@ -58,7 +58,7 @@ class LocalReplicator::Cursor : public EntryCursor {
     return replicator_->retained_from() > next_ ? Trimmed() : why;
   }
   static absl::Status Trimmed() {
-    return absl::OutOfRangeError("log is trimmed beyond this entry");
+    return absl::OutOfRangeError("entry has been trimmed from the log");
   }
 
   // Opens the segment that holds next_, unless it is open.
@@ -68,7 +68,7 @@ class LocalReplicator::Cursor : public EntryCursor {
     {
       MutexLock lock(&replicator_->mutex_);
       if (next_ > replicator_->committed_) {
-        return absl::OutOfRangeError("no entry beyond the committed end");
+        return absl::OutOfRangeError("cannot read past the last committed entry");
       }
       const Segment* const segment = replicator_->SegmentHolding(next_);
       if (segment == nullptr) return Trimmed();
@@ -131,10 +131,11 @@ absl::StatusOr<std::unique_ptr<LocalReplicator>> LocalReplicator::Create(
     storage::FileSystem* file_system, const LogPosition& base, Options options) {
   if (options.segment_bytes < kSegmentBytesMin || options.segment_bytes > kSegmentBytesMax ||
       options.segment_bytes % kSegmentHeaderBytes != 0) {
-    return absl::InvalidArgumentError("segment size is out of range");
+    return absl::InvalidArgumentError(
+        "segment size is out of range: expected a multiple of 4 KiB from 64 KiB to 1 GiB");
   }
   if (options.spare_segments < 1 || options.spare_segments > kSpareSegmentsMax) {
-    return absl::InvalidArgumentError("number of spare segments is out of range");
+    return absl::InvalidArgumentError("number of spare segments is out of range: expected 1 to 64");
   }
   if (!options.random_salt) {
     options.random_salt = [] { return storage::NextUint64(*storage::SystemRandom()); };
@@ -164,7 +165,9 @@ absl::StatusOr<LocalReplicator::Spare> LocalReplicator::OpenSpare(uint64_t numbe
 absl::StatusOr<LogTail> LocalReplicator::Acquire() {
   {
     MutexLock lock(&mutex_);
-    if (acquired_ || !poison_.ok()) return absl::FailedPreconditionError("log was acquired before");
+    if (acquired_ || !poison_.ok()) {
+      return absl::FailedPreconditionError("log was already acquired");
+    }
   }
   RecoveryOptions options;
   options.directory = options_.directory;
@@ -264,7 +267,7 @@ absl::StatusOr<std::unique_ptr<EntryCursor>> LocalReplicator::Follow(Lsn from) {
   MutexLock lock(&mutex_);
   if (!acquired_) return absl::FailedPreconditionError("log was not acquired");
   if (SegmentHolding(from) == nullptr) {
-    return absl::OutOfRangeError("log is trimmed beyond this entry");
+    return absl::OutOfRangeError("entry has been trimmed from the log");
   }
   return std::unique_ptr<EntryCursor>(std::make_unique<Cursor>(this, from));
 }

@@ -174,7 +174,11 @@ void LogQueue::FinishGroup(const Group& group, AppendOutcome outcome, const absl
   } else {
     // I3
     absl::Status& refusal = options_.is_shared ? suspension_ : poison_;
-    if (refusal.ok()) refusal = options_.is_shared ? status : absl::UnavailableError("log is poisoned: a group failed");
+    if (refusal.ok()) {
+      refusal = options_.is_shared
+                    ? status
+                    : absl::UnavailableError("log is poisoned: a group commit failed");
+    }
     FailQueued(refusal);
   }
 }

@@ -48,7 +48,7 @@ absl::StatusOr<PayloadFile> Digest(storage::FileSystem& file_system, const Store
 
 absl::Status Compare(const PayloadFile& found, const PayloadFile& expected) {
   if (found.size == expected.size && found.sha256 == expected.sha256) return absl::OkStatus();
-  return absl::DataLossError("payload file has another size or digest than its entry says");
+  return absl::DataLossError("payload file does not match the size or digest in its log entry");
 }
 
 }  // namespace

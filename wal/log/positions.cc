@@ -52,7 +52,7 @@ const ConsumerPosition* FindConsumer(const Positions& positions, absl::string_vi
 absl::Status Acknowledge(Positions* positions, absl::string_view name,
                          const LogPosition& position) {
   if (name.empty() || name.size() > static_cast<size_t>(kConsumerNameBytesMax)) {
-    return absl::InvalidArgumentError("name of a consumer is empty or too long");
+    return absl::InvalidArgumentError("consumer name is empty or too long");
   }
   std::vector<ConsumerPosition>& consumers = positions->consumers;
   const auto it = std::lower_bound(consumers.begin(), consumers.end(), name, NameIsBelow);

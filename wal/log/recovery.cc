@@ -298,7 +298,7 @@ absl::StatusOr<RecoveredLog> RecoverLog(FileSystem* file_system, const LogPositi
     plan.end.lsn = plan.end.lsn.Previous();
   }
   if (plan.torn_bytes > 0) {
-    const std::string message = absl::StrCat("torn tail of the log cut behind lsn ",
+    const std::string message = absl::StrCat("truncated the torn tail of the log after LSN ",
                                              plan.end.lsn.value(), ": ", plan.torn_bytes, " bytes");
     storage::LogWarning(absl::string_view(message.data(), message.size()));
   }

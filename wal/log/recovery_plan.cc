@@ -52,7 +52,7 @@ absl::StatusOr<std::vector<const ScannedFile*>> FilesThatCount(
 absl::Status CheckLink(const ScannedFile& previous, const ScannedFile& next) {
   const SegmentHeader& header = *next.header;
   if (header.previous_number != previous.number || header.previous_salt != previous.header->salt) {
-    return Damage("a segment between is missing", next.number, header.first_lsn);
+    return Damage("an intermediate segment is missing", next.number, header.first_lsn);
   }
   // A segment is continued only after all of it was synced: whatever is bad in it now was good.
   if (previous.scan.inside_group || previous.scan.next_lsn != header.first_lsn) {

@@ -68,7 +68,7 @@ inline absl::Status CheckProposal(const Proposal& proposal) {
     return absl::InvalidArgumentError("a proposal has too many expectations, changes or reads");
   }
   if (internal::BytesOf(proposal) > kProposalBytesMax) {
-    return absl::InvalidArgumentError("a proposal has too many bytes");
+    return absl::InvalidArgumentError("proposal exceeds the size limit");
   }
   if (internal::HasEmptyKey(proposal)) return absl::InvalidArgumentError("a proposal has an empty key");
   if (internal::ChangesMeet(proposal.changes)) return absl::InvalidArgumentError("a proposal changes a key twice");

@@ -101,7 +101,7 @@ namespace {
 
 absl::StatusOr<ReplicaRecord> NextConfiguration(ReplicaRecord record) {
   if (record.replicas.size() - record.drained.size() < record.majority()) {
-    return absl::FailedPreconditionError("too few nodes would be left that may own the log: undrain others first");
+    return absl::FailedPreconditionError("too few undrained nodes would remain: undrain another node first");
   }
   ++record.configuration;
   return record;
@@ -116,25 +116,33 @@ void InsertSorted(const NodeName& node, std::vector<NodeName>* nodes) {
 absl::StatusOr<ReplicaRecord> ChangedRecord(const ReplicaRecord& record, const MemberChange& change) {
   const bool has_joined = change.joins.IsNone() || record.HasReplica(change.joins);
   const bool has_left = change.leaves.IsNone() || !record.HasReplica(change.leaves);
-  if (has_joined && has_left && !change.joins.IsNone()) return absl::AlreadyExistsError("node is a member already");
-  if (has_left && !change.leaves.IsNone()) return absl::NotFoundError("node is no member of the store");
+  if (has_joined && has_left && !change.joins.IsNone()) return absl::AlreadyExistsError("node is already a member");
+  if (has_left && !change.leaves.IsNone()) {
+    return absl::NotFoundError("node is not a member of the cluster");
+  }
   if (change.leaves == record.owner && !record.owner.IsNone()) {
-    return absl::FailedPreconditionError("node owns the log, and has to hand it over before it leaves");
+    return absl::FailedPreconditionError(
+        "cannot remove the node that owns the log: transfer ownership first");
   }
   ReplicaRecord next = record;
   std::erase(next.replicas, change.leaves);
   std::erase(next.drained, change.leaves);
   if (!has_joined) InsertSorted(change.joins, &next.replicas);
-  if (next.replicas.empty()) return absl::FailedPreconditionError("the last member cannot leave");
-  if (next.replicas.size() > kReplicasMax) return absl::FailedPreconditionError("a store has at most 7 members");
+  if (next.replicas.empty()) return absl::FailedPreconditionError("cannot remove the last member");
+  if (next.replicas.size() > kReplicasMax) {
+    return absl::FailedPreconditionError("too many members: expected at most 7");
+  }
   return NextConfiguration(std::move(next));
 }
 
 absl::StatusOr<ReplicaRecord> DrainedRecord(const ReplicaRecord& record, const NodeName& node, bool is_drained) {
-  if (!record.HasReplica(node)) return absl::NotFoundError("node is no member of the store");
-  if (record.IsDrained(node) == is_drained) return absl::AlreadyExistsError("node is so already");
+  if (!record.HasReplica(node)) return absl::NotFoundError("node is not a member of the cluster");
+  if (record.IsDrained(node) == is_drained) {
+    return absl::AlreadyExistsError("node is already in the requested drain state");
+  }
   if (is_drained && node == record.owner) {
-    return absl::FailedPreconditionError("node owns the log, and has to hand it over before it is drained");
+    return absl::FailedPreconditionError(
+        "cannot drain the node that owns the log: transfer ownership first");
   }
   ReplicaRecord next = record;
   std::erase(next.drained, node);
@@ -143,7 +151,9 @@ absl::StatusOr<ReplicaRecord> DrainedRecord(const ReplicaRecord& record, const N
 }
 
 absl::StatusOr<ShownRows> RowsShownBy(const Decision& decision) {
-  if (decision.reads.size() < 2) return absl::DataLossError("answer of the sequencer is incomplete");
+  if (decision.reads.size() < 2) {
+    return absl::DataLossError("incomplete response from the sequencer");
+  }
   ShownRows shown;
   if (!decision.reads[0].empty()) {
     REPOTXN_ASSIGN_OR_RETURN(shown.record, DecodeRecord(decision.reads[0].front().value));

@@ -28,23 +28,26 @@ void AppendName(const NodeName& name, std::string* out) {
 }
 
 absl::Status Damage(absl::string_view what) {
-  return absl::DataLossError(absl::StrCat("row of the sequencer is damaged: ", what));
+  return absl::DataLossError(absl::StrCat("damaged sequencer row: ", what));
 }
 
 // Padded with zeros; only zeros: no node.
 absl::StatusOr<NodeName> NameAt(absl::string_view bytes, size_t offset) {
   const absl::string_view field = bytes.substr(offset, kNameBytes);
   const size_t size = std::min(field.find('\0'), field.size());
-  if (!IsZeroFilled(field, size, kNameBytes)) return Damage("name of a node");
+  if (!IsZeroFilled(field, size, kNameBytes)) return Damage("node name");
   if (size == 0) return NodeName();
   auto name = NodeName::Parse(field.substr(0, size));
-  if (!name.ok()) return Damage("name of a node");
+  if (!name.ok()) return Damage("node name");
   return name;
 }
 
 absl::Status CheckLevel(absl::string_view bytes, size_t size_min, absl::string_view what) {
   if (bytes.size() < 4) return Damage(what);
-  if (Load32(bytes, 0) > kLevel) return absl::UnimplementedError("row of the sequencer has a newer form: written by a newer version");
+  if (Load32(bytes, 0) > kLevel) {
+    return absl::UnimplementedError(
+        "sequencer row has a newer format level: written by a newer version");
+  }
   if (Load32(bytes, 0) != kLevel || bytes.size() < size_min) return Damage(what);
   return absl::OkStatus();
 }
@@ -178,7 +181,7 @@ absl::StatusOr<LogRow> DecodeLogRow(absl::string_view bytes) {
   row.configuration = Load64(bytes, 8);
   for (size_t i = 0; i < count; ++i) {
     REPOTXN_ASSIGN_OR_RETURN(NodeName name, NameAt(bytes, kLogHeadBytes + kNameBytes * i));
-    if (name.IsNone()) return Damage("holder of a payload");
+    if (name.IsNone()) return Damage("payload holder");
     row.holders.push_back(std::move(name));
   }
   const absl::string_view entry = bytes.substr(kLogHeadBytes + kNameBytes * count);
@@ -201,7 +204,7 @@ absl::StatusOr<SealedEntry> EntryOfRow(const LogRow& row, const LogPosition& pre
     return Damage("entry");
   }
   if (header.lsn != previous.lsn.Next() || ContinueChain(previous.chain, head) != header.chain) {
-    return absl::DataLossError("entry of the sequencer does not continue the log of this node");
+    return absl::DataLossError("sequencer entry does not continue this node's log");
   }
   SealedEntry entry;
   entry.lsn = header.lsn;

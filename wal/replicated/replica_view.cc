@@ -22,7 +22,7 @@ std::string EncodeReplicaView(const ReplicaView& view) {
 }
 
 absl::StatusOr<ReplicaView> DecodeReplicaView(absl::string_view bytes) {
-  if (bytes.size() < kFixedBytes) return absl::DataLossError("what a node says of its log is too short");
+  if (bytes.size() < kFixedBytes) return absl::DataLossError("log status from a node is truncated");
   ReplicaView view;
   REPOTXN_ASSIGN_OR_RETURN(view.committed, DecodeReplicaPosition(bytes.substr(0, kReplicaPositionBytes)));
   REPOTXN_ASSIGN_OR_RETURN(view.applied, DecodeReplicaPosition(bytes.substr(kReplicaPositionBytes, kReplicaPositionBytes)));

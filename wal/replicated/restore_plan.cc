@@ -63,12 +63,14 @@ absl::Status CheckMayOwn(const DecidingRows& rows, const ReplicaViews& views) {
     if (!IsAheadOf(rows, view)) continue;
     return absl::FailedPreconditionError(
         absl::StrCat("sequencer was restored from a backup: it ends at LSN ", rows.head ? rows.head->position.lsn.value() : 0,
-                     ", node ", node.text(), " has entries up to ", view.committed.lsn.value(), "; `cluster restore` puts them back"));
+                     ", node ", node.text(), " has entries up to ", view.committed.lsn.value(), "; run `cluster restore`"));
   }
   const Lsn trim = rows.trim ? rows.trim->lsn : Lsn::Zero();
   const auto has_state = [&](const auto& view) { return rows.record->HasReplica(view.first) && view.second.committed.lsn >= trim; };
   if (rows.record && static_cast<size_t>(std::count_if(views.begin(), views.end(), has_state)) < rows.record->majority()) {
-    return absl::UnavailableError("too few nodes have what the log does not hold any more; they begin with a copy");
+    return absl::UnavailableError(
+        "too few nodes have the entries trimmed from the log; the others must copy the store "
+        "first");
   }
   return absl::OkStatus();
 }
@@ -77,8 +79,8 @@ absl::Status CheckMayFound(const NodeName& self, const ReplicaViews& views) {
   for (const auto& [node, view] : views) {
     const bool has_log = node != self && view.committed.lsn > Lsn::Zero();
     if (!has_log && !view.record) continue;
-    return absl::FailedPreconditionError(absl::StrCat("sequencer is empty, and node ", node.text(), " has entries up to ",
-                                                      view.committed.lsn.value(), "; `cluster restore` puts them back"));
+    return absl::FailedPreconditionError(absl::StrCat("sequencer is empty, but node ", node.text(), " has entries up to ",
+                                                      view.committed.lsn.value(), "; run `cluster restore`"));
   }
   return absl::OkStatus();
 }
@@ -93,18 +95,18 @@ absl::StatusOr<NodeName> NewestReplica(const DecidingRows& rows, const ReplicaVi
     return rank(a) < rank(b);
   };
   const auto newest = std::max_element(views.begin(), views.end(), knows_less);
-  if (newest == views.end()) return absl::UnavailableError("no node answers");
+  if (newest == views.end()) return absl::UnavailableError("no node is reachable");
   if (record.HasReplica(newest->first)) return newest->first;
   return absl::FailedPreconditionError(absl::StrCat("node ", newest->first.text(), " has newer entries than every replica (LSN ",
                                                     newest->second.committed.lsn.value(),
-                                                    "), and is none of the replicas that anybody remembers"));
+                                                    ") but is not a known replica"));
 }
 
 absl::StatusOr<RestorePlan> PlanRestore(const DecidingRows& rows, const ReplicaViews& views, const NodeName& self,
                                         std::vector<NodeName> configured) {
   const ReplicaView& own = views.at(self);
   if (std::none_of(views.begin(), views.end(), [&](const auto& view) { return IsAheadOf(rows, view.second); })) {
-    return absl::FailedPreconditionError("sequencer has all that the nodes know: there is nothing to restore");
+    return absl::FailedPreconditionError("nothing to restore: the sequencer is up to date with the nodes");
   }
   RestorePlan plan;
   plan.record = NextRecord(rows, views, NewestRecord(rows, views, std::move(configured)), self);

@@ -35,7 +35,7 @@ absl::StatusOr<std::vector<NodeName>> SequencedReplicator::StageTo(const Replica
     if (found != staged_.end()) found->second.holders = staged.holders;
   }
   if (CountHolders(own, staged.holders) >= own.majority()) return staged.holders;
-  return absl::UnavailableError("payload could not be brought to a majority of the replicas");
+  return absl::UnavailableError("cannot copy the payload to a majority of the replicas");
 }
 
 absl::Status SequencedReplicator::StagePayload(const TransactionId& id, absl::Span<const PayloadFile> files) {
@@ -158,13 +158,14 @@ AppendOutcome SequencedReplicator::ProposeGroup(std::vector<SealedEntry> group, 
         break;
       case AppendVerdict::kNotCommitted:
         may_be_applied = false;
-        return fail(absl::UnavailableError("this node does not own the store any more"));
+        return fail(absl::UnavailableError("this node no longer owns the store"));
       case AppendVerdict::kUnknown:
         may_be_applied = true;
-        return fail(absl::UnavailableError("sequencer does not tell what became of the entry"));
+        return fail(
+            absl::UnavailableError("cannot determine whether the sequencer committed the entry"));
     }
   }
-  return fail(absl::UnavailableError("sequencer does not answer"));
+  return fail(absl::UnavailableError("sequencer is not responding"));
 }
 
 }  // namespace repotxn::wal

@@ -28,17 +28,19 @@ absl::Status SequencedReplicator::ChangeRecord(const RecordChange& change) {
   next.configuration = own.first.configuration + 1;
   next.owner = own.first.owner;
   next.epoch = own.first.epoch;
-  if (!next.HasReplica(next.owner)) return absl::InvalidArgumentError("owner of the log is to leave its replicas");
+  if (!next.HasReplica(next.owner)) {
+    return absl::InvalidArgumentError("cannot remove the log owner from the replica set");
+  }
   // Without an answer it may be applied until the next group: that hears of it, or is what makes it too late.
   REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ChangeProposal(keys_, own.first, own.second, trim, next)));
   REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
   if (!Adopt(shown.record)) {
-    Lose(absl::UnavailableError("this node does not own the store any more"));
+    Lose(absl::UnavailableError("this node no longer owns the store"));
     return lost_because();
   }
   // Also when a first sending of it was applied.
   if (shown.record == next) return absl::OkStatus();
-  return absl::AbortedError("log was trimmed, or its replicas were changed, meanwhile");
+  return absl::AbortedError("the log was trimmed or its replica set changed concurrently");
 }
 
 absl::Status SequencedReplicator::HoldLogFor(const NodeName& joining, const std::optional<LogPosition>& from) {

@@ -65,7 +65,9 @@ absl::Status SequencedReplicator::BringPayload(const DecodedEntry& entry) {
 
 absl::Status SequencedReplicator::CheckNotTrimmed(const LogPosition& behind) {
   REPOTXN_ASSIGN_OR_RETURN(const LogPosition trim, ReadTrim());
-  if (trim.lsn > behind.lsn) return absl::OutOfRangeError("log is trimmed beyond what this node has");
+  if (trim.lsn > behind.lsn) {
+    return absl::OutOfRangeError("entries that this node needs have been trimmed from the log");
+  }
   return absl::OkStatus();
 }
 

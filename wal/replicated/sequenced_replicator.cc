@@ -51,7 +51,8 @@ absl::StatusOr<LogTail> SequencedReplicator::Acquire() {
 }
 
 absl::StatusOr<Decision> SequencedReplicator::Ask(const Proposal& proposal) {
-  absl::StatusOr<Decision> decision = absl::UnavailableError("sequencer was not asked");
+  absl::StatusOr<Decision> decision =
+      absl::UnavailableError("no request was sent to the sequencer");
   for (int i = 0; i < options_.attempts_max && absl::IsUnavailable(decision.status()); ++i) {
     decision = sequencer_->Propose(proposal, options_.answer_timeout);
   }
@@ -80,24 +81,28 @@ absl::Status SequencedReplicator::Found(std::vector<NodeName> replicas, const Lo
   record.configuration = 1;
   std::sort(replicas.begin(), replicas.end());
   record.replicas = std::move(replicas);
-  if (!record.HasReplica(options_.self)) return absl::InvalidArgumentError("this node is none of the replicas");
+  if (!record.HasReplica(options_.self)) {
+    return absl::InvalidArgumentError("this node is not in the replica set");
+  }
   REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(FoundProposal(keys_, record, LogHead{start, 0})));
   REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
   // Of two who found the same, each may take the rows for his own: they say the same.
-  if (shown.record != record) return absl::AlreadyExistsError("store is founded already");
+  if (shown.record != record) return absl::AlreadyExistsError("cluster is already initialized");
   return absl::OkStatus();
 }
 
 absl::StatusOr<LogHead> SequencedReplicator::Claim(const ReplicaRecord& seen) {
-  if (!seen.HasReplica(options_.self)) return absl::FailedPreconditionError("this node is no replica of the store");
+  if (!seen.HasReplica(options_.self)) {
+    return absl::FailedPreconditionError("this node is not a replica of the store");
+  }
   if (seen.IsDrained(options_.self)) return absl::FailedPreconditionError("this node is drained");
   REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ClaimProposal(keys_, seen, options_.self)));
   REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
   const MutexLock lock(&mutex_);
   record_ = shown.record;
   if (record_) Remember(*record_);
-  if (!decision.is_applied) return absl::AbortedError("ownership has changed meanwhile");
-  if (!shown.record || !shown.head) return absl::DataLossError("sequencer has no head of the log");
+  if (!decision.is_applied) return absl::AbortedError("log ownership changed concurrently");
+  if (!shown.record || !shown.head) return absl::DataLossError("sequencer has no log head");
   claimed_ = shown;
   return *shown.head;
 }
@@ -106,10 +111,16 @@ absl::StatusOr<LogTail> SequencedReplicator::Own() {
   const MutexLock lock(&mutex_);
   if (!claimed_) return absl::FailedPreconditionError("ownership was not claimed");
   const LogHead& end = *claimed_->head;
-  if (head_.position.lsn < end.position.lsn) return absl::FailedPreconditionError("log is not complete here");
-  if (head_.position != end.position) return absl::DataLossError("this node has another log than the sequencer");
+  if (head_.position.lsn < end.position.lsn) {
+    return absl::FailedPreconditionError("this node's log is incomplete");
+  }
+  if (head_.position != end.position) {
+    return absl::DataLossError("this node's log has diverged from the sequencer");
+  }
   const ShownRows claimed = *std::exchange(claimed_, std::nullopt);
-  if (record_ && record_->epoch > claimed.record->epoch) return absl::AbortedError("ownership has changed meanwhile");
+  if (record_ && record_->epoch > claimed.record->epoch) {
+    return absl::AbortedError("log ownership changed concurrently");
+  }
   // Our own claim, not what was read last: that may be older.
   record_ = claimed.record;
   head_ = *claimed.head;
@@ -123,7 +134,7 @@ absl::Status SequencedReplicator::CheckOwnership() {
   const auto own = Ownership();
   if (!own.ok()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<ReplicaRecord> shown, ReadRecord());
-  if (shown && shown->epoch > own->first.epoch) Lose(absl::UnavailableError("this node does not own the store any more"));
+  if (shown && shown->epoch > own->first.epoch) Lose(absl::UnavailableError("this node no longer owns the store"));
   return absl::OkStatus();
 }
 
@@ -144,16 +155,18 @@ absl::StatusOr<std::pair<ReplicaRecord, LogHead>> SequencedReplicator::Ownership
 absl::Status SequencedReplicator::HandOver(const NodeName& to) {
   const Turn turn(this);
   REPOTXN_ASSIGN_OR_RETURN(const auto own, Ownership());
-  if (!to.IsNone() && !own.first.HasReplica(to)) return absl::InvalidArgumentError("no replica of this name");
-  if (own.first.IsDrained(to)) return absl::FailedPreconditionError("this replica is drained");
+  if (!to.IsNone() && !own.first.HasReplica(to)) return absl::InvalidArgumentError("no such replica");
+  if (own.first.IsDrained(to)) return absl::FailedPreconditionError("target replica is drained");
   // Whatever becomes of the proposal: nothing is appended under an epoch that may be over.
-  Lose(absl::UnavailableError("ownership is handed over"));
+  Lose(absl::UnavailableError("ownership is being transferred"));
   REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(HandOverProposal(keys_, own.first, own.second, to)));
   REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
   const MutexLock lock(&mutex_);
   record_ = shown.record;
   // `to` must not be told to go on: the sequencer may have been restored from a backup.
-  if (!record_ || record_->owner != to) return absl::AbortedError("sequencer shows another ownership than this node's");
+  if (!record_ || record_->owner != to) {
+    return absl::AbortedError("sequencer and this node disagree about the log owner");
+  }
   return absl::OkStatus();
 }
 
@@ -199,7 +212,7 @@ absl::Status SequencedReplicator::ReadBarrier() {
   REPOTXN_RETURN_IF_ERROR(ReadRecord().status());
   const auto now = record();
   if (is_owner() && now->epoch == own.first.epoch && now->configuration > own.first.configuration) return ReadBarrier();
-  return absl::UnavailableError("this node does not own the store any more");
+  return absl::UnavailableError("this node no longer owns the store");
 }
 
 bool SequencedReplicator::is_owner() const {

@@ -114,7 +114,7 @@ absl::Status SequencedReplicator::Restore(const DecidingRows& seen, const Restor
   REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ReopenProposal(keys_, seen, plan)));
   REPOTXN_ASSIGN_OR_RETURN(const ShownRows reopened, RowsShownBy(decision));
   // Sent twice, it was applied by the first sending.
-  if (reopened.record != plan.record) return absl::AbortedError("rows of the sequencer have changed meanwhile");
+  if (reopened.record != plan.record) return absl::AbortedError("sequencer rows changed concurrently");
   LogHead last = plan.head;
   const Lsn end = head().position.lsn;
   if (last.position.lsn >= end) return absl::OkStatus();
@@ -128,7 +128,7 @@ absl::Status SequencedReplicator::Restore(const DecidingRows& seen, const Restor
     REPOTXN_ASSIGN_OR_RETURN(const Decision put, Ask(AppendProposal(keys_, plan.record, last, held)));
     REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(put));
     if (JudgeAppend(plan.record, group.back(), put.is_applied, shown) != AppendVerdict::kCommitted) {
-      return absl::AbortedError("rows of the sequencer have changed meanwhile");
+      return absl::AbortedError("sequencer rows changed concurrently");
     }
     last = LogHead{{group.back().lsn, group.back().chain}, plan.record.epoch};
   }

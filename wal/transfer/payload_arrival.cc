@@ -32,7 +32,7 @@ StorePath PayloadArrival::Part(const PayloadFile& file) const {
 
 absl::Status PayloadArrival::Change(absl::FunctionRef<absl::Status()> change) {
   const storage::MutexLock lock(&mutex_);
-  return is_called_off_ ? absl::AbortedError("the arrival was called off") : change();
+  return is_called_off_ ? absl::AbortedError("payload transfer was cancelled") : change();
 }
 
 void PayloadArrival::CallOff() {
@@ -52,7 +52,7 @@ absl::StatusOr<std::vector<int64_t>> PayloadArrival::Held(absl::Span<const Paylo
     absl::Status verified = whole.status();
     if (whole.ok()) {
       verified = whole->size == file.size ? arrivals_->store_->SyncAndVerify(path, file, on_read_)
-                                          : absl::DataLossError("payload file has another size");
+                                          : absl::DataLossError("payload file has the wrong size");
     }
     if (verified.ok()) {
       found.push_back(file);
@@ -73,7 +73,9 @@ absl::Status PayloadArrival::Expect(std::vector<PayloadRest> rests) {
   REPOTXN_DCHECK(rests_.empty());
   REPOTXN_ASSIGN_OR_RETURN(int64_t free_bytes, arrivals_->file_system_->FreeBytes());
   for (const PayloadRest& rest : rests) {
-    if (rest.bytes() > free_bytes) return absl::ResourceExhaustedError("no room for payload of another node");
+    if (rest.bytes() > free_bytes) {
+      return absl::ResourceExhaustedError("not enough disk space for payload from another node");
+    }
     free_bytes -= rest.bytes();
   }
   rests_.assign(std::make_move_iterator(rests.begin()), std::make_move_iterator(rests.end()));
@@ -135,11 +137,16 @@ absl::Status PayloadArrival::OpenPart() {
   }
   return Change([&]() -> absl::Status {
     const absl::Status writable = file_system.SetPermissions(part, kPartPermissions);
-    if (absl::IsNotFound(writable)) return absl::DataLossError("the part to go on with is gone");
+    if (absl::IsNotFound(writable)) {
+      return absl::DataLossError("cannot resume the transfer: the partial file is missing");
+    }
     REPOTXN_RETURN_IF_ERROR(writable);
     REPOTXN_ASSIGN_OR_RETURN(part_, file_system.OpenForWrite(part, storage::OpenMode::kExisting));
     REPOTXN_ASSIGN_OR_RETURN(const int64_t size, part_->Size());
-    if (size < rest.offset) return absl::DataLossError("the part to go on with is shorter than that");
+    if (size < rest.offset) {
+      return absl::DataLossError(
+          "cannot resume the transfer: the partial file ends before the resume offset");
+    }
     return size == rest.offset ? absl::OkStatus() : part_->Truncate(rest.offset);
   });
 }
@@ -172,7 +179,7 @@ absl::Status PayloadArrival::CompleteFile() {
 
 absl::Status PayloadArrival::Prove(const StorePath& part, const PayloadFile& file) {
   if (digest_.has_value() && digest_->Finish() != file.sha256) {
-    return absl::DataLossError("payload file arrived with another digest");
+    return absl::DataLossError("received payload file does not match its digest");
   }
   REPOTXN_RETURN_IF_ERROR(
       Change([&] { return arrivals_->file_system_->SetPermissions(part, kWholePermissions); }));

@@ -119,7 +119,7 @@ std::vector<NodeName> PayloadCopies::Stage(const TransactionId& id, absl::Span<c
       staging->Answered(node, sent.ok());
     };
     const bool is_added = calls_.Add(node, id, [this, staging, node, finish] { finish(Send(*staging, node)); });
-    if (!is_added) finish(absl::ResourceExhaustedError("too many calls wait for this node"));
+    if (!is_added) finish(absl::ResourceExhaustedError("too many calls are queued for this node"));
   }
   return staging->Await(wanted);
 }
@@ -160,7 +160,7 @@ absl::Status PayloadCopies::SendRests(Staging& staging, const NodeName& node, st
   const std::string header = EncodePayloadRequest({staging.id, staging.epoch, rests});
   PayloadReader reader(file_system_, store_, staging.id, std::move(rests));
   const ByteSource body = [&]() -> absl::StatusOr<std::string> {
-    if (staging.is_called_off.load()) return absl::CancelledError("nobody wants this payload any more");
+    if (staging.is_called_off.load()) return absl::CancelledError("payload is no longer needed");
     ++staging.chunks;
     absl::StatusOr<std::string> bytes = reader.Next();
     if (bytes.ok()) bytes_sent_.fetch_add(static_cast<int64_t>(bytes->size()), std::memory_order_relaxed);

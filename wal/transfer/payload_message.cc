@@ -10,7 +10,7 @@ namespace {
 static_assert(kPayloadRequestHeaderBytes == TransactionId::kBytes + 8);
 static_assert(kPayloadRequestFileBytes == 4 + 8 + storage::kSha256Bytes + 8);
 
-absl::Status MalformedMessage() { return absl::InvalidArgumentError("malformed message about payload files"); }
+absl::Status MalformedMessage() { return absl::InvalidArgumentError("malformed payload transfer message"); }
 
 PayloadRest DecodeFile(absl::string_view bytes) {
   PayloadRest rest;

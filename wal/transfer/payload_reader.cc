@@ -11,7 +11,8 @@ absl::Status PayloadReader::OpenFirst() {
   const PayloadFile& file = rests_[first_].file;
   REPOTXN_ASSIGN_OR_RETURN(file_, file_system_->OpenForRead(store_->path(id_, file.index)));
   REPOTXN_ASSIGN_OR_RETURN(const int64_t size, file_->Size());
-  return size == file.size ? absl::OkStatus() : absl::DataLossError("payload file has another size than was said");
+  return size == file.size ? absl::OkStatus()
+                           : absl::DataLossError("payload file does not have the declared size");
 }
 
 absl::StatusOr<std::string> PayloadReader::Next() {
@@ -31,7 +32,7 @@ absl::StatusOr<std::string> PayloadReader::Next() {
     chunk.resize(before + wanted);
     REPOTXN_ASSIGN_OR_RETURN(const size_t read,
                              file_->ReadAt(rest.offset, absl::Span<char>(&chunk[before], wanted)));
-    if (read != wanted) return absl::DataLossError("payload file was cut while it was read");
+    if (read != wanted) return absl::DataLossError("payload file was truncated while being read");
     rest.offset += static_cast<int64_t>(read);
     if (rest.bytes() > 0) continue;
     file_ = nullptr;

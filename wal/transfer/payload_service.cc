@@ -100,7 +100,7 @@ absl::StatusOr<std::string> PayloadService::Discard(const PeerRequest& request) 
   REPOTXN_ASSIGN_OR_RETURN(const PayloadRequest discarded, DecodePayloadRequest(request.header));
   REPOTXN_RETURN_IF_ERROR(Admit(discarded.epoch));
   if (is_needed_ && is_needed_(discarded.id)) {
-    return absl::FailedPreconditionError("payload of a committed entry is not discarded");
+    return absl::FailedPreconditionError("cannot discard the payload of a committed entry");
   }
   REPOTXN_RETURN_IF_ERROR(arrivals_->Remove(discarded.id));
   return std::string();

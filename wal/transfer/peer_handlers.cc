@@ -28,7 +28,9 @@ absl::StatusOr<std::string> PeerHandlers::Answer(const PeerRequest& request, con
   {
     const storage::MutexLock lock(&mutex_);
     const auto at = served_.find(request.method);
-    if (at == served_.end()) return absl::UnimplementedError("the node does not answer this method");
+    if (at == served_.end()) {
+      return absl::UnimplementedError("the node does not support this method");
+    }
     served = at->second;
     served->running.insert(&call_off);
   }
