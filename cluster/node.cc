@@ -339,7 +339,8 @@ class Node::Impl {
     for (const wal::NodeName& name : others) {
       std::vector<wal::NodeName> witnesses = others;
       std::erase_if(witnesses, [&](const wal::NodeName& other) { return other == name || !AskForView(link_.get(), other); });
-      const auto copied = txn::CopyStore(file_system_.get(), storage::SystemRandom(), replication_, name, witnesses);
+      const auto copied =
+          txn::CopyStoreWithWitnesses(file_system_.get(), storage::SystemRandom(), replication_, name, witnesses);
       last = copied.status();
       if (!copied.ok()) continue;
       storage::LogInfo(absl::StrCat("copied the store of node ", name.text(), " at LSN ",

@@ -423,11 +423,11 @@ void MetadataBatch::DeleteRange(absl::string_view begin, absl::string_view end) 
 
 absl::StatusOr<std::unique_ptr<MetadataStore>> MetadataStore::Open(FileSystem* fs,
                                                                    const StorePath& directory) {
-  return Open(fs, directory, {.create_if_missing = true});
+  return OpenWith(fs, directory, {.create_if_missing = true});
 }
 
-absl::StatusOr<std::unique_ptr<MetadataStore>> MetadataStore::Open(FileSystem* fs, const StorePath& directory,
-                                                                   const OpenOptions& options) {
+absl::StatusOr<std::unique_ptr<MetadataStore>> MetadataStore::OpenWith(FileSystem* fs, const StorePath& directory,
+                                                                       const OpenOptions& options) {
   if (options.create_if_missing) REPOTXN_RETURN_IF_ERROR(MakeDurableDirectory(fs, directory));
   auto store = std::make_unique<RocksdbMetadataStore>(fs, directory, options);
   REPOTXN_RETURN_IF_ERROR(store->Start());

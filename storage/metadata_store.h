@@ -75,8 +75,8 @@ class MetadataStore {
     // Flush() also waits for compactions, so that no file changes between calls.
     bool is_synchronous = false;
   };
-  static absl::StatusOr<std::unique_ptr<MetadataStore>> Open(FileSystem* fs, const StorePath& directory,
-                                                             const OpenOptions& options);
+  static absl::StatusOr<std::unique_ptr<MetadataStore>> OpenWith(FileSystem* fs, const StorePath& directory,
+                                                                 const OpenOptions& options);
 
   virtual ~MetadataStore() = default;
 

@@ -191,8 +191,8 @@ TEST(ScrubRecordsTest, IncludeCorruptionThatACompactionFinds) {
   const storage::StorePath directory = txn::layout::Metadata();
   ASSERT_THAT(storage::MakeDirectories(world.fs(), directory), IsOk());
   const auto metadata =
-      storage::MetadataStore::Open(&world.fs(), directory,
-                                   {.create_if_missing = true, .is_synchronous = true})
+      storage::MetadataStore::OpenWith(&world.fs(), directory,
+                                       {.create_if_missing = true, .is_synchronous = true})
           .value();
   const auto add_table = [&] {
     storage::MetadataBatch batch;

@@ -83,7 +83,7 @@ absl::Status LoadSetAside(CommittedState& committed, EntryApplier& applier, wal:
 absl::StatusOr<std::unique_ptr<storage::MetadataStore>> OpenMetadata(const StoreRoot& root, bool is_new) {
   const storage::MetadataStore::OpenOptions options{
       .create_if_missing = is_new, .start_read_only = !is_new, .is_synchronous = !root.options().background_thread};
-  return storage::MetadataStore::Open(root.file_system(), layout::Metadata(), options);
+  return storage::MetadataStore::OpenWith(root.file_system(), layout::Metadata(), options);
 }
 
 absl::StatusOr<LocalLog> OpenLocalLog(const StoreRoot& root, storage::MetadataStore* metadata, bool is_only_copy) {

@@ -56,7 +56,7 @@ absl::StatusOr<bool> IsCatalogueIntact(storage::FileSystem& fs,
                                        const std::vector<wal::ScannedFile>& files,
                                        const wal::LogPosition& end) {
   const auto metadata =
-      storage::MetadataStore::Open(&fs, layout::Metadata(), {.start_read_only = true});
+      storage::MetadataStore::OpenWith(&fs, layout::Metadata(), {.start_read_only = true});
   const auto positions = metadata.ok() ? ConsumerTable::Load(metadata->get()) : metadata.status();
   if (absl::IsDataLoss(positions.status())) return false;
   REPOTXN_RETURN_IF_ERROR(positions.status());

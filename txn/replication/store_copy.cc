@@ -138,12 +138,12 @@ class Receiver {
 
 absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
                                       const Replication& replication, const wal::NodeName& from) {
-  return CopyStore(file_system, random, replication, from, {});
+  return CopyStoreWithWitnesses(file_system, random, replication, from, {});
 }
 
-absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
-                                      const Replication& replication, const wal::NodeName& from,
-                                      const std::vector<wal::NodeName>& witnesses) {
+absl::StatusOr<CopiedStore> CopyStoreWithWitnesses(storage::FileSystem* file_system, storage::Random* random,
+                                                   const Replication& replication, const wal::NodeName& from,
+                                                   const std::vector<wal::NodeName>& witnesses) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName wanted, WantedSource(file_system));
   return Receiver(file_system, random, replication, from).Run(witnesses, /*is_source_chosen=*/wanted == from);
 }

@@ -100,9 +100,9 @@ struct CopiedStore {
 absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
                                       const Replication& replication, const wal::NodeName& from);
 // The same, but what is damaged or missing on `from` is taken from one of `witnesses`. Each of them takes a checkpoint too.
-absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
-                                      const Replication& replication, const wal::NodeName& from,
-                                      const std::vector<wal::NodeName>& witnesses);
+absl::StatusOr<CopiedStore> CopyStoreWithWitnesses(storage::FileSystem* file_system, storage::Random* random,
+                                                   const Replication& replication, const wal::NodeName& from,
+                                                   const std::vector<wal::NodeName>& witnesses);
 
 // Whether a copy is unfinished, or wanted, here.
 absl::StatusOr<bool> WantsCopy(storage::FileSystem* file_system);

@@ -78,9 +78,8 @@ absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges
   DeclareRepositoryRead(changes, id, row.has_value());
   if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
   auto live = committed.OpenState(id, *row);
-  // Unadopt and a purge on request do not wait for older snapshots. A later one marks `live`; an earlier one shows here.
-  REPOTXN_ASSIGN_OR_RETURN(const auto newest, committed.rows()->Get(RepositoryKey(id), wal::Lsn::Max()));
-  if (!newest) return absl::AbortedError("repository left the store after the snapshot of the transaction");
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, committed.WasPurgedAfter(id, changes->snapshot_lsn));
+  if (is_purged) return absl::AbortedError("repository left the store after the snapshot of the transaction");
   StagedRepository& repository = changes->repositories[id];
   repository.id = id;
   repository.live = std::move(live);

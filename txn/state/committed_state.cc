@@ -66,16 +66,18 @@ absl::StatusOr<std::shared_ptr<RepositoryState>> CommittedState::StateOf(const R
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, RowOf(id, at));
   if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
   std::shared_ptr<RepositoryState> state = repositories_->Get(id, *row);
-  // A purge on request or on another node does not wait for readers, and the directory would read
-  // as empty.
-  if (at.value() < purged_lsn_.load()) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto newest, RowOf(id, wal::Lsn(purged_lsn_.load())));
-    if (!newest) {
-      state->NotePurged();
-      repositories_->Remove(id);
-    }
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, WasPurgedAfter(id, at));
+  if (is_purged) {
+    state->NotePurged();
+    repositories_->Remove(id);
   }
   return state;
+}
+
+absl::StatusOr<bool> CommittedState::WasPurgedAfter(const RepositoryId& id, wal::Lsn at) {
+  if (at.value() >= purged_lsn_.load()) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const auto newest, rows_->Get(RepositoryKey(id), wal::Lsn::Max()));
+  return !newest.has_value();
 }
 
 absl::StatusOr<RepositoryInfo> CommittedState::Describe(const RepositoryId& id, wal::Lsn at) {
@@ -213,6 +215,8 @@ absl::Status CommittedState::LoadCondemned() {
 }
 
 void CommittedState::PublishEntry(const EntryEffects& effects, wal::Lsn lsn) {
+  // Before the rows go, so that WasPurgedAfter() looks at them.
+  if (!effects.purged.empty()) purged_lsn_.store(lsn.value());
   int64_t bytes = rows_->Publish(effects.keys, lsn);
   for (const wal::CreateRepository& created : effects.created) {
     repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});
@@ -246,7 +250,6 @@ void CommittedState::PublishEntry(const EntryEffects& effects, wal::Lsn lsn) {
   // After NoteObjectsRemoved(): a lookup that misses an object can then tell why.
   for (const wal::RemovePack& pack : effects.removed_packs)
     condemned_.Condemn({pack.id, pack.name, lsn});
-  if (!effects.purged.empty()) purged_lsn_.store(lsn.value());
   for (const RepositoryId& id : effects.purged) {
     repositories_->Remove(id);
     on_purged_(id);

@@ -40,6 +40,9 @@ class CommittedState {
   absl::StatusOr<RepositoryId> IdOf(const RepositoryPath& path);
   // Includes deleted repositories. Nullopt if it never existed or is purged.
   absl::StatusOr<std::optional<RepositoryRow>> RowOf(const RepositoryId& id, wal::Lsn at);
+  // Unadopt, a purge on request and a purge on another node do not wait for readers, to whom the
+  // directory would look empty. Call it after opening the state: a later purge marks the state.
+  absl::StatusOr<bool> WasPurgedAfter(const RepositoryId& id, wal::Lsn at);
   // Both return kNotFound for a deleted repository.
   absl::StatusOr<std::shared_ptr<RepositoryState>> StateOf(const RepositoryId& id, wal::Lsn at);
   absl::StatusOr<RepositoryInfo> Describe(const RepositoryId& id, wal::Lsn at);
