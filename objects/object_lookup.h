@@ -38,6 +38,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -130,7 +131,7 @@ class ObjectLookup {
   struct Found {
     std::shared_ptr<const Pack> pack;  // null: a loose object
     int64_t offset = 0;                // in the pack
-    storage::StorePath file;
+    const storage::StorePath& file;
   };
   // A pack's name, and the paths made of it.
   struct ListedPack {
@@ -143,7 +144,7 @@ class ObjectLookup {
     storage::StorePath path;
     std::vector<std::shared_ptr<const ListedPack>> packs;
   };
-  using DirectoryList = std::vector<std::shared_ptr<const Directory>>;
+  using DirectoryList = absl::InlinedVector<std::shared_ptr<const Directory>, 2>;
   // Reads what was found; an error makes the search go on, except kOutOfRange.
   using Visitor = std::function<absl::Status(const Found&)>;
 

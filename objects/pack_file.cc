@@ -84,23 +84,23 @@ absl::StatusOr<int64_t> PackHeaderCount(absl::string_view bytes) {
 }
 
 absl::StatusOr<PackEntryHeader> ParsePackEntryHeader(absl::string_view bytes, ObjectFormat format) {
-  const absl::Status bad = absl::DataLossError("pack entry header is malformed");
-  if (bytes.empty()) return bad;
+  const auto bad = [] { return absl::DataLossError("pack entry header is malformed"); };
+  if (bytes.empty()) return bad();
   PackEntryHeader header;
   size_t at = 1;
   const uint8_t first = ByteAt(bytes, 0);
   uint64_t size = first & 0x0fu;
-  if ((first & 0x80) != 0 && !TakeVarint(bytes, &at, 4, &size)) return bad;
-  if (size > uint64_t{1} << 62) return bad;
+  if ((first & 0x80) != 0 && !TakeVarint(bytes, &at, 4, &size)) return bad();
+  if (size > uint64_t{1} << 62) return bad();
   header.size = static_cast<int64_t>(size);
   const uint8_t kind = (first >> 4) & 7;
-  if (kind == 0 || kind == 5) return bad;
+  if (kind == 0 || kind == 5) return bad();
   header.kind = static_cast<PackEntryKind>(kind);
   if (header.kind == PackEntryKind::kOffsetDelta) {
-    if (!TakeDistance(bytes, &at, &header.distance) || header.distance == 0) return bad;
+    if (!TakeDistance(bytes, &at, &header.distance) || header.distance == 0) return bad();
   } else if (header.kind == PackEntryKind::kIdDelta) {
     const size_t hash_bytes = ObjectIdBytes(format);
-    if (bytes.size() - at < hash_bytes) return bad;
+    if (bytes.size() - at < hash_bytes) return bad();
     REPOTXN_ASSIGN_OR_RETURN(header.base, ObjectId::FromBytes(bytes.substr(at, hash_bytes)));
     at += hash_bytes;
   }

@@ -94,6 +94,14 @@ std::vector<wal::RefChange> RefStaging::Changes(const RepositoryId& id) const {
   return changes;
 }
 
+std::vector<ObjectId> RefStaging::NewObjects() const {
+  std::vector<ObjectId> objects;
+  for (const auto& [name, values] : staged_) {
+    if (values.after.is_object() && !values.before.SameAs(values.after)) objects.push_back(values.after.oid());
+  }
+  return objects;
+}
+
 bool RefStaging::has_changes() const {
   return std::any_of(staged_.begin(), staged_.end(),
                      [](const auto& staged) { return !staged.second.before.SameAs(staged.second.after); });

@@ -70,6 +70,8 @@ class RefStaging {
   std::vector<wal::RefChange> Changes(const RepositoryId& id) const;
   // Whether there are any.
   bool has_changes() const;
+  // The objects that they set refs to, in the same order.
+  std::vector<ObjectId> NewObjects() const;
   // Names that did not exist in the snapshot and do afterwards, and the reverse; for the D/F rule.
   // Sorted.
   std::vector<RefName> Created() const;

@@ -29,8 +29,6 @@ bool TakeField(absl::string_view* value, std::string* field) {
   return true;
 }
 
-std::string Nanoseconds(absl::Time time) { return absl::StrCat(absl::ToUnixNanos(time)); }
-
 }  // namespace
 
 std::string RepositoryKey(const RepositoryId& id) { return absl::StrCat("r/", id.bytes()); }
@@ -122,9 +120,8 @@ absl::StatusOr<RequestRow> DecodeRequestRow(absl::string_view value) {
 }
 
 std::string Encode(const OutcomeRow& row) {
-  std::string value = Nanoseconds(row.created_at);
-  value.push_back('\0');
-  return absl::StrCat(value, row.transaction_id.bytes(), row.request_id);
+  return absl::StrCat(absl::ToUnixNanos(row.created_at), absl::string_view("\0", 1), row.transaction_id.bytes(),
+                      row.request_id);
 }
 
 absl::StatusOr<OutcomeRow> DecodeOutcomeRow(absl::string_view value) {

@@ -55,7 +55,7 @@ absl::Status StageRenewal(CommittedState& committed, ObjectStager& stager,
 absl::Status RenewTipsOf(CommittedState& committed, ObjectStager& stager,
                          const StagedChanges& changes, StagedRepository* repository,
                          const absl::Status& room) {
-  std::vector<ObjectId>& tips = repository->dropped_tips;
+  auto& tips = repository->dropped_tips;
   std::sort(tips.begin(), tips.end());
   tips.erase(std::unique(tips.begin(), tips.end()), tips.end());
   const auto lookup = repository->live->Objects();

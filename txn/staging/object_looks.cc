@@ -65,13 +65,14 @@ absl::Status Gone(const ObjectId& oid) {
 }
 
 // Gives `commit` a part for a partition in which it has nothing to check, so that its history can be asked.
-void TakePartition(const std::shared_ptr<Partition>& pin, PendingCommit* commit) {
-  Partition* const partition = pin.get();
+Partition* TakePartition(PartitionTable& table, wal::PartitionId id, PendingCommit* commit) {
   const auto at = std::lower_bound(
-      commit->parts.begin(), commit->parts.end(), partition,
-      [](const PendingCommit::Part& part, const Partition* other) { return part.partition->id < other->id; });
-  if (at != commit->parts.end() && at->partition == partition) return;
-  commit->parts.insert(at, PendingCommit::Part{partition, locks::Footprint(), pin});
+      commit->parts.begin(), commit->parts.end(), id,
+      [](const PendingCommit::Part& part, wal::PartitionId other) { return part.partition->id < other; });
+  if (at != commit->parts.end() && at->partition->id == id) return at->partition;
+  const std::shared_ptr<Partition> pin = table.Pin(id);
+  commit->parts.insert(at, PendingCommit::Part{pin.get(), locks::Footprint(), pin});
+  return pin.get();
 }
 
 // Shows `check` what each loose object names.
@@ -147,7 +148,7 @@ absl::Status ObjectLooks::TakeFirst() {
   std::set<RepositoryId> used;
   for (const auto& [id, repository] : changes_->repositories) {
     const std::vector<StagedObjects*> stagings = repository.stagings();
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, repository.NewTips());
+    const std::vector<ObjectId> tips = repository.refs.NewObjects();
     if (!UsesObjects(repository, stagings, tips)) continue;
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, ChainOf(repository));
     used.insert(chain.begin(), chain.end());
@@ -170,9 +171,8 @@ absl::Status ObjectLooks::TakeFirst() {
       if (!row) continue;  // created by this transaction
       live = state_->OpenState(id, *row);
     }
-    const std::shared_ptr<Partition> partition = pipeline_->partitions()->Pin(live->partition());
-    TakePartition(partition, commit_);
-    commit_->object_uses.push_back({partition.get(), locks::LockKey::Objects(id), live});
+    Partition* const partition = TakePartition(*pipeline_->partitions(), live->partition(), commit_);
+    commit_->object_uses.push_back({partition, locks::LockKey::Objects(id), live});
   }
   return absl::OkStatus();
 }
@@ -196,7 +196,7 @@ absl::Status ObjectLooks::ProveUses(wal::Lsn at) {
 
 absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   const std::vector<StagedObjects*> stagings = repository->stagings();
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, repository->NewTips());
+  const std::vector<ObjectId> tips = repository->refs.NewObjects();
   if (!UsesObjects(*repository, stagings, tips)) return absl::OkStatus();
   // Too much to prove again here; who adopts looks again.
   if (IsAdoptedBorrower(*repository)) return absl::AbortedError("borrowed objects were removed concurrently");
@@ -293,7 +293,7 @@ absl::Status ObjectLooks::Watch(const ObjectRemoval& removal, wal::Lsn at) {
   REPOTXN_RETURN_IF_ERROR(pipeline_->SplitFootprint(wal::Manifest(), reads, &watch));
   commit_->watched = std::move(watch.parts);
   commit_->watched_since = at;
-  for (const PendingCommit::Part& part : commit_->watched) TakePartition(part.pin, commit_);
+  for (const PendingCommit::Part& part : commit_->watched) TakePartition(*pipeline_->partitions(), part.partition->id, commit_);
   return absl::OkStatus();
 }
 

@@ -12,6 +12,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "locks/derivation.h"
 #include "locks/intent_queue.h"
 #include "refs/ref_update.h"
@@ -37,7 +38,7 @@ struct StagedRepository {
   // Names whose staged value is present or absent, for the D/F rule over the transaction's own view.
   std::set<std::string> present, absent;
   // Objects that refs pointed to at the snapshot, before this transaction changed them.
-  std::vector<ObjectId> dropped_tips;
+  absl::InlinedVector<ObjectId, 1> dropped_tips;
   std::map<std::string, FileState> files;
   std::shared_ptr<StagedObjects> objects;
   // Operations on the repository as a whole, in the order of their calls.
@@ -66,8 +67,6 @@ struct StagedRepository {
   bool removes_packs() const { return has_operation<wal::RemovePack>(); }
   // `objects` and `more_objects`.
   std::vector<StagedObjects*> stagings() const;
-  // New values of refs.
-  absl::StatusOr<std::vector<ObjectId>> NewTips() const;
   ObjectFormat format() const { return live != nullptr ? live->format() : created->format; }
 };
 

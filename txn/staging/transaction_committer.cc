@@ -151,6 +151,7 @@ absl::Status TransactionCommitter::Prepare(const StagedChanges& changes,
 }
 
 absl::Status TransactionCommitter::CheckNotSetAside(const EntryEffects& effects) const {
+  if (state_->repositories()->set_aside_count() == 0) return absl::OkStatus();
   const auto check = [this](const RepositoryId& id) -> absl::Status {
     const auto state = state_->repositories()->Find(id);
     const absl::Status fault = state == nullptr ? absl::OkStatus() : state->fault();

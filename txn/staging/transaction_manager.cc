@@ -64,7 +64,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Begin(const Beg
   changes->is_attempt = is_attempt;
   changes->life =
       std::make_unique<TransactionLife>(changes->id, is_attempt, root_->clock()->Monotonic());
-  changes->memo = std::make_shared<RunMemo>();
+  if (!is_attempt) changes->memo = std::make_shared<RunMemo>();  // Attempts share that of Run.
   if (!is_attempt)
     REPOTXN_RETURN_IF_ERROR(outcomes_->live()->Enter(changes->id, options.request_id));
   changes->first_snapshot_lsn = changes->snapshot_lsn =

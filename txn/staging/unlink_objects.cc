@@ -36,7 +36,7 @@ absl::Status AddStagedUses(storage::FileSystem& fs, const StagedRepository& user
     }
     return absl::OkStatus();
   };
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, user.NewTips());
+  const std::vector<ObjectId> tips = user.refs.NewObjects();
   REPOTXN_RETURN_IF_ERROR(add(tips));
   REPOTXN_RETURN_IF_ERROR(add(user.needed_objects));
   for (const StagedObjects* staging : user.stagings()) {
