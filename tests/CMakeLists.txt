@@ -101,7 +101,8 @@ endif()
 
 add_test(NAME Lint.IncludesOnlyGoDown
   COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/include_edges ${CMAKE_SOURCE_DIR})
-set_tests_properties(Lint.IncludesOnlyGoDown PROPERTIES LABELS lint)
+add_test(NAME Lint.NoticesUpwardIncludes COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/include_edges_test)
+set_tests_properties(Lint.IncludesOnlyGoDown Lint.NoticesUpwardIncludes PROPERTIES LABELS lint)
 add_test(NAME Lint.HouseRulesAreKept COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/lint ${CMAKE_SOURCE_DIR})
 add_test(NAME Lint.NoticesWhatItForbids COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/lint_notices ${CMAKE_SOURCE_DIR})
 add_test(NAME Lint.EveryOperationHasItsInvariantAndItsRace

@@ -1,6 +1,10 @@
 // The end of a store: what Close() leaves, lets go of, and refuses from then on.
+#include <atomic>
+#include <thread>
+
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/world.h"
+#include "txn/state/store_root.h"
 
 namespace repotxn::testing {
 namespace {
@@ -53,6 +57,34 @@ TEST_F(StoreCloseTest, KeepsTheLockUntilItGoesWhenAStepFails) {
   const auto another = OpenAnother();
   ASSERT_THAT(another, IsOk());
   EXPECT_FALSE((*another)->recovery_report().was_clean);
+}
+
+TEST(StoreRootTest, ConcurrentCloseWaitsForTheFirstAndReturnsItsError) {
+  struct WaitObserver : storage::SchedulingHook {
+    void OnSchedulingPoint() override {}
+    bool Wait(storage::Mutex*, storage::MutexRank) override {
+      is_waiting_or_done = true;
+      return false;
+    }
+    std::atomic<bool> is_waiting_or_done{false};
+  } observer;
+  txn::StoreRoot root({}, nullptr, {});
+  root.MarkOpen();
+  std::thread other;
+  absl::Status second;
+  const absl::Status first = root.Close([&] {
+    other = std::thread([&] {
+      storage::SetSchedulingHook(&observer);
+      second = root.Close([] { return absl::InternalError("shut down twice"); });
+      storage::SetSchedulingHook(nullptr);
+      observer.is_waiting_or_done = true;
+    });
+    while (!observer.is_waiting_or_done) std::this_thread::yield();
+    return absl::UnavailableError("sync failed");
+  });
+  other.join();
+  EXPECT_EQ(first, absl::UnavailableError("sync failed"));
+  EXPECT_EQ(second, first);
 }
 
 TEST_F(StoreCloseTest, TouchesNothingAfterwardsWhateverIsAsked) {
