@@ -24,7 +24,6 @@ function(repotxn_read_header_list name)
   set(path ${PROJECT_SOURCE_DIR}/cmake/${name}.txt)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
   file(STRINGS ${path} ${name} REGEX "^[^#]")
-  file(GLOB ${name} RELATIVE ${PROJECT_SOURCE_DIR} CONFIGURE_DEPENDS ${${name}})
   return(PROPAGATE ${name})
 endfunction()
 

@@ -115,12 +115,12 @@ add_test(NAME Lint.LintersCheckOnlyNewFiles COMMAND ${CMAKE_SOURCE_DIR}/tests/li
 set_tests_properties(Lint.LintersCheckOnlyNewFiles PROPERTIES LABELS lint TIMEOUT 300)
 
 # The installed package, used by a program that knows nothing of this tree.
-add_test(NAME Install.ConsumerOfReadmeBuildsAndRuns
+add_test(NAME Install.ConsumerBuildsAndRuns
   COMMAND ${CMAKE_SOURCE_DIR}/tests/install/consumer_builds ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}
     ${CMAKE_CXX_COMPILER} ${REPOTXN_SANITIZE})
 add_test(NAME Install.SubprojectBringsNoDevelopmentSettings
   COMMAND ${CMAKE_SOURCE_DIR}/tests/install/subproject_settings)
-set_tests_properties(Install.ConsumerOfReadmeBuildsAndRuns Install.SubprojectBringsNoDevelopmentSettings
+set_tests_properties(Install.ConsumerBuildsAndRuns Install.SubprojectBringsNoDevelopmentSettings
   PROPERTIES LABELS install TIMEOUT 300)
 
 # Upgrades: a program and stores from release 0.1.0.
