@@ -2,6 +2,7 @@
 #ifndef REPOTXN_OBJECTS_CONFIG_RULES_H_
 #define REPOTXN_OBJECTS_CONFIG_RULES_H_
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,9 @@ struct ConfigEntry {
 
 // The settings in file order. Errors: those of CheckRepositoryConfig() in objects/git_child.h.
 absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text);
+// The same, one setting at a time and with the name of its subsection.
+using ConfigVisitor = std::function<void(absl::string_view subsection, const ConfigEntry&)>;
+absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit);
 
 enum class ConfigFile : bool { kMain, kWorktree };
 

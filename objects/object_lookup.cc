@@ -8,6 +8,7 @@
 #include "absl/strings/strip.h"
 #include "objects/alternates.h"
 #include "objects/error_detail.h"
+#include "objects/pending_objects.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
 
@@ -67,6 +68,14 @@ std::shared_ptr<ObjectLookup> ObjectLookup::WithQuarantine(std::shared_ptr<Objec
   return lookup;
 }
 
+std::shared_ptr<ObjectLookup> ObjectLookup::WithPending(std::shared_ptr<ObjectLookup> live,
+                                                        std::shared_ptr<const PendingObjects> pending,
+                                                        ObjectFormat format) {
+  auto lookup = WithQuarantine(std::move(live), nullptr, StorePath(), {.format = format});
+  lookup->pending_ = std::move(pending);
+  return lookup;
+}
+
 absl::Status ObjectLookup::CheckFormat(const ObjectId& oid) const {
   if (!oid.empty() && oid.format() == options_.format) return absl::OkStatus();
   return WithDetail(absl::InvalidArgumentError("object id has the wrong object format"), "oid",
@@ -100,6 +109,10 @@ absl::StatusOr<ObjectInfo> ObjectLookup::Info(const ObjectId& oid) {
   ObjectInfo info{ObjectType::kTree, 0};
   if (oid == EmptyTree(options_.format)) return info;
   REPOTXN_RETURN_IF_ERROR(Visit(oid, kLooksMax, [this, &info](const Found& found) -> absl::Status {
+    if (found.pending != nullptr) {
+      info = {found.pending->type, std::ssize(found.pending->content)};
+      return absl::OkStatus();
+    }
     auto read =
         found.pack != nullptr ? found.pack->Info(found.offset) : LooseObjectInfo(*fs_, found.file);
     if (read.ok()) info = *read;
@@ -113,16 +126,26 @@ absl::StatusOr<ObjectType> ObjectLookup::Type(const ObjectId& oid) {
   return info.type;
 }
 
-absl::StatusOr<ObjectContent> ObjectLookup::Read(const ObjectId& oid) { return ReadAfter(oid, kLooksMax); }
+absl::StatusOr<ObjectContent> ObjectLookup::Read(const ObjectId& oid) { return ReadAtMost(oid, options_.content_bytes_max); }
 
-absl::StatusOr<ObjectContent> ObjectLookup::ReadListed(const ObjectId& oid) { return ReadAfter(oid, 1); }
+absl::StatusOr<ObjectContent> ObjectLookup::ReadAtMost(const ObjectId& oid, int64_t bytes_max) {
+  return ReadAfter(oid, kLooksMax, bytes_max);
+}
 
-absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int looks_max) {
+absl::StatusOr<ObjectContent> ObjectLookup::ReadListed(const ObjectId& oid) {
+  return ReadAfter(oid, 1, options_.content_bytes_max);
+}
+
+absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max) {
   REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   ObjectContent object{ObjectType::kTree, ""};
   if (oid == EmptyTree(options_.format)) return object;
-  const int64_t bytes_max = options_.content_bytes_max;
   REPOTXN_RETURN_IF_ERROR(Visit(oid, looks_max, [this, bytes_max, &object](const Found& found) {
+    if (found.pending != nullptr) {
+      if (std::ssize(found.pending->content) > bytes_max) return absl::OutOfRangeError("object is too large");
+      object = *found.pending;
+      return absl::OkStatus();
+    }
     auto read = found.pack != nullptr ? found.pack->Read(found.offset, bytes_max)
                                       : ReadLooseObject(*fs_, found.file, bytes_max);
     if (read.ok()) object = *std::move(read);
@@ -165,11 +188,14 @@ absl::StatusOr<std::vector<ObjectId>> ObjectLookup::CommitParents(const ObjectId
 }
 
 absl::Status ObjectLookup::Visit(const ObjectId& oid, int looks_max, const Visitor& visit) {
+  if (pending_ != nullptr) {
+    if (const ObjectContent* object = pending_->Find(oid)) return visit({nullptr, 0, objects_, object});
+  }
   absl::Status fault;
   // First with the packs as they were last listed; a miss is believed only after a new look. When a condemned pack has the
   // object, another that was linked since may have it too: then the new look has to say the same twice.
   DirectoryList before;
-  for (int look = 0; look < looks_max; ++look) {
+  for (int look = 0; fs_ != nullptr && look < looks_max; ++look) {
     DirectoryList directories;
     if (look > 0) {
       REPOTXN_ASSIGN_OR_RETURN(directories, Refresh());

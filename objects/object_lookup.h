@@ -52,6 +52,8 @@
 
 namespace repotxn::objects {
 
+class PendingObjects;
+
 // Most annotated tags that Peel() follows.
 inline constexpr int kTagChainMax = 64;
 
@@ -97,6 +99,12 @@ class ObjectLookup {
                                                       const storage::StorePath& quarantine,
                                                       Options options);
 
+  // Looks first at `pending`, which must not change during a call, then asks `live`. Either may be
+  // null.
+  static std::shared_ptr<ObjectLookup> WithPending(std::shared_ptr<ObjectLookup> live,
+                                                   std::shared_ptr<const PendingObjects> pending,
+                                                   ObjectFormat format);
+
   absl::StatusOr<bool> Exists(const ObjectId& oid);
   // Whether the first copy that is found is in a cruft pack.
   absl::StatusOr<bool> IsCruft(const ObjectId& oid);
@@ -104,6 +112,8 @@ class ObjectLookup {
   absl::StatusOr<ObjectType> Type(const ObjectId& oid);
   // kOutOfRange when larger than `content_bytes_max`.
   absl::StatusOr<ObjectContent> Read(const ObjectId& oid);
+  // As Read(), with another limit.
+  absl::StatusOr<ObjectContent> ReadAtMost(const ObjectId& oid, int64_t bytes_max);
   // As Read(), without a second look: kNotFound may be wrong of what others have just added.
   absl::StatusOr<ObjectContent> ReadListed(const ObjectId& oid);
   // Follows annotated tags from `oid` to what is none, as `<oid>^{}` does; the final object exists,
@@ -132,6 +142,7 @@ class ObjectLookup {
     std::shared_ptr<const Pack> pack;  // null: a loose object
     int64_t offset = 0;                // in the pack
     const storage::StorePath& file;
+    const ObjectContent* pending = nullptr;  // if set, the other fields are unused
   };
   // A pack's name, and the paths made of it.
   struct ListedPack {
@@ -152,7 +163,7 @@ class ObjectLookup {
   absl::Status CheckFormat(const ObjectId& oid) const;
   // Shows copies of `oid` to `visit` until it is content with one. kNotFound when there is none after that many looks.
   absl::Status Visit(const ObjectId& oid, int looks_max, const Visitor& visit);
-  absl::StatusOr<ObjectContent> ReadAfter(const ObjectId& oid, int looks_max);
+  absl::StatusOr<ObjectContent> ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max);
   static bool AreAlike(const DirectoryList& a, const DirectoryList& b);
   // `*is_in_condemned` becomes true when a condemned pack has the object.
   absl::Status VisitDirectory(const Directory& directory, const ObjectId& oid,
@@ -169,11 +180,12 @@ class ObjectLookup {
   absl::StatusOr<std::shared_ptr<const Directory>> ListPacks(const storage::StorePath& path);
 
   // Constant after construction.
-  storage::FileSystem* const fs_;
+  storage::FileSystem* const fs_;  // null after WithPending()
   const storage::StorePath objects_;
   const Options options_;
   const std::shared_ptr<OpenPacks> open_packs_;
   std::shared_ptr<ObjectLookup> live_;  // behind a quarantine, or null
+  std::shared_ptr<const PendingObjects> pending_;
   bool follows_alternates_ = true;
 
   // Held for an instant, never over input or output.

@@ -19,8 +19,8 @@ constexpr int kEnd = -1;
 // Walks a configuration file: sections and keys, case folded; values are read over.
 class ConfigScanner {
  public:
-  explicit ConfigScanner(absl::string_view text, std::vector<ConfigEntry>* entries = nullptr)
-      : text_(text), entries_(entries) {
+  explicit ConfigScanner(absl::string_view text, const ConfigVisitor* visit = nullptr)
+      : text_(text), visit_(visit) {
     // A byte order mark is skipped, as Git does.
     if (absl::StartsWith(text_, "\xef\xbb\xbf")) at_ = 3;
   }
@@ -41,8 +41,8 @@ class ConfigScanner {
           return Fault(absl::FailedPreconditionError("configuration has an unsupported setting"));
         }
         is_sound = is_sound && ScanValue();
-        if (is_sound && entries_ != nullptr) {
-          entries_->push_back({section_, has_subsection_, key_, value_, has_value_, line_});
+        if (is_sound && visit_ != nullptr) {
+          (*visit_)(subsection_, {section_, has_subsection_, key_, value_, has_value_, line_});
         }
       }
       if (!is_sound) return Fault(absl::InvalidArgumentError("configuration is malformed"));
@@ -81,8 +81,7 @@ class ConfigScanner {
     }
   }
 
-  // Behind '['. The subsection is read over; of `[a.b]`, the old form, the part before the dot is
-  // the section.
+  // Behind '['. Of `[a.b]`, the old form, the part before the dot is the section.
   bool ScanSection() {
     section_.clear();
     int c = Next();
@@ -91,14 +90,18 @@ class ConfigScanner {
     }
     if (section_.empty()) return false;
     has_subsection_ = c != ']' || absl::StrContains(section_, '.');
-    section_ = section_.substr(0, section_.find('.'));
+    const size_t dot = section_.find('.');
+    subsection_ = dot == std::string::npos ? "" : section_.substr(dot + 1);
+    section_ = section_.substr(0, dot);
     if (c == ']') return true;
     if (!IsBlank(c)) return false;
     while (IsBlank(c)) c = Next();
     if (c != '"') return false;
+    if (dot != std::string::npos) subsection_.push_back('.');
     for (c = Next(); c != '"'; c = Next()) {
       if (c == '\\') c = Next();
       if (c == kEnd || c == '\n') return false;
+      subsection_.push_back(static_cast<char>(c));
     }
     return Next() == ']';
   }
@@ -162,20 +165,26 @@ class ConfigScanner {
   int line_ = 1;
   bool is_line_over_ = false;
   std::string section_;
+  std::string subsection_;
   std::string key_;
   std::string value_;
   bool has_subsection_ = false;
   bool has_value_ = false;
-  std::vector<ConfigEntry>* const entries_;
+  const ConfigVisitor* const visit_;
 };
 
 }  // namespace
 
 absl::Status CheckRepositoryConfig(absl::string_view text) { return ConfigScanner(text).Scan(); }
 
+absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit) {
+  return ConfigScanner(text, &visit).Scan();
+}
+
 absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text) {
   std::vector<ConfigEntry> entries;
-  if (absl::Status scanned = ConfigScanner(text, &entries).Scan(); !scanned.ok()) return scanned;
+  const auto add = [&entries](absl::string_view, const ConfigEntry& entry) { entries.push_back(entry); };
+  if (absl::Status scanned = VisitConfigEntries(text, add); !scanned.ok()) return scanned;
   return entries;
 }
 

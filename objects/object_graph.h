@@ -1,0 +1,67 @@
+// Follows the links between objects: tags, parents and paths. Private to the library.
+//
+// Errors
+//   kNotFound            an object that the caller named, or a path, does not exist.
+//   kFailedPrecondition  the object has another type.
+//   kDataLoss            an object is malformed, or one that it links to is missing.
+//
+// As thread-safe as the source.
+#ifndef REPOTXN_OBJECTS_OBJECT_GRAPH_H_
+#define REPOTXN_OBJECTS_OBJECT_GRAPH_H_
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "objects/git_objects.h"
+
+namespace repotxn::objects {
+
+class ObjectSource {
+ public:
+  virtual ~ObjectSource() = default;
+  virtual ObjectFormat format() const = 0;
+  // kNotFound if absent.
+  virtual absl::StatusOr<ObjectInfo> Info(const ObjectId& oid) = 0;
+  virtual absl::StatusOr<ObjectContent> Read(const ObjectId& oid) = 0;
+  // Whether history is cut off below this commit.
+  virtual absl::StatusOr<bool> IsShallow(const ObjectId& commit) = 0;
+};
+
+absl::Status CheckObjectType(const ObjectId& oid, ObjectType found, ObjectType expected);
+
+// For the result of reading an object that a ref or another object names: it has to exist.
+template <typename T>
+absl::StatusOr<T> MustExist(absl::StatusOr<T> result) {
+  if (absl::IsNotFound(result.status())) return absl::DataLossError(result.status().message());
+  return result;
+}
+
+// These do not peel.
+absl::StatusOr<std::string> LoadContent(ObjectSource& source, const ObjectId& oid, ObjectType type);
+absl::StatusOr<Commit> LoadCommit(ObjectSource& source, const ObjectId& oid);
+absl::StatusOr<std::vector<TreeEntry>> LoadTree(ObjectSource& source, const ObjectId& oid);
+// The commit without its parents if it is shallow.
+absl::StatusOr<Commit> LoadCommitInHistory(ObjectSource& source, const ObjectId& oid);
+
+// `<oid>^{type}`, or `<oid>^{}` without a type.
+absl::StatusOr<ObjectId> PeelTo(ObjectSource& source, const ObjectId& oid,
+                                std::optional<ObjectType> type);
+
+// The components, as views into `path`. kInvalidArgument if one is empty, "." or "..".
+absl::StatusOr<std::vector<absl::string_view>> SplitTreePath(absl::string_view path);
+
+// The entry at `path` below `root`, which is peeled to a tree. "" is that tree. A directory's path
+// may end in a slash.
+absl::StatusOr<TreeEntry> FindTreeEntry(ObjectSource& source, const ObjectId& root,
+                                        absl::string_view path);
+
+// Whether `descendant` is or reaches `ancestor`. Both are peeled to commits.
+absl::StatusOr<bool> IsAncestorOf(ObjectSource& source, const ObjectId& ancestor,
+                                  const ObjectId& descendant);
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_OBJECT_GRAPH_H_

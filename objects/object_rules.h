@@ -1,0 +1,18 @@
+// Checks new objects as `git fsck --strict` does. Private to the library. Thread-safe.
+#ifndef REPOTXN_OBJECTS_OBJECT_RULES_H_
+#define REPOTXN_OBJECTS_OBJECT_RULES_H_
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "objects/object_type.h"
+#include "storage/object_id.h"
+
+namespace repotxn::objects {
+
+// Checks everything that does not depend on other objects.
+// Errors: kInvalidArgument; kOutOfRange if it is too large.
+absl::Status CheckNewObject(ObjectType type, absl::string_view content, ObjectFormat format);
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_OBJECT_RULES_H_
