@@ -42,6 +42,7 @@
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "txn/outcome.h"
+#include "txn/repository_objects.h"
 #include "txn/repository_path.h"
 #include "wal/lsn.h"
 
@@ -283,6 +284,8 @@ class Transaction {
 
   // Objects. Existence of an object is a dependency checked again at commit; absence is a hint.
   absl::StatusOr<bool> ObjectExists(const RepositoryId& id, const ObjectId& oid);
+  // Reads and writes commits, trees, blobs and tags: see txn/repository_objects.h. The transaction owns the result.
+  absl::StatusOr<RepositoryObjects*> Objects(const RepositoryId& id);
   // Adds the sealed pack of `staging` (kept alive by the caller until the outcome is known; may be given again to a
   // replay of the body). A staging without a pack adds nothing. kFailedPrecondition: the repository has a staged pack already.
   absl::Status AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging);

@@ -27,6 +27,24 @@ absl::StatusOr<std::string> Shown(const absl::StatusOr<T>& value, Show show) {
   return show(*value);
 }
 
+// Builds a sample from its fields. Its parent has to exist.
+absl::StatusOr<ObjectId> WriteSample(txn::RepositoryObjects& git, const SampleObject& sample) {
+  const objects::Identity who{"A", "a@example.org", 1700000000};
+  std::vector<ObjectId> parents;
+  if (!sample.parent.empty()) parents.push_back(RefValueOf(sample.parent).oid());
+  if (sample.name == "tag")
+    return git.WriteTag({.target = parents[0], .name = "v", .tagger = who, .message = "v\n"});
+  // The model has no place for a tree without its commit, so fail before writing one.
+  if (!parents.empty()) {
+    const absl::Status found = git.Info(parents[0]).status();
+    if (absl::IsNotFound(found)) return absl::FailedPreconditionError("the parent is missing");
+    REPOTXN_RETURN_IF_ERROR(found);
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree,
+                           git.EditTree({}, {objects::TreeEdit::Put("f", sample.name)}));
+  return git.WriteCommit({tree, parents, who, who, sample.name + "\n"});
+}
+
 }  // namespace
 
 absl::Status Client::Stage(const TransactionId& id, const std::string& path,
@@ -97,6 +115,7 @@ absl::StatusOr<std::string> Client::Perform(txn::Transaction& txn, bool is_read_
       txn.SetActor(a[0], a[0]);
       txn.SetPushOptions({a[0]});
       return "ok";
+    case kWriteObject:
     case kPush:
       if (is_read_only) return Done(txn.AddPack(names_.IdOf(a[0]), nullptr));
       [[fallthrough]];
@@ -148,6 +167,13 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     case kHasObject:
       return Shown(txn.ObjectExists(id, RefValueOf(a[1]).oid()),
                    [](bool exists) { return exists ? "ok yes" : "ok no"; });
+    case kWriteObject:
+    case kResolve: {
+      REPOTXN_ASSIGN_OR_RETURN(txn::RepositoryObjects* const git, txn.Objects(id));
+      return Shown(
+          call->verb == kResolve ? git->Resolve(a[1]) : WriteSample(*git, *FindSample(a[1])),
+          [](const ObjectId& oid) { return "ok " + SampleName(oid.ToHex()); });
+    }
     case kMerge:
       return Shown(txn.MergePacks(id, {.all = a[1] == "all"}), [](const auto& merge) {
         return merge.packs_merged > 0 ? "ok" : "ok unchanged";

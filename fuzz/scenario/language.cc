@@ -234,6 +234,8 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kPush, "push", kWrite, {kRepository, kObject, kPackKind}},
       {kAddPack, "add-pack", kWrite, {kRepository}},
       {kHasObject, "has-object", kRead, {kRepository, kObject}},
+      {kWriteObject, "write-object", kWrite, {kRepository, kObject}},
+      {kResolve, "resolve", kRead, {kRepository, kRef}},
       {kMerge, "merge", kWrite, {kRepository, kMergeKind}},
       {kRepack, "repack", kWrite, {kRepository, kRepackKind}, kGit},
       {kWriteIndexes, "write-indexes", kWrite, {kRepository}, kGit},

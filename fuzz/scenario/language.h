@@ -33,6 +33,8 @@ enum class Verb : uint8_t {
   kPush,
   kAddPack,
   kHasObject,
+  kWriteObject,
+  kResolve,
   kMerge,
   kRepack,
   kWriteIndexes,

@@ -26,8 +26,8 @@ Rows WithPrefixes(Rows rows, const std::vector<std::string>& prefixes) {
 
 bool AffectsObjectLookups(const Call& call) {
   using enum Verb;
-  static constexpr Verb kVerbs[] = {kPush,   kAddPack, kRepack, kLink,
-                                    kUnlink, kPool,    kMove,   kDelete};
+  static constexpr Verb kVerbs[] = {kPush, kAddPack, kRepack, kLink,       kUnlink,
+                                    kPool, kMove,    kDelete, kWriteObject};
   return absl::c_linear_search(kVerbs, call.verb);
 }
 
@@ -112,6 +112,10 @@ std::string ModelTransaction::Dispatch(const Context& c) {
     case kPush:
     case kAddPack:
       return Push(c);
+    case kWriteObject:
+      return WriteObject(c);
+    case kResolve:
+      return Resolve(c);
     case kHasObject: {
       const bool was_found = c.call.result == "ok yes";
       // The promise is that it exists after the commit, which a later call may see to.
@@ -335,6 +339,28 @@ std::string ModelTransaction::Push(const Context& c) {
   for (const std::string& object : objects) view_.Put(c[0] + ":object:" + object, c.Stamp());
   view_.Put(c[0] + ":pushed", c.Stamp());
   return "ok";
+}
+
+std::string ModelTransaction::WriteObject(const Context& c) {
+  const std::string& parent = FindSample(c[1])->parent;
+  UseObjects(c[0]);
+  if (!parent.empty() && !Sees(c[0], parent, c.call.result != "missing-object", c.check))
+    return "missing-object";
+  const std::string key = c[0] + ":object:" + c[1];
+  if (!view_.Peek(key).empty()) view_.Put(c[0] + ":rewritten", c.Stamp());
+  view_.Put(key, c.Stamp());
+  view_.Put(c[0] + ":pushed", c.Stamp());
+  return "ok " + c[1];
+}
+
+std::string ModelTransaction::Resolve(const Context& c) {
+  UseObjects(c[0]);
+  std::string value = c[1];
+  for (int hops = 0; hops <= kSymbolicHopsMax; ++hops) {
+    value = view_.Read(absl::StrCat(c[0], ":ref:", value));
+    if (!IsSymbolic(value)) return value.empty() ? "not-found" : "ok " + value;
+  }
+  return "refused";
 }
 
 std::string ModelTransaction::Maintain(const Context& c) {

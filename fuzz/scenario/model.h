@@ -85,6 +85,8 @@ class ModelTransaction {
   Names UseObjects(const std::string& repository);
   Names ReadUses(const std::string& repository);
   std::string Push(const Context& c);
+  std::string WriteObject(const Context& c);
+  std::string Resolve(const Context& c);
   std::string Maintain(const Context& c);
   void Repack(const Context& c);
 

@@ -173,8 +173,14 @@ void PrintTo(const GitOperation& operation, std::ostream* out) { *out << operati
 
 std::vector<GitOperation> GitOperations() {
   return {
-      {"AddPack", [](TwoStores& two, size_t node, const GitCast& cast, Transaction& txn) {
-         return two.Push(node, txn, cast.group + "/r", 3, "topic");
+      {"AddPack", [](TwoStores& two, size_t node, const GitCast& cast, Transaction& txn) -> absl::Status {
+         REPOTXN_RETURN_IF_ERROR(two.Push(node, txn, cast.group + "/r", 3, "topic"));
+         // With a commit written on top of the push.
+         REPOTXN_ASSIGN_OR_RETURN(txn::RepositoryObjects * git, txn.Objects(cast.repository));
+         REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree, git->EditTree(two.Oid(3), {objects::TreeEdit::Put("f0", "edited")}));
+         const objects::Identity who{"A", "a@example.org"};
+         REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, git->WriteCommit({tree, {two.Oid(3)}, who, who, "edit\n"}));
+         return txn.UpdateRef(cast.repository, {.name = Branch("edit"), .value = refs::RefValue::Object(commit)});
        }},
       {"MergePacks", [](TwoStores&, size_t, const GitCast& cast, Transaction& txn) {
          return txn.MergePacks(cast.repository, {.all = true}).status();
@@ -200,6 +206,27 @@ std::vector<GitOperation> GitOperations() {
          return txn.Capture(snapshot).status();
        }},
   };
+}
+
+// The attempts share a transaction id, and each sends its own pack to the other node before it is validated.
+TEST(NodeRetryTest, ReplicatesTheObjectsOfTheLastAttempt) {
+  TwoStores two;
+  const GitCast cast = two.SetTheStage(0, "g");
+  SeededRandom random(1);
+  const CommitResult result = two.store(0).Run({}, [&](Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(txn::RepositoryObjects * git, txn.Objects(cast.repository));
+    REPOTXN_RETURN_IF_ERROR(git->Resolve("main").status());
+    if (txn.previous_conflict().ok()) {
+      EXPECT_OK(two.store(0).Run({}, [&](Transaction& other) { return two.Push(0, other, "g/r", 3, "main"); }).status);
+    }
+    std::string content(100 << 10, '\0');  // too large to travel in the log entry
+    for (char& byte : content) byte = static_cast<char>(random.Below(256));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId blob, git->WriteBlob(content));
+    return txn.UpdateRef(cast.repository, {.name = refs::RefName::Literal("refs/tags/b"), .value = refs::RefValue::Object(blob)});
+  });
+  EXPECT_OK(result.status);
+  EXPECT_EQ(result.attempts, 2);
+  two.ExpectSoundAndAlikeAtRest();
 }
 
 class NodeGitRaceTest : public ::testing::TestWithParam<GitOperation> {

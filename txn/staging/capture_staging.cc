@@ -45,7 +45,7 @@ struct FoundChanges {
 
 // Its creation is none: the directory then looks as the repository will.
 bool HasStagedChanges(const StagedRepository& repository) {
-  return !repository.refs.empty() || !repository.files.empty() || repository.objects != nullptr ||
+  return !repository.refs.empty() || !repository.files.empty() || repository.has_new_objects() ||
          !repository.operations.empty() || !repository.packs.empty() || repository.is_fork ||
          repository.alternates.has_value();
 }

@@ -58,7 +58,7 @@ bool ChangesNothing(const StagedChanges& changes) {
   }
   for (const auto& [id, repository] : changes.repositories) {
     if (repository.created || !repository.operations.empty() || !repository.packs.empty() ||
-        !repository.files.empty() || repository.objects != nullptr ||
+        !repository.files.empty() || repository.has_new_objects() ||
         repository.refs.has_changes()) {
       return false;
     }

@@ -48,7 +48,7 @@ bool IsRepackAlone(const StagedChanges& changes) {
   if (std::none_of(changes.repositories.begin(), changes.repositories.end(), loses)) return true;
   for (const auto& [id, repository] : changes.repositories) {
     const bool is_changed = repository.created || repository.is_removed || repository.alternates ||
-                            repository.objects != nullptr || !repository.files.empty() || repository.refs.has_changes();
+                            repository.has_new_objects() || !repository.files.empty() || repository.refs.has_changes();
     if (is_changed) return false;
     for (const wal::Operation& operation : repository.operations) {
       if (!std::holds_alternative<wal::RemovePack>(operation) && !std::holds_alternative<wal::ReplaceDerived>(operation)) {

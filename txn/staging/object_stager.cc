@@ -48,4 +48,14 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
   return StagedObjects::Create(context, id, std::move(live), format);
 }
 
+absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageCheckedPack(
+    const TransactionId& id, const objects::IndexedPack& pack, ObjectFormat format) {
+  REPOTXN_RETURN_IF_ERROR(root_->space()->CheckNotFull());
+  REPOTXN_ASSIGN_OR_RETURN(auto staged,
+                           StageObjectsOf(id, nullptr, format, {.waits_with_directory = true}));
+  REPOTXN_RETURN_IF_ERROR(
+      staged->StageIndexedPack(pack.name, pack.pack, pack.index, pack.reverse_index));
+  return staged;
+}
+
 }  // namespace repotxn::txn

@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "absl/status/statusor.h"
+#include "objects/indexed_pack.h"
 #include "txn/apply/payload_manager.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/state/committed_state.h"
@@ -27,6 +28,10 @@ class ObjectStager {
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjectsOf(
       const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format,
       const StagingOptions& options = {});
+  // Stages a pack whose links the transaction has checked itself.
+  absl::StatusOr<std::shared_ptr<StagedObjects>> StageCheckedPack(const TransactionId& id,
+                                                                  const objects::IndexedPack& pack,
+                                                                  ObjectFormat format);
   std::shared_ptr<TransactionPayload> PayloadOf(const TransactionId& id) {
     return payloads_->Of(id);
   }

@@ -16,6 +16,7 @@ std::vector<StagedObjects*> StagedRepository::stagings() const {
   std::vector<StagedObjects*> all;
   if (objects != nullptr && objects->has_pack()) all.push_back(objects.get());
   for (const auto& more : more_objects) all.push_back(more.get());
+  for (const auto& written : written_packs) all.push_back(written.get());
   return all;
 }
 

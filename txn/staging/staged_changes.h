@@ -49,6 +49,10 @@ struct StagedRepository {
   // Packs beside `objects`, whose files are payload already, and what keeps those that are new.
   std::vector<wal::AddPack> packs;
   std::vector<std::shared_ptr<StagedObjects>> more_objects;
+  // What Transaction::Objects() returns, and the objects written through it (txn/staging/written_packs.h).
+  std::shared_ptr<RepositoryObjects> objects_handle;
+  std::shared_ptr<objects::PendingObjects> pending_objects;  // null if there are none
+  std::vector<std::shared_ptr<StagedObjects>> written_packs;
   // Of a pool that this transaction creates: a directory with links to the packs that it takes over.
   std::shared_ptr<StagedObjects> pooled_packs;
   // Objects that are nowhere once its packs are removed.
@@ -65,7 +69,9 @@ struct StagedRepository {
                        [](const wal::Operation& operation) { return std::holds_alternative<Operation>(operation); });
   }
   bool removes_packs() const { return has_operation<wal::RemovePack>(); }
-  // `objects` and `more_objects`.
+  // Whether it gets pushed or written objects, as opposed to repacked ones.
+  bool has_new_objects() const { return objects != nullptr || pending_objects != nullptr || !written_packs.empty(); }
+  // `objects`, `more_objects` and `written_packs`.
   std::vector<StagedObjects*> stagings() const;
   ObjectFormat format() const { return live != nullptr ? live->format() : created->format; }
 };

@@ -11,6 +11,7 @@
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_looks.h"
+#include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {
 namespace {
@@ -51,6 +52,8 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
         changes->id,
         absl::ResourceExhaustedError("too many committed changes are waiting to be materialized"));
   }
+  if (absl::Status sealed = SealWrittenPacks(*stager_, changes); !sealed.ok())
+    return NotCommitted(changes->id, std::move(sealed));
   absl::Status room = root_->space()->CheckNotFull();
   if (!room.ok()) {
     const auto outline = BuildManifest(*root_, *changes, nullptr);

@@ -31,6 +31,7 @@
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/staging/visible_objects.h"
+#include "txn/staging/written_packs.h"
 #include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
@@ -223,6 +224,7 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
     return absl::FailedPreconditionError(
         "cannot create a pool from a repository that borrows objects");
   }
+  REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(*stager_, changes_.get()));
   CreateOptions create;
   create.format = live->format();
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
@@ -245,6 +247,11 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
   }
   if (borrower->objects != nullptr)
     REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(*state_, changes_.get(), *borrower->objects, pool));
+  for (const auto& written : borrower->written_packs) {
+    const absl::Status checked = CheckPushedPackInPool(*state_, changes_.get(), *written, pool);
+    // Unlike a pushed pack, it is built again by a retry.
+    REPOTXN_RETURN_IF_ERROR(absl::IsFailedPrecondition(checked) ? absl::AbortedError(checked.message()) : checked);
+  }
   REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, member, id));
   REPOTXN_RETURN_IF_ERROR(LinkAlternate(member, id));
   std::move(undo).Cancel();

@@ -20,6 +20,7 @@
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/staging/visible_objects.h"
+#include "txn/staging/written_packs.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
@@ -119,6 +120,7 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
                                   ObjectStager& stager, StagedChanges* changes,
                                   StagedRepository* member, const RepositoryId& pool) {
   storage::FileSystem& fs = *committed.file_system();
+  REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(stager, changes));
   objects::BorrowedObjects request;
   REPOTXN_ASSIGN_OR_RETURN(request.tips,
                            UnlinkRoots(committed, validator, stager, changes, *member, pool));

@@ -31,6 +31,13 @@ Lookup WithStagedPacks(Lookup lookup, const StagedRepository* repository) {
   return lookup;
 }
 
+// Goes in front of all staged packs, which cache their lookup by the one behind it.
+Lookup WithPendingObjects(Lookup lookup, const StagedRepository* repository) {
+  if (repository == nullptr || repository->pending_objects == nullptr) return lookup;
+  return objects::ObjectLookup::WithPending(std::move(lookup), repository->pending_objects,
+                                            repository->format());
+}
+
 bool IsOnDisk(const StagedChanges& changes, const RepositoryId& id) {
   const StagedRepository* const staged = changes.Find(id);
   return staged == nullptr || !staged->created;
@@ -98,7 +105,7 @@ absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* chang
   // An ordinary push: nothing is staged elsewhere on the chain.
   if (changes->repositories.size() == 1 && repository.live != nullptr && !repository.alternates) {
     REPOTXN_ASSIGN_OR_RETURN(Lookup live, repository.live->Objects());
-    return WithStagedPacks(std::move(live), &repository);
+    return WithPendingObjects(WithStagedPacks(std::move(live), &repository), &repository);
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain,
                            LinkGraph(committed, changes).Chain(repository.id));
@@ -106,6 +113,8 @@ absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* chang
                            CommittedObjects(committed, changes, chain, repository.format()));
   for (const RepositoryId& id : chain)
     lookup = WithStagedPacks(std::move(lookup), changes->Find(id));
+  for (const RepositoryId& id : chain)
+    lookup = WithPendingObjects(std::move(lookup), changes->Find(id));
   return lookup;
 }
 

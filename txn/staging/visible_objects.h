@@ -15,7 +15,8 @@
 
 namespace repotxn::txn {
 
-// The object directories, live and staged, that hold the own objects of `ids`.
+// The object directories, live and staged, that hold the own objects of `ids`. Written objects are
+// there only once they are packed.
 std::vector<storage::StorePath> ObjectDirectories(const StagedChanges& changes,
                                                   const std::vector<RepositoryId>& ids);
 

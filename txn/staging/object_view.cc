@@ -1,0 +1,91 @@
+#include "txn/staging/object_view.h"
+
+#include <string>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "objects/error_detail.h"
+#include "objects/input_errors.h"
+#include "storage/status_macros.h"
+#include "txn/staging/link_graph.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/visible_objects.h"
+
+namespace repotxn::txn {
+
+absl::Status ObjectView::Open() {
+  REPOTXN_ASSIGN_OR_RETURN(chain_, LinkGraph(*state_, changes_).Chain(repository_->id));
+  REPOTXN_ASSIGN_OR_RETURN(current_, ObjectsOf(*state_, changes_, *repository_));
+  if (current_ == nullptr)
+    current_ = objects::ObjectLookup::WithPending(nullptr, nullptr, format());
+  return absl::OkStatus();
+}
+
+objects::ObjectLookup& ObjectView::AtSnapshot() {
+  if (at_snapshot_ != nullptr) return *at_snapshot_;
+  at_snapshot_ = objects::ObjectLookup::WithPending(nullptr, nullptr, format());
+  for (const storage::StorePath& directory : ObjectDirectories(*changes_, chain_)) {
+    at_snapshot_ = objects::ObjectLookup::WithQuarantine(
+        std::move(at_snapshot_), state_->file_system(), directory,
+        {.is_condemned = RemovedAtSnapshot(*state_, *changes_)});
+  }
+  return *at_snapshot_;
+}
+
+template <typename T, typename Query>
+absl::StatusOr<T> ObjectView::Find(const ObjectId& oid, Query query) {
+  REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+  if (oid.empty() || oid.format() != format()) return objects::CheckInputId("id", oid, format());
+  absl::StatusOr<T> found = query(*current_);
+  if (absl::IsNotFound(found.status())) found = query(AtSnapshot());
+  if (!absl::IsNotFound(found.status())) return found;
+  return objects::WithDetail(
+      absl::NotFoundError(absl::StrCat("object ", oid.ToHex(), " does not exist")), "oid",
+      oid.ToHex());
+}
+
+absl::StatusOr<objects::ObjectInfo> ObjectView::Info(const ObjectId& oid) {
+  return Find<objects::ObjectInfo>(
+      oid, [&oid](objects::ObjectLookup& lookup) { return lookup.Info(oid); });
+}
+
+absl::StatusOr<objects::ObjectContent> ObjectView::Read(const ObjectId& oid) {
+  auto object = Find<objects::ObjectContent>(oid, [&oid](objects::ObjectLookup& lookup) {
+    return lookup.ReadAtMost(oid, objects::kObjectBytesMax);
+  });
+  if (!absl::IsOutOfRange(object.status())) return object;
+  return absl::OutOfRangeError(absl::StrCat("object ", oid.ToHex(),
+                                            " or its delta base is too large: expected at most ",
+                                            objects::kObjectBytesMax, " bytes"));
+}
+
+absl::StatusOr<objects::ObjectInfo> ObjectView::Require(const ObjectId& oid) {
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, Info(oid));
+  if (changes_->access == Access::kReadOnly || oid == objects::EmptyTree(format())) return info;
+  std::vector<ObjectId>& needed = repository_->needed_objects;
+  if (needed.empty() || needed.back() != oid) needed.push_back(oid);
+  return info;
+}
+
+bool ObjectView::HasPruneSinceBegin() const {
+  return absl::c_any_of(chain_, [this](const RepositoryId& id) {
+    const auto live = state_->repositories()->Find(id);
+    return live != nullptr && live->objects_removed() > changes_->first_snapshot_lsn;
+  });
+}
+
+absl::StatusOr<bool> ObjectView::IsShallow(const ObjectId& commit) {
+  if (!shallow_) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string text,
+                             ReadContentOrEmpty(*state_, changes_, repository_->id, "shallow"));
+    shallow_.emplace();
+    for (const absl::string_view line : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
+      if (const auto oid = ObjectId::FromHex(line, format()); oid.ok()) shallow_->insert(*oid);
+    }
+  }
+  return shallow_->contains(commit);
+}
+
+}  // namespace repotxn::txn

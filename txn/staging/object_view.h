@@ -1,0 +1,56 @@
+// The objects that one call of a transaction can read. Private to txn/.
+//
+// These include objects that were pruned or unlinked after the snapshot, so every ref of the
+// snapshot stays readable. A commit that relies on such an object is aborted.
+//
+// Must not outlive the ActiveCall. Not thread-safe.
+#ifndef REPOTXN_TXN_STAGING_OBJECT_VIEW_H_
+#define REPOTXN_TXN_STAGING_OBJECT_VIEW_H_
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "objects/object_graph.h"
+#include "objects/object_links.h"
+#include "objects/object_lookup.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
+
+namespace repotxn::txn {
+
+class ObjectView final : public objects::ObjectSource {
+ public:
+  ObjectView(CommittedState* state, StagedChanges* changes, StagedRepository* repository)
+      : state_(state), changes_(changes), repository_(repository) {}
+
+  // Call first. Declares the repository's links as read.
+  absl::Status Open();
+  // Checks that the object exists, and makes the commit check that it still does.
+  absl::StatusOr<objects::ObjectInfo> Require(const ObjectId& oid);
+  // Whether the repository or a pool has lost objects since the transaction began.
+  bool HasPruneSinceBegin() const;
+
+  ObjectFormat format() const override { return repository_->format(); }
+  absl::StatusOr<objects::ObjectInfo> Info(const ObjectId& oid) override;
+  absl::StatusOr<objects::ObjectContent> Read(const ObjectId& oid) override;
+  absl::StatusOr<bool> IsShallow(const ObjectId& commit) override;
+
+ private:
+  template <typename T, typename Query>
+  absl::StatusOr<T> Find(const ObjectId& oid, Query query);
+  objects::ObjectLookup& AtSnapshot();
+
+  CommittedState* const state_;
+  StagedChanges* const changes_;
+  StagedRepository* const repository_;
+  std::vector<RepositoryId> chain_;
+  std::shared_ptr<objects::ObjectLookup> current_;
+  std::shared_ptr<objects::ObjectLookup> at_snapshot_;  // opened at the first miss
+  std::optional<objects::ShallowCommits> shallow_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_OBJECT_VIEW_H_
