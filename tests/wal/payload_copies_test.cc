@@ -292,6 +292,20 @@ TEST_F(PayloadCopiesTest, DiscardedPayloadGoesUnlessItIsNeeded) {
   EXPECT_EQ(WholeFiles(careful.memory(), files), 1u);
 }
 
+TEST_F(PayloadCopiesTest, NodeWithAnUnansweredDiscardDoesNotCountForARetry) {
+  Node other(&network_, "other", std::make_unique<MemoryFileSystem>(), Inline());
+  const std::vector<PayloadFile> files = Stage(*owner_, {100});
+  const std::vector<NodeName> nodes = {first_->name(), other.name()};
+  ASSERT_EQ(Send(files, nodes), nodes);
+  network_.Cut(owner_->name(), first_->name());
+  owner_->copies().Discard(id_, 1, nodes);
+  network_.Heal(owner_->name(), first_->name());
+
+  EXPECT_THAT(Send(files, nodes), ElementsAre(other.name()));
+  // A node that has seen a later epoch refuses the old discard.
+  EXPECT_EQ(Send(files, nodes, /*epoch=*/2), nodes);
+}
+
 TEST_F(PayloadCopiesTest, DiscardComesAfterWhatIsStillBeingSent) {
   Node sender(&network_, "sender", std::make_unique<MemoryFileSystem>());
   const std::vector<PayloadFile> files = Stage(sender, {1'000'000});

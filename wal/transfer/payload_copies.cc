@@ -16,6 +16,8 @@ namespace {
 
 // Whoever does not hear of a discard finds out by himself: no reason to wait long.
 constexpr absl::Duration kDiscardTimeout = absl::Seconds(10);
+// Bounds memory while a node is down. Far more than the transactions that can await a retry.
+constexpr size_t kUnansweredDiscardsMax = 1 << 17;
 
 std::vector<PayloadFile> InOrder(absl::Span<const PayloadFile> files) {
   std::vector<PayloadFile> sorted(files.begin(), files.end());
@@ -125,6 +127,12 @@ std::vector<NodeName> PayloadCopies::Stage(const TransactionId& id, absl::Span<c
 }
 
 absl::Status PayloadCopies::Send(Staging& staging, const NodeName& node) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (unanswered_.contains(DiscardKey(node, staging.id, staging.epoch))) {
+      return absl::UnavailableError("the node has not confirmed that it discarded an earlier attempt's payload");
+    }
+  }
   return ForEachRequest(staging.files,
                         [&](absl::Span<const PayloadFile> files) { return SendFiles(staging, node, files); });
 }
@@ -182,11 +190,20 @@ void PayloadCopies::Discard(const TransactionId& id, uint64_t epoch, absl::Span<
   const std::string header = EncodePayloadRequest({id, epoch, {}});
   for (const NodeName& node : nodes) {
     // Behind what is being sent to the node; not made when too much waits there.
-    calls_.Add(node, id, [this, node, header] {
+    calls_.Add(node, id, [this, node, header, id, epoch] {
       const auto answer = link_->Call(node, kPayloadDiscardMethod, header, nullptr, nullptr, kDiscardTimeout);
+      if (!answer.ok() && !absl::IsFailedPrecondition(answer.status())) NoteUnanswered({node, id, epoch});
       if (!answer.ok() && options_.on_refusal) options_.on_refusal(node, answer.status());
     });
   }
+}
+
+void PayloadCopies::NoteUnanswered(const DiscardKey& discard) {
+  const storage::MutexLock lock(&mutex_);
+  if (unanswered_.insert(discard).second) unanswered_order_.push_back(discard);
+  if (unanswered_order_.size() <= kUnansweredDiscardsMax) return;
+  unanswered_.erase(unanswered_order_.front());
+  unanswered_order_.pop_front();
 }
 
 absl::Status PayloadCopies::Fetch(const TransactionId& id, absl::Span<const PayloadFile> files,

@@ -16,9 +16,11 @@
 
 #include <atomic>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <tuple>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -75,6 +77,9 @@ class PayloadCopies final : public PayloadTransport {
 
  private:
   class Staging;
+  using DiscardKey = std::tuple<NodeName, TransactionId, uint64_t>;  // with the epoch
+
+  void NoteUnanswered(const DiscardKey& discard) ABSL_LOCKS_EXCLUDED(mutex_);
 
   absl::Status Send(Staging& staging, const NodeName& node);
   absl::Status SendFiles(Staging& staging, const NodeName& node, absl::Span<const PayloadFile> files);
@@ -108,6 +113,9 @@ class PayloadCopies final : public PayloadTransport {
   absl::flat_hash_set<TransactionId> fetching_ ABSL_GUARDED_BY(mutex_);
   // Those whose calls are not all done, and some that went since.
   std::vector<std::weak_ptr<Staging>> stagings_ ABSL_GUARDED_BY(mutex_);
+  // A discard without an answer may still run. A retry reuses the transaction id, so its copy on that node would be lost.
+  absl::flat_hash_set<DiscardKey> unanswered_ ABSL_GUARDED_BY(mutex_);
+  std::deque<DiscardKey> unanswered_order_ ABSL_GUARDED_BY(mutex_);
 
   std::atomic<int64_t> bytes_sent_{0}, bytes_fetched_{0};
   PayloadArrivals arrivals_;
