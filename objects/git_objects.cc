@@ -19,6 +19,9 @@
 namespace repotxn::objects {
 namespace {
 
+// A header of two bytes takes 64 in memory.
+constexpr size_t kObjectHeadersMax = 10000;
+
 using TextPair = std::pair<absl::string_view, absl::string_view>;
 
 TextPair SplitOnce(absl::string_view text, char separator) {
@@ -30,8 +33,8 @@ bool HasNulOrAnyOf(absl::string_view text, absl::string_view bytes) {
 }
 
 // Returns the message. The first `link_lines` lines have been parsed already.
-std::string SplitHeaders(absl::string_view content, size_t link_lines,
-                         std::vector<ExtraHeader>* headers) {
+absl::StatusOr<std::string> SplitHeaders(absl::string_view content, size_t link_lines,
+                                         std::vector<ExtraHeader>* headers) {
   for (size_t i = 0; i < link_lines; ++i) content = SplitOnce(content, '\n').second;
   while (!content.empty()) {
     const auto [line, rest] = SplitOnce(content, '\n');
@@ -40,6 +43,9 @@ std::string SplitHeaders(absl::string_view content, size_t link_lines,
     const auto [name, value] = SplitOnce(line, ' ');
     if (name.empty() && !headers->empty()) {
       absl::StrAppend(&headers->back().value, "\n", value);
+    } else if (headers->size() == kObjectHeadersMax) {
+      return absl::OutOfRangeError(
+          absl::StrCat("object has too many headers: expected at most ", kObjectHeadersMax));
     } else {
       headers->push_back({std::string(name), std::string(value)});
     }
@@ -136,7 +142,8 @@ absl::StatusOr<Commit> ParseCommit(absl::string_view content, ObjectFormat forma
   REPOTXN_ASSIGN_OR_RETURN(commit.parents, ParseCommitParents(content, format));
   const absl::string_view tree = absl::StripPrefix(SplitOnce(content, '\n').first, "tree ");
   REPOTXN_ASSIGN_OR_RETURN(commit.tree, ObjectId::FromHex(tree, format));
-  commit.message = SplitHeaders(content, 1 + commit.parents.size(), &commit.extra_headers);
+  REPOTXN_ASSIGN_OR_RETURN(commit.message,
+                           SplitHeaders(content, 1 + commit.parents.size(), &commit.extra_headers));
   commit.author = ParseIdentity(TakeHeader("author", &commit.extra_headers).value_or(""));
   commit.committer = ParseIdentity(TakeHeader("committer", &commit.extra_headers).value_or(""));
   return commit;
@@ -145,7 +152,7 @@ absl::StatusOr<Commit> ParseCommit(absl::string_view content, ObjectFormat forma
 absl::StatusOr<Tag> ParseTag(absl::string_view content, ObjectFormat format) {
   REPOTXN_ASSIGN_OR_RETURN(const TagTarget target, ParseTagTarget(content, format));
   Tag tag{target.oid, target.type};
-  tag.message = SplitHeaders(content, 2, &tag.extra_headers);
+  REPOTXN_ASSIGN_OR_RETURN(tag.message, SplitHeaders(content, 2, &tag.extra_headers));
   tag.name = TakeHeader("tag", &tag.extra_headers).value_or("");
   if (const auto line = TakeHeader("tagger", &tag.extra_headers)) tag.tagger = ParseIdentity(*line);
   return tag;

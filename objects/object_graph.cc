@@ -48,6 +48,9 @@ class AncestorSearch {
   }
 
  private:
+  // Long parent lists compress well, so a small pack could otherwise fill memory.
+  static constexpr size_t kEdgesMax = 10000000;
+
   struct Node {
     std::vector<ObjectId> parents;
     int64_t time = 0;
@@ -60,6 +63,11 @@ class AncestorSearch {
     Node& node = at->second;
     if (is_new) {
       REPOTXN_ASSIGN_OR_RETURN(Commit commit, MustExist(LoadCommitInHistory(*source_, oid)));
+      edges_ += commit.parents.size();
+      if (edges_ > kEdgesMax) {
+        return absl::OutOfRangeError(absl::StrCat(
+            "history is too large to search: expected at most ", kEdgesMax, " parent links"));
+      }
       node.parents = std::move(commit.parents);
       node.time = commit.committer.time;
       if (!is_excluded) ++candidates_;
@@ -78,6 +86,7 @@ class AncestorSearch {
   absl::flat_hash_map<ObjectId, Node> nodes_;
   // Newest first, then in order of arrival.
   std::priority_queue<std::tuple<int64_t, int64_t, ObjectId>> queue_;
+  size_t edges_ = 0;
   int64_t rank_ = 0;
   int64_t candidates_ = 0;  // queued and not excluded
 };

@@ -14,6 +14,8 @@ namespace repotxn::objects {
 namespace {
 
 constexpr size_t kErrorLineBytesMax = 200;
+// Each entry copies its section name. Git knows none this long, so a longer one is cut.
+constexpr size_t kSectionBytesMax = 256;
 constexpr int kEnd = -1;
 
 // Walks a configuration file: sections and keys, case folded; values are read over.
@@ -92,7 +94,7 @@ class ConfigScanner {
     has_subsection_ = c != ']' || absl::StrContains(section_, '.');
     const size_t dot = section_.find('.');
     subsection_ = dot == std::string::npos ? "" : section_.substr(dot + 1);
-    section_ = section_.substr(0, dot);
+    section_ = section_.substr(0, std::min(dot, kSectionBytesMax));
     if (c == ']') return true;
     if (!IsBlank(c)) return false;
     while (IsBlank(c)) c = Next();

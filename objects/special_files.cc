@@ -3,6 +3,7 @@
 #include <git2/sys/path.h>
 
 #include <cstdint>
+#include <optional>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
@@ -92,11 +93,15 @@ bool IsSafeSubmoduleUrl(absl::string_view url) {
   return !HasEncodedNewline(url);
 }
 
-absl::Status CheckSubmoduleSetting(absl::string_view name, const ConfigEntry& entry) {
+absl::Status CheckSubmoduleName(absl::string_view name) {
   if (name.size() > kEntryNameBytesMax)
     return InvalidInput(".gitmodules name", name, "at most 4096 bytes");
   if (name.empty() || absl::c_linear_search(absl::StrSplit(name, absl::ByAnyChar("/\\")), ".."))
     return InvalidInput(".gitmodules name", name, "a nonempty name without a .. component");
+  return absl::OkStatus();
+}
+
+absl::Status CheckSubmoduleSetting(const ConfigEntry& entry) {
   if (entry.key == "url" && !IsSafeSubmoduleUrl(entry.value))
     return InvalidInput(".gitmodules url", entry.value, "no leading dash, newline or empty host");
   if (entry.key == "path" && absl::StartsWith(entry.value, "-"))
@@ -139,10 +144,12 @@ absl::Status CheckGitmodules(absl::string_view content) {
         "invalid .gitmodules: expected at most 4 MiB of text without the bytes 0x00 and 0xff");
   }
   absl::Status checked;
+  std::optional<std::string> last_name;
   const absl::Status parsed =
-      VisitConfigEntries(content, [&checked](absl::string_view name, const ConfigEntry& entry) {
-        if (checked.ok() && entry.section == "submodule" && entry.has_subsection)
-          checked = CheckSubmoduleSetting(name, entry);
+      VisitConfigEntries(content, [&](absl::string_view name, const ConfigEntry& entry) {
+        if (!checked.ok() || entry.section != "submodule" || !entry.has_subsection) return;
+        if (!last_name || *last_name != name) checked = CheckSubmoduleName(last_name.emplace(name));
+        checked.Update(CheckSubmoduleSetting(entry));
       });
   REPOTXN_RETURN_IF_ERROR(checked);
   if (parsed.ok()) return absl::OkStatus();

@@ -320,7 +320,7 @@ class Transaction {
   // Checks without committing: OK, or the kAborted that a commit now would get.
   absl::Status DryRun();
   // The locks that a commit would derive now, one per element: "S ref <repository id>/HEAD". For
-  // diagnostics; the wording may change between releases.
+  // diagnostics; the wording may change between releases. The pack of objects written through Objects() is not listed.
   absl::StatusOr<std::vector<std::string>> DescribeLocks();
   // Commits. Afterwards the transaction has ended whatever the outcome. See CommitResult.
   CommitResult Commit();

@@ -356,6 +356,14 @@ TEST_P(RepositoryObjectsTest, OfAWriteAndAPruneOfItsBaseOneWins) {
 INSTANTIATE_TEST_SUITE_P(Formats, RepositoryObjectsTest,
                          ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256));
 
+TEST(LargeObjectsTest, HeadersAreLimited) {
+  std::string commit = absl::StrCat("tree ", std::string(40, '1'), "\n");
+  for (int i = 0; i < 10000; ++i) commit += "a\n";
+  EXPECT_OK(objects::ParseCommit(commit, ObjectFormat::kSha1).status());
+  EXPECT_THAT(objects::ParseCommit(commit + "a\n", ObjectFormat::kSha1),
+              StatusIs(Code::kOutOfRange));
+}
+
 TEST(LargeObjectsTest, MoveToDiskAndStayReadable) {
   GitStore world(ObjectFormat::kSha256);
   const RepositoryId id = world.Create("r");
