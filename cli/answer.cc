@@ -9,9 +9,9 @@
 namespace repotxn::cli {
 namespace {
 
-Json ToJson(const std::vector<Finding>& findings) {
+Json ToJson(const std::vector<txn::VerifyFinding>& findings) {
   Json list = Json::array();
-  for (const Finding& finding : findings) {
+  for (const txn::VerifyFinding& finding : findings) {
     Json item;
     item["check"] = finding.check;
     SetBytes(item, "subject", finding.subject);
@@ -21,8 +21,8 @@ Json ToJson(const std::vector<Finding>& findings) {
   return list;
 }
 
-void WriteList(std::ostream& out, absl::string_view kind, const std::vector<Finding>& findings) {
-  for (const Finding& finding : findings) {
+void WriteList(std::ostream& out, absl::string_view kind, const std::vector<txn::VerifyFinding>& findings) {
+  for (const txn::VerifyFinding& finding : findings) {
     out << kind << " [" << finding.check << "] " << Printable(finding.subject) << ": "
         << Printable(finding.text) << "\n";
   }
@@ -41,29 +41,29 @@ Json ErrorToJson(const absl::Status& status) {
   return error;
 }
 
-Json FindingsToJson(const Findings& findings) {
+Json FindingsToJson(const txn::VerifyReport& report) {
   Json document;
-  document["ok"] = findings.empty();
-  document["findings"] = ToJson(findings.list());
-  document["notes"] = ToJson(findings.notes());
+  document["ok"] = report.is_healthy();
+  document["findings"] = ToJson(report.findings);
+  document["notes"] = ToJson(report.notes);
   Json looked = Json::object();
-  for (const auto& [check, count] : findings.looked()) looked[check] = count;
+  for (const auto& [check, count] : report.examined) looked[check] = count;
   document["looked_at"] = std::move(looked);
   return document;
 }
 
-void WriteFindings(std::ostream& out, const Findings& findings) {
-  WriteList(out, "wrong", findings.list());
-  WriteList(out, "note ", findings.notes());
+void WriteFindings(std::ostream& out, const txn::VerifyReport& report) {
+  WriteList(out, "wrong", report.findings);
+  WriteList(out, "note ", report.notes);
   std::string looked;
-  for (const auto& [check, count] : findings.looked()) {
+  for (const auto& [check, count] : report.examined) {
     absl::StrAppend(&looked, looked.empty() ? "" : ", ", check, " ", count);
   }
   out << "looked at: " << looked << "\n";
-  if (findings.empty()) {
+  if (report.is_healthy()) {
     out << "everything is fine\n";
   } else {
-    out << findings.list().size() << " things are wrong\n";
+    out << report.findings.size() << " things are wrong\n";
   }
 }
 

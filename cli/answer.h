@@ -11,7 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "admin/call.h"
-#include "cli/findings.h"
+#include "txn/verify.h"
 
 namespace repotxn::cli {
 
@@ -25,8 +25,8 @@ void WriteJson(std::ostream& out, const Json& document);
 Json ErrorToJson(const absl::Status& status);
 
 // {"ok": ..., "findings": [...], "notes": [...], "looked_at": {...}}
-Json FindingsToJson(const Findings& findings);
-void WriteFindings(std::ostream& out, const Findings& findings);
+Json FindingsToJson(const txn::VerifyReport& report);
+void WriteFindings(std::ostream& out, const txn::VerifyReport& report);
 
 // `text` with control bytes as \xNN, so that a name cannot forge a line.
 std::string Printable(const std::string& text);

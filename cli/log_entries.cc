@@ -18,6 +18,8 @@ namespace repotxn::cli {
 namespace {
 
 using storage::StorePath;
+using txn::verify::FirstPosition;
+using txn::verify::ReadLogRecord;
 
 // Calls `visit` for each retained entry from `from` on, until it says that it has enough.
 absl::Status VisitLog(storage::FileSystem& fs, uint64_t from,
@@ -55,40 +57,6 @@ absl::StatusOr<ClosedStore> OpenClosed(const std::string& root) {
 }
 
 }  // namespace
-
-wal::LogPosition FirstPosition(const std::vector<wal::ScannedFile>& files) {
-  const wal::SegmentHeader* start = nullptr;
-  for (const wal::ScannedFile& file : files) {
-    if (!file.header.has_value()) continue;
-    if (start == nullptr || file.header->is_recovered()) start = &*file.header;
-  }
-  if (start == nullptr) return wal::LogPosition();
-  return wal::LogPosition{.lsn = start->first_lsn.Previous(), .chain = start->previous_chain};
-}
-
-absl::StatusOr<LogRecord> ReadLogRecord(storage::FileSystem& fs, const storage::ReadableFile& file,
-                                        uint64_t salt, const wal::ScannedEntry& entry) {
-  std::string bytes;
-  LogRecord record;
-  REPOTXN_ASSIGN_OR_RETURN(record.header,
-                           wal::ReadEntryRecord(file, salt, entry.offset, entry.lsn, &bytes));
-  const wal::EntryHeader& header = record.header;
-  const absl::string_view all(bytes.data(), bytes.size());
-  absl::string_view body = all.substr(wal::kEntryHeaderBytes, header.body_bytes);
-  const absl::string_view dropped =
-      all.substr(wal::kEntryHeaderBytes + header.body_bytes, header.dropped_bytes);
-  absl::StatusOr<std::string> payload;
-  if (header.body_is_payload) {
-    const StorePath path =
-        txn::layout::Payload() / header.transaction_id.ToHex() / absl::StrCat(header.payload_index);
-    payload = storage::ReadFile(fs, path);
-    if (absl::IsNotFound(payload.status())) return record;
-    REPOTXN_RETURN_IF_ERROR(payload.status());
-    body = *payload;
-  }
-  REPOTXN_ASSIGN_OR_RETURN(record.entry, wal::DecodeEntry(header, body, dropped));
-  return record;
-}
 
 Outcome RunLogList(const CommandLine& command, const std::string& root, std::ostream& out) {
   const auto store = OpenClosed(root);

@@ -14,26 +14,13 @@
 #include "cli/command_line.h"
 #include "cli/session.h"
 #include "storage/file_system.h"
+#include "txn/verify/closed_store.h"
 #include "wal/format/entry_codec.h"
 #include "wal/log/recovery.h"
 
 namespace repotxn::cli {
 
-// Where reading starts: in front of the first entry of the newest segment that recovery made, or of
-// the oldest segment there is. What was trimmed before that is in the repositories and needs no
-// log.
-wal::LogPosition FirstPosition(const std::vector<wal::ScannedFile>& files);
-
-struct LogRecord {
-  wal::EntryHeader header;
-  // Empty when the manifest was a payload file that is gone, which it is after the checkpoint that
-  // covers the entry.
-  std::optional<wal::DecodedEntry> entry;
-};
-
-// Reads and decodes one entry wholly. kDataLoss, kUnimplemented; those of the file system.
-absl::StatusOr<LogRecord> ReadLogRecord(storage::FileSystem& fs, const storage::ReadableFile& file,
-                                        uint64_t salt, const wal::ScannedEntry& entry);
+using txn::verify::LogRecord;
 
 // `log list [--from LSN] [--limit N]`: a line an entry, with what kinds of operations it has.
 Outcome RunLogList(const CommandLine& command, const std::string& root, std::ostream& out);

@@ -12,8 +12,12 @@
 #include "cli/exit_code.h"
 #include "storage/file_system.h"
 #include "txn/store.h"
+#include "txn/verify/closed_store.h"
 
 namespace repotxn::cli {
+
+using txn::verify::OpenRoot;
+using txn::verify::TakeLock;
 
 // What a command came to: an exit code, and the reason when it is no answer.
 struct Outcome {
@@ -29,14 +33,6 @@ struct Outcome {
 // Absolute form of what was typed behind --store.
 std::string AbsoluteStorePath(const std::string& typed);
 
-// File system of a store's root. kNotFound when the directory is absent or holds no store (no STORE
-// file).
-absl::StatusOr<std::unique_ptr<storage::FileSystem>> OpenRoot(const std::string& root);
-
-// Takes LOCK as opening does, for reading the files of a store that stays closed. kUnavailable names
-// the holder.
-absl::StatusOr<std::unique_ptr<storage::FileLock>> TakeLock(storage::FileSystem& fs);
-
 // Of a command that is not to wait long: a daemon that holds the store will not let go of it.
 txn::StoreOptions OpenOptions();
 
@@ -44,9 +40,6 @@ txn::StoreOptions OpenOptions();
 // is in the log, but the store is not at rest.
 Outcome WithStore(const std::string& root, const txn::StoreOptions& options,
                   absl::FunctionRef<Outcome(txn::Store&)> body);
-
-// All repositories, sorted by path.
-absl::StatusOr<std::vector<txn::RepositoryInfo>> AllRepositories(txn::Store& store);
 
 }  // namespace repotxn::cli
 

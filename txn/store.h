@@ -38,8 +38,8 @@
 #include "storage/random.h"
 #include "storage/time_histogram.h"
 #include "storage/wait_limit.h"
-#include "txn/consumers.h"
 #include "txn/adoption.h"
+#include "txn/consumers.h"
 #include "txn/housekeeping_status.h"
 #include "txn/object_staging.h"
 #include "txn/outcome.h"
@@ -48,6 +48,7 @@
 #include "txn/scrub.h"
 #include "txn/snapshot.h"
 #include "txn/transaction.h"
+#include "txn/verify.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
 #include "wal/sequencer.h"
@@ -309,7 +310,7 @@ class Store {
   //   kCancelled           InterruptConsumer().
   //   kUnavailable         the store closes, or takes no more entries after a fault.
   //   kFailedPrecondition  another call for it is under way.
-  //   kDataLoss            the log is damaged there.
+  //   kDataLoss            the log, or the content of a large file, is damaged there.
   absl::StatusOr<std::vector<ConsumedEntry>> NextEntries(absl::string_view name, const NextOptions& options);
   // The owner has done with every entry up to `lsn`. Durable at the next checkpoint at the latest; until then a crash may
   // bring entries again. Errors: kFailedPrecondition not delivered since the store was opened; kNotFound; kOutOfRange
@@ -402,6 +403,13 @@ class Store {
   void PauseHousekeeping(bool is_paused);
   // For who is about to close: calls off the tasks under way (kCancelled), and none begins any more. Each can simply be run again.
   void StopHousekeeping();
+
+  // Verifies this node's log, catalogue and repositories with stock Git, while commits and reads go on (txn/verify.h).
+  // Damage is a finding, not an error. Repairs nothing.
+  //
+  // Errors: kNotFound no such repository; kCancelled; kUnavailable the store closes or its log has stopped;
+  // kResourceExhausted; kAborted a repository's alternates kept changing; those of the file system and the metadata store.
+  absl::StatusOr<VerifyReport> Verify(const VerifyOptions& options);
 
   // Verifies this node's files now, without the rate limit, and on a replica repairs them from the other nodes. Commits and reads
   // go on. Damage is part of the report, not an error. The results are durable on return, unless the disk is full.

@@ -1,7 +1,7 @@
 // Goal: rows, directories and symlinks that do not belong together are told, one finding for each,
 // and a store where all three agree gives none. Method: an in-memory tree that is right, and one
 // thing at a time made wrong.
-#include "cli/catalogue_check.h"
+#include "txn/verify/catalogue_check.h"
 
 #include <string>
 #include <vector>
@@ -12,7 +12,7 @@
 #include "tests/support/status_matchers.h"
 #include "txn/format/layout.h"
 
-namespace repotxn::cli {
+namespace repotxn::txn::verify {
 namespace {
 
 using storage::StorePath;
@@ -113,4 +113,4 @@ TEST_F(CatalogueCheckTest, EndsOnATreeThatIsTooDeep) {
 }
 
 }  // namespace
-}  // namespace repotxn::cli
+}  // namespace repotxn::txn::verify

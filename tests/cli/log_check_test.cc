@@ -1,7 +1,7 @@
 // Goal: `log verify` calls a sound log sound, a torn tail a torn tail, and damage damage, and
 // changes nothing. Method: logs written by the product's own replicator into an in-memory file
 // system, then damaged at rest.
-#include "cli/log_check.h"
+#include "txn/verify/log_check.h"
 
 #include <memory>
 #include <string>
@@ -16,7 +16,7 @@
 #include "wal/format/segment.h"
 #include "wal/log/local_replicator.h"
 
-namespace repotxn::cli {
+namespace repotxn::txn::verify {
 namespace {
 
 using storage::StorePath;
@@ -145,4 +145,4 @@ TEST_F(LogCheckTest, ReportsATornTailWithoutAFinding) {
 }
 
 }  // namespace
-}  // namespace repotxn::cli
+}  // namespace repotxn::txn::verify

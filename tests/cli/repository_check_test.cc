@@ -1,7 +1,7 @@
 // Goal: left-over files, unpaired packs, alternates that lead nowhere, damage in `git fsck` output
 // and any difference between Git's view and a transaction's are told; a repository in order gives
 // no finding.
-#include "cli/repository_check.h"
+#include "txn/verify/repository_check.h"
 
 #include <string>
 #include <vector>
@@ -13,7 +13,7 @@
 #include "tests/support/status_matchers.h"
 #include "txn/format/layout.h"
 
-namespace repotxn::cli {
+namespace repotxn::txn::verify {
 namespace {
 
 using storage::StorePath;
@@ -175,4 +175,4 @@ TEST(FsckOutputTest, TellsMissingBrokenAndCorruptObjects) {
 }
 
 }  // namespace
-}  // namespace repotxn::cli
+}  // namespace repotxn::txn::verify

@@ -15,17 +15,11 @@ bool HaveCommonId(const std::set<RepositoryId>& few, const std::set<RepositoryId
 
 }  // namespace
 
-std::set<RepositoryId> DirectoriesOf(const EntryEffects& effects) {
-  std::set<RepositoryId> ids(effects.purged.begin(), effects.purged.end());
-  for (const wal::CreateRepository& created : effects.created) ids.insert(created.id);
-  for (const wal::AddPack& pack : effects.packs) ids.insert(pack.id);
-  for (const wal::ReplaceDerived& derived : effects.derived) ids.insert(derived.id);
-  for (const ChangedAlternates& changed : effects.alternates) ids.insert(changed.id);
-  return ids;
-}
-
 void DeferredWork::DoOrDefer(const EntryEffects& effects, const TransactionId& id, wal::Lsn lsn) {
   if (!effects.has_directory_work()) return;
+  uint64_t newest = newest_started_.load();
+  while (newest < lsn.value() && !newest_started_.compare_exchange_weak(newest, lsn.value())) {
+  }
   if (!empty()) {
     const storage::MutexLock lock(&mutex_);
     DropWorkOfPurged(effects);

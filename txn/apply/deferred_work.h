@@ -20,9 +20,6 @@
 
 namespace repotxn::txn {
 
-// The repositories whose directories the entry changes before it is published.
-std::set<RepositoryId> DirectoriesOf(const EntryEffects& effects);
-
 class DeferredWork {
  public:
   using Work = std::function<absl::Status(const EntryEffects&, const TransactionId&, wal::Lsn)>;
@@ -40,6 +37,8 @@ class DeferredWork {
   bool Concerns(const RepositoryId& id) const;
   // Changes whenever work is deferred or completed.
   uint64_t generation() const { return generation_.load(); }
+  // The newest entry whose directory work has begun. It may not be published yet.
+  wal::Lsn newest_started() const { return wal::Lsn(newest_started_.load()); }
 
  private:
   struct Entry {
@@ -59,6 +58,7 @@ class DeferredWork {
   const Work work_;
   std::atomic<bool> is_empty_{true};
   std::atomic<uint64_t> generation_{0};
+  std::atomic<uint64_t> newest_started_{0};
 
   mutable storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   std::map<wal::Lsn, Entry> entries_ ABSL_GUARDED_BY(mutex_);

@@ -8,6 +8,7 @@
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "txn/scrub/scrub_worker.h"
+#include "txn/verify/open_store_verifier.h"
 
 namespace repotxn::txn {
 namespace {
@@ -169,6 +170,18 @@ absl::Status Store::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {
 }
 absl::Status Store::DropConsumer(absl::string_view name) { return impl_->feed().DropConsumer(name); }
 absl::Status Store::InterruptConsumer(absl::string_view name) { return impl_->feed().InterruptConsumer(name); }
+
+absl::StatusOr<VerifyReport> Store::Verify(const VerifyOptions& options) {
+  std::optional<RepositoryId> only;
+  if (options.repository) {
+    REPOTXN_ASSIGN_OR_RETURN(only, impl_->state().IdOf(*options.repository));
+  }
+  verify::OpenStoreVerifier verifier(options, this, &impl_->root(), &impl_->state(),
+                                     impl_->applier().snapshots(), impl_->applier().deferred(),
+                                     impl_->pipeline().log());
+  return verifier.Run(only,
+                      [this] { return wal::LowWaterMark(impl_->feed().table()->positions()).lsn; });
+}
 
 absl::StatusOr<ScrubReport> Store::Scrub(const ScrubRequest& request) {
   if (!request.repository) return impl_->scrub().Run(std::nullopt, request);

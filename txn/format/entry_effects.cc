@@ -327,6 +327,15 @@ absl::StatusOr<EntryEffects> MakeEffects(const wal::Manifest& manifest,
   return effects;
 }
 
+std::set<RepositoryId> DirectoriesOf(const EntryEffects& effects) {
+  std::set<RepositoryId> ids(effects.purged.begin(), effects.purged.end());
+  for (const wal::CreateRepository& created : effects.created) ids.insert(created.id);
+  for (const wal::AddPack& pack : effects.packs) ids.insert(pack.id);
+  for (const wal::ReplaceDerived& derived : effects.derived) ids.insert(derived.id);
+  for (const ChangedAlternates& changed : effects.alternates) ids.insert(changed.id);
+  return ids;
+}
+
 void DropPackedRefs(absl::Span<const wal::DroppedRef> dropped, EntryEffects* effects) {
   std::set<std::pair<RepositoryId, absl::string_view>> names;
   for (const wal::DroppedRef& ref : dropped) names.emplace(ref.id, ref.name);

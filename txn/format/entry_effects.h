@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -101,6 +102,9 @@ absl::Status ValidateManifest(const wal::Manifest& manifest);
 using ContentReader = std::function<absl::StatusOr<std::shared_ptr<const std::string>>(const wal::PutFile&)>;
 // The manifest is valid.
 absl::StatusOr<EntryEffects> MakeEffects(const wal::Manifest& manifest, const ContentReader& read_content);
+
+// The repositories whose directories the entry changes before it is published.
+std::set<RepositoryId> DirectoriesOf(const EntryEffects& effects);
 
 // Takes names out of the packing part of `effects`, as wal::DroppedRef says.
 void DropPackedRefs(absl::Span<const wal::DroppedRef> dropped, EntryEffects* effects);

@@ -31,6 +31,12 @@ absl::StatusOr<std::optional<Row>> RowSpace::GetStored(absl::string_view key) {
       Row{std::string(key.data(), key.size()), split.first, std::move(split.second)});
 }
 
+bool RowSpace::ChangedSince(absl::string_view key, wal::Lsn at) const {
+  const storage::MutexLock lock(&mutex_);
+  const auto* newest = rows_.FindAt(key, wal::Lsn::Max());
+  return newest != nullptr && newest->lsn > at;
+}
+
 absl::StatusOr<std::optional<Row>> RowSpace::Get(absl::string_view key, wal::Lsn at) {
   bool found = false;
   std::optional<Row> row;

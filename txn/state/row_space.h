@@ -58,6 +58,8 @@ class RowSpace {
 
   // The row at snapshot `at`; nullopt when absent there. Errors: those of the metadata store, kDataLoss.
   absl::StatusOr<std::optional<Row>> Get(absl::string_view key, wal::Lsn at) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether an entry after `at`, a snapshot in use, has written or removed the row.
+  bool ChangedSince(absl::string_view key, wal::Lsn at) const ABSL_LOCKS_EXCLUDED(mutex_);
   // At most `limit` rows whose keys begin with `prefix` and are greater than `after`, in order. Fewer only at the end.
   absl::StatusOr<std::vector<Row>> Scan(absl::string_view prefix, absl::string_view after, wal::Lsn at,
                                         int limit) ABSL_LOCKS_EXCLUDED(mutex_);

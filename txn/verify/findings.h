@@ -4,8 +4,8 @@
 // from "looked at nothing".
 //
 // Single-threaded.
-#ifndef REPOTXN_CLI_FINDINGS_H_
-#define REPOTXN_CLI_FINDINGS_H_
+#ifndef REPOTXN_TXN_VERIFY_FINDINGS_H_
+#define REPOTXN_TXN_VERIFY_FINDINGS_H_
 
 #include <cstdint>
 #include <map>
@@ -13,17 +13,11 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
+#include "txn/verify.h"
 
-namespace repotxn::cli {
+namespace repotxn::txn::verify {
 
-// One thing that is not as it should be.
-struct Finding {
-  std::string check;    // which check: "clean-marker", "log", "catalogue", "fsck", ...
-  std::string subject;  // store path, repository path or ref that it is about
-  std::string text;     // what was found, for people
-
-  friend bool operator==(const Finding&, const Finding&) = default;
-};
+using Finding = VerifyFinding;
 
 class Findings {
  public:
@@ -33,6 +27,12 @@ class Findings {
 
   // Something worth knowing that is not wrong; does not count against the store.
   void AddNote(absl::string_view check, absl::string_view subject, absl::string_view text);
+
+  // Appends everything in `other`, which is about the repository `id`.
+  void Merge(const Findings& other, const RepositoryId& id);
+  VerifyReport ToReport(const std::optional<VerifiedLog>& log = std::nullopt) const {
+    return {findings_, notes_, looked_, log};
+  }
 
   bool empty() const { return findings_.empty(); }
   const std::vector<Finding>& list() const { return findings_; }
@@ -46,6 +46,6 @@ class Findings {
   std::map<std::string, int64_t> looked_;
 };
 
-}  // namespace repotxn::cli
+}  // namespace repotxn::txn::verify
 
-#endif  // REPOTXN_CLI_FINDINGS_H_
+#endif  // REPOTXN_TXN_VERIFY_FINDINGS_H_

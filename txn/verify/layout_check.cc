@@ -1,4 +1,4 @@
-#include "cli/layout_check.h"
+#include "txn/verify/layout_check.h"
 
 #include <set>
 #include <string>
@@ -10,7 +10,7 @@
 #include "txn/format/layout.h"
 #include "txn/rebuild_catalogue.h"
 
-namespace repotxn::cli {
+namespace repotxn::txn::verify {
 namespace {
 
 using storage::StorePath;
@@ -63,7 +63,7 @@ absl::StatusOr<bool> WasClosedCleanly(storage::FileSystem& fs) {
   return storage::Exists(fs, txn::layout::CleanMarker());
 }
 
-absl::Status CheckLayout(storage::FileSystem& fs, Findings& findings) {
+absl::Status CheckLayout(storage::FileSystem& fs, Findings& findings, bool is_open) {
   REPOTXN_ASSIGN_OR_RETURN(const auto root, fs.List(StorePath()));
   for (const storage::DirectoryEntry& entry : root) {
     findings.Looked("layout");
@@ -71,13 +71,15 @@ absl::Status CheckLayout(storage::FileSystem& fs, Findings& findings) {
       findings.Add("layout", entry.name, "does not belong to a store");
     }
   }
-  REPOTXN_RETURN_IF_ERROR(
-      CheckEmpty(fs, "staging", "left behind by a transaction that has ended", findings));
-  REPOTXN_RETURN_IF_ERROR(
-      CheckEmpty(fs, "snapshots", "left behind by a snapshot that is no longer in use", findings));
+  if (!is_open) {
+    REPOTXN_RETURN_IF_ERROR(
+        CheckEmpty(fs, "staging", "left behind by a transaction that has ended", findings));
+    REPOTXN_RETURN_IF_ERROR(
+        CheckEmpty(fs, "snapshots", "left behind by a snapshot that is no longer in use", findings));
+  }
   REPOTXN_RETURN_IF_ERROR(CheckEmpty(
       fs, "lost-found", "blocked a committed change and was moved aside", findings));
   return absl::OkStatus();
 }
 
-}  // namespace repotxn::cli
+}  // namespace repotxn::txn::verify

@@ -1,4 +1,4 @@
-#include "cli/repository_check.h"
+#include "txn/verify/repository_check.h"
 
 #include <map>
 #include <memory>
@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
@@ -14,7 +15,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
-namespace repotxn::cli {
+namespace repotxn::txn::verify {
 namespace {
 
 constexpr int kDifferencesMax = 20;
@@ -22,8 +23,8 @@ constexpr int kFsckLinesMax = 20;
 
 class GitRunner {
  public:
-  GitRunner(std::string repository, int lock_fd)
-      : repository_(std::move(repository)), lock_fd_(lock_fd) {}
+  GitRunner(std::string repository, int lock_fd, storage::CancellationToken cancellation)
+      : repository_(std::move(repository)), lock_fd_(lock_fd), cancellation_(std::move(cancellation)) {}
 
   absl::StatusOr<objects::GitResult> Run(std::vector<std::string> arguments) const {
     objects::GitCommand command;
@@ -31,6 +32,7 @@ class GitRunner {
     command.arguments = std::move(arguments);
     command.is_check = true;
     command.lock_fd = lock_fd_;
+    command.cancellation = cancellation_;
     objects::RunLimits limits;
     limits.timeout = absl::Hours(6);
     limits.output_bytes_max = int64_t{1} << 30;
@@ -41,9 +43,11 @@ class GitRunner {
  private:
   const std::string repository_;
   const int lock_fd_;
+  const storage::CancellationToken cancellation_;
 };
 
-absl::Status CheckFsck(const GitRunner& git, const std::string& path, Findings& findings) {
+absl::Status CheckFsck(const GitRunner& git, const std::string& path, Findings& findings,
+                       absl::string_view hidden_prefix = "") {
   findings.Looked("fsck");
   REPOTXN_ASSIGN_OR_RETURN(
       const objects::GitResult result,
@@ -53,7 +57,7 @@ absl::Status CheckFsck(const GitRunner& git, const std::string& path, Findings& 
   int told = 0;
   for (const std::string& line : damage) {
     if (++told > kFsckLinesMax) break;
-    findings.Add("fsck", path, line);
+    findings.Add("fsck", path, absl::StrReplaceAll(line, {{hidden_prefix, ""}}));
   }
   if (result.exit_code == 0 || !damage.empty()) return absl::OkStatus();
   if (absl::StrContains(text, "error in ")) {
@@ -98,21 +102,8 @@ absl::StatusOr<std::string> ListingOfTransaction(txn::Store& store,
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin(options));
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue head,
                            transaction->ReadRef(row.id, refs::RefName::Head()));
-  std::string listing = absl::StrCat("HEAD ", head.ToString(), "\n");
   REPOTXN_ASSIGN_OR_RETURN(const auto refs, transaction->ListRefs(row.id, ""));
-  std::map<std::string, const refs::RefValue*> by_name;
-  for (const auto& [name, value] : refs) by_name[name.text()] = &value;
-  for (const auto& [name, value] : refs) {
-    const refs::RefValue* target = &value;
-    // Git follows five hops and calls the rest dangling.
-    for (int hop = 0; hop < 5 && target != nullptr && target->is_symbolic(); ++hop) {
-      const auto found = by_name.find(target->target().text());
-      target = found == by_name.end() ? nullptr : found->second;
-    }
-    if (target == nullptr || target->is_symbolic()) continue;
-    absl::StrAppend(&listing, name.text(), " ", value.ToString(), "\n");
-  }
-  return listing;
+  return RefListing(head, refs);
 }
 
 std::map<std::string, std::string> ByName(const std::string& listing) {
@@ -171,12 +162,51 @@ void CompareRefListings(const std::string& repository, const std::string& seen_b
   }
 }
 
+std::string RefListing(const refs::RefValue& head,
+                       const std::vector<std::pair<refs::RefName, refs::RefValue>>& refs) {
+  std::map<std::string, const refs::RefValue*> by_name = {{"HEAD", &head}};
+  for (const auto& [name, value] : refs) by_name[name.text()] = &value;
+  std::string listing;
+  for (const auto& [name, value] : by_name) {
+    const refs::RefValue* target = value;
+    const refs::RefValue* shown = value;
+    // Git reads at most five refs of a chain, and shows the name of the last one.
+    for (int read = 1; read < 5 && target != nullptr && target->is_symbolic(); ++read) {
+      shown = target;
+      const auto found = by_name.find(target->target().text());
+      target = found == by_name.end() ? nullptr : found->second;
+    }
+    if (name != "HEAD" && (target == nullptr || target->is_symbolic())) continue;
+    absl::StrAppend(&listing, name, " ", shown->ToString(), "\n");
+  }
+  return listing;
+}
+
+void CheckChecksums(txn::Store& store, const txn::RepositoryInfo& row, bool accept, Findings& findings) {
+  const auto changed = store.CheckFiles(row.id, accept);
+  if (!changed.ok()) return findings.Add("checksums", row.path, changed.status().message());
+  for (const std::string& text : *changed) {
+    accept ? findings.AddNote("checksums", row.path, text + "; accepted") : findings.Add("checksums", row.path, text);
+  }
+}
+
+absl::Status CheckCopyWithGit(const std::string& directory, const std::string& path, const std::string& listing,
+                              const storage::CancellationToken& cancellation, Findings& findings) {
+  // Git reads nothing but the copy, so it need not hold the store's lock.
+  const GitRunner git(directory, /*lock_fd=*/-1, cancellation);
+  REPOTXN_RETURN_IF_ERROR(CheckFsck(git, path, findings, directory + "/"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string seen_by_git, ListingOfGit(git));
+  CompareRefListings(path, seen_by_git, listing, findings);
+  return absl::OkStatus();
+}
+
 absl::Status CheckRepository(storage::FileSystem& fs, txn::Store& store,
-                             const txn::RepositoryInfo& row, Findings& findings) {
+                             const txn::RepositoryInfo& row,
+                             const storage::CancellationToken& cancellation, Findings& findings) {
   REPOTXN_RETURN_IF_ERROR(CheckRepositoryFiles(fs, row, findings));
   REPOTXN_ASSIGN_OR_RETURN(std::string absolute,
                            fs.AbsolutePath(txn::layout::RepositoryDirectory(row.id)));
-  const GitRunner git(std::move(absolute), store.lock_descriptor());
+  const GitRunner git(std::move(absolute), store.lock_descriptor(), cancellation);
   REPOTXN_RETURN_IF_ERROR(CheckFsck(git, row.path, findings));
   const auto seen_by_git = ListingOfGit(git);
   if (!seen_by_git.ok()) {
@@ -189,7 +219,8 @@ absl::Status CheckRepository(storage::FileSystem& fs, txn::Store& store,
 }
 
 absl::Status CheckDeletedRepository(storage::FileSystem& fs, txn::Store& store,
-                                    const txn::RepositoryInfo& row, Findings& findings) {
+                                    const txn::RepositoryInfo& row,
+                                    const storage::CancellationToken& cancellation, Findings& findings) {
   const storage::StorePath directory = txn::layout::RepositoryDirectory(row.id);
   const absl::Status chain = objects::ResolveChain(fs, directory / "objects").status();
   if (absl::IsFailedPrecondition(chain)) {
@@ -198,7 +229,7 @@ absl::Status CheckDeletedRepository(storage::FileSystem& fs, txn::Store& store,
   }
   REPOTXN_RETURN_IF_ERROR(CheckRepositoryFiles(fs, row, findings));
   REPOTXN_ASSIGN_OR_RETURN(std::string absolute, fs.AbsolutePath(directory));
-  return CheckFsck(GitRunner(std::move(absolute), store.lock_descriptor()), row.path, findings);
+  return CheckFsck(GitRunner(std::move(absolute), store.lock_descriptor(), cancellation), row.path, findings);
 }
 
-}  // namespace repotxn::cli
+}  // namespace repotxn::txn::verify

@@ -1,4 +1,4 @@
-#include "cli/log_check.h"
+#include "txn/verify/log_check.h"
 
 #include <algorithm>
 #include <map>
@@ -7,15 +7,15 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "cli/log_entries.h"
 #include "storage/status_macros.h"
 #include "storage/store_path.h"
 #include "txn/format/layout.h"
+#include "txn/verify/closed_store.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/segment.h"
 #include "wal/log/recovery.h"
 
-namespace repotxn::cli {
+namespace repotxn::txn::verify {
 namespace {
 
 using storage::StorePath;
@@ -48,7 +48,8 @@ absl::Status CheckEntries(storage::FileSystem& fs, const wal::RecoveryPlan::Sour
 
 }  // namespace
 
-absl::StatusOr<LogSummary> CheckLog(storage::FileSystem& fs, Findings& findings) {
+absl::StatusOr<LogSummary> CheckLog(storage::FileSystem& fs, Findings& findings,
+                                    const storage::WaitLimit& limit) {
   LogSummary summary;
   findings.Looked(kLog, 0);
   const auto scanned = wal::ScanLog(&fs, txn::layout::Log());
@@ -72,6 +73,7 @@ absl::StatusOr<LogSummary> CheckLog(storage::FileSystem& fs, Findings& findings)
   summary.torn_bytes = plan->torn_bytes;
   summary.end = plan->end;
   for (const wal::RecoveryPlan::Source& source : plan->tail) {
+    REPOTXN_RETURN_IF_ERROR(limit.Check());
     summary.entries += static_cast<int64_t>(source.entries.size());
     REPOTXN_RETURN_IF_ERROR(CheckEntries(fs, source, salts[source.number], findings));
   }
@@ -97,4 +99,4 @@ absl::Status CheckLogEnd(storage::FileSystem& fs, const LogSummary& log, Finding
   return absl::OkStatus();
 }
 
-}  // namespace repotxn::cli
+}  // namespace repotxn::txn::verify

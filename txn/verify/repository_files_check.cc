@@ -7,11 +7,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
-#include "cli/repository_check.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/verify/repository_check.h"
 
-namespace repotxn::cli {
+namespace repotxn::txn::verify {
 namespace {
 
 using storage::DirectoryEntry;
@@ -37,8 +37,11 @@ absl::string_view Leftover(const StorePath& directory, const std::string& name) 
 
 absl::Status Walk(storage::FileSystem& fs, const StorePath& directory, int depth,
                   Findings& findings) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(directory));
-  for (const DirectoryEntry& entry : entries) {
+  const auto entries = fs.List(directory);
+  // In an open store, a commit may remove objects/info/commit-graphs/.
+  if (depth > 0 && absl::IsNotFound(entries.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(entries.status());
+  for (const DirectoryEntry& entry : *entries) {
     REPOTXN_ASSIGN_OR_RETURN(const StorePath path, directory.Child(entry.name));
     if (entry.kind == FileKind::kDirectory && depth < kDepthMax) {
       REPOTXN_RETURN_IF_ERROR(Walk(fs, path, depth + 1, findings));
@@ -77,7 +80,8 @@ std::string WithoutSuffix(const std::string& name, absl::string_view suffix) {
   return name.substr(0, name.size() - suffix.size());
 }
 
-absl::Status CheckPacks(storage::FileSystem& fs, const StorePath& repository, Findings& findings) {
+absl::Status CheckPacks(storage::FileSystem& fs, const StorePath& repository, const PackIsLive& is_live,
+                        Findings& findings) {
   const StorePath directory = repository / "objects/pack";
   auto entries = fs.List(directory);
   if (absl::IsNotFound(entries.status())) return absl::OkStatus();
@@ -85,6 +89,7 @@ absl::Status CheckPacks(storage::FileSystem& fs, const StorePath& repository, Fi
   std::set<std::string> names;
   for (const DirectoryEntry& entry : *entries) names.insert(entry.name);
   for (const std::string& name : names) {
+    if (is_live && !is_live(name.substr(0, name.find('.')))) continue;
     if (absl::EndsWith(name, ".pack")) {
       findings.Looked("packs");
       for (const absl::string_view suffix : {".idx", ".rev"}) {
@@ -148,12 +153,12 @@ absl::Status CheckAlternates(storage::FileSystem& fs, const StorePath& repositor
 }  // namespace
 
 absl::Status CheckRepositoryFiles(storage::FileSystem& fs, const txn::RepositoryInfo& row,
-                                  Findings& findings) {
+                                  Findings& findings, const PackIsLive& is_live) {
   const StorePath repository = txn::layout::RepositoryDirectory(row.id);
   REPOTXN_RETURN_IF_ERROR(Walk(fs, repository, 0, findings));
   REPOTXN_RETURN_IF_ERROR(CheckLooseRefs(fs, repository / "refs", 0, findings));
-  REPOTXN_RETURN_IF_ERROR(CheckPacks(fs, repository, findings));
+  REPOTXN_RETURN_IF_ERROR(CheckPacks(fs, repository, is_live, findings));
   return CheckAlternates(fs, repository, findings);
 }
 
-}  // namespace repotxn::cli
+}  // namespace repotxn::txn::verify

@@ -1,4 +1,4 @@
-#include "cli/catalogue_check.h"
+#include "txn/verify/catalogue_check.h"
 
 #include <map>
 #include <set>
@@ -7,11 +7,13 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "absl/strings/strip.h"
 #include "storage/status_macros.h"
 #include "storage/store_path.h"
+#include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 
-namespace repotxn::cli {
+namespace repotxn::txn::verify {
 namespace {
 
 using storage::DirectoryEntry;
@@ -66,8 +68,9 @@ absl::Status ReadGroup(storage::FileSystem& fs, const std::string& group, int de
     if (group.empty() && entry.name == "@id") continue;
     const std::string path = group.empty() ? entry.name : absl::StrCat(group, "/", entry.name);
     if (entry.kind == FileKind::kSymlink && absl::EndsWith(entry.name, ".git")) {
-      REPOTXN_ASSIGN_OR_RETURN(tree.links[path.substr(0, path.size() - 4)],
-                               fs.ReadLink(directory / entry.name));
+      auto target = fs.ReadLink(directory / entry.name);
+      if (absl::IsNotFound(target.status())) continue;
+      REPOTXN_ASSIGN_OR_RETURN(tree.links[path.substr(0, path.size() - 4)], std::move(target));
     } else if (entry.kind == FileKind::kDirectory && !absl::EndsWith(entry.name, ".git") &&
                depth < 8) {
       REPOTXN_RETURN_IF_ERROR(ReadGroup(fs, path, depth + 1, tree, findings));
@@ -88,8 +91,7 @@ void MatchDirectory(const txn::RepositoryInfo& row, Tree& tree, Findings& findin
 }
 
 // One row against the tree; takes what belongs to it out of the tree.
-void MatchRow(const txn::RepositoryInfo& row, Tree& tree, Findings& findings) {
-  MatchDirectory(row, tree, findings);
+void MatchLink(const txn::RepositoryInfo& row, Tree& tree, Findings& findings) {
   const auto link = tree.links.find(row.path);
   if (link == tree.links.end()) {
     findings.Add(kCatalogue, row.path, absl::StrCat("has no symlink repositories/", row.path, ".git"));
@@ -106,21 +108,33 @@ void MatchRow(const txn::RepositoryInfo& row, Tree& tree, Findings& findings) {
 }  // namespace
 
 absl::Status CheckCatalogue(storage::FileSystem& fs, const std::vector<txn::RepositoryInfo>& rows,
-                            Findings& findings, const std::vector<txn::RepositoryInfo>& deleted) {
+                            Findings& findings, const std::vector<txn::RepositoryInfo>& deleted,
+                            const RowChanged& has_changed) {
   Tree tree;
   REPOTXN_RETURN_IF_ERROR(ReadIdDirectories(fs, tree, findings));
   REPOTXN_RETURN_IF_ERROR(ReadGroup(fs, "", 1, tree, findings));
   findings.Looked(kCatalogue, 0);
-  for (const txn::RepositoryInfo& row : rows) MatchRow(row, tree, findings);
-  for (const txn::RepositoryInfo& row : deleted) MatchDirectory(row, tree, findings);
+  const auto is_stable = [&](absl::string_view key) { return !has_changed || !has_changed(key); };
+  const auto match = [&](const txn::RepositoryInfo& row, bool has_link) {
+    Findings of_row;
+    if (is_stable(RepositoryKey(row.id))) MatchDirectory(row, tree, of_row);
+    if (has_link && is_stable(PathKey(row.path))) MatchLink(row, tree, of_row);
+    findings.Merge(of_row, row.id);
+  };
+  for (const txn::RepositoryInfo& row : rows) match(row, /*has_link=*/true);
+  for (const txn::RepositoryInfo& row : deleted) match(row, /*has_link=*/false);
   for (const std::string& directory : tree.directories) {
+    const std::string name = directory.substr(directory.rfind('/') + 1);
+    const auto id = RepositoryId::FromHex(absl::StripSuffix(name, ".git"));
+    if (id.ok() && !is_stable(RepositoryKey(*id))) continue;
     findings.Add(kCatalogue, directory, "a directory without a catalogue row");
   }
   for (const auto& [path, target] : tree.links) {
+    if (!is_stable(PathKey(path))) continue;
     findings.Add(kCatalogue, absl::StrCat("repositories/", path, ".git"),
                  absl::StrCat("a symlink to ", target, " without a catalogue row"));
   }
   return absl::OkStatus();
 }
 
-}  // namespace repotxn::cli
+}  // namespace repotxn::txn::verify

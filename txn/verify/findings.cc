@@ -1,8 +1,8 @@
-#include "cli/findings.h"
+#include "txn/verify/findings.h"
 
 #include <utility>
 
-namespace repotxn::cli {
+namespace repotxn::txn::verify {
 namespace {
 
 Finding Make(absl::string_view check, absl::string_view subject, absl::string_view text) {
@@ -24,4 +24,10 @@ void Findings::AddNote(absl::string_view check, absl::string_view subject, absl:
   notes_.push_back(Make(check, subject, text));
 }
 
-}  // namespace repotxn::cli
+void Findings::Merge(const Findings& other, const RepositoryId& id) {
+  for (const Finding& finding : other.findings_) findings_.emplace_back(finding).repository = id;
+  for (const Finding& note : other.notes_) notes_.emplace_back(note).repository = id;
+  for (const auto& [check, count] : other.looked_) Looked(check, count);
+}
+
+}  // namespace repotxn::txn::verify
