@@ -7,23 +7,22 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "storage/check.h"
+#include "storage/status_payload.h"
 
 namespace repotxn::locks {
 namespace {
 
-// Payload: decimal rule, snapshot LSN, conflicting LSN, transaction id in hex, text of the key; one space between two.
 constexpr size_t kPayloadFields = 5;
 
-std::string Encode(const ConflictDetail& detail) {
-  return absl::StrCat(static_cast<int>(detail.rule), " ", detail.snapshot_lsn.value(), " ",
-                      detail.conflicting_lsn.value(), " ",
-                      detail.conflicting_transaction.ToHex(), " ", detail.key);
+std::vector<storage::StatusField> Encode(const ConflictDetail& detail) {
+  return {{"rule", absl::StrCat(static_cast<int>(detail.rule))},
+          {"snapshot_lsn", absl::StrCat(detail.snapshot_lsn.value())},
+          {"conflicting_lsn", absl::StrCat(detail.conflicting_lsn.value())},
+          {"conflicting_transaction", detail.conflicting_transaction.ToHex()},
+          {"key", detail.key}};
 }
 
-std::optional<ConflictDetail> Decode(const std::string& payload) {
-  const std::vector<absl::string_view> fields =
-      absl::StrSplit(absl::string_view(payload.data(), payload.size()),
-                     absl::MaxSplits(' ', kPayloadFields - 1));
+std::optional<ConflictDetail> Decode(const std::vector<std::string>& fields) {
   if (fields.size() != kPayloadFields) return std::nullopt;
   uint32_t rule = 0;
   uint64_t snapshot_lsn = 0;
@@ -99,15 +98,20 @@ absl::Status ToStatus(const CheckResult& result, const Footprint& footprint) {
 }
 
 absl::Status ToStatus(const ConflictDetail& detail) {
-  absl::Status status = absl::AbortedError(detail.rule_text());
-  status.SetPayload(kConflictPayloadUrl, absl::Cord(Encode(detail)));
-  return status;
+  return storage::WithFields(absl::AbortedError(detail.rule_text()), kConflictPayloadUrl, Encode(detail));
 }
 
 std::optional<ConflictDetail> ConflictDetailOf(const absl::Status& status) {
   const absl::optional<absl::Cord> payload = status.GetPayload(kConflictPayloadUrl);
   if (!payload.has_value()) return std::nullopt;
-  return Decode(std::string(*payload));
+  std::vector<std::string> values;
+  if (payload->StartsWith("rule=")) {
+    for (const auto& field : storage::FieldsOf(status, kConflictPayloadUrl)) values.push_back(field.value);
+  } else {
+    // The URL is public, so the payload may come from an older version: bare values, separated by spaces.
+    values = absl::StrSplit(std::string(*payload), absl::MaxSplits(' ', kPayloadFields - 1));
+  }
+  return Decode(values);
 }
 
 }  // namespace repotxn::locks

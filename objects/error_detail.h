@@ -15,11 +15,10 @@
 namespace repotxn::objects {
 
 // Returns `status` with `value` recorded under `key` ("oid", "file", "offset", "line", "expected",
-// "found", "stderr"). Control characters in `value` are escaped, so that it can be logged; an OK
-// status is returned as it is.
+// "found", "stderr"). An OK status is returned as it is.
 absl::Status WithDetail(absl::Status status, absl::string_view key, absl::string_view value);
 
-// The value recorded under `key`, escaped as WithDetail() left it; empty when there is none.
+// The value recorded under `key`, C-escaped so that it can be logged; empty when there is none.
 std::string ErrorDetail(const absl::Status& status, absl::string_view key);
 
 // kDataLoss for a damaged object file: `what` is the constant message, `file` a store path,

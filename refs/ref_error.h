@@ -1,7 +1,7 @@
 // Data that travels with the errors of this folder, as payloads of absl::Status.
 //
 // Messages are constant; what differs from case to case (names, ids, offsets) is here. A payload is
-// a few length-prefixed byte strings; it is never stored, so it has no format level.
+// text that shows in the printed status; it is never stored, so it has no format level.
 //
 // Example:
 //   if (const auto detail = RefMismatchDetail(status)) Report(detail->name, detail->expected,

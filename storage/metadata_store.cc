@@ -24,6 +24,7 @@
 #include "storage/rocksdb_file_system.h"
 #include "storage/rocksdb_status.h"
 #include "storage/status_macros.h"
+#include "storage/status_payload.h"
 #include "storage/sync.h"
 
 namespace repotxn::storage {
@@ -48,8 +49,7 @@ class Poison {
   void Set(const absl::Status& cause) ABSL_LOCKS_EXCLUDED(mutex_) {
     const MutexLock lock(&mutex_);
     if (!status_.ok()) return;
-    status_ = absl::UnavailableError(absl::StrCat("metadata store is poisoned: ", cause.message()));
-    cause.ForEachPayload([status = &status_](absl::string_view url, const absl::Cord& payload) { status->SetPayload(url, payload); });
+    status_ = WithPayloadsOf(absl::UnavailableError(absl::StrCat("metadata store is poisoned: ", cause.message())), cause);
   }
   absl::Status status() const ABSL_LOCKS_EXCLUDED(mutex_) {
     const MutexLock lock(&mutex_);

@@ -1,6 +1,10 @@
 #include "txn/capture.h"
 
+#include "absl/strings/cord.h"
 #include "absl/strings/match.h"
+#include "locks/verdict.h"
+#include "objects/error_detail.h"
+#include "refs/ref_error.h"
 #include "tests/support/seeded_random.h"
 #include "tests/txn/world.h"
 #include "txn/directory_state.h"
@@ -228,6 +232,32 @@ TEST_F(CapturePropertyTest, CarriesTheWholeListInTheError) {
   EXPECT_THAT(status, StatusIs(absl::StatusCode::kFailedPrecondition));
   EXPECT_EQ(txn::ForeignChangesOf(status), changes);
   EXPECT_TRUE(txn::ForeignChangesOf(absl::AbortedError("other")).empty());
+}
+
+TEST(StatusPayloadTest, PrintsAsText) {
+  using ::testing::HasSubstr;
+  EXPECT_THAT(refs::RefMismatchError({"refs/heads/main", "absent", "12ab"}).ToString(),
+              HasSubstr("'ref=refs/heads/main; expected=absent; found=12ab'"));
+  EXPECT_THAT(refs::RefNameError("a..b", 1, "dots").ToString(), HasSubstr("'name=a..b; offset=1; rule=dots'"));
+  EXPECT_THAT(refs::DirectoryFileError({"a/b", "a"}).ToString(), HasSubstr("'ref=a/b; blocked_by=a'"));
+  EXPECT_THAT(refs::RefFileDamageError({"HEAD", 2, "empty"}).ToString(), HasSubstr("'file=HEAD; line=2; rule=empty'"));
+  EXPECT_THAT(objects::Damaged("bad pack", "p", 12).ToString(), HasSubstr("'file=p; offset=12'"));
+  EXPECT_THAT(txn::ForeignChangesError({{RepositoryId(), txn::ForeignKind::kSymlink, "a"}}).ToString(),
+              HasSubstr("; kind=symlink (1); path=a'"));
+}
+
+TEST(StatusPayloadTest, KeepsSeparatorsInValues) {
+  const refs::RefMismatch mismatch{"a; found=b;", "", std::string(";;\0\xff=", 5)};
+  EXPECT_EQ(refs::RefMismatchDetail(refs::RefMismatchError(mismatch)), mismatch);
+  EXPECT_EQ(objects::ErrorDetail(objects::Damaged("bad", "a;\nb", 1), "file"), "a;\\nb");
+}
+
+TEST(StatusPayloadTest, ReadsAConflictWithoutFieldNames) {
+  absl::Status status = absl::AbortedError("");
+  status.SetPayload(locks::kConflictPayloadUrl, absl::Cord("6 7 8 00112233445566778899aabbccddeeff a=b c"));
+  EXPECT_THAT(locks::ToStatus(locks::ConflictDetailOf(status).value()).ToString(),
+              ::testing::HasSubstr("'rule=6; snapshot_lsn=7; conflicting_lsn=8; "
+                                   "conflicting_transaction=00112233445566778899aabbccddeeff; key=a=b c'"));
 }
 
 }  // namespace

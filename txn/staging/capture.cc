@@ -3,12 +3,13 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/cord.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "storage/check.h"
+#include "storage/status_payload.h"
 #include "txn/apply/snapshot_maker.h"
 #include "txn/format/entry_effects.h"
 
@@ -200,32 +201,29 @@ absl::string_view ForeignKindText(ForeignKind kind) {
   return "unknown";
 }
 
-// Records, each "<id, hex>\0<kind>\0<path>\0": no path holds NUL.
 absl::Status ForeignChangesError(const std::vector<ForeignChange>& changes) {
   REPOTXN_DCHECK(!changes.empty());
-  std::string bytes;
-  const std::string nul(1, '\0');
+  std::vector<storage::StatusField> fields;
   for (const ForeignChange& change : changes) {
-    absl::StrAppend(&bytes, change.id.ToHex(), nul, static_cast<int>(change.kind), nul, change.path, nul);
+    fields.push_back({"repository", change.id.ToHex()});
+    fields.push_back({"kind", absl::StrCat(ForeignKindText(change.kind), " (", static_cast<int>(change.kind), ")")});
+    fields.push_back({"path", change.path});
   }
   absl::Status status = absl::FailedPreconditionError(
       absl::StrCat("write snapshot contains a change that cannot be captured: ",
                    ForeignKindText(changes[0].kind)));
-  status.SetPayload(kForeignUrl, absl::Cord(bytes));
-  return status;
+  return storage::WithFields(std::move(status), kForeignUrl, fields);
 }
 
 std::vector<ForeignChange> ForeignChangesOf(const absl::Status& status) {
-  const auto payload = status.GetPayload(kForeignUrl);
-  if (!payload) return {};
-  const std::string bytes(*payload);
-  const std::vector<std::string> fields = absl::StrSplit(bytes, '\0');
+  const auto fields = storage::FieldsOf(status, kForeignUrl);
   std::vector<ForeignChange> changes;
   for (size_t i = 0; i + 3 <= fields.size(); i += 3) {
-    const auto id = RepositoryId::FromHex(fields[i]);
+    const auto id = RepositoryId::FromHex(fields[i].value);
+    const absl::string_view text = absl::StripSuffix(fields[i + 1].value, ")");
     int kind = 0;
-    if (!id.ok() || !absl::SimpleAtoi(fields[i + 1], &kind)) return {};
-    changes.push_back(ForeignChange{*id, static_cast<ForeignKind>(kind), fields[i + 2]});
+    if (!id.ok() || !absl::SimpleAtoi(text.substr(text.rfind('(') + 1), &kind)) return {};
+    changes.push_back(ForeignChange{*id, static_cast<ForeignKind>(kind), fields[i + 2].value});
   }
   return changes;
 }

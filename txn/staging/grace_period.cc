@@ -9,6 +9,7 @@
 #include "objects/object_packing.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "storage/status_payload.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/transaction_internal.h"
@@ -90,10 +91,7 @@ absl::Status RenewDroppedTips(CommittedState& committed, TransactionValidator& v
                          absl::StrCat("cannot restart the grace period of an old ref value in "
                                       "repository ",
                                       id.ToHex(), ": ", cause.message()));
-    cause.ForEachPayload([&refusal](absl::string_view url, const absl::Cord& payload) {
-      refusal.SetPayload(url, payload);
-    });
-    return refusal;
+    return storage::WithPayloadsOf(std::move(refusal), cause);
   }
   return absl::OkStatus();
 }
