@@ -44,13 +44,17 @@
 #include "absl/time/time.h"
 #include "refs/ref_value.h"
 #include "storage/id128.h"
+#include "txn/transaction.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
 
 struct ConsumerStart {
   // First entry to be delivered; it must still be in the log. None: what is committed after the call.
-  std::optional<wal::Lsn> from;
+  std::optional<wal::Lsn> from{};
+  // Deliver the content of files over 64 KiB too. The store then keeps it until it is acknowledged, which counts towards
+  // StoreOptions::consumer_bytes_max. Stored with the consumer.
+  bool large_files = false;
 };
 
 struct NextOptions {
@@ -73,7 +77,7 @@ struct ConsumedRefChange {
 };
 
 // A repository that came, went, or has another path. One that is brought back has another path than none: kMoved. Its
-// purge is no change: it went when it was deleted.
+// purge is no change: it went when it was deleted. ConsumedCatalogueChange tells more.
 struct ConsumedRepositoryChange {
   enum class Kind : uint8_t { kCreated, kRemoved, kMoved };
   Kind kind = Kind::kCreated;
@@ -81,6 +85,62 @@ struct ConsumedRepositoryChange {
   std::string path;  // the new one
 
   friend bool operator==(const ConsumedRepositoryChange&, const ConsumedRepositoryChange&) = default;
+};
+
+// A change to the repositories, their links or the groups. An entry lists them in the order of `Kind`. They take effect
+// together, so two repositories may swap paths.
+struct ConsumedCatalogueChange {
+  enum class Kind : uint8_t {
+    kGroupRemoved,  // Children before parents.
+    kGroupCreated,  // Parents before children. The group may exist already.
+    kCreated,       // Also a fork or a pool. Its refs and files are changes of the same entry.
+    kAdopted,       // Its refs and files are not in the log: read them in a transaction.
+    kUndeleted,
+    kMoved,
+    kUnlinked,
+    kLinked,     // `pool` is appended to the repository's alternates.
+    kDeleted,    // It keeps its refs, files, keys and links, and can be undeleted.
+    kPurged,     // A deleted repository is gone. Its keys are deleted by the same entry.
+    kUnadopted,  // Like kPurged, but Store::Unadopt() moved the directory out.
+  };
+  Kind kind = Kind::kCreated;
+  RepositoryId repository{};  // Zero for a group.
+  std::string path{};         // After the entry, or the last path it had. Empty for kLinked and kUnlinked.
+  std::string old_path{};     // kMoved.
+  RepositoryId pool{};        // kLinked and kUnlinked.
+  ObjectFormat format = ObjectFormat::kSha1;  // kCreated and kAdopted.
+  uint64_t partition = 0;                     // kCreated and kAdopted.
+  std::string head_target{};                  // kCreated.
+
+  friend bool operator==(const ConsumedCatalogueChange&, const ConsumedCatalogueChange&) = default;
+};
+
+// A change to a file or directory of a repository, other than refs and objects. Apply them in the order listed: removals,
+// children first, and then the others, parents first.
+struct ConsumedFileChange {
+  enum class Kind : uint8_t {
+    kWritten,           // Replaces a file or an empty directory.
+    kDirectoryCreated,  // Replaces a file. An existing directory keeps its content.
+    kRemoved,           // A file or an empty directory. It may be absent already.
+  };
+  Kind kind = Kind::kWritten;
+  RepositoryId repository{};
+  std::string path{};  // Inside the repository. Any bytes.
+  // The rest is for kWritten.
+  uint32_t mode = 0;
+  int64_t size = 0;
+  // Always set up to 64 KiB. Above that it needs ConsumerStart::large_files, and is unset if the store no longer has it,
+  // as for an entry that was checkpointed before the consumer was created.
+  std::optional<std::string> content{};
+
+  friend bool operator==(const ConsumedFileChange&, const ConsumedFileChange&) = default;
+};
+
+// The last PutKey() or DeleteKey() of a key in a transaction.
+struct ConsumedKeyChange {
+  KeySpace space{};
+  std::string key{};
+  std::optional<std::string> value{};  // Unset: deleted. It may be absent already.
 };
 
 // One committed transaction. Those of the store's own, which pack refs and change no value, are delivered too, without
@@ -93,6 +153,9 @@ struct ConsumedEntry {
   std::vector<std::string> push_options;
   std::vector<ConsumedRepositoryChange> repository_changes;
   std::vector<ConsumedRefChange> ref_changes;
+  std::vector<ConsumedCatalogueChange> catalogue_changes{};
+  std::vector<ConsumedFileChange> file_changes{};
+  std::vector<ConsumedKeyChange> key_changes{};
 };
 
 struct ConsumerInfo {
@@ -102,6 +165,7 @@ struct ConsumerInfo {
   // What it has yet to acknowledge; bytes of log, about.
   int64_t lag_entries = 0;
   int64_t lag_bytes = 0;
+  bool large_files = false;  // from ConsumerStart
 };
 
 // 1 to 64 characters of [A-Za-z0-9._-]; kInvalidArgument otherwise.

@@ -12,6 +12,7 @@
 #include "storage/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "storage/status_payload.h"
 #include "txn/apply/payload_recovery.h"
 #include "txn/apply/released_directory.h"
 #include "txn/format/layout.h"
@@ -24,9 +25,7 @@ absl::Status Located(const absl::Status& status, const RepositoryId& id) {
   if (status.ok()) return status;
   absl::Status located(
       status.code(), absl::StrCat(layout::RepositoryDirectory(id).text(), ": ", status.message()));
-  status.ForEachPayload(
-      [&](absl::string_view url, const absl::Cord& payload) { located.SetPayload(url, payload); });
-  return located;
+  return storage::WithPayloadsOf(std::move(located), status);
 }
 
 }  // namespace
@@ -78,7 +77,7 @@ absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, Recove
   const bool releases = !effects.released.empty();
   if (releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   state_->PublishEntry(effects, entry.lsn);
-  payloads_->retention()->Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
+  payloads_->retention()->Note(entry);
   if (!releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   ++report->entries_redone;
   return absl::OkStatus();
@@ -91,7 +90,7 @@ absl::Status EntryApplier::ApplyFollowed(const wal::DecodedEntry& entry) {
   DropPackedRefs(entry.dropped, &effects);
   REPOTXN_ASSIGN_OR_RETURN(const auto opened,
                            state_->OpenStatesOf(effects, state_->committed_lsn()));
-  payloads_->retention()->Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
+  payloads_->retention()->Note(entry);
   // Recovery has to find a release in this node's log, or it would apply earlier entries to a
   // directory that has left.
   if (!effects.released.empty()) REPOTXN_RETURN_IF_ERROR(role_->FlushLog());

@@ -10,11 +10,12 @@
 namespace repotxn::txn {
 
 void PayloadManager::KeepPayload(const CommitResult& result, TransactionPayload* payload,
-                                 const TransactionId& id, int64_t manifest_bytes) {
+                                 const TransactionId& id, int64_t manifest_bytes,
+                                 int64_t file_bytes) {
   payload->ReleaseToLog();
   if (!result.committed()) return;
   if (payload->is_beside_log()) {
-    retention_.Note(result.lsn, id, manifest_bytes);
+    retention_.Note(result.lsn, id, manifest_bytes, file_bytes);
   } else {
     // Small files are in the entry, and have gone to their places.
     payload->RemoveLeftovers();
@@ -23,28 +24,31 @@ void PayloadManager::KeepPayload(const CommitResult& result, TransactionPayload*
 
 void PayloadManager::KeepPayload(const wal::DecodedEntry& entry) {
   if (retention_.Has(entry.transaction_id)) return;
-  retention_.Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes);
+  retention_.Note(entry);
 }
 
-absl::StatusOr<bool> PayloadManager::KeepManifestPayload(wal::Replicator& log,
-                                                         const TransactionId& id,
-                                                         wal::Lsn low_water_mark) {
+absl::StatusOr<bool> PayloadManager::KeepForConsumers(wal::Replicator& log, const TransactionId& id,
+                                                      wal::Lsn low_water_mark) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::Resolution found, log.Resolve(id));
   if (found.state != wal::ProposalState::kCommitted || found.lsn <= low_water_mark) return false;
   REPOTXN_ASSIGN_OR_RETURN(const auto cursor, log.Follow(found.lsn));
   const auto entry = cursor->Next();
-  if (entry.ok() && entry->body_payload_bytes == 0) return false;
+  const int64_t file_bytes = entry.ok() ? LargeFileBytes(entry->manifest) : 0;
+  if (entry.ok() && entry->body_payload_bytes == 0 && file_bytes == 0) return false;
   // A manifest that cannot be read is told to the consumer that wants it; it must not keep the
   // store shut.
-  retention_.Note(found.lsn, id, entry.ok() ? entry->body_payload_bytes : 1);
+  retention_.Note(found.lsn, id, entry.ok() ? entry->body_payload_bytes : 1, file_bytes);
   return true;
 }
 
-absl::Status PayloadManager::KeepCommittedPayload(RowSpace& rows, wal::Lsn committed) {
+absl::Status PayloadManager::KeepCommittedPayload(RowSpace& rows, wal::Lsn committed,
+                                                  wal::Replicator& log, wal::Lsn low_water_mark) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<TransactionId> ids, store_.List());
   const absl::flat_hash_set<TransactionId> kept = retention_.ids();
   for (const TransactionId& id : ids) {
     if (kept.contains(id)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_kept, KeepForConsumers(log, id, low_water_mark));
+    if (is_kept) continue;
     REPOTXN_ASSIGN_OR_RETURN(const auto row, rows.Get(TransactionKey(id), committed));
     if (row) retention_.Note(row->version, id, /*manifest_bytes=*/0);
   }
@@ -56,15 +60,16 @@ absl::Status PayloadManager::RemoveDeadPayload(wal::Replicator& log, wal::Lsn ma
   const absl::flat_hash_set<TransactionId> of_tail = retention_.ids();
   for (const TransactionId& id : ids) {
     if (of_tail.contains(id)) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_kept, KeepManifestPayload(log, id, mark));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_kept, KeepForConsumers(log, id, mark));
     if (!is_kept) REPOTXN_RETURN_IF_ERROR(store_.Remove(id));
   }
   return absl::OkStatus();
 }
 
-absl::Status PayloadManager::RemoveUpTo(wal::Lsn mark, wal::Lsn low_water_mark) {
+absl::Status PayloadManager::RemoveUpTo(wal::Lsn mark, wal::Lsn low_water_mark,
+                                        wal::Lsn files_mark) {
   absl::Status status;
-  for (const TransactionId& id : retention_.Take(mark, low_water_mark)) {
+  for (const TransactionId& id : retention_.Take(mark, low_water_mark, files_mark)) {
     const absl::Status removed = store_.Remove(id);
     if (!removed.ok()) retention_.Note(wal::Lsn::Zero(), id, 0);  // for the next round
     status.Update(removed);

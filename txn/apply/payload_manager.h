@@ -30,17 +30,19 @@ class PayloadManager {
 
   // Keeps the payload of a local commit that is, or may be, in the log.
   void KeepPayload(const CommitResult& result, TransactionPayload* payload, const TransactionId& id,
-                   int64_t manifest_bytes);
+                   int64_t manifest_bytes, int64_t file_bytes);
   // Keeps the payload of a committed entry that was fetched from another node.
   void KeepPayload(const wal::DecodedEntry& entry);
-  // Removes the payload of entries up to `mark`, except what consumers behind `low_water_mark` have
+  // Removes the payload of entries up to `mark`, except what consumers behind the other marks have
   // yet to read.
-  absl::Status RemoveUpTo(wal::Lsn mark, wal::Lsn low_water_mark);
+  absl::Status RemoveUpTo(wal::Lsn mark, wal::Lsn low_water_mark, wal::Lsn files_mark);
 
   // During recovery: writes the files whose content is in the entry.
   absl::Status RestoreInlineFiles(const wal::DecodedEntry& entry);
-  // After recovery on a replica: keeps the payload of applied entries, which other nodes may need.
-  absl::Status KeepCommittedPayload(RowSpace& rows, wal::Lsn committed);
+  // After recovery on a replica: keeps the payload of applied entries, for other nodes and
+  // consumers.
+  absl::Status KeepCommittedPayload(RowSpace& rows, wal::Lsn committed, wal::Replicator& log,
+                                    wal::Lsn low_water_mark);
   // After recovery on a single node: removes the payload of transactions that are not in the log.
   // `mark` is the low-water mark.
   absl::Status RemoveDeadPayload(wal::Replicator& log, wal::Lsn mark);
@@ -50,9 +52,9 @@ class PayloadManager {
   PayloadRetention* retention() { return &retention_; }
 
  private:
-  // Keeps an applied entry's payload if it holds a manifest that a consumer has yet to read.
-  absl::StatusOr<bool> KeepManifestPayload(wal::Replicator& log, const TransactionId& id,
-                                           wal::Lsn low_water_mark);
+  // Keeps an applied entry's payload if it holds a manifest or a file that a consumer may read.
+  absl::StatusOr<bool> KeepForConsumers(wal::Replicator& log, const TransactionId& id,
+                                        wal::Lsn low_water_mark);
 
   wal::PayloadStore store_;
   TransactionPayloads transactions_;

@@ -4,33 +4,46 @@
 
 namespace repotxn::txn {
 
-void PayloadRetention::Note(wal::Lsn lsn, const TransactionId& id, int64_t manifest_bytes) {
+int64_t LargeFileBytes(const wal::Manifest& manifest) {
+  int64_t bytes = 0;
+  for (const wal::Operation& operation : manifest.operations) {
+    if (const auto* put = std::get_if<wal::PutFile>(&operation)) bytes += put->content.payload.size;
+  }
+  return bytes;
+}
+
+void PayloadRetention::Note(const wal::DecodedEntry& entry) {
+  Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes, LargeFileBytes(entry.manifest));
+}
+
+void PayloadRetention::Note(wal::Lsn lsn, const TransactionId& id, int64_t manifest_bytes, int64_t file_bytes) {
   const storage::MutexLock lock(&mutex_);
-  payloads_.push_back({lsn, id, manifest_bytes});
+  payloads_.push_back({lsn, id, manifest_bytes, file_bytes});
   LowerFirst(payloads_.back());
 }
 
 void PayloadRetention::LowerFirst(const Payload& payload) {
-  wal::Lsn& first = payload.manifest_bytes > 0 ? first_manifest_ : first_plain_;
+  wal::Lsn& first = payload.manifest_bytes > 0 ? first_manifest_ : payload.file_bytes > 0 ? first_files_ : first_plain_;
   first = std::min(first, payload.lsn);
 }
 
-std::vector<TransactionId> PayloadRetention::Take(wal::Lsn applied, wal::Lsn low_water_mark) {
+std::vector<TransactionId> PayloadRetention::Take(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark) {
   const storage::MutexLock lock(&mutex_);
   const auto keep = std::stable_partition(
       payloads_.begin(), payloads_.end(),
-      [&](const Payload& payload) { return payload.IsNeeded(applied, low_water_mark); });
+      [&](const Payload& payload) { return payload.IsNeeded(applied, low_water_mark, files_mark); });
   std::vector<TransactionId> taken;
   for (auto it = keep; it != payloads_.end(); ++it) taken.push_back(it->id);
   payloads_.erase(keep, payloads_.end());
-  first_plain_ = first_manifest_ = wal::Lsn::Max();
+  first_plain_ = first_files_ = first_manifest_ = wal::Lsn::Max();
   for (const Payload& payload : payloads_) LowerFirst(payload);
   return taken;
 }
 
-bool PayloadRetention::HasAny(wal::Lsn applied, wal::Lsn low_water_mark) const {
+bool PayloadRetention::HasAny(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark) const {
   const storage::MutexLock lock(&mutex_);
-  return first_plain_ <= applied || first_manifest_ <= std::min(applied, low_water_mark);
+  return first_plain_ <= applied || first_files_ <= std::min(applied, files_mark) ||
+         first_manifest_ <= std::min(applied, low_water_mark);
 }
 
 absl::flat_hash_set<TransactionId> PayloadRetention::ids() const {
@@ -40,12 +53,12 @@ absl::flat_hash_set<TransactionId> PayloadRetention::ids() const {
   return ids;
 }
 
-int64_t PayloadRetention::BytesAbove(wal::Lsn lsn) const {
+int64_t PayloadRetention::BytesAbove(wal::Lsn lsn, bool with_files) const {
   const storage::MutexLock lock(&mutex_);
-  if (first_manifest_ == wal::Lsn::Max()) return 0;
+  if (first_manifest_ == wal::Lsn::Max() && (!with_files || first_files_ == wal::Lsn::Max())) return 0;
   int64_t bytes = 0;
   for (const Payload& payload : payloads_) {
-    if (payload.lsn > lsn) bytes += payload.manifest_bytes;
+    if (payload.lsn > lsn) bytes += payload.manifest_bytes + (with_files ? payload.file_bytes : 0);
   }
   return bytes;
 }

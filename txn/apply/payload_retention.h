@@ -2,7 +2,8 @@
 //
 // A directory belongs to its entry until a checkpoint covers that: what it holds is durable in the repositories then.
 // One file is needed longer: a manifest that was too large for the record. Whoever reads the log again, a consumer,
-// reads it, so its directory stays until the low-water mark has passed the entry as well.
+// reads it, so its directory stays until the low-water mark has passed the entry as well. Likewise a directory with the
+// content of large files stays until the consumers that asked for it have passed the entry: that is `files_mark`.
 //
 // Thread-safe. Mutex: rank kLeaf.
 #ifndef REPOTXN_TXN_PAYLOAD_RETENTION_H_
@@ -15,32 +16,41 @@
 #include "absl/container/flat_hash_set.h"
 #include "storage/id128.h"
 #include "storage/sync.h"
+#include "wal/format/entry_codec.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
 
+// The size of the files that `manifest` writes and whose content is payload.
+int64_t LargeFileBytes(const wal::Manifest& manifest);
+
 class PayloadRetention {
  public:
   // The committed entry at `lsn` has a payload directory. `manifest_bytes`: size of its manifest's file, 0 when the
-  // manifest stands in the record.
-  void Note(wal::Lsn lsn, const TransactionId& id, int64_t manifest_bytes) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Takes out what nobody needs: covered by `applied`, and not wanted above `low_water_mark`. Both are durable.
-  std::vector<TransactionId> Take(wal::Lsn applied, wal::Lsn low_water_mark) ABSL_LOCKS_EXCLUDED(mutex_);
+  // manifest stands in the record. `file_bytes`: its LargeFileBytes().
+  void Note(wal::Lsn lsn, const TransactionId& id, int64_t manifest_bytes, int64_t file_bytes = 0)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  void Note(const wal::DecodedEntry& entry) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Takes out what nobody needs: covered by `applied`, and not wanted above the two marks. All three are durable.
+  std::vector<TransactionId> Take(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark = wal::Lsn::Max())
+      ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether Take() would find something.
-  bool HasAny(wal::Lsn applied, wal::Lsn low_water_mark) const ABSL_LOCKS_EXCLUDED(mutex_);
+  bool HasAny(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark = wal::Lsn::Max()) const
+      ABSL_LOCKS_EXCLUDED(mutex_);
   absl::flat_hash_set<TransactionId> ids() const ABSL_LOCKS_EXCLUDED(mutex_);
   bool Has(const TransactionId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
-  // Bytes of manifests above `lsn` that are kept for readers of the log.
-  int64_t BytesAbove(wal::Lsn lsn) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Bytes of manifests, and optionally of large files, above `lsn` that are kept for readers of the log.
+  int64_t BytesAbove(wal::Lsn lsn, bool with_files = false) const ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   struct Payload {
     wal::Lsn lsn;
     TransactionId id;
     int64_t manifest_bytes = 0;
+    int64_t file_bytes = 0;
 
-    bool IsNeeded(wal::Lsn applied, wal::Lsn low_water_mark) const {
-      return lsn > applied || (manifest_bytes > 0 && lsn > low_water_mark);
+    bool IsNeeded(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark) const {
+      return lsn > applied || (manifest_bytes > 0 && lsn > low_water_mark) || (file_bytes > 0 && lsn > files_mark);
     }
   };
 
@@ -48,8 +58,9 @@ class PayloadRetention {
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::vector<Payload> payloads_ ABSL_GUARDED_BY(mutex_);
-  // The lowest LSN in payloads_ without a manifest file, and with one.
+  // The lowest LSN in payloads_ of each kind. A payload with a manifest file counts as that alone.
   wal::Lsn first_plain_ ABSL_GUARDED_BY(mutex_) = wal::Lsn::Max();
+  wal::Lsn first_files_ ABSL_GUARDED_BY(mutex_) = wal::Lsn::Max();
   wal::Lsn first_manifest_ ABSL_GUARDED_BY(mutex_) = wal::Lsn::Max();
 };
 

@@ -151,7 +151,8 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
   const int64_t manifest_bytes = commit->prepared.body_payload.size;
   CommitResult result = committer_->Commit(&commit);
   if (result.outcome == CommitOutcome::kNotCommitted) return result;
-  payloads_->KeepPayload(result, payload.get(), manifest.transaction_id, manifest_bytes);
+  payloads_->KeepPayload(result, payload.get(), manifest.transaction_id, manifest_bytes,
+                         /*file_bytes=*/0);
   return result;
 }
 

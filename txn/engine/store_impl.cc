@@ -129,6 +129,7 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
   }
 
   Assemble(std::move(log), tail, std::move(local.positions), std::move(set_aside));
+  REPOTXN_RETURN_IF_ERROR(feed_->table()->LoadOptions());
   if (role_->is_replica()) REPOTXN_RETURN_IF_ERROR(OpenReplica(*environment.replication));
   REPOTXN_RETURN_IF_ERROR(root_.RemoveCleanMarker());
   // The background work makes the spare segment once there is room.
@@ -167,7 +168,8 @@ void Store::Impl::Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogT
 absl::Status Store::Impl::OpenReplica(const Replication& replication) {
   REPOTXN_RETURN_IF_ERROR(MarkNodeDirectory(*root_.file_system(), replication.self));
   REPOTXN_RETURN_IF_ERROR(
-      payloads_->KeepCommittedPayload(*state_->rows(), state_->committed_lsn()));
+      payloads_->KeepCommittedPayload(*state_->rows(), state_->committed_lsn(), *pipeline_->log(),
+                                      wal::LowWaterMark(feed_->table()->positions()).lsn));
   replica_ = std::make_unique<Replica>(&root_, state_.get(), payloads_.get(), applier_.get(),
                                        pipeline_.get(), outcomes_.get(), checkpointer_.get(),
                                        replica_role(), replication.link);

@@ -16,6 +16,7 @@
 //   q/<request id>            "C<transaction id>" committed, "F" fenced: a later commit with it is refused
 //   o/<lsn, big endian>       the same outcome row, in LSN order: finds outcomes that are due to be forgotten
 //   m/positions               applied position and consumers (wal/log/positions.h)
+//   m/large-files/<consumer>  empty value: this consumer of this node has ConsumerStart::large_files
 //   m/forgotten               how far outcomes have been forgotten
 //
 // Thread-compatible.
@@ -62,6 +63,7 @@ struct OutcomeRow {
 };
 
 inline constexpr absl::string_view kPositionsKey = "m/positions";
+inline constexpr absl::string_view kLargeFilesPrefix = "m/large-files/";
 
 std::string RepositoryKey(const RepositoryId& id);
 std::string PathKey(absl::string_view path);

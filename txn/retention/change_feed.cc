@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
+#include "txn/retention/entry_changes.h"
 
 namespace repotxn::txn {
 namespace {
@@ -39,7 +40,10 @@ int64_t BytesOf(const ConsumedEntry& entry) {
   for (const std::string& option : entry.push_options) bytes += option.size();
   for (const ConsumedRepositoryChange& change : entry.repository_changes) bytes += change.path.size();
   for (const ConsumedRefChange& change : entry.ref_changes) bytes += change.ref.size() + change.path.size();
-  const size_t items = 1 + entry.repository_changes.size() + entry.ref_changes.size();
+  for (const auto& change : entry.file_changes) bytes += change.path.size() + (change.content ? change.content->size() : 0);
+  for (const auto& change : entry.key_changes) bytes += change.key.size() + (change.value ? change.value->size() : 0);
+  const size_t items = 1 + entry.catalogue_changes.size() + entry.ref_changes.size() + entry.file_changes.size() +
+                       entry.key_changes.size();
   return static_cast<int64_t>(bytes) + kEntryOverheadBytes * static_cast<int64_t>(items);
 }
 
@@ -84,7 +88,7 @@ absl::Status ChangeFeed::CreateConsumer(absl::string_view name, const ConsumerSt
   if (start.from) {
     REPOTXN_ASSIGN_OR_RETURN(position, PositionBefore(*start.from));
   }
-  return consumers_->Create(name, position);
+  return consumers_->Create(name, position, start.large_files);
 }
 
 std::vector<ConsumerInfo> ChangeFeed::ListConsumers() {
@@ -92,14 +96,16 @@ std::vector<ConsumerInfo> ChangeFeed::ListConsumers() {
   std::vector<ConsumerInfo> list;
   for (const wal::ConsumerPosition& consumer : consumers_->positions().consumers) {
     const wal::Lsn lsn = consumer.acknowledged.lsn;
+    const bool large_files = consumers_->WantsLargeFiles(consumer.name);
     list.push_back({consumer.name, lsn, consumer.dropped,
-                    static_cast<int64_t>(committed - std::min(committed, lsn.value())), BytesHeldBy(lsn)});
+                    static_cast<int64_t>(committed - std::min(committed, lsn.value())),
+                    BytesHeldBy(lsn, large_files), large_files});
   }
   return list;
 }
 
-int64_t ChangeFeed::BytesHeldBy(wal::Lsn acknowledged) const {
-  return log_->BytesAbove(acknowledged) + payloads_->retention()->BytesAbove(acknowledged);
+int64_t ChangeFeed::BytesHeldBy(wal::Lsn acknowledged, bool large_files) const {
+  return log_->BytesAbove(acknowledged) + payloads_->retention()->BytesAbove(acknowledged, large_files);
 }
 
 absl::Status ChangeFeed::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {
@@ -166,6 +172,7 @@ absl::StatusOr<std::vector<ConsumedEntry>> ChangeFeed::ReadEntries(absl::string_
   }
   // Never beyond what is committed: the log may hold entries that are not visible yet.
   const wal::Lsn committed = state_->committed_lsn();
+  const bool large_files = consumers_->WantsLargeFiles(name);
   int64_t bytes = 0;
   while (reader->cursor_at <= committed && static_cast<int>(entries.size()) < options.entries_max &&
          bytes < options.bytes_max) {
@@ -177,15 +184,17 @@ absl::StatusOr<std::vector<ConsumedEntry>> ChangeFeed::ReadEntries(absl::string_
       return entry.status();
     }
     reader->cursor_at = entry->lsn.Next();
-    REPOTXN_ASSIGN_OR_RETURN(ConsumedEntry consumed, Consume(*entry));
+    REPOTXN_ASSIGN_OR_RETURN(ConsumedEntry consumed, Consume(*entry, large_files));
     bytes += BytesOf(consumed);
     entries.push_back(std::move(consumed));
     delivered->push_back({entry->lsn, entry->chain});
   }
+  // A consumer that was dropped meanwhile may have lost content.
+  if (large_files) REPOTXN_RETURN_IF_ERROR(consumers_->Check(name));
   return entries;
 }
 
-absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry) {
+absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry, bool large_files) {
   const wal::Manifest& manifest = entry.manifest;
   ConsumedEntry consumed;
   consumed.lsn = entry.lsn;
@@ -195,6 +204,16 @@ absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry
   consumed.origin = manifest.note.origin;
   consumed.push_options = manifest.note.push_options;
   consumed.repository_changes = RepositoryChangesOf(manifest);
+  consumed.catalogue_changes = DecodeCatalogueChanges(manifest);
+  const auto read = [&](const wal::PayloadFile& file) -> absl::StatusOr<std::optional<std::string>> {
+    if (!large_files) return std::nullopt;
+    auto content = payloads_->store()->Read(entry.transaction_id, file);
+    if (absl::IsNotFound(content.status())) return std::nullopt;
+    REPOTXN_RETURN_IF_ERROR(content.status());
+    return *std::move(content);
+  };
+  REPOTXN_ASSIGN_OR_RETURN(consumed.file_changes, DecodeFileChanges(manifest, read));
+  REPOTXN_ASSIGN_OR_RETURN(consumed.key_changes, DecodeKeyChanges(manifest));
   std::map<RepositoryId, std::string> paths;
   for (const ConsumedRepositoryChange& change : consumed.repository_changes) {
     if (change.kind != Kind::kRemoved) paths[change.repository] = change.path;
@@ -220,8 +239,8 @@ absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry
   return consumed;
 }
 
-bool ChangeFeed::IsConsumerLagging(const wal::ConsumerPosition& consumer) const {
-  return BytesHeldBy(consumer.acknowledged.lsn) > root_->options().consumer_bytes_max;
+bool ChangeFeed::IsConsumerLagging(const wal::ConsumerPosition& consumer, bool large_files) const {
+  return BytesHeldBy(consumer.acknowledged.lsn, large_files) > root_->options().consumer_bytes_max;
 }
 
 }  // namespace repotxn::txn

@@ -35,7 +35,7 @@ class ChangeFeed {
   absl::Status InterruptConsumer(absl::string_view name);
 
   // Whether it retains more than StoreOptions::consumer_bytes_max.
-  bool IsConsumerLagging(const wal::ConsumerPosition& consumer) const;
+  bool IsConsumerLagging(const wal::ConsumerPosition& consumer, bool large_files) const;
   ConsumerTable* table() { return consumers_.get(); }
 
  private:
@@ -48,8 +48,8 @@ class ChangeFeed {
                                                          ConsumerReader* reader, wal::Lsn from,
                                                          const NextOptions& options,
                                                          std::vector<wal::LogPosition>* delivered);
-  absl::StatusOr<ConsumedEntry> Consume(const wal::DecodedEntry& entry);
-  int64_t BytesHeldBy(wal::Lsn acknowledged) const;
+  absl::StatusOr<ConsumedEntry> Consume(const wal::DecodedEntry& entry, bool large_files);
+  int64_t BytesHeldBy(wal::Lsn acknowledged, bool large_files) const;
 
   StoreRoot* const root_;
   CommittedState* const state_;

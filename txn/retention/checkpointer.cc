@@ -152,17 +152,19 @@ absl::Status Checkpointer::TrimBehindConsumers() {
   const wal::Positions positions = feed_->table()->positions();
   const bool has_laggard = std::any_of(
       positions.consumers.begin(), positions.consumers.end(), [this](const auto& consumer) {
-        return !consumer.dropped && feed_->IsConsumerLagging(consumer);
+        return !consumer.dropped &&
+               feed_->IsConsumerLagging(consumer, feed_->table()->WantsLargeFiles(consumer.name));
       });
   const wal::Lsn mark = wal::LowWaterMark(positions).lsn;
-  const bool frees =
-      pipeline_->log()->HasSegmentsBelow(mark) ||
-      payloads_->retention()->HasAny(role_->PayloadMark(positions.applied.lsn), mark);
+  const bool frees = pipeline_->log()->HasSegmentsBelow(mark) ||
+                     payloads_->retention()->HasAny(role_->PayloadMark(positions.applied.lsn), mark,
+                                                    feed_->table()->FilesMark());
   if (!has_laggard && !frees) return absl::OkStatus();
   const storage::MutexLock lock(&checkpoint_mutex_);
   const wal::Lsn applied(applied_lsn_.load());
-  const auto synced = feed_->table()->SyncMark(
-      [this](const auto& consumer) { return feed_->IsConsumerLagging(consumer); });
+  const auto synced = feed_->table()->SyncMark([this](const auto& consumer, bool large_files) {
+    return feed_->IsConsumerLagging(consumer, large_files);
+  });
   REPOTXN_RETURN_IF_ERROR(NoteMetadataResult(synced.status()));
   if (has_laggard) state_->publisher()->WakeWaiters();  // who was dropped is told
   return Trim(applied, synced->lsn);
@@ -170,7 +172,8 @@ absl::Status Checkpointer::TrimBehindConsumers() {
 
 absl::Status Checkpointer::Trim(wal::Lsn applied, wal::Lsn low_water_mark) {
   REPOTXN_RETURN_IF_ERROR(pipeline_->log()->Applied(low_water_mark));
-  return payloads_->RemoveUpTo(role_->PayloadMark(applied), low_water_mark);
+  return payloads_->RemoveUpTo(role_->PayloadMark(applied), low_water_mark,
+                               feed_->table()->DurableFilesMark());
 }
 
 absl::Status Checkpointer::EnsureSpareSegment() {

@@ -38,6 +38,41 @@ wal::Positions ConsumerTable::positions() const {
   return positions_;
 }
 
+absl::Status ConsumerTable::LoadOptions() {
+  std::set<std::string> names;
+  REPOTXN_RETURN_IF_ERROR(metadata_->Scan(kLargeFilesPrefix, storage::PrefixEnd(kLargeFilesPrefix),
+                                          [&](absl::string_view key, absl::string_view) {
+                                            names.emplace(key.substr(kLargeFilesPrefix.size()));
+                                            return true;
+                                          }));
+  const storage::MutexLock lock(&mutex_);
+  large_files_ = std::move(names);
+  return absl::OkStatus();
+}
+
+bool ConsumerTable::WantsLargeFiles(absl::string_view name) const {
+  const storage::MutexLock lock(&mutex_);
+  return large_files_.contains(std::string(name));
+}
+
+wal::Lsn ConsumerTable::FilesMarkOf(const wal::Positions& positions) const {
+  wal::Lsn mark = wal::Lsn::Max();
+  for (const wal::ConsumerPosition& consumer : positions.consumers) {
+    if (!consumer.dropped && large_files_.contains(consumer.name)) mark = std::min(mark, consumer.acknowledged.lsn);
+  }
+  return mark;
+}
+
+wal::Lsn ConsumerTable::FilesMark() const {
+  const storage::MutexLock lock(&mutex_);
+  return FilesMarkOf(positions_);
+}
+
+wal::Lsn ConsumerTable::DurableFilesMark() const {
+  const storage::MutexLock lock(&mutex_);
+  return durable_files_mark_;
+}
+
 absl::Status ConsumerTable::Write(const wal::Positions& positions, storage::MetadataSync sync,
                                   storage::MetadataBatch batch) {
   batch.Put(kPositionsKey, wal::EncodePositions(positions));
@@ -45,6 +80,7 @@ absl::Status ConsumerTable::Write(const wal::Positions& positions, storage::Meta
   const bool needs_flush = sync == storage::MetadataSync::kSynced &&
                            (batch.edits().size() > 1 || batch.edits().back().value != flushed_);
   REPOTXN_RETURN_IF_ERROR(metadata_->Write(batch, sync));
+  if (sync == storage::MetadataSync::kSynced) durable_files_mark_ = FilesMarkOf(positions);
   if (!needs_flush) return absl::OkStatus();
   const absl::Status flushed = metadata_->Flush();
   if (flushed.ok()) flushed_ = batch.edits().back().value;
@@ -52,7 +88,7 @@ absl::Status ConsumerTable::Write(const wal::Positions& positions, storage::Meta
   return metadata_->CanResume() ? absl::OkStatus() : flushed;
 }
 
-absl::Status ConsumerTable::Create(absl::string_view name, const wal::LogPosition& acknowledged) {
+absl::Status ConsumerTable::Create(absl::string_view name, const wal::LogPosition& acknowledged, bool large_files) {
   const storage::MutexLock lock(&mutex_);
   if (is_closed_) return absl::UnavailableError("store is closing");
   if (wal::FindConsumer(positions_, name) != nullptr) {
@@ -63,7 +99,15 @@ absl::Status ConsumerTable::Create(absl::string_view name, const wal::LogPositio
   }
   wal::Positions next = positions_;
   REPOTXN_RETURN_IF_ERROR(wal::Acknowledge(&next, name, acknowledged));
-  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced));
+  storage::MetadataBatch batch;
+  if (large_files) {
+    large_files_.emplace(name);
+    batch.Put(absl::StrCat(kLargeFilesPrefix, name), "");
+  } else {
+    large_files_.erase(std::string(name));
+    batch.Delete(absl::StrCat(kLargeFilesPrefix, name));
+  }
+  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced, std::move(batch)));
   positions_ = std::move(next);
   return absl::OkStatus();
 }
@@ -73,7 +117,10 @@ absl::Status ConsumerTable::Remove(absl::string_view name) {
   if (is_closed_) return absl::UnavailableError("store is closing");
   wal::Positions next = positions_;
   REPOTXN_RETURN_IF_ERROR(wal::RemoveConsumer(&next, name));
-  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced));
+  storage::MetadataBatch batch;
+  batch.Delete(absl::StrCat(kLargeFilesPrefix, name));
+  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced, std::move(batch)));
+  large_files_.erase(std::string(name));
   positions_ = std::move(next);
   const auto reader = readers_.find(std::string(name));
   if (reader == readers_.end()) return absl::OkStatus();
@@ -160,10 +207,13 @@ absl::StatusOr<wal::LogPosition> ConsumerTable::AdvanceApplied(const wal::LogPos
 }
 
 absl::StatusOr<wal::LogPosition> ConsumerTable::SyncMark(
-    absl::FunctionRef<bool(const wal::ConsumerPosition&)> lags) {
+    absl::FunctionRef<bool(const wal::ConsumerPosition&, bool large_files)> lags) {
   const storage::MutexLock lock(&mutex_);
   wal::Positions next = positions_;
-  const std::vector<std::string> dropped = wal::DropConsumers(&next, lags);
+  const std::vector<std::string> dropped = wal::DropConsumers(
+      &next, [&](const wal::ConsumerPosition& consumer) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+        return lags(consumer, large_files_.contains(consumer.name));
+      });
   if (!REPOTXN_PLANT("txn.low_water_from_memory")) {
     REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced));  // I1
   }

@@ -20,6 +20,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -55,11 +56,18 @@ class ConsumerTable {
   // `stored`: what Load() found. `metadata` must outlive the table.
   ConsumerTable(storage::MetadataStore* metadata, wal::Positions stored);
   static absl::StatusOr<wal::Positions> Load(storage::MetadataStore* metadata);
+  // Reads which consumers want large files. Call it before anything else.
+  absl::Status LoadOptions() ABSL_LOCKS_EXCLUDED(mutex_);
 
   wal::Positions positions() const ABSL_LOCKS_EXCLUDED(mutex_);
+  bool WantsLargeFiles(absl::string_view name) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // The oldest position of such a consumer, or Lsn::Max(): now, and as of the last synced write.
+  wal::Lsn FilesMark() const ABSL_LOCKS_EXCLUDED(mutex_);
+  wal::Lsn DurableFilesMark() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Durable when it returns OK. kAlreadyExists; kOutOfRange `acknowledged` is below the low-water mark by now.
-  absl::Status Create(absl::string_view name, const wal::LogPosition& acknowledged) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status Create(absl::string_view name, const wal::LogPosition& acknowledged, bool large_files)
+      ABSL_LOCKS_EXCLUDED(mutex_);
   // Durable when it returns OK. kNotFound.
   absl::Status Remove(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
   // Not synced. kNotFound; kOutOfRange it has been dropped; kFailedPrecondition `lsn` was not delivered (I2), changes
@@ -82,7 +90,7 @@ class ConsumerTable {
   absl::StatusOr<wal::LogPosition> AdvanceApplied(const wal::LogPosition& applied, storage::MetadataBatch batch = {})
       ABSL_LOCKS_EXCLUDED(mutex_);
   // Makes acknowledgements durable; drops those that `lags`, durably. Returns the low-water mark.
-  absl::StatusOr<wal::LogPosition> SyncMark(absl::FunctionRef<bool(const wal::ConsumerPosition&)> lags)
+  absl::StatusOr<wal::LogPosition> SyncMark(absl::FunctionRef<bool(const wal::ConsumerPosition&, bool large_files)> lags)
       ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Refuses reading and acknowledging from now on, and interrupts everybody. The caller wakes whoever waits.
@@ -91,6 +99,7 @@ class ConsumerTable {
  private:
   absl::Status Write(const wal::Positions& positions, storage::MetadataSync sync, storage::MetadataBatch batch = {})
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  wal::Lsn FilesMarkOf(const wal::Positions& positions) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Its reader. kNotFound; kOutOfRange dropped; kUnavailable closing.
   absl::StatusOr<std::shared_ptr<ConsumerReader>> Usable(absl::string_view name)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -101,6 +110,9 @@ class ConsumerTable {
   std::string flushed_ ABSL_GUARDED_BY(mutex_);  // the encoded positions at the last flush
   wal::Positions positions_ ABSL_GUARDED_BY(mutex_);
   std::map<std::string, std::shared_ptr<ConsumerReader>> readers_ ABSL_GUARDED_BY(mutex_);
+  // May also have names of consumers that no longer exist.
+  std::set<std::string> large_files_ ABSL_GUARDED_BY(mutex_);
+  wal::Lsn durable_files_mark_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn

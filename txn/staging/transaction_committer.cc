@@ -66,13 +66,14 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
   auto commit = std::make_unique<PendingCommit>();
   auto manifest = BuildManifest(*root_, *changes, payload.get());
   if (!manifest.ok()) return NotCommitted(changes->id, manifest.status());
+  const int64_t file_bytes = LargeFileBytes(*manifest);
   std::vector<RepositoryId> created;
   const absl::Status prepared = Prepare(*changes, *manifest, payload.get(), commit.get());
   *manifest = {};  // It can be large, and the commit may have to wait.
   for (const wal::CreateRepository& operation : commit->effects.created)
     created.push_back(operation.id);
   // What is left to do once the outcome is known, by whoever gets to know it.
-  const auto conclude = [this, payload, created = std::move(created), id = changes->id,
+  const auto conclude = [this, payload, created = std::move(created), id = changes->id, file_bytes,
                          manifest_bytes =
                              commit->prepared.body_payload.size](const CommitResult& result) {
     if (result.outcome == CommitOutcome::kNotCommitted) {
@@ -80,7 +81,7 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
         applier_->materializer()->DiscardSkeleton(repository);
       return;
     }
-    payloads_->KeepPayload(result, payload.get(), id, manifest_bytes);
+    payloads_->KeepPayload(result, payload.get(), id, manifest_bytes, file_bytes);
   };
   const auto refuse = [&conclude, changes](absl::Status why) {
     CommitResult result = NotCommitted(changes->id, std::move(why));
