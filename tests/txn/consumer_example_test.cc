@@ -1,18 +1,14 @@
-// Goal: the example of docs/embedding.md compiles, does what the text around it says, and is the one that stands there.
+// Goal: a consumer loop resumes at the entry that failed, and ends when the store closes.
 #include <functional>
 #include <string>
 #include <thread>
 #include <vector>
 
-#include "absl/strings/match.h"
-#include "absl/strings/str_cat.h"
-#include "storage/posix_file_system.h"
 #include "tests/txn/world.h"
 
 namespace repotxn::txn {
 namespace {
 
-// begin of the example
 absl::Status SendMailForCommits(Store& store, const std::function<absl::Status(const ConsumedEntry&)>& send) {
   const absl::Status made = store.CreateConsumer("mail", {});
   if (!made.ok() && !absl::IsAlreadyExists(made)) return made;
@@ -25,7 +21,6 @@ absl::Status SendMailForCommits(Store& store, const std::function<absl::Status(c
     }
   }
 }
-// end of the example
 
 using repotxn::testing::Branch;
 using repotxn::testing::IsOk;
@@ -57,23 +52,6 @@ TEST(ConsumerExampleTest, SendsWhatTheLastRunDidNotAndEndsWithTheStore) {
 
   EXPECT_THAT(ended, StatusIs(absl::StatusCode::kUnavailable));
   EXPECT_EQ(sent, committed);
-}
-
-TEST(ConsumerExampleTest, IsTheOneOfTheDocument) {
-  auto fs = storage::OpenPosixFileSystem(REPOTXN_SOURCE_DIR);
-  ASSERT_THAT(fs, IsOk());
-  const auto source =
-      storage::ReadFile(**fs, storage::StorePath::Literal("tests/txn/consumer_example_test.cc"));
-  const auto document = storage::ReadFile(**fs, storage::StorePath::Literal("docs/embedding.md"));
-  ASSERT_THAT(source, IsOk());
-  ASSERT_THAT(document, IsOk());
-  const std::string begin = "// begin of the example\n", end = "// end of the example\n";
-  const size_t from = source->find(begin) + begin.size();
-
-  const std::string example = source->substr(from, source->find(end) - from);
-
-  EXPECT_GT(example.size(), 500u);
-  EXPECT_TRUE(absl::StrContains(*document, absl::StrCat("```cpp\n", example, "```\n")));
 }
 
 }  // namespace

@@ -1,0 +1,103 @@
+// Creates the repository team/demo, configures it with Git and forks it. With COMMIT, it also reads
+// a pack from standard input and points the main branch at that commit.
+//
+// usage: example_basics STORE [COMMIT]
+#include <filesystem>
+#include <iostream>
+
+#include "storage/lock_order.h"
+#include "storage/status_macros.h"
+#include "txn/capture.h"
+#include "txn/store.h"
+#include "txn/write_snapshot.h"
+
+namespace {
+
+namespace refs = repotxn::refs;
+namespace txn = repotxn::txn;
+
+txn::CommitResult Create(txn::Store& store, const txn::RepositoryPath& path) {
+  return store.Run({}, [&](txn::Transaction& transaction) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto id, transaction.CreateRepository(path, {}));
+    return transaction.PutFile(id, "description", {.content = "made by a transaction\n"});
+  });
+}
+
+txn::CommitResult Configure(txn::Store& store, const txn::RepositoryPath& path) {
+  return store.Run({}, [&](txn::Transaction& transaction) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto id, transaction.OpenRepository(path));
+    REPOTXN_ASSIGN_OR_RETURN(auto* snapshot, transaction.OpenWriteSnapshot({id}, {}));
+    // The store cannot see what Git reads, so read the command's input here.
+    REPOTXN_RETURN_IF_ERROR(transaction.ReadFile(id, "config").status());
+    const auto command = snapshot->Command(id, {"config", "receive.denyDeletes", "true"});
+    REPOTXN_ASSIGN_OR_RETURN(const auto git, snapshot->Run(command));
+    if (git.exit_code != 0) return absl::FailedPreconditionError("git config failed");
+    return transaction.Capture(snapshot).status();
+  });
+}
+
+txn::CommitResult Fork(txn::Store& store, const txn::RepositoryPath& from,
+                       const txn::RepositoryPath& to) {
+  return store.Run({}, [&](txn::Transaction& transaction) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto source, transaction.OpenRepository(from));
+    REPOTXN_ASSIGN_OR_RETURN(const auto fork, transaction.ForkRepository(source, to, {}));
+    return transaction.PutKey(txn::KeySpace::OfRepository(fork), "visibility", "private");
+  });
+}
+
+absl::Status ImportPack(txn::Store& store, const txn::RepositoryPath& path,
+                        const txn::ByteSource& pack, const repotxn::ObjectId& tip) {
+  // The staging and the transaction must have the same id.
+  txn::RunOptions options;
+  options.begin.transaction_id = store.NewTransactionId();
+  REPOTXN_ASSIGN_OR_RETURN(const auto staging,
+                           store.StageObjects(options.begin.transaction_id, path, tip.format()));
+  REPOTXN_RETURN_IF_ERROR(staging->IndexPack(pack, {}));
+  REPOTXN_RETURN_IF_ERROR(staging->Seal());
+  const auto result = store.Run(options, [&](txn::Transaction& transaction) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto id, transaction.OpenRepository(path));
+    REPOTXN_RETURN_IF_ERROR(transaction.AddPack(id, staging));
+    return transaction.UpdateRef(id, {.name = refs::RefName::Literal("refs/heads/main"),
+                                      .expected = refs::RefValue::Absent(),
+                                      .value = refs::RefValue::Object(tip)});
+  });
+  return result.status;
+}
+
+absl::StatusOr<size_t> ReadStandardInput(absl::Span<char> buffer) {
+  std::cin.read(buffer.data(), static_cast<std::streamsize>(buffer.size()));
+  if (std::cin.bad()) return absl::UnavailableError("cannot read standard input");
+  return static_cast<size_t>(std::cin.gcount());
+}
+
+absl::Status Run(const std::string& directory, absl::string_view commit) {
+  txn::StoreOptions options;
+  options.create_if_missing = true;
+  REPOTXN_ASSIGN_OR_RETURN(const auto store, txn::Store::Open(directory, options));
+  REPOTXN_ASSIGN_OR_RETURN(const auto path, txn::RepositoryPath::Parse("team/demo"));
+  const txn::CommitResult result = Create(*store, path);
+  if (!result.committed()) return result.status;
+  std::cout << "committed at LSN " << result.lsn.value() << "\n";
+
+  REPOTXN_RETURN_IF_ERROR(Configure(*store, path).status);
+  if (!commit.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto tip, repotxn::ObjectId::FromHex(commit));
+    REPOTXN_RETURN_IF_ERROR(ImportPack(*store, path, ReadStandardInput, tip));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto fork, txn::RepositoryPath::Parse("team/fork"));
+  REPOTXN_RETURN_IF_ERROR(Fork(*store, path, fork).status);
+  return store->Close();
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+  repotxn::storage::TrustLockOrder();
+  if (argc < 2 || argc > 3 || *argv[1] == '\0') {
+    std::cerr << "usage: example_basics STORE [COMMIT]\n";
+    return 2;
+  }
+  const absl::Status status = Run(std::filesystem::absolute(argv[1]), argc == 3 ? argv[2] : "");
+  if (!status.ok()) std::cerr << status << "\n";
+  return status.ok() ? 0 : 1;
+}
