@@ -1,6 +1,6 @@
 // The administration of a store: every verb that operators have, by method and path.
 //
-// The addresses, what they take and what they give stand in docs/operating.md. A path behind
+// The addresses, what they take and what they give stand in docs/http-api.md. A path behind
 // "/-/" belongs to the repository in front of it: no component of a repository path begins with '-',
 // so the two cannot be mixed up. Query parameters and fields that a route does not know are refused.
 //

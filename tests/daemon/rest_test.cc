@@ -31,7 +31,7 @@ struct Answer {
 
 // Goal: the interfaces for operators say what is so. Method: HTTP as a client speaks it, and after
 // each refusal the whole state (Picture) is what it was. Fails when a status, a code or a page
-// differs from docs/operating.md, or a refused call changed something.
+// differs from docs/http-api.md, or a refused call changed something.
 class RestTest : public ServedStore {
  protected:
   void SetUp() override { Serve(); }

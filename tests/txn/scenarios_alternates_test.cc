@@ -1,5 +1,4 @@
-// Scenarios of pools and their members, as rows and as files; with real packs: scenarios_git_test. Identifiers:
-// docs/scenarios.md.
+// Scenarios of pools and their members, as rows and as files; with real packs: scenarios_git_test.
 #include <functional>
 #include <memory>
 #include <string>

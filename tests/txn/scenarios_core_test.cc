@@ -1,5 +1,5 @@
 // Scenarios of a transaction's life, of refs under concurrency, of hooks as files and of what lies around in a
-// repository. Identifiers: docs/scenarios.md.
+// repository.
 #include <functional>
 #include <memory>
 #include <string>

@@ -1,5 +1,5 @@
 // Scenarios that need real packs and stock Git: children that outlive what they read, pools that move, packs without
-// refs, and an unlinking that dies. Identifiers: docs/scenarios.md.
+// refs, and an unlinking that dies.
 #include <algorithm>
 #include <functional>
 #include <memory>

@@ -1,5 +1,5 @@
 // Scenarios of the key space, as a table: what was there, what another committed after my snapshot, what I did, whether
-// I commit, and every key at the end. Identifiers: docs/scenarios.md.
+// I commit, and every key at the end.
 #include <functional>
 #include <ostream>
 #include <string>

@@ -1,5 +1,5 @@
 // Scenarios of whole repositories: creation, removal and moves beside one another and beside work inside, and crashes
-// between their entry and the disk. Identifiers: docs/scenarios.md.
+// between their entry and the disk.
 #include <functional>
 #include <memory>
 #include <string>
