@@ -19,8 +19,8 @@
 namespace repotxn::objects {
 namespace {
 
-// A header of two bytes takes 64 in memory.
-constexpr size_t kObjectHeadersMax = 10000;
+// A header of two bytes takes 64 in memory. An object of 1 MiB, the write limit, has fewer.
+constexpr size_t kObjectHeadersMax = 1 << 19;
 
 using TextPair = std::pair<absl::string_view, absl::string_view>;
 

@@ -235,7 +235,7 @@ TEST_P(RepositoryObjectsTest, FailedCallsChangeNothing) {
   EXPECT_THAT(odb.WriteCommit({tree, {}, author_, {"C <c> 1 +0000\nx", "c"}}),
               StatusIs(Code::kInvalidArgument));
   EXPECT_THAT(odb.WriteCommit({tree, {}, author_, author_, std::string(1 << 20, 'm')}),
-              StatusIs(Code::kOutOfRange));
+              StatusIs(absl::StatusCode::kOutOfRange));
   EXPECT_THAT(odb.WriteTag({tree, ObjectType::kCommit, "v", author_}),
               StatusIs(Code::kFailedPrecondition));
   for (const char* name : {"", "a..b", "a b", "a.lock", "a//b", "/a", "a/", "a\x7f"})
@@ -358,10 +358,10 @@ INSTANTIATE_TEST_SUITE_P(Formats, RepositoryObjectsTest,
 
 TEST(LargeObjectsTest, HeadersAreLimited) {
   std::string commit = absl::StrCat("tree ", std::string(40, '1'), "\n");
-  for (int i = 0; i < 10000; ++i) commit += "a\n";
+  for (int i = 0; i < 1 << 19; ++i) commit += "a\n";
   EXPECT_OK(objects::ParseCommit(commit, ObjectFormat::kSha1).status());
   EXPECT_THAT(objects::ParseCommit(commit + "a\n", ObjectFormat::kSha1),
-              StatusIs(Code::kOutOfRange));
+              StatusIs(absl::StatusCode::kOutOfRange));
 }
 
 TEST(LargeObjectsTest, MoveToDiskAndStayReadable) {
