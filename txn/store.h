@@ -60,7 +60,7 @@ class Replica;
 struct StoreOptions {
   // Make a new store in an empty (or absent) root; otherwise opening one that is not there is kNotFound.
   bool create_if_missing = false;
-  // Bytes of a log segment. [64 KiB, 1 GiB].
+  // Bytes of a log segment. [64 KiB, 1 GiB]. An entry may fill a quarter, so below 4 MiB all nodes need the same value.
   int64_t segment_bytes = 64 << 20;
   // Log bytes and time after which a checkpoint is taken.
   int64_t checkpoint_log_bytes = 256 << 20;

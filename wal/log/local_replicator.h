@@ -90,6 +90,8 @@ class LocalReplicator : public Replicator {
   absl::Status Release() override;
   absl::Status StagePayload(const TransactionId& id, absl::Span<const PayloadFile> files) override;
   absl::Status ReserveSpace(int64_t bytes) override;
+  // kResourceExhausted for a record that ReserveSpace() can never accept. Takes no lock.
+  absl::Status CheckRecordSize(int64_t bytes) const;
   absl::Status PrepareSpace() override;
   void DiscardPayload(const TransactionId& /*id*/) override {}  // its transaction removes it here
   bool HasSpareSpace() const override;

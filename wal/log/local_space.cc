@@ -11,11 +11,16 @@ namespace repotxn::wal {
 
 using storage::MutexLock;
 
-absl::Status LocalReplicator::ReserveSpace(int64_t bytes) {
+absl::Status LocalReplicator::CheckRecordSize(int64_t bytes) const {
   REPOTXN_DCHECK(bytes >= 0);
   if (bytes > options_.segment_bytes / 4) {
     return absl::ResourceExhaustedError("log record exceeds a quarter of a segment");
   }
+  return absl::OkStatus();
+}
+
+absl::Status LocalReplicator::ReserveSpace(int64_t bytes) {
+  REPOTXN_RETURN_IF_ERROR(CheckRecordSize(bytes));
   const int64_t needed = kGroupRecordBytes + (bytes + 7) / 8 * 8;
   MutexLock lock(&mutex_);
   REPOTXN_RETURN_IF_ERROR(AppendRefusal());

@@ -278,6 +278,8 @@ absl::Status SequencedReplicator::ReserveSpace(int64_t bytes) {
   const MutexLock lock(&mutex_);
   if (!is_owner_) return lost_;
   if (bytes > kReplicatedGroupBytesMax) return absl::ResourceExhaustedError("log record is too large");
+  // The local log gets the entry only after the commit, when it is too late to refuse it.
+  REPOTXN_RETURN_IF_ERROR(local_->CheckRecordSize(bytes));
   if (waiting_bytes_ > options_.waiting_bytes_max) {
     return absl::ResourceExhaustedError("this node's log lags behind the sequencer");
   }
