@@ -8,22 +8,24 @@
 namespace repotxn::objects {
 namespace {
 
-std::optional<RevisionStep> TakeRevisionStep(absl::string_view* text) {
+// Fills a default-constructed `step`. Returns false on a syntax error.
+bool TakeRevisionStep(absl::string_view* text, RevisionStep& step) {
   using enum RevisionStep::Kind;
-  if (absl::ConsumePrefix(text, "^{}")) return RevisionStep{kPeel};
+  if (absl::ConsumePrefix(text, "^{}")) return true;
   if (absl::ConsumePrefix(text, "^{")) {
     const size_t close = text->find('}');
     const auto type = ParseObjectType(text->substr(0, close));
-    if (close == absl::string_view::npos || !type.ok()) return std::nullopt;
+    if (close == absl::string_view::npos || !type.ok()) return false;
     text->remove_prefix(close + 1);
-    return RevisionStep{.kind = kPeel, .type = *type};
+    step.type = *type;
+    return true;
   }
-  RevisionStep step{absl::ConsumePrefix(text, "~") ? kAncestor : kParent};
-  if (step.kind == kParent && !absl::ConsumePrefix(text, "^")) return std::nullopt;
+  step.kind = absl::ConsumePrefix(text, "~") ? kAncestor : kParent;
+  if (step.kind == kParent && !absl::ConsumePrefix(text, "^")) return false;
   const absl::string_view digits = text->substr(0, text->find_first_not_of("0123456789"));
-  if (!digits.empty() && !absl::SimpleAtoi(digits, &step.count)) return std::nullopt;
+  if (!digits.empty() && !absl::SimpleAtoi(digits, &step.count)) return false;
   text->remove_prefix(digits.size());
-  return step;
+  return true;
 }
 
 // `number` counts from 1.
@@ -55,10 +57,8 @@ absl::StatusOr<Revision> ParseRevision(absl::string_view text) {
   absl::string_view rest = text.substr(revision.name.size());
   while (!rest.empty() && rest.front() != ':') {
     if (absl::ConsumePrefix(&rest, "^{object}")) continue;
-    const std::optional<RevisionStep> step = TakeRevisionStep(&rest);
-    if (!step)
+    if (!TakeRevisionStep(&rest, revision.steps.emplace_back()))
       return InvalidInput("revision", text, "only ~N, ^N, ^{type} or :path after the name");
-    revision.steps.push_back(*step);
   }
   if (!rest.empty()) revision.path = std::string(rest.substr(1));
   return revision;
