@@ -363,7 +363,7 @@ class Store {
   // kFailedPrecondition if this is the directory of a cluster node, opened without `Replication`. It can be read, and every commit
   // that changes something is refused with this status.
   absl::Status CheckNotOutsideCluster() const;
-  // Changes when a store is restored from a backup: LSNs of different incarnations do not compare.
+  // LSNs of different incarnations do not compare. Restoring a copy of the directory does not change it (docs/operating.md).
   StoreId incarnation() const;
   StoreMetrics Metrics() const;
   const RecoveryReport& recovery_report() const;
