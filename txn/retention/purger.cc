@@ -27,7 +27,10 @@ absl::StatusOr<bool> Purger::PurgeRepository(const RemovedRow& due, wal::Lsn sna
   // Somebody may still look at it as it was.
   if (waits_for_readers && state_->registry()->OldestInUse() < stored->version) return false;
   wal::Manifest manifest = pipeline_->NewOwnManifest();
-  wal::RemoveRepository purge{due.id, row.path, {}, true};
+  wal::RemoveRepository purge;
+  purge.id = due.id;
+  purge.path = row.path;
+  purge.purge = true;
   purge.released_to = released_to;
   purge.facts.partition = row.partition;
   purge.facts.format = row.format;
