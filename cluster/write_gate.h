@@ -7,6 +7,7 @@
 #ifndef REPOTXN_CLUSTER_WRITE_GATE_H_
 #define REPOTXN_CLUSTER_WRITE_GATE_H_
 
+#include <algorithm>
 #include <cstdint>
 
 #include "absl/base/thread_annotations.h"
@@ -21,6 +22,12 @@ class WriteGate {
   // How long an empty moment is waited for, and how long writes are held back while others leave.
   static constexpr absl::Duration kOpenWait = absl::Milliseconds(250);
   static constexpr absl::Duration kClosedWait = absl::Milliseconds(50);
+  // The second wait grows with the writes that end meanwhile, up to this. Otherwise slow, overlapping writes never drain.
+  static constexpr absl::Duration kClosedWaitMax = absl::Seconds(3);
+
+  static absl::Duration ClosedWait(absl::Duration longest_write, absl::Duration time_left) {
+    return std::clamp(std::min(2 * longest_write, time_left), kClosedWait, kClosedWaitMax);
+  }
 
   // Waits while the gate is closed. Followed by one Leave().
   void Enter() ABSL_LOCKS_EXCLUDED(mutex_) {
@@ -28,8 +35,9 @@ class WriteGate {
     while (state_ == State::kClosed) changed_.Wait(&mutex_);
     ++inside_;
   }
-  void Leave() ABSL_LOCKS_EXCLUDED(mutex_) {
+  void Leave(absl::Duration time_inside = absl::ZeroDuration()) ABSL_LOCKS_EXCLUDED(mutex_) {
     const storage::MutexLock lock(&mutex_);
+    longest_write_ = std::max(longest_write_, time_inside);
     if (--inside_ > 0) return;
     if (state_ == State::kCloses) SetClosed(true);
     changed_.SignalAll();
@@ -39,12 +47,12 @@ class WriteGate {
     const absl::Duration until = Now() + patience;
     const storage::MutexLock lock(&mutex_);
     if (state_ != State::kOpen) return false;
-    held_back_ = absl::ZeroDuration();
+    held_back_ = longest_write_ = absl::ZeroDuration();
     while (inside_ > 0 && Now() < until) {
       state_ = State::kCloses;
       if (AwaitNobody(kOpenWait)) return true;
       SetClosed(true);
-      if (AwaitNobody(kClosedWait)) return true;
+      if (AwaitNobody(ClosedWait(longest_write_, until - Now()))) return true;
       SetClosed(false);
     }
     if (inside_ == 0) SetClosed(true);
@@ -80,6 +88,7 @@ class WriteGate {
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::CondVar changed_;
   State state_ ABSL_GUARDED_BY(mutex_) = State::kOpen;
+  absl::Duration longest_write_ ABSL_GUARDED_BY(mutex_);  // of those that ended since Close() was called
   int inside_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::Duration closed_at_ ABSL_GUARDED_BY(mutex_), held_back_ ABSL_GUARDED_BY(mutex_);
 };

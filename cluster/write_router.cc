@@ -28,7 +28,9 @@ absl::Status WriteRouter::Write(Serve serve, Forward forward) {
     return absl::FailedPreconditionError("this node is not a cluster member; use another node");
   }
   gate_.Enter();
-  const auto leave = absl::MakeCleanup([this] { gate_.Leave(); });
+  storage::Clock* const clock = storage::Clock::System();
+  const absl::Duration entered = clock->Monotonic();
+  const auto leave = absl::MakeCleanup([&] { gate_.Leave(clock->Monotonic() - entered); });
   return RunOnOwner(serve, forward);
 }
 

@@ -46,6 +46,13 @@ TEST(WriteGateTest, ALongWriteKeepsItOpenForOthers) {
   EXPECT_TRUE(is_closed);
 }
 
+TEST(WriteGateTest, StaysClosedLongEnoughForTheObservedWritesToDrain) {
+  EXPECT_EQ(WriteGate::ClosedWait(absl::Milliseconds(5), absl::Seconds(9)), WriteGate::kClosedWait);
+  EXPECT_EQ(WriteGate::ClosedWait(absl::Seconds(1), absl::Seconds(9)), absl::Seconds(2));
+  EXPECT_EQ(WriteGate::ClosedWait(absl::Hours(1), absl::Seconds(9)), WriteGate::kClosedWaitMax);
+  EXPECT_EQ(WriteGate::ClosedWait(absl::Hours(1), absl::Seconds(1)), absl::Seconds(1));
+}
+
 TEST(WriteGateTest, OnlyOneAtATimeClosesIt) {
   WriteGate gate;
   ASSERT_TRUE(gate.Close(absl::ZeroDuration()));
