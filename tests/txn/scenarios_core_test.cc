@@ -564,5 +564,35 @@ TEST_F(CoreScenarioTest, RefusesWriteSkewAcrossTwoPartitions) {
   EXPECT_EQ(world_.Refs(id_), "HEAD ref: refs/heads/main\n");
 }
 
+TEST(RunMisuseTest, ReportsTheCommitThatItsBodyMade) {
+  World world;
+  ASSERT_OK(world.Open());
+  for (const absl::Status& returned : {absl::OkStatus(), absl::AbortedError("retry"), absl::InternalError("late")}) {
+    const txn::CommitResult result = world.store().Run({}, [&](txn::Transaction& transaction) {
+      EXPECT_OK(transaction.PutKey(txn::KeySpace::OfStore(), "key", "value"));
+      EXPECT_OK(transaction.Commit().status);
+      return returned;
+    });
+    EXPECT_TRUE(result.committed()) << result.status;
+    EXPECT_EQ(result.attempts, 1);
+    EXPECT_EQ(result.lsn, world.store().committed_lsn());
+  }
+}
+
+TEST(RunMisuseTest, RefusesAnEmptyPathAtTheCall) {
+  World world;
+  ASSERT_OK(world.Open());
+  const RepositoryId id = world.Create("r");
+  const auto transaction = world.Begin();
+  const auto is_invalid = StatusIs(absl::StatusCode::kInvalidArgument);
+  EXPECT_THAT(transaction->CreateRepository({}, {}), is_invalid);
+  EXPECT_THAT(transaction->EnsureRepository({}, {}), is_invalid);
+  EXPECT_THAT(transaction->MoveRepository(id, {}), is_invalid);
+  EXPECT_THAT(transaction->ForkRepository(id, {}, {}), is_invalid);
+  EXPECT_THAT(transaction->CreatePool(id, {}), is_invalid);
+  EXPECT_OK(transaction->PutFile(id, "description", {"text"}));
+  EXPECT_OK(transaction->Commit().status);
+}
+
 }  // namespace
 }  // namespace repotxn::testing

@@ -102,6 +102,7 @@ struct StagedChanges {
   storage::WaitLimit limit;
   std::string request_id;
   bool is_attempt = false;  // of Run: the id stays live between attempts
+  std::optional<CommitResult> result;  // of Commit(), which the body of Run may call itself
   bool has_ended = false;   // by its owner
   // Commits of keys for which others stand in line are put off: unless this is one whose turn it is.
   bool has_turn = true;

@@ -511,6 +511,7 @@ CommitResult Transaction::Commit() {
   if (!result.status.ok()) return result;
   result = committer_->CommitChanges(changes_.get());
   committer_->End(changes_.get(), result.outcome == CommitOutcome::kUnknown);
+  changes_->result = result;
   return result;
 }
 

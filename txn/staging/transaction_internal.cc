@@ -102,6 +102,7 @@ void DeclareAllKeysRead(StagedChanges* changes, const StagedRepository& reposito
 }
 
 absl::Status CheckPathIsFree(CommittedState& committed, StagedChanges* changes, const RepositoryPath& path) {
+  if (path.text().empty()) return absl::InvalidArgumentError("empty repository path: expected one from RepositoryPath::Parse");
   for (const std::string& ancestor : path.Ancestors()) {
     REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(committed, *changes, ancestor));
     if (row && row->repository) {

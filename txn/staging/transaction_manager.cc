@@ -155,8 +155,9 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   if (call->is_id_given || call->is_retry)
     result.status.Update(outcomes_->CheckIdIsUnused(changes->id, call->is_retry));
   if (result.status.ok()) result.status = body(**transaction);
-  if (!result.status.ok()) return result;
-  result = (*transaction)->Commit();
+  // If the body called Commit(), that outcome stands whatever the body returned.
+  if (!result.status.ok() && !changes->result) return result;
+  result = changes->result ? *changes->result : (*transaction)->Commit();
   call->is_detached = changes->is_detached;
   call->was_put_off = changes->was_put_off;
   call->lines.insert(call->lines.end(), changes->lines_to_stand_in.begin(),
