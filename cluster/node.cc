@@ -424,10 +424,8 @@ class Node::Impl {
       // Whoever follows has waited for news; the others look now and then.
       const bool has_waited = done.ok() && !store_->replica()->log()->is_owner();
       const storage::MutexLock lock(&mutex_);
-      if (health_.ok() != done.ok()) {
-        storage::LogWarning(done.ok() ? "node is following the log"
-                                      : absl::StrCat("node cannot follow the log: ", done.message()));
-      }
+      if (done.ok() && !health_.ok()) storage::LogInfo("node is following the log");
+      if (!done.ok() && health_.ok()) storage::LogWarning(absl::StrCat("node cannot follow the log: ", done.message()));
       health_ = done;
       if (!has_waited && !is_stopped_) wake_.WaitFor(&mutex_, RoundTime());
     }

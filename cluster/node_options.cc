@@ -97,6 +97,11 @@ absl::Status CheckNodeOptions(const NodeOptions& options) {
     if (addresses.peer.empty()) return Wrong(absl::StrCat("node ", name.text(), " needs a peer address (HOST:PORT)"));
   }
   if (options.endpoints.empty()) return Wrong("expected at least one etcd endpoint (HOST:PORT)");
+  // gRPC cannot reach a URL, so without another endpoint every call would time out.
+  const auto is_url = [](const std::string& text) { return text.starts_with("http://") || text.starts_with("https://"); };
+  if (std::all_of(options.endpoints.begin(), options.endpoints.end(), is_url)) {
+    return Wrong("invalid etcd endpoint: expected HOST:PORT without http:// or https://");
+  }
   for (const CertificateFiles* files : {&options.certificates, &options.etcd_certificates}) {
     if (files->ca.empty() != files->certificate.empty() || files->ca.empty() != files->key.empty()) {
       return Wrong("expected all of ca, certificate and key, or none");

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
@@ -57,7 +58,7 @@ class PushSession::Pending final : public PendingPush {
     const absl::StatusOr<size_t> index = IndexOf(ref);
     // A policy that names the wrong ref must not let the intended one through.
     if (!index.ok()) return session_.attempt_.RefuseAll(index.status().message());
-    session_.attempt_.refs[*index].refusal = CleanLine(why);
+    session_.attempt_.refs[*index].refusal = CleanLine(absl::StripTrailingAsciiWhitespace(why));
   }
 
  private:

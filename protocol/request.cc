@@ -78,4 +78,12 @@ absl::StatusOr<Request> ReadGitRequest(Stream& stream) {
   return request;
 }
 
+std::string EncodeGitRequest(const Request& request) {
+  const absl::string_view nul("\0", 1);
+  const std::string payload = absl::StrCat(
+      request.service == Service::kReceivePack ? "git-receive-pack /" : "git-upload-pack /",
+      request.path.text(), ".git", nul, nul, "version=", static_cast<int>(request.version), nul);
+  return absl::StrCat(absl::Hex(payload.size() + 4, absl::kZeroPad4), payload);
+}
+
 }  // namespace repotxn::protocol

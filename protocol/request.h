@@ -51,6 +51,10 @@ absl::StatusOr<Request> ParseSshCommand(absl::string_view command,
 // errors. Pass an error to SendError() to tell the client.
 absl::StatusOr<Request> ReadGitRequest(Stream& stream);
 
+// The inverse of ReadGitRequest(), to relay a session to another server. Only the service, path and
+// version are encoded.
+std::string EncodeGitRequest(const Request& request);
+
 }  // namespace repotxn::protocol
 
 #endif  // REPOTXN_PROTOCOL_REQUEST_H_

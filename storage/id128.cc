@@ -37,7 +37,7 @@ bool BytesOfHex(absl::string_view hex, uint8_t* bytes, size_t size) {
 }
 
 absl::Status MalformedId(absl::string_view what) {
-  return absl::InvalidArgumentError(absl::StrCat("malformed ", what));
+  return absl::InvalidArgumentError(absl::StrCat("malformed ", what, ": expected 32 hex digits, or 16 bytes in binary form"));
 }
 
 }  // namespace repotxn::internal

@@ -17,6 +17,7 @@
 #include <cstring>
 #include <utility>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "storage/check.h"
@@ -409,8 +410,9 @@ absl::StatusOr<std::unique_ptr<FileLock>> PosixFileSystem::Lock(const StorePath&
   // the descriptor share it.
   while (flock(fd.get(), LOCK_EX | LOCK_NB) != 0) {
     if (errno == EWOULDBLOCK) {
-      return absl::UnavailableError(absl::StrCat("locked by process ",
-                                                 absl::StrJoin(OtherHoldersOf(fd.get()), ", ")));
+      const auto holders = OtherHoldersOf(fd.get());
+      if (holders.empty()) return absl::UnavailableError("locked by this process, or by one that it cannot see");
+      return absl::UnavailableError(absl::StrCat("locked by process ", absl::StrJoin(holders, ", ")));
     }
     if (errno != EINTR) return ErrnoStatus(errno, "lock", path);
   }
@@ -441,10 +443,10 @@ absl::StatusOr<std::string> PosixFileSystem::AbsolutePath(const StorePath& path)
 absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixFileSystem(absl::string_view root) {
   const std::string given(root);
   const std::unique_ptr<char, void (*)(void*)> resolved(realpath(given.c_str(), nullptr), free);
-  if (resolved == nullptr) return ErrnoStatus(errno, "open root");
+  if (resolved == nullptr) return ErrnoStatus(errno, absl::StrCat("open store directory ", absl::CEscape(root)));
   // A real descriptor, not O_PATH: syncfs and fsync need one.
   OwnedDescriptor fd(open(resolved.get(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!fd.is_open()) return ErrnoStatus(errno, "open root");
+  if (!fd.is_open()) return ErrnoStatus(errno, absl::StrCat("open store directory ", absl::CEscape(root)));
   const OwnedDescriptor probe(OpenBeneath(fd.get(), ".", O_PATH, 0));
   if (!probe.is_open() && errno == ENOSYS) {
     return absl::UnimplementedError("the kernel does not support openat2");

@@ -239,7 +239,7 @@ TEST_F(ProtocolTest, PolicyRefusesOneRefOrAnAtomicPush) {
     for (const std::string& option : push.push_options()) push.Print("got " + option + "\n");
     for (const PushedRef& ref : push.refs()) {
       REPOTXN_ASSIGN_OR_RETURN(const bool is_fast_forward, push.IsFastForward(ref));
-      if (!is_fast_forward) push.Refuse(ref, "protected");
+      if (!is_fast_forward) push.Refuse(ref, "protected\n");
     }
     return absl::OkStatus();
   };
@@ -438,6 +438,19 @@ TEST(ProtocolRequestTest, ParsesTheSshCommandsOfStockGit) {
        {"", "git-upload-pack", "git-upload-pack '", "git-upload-pack ''", "git-upload-pack 'a' 'b'",
         "git-upload-pack '../a'", "git-upload-pack --help", "git-upload-archive 'a'"}) {
     EXPECT_EQ(ParseSshCommand(command).status().code(), StatusCode::kInvalidArgument) << command;
+  }
+}
+
+TEST(ProtocolRequestTest, ReadsARelayedRequest) {
+  for (const Service service : {Service::kUploadPack, Service::kReceivePack}) {
+    for (const Version version : {Version::kV0, Version::kV1, Version::kV2}) {
+      StringStream stream(
+          EncodeGitRequest({service, *txn::RepositoryPath::Parse("team/app"), version}));
+      ASSERT_OK_AND_ASSIGN(const Request request, ReadGitRequest(stream));
+      EXPECT_EQ(request.service, service);
+      EXPECT_EQ(request.path.text(), "team/app");
+      EXPECT_EQ(request.version, version);
+    }
   }
 }
 

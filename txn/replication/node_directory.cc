@@ -10,7 +10,8 @@ absl::Status CheckNotNodeDirectory(storage::FileSystem& fs) {
   if (!is_node) return absl::OkStatus();
   return absl::FailedPreconditionError(
       "this directory belongs to a cluster node and is read-only outside its cluster; start the "
-      "server with --cluster, or see \"Leaving a cluster\" in docs/cluster.md");
+      "server with --cluster, use cluster::Node::Open, or see \"Leaving a cluster\" in "
+      "docs/cluster.md");
 }
 
 absl::Status MarkNodeDirectory(storage::FileSystem& fs, const wal::NodeName& self) {
