@@ -8,7 +8,9 @@
 namespace repotxn {
 namespace {
 
-absl::Status MalformedObjectId() { return internal::MalformedId("object id"); }
+absl::Status MalformedObjectId() {
+  return absl::InvalidArgumentError("malformed object id: expected 40 hex digits for SHA-1 or 64 for SHA-256");
+}
 
 }  // namespace
 

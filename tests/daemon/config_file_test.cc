@@ -81,7 +81,7 @@ TEST(ConfigFileTest, RefusesKeysThatAreNoOptionsAndValuesThatAreNone) {
   };
   EXPECT_THAT(message("store = /s\nbogus = 1\n"), HasSubstr("line 2: unknown key bogus"));
   EXPECT_THAT(message("config = other\n"), HasSubstr("line 1: unknown key config"));
-  EXPECT_THAT(message("store = /s\n\nmax-connections = 0\n"), HasSubstr("line 3: --max-conn"));
+  EXPECT_THAT(message("store = /s\n\nmax-connections = 0\n"), HasSubstr("line 3: invalid value for --max-conn"));
   EXPECT_THAT(message("create-on-push = yes\n"),
               HasSubstr("line 1: invalid value for --create-on-push: expected true"));
   EXPECT_THAT(message("store = /s\n"), HasSubstr("--listen"));
