@@ -8,6 +8,7 @@
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
+#include "txn/apply/payload_retention.h"
 #include "txn/consumers.h"
 
 namespace repotxn::testing {
@@ -353,6 +354,18 @@ TEST(ConsumerMirrorTest, LaggingConsumerOfARestartedFollowerMirrorsTheOwner) {
   ConsumedMirror mirror;
   mirror.CatchUp(nodes.world(1).store());
   EXPECT_TRUE(mirror.Visible() == ReadStoreFacts(owner));
+}
+
+TEST(ConsumerMirrorTest, PacksCountWhenALargeFileKeepsThem) {
+  wal::AddPack add;
+  add.pack.size = 5000000;
+  wal::PutFile put;
+  put.content.payload.size = 70000;
+  wal::Manifest manifest;
+  manifest.operations = {add};
+  EXPECT_EQ(txn::LargeFileBytes(manifest), 0);
+  manifest.operations = {add, put};
+  EXPECT_EQ(txn::LargeFileBytes(manifest), 5070000);
 }
 
 TEST(ConsumerMirrorTest, LargeFilesCountOnlyAgainstConsumersThatAskForThem) {

@@ -5,11 +5,13 @@
 namespace repotxn::txn {
 
 int64_t LargeFileBytes(const wal::Manifest& manifest) {
-  int64_t bytes = 0;
+  int64_t bytes = 0, pack_bytes = 0;
   for (const wal::Operation& operation : manifest.operations) {
     if (const auto* put = std::get_if<wal::PutFile>(&operation)) bytes += put->content.payload.size;
+    if (const auto* add = std::get_if<wal::AddPack>(&operation)) pack_bytes += add->pack.size;
   }
-  return bytes;
+  // An entry's payload is kept as a whole.
+  return bytes == 0 ? 0 : bytes + pack_bytes;
 }
 
 void PayloadRetention::Note(const wal::DecodedEntry& entry) {

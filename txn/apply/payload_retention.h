@@ -21,7 +21,7 @@
 
 namespace repotxn::txn {
 
-// The size of the files that `manifest` writes and whose content is payload.
+// The size of the files that `manifest` writes and whose content is payload. If there are any, its packs count too.
 int64_t LargeFileBytes(const wal::Manifest& manifest);
 
 class PayloadRetention {

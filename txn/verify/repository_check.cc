@@ -195,8 +195,13 @@ absl::Status CheckCopyWithGit(const std::string& directory, const std::string& p
   // Git reads nothing but the copy, so it need not hold the store's lock.
   const GitRunner git(directory, /*lock_fd=*/-1, cancellation);
   REPOTXN_RETURN_IF_ERROR(CheckFsck(git, path, findings, directory + "/"));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string seen_by_git, ListingOfGit(git));
-  CompareRefListings(path, seen_by_git, listing, findings);
+  const auto seen_by_git = ListingOfGit(git);
+  if (absl::IsDataLoss(seen_by_git.status())) {
+    findings.Add("refs", path, seen_by_git.status().message());
+    return absl::OkStatus();
+  }
+  REPOTXN_RETURN_IF_ERROR(seen_by_git.status());
+  CompareRefListings(path, *seen_by_git, listing, findings);
   return absl::OkStatus();
 }
 
