@@ -113,8 +113,7 @@ Outcome RunUnadopt(const CommandLine& command, const std::string& root, std::ost
     if (command.json) {
       WriteJson(out, Json{{"id", id.ToHex()}, {"directory", command.directory}});
     } else {
-      out << "moved " << command.repository.text() << " out of the store to "
-          << Printable(command.directory) << "\n";
+      out << "gave " << command.repository.text() << " back at " << Printable(command.directory) << "\n";
     }
     return {};
   });

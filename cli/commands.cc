@@ -26,7 +26,7 @@ Outcome RunInit(const CommandLine& command, const std::string& root, std::ostrea
   if (command.json) {
     WriteJson(out, Json{{"ok", true}});
   } else {
-    out << "created an empty store\n";
+    out << "made an empty store\n";
   }
   return outcome;
 }

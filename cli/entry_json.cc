@@ -196,7 +196,7 @@ Json SummaryToJson(const LogRecord& record) {
                {"transaction_id", record.header.transaction_id.ToHex()},
                {"bytes", BytesOf(record)}};
   if (!record.entry) {
-    json["summary"] = "manifest is unavailable: its payload was removed";
+    json["summary"] = "manifest is gone with its payload";
     return json;
   }
   const wal::Manifest& manifest = record.entry->manifest;

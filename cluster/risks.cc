@@ -29,20 +29,21 @@ std::vector<std::string> RisksOf(const Survey& survey) {
   const auto answering = std::count_if(record.replicas.begin(), record.replicas.end(), answers);
   const absl::Status may_own = wal::CheckMayOwn(survey.rows, survey.views);
   if (absl::IsUnavailable(may_own) && static_cast<size_t>(answering) < record.majority()) {
-    risks.emplace_back("no majority of the nodes is reachable: writes are unavailable");
+    risks.emplace_back("no majority of the nodes answers: nothing can be written");
   } else if (!may_own.ok()) {
     risks.emplace_back(may_own.message());
   }
   if (survey.payload_copies_min && *survey.payload_copies_min < record.majority()) {
-    risks.push_back(absl::StrCat("committed payload is on only ", *survey.payload_copies_min, " of the reachable nodes"));
+    risks.push_back(absl::StrCat("committed payload is on ", *survey.payload_copies_min,
+                                 " of the nodes that answer, and no other"));
   }
   const wal::Lsn trim = survey.rows.trim ? survey.rows.trim->lsn : wal::Lsn::Zero();
   for (const wal::NodeName& node : record.replicas) {
     const auto view = survey.views.find(node);
     if (view == survey.views.end()) {
-      risks.push_back(absl::StrCat("node ", node.text(), " is unreachable"));
+      risks.push_back(absl::StrCat("node ", node.text(), " does not answer"));
     } else if (view->second.committed.lsn < trim) {
-      risks.push_back(absl::StrCat("node ", node.text(), " is behind the retained log and needs a copy of the store"));
+      risks.push_back(absl::StrCat("node ", node.text(), " was away for longer than the log is kept, and needs a copy"));
     }
   }
   if (record.owner.IsNone()) risks.emplace_back("no node owns the log");

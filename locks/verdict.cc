@@ -58,7 +58,7 @@ absl::string_view ConflictRuleText(ConflictRule rule) {
     case ConflictRule::kSubtreeWritten:
       return "subtree changed after the snapshot";
     case ConflictRule::kAncestorRemoved:
-      return "a parent of the path was removed or replaced after the snapshot";
+      return "something above the path was removed or replaced after the snapshot";
     case ConflictRule::kRefWritten:
       return "ref was written after the snapshot";
     case ConflictRule::kRefPrefixWritten:

@@ -137,7 +137,7 @@ class PackedRefsParser {
   absl::Status TakeRef(absl::string_view line, size_t offset) {
     const size_t digits = HexDigits(refs_.format_);
     if (line.size() <= digits + 1 || line[digits] != ' ') {
-      return DamagedAt(line_, "malformed ref line");
+      return DamagedAt(line_, "line that is no ref");
     }
     if (!OidOfHex(line.substr(0, digits), refs_.format_)) {
       return DamagedAt(line_, "malformed object id");
@@ -147,7 +147,7 @@ class PackedRefsParser {
       return DamagedAt(line_, "malformed ref name");
     }
     if (!refs_.lines_.empty()) {
-      if (name == last_name_) return DamagedAt(line_, "duplicate ref");
+      if (name == last_name_) return DamagedAt(line_, "second line of a ref");
       if (name < last_name_) {
         if (claims_sorted_) return DamagedAt(line_, "unsorted although the header says sorted");
         refs_.in_file_order_ = false;
@@ -175,7 +175,7 @@ class PackedRefsParser {
       if (name_of(lines[i - 1]) != name_of(lines[i])) continue;
       const size_t later = std::max(lines[i - 1], lines[i]);
       const auto newlines = std::count(content.data(), content.data() + later, '\n');
-      return DamagedAt(static_cast<uint64_t>(newlines) + 1, "duplicate ref");
+      return DamagedAt(static_cast<uint64_t>(newlines) + 1, "second line of a ref");
     }
     return absl::OkStatus();
   }

@@ -75,7 +75,7 @@ std::optional<RefNameFault> FindRefNameFault(absl::string_view name) {
   }
   if (name.back() == '.') return RefNameFault{name.size() - 1, "name ends in a dot"};
   if (name == "refs/heads" || name == "refs/tags") {
-    return RefNameFault{kRefsDirectory.size(), "name of a reserved directory"};
+    return RefNameFault{kRefsDirectory.size(), "directory that every repository has"};
   }
   return std::nullopt;
 }

@@ -30,7 +30,7 @@ std::string RepackReason(const RepositorySizes& sizes, const HousekeepingRules& 
   if (now - last < rules.repack_interval) return "";
   // Nothing is ever removed from a shallow repository.
   if (!sizes.is_shallow && sizes.oldest_cruft < now - rules.unreachable_grace) {
-    return "unreachable objects are older than the grace period";
+    return "unreachable objects are older than the grace";
   }
   if (sizes.packs - sizes.cruft_packs > 1) {
     return absl::StrCat(sizes.packs - sizes.cruft_packs, " packs, none of them new");
@@ -42,8 +42,7 @@ std::string RepackReason(const RepositorySizes& sizes, const HousekeepingRules& 
   // Whether refs changed before the opening nobody remembers.
   const bool is_looked_at = sizes.is_shallow || sizes.repacked_at > absl::InfinitePast();
   if (!is_looked_at && sizes.oldest_pack < now - rules.unreachable_grace) {
-    return "objects are older than the grace period, and no repack has run since the store was "
-           "opened";
+    return "objects older than the grace, and no repack since the store was opened";
   }
   return "";
 }
@@ -54,7 +53,7 @@ std::string IndexesReason(const RepositorySizes& sizes, const HousekeepingRules&
   if (sizes.packs_since_indexes == 0) return "";
   const bool are_many = rules.packs_added_max > 0 && sizes.packs_since_indexes >= rules.packs_added_max;
   const bool are_old = now - std::max(sizes.indexed_at, sizes.oldest_unindexed_pack) >= rules.indexes_interval;
-  return are_many || are_old ? absl::StrCat(sizes.packs_since_indexes, " packs newer than the indexes") : "";
+  return are_many || are_old ? absl::StrCat(sizes.packs_since_indexes, " packs younger than the indexes") : "";
 }
 
 }  // namespace

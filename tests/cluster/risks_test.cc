@@ -39,9 +39,9 @@ TEST_F(RisksTest, NothingIsOneThatIsTheWorkOfAMoment) {
 
 TEST_F(RisksTest, NodesAreNamedThatAreAwayOrWereForTooLong) {
   survey_.views.erase(b_);
-  EXPECT_THAT(RisksOf(survey_), ElementsAre("node b is unreachable"));
+  EXPECT_THAT(RisksOf(survey_), ElementsAre("node b does not answer"));
   survey_.views[b_] = wal::ReplicaView();
-  EXPECT_THAT(RisksOf(survey_), ElementsAre(HasSubstr("node b is behind the retained log")));
+  EXPECT_THAT(RisksOf(survey_), ElementsAre(HasSubstr("node b was away")));
   survey_.views.erase(b_);
   survey_.views.erase(c_);
   EXPECT_THAT(RisksOf(survey_), ElementsAre(HasSubstr("no majority"), HasSubstr("node b"), HasSubstr("node c")));
@@ -49,7 +49,7 @@ TEST_F(RisksTest, NodesAreNamedThatAreAwayOrWereForTooLong) {
 
 TEST_F(RisksTest, PayloadIsOneThatTooFewHave) {
   survey_.payload_copies_min = 1;
-  EXPECT_THAT(RisksOf(survey_), ElementsAre(HasSubstr("on only 1 of")));
+  EXPECT_THAT(RisksOf(survey_), ElementsAre(HasSubstr("on 1 of")));
 }
 
 TEST_F(RisksTest, ASequencerIsOneThatKnowsLessThanANode) {

@@ -69,6 +69,26 @@ TEST_F(VerdictTest, EveryRuleHasItsOwnLowerCaseText) {
   }
 }
 
+// Clients compare these: they are the values of detail.rule in the HTTP API.
+TEST_F(VerdictTest, RuleTextsAreTheReleasedOnes) {
+  const std::pair<ConflictRule, absl::string_view> released[] = {
+      {ConflictRule::kTooOld, "snapshot is older than the conflict history"},
+      {ConflictRule::kEntryWritten, "path was written after the snapshot"},
+      {ConflictRule::kChildrenWritten, "listed directory changed after the snapshot"},
+      {ConflictRule::kSubtreeWritten, "subtree changed after the snapshot"},
+      {ConflictRule::kAncestorRemoved, "something above the path was removed or replaced after the snapshot"},
+      {ConflictRule::kRefWritten, "ref was written after the snapshot"},
+      {ConflictRule::kRefPrefixWritten, "refs under the prefix were written after the snapshot"},
+      {ConflictRule::kRefAbove, "a ref that is a directory of the new name was created after the snapshot"},
+      {ConflictRule::kRefBelow, "a ref below the new name was created after the snapshot"},
+      {ConflictRule::kKeyWritten, "key was written after the snapshot"},
+      {ConflictRule::kKeyRangeWritten, "keys in the range were written after the snapshot"},
+      {ConflictRule::kLinkWritten, "link between repositories was written after the snapshot"},
+      {ConflictRule::kRequestUsed, "request id was used after the snapshot"},
+  };
+  for (const auto& [rule, text] : released) EXPECT_EQ(ConflictRuleText(rule), text);
+}
+
 TEST_F(VerdictTest, KeyTextIsEscaped) {
   EXPECT_EQ(LockKey::Request("a\n\"b").ToString(), "request a\\n\\\"b");
 }

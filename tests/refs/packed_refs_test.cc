@@ -106,8 +106,8 @@ TEST_F(PackedRefsTest, RefusesDamageAndNamesTheLine) {
   const std::string a = Line(1, "refs/heads/a");
   const std::string b = Line(2, "refs/heads/b");
 
-  ExpectDamage(kHeader + a + a, 3, "duplicate ref");
-  ExpectDamage(b + a + b, 3, "duplicate ref");
+  ExpectDamage(kHeader + a + a, 3, "second line of a ref");
+  ExpectDamage(b + a + b, 3, "second line of a ref");
   ExpectDamage(kHeader + b + a, 3, "unsorted although the header says sorted");
   ExpectDamage(kHeader + a + b.substr(0, b.size() - 1), 3, "last line has no newline");
   ExpectDamage("# pack-refs with: sorted", 1, "last line has no newline");
@@ -117,9 +117,9 @@ TEST_F(PackedRefsTest, RefusesDamageAndNamesTheLine) {
   ExpectDamage(kHeader + a + "^abc\n", 3, "malformed object id");
   ExpectDamage(kHeader + a + kHeader, 3, "comment that is not the header");
   ExpectDamage("# other\n" + a, 1, "comment that is not the header");
-  ExpectDamage(kHeader + std::string("refs/heads/a\n"), 2, "malformed ref line");
-  ExpectDamage(kHeader + HexOfNumber(1) + "\trefs/heads/a\n", 2, "malformed ref line");
-  ExpectDamage(kHeader + HexOfNumber(1) + " \n", 2, "malformed ref line");
+  ExpectDamage(kHeader + std::string("refs/heads/a\n"), 2, "line that is no ref");
+  ExpectDamage(kHeader + HexOfNumber(1) + "\trefs/heads/a\n", 2, "line that is no ref");
+  ExpectDamage(kHeader + HexOfNumber(1) + " \n", 2, "line that is no ref");
   ExpectDamage(kHeader + std::string(40, 'g') + " refs/heads/a\n", 2, "malformed object id");
   ExpectDamage(kHeader + std::string(40, '0') + " refs/heads/a\n", 2, "malformed object id");
   ExpectDamage(kHeader + Line(1, "refs/heads/a..b"), 2, "malformed ref name");

@@ -105,8 +105,8 @@ TEST_F(RefNameTest, AcceptsNamesThatOnlyPorcelainRefuses) {
 }
 
 TEST_F(RefNameTest, RefusesTheDirectoriesThatEveryRepositoryHas) {
-  ExpectRefused({"refs/heads", 5, "name of a reserved directory"});
-  ExpectRefused({"refs/tags", 5, "name of a reserved directory"});
+  ExpectRefused({"refs/heads", 5, "directory that every repository has"});
+  ExpectRefused({"refs/tags", 5, "directory that every repository has"});
   EXPECT_THAT(RefName::Parse("refs/headsx"), IsOk());
   EXPECT_THAT(RefName::Parse("refs/notes"), IsOk());
 }
