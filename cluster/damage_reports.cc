@@ -13,7 +13,8 @@
 namespace repotxn::cluster {
 namespace {
 
-// The answer is a list of rows (txn/replication/copy_stream.h) with the keys below. Other keys are ignored.
+// The answer is a list of rows (txn/replication/copy_stream.h) with the keys below. Other keys are
+// ignored.
 constexpr absl::string_view kDamageMethod = "node.damage";
 constexpr absl::string_view kFindingKey = "finding";
 constexpr absl::string_view kMetadataKey = "metadata";

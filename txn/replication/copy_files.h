@@ -1,4 +1,5 @@
-// Brings repositories/ up to date during a store copy (txn/replication/store_copy.h): private to txn/.
+// Brings repositories/ up to date during a store copy (txn/replication/store_copy.h): private to
+// txn/.
 //
 // The source may be damaged, so other nodes serve as witnesses. A witness whose checkpoint is not
 // older than the source's is a voter: redo reaches the same state from its files as from the
@@ -7,7 +8,8 @@
 //   - A file is verified before it replaces anything. If it fails, the other nodes are tried.
 //   - A file that the source lacks and a voter has is copied.
 //   - Of a file without a checksum, the most common version is taken; this node's counts too.
-//   - If no version is the most common, the repository becomes disputed (txn/replication/disputes.h).
+//   - If no version is the most common, the repository becomes disputed
+//   (txn/replication/disputes.h).
 //   - A source that the operator chose wins ties, and decides disputes from earlier copies.
 //   - A file that is damaged everywhere is reported. It does not stop the copy.
 //   - Local files that might be the last good copy are moved to `backup` instead of being deleted.

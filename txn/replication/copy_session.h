@@ -1,4 +1,5 @@
-// The receiver's connection to one node during a store copy (txn/replication/store_copy.h): private to txn/.
+// The receiver's connection to one node during a store copy (txn/replication/store_copy.h): private
+// to txn/.
 //
 // Errors are those of wal::PeerLink::Call() and of the other node's disk. Thread-compatible. The
 // link must outlive it.

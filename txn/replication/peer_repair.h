@@ -5,8 +5,8 @@
 // other plain files have no checksum. They are replaced by what a majority of the replicas has or,
 // for a file that is known to be damaged, by what all undamaged peers that answer have.
 //
-// A node does not vote on a disputed repository (txn/replication/disputes.h): its digest is empty and its list
-// counts as damaged. The dispute ends when it has the same plain files as the others.
+// A node does not vote on a disputed repository (txn/replication/disputes.h): its digest is empty
+// and its list counts as damaged. The dispute ends when it has the same plain files as the others.
 //
 // The nodes are not paused. This node lists its files at LSN a, each peer at an LSN of at least a,
 // and then this node catches up with all of them. If no entry since a changed the repository, all
@@ -14,7 +14,7 @@
 //
 //   call           header           stream                           answer
 //   scrub.digest   id                                                SHA-256 of the inventory
-//   scrub.list     id, LSN          inventory (txn/replication/copy_stream.h)    undamaged (1 byte), position
+//   scrub.list     id, LSN          inventory (copy_stream.h)        undamaged (1 byte), position
 //   scrub.read     id, file name    content                          mode (4 bytes)
 //
 // A new file is verified and synced before it is renamed into place. A crash leaves some files

@@ -35,8 +35,7 @@ absl::Status TransactionValidator::ExtendSnapshot(StagedChanges* changes) {
   // The new snapshot first: what is checked below then covers everything up to it, and more.
   const wal::Lsn extended = state_->registry()->Enter();
   // Staged writes are checked too: the commit only looks at what comes after the new snapshot.
-  const absl::Status checked =
-      REPOTXN_PLANT("check.extend") ? absl::OkStatus() : Validate(*changes);
+  absl::Status checked = REPOTXN_PLANT("check.extend") ? absl::OkStatus() : Validate(*changes);
   if (!checked.ok()) {
     state_->registry()->Leave(extended);
     return checked;
