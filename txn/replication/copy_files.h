@@ -9,7 +9,7 @@
 //   - A file that the source lacks and a voter has is copied.
 //   - Of a file without a checksum, the most common version is taken; this node's counts too.
 //   - If no version is the most common, the repository becomes disputed
-//   (txn/replication/disputes.h).
+//     (txn/replication/disputes.h).
 //   - A source that the operator chose wins ties, and decides disputes from earlier copies.
 //   - A file that is damaged everywhere is reported. It does not stop the copy.
 //   - Local files that might be the last good copy are moved to `backup` instead of being deleted.
