@@ -47,6 +47,23 @@ struct ServerOptions {
   // See txn::StoreOptions.
   absl::Duration scrub_interval = absl::Hours(7 * 24);
   int64_t scrub_bytes_per_second = 16 << 20;
+
+  // PEM files. With both, the server speaks HTTPS only.
+  std::string tls_cert;
+  std::string tls_key;
+  // Authorities to trust for webhooks and other nodes; empty: those of the system.
+  std::string tls_ca;
+  // A file that gets one line per request; "-" is standard error, and empty turns the log off.
+  std::string access_log = "-";
+  // Connections that may be open at once, idle ones included.
+  int open_connections_max = 16384;
+  // Requests that may wait for each concurrency limit, and for how long; others get 503.
+  int queue_length_max = 1024;
+  absl::Duration queue_timeout = absl::Minutes(5);
+  // The Git program; empty: the first `git` on PATH.
+  std::string git_program;
+  // Hooks that run for every repository, before its own; empty: none.
+  std::string hooks_directory;
 };
 
 struct CommandLine {

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <string>
 
 #include "absl/status/status.h"
 #include "absl/time/time.h"
@@ -52,6 +53,8 @@ struct ReceivePackOptions {
   // Runs last, with exactly the updates that will commit, for writes that must be atomic with them.
   // Refusing a ref here refuses the whole push.
   PushCallback before_commit = nullptr;
+  // An absolute directory of hooks that run for every repository, before its own. Empty: none.
+  std::string hooks_directory = {};
 };
 
 struct UploadPackOptions {
