@@ -23,6 +23,7 @@ struct Options {
   std::optional<std::string> store;
   std::optional<std::string> server;
   std::optional<std::string> token_file;
+  std::optional<std::string> tls_ca;
   std::optional<std::string> from;
   // Those of AdminVerb::options, without dashes.
   std::map<std::string, std::optional<std::string>> admin;
@@ -40,6 +41,7 @@ std::optional<std::string>* ValueOption(absl::string_view name, Options& options
   if (name == "--store") return &options.store;
   if (name == "--server") return &options.server;
   if (name == "--token-file") return &options.token_file;
+  if (name == "--tls-ca") return &options.tls_ca;
   if (name == "--from") return &options.from;
   if (absl::ConsumePrefix(&name, "--") && IsAdminOption(std::string(name))) {
     return &options.admin[std::string(name)];
@@ -169,6 +171,7 @@ absl::Status ReadAdminVerb(const AdminVerb& verb, const std::vector<std::string>
   if (options.dry_run || options.tree) {
     return Usage(absl::StrCat(options.dry_run ? "--dry-run" : "--tree", " is not valid for ", Joined(verb.words)));
   }
+  command.tls_ca = options.tls_ca.value_or("");
   command.token_file = options.token_file.value_or("");
   std::map<std::string, std::string> given = GivenOptions(options);
   if (options.from.has_value()) given["from"] = *options.from;

@@ -58,6 +58,8 @@ struct CommandLine {
   // URL of a server, and the file with the token for it; only of kAdmin.
   std::string server;
   std::string token_file;
+  // PEM file of the authorities to trust for an https:// server; empty: those of the system.
+  std::string tls_ca;
   // Of kAdmin. A flag among the options has an empty value.
   const AdminVerb* admin = nullptr;
   AdminArguments arguments;

@@ -112,7 +112,24 @@ absl::Status SetFlag(absl::string_view flag, const std::string& value, ServerOpt
   if (flag == "--concurrent-fetches") {
     return SetInt(flag, value, 1, kManyMax, &options->fetches_max);
   }
-  return absl::NotFoundError(flag);
+  if (flag == "--open-connections") {
+    return SetInt(flag, value, 1, 1'000'000, &options->open_connections_max);
+  }
+  if (flag == "--queue-length") {
+    return SetInt(flag, value, 0, 1'000'000, &options->queue_length_max);
+  }
+  if (flag == "--queue-timeout") return SetDuration(flag, value, &options->queue_timeout);
+  std::string* const path = flag == "--tls-cert"          ? &options->tls_cert
+                            : flag == "--tls-key"         ? &options->tls_key
+                            : flag == "--tls-ca"          ? &options->tls_ca
+                            : flag == "--access-log"      ? &options->access_log
+                            : flag == "--git-program"     ? &options->git_program
+                            : flag == "--hooks-directory" ? &options->hooks_directory
+                                                          : nullptr;
+  if (path == nullptr) return absl::NotFoundError(flag);
+  if (value.empty()) return BadValue(flag, "a path");
+  *path = flag == "--access-log" && value == "off" ? "" : value;
+  return absl::OkStatus();
 }
 
 struct Option {
@@ -221,6 +238,9 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& wor
   }
   if (line.options.store.empty()) return absl::InvalidArgumentError("serve needs --store DIR");
   if (!has_listen) return absl::InvalidArgumentError("serve needs --listen HOST:PORT");
+  if (line.options.tls_cert.empty() != line.options.tls_key.empty()) {
+    return absl::InvalidArgumentError("--tls-cert and --tls-key must be given together");
+  }
   return line;
 }
 
