@@ -23,7 +23,6 @@ namespace repotxn::objects {
 namespace {
 
 constexpr int64_t kConfigIntMax = std::numeric_limits<int32_t>::max();
-constexpr int64_t kConfigSizeMax = int64_t{1} << 62;
 // Each setting takes some 100 bytes of memory, here and in every Git child.
 constexpr size_t kConfigTextBytesMax = 4 << 20;
 
@@ -130,29 +129,6 @@ const ValueRule* FindValueRule(const ConfigEntry& entry) {
   auto found = by_name->find(SettingName(entry));
   if (found == by_name->end()) found = by_name->find(entry.section + ".*");
   return found == by_name->end() ? nullptr : found->second;
-}
-
-// An integer in C notation with an optional k, m or g.
-std::optional<int64_t> ConfigNumber(const std::string& text, int64_t min, int64_t max) {
-  char* end = nullptr;
-  const int64_t number = std::strtoll(text.c_str(), &end, 0);
-  if (end == text.c_str() || (min >= 0 && absl::StrContains(text, '-'))) return std::nullopt;
-  const std::string unit = absl::AsciiStrToLower(end);
-  int64_t factor = 1;
-  if (!unit.empty()) {
-    if (!IsAmongWords(unit, "k m g")) return std::nullopt;
-    factor <<= 10 * (1 + static_cast<int>(absl::string_view("kmg").find(unit)));
-  }
-  if (number > max / factor || number < min / factor || number * factor < min) return std::nullopt;
-  return number * factor;
-}
-
-std::optional<bool> ConfigBool(const std::string& text) {
-  const std::string word = absl::AsciiStrToLower(text);
-  if (IsAmongWords(word, "true yes on")) return true;
-  if (word.empty() || IsAmongWords(word, "false no off")) return false;
-  const auto number = ConfigNumber(text, -kConfigIntMax, kConfigIntMax);
-  return number ? std::optional(*number != 0) : std::nullopt;
 }
 
 bool IsConfigColor(const std::string& text) {
@@ -308,6 +284,35 @@ absl::Duration ParsePruneExpire(const std::string& text) {
 }
 
 }  // namespace
+
+std::optional<int64_t> ConfigNumber(const std::string& text, int64_t min, int64_t max) {
+  char* end = nullptr;
+  const int64_t number = std::strtoll(text.c_str(), &end, 0);
+  if (end == text.c_str() || (min >= 0 && absl::StrContains(text, '-'))) return std::nullopt;
+  const std::string unit = absl::AsciiStrToLower(end);
+  int64_t factor = 1;
+  if (!unit.empty()) {
+    if (!IsAmongWords(unit, "k m g")) return std::nullopt;
+    factor <<= 10 * (1 + static_cast<int>(absl::string_view("kmg").find(unit)));
+  }
+  if (number > max / factor || number < min / factor || number * factor < min) return std::nullopt;
+  return number * factor;
+}
+
+std::optional<bool> ConfigBool(const std::string& text) {
+  const std::string word = absl::AsciiStrToLower(text);
+  if (IsAmongWords(word, "true yes on")) return true;
+  if (word.empty() || IsAmongWords(word, "false no off")) return false;
+  const auto number = ConfigNumber(text, -kConfigIntMax, kConfigIntMax);
+  return number ? std::optional(*number != 0) : std::nullopt;
+}
+
+absl::string_view UnsupportedPathPrefix(absl::string_view path) {
+  for (const absl::string_view prefix : {"%(prefix)/", ":(optional)"}) {
+    if (absl::StartsWith(path, prefix)) return prefix;
+  }
+  return "";
+}
 
 absl::Status CheckConfigIsUsable(absl::string_view text, ObjectFormat format, ConfigFile file) {
   if (text.size() > kConfigTextBytesMax || absl::StrContains(text, '\0')) {

@@ -11,6 +11,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/git_program.h"
 #include "storage/child_process.h"
 #include "storage/status_macros.h"
 
@@ -88,7 +89,7 @@ absl::StatusOr<std::vector<std::string>> ClosedArguments(const GitCommand& comma
     settings.push_back("core.multiPackIndex=false");
   }
   settings.insert(settings.end(), command.settings.begin(), command.settings.end());
-  std::vector<std::string> arguments = {command.program};
+  std::vector<std::string> arguments = {command.program == "git" ? GitProgram() : command.program};
   for (std::string& setting : settings) {
     arguments.push_back("-c");
     arguments.push_back(std::move(setting));
@@ -115,7 +116,7 @@ absl::StatusOr<std::vector<std::string>> ClosedEnvironment(const GitCommand& com
       {"LC_ALL", "C"},
       {"MALLOC_MMAP_THRESHOLD_", "33554432"},
       {"MALLOC_TRIM_THRESHOLD_", "67108864"},
-      {"PATH", "/usr/local/bin:/usr/bin:/bin"},
+      {"PATH", GitSearchPath()},
       {"TZ", "UTC"},
       {"XDG_CONFIG_HOME", "/nonexistent"},
   };

@@ -1,7 +1,7 @@
 // Runs stock Git in a closed environment: nothing of the machine's or the caller's configuration
 // gets in.
 //
-// The environment is built from nothing: a fixed PATH, LC_ALL=C, no inherited GIT_* variable, no
+// The environment is built from nothing: GitSearchPath(), LC_ALL=C, no inherited GIT_* variable, no
 // system and no global configuration, no terminal prompt. Settings that a repository's own
 // configuration must not decide (hooks path, file system monitor, ssh command, automatic gc,
 // reflogs, fsync) go on the command line as `-c`, which wins over the repository. Live refs are not
@@ -13,7 +13,7 @@
 // (upload-pack) uses them with storage::ChildProcess. RunGit() is for children whose output is
 // small.
 //
-// Thread-safe (no state).
+// Thread-safe.
 #ifndef REPOTXN_OBJECTS_GIT_CHILD_H_
 #define REPOTXN_OBJECTS_GIT_CHILD_H_
 
@@ -32,6 +32,18 @@
 #include "storage/wait_limit.h"
 
 namespace repotxn::objects {
+
+// Chooses the Git program for every store in this process. `path` is a path, or a name on the
+// process's PATH. The default is the first `git` on that PATH. Running children are not affected.
+//
+// Errors, after which the choice is unchanged
+//   kNotFound            there is no such executable file.
+//   kFailedPrecondition  it does not run, or is not Git 2.39 or later.
+absl::Status SetGitProgram(const std::string& path);
+// The PATH of Git children (/usr/local/bin:/usr/bin:/bin) and of hooks (that of this process). A
+// directory is put in front if `git` would otherwise not be the chosen program.
+std::string GitSearchPath();
+std::string HookSearchPath();
 
 struct GitCommand {
   // Absolute path of the bare repository or snapshot: GIT_DIR and the only `safe.directory`. Names
@@ -55,7 +67,7 @@ struct GitCommand {
   int lock_fd = -1;
   // Ends the child, and what waits for it, when it is requested.
   storage::CancellationToken cancellation{};
-  // Program; a name is looked for in the closed PATH.
+  // "git" is the program of SetGitProgram(). Another name is looked for in GitSearchPath().
   std::string program = "git";
 };
 

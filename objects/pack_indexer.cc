@@ -138,9 +138,16 @@ absl::StatusOr<GitCommand> PackIndexer::Command(const std::string& object_snapsh
   command.arguments = {"index-pack", "--stdin", "--fix-thin",
                        "--check-self-contained-and-connected", "--rev-index"};
   if (options_.fsck) {
-    command.arguments.push_back(options_.fsck_severities.empty()
-                                    ? "--strict"
-                                    : absl::StrCat("--strict=", options_.fsck_severities));
+    std::string rules = options_.fsck_severities;
+    for (const std::string& file : options_.fsck_skip_files) {
+      // Git splits the rules at these characters.
+      if (file.find_first_of(" ,|") != std::string::npos) {
+        return absl::InvalidArgumentError(
+            "invalid path of an fsck skip list: expected no space, comma or vertical bar");
+      }
+      absl::StrAppend(&rules, rules.empty() ? "" : ",", "skiplist=", file);
+    }
+    command.arguments.push_back(rules.empty() ? "--strict" : absl::StrCat("--strict=", rules));
   }
   if (options_.input_bytes_max > 0) {
     command.arguments.push_back(absl::StrCat("--max-input-size=", options_.input_bytes_max));

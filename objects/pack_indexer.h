@@ -26,6 +26,7 @@
 #include <cstdint>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -50,6 +51,8 @@ class PackIndexer {
     int lock_fd = -1;
     storage::CancellationToken cancellation{};
     std::string program = "git";
+    // With `fsck`: files that list the objects to exempt, absolute or relative to the snapshot.
+    std::vector<std::string> fsck_skip_files = {};
   };
 
   struct Result {

@@ -27,19 +27,19 @@ class ConfigScanner {
     if (absl::StartsWith(text_, "\xef\xbb\xbf")) at_ = 3;
   }
 
-  absl::Status Scan() {
+  absl::Status Scan(bool checks_only_syntax = false) {
     for (int c = Next(); c != kEnd; c = Next()) {
       bool is_sound = true;
       if (c == '#' || c == ';') {
         SkipLine();
       } else if (c == '[') {
         is_sound = ScanSection();
-        if (is_sound && (section_ == "include" || section_ == "includeif")) {
+        if (is_sound && !checks_only_syntax && (section_ == "include" || section_ == "includeif")) {
           return Fault(absl::FailedPreconditionError("configuration includes another file"));
         }
       } else if (!IsBlank(c) && c != '\n') {
         is_sound = ScanKey(c);
-        if (is_sound && IsRefusedKey()) {
+        if (is_sound && !checks_only_syntax && IsRefusedKey()) {
           return Fault(absl::FailedPreconditionError("configuration has an unsupported setting"));
         }
         is_sound = is_sound && ScanValue();
@@ -181,6 +181,14 @@ absl::Status CheckRepositoryConfig(absl::string_view text) { return ConfigScanne
 
 absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit) {
   return ConfigScanner(text, &visit).Scan();
+}
+
+absl::StatusOr<size_t> CountConfigEntries(absl::string_view text) {
+  size_t count = 0;
+  const ConfigVisitor add = [&count](absl::string_view, const ConfigEntry&) { ++count; };
+  const absl::Status scanned = ConfigScanner(text, &add).Scan(/*checks_only_syntax=*/true);
+  if (!scanned.ok()) return scanned;
+  return count;
 }
 
 absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text) {

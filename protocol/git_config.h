@@ -1,20 +1,18 @@
-// Reads the text of a Git configuration file.
+// The settings in the text of a Git configuration file.
 //
-// Syntax taken: `[section]`, `[section "subsection"]`, the old `[section.subsection]`, `key = value`
-// and bare `key` (true), comments with '#' and ';', quotes, the escapes \\ \" \n \t \b, and a
-// backslash at the end of a line. Section and key names compare without regard to case, subsections
-// exactly. `include` sections are not followed: files outside the snapshot decide nothing.
+// Section and key names compare without regard to case, subsections exactly. `include` sections are
+// not followed.
 //
-// Pure. Thread-compatible.
+// Immutable and thread-safe.
 #ifndef REPOTXN_PROTOCOL_GIT_CONFIG_H_
 #define REPOTXN_PROTOCOL_GIT_CONFIG_H_
 
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "objects/parsed_config.h"
 
 namespace repotxn::protocol {
 
@@ -27,17 +25,13 @@ class GitConfig {
   // Values of `key` ("receive.denydeletes"; section and name in lower case) in file order.
   std::vector<std::string> All(absl::string_view key) const;
   // The last value as a truth value: true, yes, on, any number but 0, and a bare key; `fallback`
-  // when absent or none of Git's words.
+  // when absent or none of Git's words. For a protection use parsed(), which reports such a value.
   bool Bool(absl::string_view key, bool fallback) const;
 
+  const objects::ParsedConfig& parsed() const { return parsed_; }
+
  private:
-  struct Entry {
-    std::string key;
-    std::string value;
-    bool is_bare = false;
-  };
-  friend class GitConfigReader;
-  std::vector<Entry> entries_;
+  objects::ParsedConfig parsed_;
 };
 
 }  // namespace repotxn::protocol

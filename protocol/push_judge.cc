@@ -12,6 +12,7 @@
 #include "refs/ref_name.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
+#include "txn/repository_settings.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -39,15 +40,8 @@ absl::StatusOr<HookSet> ReadHookSet(txn::Transaction& txn, const RepositoryId& i
 }
 
 absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const RepositoryId& id) {
-  absl::StatusOr<txn::FileValue> file = txn.ReadFile(id, "config");
-  if (absl::IsNotFound(file.status())) return PushPolicy();
-  REPOTXN_RETURN_IF_ERROR(file.status());
-  absl::StatusOr<GitConfig> config = GitConfig::Parse(file->content);
-  // Not guessing: a policy that cannot be read may forbid this push.
-  if (!config.ok()) {
-    return absl::FailedPreconditionError("the configuration of the repository is malformed");
-  }
-  return PushPolicy::FromConfig(*config);
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, txn::ReadSettings(txn, id));
+  return PushPolicy::Parse(config);
 }
 
 absl::StatusOr<RefValue> ReadResolved(txn::Transaction& txn, const RepositoryId& id,

@@ -25,6 +25,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -41,6 +42,11 @@ struct IndexPackOptions {
   int64_t pack_bytes_max = int64_t{4} << 30;  // bytes
   absl::Duration timeout = absl::Hours(1);
   bool fsck_objects = false;                  // content checks of receive.fsckObjects
+  // With fsck_objects: severities as "id=severity,...", and the objects to exempt. Those are in the
+  // format of fsck.skipList, as text or as absolute paths of files.
+  std::string fsck_severities = {};
+  std::string fsck_skip_list = {};
+  std::vector<std::string> fsck_skip_files = {};
 };
 
 class ObjectStaging {

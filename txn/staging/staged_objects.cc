@@ -107,6 +107,14 @@ absl::Status StagedObjects::IndexPack(const ByteSource& source, const IndexPackO
   indexer.input_bytes_max = options.pack_bytes_max;
   indexer.timeout = options.timeout;
   indexer.fsck = options.fsck_objects;
+  indexer.fsck_severities = options.fsck_severities;
+  indexer.fsck_skip_files = options.fsck_skip_files;
+  if (options.fsck_objects && !options.fsck_skip_list.empty()) {
+    // Below objects/, where it cannot be taken for a file of the repository.
+    const std::string& name = indexer.fsck_skip_files.emplace_back("objects/info/fsck-skip-list");
+    REPOTXN_RETURN_IF_ERROR(
+        storage::WriteFile(*context_.fs, directory_ / name, options.fsck_skip_list, 0644));
+  }
   indexer.lock_fd = context_.lock_descriptor;
   size_t given = 0;
   const auto whole = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {

@@ -1,0 +1,21 @@
+// Facts about the Git program that SetGitProgram() in objects/git_child.h chooses. Thread-safe.
+#ifndef REPOTXN_OBJECTS_GIT_PROGRAM_H_
+#define REPOTXN_OBJECTS_GIT_PROGRAM_H_
+
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+
+namespace repotxn::objects {
+
+// The program as argv[0] of a child whose PATH is GitSearchPath().
+std::string GitProgram();
+
+// Whether the program knows `name`, in lower case, as the id of an fsck message. The first call
+// asks the program, and returns the errors of RunGit().
+absl::StatusOr<bool> IsFsckMessageId(absl::string_view name);
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_GIT_PROGRAM_H_
