@@ -1,5 +1,6 @@
 #include "admin/admin_api.h"
 
+#include <cstdint>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -22,63 +23,91 @@ constexpr int kLimitDefault = 100;
 constexpr int kLimitMax = 1000;
 constexpr absl::string_view kOwnerEnd = "/-/";
 
+// How a route is limited to the caller's path prefix.
+enum class PrefixRule : uint8_t {
+  kStore,    // It is refused.
+  kOwner,    // The repository before "/-/" must be covered.
+  kItem,     // The repository after the resource must be covered.
+  kHandler,  // The handler checks or filters every path.
+};
+
 struct RouteRule {
   const char* method;
   // What the path names: the resource, and "/*" when an item stands behind it.
   const char* resource;
-  Route route;
-  bool needs_write;
+  Route route;  // Null for a route of a cluster node.
+  Right needs;
+  // In every case the handler checks the paths in the body and the query.
+  PrefixRule prefix_rule;
   bool takes_body = false;
   std::vector<const char*> query = {};
   // Set for a write that does not go through Commit().
   std::optional<OnRepeat> on_repeat = std::nullopt;
+  // It concerns the disk of the node that is asked, whatever right it needs.
+  bool is_local = false;
 };
 
+// A write through this interface runs no hook and ignores the repository's push settings, so every
+// one needs the right admin.
 const std::vector<RouteRule>& Rules() {
+  using enum Right;
+  using enum PrefixRule;
   static const std::vector<RouteRule>* const rules = new std::vector<RouteRule>{
-      {"GET", "repositories", ListRepositories, false, false, {"prefix", "after", "limit"}},
-      {"POST", "repositories", CreateRepository, true, true},
-      {"GET", "repositories/*", ShowRepository, false},
-      {"DELETE", "repositories/*", DeleteRepository, true},
-      {"GET", "deleted", ListDeletedRepositories, false},
-      {"POST", "purge", PurgeRepository, true, true, {}, OnRepeat::kReplay},
-      {"POST", "undelete", UndeleteRepository, true, true},
-      {"POST", "repositories/-/move", MoveRepository, true, true},
-      {"POST", "repositories/-/fork", ForkRepository, true, true},
-      {"POST", "repositories/-/pool", CreatePool, true, true},
-      {"POST", "repositories/-/alternates", LinkAlternate, true, true},
-      {"DELETE", "repositories/-/alternates", UnlinkAlternate, true, false, {"pool"}},
-      {"GET", "groups", ListGroup, false},
-      {"GET", "groups/*", ListGroup, false},
-      {"DELETE", "groups/*", RemoveGroup, true},
-      {"GET", "repositories/-/head", GetHead, false},
-      {"PUT", "repositories/-/head", SetHead, true, true},
-      {"GET", "repositories/-/refs", ListRefs, false, false, {"prefix", "after", "limit"}},
-      {"POST", "repositories/-/refs", UpdateRefs, true, true},
-      {"GET", "repositories/-/refs/*", GetRef, false},
-      {"PUT", "repositories/-/refs/*", PutRef, true, true},
-      {"DELETE", "repositories/-/refs/*", DeleteRef, true, false, {"expected"}},
-      {"GET", "repositories/-/files", ListFiles, false, false, {"below"}},
-      {"GET", "repositories/-/files/*", GetFile, false},
-      {"PUT", "repositories/-/files/*", PutFile, true, true},
-      {"DELETE", "repositories/-/files/*", DeleteFile, true},
-      {"GET", "keys", StoreKeys, false, false, {"key", "first", "end", "limit"}},
-      {"PUT", "keys", StoreKeys, true, true, {"key"}},
-      {"DELETE", "keys", StoreKeys, true, false, {"key"}},
-      {"GET", "partitions/-/keys", PartitionKeys, false, false, {"key", "first", "end", "limit"}},
-      {"PUT", "partitions/-/keys", PartitionKeys, true, true, {"key"}},
-      {"DELETE", "partitions/-/keys", PartitionKeys, true, false, {"key"}},
-      {"GET", "repositories/-/keys", RepositoryKeys, false, false, {"key", "first", "end", "limit"}},
-      {"PUT", "repositories/-/keys", RepositoryKeys, true, true, {"key"}},
-      {"DELETE", "repositories/-/keys", RepositoryKeys, true, false, {"key"}},
-      {"GET", "repositories/-/housekeeping", ShowHousekeeping, false},
-      {"POST", "repositories/-/housekeeping", RunHousekeeping, true, true, {}, OnRepeat::kRunAgain},
-      {"GET", "housekeeping", ShowAllHousekeeping, false, false, {"look"}},
-      {"POST", "housekeeping", ControlHousekeeping, true, true, {}, OnRepeat::kRunAgain},
-      {"GET", "scrub", ShowScrub, false, false, {"repository"}},
-      {"POST", "scrub", RunScrub, true, false, {"repository"}, OnRepeat::kRunAgain},
-      {"GET", "transactions/*", OutcomeOfTransaction, true},
-      {"GET", "requests", OutcomeOfRequest, true, false, {"id", "issued_at"}},
+      {"GET", "repositories", ListRepositories, kRead, kHandler, false, {"prefix", "after", "limit"}},
+      {"POST", "repositories", CreateRepository, kAdmin, kHandler, true},
+      {"GET", "repositories/*", ShowRepository, kRead, kItem},
+      {"DELETE", "repositories/*", DeleteRepository, kAdmin, kItem},
+      {"GET", "deleted", ListDeletedRepositories, kRead, kHandler},
+      {"POST", "purge", PurgeRepository, kAdmin, kHandler, true, {}, OnRepeat::kReplay},
+      {"POST", "undelete", UndeleteRepository, kAdmin, kHandler, true},
+      {"POST", "repositories/-/move", MoveRepository, kAdmin, kOwner, true},
+      {"POST", "repositories/-/fork", ForkRepository, kAdmin, kOwner, true},
+      {"POST", "repositories/-/pool", CreatePool, kAdmin, kOwner, true},
+      {"POST", "repositories/-/alternates", LinkAlternate, kAdmin, kOwner, true},
+      {"DELETE", "repositories/-/alternates", UnlinkAlternate, kAdmin, kOwner, false, {"pool"}},
+      {"GET", "groups", ListGroup, kRead, kHandler},
+      {"GET", "groups/*", ListGroup, kRead, kHandler},
+      {"DELETE", "groups/*", RemoveGroup, kAdmin, kHandler},
+      {"GET", "repositories/-/head", GetHead, kRead, kOwner},
+      {"PUT", "repositories/-/head", SetHead, kAdmin, kOwner, true},
+      {"GET", "repositories/-/refs", ListRefs, kRead, kOwner, false, {"prefix", "after", "limit"}},
+      {"POST", "repositories/-/refs", UpdateRefs, kAdmin, kOwner, true},
+      {"GET", "repositories/-/refs/*", GetRef, kRead, kOwner},
+      {"PUT", "repositories/-/refs/*", PutRef, kAdmin, kOwner, true},
+      {"DELETE", "repositories/-/refs/*", DeleteRef, kAdmin, kOwner, false, {"expected"}},
+      {"GET", "repositories/-/files", ListFiles, kRead, kOwner, false, {"below"}},
+      {"GET", "repositories/-/files/*", GetFile, kRead, kOwner},
+      {"PUT", "repositories/-/files/*", PutFile, kAdmin, kOwner, true},
+      {"DELETE", "repositories/-/files/*", DeleteFile, kAdmin, kOwner},
+      {"GET", "keys", StoreKeys, kRead, kStore, false, {"key", "first", "end", "limit"}},
+      {"PUT", "keys", StoreKeys, kAdmin, kStore, true, {"key"}},
+      {"DELETE", "keys", StoreKeys, kAdmin, kStore, false, {"key"}},
+      {"GET", "partitions/-/keys", PartitionKeys, kRead, kStore, false, {"key", "first", "end", "limit"}},
+      {"PUT", "partitions/-/keys", PartitionKeys, kAdmin, kStore, true, {"key"}},
+      {"DELETE", "partitions/-/keys", PartitionKeys, kAdmin, kStore, false, {"key"}},
+      {"GET", "repositories/-/keys", RepositoryKeys, kRead, kOwner, false, {"key", "first", "end", "limit"}},
+      {"PUT", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, true, {"key"}},
+      {"DELETE", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, false, {"key"}},
+      {"GET", "repositories/-/housekeeping", ShowHousekeeping, kRead, kOwner},
+      {"POST", "repositories/-/housekeeping", RunHousekeeping, kAdmin, kOwner, true, {}, OnRepeat::kRunAgain},
+      {"GET", "housekeeping", ShowAllHousekeeping, kRead, kHandler, false, {"look"}},
+      {"POST", "housekeeping", ControlHousekeeping, kAdmin, kHandler, true, {}, OnRepeat::kRunAgain},
+      {"GET", "scrub", ShowScrub, kRead, kHandler, false, {"repository"}},
+      {"POST", "scrub", RunScrub, kAdmin, kHandler, false, {"repository"}, OnRepeat::kRunAgain, /*is_local=*/true},
+      {"GET", "transactions/*", OutcomeOfTransaction, kPush, kStore},
+      {"GET", "requests", OutcomeOfRequest, kAdmin, kHandler, false, {"id", "issued_at"}},
+      {"GET", "cluster", nullptr, kRead, kStore},
+      {"GET", "cluster/status", nullptr, kRead, kStore},
+      {"POST", "cluster/transfer", nullptr, kAdmin, kStore},
+      {"POST", "cluster/add", nullptr, kAdmin, kStore},
+      {"POST", "cluster/remove", nullptr, kAdmin, kStore},
+      {"POST", "cluster/replace", nullptr, kAdmin, kStore},
+      {"POST", "cluster/drain", nullptr, kAdmin, kStore},
+      {"POST", "cluster/undrain", nullptr, kAdmin, kStore},
+      {"POST", "cluster/restore", nullptr, kAdmin, kStore},
+      {"POST", "cluster/verify", nullptr, kAdmin, kStore},
+      {"POST", "cluster/repair", nullptr, kAdmin, kStore},
+      {"POST", "cluster/accept-loss", nullptr, kAdmin, kStore},
   };
   return *rules;
 }
@@ -100,6 +129,7 @@ std::pair<absl::string_view, absl::string_view> CutAtSlash(absl::string_view pat
 Parts PartsOf(absl::string_view path) {
   Parts parts;
   const auto [collection, rest] = CutAtSlash(path);
+  if (collection == "cluster") return {std::string(path), "", ""};
   absl::string_view item = rest;
   parts.resource = std::string(collection);
   const size_t end = rest.find(kOwnerEnd);
@@ -125,14 +155,42 @@ absl::Status CheckShape(const RouteRule& rule, const Call& call) {
   return absl::OkStatus();
 }
 
-const RouteRule* FindRule(const std::string& method, const std::string& resource, bool* is_known) {
-  const std::string wanted = method == "HEAD" ? "GET" : method;
+const RouteRule* FindRule(absl::string_view method, const std::string& resource, bool* is_known) {
+  const absl::string_view wanted = method == "HEAD" ? "GET" : method;
   for (const RouteRule& rule : Rules()) {
     if (resource != rule.resource) continue;
-    *is_known = true;
+    *is_known = rule.route != nullptr;
     if (wanted == rule.method) return &rule;
   }
   return nullptr;
+}
+
+// A transaction finds a repository by this same path, and conflicts with a concurrent move.
+absl::Status CheckPrefixRule(const RouteRule& rule, const Parts& parts, const PathPrefix& prefix) {
+  switch (rule.prefix_rule) {
+    case PrefixRule::kOwner: return prefix.Check(parts.owner);
+    case PrefixRule::kItem: return prefix.Check(parts.item);
+    case PrefixRule::kHandler: return absl::OkStatus();
+    case PrefixRule::kStore: break;
+  }
+  return prefix.CheckWholeStore();
+}
+
+// A conflict may have been with a pool, a borrower or a group outside the caller's prefix.
+void RemoveConflictNames(Json& reply) {
+  if (reply.contains("error")) {
+    reply["error"]["detail"].erase("key");
+    reply["error"]["detail"].erase("conflicting_transaction");
+  }
+  if (!reply.contains("tasks")) return;
+  for (Json& task : reply["tasks"]) RemoveConflictNames(task);
+}
+
+void LimitReplyToPrefix(Json& reply) {
+  RemoveConflictNames(reply);
+  if (reply.contains("status")) RemoveConflictNames(reply["status"]);
+  // The store does not record which repositories a transaction id belongs to.
+  reply.erase("ask");
 }
 
 }  // namespace
@@ -152,6 +210,11 @@ absl::StatusOr<int> LimitOf(const Call& call) {
   return limit;
 }
 
+absl::StatusOr<txn::RepositoryPath> NewPath(const Matched& matched, const std::string& text) {
+  REPOTXN_RETURN_IF_ERROR(matched.call.prefix.Check(text));
+  return NewPath(text);
+}
+
 absl::StatusOr<txn::RepositoryPath> NewPath(const std::string& text) {
   if (text == "api" || absl::StartsWith(text, "api/")) {
     return absl::InvalidArgumentError("the path is reserved for the API");
@@ -167,6 +230,7 @@ absl::StatusOr<RepositoryId> OpenOwner(const Matched& matched, txn::Transaction&
 
 absl::StatusOr<RepositoryId> OpenSame(const Matched& matched, txn::Transaction& transaction,
                                       const txn::RepositoryPath& path) {
+  REPOTXN_RETURN_IF_ERROR(matched.call.prefix.Check(path.text()));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction.OpenRepository(path));
   if (matched.opened.try_emplace(path.text(), id).first->second == id) return id;
   return absl::FailedPreconditionError(absl::StrCat("repository ", path.text(), " was replaced during the request"));
@@ -176,25 +240,50 @@ Reply AdminApi::Handle(const Call& call) const {
   const Parts parts = PartsOf(call.path);
   bool is_known = false;
   const RouteRule* rule = FindRule(call.method, parts.resource, &is_known);
-  if (rule == nullptr) {
+  if (rule == nullptr || rule->route == nullptr) {
     Reply reply = ErrorReply(absl::NotFoundError(
         is_known ? "method not allowed for this endpoint" : "no such endpoint"));
     if (is_known) reply.status = 405;
     return reply;
   }
+  const absl::Status covered = CheckPrefixRule(*rule, parts, call.prefix);
+  if (!covered.ok()) return ErrorReply(covered);
   const absl::Status shape = CheckShape(*rule, call);
   if (!shape.ok()) return ErrorReply(shape);
   const auto run = [&] {
-    absl::StatusOr<Reply> reply = rule->route({*store_, call, parts.owner, parts.item});
-    return reply.ok() ? *std::move(reply) : ErrorReply(reply.status());
+    absl::StatusOr<Reply> result = rule->route({*store_, call, parts.owner, parts.item});
+    return result.ok() ? *std::move(result) : ErrorReply(result.status());
   };
-  return rule->on_repeat ? RunWithRequestId(*store_, call, *rule->on_repeat, run) : run();
+  Reply reply = rule->on_repeat ? RunWithRequestId(*store_, call, *rule->on_repeat, run) : run();
+  if (!call.prefix.is_whole_store()) LimitReplyToPrefix(reply.body);
+  return reply;
 }
 
-bool AdminApi::NeedsWrite(const Call& call) {
+bool AdminApi::NeedsWrite(const Call& call) { return Describe(call.method, call.path).needs > Right::kRead; }
+
+RouteFacts AdminApi::Describe(absl::string_view method, absl::string_view path) {
+  const Parts parts = PartsOf(path);
   bool is_known = false;
-  const RouteRule* rule = FindRule(call.method, PartsOf(call.path).resource, &is_known);
-  return rule != nullptr ? rule->needs_write : call.method != "GET" && call.method != "HEAD";
+  const RouteRule* rule = FindRule(method, parts.resource, &is_known);
+  RouteFacts facts;
+  if (rule == nullptr) {
+    // No handler runs; the right only decides between 403 and 404.
+    if (method == "GET" || method == "HEAD") facts.needs = Right::kRead;
+    return facts;
+  }
+  facts.needs = rule->needs;
+  facts.is_store_wide = rule->prefix_rule == PrefixRule::kStore;
+  facts.is_cluster = rule->route == nullptr;
+  facts.runs_on_owner = rule->needs > Right::kRead && !rule->is_local && !facts.is_cluster;
+  if (rule->prefix_rule == PrefixRule::kOwner) facts.repository = parts.owner;
+  if (rule->prefix_rule == PrefixRule::kItem) facts.repository = parts.item;
+  return facts;
+}
+
+std::vector<std::pair<std::string, std::string>> AdminApi::Routes() {
+  std::vector<std::pair<std::string, std::string>> routes;
+  for (const RouteRule& rule : Rules()) routes.emplace_back(rule.method, rule.resource);
+  return routes;
 }
 
 }  // namespace repotxn::admin

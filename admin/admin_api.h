@@ -11,19 +11,39 @@
 #ifndef REPOTXN_ADMIN_ADMIN_API_H_
 #define REPOTXN_ADMIN_ADMIN_API_H_
 
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/string_view.h"
 #include "admin/call.h"
+#include "admin/permission.h"
 #include "txn/store.h"
 
 namespace repotxn::admin {
+
+// What a server must know of a route before it reads the body. The defaults are the strictest.
+struct RouteFacts {
+  Right needs = Right::kAdmin;
+  bool is_store_wide = true;   // Refused to a caller with a path prefix.
+  bool is_cluster = false;     // Served by a cluster node; AdminApi::Handle() answers 404.
+  bool runs_on_owner = false;  // In a cluster it is forwarded to the node that owns the log.
+  std::string repository;      // The one that the path names, or empty. Not validated.
+};
 
 class AdminApi {
  public:
   // `store` must outlive it.
   explicit AdminApi(txn::Store* store) : store_(store) {}
 
+  // Enforces call.prefix. The caller has checked the right.
   Reply Handle(const Call& call) const;
-  // Whether it needs the right to write. Looks at method and path only.
+  // Whether it needs more than the right to read. Looks at method and path only.
   static bool NeedsWrite(const Call& call);
+  // `method` and `path` as in a Call.
+  static RouteFacts Describe(absl::string_view method, absl::string_view path);
+  // The method and resource of every route, such as {"GET", "repositories/-/refs/*"}.
+  static std::vector<std::pair<std::string, std::string>> Routes();
 
  private:
   txn::Store* const store_;

@@ -9,6 +9,7 @@
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "admin/permission.h"
 #include "nlohmann/json.hpp"
 
 namespace repotxn::admin {
@@ -25,6 +26,7 @@ struct Call {
   std::string actor;                         // who, for the log
   std::string origin;                        // from where, for the log
   absl::Time deadline = absl::InfiniteFuture();
+  PathPrefix prefix = {};                    // the paths that the call may name, change or see
 };
 
 struct Reply {

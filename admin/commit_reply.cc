@@ -4,12 +4,14 @@
 #include <string>
 
 #include "absl/strings/cord.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/types/optional.h"
 #include "admin/bounded_json.h"
 #include "admin/error_json.h"
 #include "admin/position.h"
 #include "locks/verdict.h"
+#include "storage/checksum.h"
 #include "txn/format/request_stamp.h"
 
 namespace repotxn::admin {
@@ -44,7 +46,7 @@ std::string CanonicalRequest(const Call& call) {
 std::optional<txn::CommitResult> RunCall(txn::Store& store, const Call& call,
                                          absl::FunctionRef<absl::Status(txn::Transaction&)> body) {
   txn::RunOptions options;
-  options.begin.request_id = call.request_id;
+  options.begin.request_id = StoredRequestId(call.prefix, call.request_id);
   options.begin.deadline = call.deadline;
   const auto attempt = [&](txn::Transaction& transaction) {
     transaction.SetActor(call.actor, call.origin);
@@ -66,6 +68,14 @@ Reply KeyReusedReply() {
 }
 
 }  // namespace
+
+std::string StoredRequestId(const PathPrefix& prefix, const std::string& request_id) {
+  // The store refuses a longer id, with or without a prefix.
+  constexpr size_t kRequestIdBytesMax = 200;
+  if (prefix.is_whole_store() || request_id.empty() || request_id.size() > kRequestIdBytesMax) return request_id;
+  // Hashed, because the two together may exceed that limit.
+  return absl::StrCat("prefix:", absl::BytesToHexString(storage::Sha256(absl::StrCat(prefix.path(), ":", request_id))));
+}
 
 Reply ResultReply(const txn::CommitResult& result, int committed_status) {
   Reply reply;

@@ -14,6 +14,7 @@
 #define REPOTXN_ADMIN_COMMIT_REPLY_H_
 
 #include <memory>
+#include <string>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
@@ -31,6 +32,10 @@ enum class OnRepeat : bool { kRunAgain, kReplay };
 // For a write that cannot go through Commit(). Runs `action` unless the request id belongs to a different call, and
 // records the id after a success. The two are not atomic: a concurrent call, or one after a crash in between, runs too.
 Reply RunWithRequestId(txn::Store& store, const Call& call, OnRepeat on_repeat, absl::FunctionRef<Reply()> action);
+
+// The id under which the store keeps a caller's request id. Each prefix has its own ids, so that a caller cannot see,
+// take or fence those of another.
+std::string StoredRequestId(const PathPrefix& prefix, const std::string& request_id);
 
 // The answer that a result gets.
 Reply ResultReply(const txn::CommitResult& result, int committed_status);

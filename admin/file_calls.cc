@@ -1,4 +1,7 @@
 // Files of a repository: config, hooks, description.
+#include <optional>
+#include <string>
+
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "admin/commit_reply.h"
@@ -21,6 +24,14 @@ absl::StatusOr<uint32_t> ParseMode(const std::string& text) {
   return mode;
 }
 
+// An edit keeps the mode, because a hook that is no longer executable silently stops running.
+absl::StatusOr<uint32_t> CurrentFileMode(txn::Transaction& transaction, const RepositoryId& id, const std::string& path) {
+  const absl::StatusOr<txn::FileValue> file = transaction.ReadFile(id, path);
+  if (absl::IsNotFound(file.status())) return txn::FileValue().mode;
+  REPOTXN_RETURN_IF_ERROR(file.status());
+  return file->mode;
+}
+
 }  // namespace
 
 absl::StatusOr<Reply> GetFile(const Matched& matched) {
@@ -38,11 +49,16 @@ absl::StatusOr<Reply> PutFile(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   txn::FileValue file;
   REPOTXN_ASSIGN_OR_RETURN(file.content, fields.Bytes("content"));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string mode, fields.StringOr("mode", "0644"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> mode, fields.OptionalString("mode"));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  REPOTXN_ASSIGN_OR_RETURN(file.mode, ParseMode(mode));
+  if (mode) {
+    REPOTXN_ASSIGN_OR_RETURN(file.mode, ParseMode(*mode));
+  }
   return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
+    if (!mode) {
+      REPOTXN_ASSIGN_OR_RETURN(file.mode, CurrentFileMode(transaction, id, matched.item));
+    }
     return transaction.PutFile(id, matched.item, file);
   });
 }

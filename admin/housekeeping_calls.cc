@@ -2,6 +2,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "admin/error_json.h"
 #include "admin/json_fields.h"
 #include "admin/routes.h"
@@ -97,7 +98,7 @@ absl::StatusOr<txn::HousekeepingRun> ReadRun(JsonFields& fields, const Call& cal
     return FieldError("empty task list: expected at least one task", "tasks");
   }
   for (const std::string& name : names.value_or(std::vector<std::string>())) {
-    REPOTXN_ASSIGN_OR_RETURN(const HousekeepingTask task, txn::ParseHousekeepingTask(name));
+    REPOTXN_ASSIGN_OR_RETURN(const HousekeepingTask task, txn::ParseHousekeepingTask(absl::AsciiStrToLower(name)));
     run.tasks.push_back(task);
   }
   REPOTXN_ASSIGN_OR_RETURN(run.all, fields.BoolOr("all", false));
@@ -133,12 +134,12 @@ void AddResults(const std::vector<txn::TaskResult>& results, const std::string& 
   }
 }
 
-// Calls `visit` with each repository of the store.
-absl::Status ForEachRepository(txn::Store& store,
+// Calls `visit` with each repository within the caller's prefix.
+absl::Status ForEachRepository(const Matched& matched,
                                absl::FunctionRef<absl::Status(const txn::RepositoryPath& path)> visit) {
   std::string after;
   while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto rows, store.ListRepositories("", after, kListedAtOnce));
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows, ListCovered(matched, "", after, kListedAtOnce));
     for (const txn::RepositoryInfo& row : rows) {
       REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, txn::RepositoryPath::Parse(row.path));
       const absl::Status status = visit(path);
@@ -187,7 +188,7 @@ absl::StatusOr<Reply> ShowAllHousekeeping(const Matched& matched) {
     return FieldError("invalid parameter: expected true or false", "look");
   }
   if (look == "true") {
-    REPOTXN_RETURN_IF_ERROR(ForEachRepository(matched.store, [&](const txn::RepositoryPath& path) {
+    REPOTXN_RETURN_IF_ERROR(ForEachRepository(matched, [&](const txn::RepositoryPath& path) {
       return matched.store.PlanHousekeeping(path).status();
     }));
   }
@@ -197,6 +198,7 @@ absl::StatusOr<Reply> ShowAllHousekeeping(const Matched& matched) {
   reply.body["paused"] = overview.is_paused;
   reply.body["tasks"] = Json::array();
   for (const txn::RepositoryHousekeeping& repository : overview.repositories) {
+    if (!matched.call.prefix.Covers(repository.path)) continue;
     for (const Json& task : TasksToJson(repository, now)) {
       const bool is_quiet = !task["needed"] && !task["running"] && !task.contains("error");
       if (is_quiet) continue;
@@ -215,6 +217,7 @@ absl::StatusOr<Reply> ControlHousekeeping(const Matched& matched) {
   if (!runs) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_paused, fields.Bool("paused"));
     REPOTXN_RETURN_IF_ERROR(fields.Finish());
+    REPOTXN_RETURN_IF_ERROR(matched.call.prefix.CheckWholeStore());
     matched.store.PauseHousekeeping(is_paused);
     reply.body["paused"] = is_paused;
     return reply;
@@ -222,7 +225,7 @@ absl::StatusOr<Reply> ControlHousekeeping(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const txn::HousekeepingRun run, ReadRun(fields, matched.call));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   Json tasks = Json::array();
-  REPOTXN_RETURN_IF_ERROR(ForEachRepository(matched.store, [&](const txn::RepositoryPath& path) -> absl::Status {
+  REPOTXN_RETURN_IF_ERROR(ForEachRepository(matched, [&](const txn::RepositoryPath& path) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const auto results, matched.store.RunHousekeeping(path, run));
     AddResults(results, path.text(), tasks, reply);
     return absl::OkStatus();

@@ -1,6 +1,8 @@
 #include "admin/json_fields.h"
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "admin/bounded_json.h"
 #include "objects/error_detail.h"
 #include "storage/status_macros.h"
@@ -28,9 +30,12 @@ absl::StatusOr<JsonFields> JsonFields::Parse(absl::string_view text) {
 }
 
 const Json* JsonFields::Find(const std::string& name) {
-  asked_.insert(name);
-  const auto found = object_.find(name);
-  return found == object_.end() ? nullptr : &*found;
+  for (auto field = object_.begin(); field != object_.end(); ++field) {
+    if (!absl::EqualsIgnoreCase(field.key(), name)) continue;
+    asked_.insert(field.key());
+    return &*field;
+  }
+  return nullptr;
 }
 
 absl::StatusOr<std::optional<std::string>> JsonFields::OptionalString(const std::string& name) {
@@ -115,7 +120,9 @@ absl::StatusOr<std::vector<JsonFields>> JsonFields::Objects(const std::string& n
 
 absl::Status JsonFields::Finish() const {
   for (const auto& [name, value] : object_.items()) {
-    if (asked_.count(name) == 0) return FieldError("unknown field", name);
+    if (asked_.count(name) > 0) continue;
+    const auto is_same = [&name = name](const std::string& asked) { return absl::EqualsIgnoreCase(asked, name); };
+    return FieldError(absl::c_any_of(asked_, is_same) ? "duplicate field" : "unknown field", name);
   }
   return absl::OkStatus();
 }

@@ -3,6 +3,7 @@
 // Refused: what is no object, more than kBodyBytesMax, nesting deeper than kDepthMax, a field that
 // stands there twice, a field of another type, and (Finish) a field that nobody asked for. Every
 // refusal is kInvalidArgument (the size: kResourceExhausted) and names the field in its detail.
+// The letter case of field names does not matter.
 //
 // Single-threaded.
 #ifndef REPOTXN_ADMIN_JSON_FIELDS_H_

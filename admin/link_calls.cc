@@ -11,7 +11,7 @@ absl::StatusOr<Reply> ForkRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string text, fields.String("path"));
   REPOTXN_ASSIGN_OR_RETURN(auto prefixes, fields.OptionalStrings("ref_prefixes"));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(text));
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, text));
   txn::ForkOptions options;
   if (prefixes) options.ref_prefixes = *std::move(prefixes);
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
@@ -27,7 +27,7 @@ absl::StatusOr<Reply> CreatePool(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   REPOTXN_ASSIGN_OR_RETURN(const std::string text, fields.String("path"));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(text));
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, text));
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId member, OpenOwner(matched, transaction));
     return transaction.CreatePool(member, path).status();

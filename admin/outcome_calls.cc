@@ -1,5 +1,6 @@
 // What became of a transaction or of a request.
 #include "absl/time/time.h"
+#include "admin/commit_reply.h"
 #include "admin/error_json.h"
 #include "admin/json_fields.h"
 #include "admin/routes.h"
@@ -43,7 +44,7 @@ absl::StatusOr<Reply> OutcomeOfRequest(const Matched& matched) {
     return FieldError("invalid time: expected a timestamp such as 2026-01-31T12:00:00Z",
                       "issued_at");
   }
-  return ToReply(matched.store.OutcomeOfRequest(id, issued_at));
+  return ToReply(matched.store.OutcomeOfRequest(StoredRequestId(matched.call.prefix, id), issued_at));
 }
 
 }  // namespace repotxn::admin

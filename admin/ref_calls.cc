@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "admin/commit_reply.h"
@@ -61,7 +62,7 @@ Reply Update(const Matched& matched, const std::vector<RefUpdate>& updates) {
 }  // namespace
 
 absl::StatusOr<RefValue> ParseRefValue(const std::string& text) {
-  if (text == "absent") return RefValue::Absent();
+  if (absl::EqualsIgnoreCase(text, "absent")) return RefValue::Absent();
   absl::string_view rest = text;
   if (absl::ConsumePrefix(&rest, "ref: ")) {
     REPOTXN_ASSIGN_OR_RETURN(RefName target, RefName::Parse(rest));

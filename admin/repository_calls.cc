@@ -1,6 +1,9 @@
 // Repositories: create, list, show, delete, bring back, move.
 #include <vector>
 
+#include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "admin/commit_reply.h"
 #include "admin/json_fields.h"
@@ -10,17 +13,47 @@
 namespace repotxn::admin {
 namespace {
 
-// [{"id", "path"}].
-absl::StatusOr<Json> Named(txn::Transaction& transaction, const std::vector<RepositoryId>& ids) {
+// [{"id", "path"}] of those that `prefix` covers.
+absl::StatusOr<Json> Named(txn::Transaction& transaction, const std::vector<RepositoryId>& ids,
+                           const PathPrefix& prefix) {
   Json list = Json::array();
   for (const RepositoryId& id : ids) {
     REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo row, transaction.Describe(id));
-    list.push_back({{"id", id.ToHex()}, {"path", row.path}});
+    if (prefix.Covers(row.path)) list.push_back({{"id", id.ToHex()}, {"path", row.path}});
   }
   return list;
 }
 
+// A deleted repository belongs to the path that it had last.
+absl::StatusOr<std::vector<txn::RepositoryInfo>> ListCoveredDeleted(const Matched& matched) {
+  REPOTXN_ASSIGN_OR_RETURN(auto rows, matched.store.ListDeletedRepositories());
+  std::erase_if(rows, [&](const txn::RepositoryInfo& row) { return !matched.call.prefix.Covers(row.path); });
+  return rows;
+}
+
+// Outside the prefix the error is that of an id that does not exist.
+absl::Status CheckDeletedIsCovered(const Matched& matched, const RepositoryId& id) {
+  if (matched.call.prefix.is_whole_store()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, ListCoveredDeleted(matched));
+  const auto is_it = [&](const txn::RepositoryInfo& row) { return row.id == id; };
+  return absl::c_any_of(rows, is_it) ? absl::OkStatus() : absl::NotFoundError("no deleted repository has this id");
+}
+
 }  // namespace
+
+absl::StatusOr<std::vector<txn::RepositoryInfo>> ListCovered(const Matched& matched, const std::string& begins_with,
+                                                             const std::string& after, int limit) {
+  const PathPrefix& prefix = matched.call.prefix;
+  const std::string below = prefix.path() + "/";
+  if (prefix.is_whole_store() || absl::StartsWith(begins_with, below)) {
+    return matched.store.ListRepositories(begins_with, after, limit);
+  }
+  if (!absl::StartsWith(below, begins_with)) return std::vector<txn::RepositoryInfo>();
+  // The prefix is either one repository or a group. Paths such as "team-b" sort between "team" and "team/".
+  REPOTXN_ASSIGN_OR_RETURN(auto first, matched.store.ListRepositories(prefix.path(), after, 1));
+  if (!first.empty() && first.front().path == prefix.path()) return first;
+  return matched.store.ListRepositories(below, after, limit);
+}
 
 void AddRow(const txn::RepositoryInfo& row, Json& body) {
   body["path"] = row.path;
@@ -50,7 +83,7 @@ absl::StatusOr<Reply> ListRepositories(const Matched& matched) {
   const std::string prefix = QueryOr(matched.call, "prefix", "");
   const std::string after = QueryOr(matched.call, "after", "");
   // One more than asked for tells whether there is a next page.
-  REPOTXN_ASSIGN_OR_RETURN(auto rows, matched.store.ListRepositories(prefix, after, limit + 1));
+  REPOTXN_ASSIGN_OR_RETURN(auto rows, ListCovered(matched, prefix, after, limit + 1));
   Reply reply;
   reply.body["repositories"] = Json::array();
   const bool has_more = rows.size() > static_cast<size_t>(limit);
@@ -72,8 +105,8 @@ absl::StatusOr<Reply> CreateRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(options.head_target, fields.StringOr("head", options.head_target));
   REPOTXN_ASSIGN_OR_RETURN(const bool ensure, fields.BoolOr("ensure", false));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(text));
-  REPOTXN_ASSIGN_OR_RETURN(options.format, ParseObjectFormat(format));
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, text));
+  REPOTXN_ASSIGN_OR_RETURN(options.format, ParseObjectFormat(absl::AsciiStrToLower(format)));
   const auto body = [&](txn::Transaction& transaction) {
     return ensure ? transaction.EnsureRepository(path, options).status()
                   : transaction.CreateRepository(path, options).status();
@@ -95,9 +128,9 @@ absl::StatusOr<Reply> ShowRepository(const Matched& matched) {
   AddRow(row, reply.body);
   SetBytes(reply.body, "head", head.ToString());
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, transaction->Alternates(id));
-  REPOTXN_ASSIGN_OR_RETURN(reply.body["alternates"], Named(*transaction, pools));
+  REPOTXN_ASSIGN_OR_RETURN(reply.body["alternates"], Named(*transaction, pools, matched.call.prefix));
   REPOTXN_ASSIGN_OR_RETURN(const auto members, transaction->Members(id));
-  REPOTXN_ASSIGN_OR_RETURN(reply.body["members"], Named(*transaction, members));
+  REPOTXN_ASSIGN_OR_RETURN(reply.body["members"], Named(*transaction, members, matched.call.prefix));
   return reply;
 }
 
@@ -122,8 +155,10 @@ absl::StatusOr<Reply> UndeleteRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string path_text, fields.String("path"));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromHex(id_text));
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(path_text));
-  Reply reply = Commit(matched.store, matched.call, [&](txn::Transaction& transaction) {
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, path_text));
+  Reply reply = Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+    // This reads a state no older than the snapshot. If the row has changed since the snapshot, the commit conflicts.
+    REPOTXN_RETURN_IF_ERROR(CheckDeletedIsCovered(matched, id));
     return transaction.UndeleteRepository(id, path);
   });
   AddRowAt(matched, path, reply);
@@ -131,7 +166,7 @@ absl::StatusOr<Reply> UndeleteRepository(const Matched& matched) {
 }
 
 absl::StatusOr<Reply> ListDeletedRepositories(const Matched& matched) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto rows, matched.store.ListDeletedRepositories());
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, ListCoveredDeleted(matched));
   Reply reply;
   reply.body["repositories"] = Json::array();
   for (const txn::RepositoryInfo& row : rows) AddRow(row, reply.body["repositories"].emplace_back());
@@ -146,11 +181,16 @@ absl::StatusOr<Reply> PurgeRepository(const Matched& matched) {
   if (!matched.call.request_id.empty() && !RepositoryId::FromHex(name).ok()) {
     return absl::InvalidArgumentError("a purge with an Idempotency-Key needs the repository's id, not its path");
   }
-  REPOTXN_ASSIGN_OR_RETURN(auto rows, matched.store.ListDeletedRepositories());
+  REPOTXN_ASSIGN_OR_RETURN(auto rows, ListCoveredDeleted(matched));
   std::erase_if(rows, [&](const txn::RepositoryInfo& row) { return row.id.ToHex() != name && row.path != name; });
   if (rows.empty()) return absl::NotFoundError("no deleted repository has this id or path: delete it first");
   if (rows.size() > 1) return absl::FailedPreconditionError("several deleted repositories had this path: give an id");
-  REPOTXN_RETURN_IF_ERROR(matched.store.PurgeRepository(rows.front().id));
+  const absl::Status purged = matched.store.PurgeRepository(rows.front().id);
+  if (absl::IsFailedPrecondition(purged) && !matched.call.prefix.is_whole_store()) {
+    // The store's message names a borrower, which may be outside the prefix.
+    return absl::FailedPreconditionError("the repository is no longer deleted, or another deleted one borrows objects from it");
+  }
+  REPOTXN_RETURN_IF_ERROR(purged);
   Reply reply;
   reply.body = {{"outcome", "committed"}, {"id", rows.front().id.ToHex()}, {"path", rows.front().path}};
   return reply;
@@ -160,7 +200,7 @@ absl::StatusOr<Reply> MoveRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   REPOTXN_ASSIGN_OR_RETURN(const std::string to, fields.String("to"));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(to));
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, to));
   Reply reply =
       Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
         REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));

@@ -6,6 +6,7 @@
 
 #include <map>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -83,7 +84,13 @@ std::string QueryOr(const Call& call, const std::string& name, const std::string
 absl::StatusOr<int> LimitOf(const Call& call);
 // Path of a repository that is to be made: "api" and what is below it belong to this interface.
 absl::StatusOr<txn::RepositoryPath> NewPath(const std::string& text);
-// Opens `path`. kFailedPrecondition if an earlier attempt of the call found another repository there.
+// The same; kPermissionDenied outside the caller's prefix.
+absl::StatusOr<txn::RepositoryPath> NewPath(const Matched& matched, const std::string& text);
+// Store::ListRepositories() without the repositories outside the caller's prefix.
+absl::StatusOr<std::vector<txn::RepositoryInfo>> ListCovered(const Matched& matched, const std::string& begins_with,
+                                                             const std::string& after, int limit);
+// Opens `path`. kPermissionDenied outside the caller's prefix. kFailedPrecondition if an earlier attempt of the call
+// found another repository there.
 absl::StatusOr<RepositoryId> OpenSame(const Matched& matched, txn::Transaction& transaction,
                                       const txn::RepositoryPath& path);
 // The same for matched.owner.

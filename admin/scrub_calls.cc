@@ -12,7 +12,11 @@ namespace repotxn::admin {
 namespace {
 
 absl::StatusOr<std::optional<txn::RepositoryPath>> ScrubbedPath(const Call& call) {
-  if (!call.query.contains("repository")) return std::nullopt;
+  if (!call.query.contains("repository")) {
+    REPOTXN_RETURN_IF_ERROR(call.prefix.CheckWholeStore());
+    return std::nullopt;
+  }
+  REPOTXN_RETURN_IF_ERROR(call.prefix.Check(call.query.at("repository")));
   REPOTXN_ASSIGN_OR_RETURN(const auto path,
                            txn::RepositoryPath::Parse(call.query.at("repository")));
   return path;

@@ -6,6 +6,8 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "admin/token_file.h"
@@ -36,11 +38,8 @@ AccessList AccessList::Open() {
 }
 
 absl::StatusOr<AccessList> AccessList::Parse(absl::string_view text) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<admin::TokenEntry> entries, admin::ParseTokenFile(text));
   AccessList list;
-  for (const admin::TokenEntry& entry : entries) {
-    list.tokens_.push_back({entry.token, entry.name, entry.may_write ? Right::kWrite : Right::kRead});
-  }
+  REPOTXN_ASSIGN_OR_RETURN(list.tokens_, admin::ParseTokenFile(text));
   return list;
 }
 
@@ -48,18 +47,31 @@ absl::StatusOr<AccessList> AccessList::Load(const std::string& file) {
   std::ifstream stream(file, std::ios::binary);
   std::ostringstream text;
   if (!stream || !(text << stream.rdbuf())) {
-    return absl::NotFoundError("the token file cannot be read, or is empty");
+    return absl::NotFoundError(absl::StrCat("the token file ", file, " cannot be read, or is empty"));
   }
-  return Parse(text.str());
+  AccessList list;
+  REPOTXN_ASSIGN_OR_RETURN(list.tokens_, admin::ParseTokenFile(text.str(), file));
+  return list;
+}
+
+std::string AccessList::Warning() const {
+  std::vector<int> lines;
+  for (const admin::TokenEntry& token : tokens_) {
+    if (token.is_implicit_admin) lines.push_back(token.line);
+  }
+  if (lines.empty()) return "";
+  return absl::StrCat(lines.size() == 1 ? "line " : "lines ", absl::StrJoin(lines, ", "),
+                      ": rw, or no right, means admin, which can install hooks and so run code on "
+                      "the server; write push or admin instead");
 }
 
 Caller AccessList::Judge(absl::string_view authorization) const {
-  if (is_open_) return Caller{Right::kWrite, ""};
+  if (is_open_) return Caller{Right::kAdmin, ""};
   const std::string presented = PresentedToken(authorization);
   // All tokens are compared, so that the time does not tell which one was near.
   Caller caller;
-  for (const Token& token : tokens_) {
-    if (EqualInConstantTime(token.token, presented)) caller = Caller{token.right, token.name};
+  for (const admin::TokenEntry& token : tokens_) {
+    if (EqualInConstantTime(token.token, presented)) caller = Caller{token.right, token.name, token.prefix};
   }
   return caller;
 }

@@ -1,8 +1,7 @@
-// Who may read and write: tokens from a file.
+// The tokens of a file, and what each permits. docs/access.md describes the format.
 //
-// One token a line: `token [name] [ro|rw]`, separated by blanks; rw when absent. Empty lines and
-// lines that begin with '#' are skipped. A client sends it as `Authorization: Bearer <token>` or as
-// the password of HTTP Basic, whose user name is ignored.
+// A client sends its token as `Authorization: Bearer <token>` or as the password of HTTP Basic,
+// whose user name is ignored.
 //
 // Without a token file everybody may do everything; the server then binds to loopback only.
 //
@@ -11,25 +10,27 @@
 #ifndef REPOTXN_DAEMON_ACCESS_H_
 #define REPOTXN_DAEMON_ACCESS_H_
 
-#include <cstdint>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "admin/permission.h"
+#include "admin/token_file.h"
 
 namespace repotxn::daemon {
 
-enum class Right : uint8_t { kNone, kRead, kWrite };
+using admin::Right;
 
 struct Caller {
   Right right = Right::kNone;
   std::string name;  // of the token; empty without one
+  admin::PathPrefix prefix = {};
 };
 
 class AccessList {
  public:
-  // Everybody may write.
+  // Everybody has the right admin.
   static AccessList Open();
   // Errors: those of admin::ParseTokenFile().
   static absl::StatusOr<AccessList> Parse(absl::string_view text);
@@ -39,15 +40,12 @@ class AccessList {
   // What the value of an Authorization header (empty: none) allows.
   Caller Judge(absl::string_view authorization) const;
   bool is_open() const { return is_open_; }
+  // Names the lines that have the right admin without saying so. Empty if there are none.
+  std::string Warning() const;
 
  private:
-  struct Token {
-    std::string token;
-    std::string name;
-    Right right;
-  };
   bool is_open_ = false;
-  std::vector<Token> tokens_;
+  std::vector<admin::TokenEntry> tokens_;
 };
 
 // Whether both are equal, in a time that depends on the lengths only.

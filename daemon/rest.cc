@@ -31,8 +31,14 @@ bool RestApi::NeedsWrite(const HttpRequest& request) {
 
 void RestApi::Handle(absl::string_view actor, const HttpRequest& request, const BodyReader& body,
                      ResponseWriter& out) {
+  Handle(Caller{Right::kAdmin, std::string(actor)}, request, body, out);
+}
+
+void RestApi::Handle(const Caller& caller, const HttpRequest& request, const BodyReader& body,
+                     ResponseWriter& out) {
   admin::Call call = ToCall(request);
-  call.actor = std::string(actor);
+  call.actor = caller.name;
+  call.prefix = caller.prefix;
   if (request.has_body) {
     absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);
     if (!text.ok()) return ReplyJsonError(text.status(), out);

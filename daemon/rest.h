@@ -12,6 +12,7 @@
 
 #include "absl/strings/string_view.h"
 #include "admin/admin_api.h"
+#include "daemon/access.h"
 #include "daemon/http_message.h"
 #include "txn/store.h"
 
@@ -28,7 +29,10 @@ class RestApi {
   // the log, and may be empty.
   void Handle(absl::string_view actor, const HttpRequest& request, const BodyReader& body,
               ResponseWriter& out);
-  // Whether the right to write is needed.
+  // The same, limited to the caller's path prefix.
+  void Handle(const Caller& caller, const HttpRequest& request, const BodyReader& body,
+              ResponseWriter& out);
+  // Whether more than the right to read is needed.
   static bool NeedsWrite(const HttpRequest& request);
 
  private:

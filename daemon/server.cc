@@ -1,6 +1,7 @@
 #include "daemon/server.h"
 
 #include <atomic>
+#include <cerrno>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -9,13 +10,12 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "cluster/node.h"
 #include "daemon/access.h"
+#include "daemon/authorizer.h"
 #include "daemon/cluster_api.h"
 #include "daemon/error_reply.h"
 #include "daemon/event_delivery.h"
@@ -25,6 +25,7 @@
 #include "daemon/read_freshness.h"
 #include "daemon/receive_pack.h"
 #include "daemon/rest.h"
+#include "daemon/routing.h"
 #include "daemon/upload_pack.h"
 #include "daemon/webhook.h"
 #include "storage/clock.h"
@@ -43,12 +44,6 @@ namespace {
 // To itself: a node of a cluster begins anew.
 constexpr int kRestartSignal = SIGUSR1;
 
-constexpr absl::string_view kUpload = "git-upload-pack";
-constexpr absl::string_view kReceive = "git-receive-pack";
-
-// A scrub needs the right to write, but concerns the disk of the node that is asked: it is not forwarded.
-constexpr absl::string_view kScrubPath = "/api/scrub";
-
 // Lets at most so many in at once.
 class Gate {
  public:
@@ -63,14 +58,6 @@ class Gate {
  private:
   const int max_;
   std::atomic<int> count_{0};
-};
-
-// Where a request leads.
-struct Route {
-  RequestKind kind = RequestKind::kOther;
-  Right needs = Right::kWrite;
-  bool is_upload = false;
-  std::string repository;  // as it stands in the URL
 };
 
 // Passes a handler's answer on and remembers its status for the metrics.
@@ -97,40 +84,23 @@ class WatchedWriter final : public ResponseWriter {
   int status_ = 500;
 };
 
-Route RouteOf(const HttpRequest& request) {
-  Route route;
-  absl::string_view path = request.path;
-  const bool is_get = request.method == "GET" || request.method == "HEAD";
-  if (path == "/healthz" || path == "/readyz") {
-    route.kind = RequestKind::kProbe;
-    route.needs = Right::kNone;
-  } else if (path == "/metrics") {
-    route.kind = RequestKind::kProbe;
-    route.needs = Right::kRead;
-  } else if (absl::StartsWith(path, kRestPrefix)) {
-    route.kind = RequestKind::kRest;
-    route.needs = RestApi::NeedsWrite(request) ? Right::kWrite : Right::kRead;
-  } else if (is_get && absl::ConsumeSuffix(&path, "/info/refs")) {
-    route.kind = RequestKind::kAdvertise;
-    route.is_upload = request.Query("service") == kUpload;
-    route.needs = request.Query("service") == kReceive ? Right::kWrite : Right::kRead;
-  } else if (request.method == "POST" && absl::ConsumeSuffix(&path, "/git-upload-pack")) {
-    route.kind = RequestKind::kFetch;
-    route.needs = Right::kRead;
-    route.is_upload = true;
-  } else if (request.method == "POST" && absl::ConsumeSuffix(&path, "/git-receive-pack")) {
-    route.kind = RequestKind::kPush;
-  }
-  route.repository = std::string(path.data(), path.size());
-  return route;
+// Keeps symbolic links, which an operator may change while the server runs.
+absl::StatusOr<std::string> AbsolutePath(const std::string& path) {
+  if (absl::StartsWith(path, "/")) return path;
+  const std::unique_ptr<char, decltype(&std::free)> here(realpath(".", nullptr), &std::free);
+  if (here == nullptr) return absl::UnavailableError("the current directory cannot be read");
+  return absl::StrCat(here.get(), "/", path);
 }
 
-// A slash or NUL written as %2f or %00 would change how the path falls into components.
-bool HasEncodedSeparator(absl::string_view raw_target) {
-  const std::string lower =
-      absl::AsciiStrToLower(raw_target.substr(0, raw_target.find('?')));
-  return absl::StrContains(lower, "%2f") || absl::StrContains(lower, "%00") ||
-         absl::StrContains(lower, "%5c");
+// Hooks run in another working directory, so they need an absolute path.
+absl::StatusOr<std::string> AbsoluteHooksDirectory(const std::string& path) {
+  // The suffix makes realpath() fail for anything but a directory that can be searched.
+  const std::unique_ptr<char, decltype(&std::free)> found(realpath((path + "/.").c_str(), nullptr), &std::free);
+  if (found == nullptr) {
+    return absl::NotFoundError(
+        absl::StrCat("cannot use the hooks directory ", path, ": ", std::generic_category().message(errno)));
+  }
+  return AbsolutePath(path);
 }
 
 }  // namespace
@@ -138,10 +108,10 @@ bool HasEncodedSeparator(absl::string_view raw_target) {
 class Server::Impl {
  public:
   // One of `own_store` and `node` is null.
-  Impl(const ServerOptions& options, AccessList access, std::unique_ptr<txn::Store> own_store,
+  Impl(const ServerOptions& options, std::unique_ptr<Authorizer> authorizer, std::unique_ptr<txn::Store> own_store,
        std::unique_ptr<cluster::Node> node)
       : options_(options),
-        access_(std::move(access)),
+        authorizer_(std::move(authorizer)),
         own_store_(std::move(own_store)),
         node_(std::move(node)),
         store_(node_ != nullptr ? node_->store() : own_store_.get()),
@@ -188,6 +158,8 @@ class Server::Impl {
     return absl::StrCat("http://", HostForUrl(options_.host), ":", http_->port());
   }
 
+  absl::Status Reload() { return authorizer_->Reload(); }
+
   absl::Status Stop() {
     if (is_stopped_.exchange(true)) return absl::OkStatus();
     // Whoever asked for a task gets its answer within the grace.
@@ -219,6 +191,7 @@ class Server::Impl {
     receive.create_on_push = options.create_on_push;
     receive.pack_bytes_max = options.body_bytes_max;
     receive.hook_timeout = options.hook_timeout;
+    receive.hooks_directory = options.hooks_directory;
     return receive;
   }
   static UploadPackOptions UploadOptions(const ServerOptions& options) {
@@ -232,12 +205,13 @@ class Server::Impl {
     const Route route = RouteOf(request);
     WatchedWriter out(raw);
     requests_.Begin();
-    const Caller caller = access_.Judge(request.Header("authorization"));
-    if (caller.right < route.needs) {
-      Deny(caller, out);
-    } else if (cluster_ != nullptr && absl::StartsWith(request.path, kClusterPrefix)) {
+    const Authorization authorization = authorizer_->Authorize(request, route);
+    const Caller& caller = authorization.caller;
+    if (!authorization.status.ok()) {
+      ReplyDenied(authorization.status, out);
+    } else if (cluster_ != nullptr && route.is_cluster) {
       cluster_->Handle(request, body, out);
-    } else if (cluster_ != nullptr && route.needs == Right::kWrite && request.path != kScrubPath) {
+    } else if (cluster_ != nullptr && route.runs_on_owner) {
       cluster_->Write(request, body, out, [&] { Dispatch(route, caller, request, body, out); });
     } else if (const absl::Status fresh = Freshness(route, request); !fresh.ok()) {
       route.kind == RequestKind::kRest ? ReplyJsonError(fresh, out) : ReplyTextError(fresh, out);
@@ -252,29 +226,12 @@ class Server::Impl {
     return route.needs == Right::kRead ? freshness_.Await(request) : absl::OkStatus();
   }
 
-  static void Deny(const Caller& caller, ResponseWriter& out) {
-    if (caller.right == Right::kNone) {
-      return out.Reply(401, "text/plain", "authentication required: expected a valid token\n",
-                       {{"WWW-Authenticate", "Basic realm=\"repotxn\""}});
-    }
-    out.Reply(403, "text/plain", "the token does not allow this operation\n");
-  }
-
   void Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
                 const BodyReader& body, ResponseWriter& out) {
-    switch (route.kind) {
-      case RequestKind::kProbe: return Probe(request, out);
-      case RequestKind::kRest:
-        if (HasEncodedSeparator(request.raw_target)) break;
-        return rest_.Handle(caller.name, request, body, out);
-      case RequestKind::kAdvertise:
-      case RequestKind::kPush:
-      case RequestKind::kFetch: return Git(route, caller, request, body, out);
-      case RequestKind::kOther:
-        return ReplyTextError(absl::NotFoundError("no such endpoint"), out);
-    }
-    ReplyTextError(
-        absl::InvalidArgumentError("invalid URL: the path contains an encoded separator"), out);
+    if (route.kind == RequestKind::kProbe) return Probe(request, out);
+    if (route.kind == RequestKind::kOther) return ReplyTextError(absl::NotFoundError("no such endpoint"), out);
+    if (const absl::Status url = CheckNoEncodedSeparator(request); !url.ok()) return ReplyTextError(url, out);
+    route.is_git() ? Git(route, caller, request, body, out) : rest_.Handle(caller, request, body, out);
   }
 
   void Probe(const HttpRequest& request, ResponseWriter& out) {
@@ -309,13 +266,8 @@ class Server::Impl {
 
   void Git(const Route& route, const Caller& caller, const HttpRequest& request,
            const BodyReader& body, ResponseWriter& out) {
-    const absl::string_view service = request.Query("service");
-    if (route.kind == RequestKind::kAdvertise && service != kUpload && service != kReceive) {
+    if (route.kind == RequestKind::kAdvertise && !NamesGitService(request)) {
       return out.Reply(403, "text/plain", "only the smart HTTP protocol is supported\n");
-    }
-    if (HasEncodedSeparator(request.raw_target)) {
-      return ReplyTextError(
-          absl::InvalidArgumentError("invalid URL: the path contains an encoded separator"), out);
     }
     const auto path = txn::RepositoryPath::ParseUrl(route.repository);
     if (!path.ok()) return ReplyTextError(path.status(), out);
@@ -335,7 +287,7 @@ class Server::Impl {
   }
 
   const ServerOptions options_;
-  const AccessList access_;
+  const std::unique_ptr<Authorizer> authorizer_;
   const std::unique_ptr<txn::Store> own_store_;
   const std::unique_ptr<cluster::Node> node_;
   txn::Store* const store_;
@@ -361,19 +313,16 @@ Server::~Server() {
 }
 
 absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options, std::function<void()> restart) {
-  AccessList access = AccessList::Open();
-  if (!options.token_file.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(access, AccessList::Load(options.token_file));
-  } else if (!IsLoopback(options.host)) {
+  if (options.token_file.empty() && !IsLoopback(options.host)) {
     return absl::FailedPreconditionError(
         "listening on an address other than loopback requires --token-file");
   }
-  std::string root = options.store;
-  if (!absl::StartsWith(root, "/")) {
-    const std::unique_ptr<char, decltype(&std::free)> here(realpath(".", nullptr), &std::free);
-    if (here == nullptr) return absl::UnavailableError("the current directory cannot be read");
-    root = absl::StrCat(here.get(), "/", root);
+  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<Authorizer> authorizer, Authorizer::Open(options.token_file));
+  ServerOptions resolved = options;
+  if (!options.hooks_directory.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(resolved.hooks_directory, AbsoluteHooksDirectory(options.hooks_directory));
   }
+  REPOTXN_ASSIGN_OR_RETURN(const std::string root, AbsolutePath(options.store));
   txn::StoreOptions store_options;
   store_options.create_if_missing = true;
   store_options.scrub_interval = options.scrub_interval;
@@ -388,13 +337,14 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
     REPOTXN_ASSIGN_OR_RETURN(const cluster::NodeOptions node_options, cluster::ParseNodeOptions(text));
     REPOTXN_ASSIGN_OR_RETURN(node, cluster::Node::Open(root, store_options, node_options, std::move(restart)));
   }
-  auto impl = std::make_unique<Impl>(options, std::move(access), std::move(store), std::move(node));
+  auto impl = std::make_unique<Impl>(resolved, std::move(authorizer), std::move(store), std::move(node));
   REPOTXN_RETURN_IF_ERROR(impl->StartDeliveries());
   REPOTXN_RETURN_IF_ERROR(impl->Listen());
   return std::unique_ptr<Server>(new Server(std::move(impl)));
 }
 
 std::string Server::url() const { return impl_->url(); }
+absl::Status Server::Reload() { return impl_->Reload(); }
 absl::Status Server::Stop() { return impl_->Stop(); }
 
 int RunDaemon(int argc, char** argv) {
@@ -420,7 +370,7 @@ int RunDaemon(int argc, char** argv) {
   // Blocked before any thread is made, so that this thread alone receives them.
   sigset_t signals;
   sigemptyset(&signals);
-  for (const int number : {SIGTERM, SIGINT, kRestartSignal}) sigaddset(&signals, number);
+  for (const int number : {SIGTERM, SIGINT, SIGHUP, kRestartSignal}) sigaddset(&signals, number);
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
 
   int signal = kRestartSignal;
@@ -433,7 +383,13 @@ int RunDaemon(int argc, char** argv) {
     }
     std::printf("listening on %s\n", (*server)->url().c_str());
     std::fflush(stdout);
-    sigwait(&signals, &signal);
+    while (sigwait(&signals, &signal) == 0 && signal == SIGHUP) {
+      if (const absl::Status reloaded = (*server)->Reload(); reloaded.ok()) {
+        storage::LogInfo("reloaded on SIGHUP");
+      } else {
+        storage::LogError(absl::StrCat("reload failed, keeping the previous settings: ", reloaded.message()));
+      }
+    }
     const absl::Status status = (*server)->Stop();
     if (!status.ok()) complain(status);
     if (!status.ok() && signal != kRestartSignal) return 1;

@@ -1,12 +1,6 @@
 // The Git server: a store, its protocols, and the routes to them.
 //
-//   /<path>.git/info/refs?service=git-upload-pack|git-receive-pack
-//   /<path>.git/git-upload-pack, /<path>.git/git-receive-pack      the suffix .git may be left out
-//   /api/...                                                       rest.h
-//   /healthz   the process lives      /readyz   the store takes writes      /metrics
-//
-// Reading needs the right to read, pushing and creating the right to write; /healthz and /readyz
-// need none.
+// routing.h lists the routes, and docs/access.md the rights that they need.
 //
 // Thread-safe.
 #ifndef REPOTXN_DAEMON_SERVER_H_
@@ -28,6 +22,7 @@ class Server {
   //
   // Errors
   //   kFailedPrecondition  the address is reachable from elsewhere and there is no token file.
+  //   kNotFound            the hooks directory does not exist.
   //   kUnavailable         the address is in use, or another process holds the store.
   // and those of the store and of the token file.
   //
@@ -40,6 +35,9 @@ class Server {
   // "http://HOST:PORT" with the port that was picked.
   std::string url() const;
 
+  // Reads the token file again. After an error the previous tokens stay in force.
+  absl::Status Reload();
+
   // Finishes running requests, bounded by stop_grace, then closes the store. Idempotent; not OK when
   // the store could not be closed cleanly.
   absl::Status Stop();
@@ -50,8 +48,8 @@ class Server {
   std::unique_ptr<Impl> impl_;
 };
 
-// main() of repotxnd: serves until SIGTERM or SIGINT. Returns the exit code: 0 after a clean stop,
-// 1 when something failed, 2 for a wrong command line.
+// main() of repotxnd: serves until SIGTERM or SIGINT, and reloads on SIGHUP. Returns the exit code: 0
+// after a clean stop, 1 when something failed, 2 for a wrong command line.
 int RunDaemon(int argc, char** argv);
 
 }  // namespace repotxn::daemon

@@ -13,7 +13,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   for (const repotxn::admin::TokenEntry& entry : *entries) {
     if (entry.token.front() == '#' || entry.token.front() == ';') std::abort();
     const auto again = repotxn::admin::ParseTokenFile(entry.token + " " + entry.name + " RO");
-    if (!again.ok() || again->size() != 1 || again->front().may_write) std::abort();
+    if (!again.ok() || again->size() != 1 || again->front().right != repotxn::admin::Right::kRead) std::abort();
   }
   return 0;
 }

@@ -52,7 +52,7 @@ TEST(TokenFileTest, ReadsNameAndRight) {
     ASSERT_OK_AND_ASSIGN(const auto entries, ParseTokenFile(WithSecret(text)));
     ASSERT_EQ(entries.size(), 1u);
     EXPECT_EQ(entries[0].token, kSecret);
-    EXPECT_EQ(entries[0].name + (entries[0].may_write ? " rw" : " ro"), expected);
+    EXPECT_EQ(entries[0].name + (entries[0].right == Right::kAdmin ? " rw" : " ro"), expected);
   }
 }
 
