@@ -86,7 +86,9 @@ absl::StatusOr<Reply> RunScrub(const Matched& matched) {
   txn::ScrubRequest request;
   REPOTXN_ASSIGN_OR_RETURN(request.repository, ScrubbedPath(matched.call));
   request.deadline = matched.call.deadline;
-  REPOTXN_ASSIGN_OR_RETURN(const txn::ScrubReport report, matched.store.Scrub(request));
+  REPOTXN_ASSIGN_OR_RETURN(txn::ScrubReport report, matched.store.Scrub(request));
+  // The report of one repository also carries the state of the store's metadata.
+  if (!matched.call.prefix.is_whole_store()) report.metadata = absl::OkStatus();
   if (!report.is_complete && report.metadata.ok()) {
     return absl::DeadlineExceededError(
         absl::StrCat("the request timed out after ", report.repositories_checked,

@@ -206,6 +206,11 @@ bool LooksGenerated(absl::string_view word) {
   return false;
 }
 
+bool LooksLikeWords(absl::string_view word) {
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+  return std::count_if(word.begin(), word.end(), is_digit) <= 4 && !LooksGenerated(word);
+}
+
 // True for a comment, section heading or ruler in the syntax of some other file format.
 bool LooksLikeComment(absl::string_view word) {
   if (absl::StartsWith(word, "//")) {
@@ -300,7 +305,7 @@ absl::Status CheckDefaultRightIsMeant(const TokenWord& token, const TokenFields&
 absl::Status CheckTokenName(const TokenWord& token, const TokenFields& fields) {
   if (fields.name == nullptr || fields.name->is_quoted) return absl::OkStatus();
   const std::string& name = fields.name->text;
-  if (LooksGenerated(name) && !LooksGenerated(token.text)) {
+  if (LooksGenerated(name) && LooksLikeWords(token.text)) {
     return MalformedTokenLine("the second word looks like the token (quote it if it is the name)");
   }
   if (fields.right == nullptr) return absl::OkStatus();

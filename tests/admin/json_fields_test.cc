@@ -128,6 +128,35 @@ TEST(JsonFieldsTest, StopsAtTheDepthLimit) {
   }
 }
 
+TEST(JsonFieldsTest, ReadsBodiesAsPeopleWriteThem) {
+  const std::string value = "\"A\u00a0#\\\"//\"";
+  std::string utf16 = "\xff\xfe";
+  for (const char c : std::string("{\"path\":\"A\xa0#\\\"//\",\"ok\":true}")) utf16 += {c, '\0'};
+  for (const std::string& text :
+       {"\ufeff{\r\n\"path\": " + value + ",\r\n\"ok\": true\r\n}\r\n",
+        "{\u00a0\"Path\":" + value + ", # it's \"new\n\"OK\": True /* \" */} // done", utf16}) {
+    SCOPED_TRACE(text);
+    ASSERT_OK_AND_ASSIGN(JsonFields fields, JsonFields::Parse(text));
+    EXPECT_THAT(fields.String("path"), IsOkAndHolds(std::string("A\u00a0#\"//")));
+    EXPECT_THAT(fields.Bool("ok"), IsOkAndHolds(true));
+    EXPECT_OK(fields.Finish());
+  }
+  ASSERT_OK_AND_ASSIGN(JsonFields twice, JsonFields::Parse(R"({"Path":"a","path":"b"})"));
+  EXPECT_OK(twice.String("path").status());
+  EXPECT_EQ(twice.Finish().message(), "duplicate field");
+}
+
+TEST(JsonFieldsTest, GivesThePositionAndCauseOfASyntaxError) {
+  const std::vector<std::pair<std::string, std::string>> cases = {
+      {"{\"a\":1,\r\n }", "line 2, column 2: unexpected '}'; expected string literal"},
+      {"{'a':1}", "line 1, column 2: invalid literal; expected string literal"},
+      {"{\"a\":\"" + std::string(1000, 'x'), "line 1, column 1007: invalid string: missing closing quote"},
+      {std::string("{}\n\0{}", 6), "line 2: found a NUL byte; expected UTF-8, or UTF-16 with a byte order mark"}};
+  for (const auto& [text, cause] : cases) {
+    EXPECT_EQ(JsonFields::Parse(text).status().message(), "the body is not a JSON object: " + cause);
+  }
+}
+
 TEST(JsonFieldsTest, StopsAtTheFieldLimit) {
   std::string text = "{\"0\":0";
   for (int i = 1; i < 256; ++i) text += ",\"" + std::to_string(i) + "\":0";

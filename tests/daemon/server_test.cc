@@ -152,6 +152,7 @@ TEST_F(DaemonProgramTest, SaysWhereItListensAndStopsCleanlyOnASignal) {
     ASSERT_THAT(line, IsOk());
     ASSERT_THAT(*line, StartsWith("listening on http://127.0.0.1:"));
     const std::string url = line->substr(13) + "/demo.git";
+    ASSERT_EQ(kill(child->pid(), SIGHUP), 0);  // Reloads, and does not stop the server.
     if (round == 0) {
       git_.Init("one");
       git_.Commit("one", "a", "x");
