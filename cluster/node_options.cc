@@ -4,81 +4,176 @@
 #include <initializer_list>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "nlohmann/json.hpp"
+#include "absl/strings/str_join.h"
+#include "cluster/json_file.h"
+#include "storage/clean_text.h"
+#include "storage/setting_value.h"
 #include "storage/status_macros.h"
+#include "storage/text_file.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::cluster {
 namespace {
 
-using Json = nlohmann::json;
+using JsonKind = JsonFileValue::Kind;
 
-constexpr int kNodeFileDepthMax = 8;
+constexpr absl::Duration kNodeLeaseMin = absl::Seconds(1);
+constexpr absl::Duration kNodeLeaseMax = absl::Minutes(5);
 
 absl::Status Wrong(absl::string_view what) {
   return absl::InvalidArgumentError(absl::StrCat("node configuration: ", what));
 }
 
-absl::Status CheckFields(const Json& object, absl::string_view where, std::initializer_list<const char*> known) {
-  if (!object.is_object()) return Wrong(absl::StrCat(where, " is not an object"));
-  for (const auto& [name, value] : object.items()) {
-    const bool is_known = std::any_of(known.begin(), known.end(), [&name = name](const char* field) { return name == field; });
-    if (!is_known) return Wrong(absl::StrCat(where, " has an unknown field ", name));
+bool IsHttpUrl(absl::string_view text) {
+  return absl::StartsWithIgnoreCase(text, "http://") ||
+         absl::StartsWithIgnoreCase(text, "https://");
+}
+
+absl::Status CheckFields(const JsonFileValue& object, absl::string_view where,
+                         std::initializer_list<absl::string_view> known) {
+  if (object.kind != JsonKind::kObject) {
+    return object.Error(absl::StrCat(where, " is not an object"));
+  }
+  for (const JsonFileValue& field : object.items) {
+    if (std::find(known.begin(), known.end(), absl::AsciiStrToLower(field.name)) == known.end()) {
+      return field.Error(absl::StrCat(where, " has an unknown field ", field.name,
+                                      "; expected one of ", absl::StrJoin(known, ", ")));
+    }
   }
   return absl::OkStatus();
 }
 
-// Empty when it is absent.
-absl::StatusOr<std::string> TextOf(const Json& object, const char* field) {
-  if (!object.contains(field)) return std::string();
-  if (!object[field].is_string()) return Wrong(absl::StrCat(field, " is not a string"));
-  return object[field].get<std::string>();
+// An error at the line of a field, or of its object if the field is absent.
+absl::Status FieldError(const JsonFileValue& object, const char* field, absl::string_view cause) {
+  const JsonFileValue* const value = object.Find(field);
+  return value != nullptr
+             ? value->Error(absl::StrCat("invalid ", field, ": ", cause))
+             : object.Error(absl::StrCat("the field ", field, " is missing: ", cause));
 }
 
-absl::StatusOr<CertificateFiles> CertificatesOf(const Json& object, absl::string_view where) {
+// Empty when it is absent.
+absl::StatusOr<std::string> TextOf(const JsonFileValue& object, const char* field) {
+  const JsonFileValue* const value = object.Find(field);
+  if (value == nullptr) return std::string();
+  if (value->kind != JsonKind::kString) return value->Error(absl::StrCat(field, " is not a string"));
+  return std::string(storage::StripSpaces(value->text));
+}
+
+// Addresses are separated by spaces when a node announces them.
+bool IsOneWord(absl::string_view text) {
+  return !text.empty() && storage::NormalizeSpaces(text) == text &&
+         text.find_first_of(" \t\r\n") == absl::string_view::npos;
+}
+
+absl::StatusOr<CertificateFiles> CertificatesOf(const JsonFileValue& object, absl::string_view where) {
   CertificateFiles files;
   REPOTXN_ASSIGN_OR_RETURN(files.ca, TextOf(object, "ca"));
   REPOTXN_ASSIGN_OR_RETURN(files.certificate, TextOf(object, "certificate"));
   REPOTXN_ASSIGN_OR_RETURN(files.key, TextOf(object, "key"));
   const int given = !files.ca.empty() + !files.certificate.empty() + !files.key.empty();
-  if (given != 0 && given != 3) return Wrong(absl::StrCat(where, " needs ca, certificate and key, or none of them"));
+  if (given != 0 && given != 3) {
+    return object.Error(absl::StrCat(where, " needs ca, certificate and key, or none of them"));
+  }
+  for (std::string* path : {&files.ca, &files.certificate, &files.key}) {
+    *path = storage::ExpandHomeUnlessPresent(*path);
+  }
   return files;
 }
 
-absl::Status ReadNodes(const Json& nodes, NodeOptions* options) {
-  if (!nodes.is_object() || nodes.empty() || nodes.size() > wal::kReplicasMax) {
-    return Wrong(absl::StrCat("invalid nodes: expected an object with 1 to ", wal::kReplicasMax,
-                              " entries"));
+absl::StatusOr<NodeAddresses> AddressesOf(const JsonFileValue& node) {
+  REPOTXN_RETURN_IF_ERROR(CheckFields(node, node.name, {"peer", "url"}));
+  NodeAddresses addresses;
+  REPOTXN_ASSIGN_OR_RETURN(addresses.peer, TextOf(node, "peer"));
+  if (!IsOneWord(addresses.peer) || IsHttpUrl(addresses.peer)) {
+    return FieldError(node, "peer", "expected HOST:PORT");
   }
-  for (const auto& [name, fields] : nodes.items()) {
-    REPOTXN_ASSIGN_OR_RETURN(wal::NodeName node, wal::NodeName::Parse(name));
-    if (node != node.plain()) {
-      return Wrong("invalid node name: expected 1 to 23 characters from [a-z0-9-]");
+  REPOTXN_ASSIGN_OR_RETURN(addresses.url, TextOf(node, "url"));
+  if (!IsOneWord(addresses.url) || !IsHttpUrl(addresses.url)) {
+    return FieldError(node, "url", "expected http://HOST:PORT or https://HOST:PORT");
+  }
+  const size_t scheme_bytes = addresses.url.find(':');
+  addresses.url.replace(0, scheme_bytes, absl::AsciiStrToLower(addresses.url.substr(0, scheme_bytes)));
+  return addresses;
+}
+
+absl::Status ReadNodes(const JsonFileValue& file, NodeOptions* options) {
+  const JsonFileValue* const nodes = file.Find("nodes");
+  if (nodes == nullptr || nodes->kind != JsonKind::kObject || nodes->items.empty() ||
+      nodes->items.size() > wal::kReplicasMax) {
+    return FieldError(file, "nodes",
+                      absl::StrCat("expected an object with 1 to ", wal::kReplicasMax, " entries"));
+  }
+  for (const JsonFileValue& node : nodes->items) {
+    const auto name = wal::NodeName::Parse(node.name);
+    if (!name.ok() || *name != name->plain()) {
+      return node.Error("invalid node name: expected 1 to 23 characters from [a-z0-9-]");
     }
-    REPOTXN_RETURN_IF_ERROR(CheckFields(fields, name, {"peer", "url"}));
-    NodeAddresses addresses;
-    REPOTXN_ASSIGN_OR_RETURN(addresses.peer, TextOf(fields, "peer"));
-    REPOTXN_ASSIGN_OR_RETURN(addresses.url, TextOf(fields, "url"));
-    if (addresses.peer.empty() || !absl::StartsWith(addresses.url, "http://")) {
-      return Wrong(absl::StrCat("node ", name, " needs peer (HOST:PORT) and url (http://HOST:PORT)"));
+    REPOTXN_ASSIGN_OR_RETURN(options->nodes[*name], AddressesOf(node));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::string self, TextOf(file, "node"));
+  const auto name = wal::NodeName::Parse(absl::AsciiStrToLower(self));
+  if (!name.ok() || !options->nodes.contains(*name)) {
+    return FieldError(file, "node", "expected a name listed in nodes");
+  }
+  options->self = *name;
+  return absl::OkStatus();
+}
+
+absl::Status ReadEtcd(const JsonFileValue& file, NodeOptions* options) {
+  const JsonFileValue* const etcd = file.Find("etcd");
+  if (etcd == nullptr) return FieldError(file, "etcd", "expected an object with endpoints");
+  REPOTXN_RETURN_IF_ERROR(CheckFields(*etcd, "etcd", {"endpoints", "ca", "certificate", "key"}));
+  REPOTXN_ASSIGN_OR_RETURN(options->etcd_certificates, CertificatesOf(*etcd, "etcd"));
+  const JsonFileValue* const endpoints = etcd->Find("endpoints");
+  if (endpoints == nullptr || endpoints->kind != JsonKind::kArray || endpoints->items.empty()) {
+    return FieldError(*etcd, "endpoints", "expected a list of HOST:PORT");
+  }
+  for (const JsonFileValue& endpoint : endpoints->items) {
+    const absl::string_view address = storage::StripSpaces(endpoint.text);
+    // Only gRPC's ipv4: and ipv6: targets can hold several addresses.
+    if (!IsOneWord(address) ||
+        (absl::StrContains(address, ',') && !absl::StartsWith(address, "ipv"))) {
+      return endpoint.Error("invalid etcd endpoint: expected a string with one HOST:PORT");
     }
-    options->nodes.emplace(std::move(node), std::move(addresses));
+    options->endpoints.emplace_back(address);
+  }
+  if (std::all_of(options->endpoints.begin(), options->endpoints.end(), IsHttpUrl)) {
+    return endpoints->Error("invalid etcd endpoint: expected HOST:PORT without http:// or https://");
   }
   return absl::OkStatus();
 }
 
-absl::Status ReadEtcd(const Json& etcd, NodeOptions* options) {
-  REPOTXN_RETURN_IF_ERROR(CheckFields(etcd, "etcd", {"endpoints", "ca", "certificate", "key"}));
-  REPOTXN_ASSIGN_OR_RETURN(options->etcd_certificates, CertificatesOf(etcd, "etcd"));
-  const Json endpoints = etcd.value("endpoints", Json::array());
-  if (!endpoints.is_array() || endpoints.empty()) return Wrong("etcd needs endpoints, a list of HOST:PORT");
-  for (const Json& endpoint : endpoints) {
-    if (!endpoint.is_string()) return Wrong("etcd needs endpoints, a list of HOST:PORT");
-    options->endpoints.push_back(endpoint.get<std::string>());
+absl::Status ReadLease(const JsonFileValue& file, NodeOptions* options) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text, TextOf(file, "lease"));
+  if (text.empty()) return absl::OkStatus();
+  const auto lease = storage::ParseTimeSpan(text, kNodeLeaseMax, storage::BareNumber::kRefused);
+  if (!lease.ok() || *lease < kNodeLeaseMin) {
+    return FieldError(file, "lease", "expected a duration from 1s to 5m, with its unit");
   }
+  options->lease = *lease;
   return absl::OkStatus();
+}
+
+absl::StatusOr<NodeOptions> ReadNodeFile(absl::string_view text) {
+  REPOTXN_ASSIGN_OR_RETURN(const JsonFileValue file, ParseJsonFile(text));
+  REPOTXN_RETURN_IF_ERROR(CheckFields(file, "the file", {"store", "node", "nodes", "etcd", "certificates", "lease"}));
+  NodeOptions options;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string store, TextOf(file, "store"));
+  const auto id = StoreId::FromHex(store);
+  if (!id.ok()) return FieldError(file, "store", "expected 32 hex digits, the same on every node");
+  options.store = *id;
+  REPOTXN_RETURN_IF_ERROR(ReadNodes(file, &options));
+  REPOTXN_RETURN_IF_ERROR(ReadEtcd(file, &options));
+  if (const JsonFileValue* const certificates = file.Find("certificates")) {
+    REPOTXN_RETURN_IF_ERROR(CheckFields(*certificates, "certificates", {"ca", "certificate", "key"}));
+    REPOTXN_ASSIGN_OR_RETURN(options.certificates, CertificatesOf(*certificates, "certificates"));
+  }
+  REPOTXN_RETURN_IF_ERROR(ReadLease(file, &options));
+  REPOTXN_RETURN_IF_ERROR(CheckNodeOptions(options));
+  return options;
 }
 
 }  // namespace
@@ -98,8 +193,7 @@ absl::Status CheckNodeOptions(const NodeOptions& options) {
   }
   if (options.endpoints.empty()) return Wrong("expected at least one etcd endpoint (HOST:PORT)");
   // gRPC cannot reach a URL, so without another endpoint every call would time out.
-  const auto is_url = [](const std::string& text) { return text.starts_with("http://") || text.starts_with("https://"); };
-  if (std::all_of(options.endpoints.begin(), options.endpoints.end(), is_url)) {
+  if (std::all_of(options.endpoints.begin(), options.endpoints.end(), IsHttpUrl)) {
     return Wrong("invalid etcd endpoint: expected HOST:PORT without http:// or https://");
   }
   for (const CertificateFiles* files : {&options.certificates, &options.etcd_certificates}) {
@@ -107,45 +201,19 @@ absl::Status CheckNodeOptions(const NodeOptions& options) {
       return Wrong("expected all of ca, certificate and key, or none");
     }
   }
-  if (options.lease < absl::Seconds(1) || options.lease > absl::Minutes(5)) return Wrong("lease must be between 1s and 5m");
+  if (options.lease < kNodeLeaseMin || options.lease > kNodeLeaseMax) return Wrong("lease must be between 1s and 5m");
   return absl::OkStatus();
 }
 
+absl::StatusOr<NodeOptions> ParseNodeOptionsFile(absl::string_view name, absl::string_view text) {
+  absl::StatusOr<NodeOptions> options = ReadNodeFile(text);
+  if (options.ok()) return options;
+  return absl::InvalidArgumentError(storage::CleanLine(absl::StrCat(
+      "node configuration", name.empty() ? "" : " ", name, ", ", options.status().message())));
+}
+
 absl::StatusOr<NodeOptions> ParseNodeOptions(absl::string_view text) {
-  // Parsing an unordered Json does not recurse, but copying parts of it below does.
-  int deepest = 0;
-  const auto note_depth = [&deepest](int depth, Json::parse_event_t, Json&) {
-    deepest = std::max(deepest, depth);
-    return true;
-  };
-  const Json json = Json::parse(text.begin(), text.end(), note_depth, /*allow_exceptions=*/false);
-  if (deepest > kNodeFileDepthMax) {
-    return Wrong(absl::StrCat("it is nested too deeply; expected at most ", kNodeFileDepthMax, " levels"));
-  }
-  if (json.is_discarded()) return Wrong("invalid JSON");
-  REPOTXN_RETURN_IF_ERROR(CheckFields(json, "the file", {"store", "node", "nodes", "etcd", "certificates", "lease"}));
-  NodeOptions options;
-  REPOTXN_ASSIGN_OR_RETURN(const std::string store, TextOf(json, "store"));
-  const auto id = StoreId::FromHex(store);
-  if (!id.ok()) return Wrong("invalid store: expected 32 hex digits, the same on every node");
-  options.store = *id;
-  REPOTXN_RETURN_IF_ERROR(ReadNodes(json.value("nodes", Json()), &options));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string self, TextOf(json, "node"));
-  const auto name = wal::NodeName::Parse(self);
-  if (!name.ok() || !options.nodes.contains(*name)) {
-    return Wrong("invalid node: expected a name listed in nodes");
-  }
-  options.self = *name;
-  REPOTXN_RETURN_IF_ERROR(ReadEtcd(json.value("etcd", Json()), &options));
-  const Json certificates = json.value("certificates", Json::object());
-  REPOTXN_RETURN_IF_ERROR(CheckFields(certificates, "certificates", {"ca", "certificate", "key"}));
-  REPOTXN_ASSIGN_OR_RETURN(options.certificates, CertificatesOf(certificates, "certificates"));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string lease, TextOf(json, "lease"));
-  if (!lease.empty() && !absl::ParseDuration(lease, &options.lease)) {
-    return Wrong("invalid lease: expected a duration such as 3s");
-  }
-  REPOTXN_RETURN_IF_ERROR(CheckNodeOptions(options));
-  return options;
+  return ParseNodeOptionsFile("", text);
 }
 
 }  // namespace repotxn::cluster

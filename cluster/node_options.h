@@ -12,7 +12,8 @@
 // `nodes` are those that the store is founded with. Later it is enough when some of them are there still: the others are learned
 // from them, and addresses that stand here hold (cluster/members.h).
 //
-// Without certificates everything is on loopback. Fields that are not known are refused.
+// Without certificates everything is on loopback. Unknown and duplicate fields are refused. Comments and other
+// encodings are accepted (cluster/json_file.h), field names ignore letter case, and a FILE may start with ~.
 //
 // Thread-compatible.
 #ifndef REPOTXN_CLUSTER_NODE_OPTIONS_H_
@@ -37,7 +38,7 @@ struct CertificateFiles {
 
 struct NodeAddresses {
   std::string peer;  // "host:port", for the other nodes
-  std::string url;   // "http://host:port", for clients
+  std::string url;   // "http://host:port" or "https://host:port", for clients
 };
 
 struct NodeOptions {
@@ -52,8 +53,10 @@ struct NodeOptions {
   std::vector<wal::NodeName> names() const;
 };
 
-// kInvalidArgument with a sentence for people.
+// kInvalidArgument with the line and the cause.
 absl::StatusOr<NodeOptions> ParseNodeOptions(absl::string_view text);
+// The same for the content of the file `name`, which errors mention.
+absl::StatusOr<NodeOptions> ParseNodeOptionsFile(absl::string_view name, absl::string_view text);
 
 // Checks options that were set in code. Unlike the file, they may have any text as a URL. kInvalidArgument.
 absl::Status CheckNodeOptions(const NodeOptions& options);

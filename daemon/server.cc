@@ -334,7 +334,8 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
     REPOTXN_RETURN_IF_ERROR(store->CheckNotOutsideCluster());
   } else {
     REPOTXN_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(options.cluster_file));
-    REPOTXN_ASSIGN_OR_RETURN(const cluster::NodeOptions node_options, cluster::ParseNodeOptions(text));
+    REPOTXN_ASSIGN_OR_RETURN(const cluster::NodeOptions node_options,
+                             cluster::ParseNodeOptionsFile(options.cluster_file, text));
     REPOTXN_ASSIGN_OR_RETURN(node, cluster::Node::Open(root, store_options, node_options, std::move(restart)));
   }
   auto impl = std::make_unique<Impl>(resolved, std::move(authorizer), std::move(store), std::move(node));

@@ -5,6 +5,7 @@
 #include "absl/strings/str_replace.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "storage/setting_value.h"
 #include "tests/support/status_matchers.h"
 
 namespace repotxn::cluster {
@@ -39,7 +40,7 @@ TEST(NodeOptionsTest, RefusesWhatItDoesNotUnderstand) {
   const std::pair<const char*, const char*> changes[] = {
       {"\"lease\": \"4s\"", "\"lesae\": \"4s\""}, {"\"4s\"", "4"},          {"\"4s\"", "\"0.5s\""},
       {"\"4s\"", "\"6m\""},                       {"\"b\",", "\"c\","},     {"\"b\",", "\"../b\","},
-      {"0123456789abcdef01", "xyz"},              {"\"a\":", "\"A\":"},     {"http://10.0.0.1", "https://10.0.0.1"},
+      {"0123456789abcdef01", "xyz"},              {"\"a\":", "\"A\":"},     {"http://10.0.0.1", "ftp://10.0.0.1"},
       {"\"peer\"", "\"pear\""},                   {"[\"10.0.0.1:2379\"]", "[]"}, {"[\"10.0.0.1:2379\"]", "[1]"},
       {", \"key\": \"b.key\"", ""},               {"{", ""},                {"\"a\":", "\"a.01234567\":"},
       {"10.0.0.1:2379", "http://10.0.0.1:2379"},
@@ -48,6 +49,51 @@ TEST(NodeOptionsTest, RefusesWhatItDoesNotUnderstand) {
     const std::string text = absl::StrReplaceAll(kValid, {{from, to}});
     ASSERT_NE(text, kValid) << from;
     EXPECT_THAT(ParseNodeOptions(text), StatusIs(absl::StatusCode::kInvalidArgument)) << text;
+  }
+}
+
+TEST(NodeOptionsTest, ReadsAFileAsPeopleWriteIt) {
+  const std::string text =
+      "\ufeff// \"b\"\r\n{ # the second node\r\n"
+      "\u00a0\"Store\": \"0123456789ABCDEF0123456789abcdef\", \"NODE\": \"B\", /* a\r\n b */\r\n"
+      "\"nodes\": {\"b\": {\"Peer\": \"h:1 \", \"URL\": \"HTTPS://h:2/#\"},}, \"lease\": \"1 min\",\r\n"
+      "\"etcd\": {\"endpoints\": [\"h:3\",], \"ca\": \"~/ca\", \"certificate\": \"\\\"//\", \"key\": \"k\"},}";
+  const auto options = ParseNodeOptions(text);
+
+  ASSERT_THAT(options, IsOk());
+  EXPECT_EQ(options->store.ToHex(), "0123456789abcdef0123456789abcdef");
+  EXPECT_EQ(options->nodes.at(options->self).peer, "h:1");
+  EXPECT_EQ(options->nodes.at(options->self).url, "https://h:2/#");
+  EXPECT_EQ(options->lease, absl::Minutes(1));
+  EXPECT_EQ(options->endpoints, std::vector<std::string>{"h:3"});
+  EXPECT_EQ(options->etcd_certificates.ca, storage::ExpandHome("~/ca").value_or(""));
+  EXPECT_EQ(options->etcd_certificates.certificate, "\"//");
+
+  std::string utf16 = "\xff\xfe";
+  for (const char c : std::string(kValid)) utf16 += {c, '\0'};
+  EXPECT_THAT(ParseNodeOptions(utf16), IsOk());
+}
+
+TEST(NodeOptionsTest, NamesFileLineAndCause) {
+  const struct {
+    const char *from, *to, *message;
+  } cases[] = {
+      {"\"lease\"", "\"Node\"", "line 2: duplicate field Node: it is already set on line 2"},
+      {"\"b\": {", "\"a\": {", "line 4: duplicate field a: it is already set on line 3"},
+      {"\"etcd\"", "\"ectd\"", "line 5: the file has an unknown field ectd"},
+      {"\"node\": \"b\",", "", "line 1: the field node is missing"},
+      {"\"4s\"", "\"4\"", "line 2: invalid lease"},
+      {"10.0.0.2:7400", "http://10.0.0.2:7400", "line 4: invalid peer"},
+      {"10.0.0.1:2379", "a:1,b:2", "line 5: invalid etcd endpoint"},
+      {"]},", "]}", "line 6: invalid JSON: unexpected string literal"},
+      {"\"ca.pem\"", "\u201cca.pem\u201d", "line 6: invalid JSON: expected plain double quotes"},
+      {"[\"10.0.0.1:2379\"]", "[,]", "line 5: invalid JSON"},
+      {"\"etcd\"", "/* \"etcd\"", "line 5: invalid JSON"},
+  };
+  for (const auto& [from, to, message] : cases) {
+    const auto options = ParseNodeOptionsFile("b.json", absl::StrReplaceAll(kValid, {{from, to}}));
+    EXPECT_THAT(std::string(options.status().message()),
+                ::testing::StartsWith(std::string("node configuration b.json, ") + message));
   }
 }
 
