@@ -65,6 +65,11 @@ if(REPOTXN_CLUSTER)
 endif()
 if(REPOTXN_PROGRAMS)
   repotxn_library(admin DEPS txn LINK nlohmann_json::nlohmann_json)
+  find_package(CLI11 2.1 REQUIRED)
+  target_link_libraries(repotxn_admin PRIVATE CLI11::CLI11)
+  # The only file that includes CLI11, which is slow to compile.
+  set_source_files_properties(admin/arguments.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+    SKIP_PRECOMPILE_HEADERS ON)
   repotxn_library(cli DEPS admin LINK httplib::httplib)
   repotxn_program(repotxn cli)
 endif()

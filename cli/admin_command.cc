@@ -188,7 +188,7 @@ Outcome Show(const CommandLine& command, const absl::StatusOr<Reply>& reply, std
 Outcome RunAdminVerb(CommandLine command, const std::string& root, std::ostream& out, std::ostream& err) {
   if (absl::Status read = ReadContent(command.arguments); !read.ok()) return {ExitCode::kUsage, read};
   if (!command.server.empty()) {
-    const auto backend = ConnectToServer(command.server, command.token_file);
+    const auto backend = ConnectToServer(command.server, command.token_file, command.tls_ca);
     if (!backend.ok()) return {ExitCode::kUsage, backend.status()};
     try {
       return Show(command, Send(**backend, command), out, err);

@@ -1,16 +1,14 @@
 #include "cli/admin_verbs.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
 #include "storage/object_id.h"
+#include "storage/setting_value.h"
 #include "storage/status_macros.h"
 #include "txn/housekeeping_plan.h"
 #include "txn/repository_path.h"
@@ -211,19 +209,12 @@ CallOr OutcomeCall(const Arguments& a) {
 
 // "now", or a time such as 36h, 90m or 14d; in seconds.
 absl::StatusOr<int64_t> ReadGrace(const std::string& text) {
-  if (text == "now") return 0;
-  absl::Duration grace;
-  int64_t days = 0;
-  absl::string_view number = text;
-  if (absl::ConsumeSuffix(&number, "d") && absl::SimpleAtoi(number, &days) && days >= 0 && days <= kGraceDaysMax) {
-    return absl::ToInt64Seconds(absl::Hours(24) * days);
-  }
-  if (absl::ParseDuration(text, &grace) && grace >= absl::ZeroDuration() &&
-      grace <= absl::Hours(24) * kGraceDaysMax) {
-    return absl::ToInt64Seconds(absl::Ceil(grace, absl::Seconds(1)));
-  }
+  if (absl::EqualsIgnoreCase(text, "now")) return 0;
+  const absl::StatusOr<absl::Duration> grace =
+      storage::ParseTimeSpan(text, absl::Hours(24) * kGraceDaysMax, storage::BareNumber::kRefused);
+  if (grace.ok()) return absl::ToInt64Seconds(absl::Ceil(*grace, absl::Seconds(1)));
   return absl::InvalidArgumentError(
-      "invalid value for --expire: expected now or a duration such as 14d, 36h or 90m");
+      absl::StrCat("invalid value for --expire: ", grace.status().message(), ", or now"));
 }
 // Housekeeping of one repository, or of all.
 Call HousekeepingCall(const std::string& method, const Arguments& a) {
@@ -361,106 +352,133 @@ std::string AdminArguments::Option(const std::string& name) const {
 const std::vector<AdminVerb>& AdminVerbs() {
   const std::string id = "request-id";
   static const std::vector<AdminVerb>* const verbs = new std::vector<AdminVerb>{
-      {{"repo", "create"}, {"PATH"}, 1, {"object-format", "head", id}, RepoCreate, "", {}, ""},
-      {{"repo", "list"}, {}, 0, {"prefix", "after", "limit"}, RepoList, "repositories",
-       {"id", "format", "path"}, "after"},
-      {{"repo", "show"}, {"PATH"}, 1, {}, RepoShow, "", {"id", "path"}, ""},
-      {{"repo", "delete"}, {"PATH"}, 1, {id}, RepoDelete, "", {}, ""},
-      {{"repo", "undelete"}, {"ID", "PATH"}, 2, {id}, RepoUndelete, "", {}, ""},
-      {{"repo", "deleted"}, {}, 0, {}, RepoDeleted, "repositories", {"id", "path"}, ""},
-      {{"repo", "purge"}, {"ID"}, 1, {id}, RepoPurge, "", {}, ""},
-      {{"repo", "move"}, {"PATH", "NEW-PATH"}, 2, {id}, RepoMove, "", {}, ""},
-      {{"repo", "fork"}, {"PATH", "NEW-PATH"}, 2, {id}, RepoFork, "", {}, ""},
-      {{"repo", "pool"}, {"PATH", "POOL-PATH"}, 2, {id}, RepoPool, "", {}, ""},
-      {{"repo", "link"}, {"PATH", "POOL-PATH"}, 2, {id}, RepoLink, "", {}, ""},
-      {{"repo", "unlink"}, {"PATH", "POOL-PATH"}, 2, {id}, RepoUnlink, "", {}, ""},
-      {{"refs", "list"}, {"PATH"}, 1, {"prefix", "after", "limit"}, RefsList, "refs",
-       {"value", "name"}, "after"},
-      {{"refs", "get"}, {"PATH", "NAME"}, 2, {}, RefsGet, "", {}, ""},
-      {{"refs", "set"}, {"PATH", "NAME", "VALUE"}, 3, {"old", id}, RefsSet, "", {}, ""},
-      {{"refs", "delete"}, {"PATH", "NAME"}, 2, {"old", id}, RefsDelete, "", {}, ""},
-      {{"head", "get"}, {"PATH"}, 1, {}, HeadGet, "", {}, ""},
-      {{"head", "set"}, {"PATH", "TARGET"}, 2, {"old", id}, HeadSet, "", {}, ""},
-      {{"file", "list"}, {"PATH", "DIRECTORY"}, 1, {}, FileList, "entries", {"name"}, ""},
-      {{"file", "get"}, {"PATH", "FILE"}, 2, {}, FileGet, "", {}, "", "content"},
-      {{"file", "put"}, {"PATH", "FILE", "CONTENT"}, 2, {std::string(kContentOf), "mode", id}, FilePut, "", {}, ""},
-      {{"file", "delete"}, {"PATH", "FILE"}, 2, {id}, FileDelete, "", {}, ""},
-      {{"group", "list"}, {"GROUP"}, 0, {}, GroupList, "entries", {"kind", "name"}, ""},
-      {{"group", "remove"}, {"GROUP"}, 1, {id}, GroupRemove, "", {}, ""},
-      {{"key", "get"}, {"KEY"}, 1, {"partition", "repository"}, KeyGet, "", {}, ""},
-      {{"key", "put"}, {"KEY", "VALUE"}, 2, {"partition", "repository", id}, KeyPut, "", {}, ""},
-      {{"key", "delete"}, {"KEY"}, 1, {"partition", "repository", id}, KeyDelete, "", {}, ""},
-      {{"key", "list"}, {}, 0, {"partition", "repository", "first", "end", "limit"}, KeyList,
-       "keys", {"key", "value"}, "first"},
-      {{"housekeeping", "plan"}, {"PATH"}, 0, {}, HousekeepingPlan, "plan", {"path", "task", "reason"}, ""},
-      {{"housekeeping", "run"}, {"PATH"}, 0, {"all", "task", "expire"}, HousekeepingRun, "tasks",
-       {"path", "task", "outcome", "message"}, ""},
-      {{"housekeeping", "status"}, {"PATH"}, 0, {}, HousekeepingStatus, "/status/tasks",
-       {"path", "task", "outcome", "started_at", "needed_since", "reason", "message"}, ""},
-      {{"housekeeping", "pause"}, {}, 0, {}, HousekeepingPause, "", {}, ""},
-      {{"housekeeping", "resume"}, {}, 0, {}, HousekeepingResume, "", {}, ""},
-      {{"scrub", "run"}, {"PATH"}, 0, {}, ScrubRun, "", {}, "", "summary"},
-      {{"scrub", "status"}, {"PATH"}, 0, {}, ScrubStatus, "", {}, "", "summary"},
-      {{"cluster", "status"}, {}, 0, {}, ClusterStatus, "", {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries"}, ""},
-      {{"cluster", "members"}, {}, 0, {}, ClusterMembers, "members", {"name", "role", "alive", "applied_lsn", "lag", "url"}, ""},
-      {{"cluster", "transfer"}, {"NODE"}, 1, {}, ClusterTransfer, "", {}, ""},
-      {{"cluster", "add"}, {"NODE"}, 1, {"peer", "url"}, ClusterAdd, "", {}, ""},
-      {{"cluster", "remove"}, {"NODE"}, 1, {}, ClusterRemove, "", {}, ""},
-      {{"cluster", "replace"}, {"NODE", "NEW-NODE"}, 1, {}, ClusterReplace, "", {}, ""},
-      {{"cluster", "drain"}, {"NODE"}, 1, {}, ClusterDrain, "", {}, ""},
-      {{"cluster", "undrain"}, {"NODE"}, 1, {}, ClusterUndrain, "", {}, ""},
-      {{"cluster", "restore"}, {}, 0, {"without"}, ClusterRestore, "", {}, ""},
-      {{"cluster", "accept-loss"}, {}, 0, {"without", "confirm"}, ClusterAcceptLoss, "", {}, "", "summary"},
-      {{"cluster", "verify"}, {}, 0, {}, ClusterVerify, "", {}, "", "summary"},
-      {{"cluster", "repair"}, {"NODE"}, 1, {"from"}, ClusterRepair, "", {}, ""},
-      {{"outcome"}, {"ID"}, 0, {"request", "issued-at"}, OutcomeCall, "", {}, ""},
+      {{{"repo", "create"}, "create a repository and its parent groups",
+        {"PATH"}, 1, {"object-format", "head", id}}, RepoCreate, "", {}, ""},
+      {{{"repo", "list"}, "list repositories: id, object format, path",
+        {}, 0, {"prefix", "after", "limit"}},
+       RepoList, "repositories", {"id", "format", "path"}, "after"},
+      {{{"repo", "show"}, "show a repository: id, format, partition, HEAD, links, refs",
+        {"PATH"}, 1, {}}, RepoShow, "", {"id", "path"}, ""},
+      {{{"repo", "delete"}, "delete a repository and free its path; prints the id for undelete",
+        {"PATH"}, 1, {id}}, RepoDelete, "", {}, ""},
+      {{{"repo", "undelete"}, "restore a deleted repository",
+        {"ID", "PATH"}, 2, {id}}, RepoUndelete, "", {}, ""},
+      {{{"repo", "deleted"}, "list the deleted repositories that can still be restored",
+        {}, 0, {}}, RepoDeleted, "repositories", {"id", "path"}, ""},
+      {{{"repo", "purge"},
+        "permanently remove a deleted repository, given by id or former path, and free its space",
+        {"ID"}, 1, {id}}, RepoPurge, "", {}, ""},
+      {{{"repo", "move"}, "rename a repository",
+        {"PATH", "NEW-PATH"}, 2, {id}}, RepoMove, "", {}, ""},
+      {{{"repo", "fork"}, "create NEW-PATH with the refs of PATH, borrowing its objects",
+        {"PATH", "NEW-PATH"}, 2, {id}}, RepoFork, "", {}, ""},
+      {{{"repo", "pool"}, "create a pool with all objects of PATH, and link PATH to it",
+        {"PATH", "POOL-PATH"}, 2, {id}}, RepoPool, "", {}, ""},
+      {{{"repo", "link"}, "borrow the objects of a pool",
+        {"PATH", "POOL-PATH"}, 2, {id}}, RepoLink, "", {}, ""},
+      {{{"repo", "unlink"}, "copy the borrowed objects and stop borrowing from the pool",
+        {"PATH", "POOL-PATH"}, 2, {id}}, RepoUnlink, "", {}, ""},
+      {{{"refs", "list"}, "list refs: value, name",
+        {"PATH"}, 1, {"prefix", "after", "limit"}}, RefsList, "refs", {"value", "name"}, "after"},
+      {{{"refs", "get"}, "show a ref", {"PATH", "NAME"}, 2, {}}, RefsGet, "", {}, ""},
+      {{{"refs", "set"}, "set a ref; VALUE is an object id, 'ref: NAME', or 'absent'",
+        {"PATH", "NAME", "VALUE"}, 3, {"old", id}}, RefsSet, "", {}, ""},
+      {{{"refs", "delete"}, "delete a ref",
+        {"PATH", "NAME"}, 2, {"old", id}}, RefsDelete, "", {}, ""},
+      {{{"head", "get"}, "show HEAD", {"PATH"}, 1, {}}, HeadGet, "", {}, ""},
+      {{{"head", "set"}, "point HEAD at a ref or an object id",
+        {"PATH", "TARGET"}, 2, {"old", id}}, HeadSet, "", {}, ""},
+      {{{"file", "list"}, "list files other than refs and objects, such as config and hooks",
+        {"PATH", "DIRECTORY"}, 1, {}}, FileList, "entries", {"name"}, ""},
+      {{{"file", "get"}, "print a file's exact content",
+        {"PATH", "FILE"}, 2, {}}, FileGet, "", {}, "", "content"},
+      {{{"file", "put"}, "write a file from CONTENT or --content-of",
+        {"PATH", "FILE", "CONTENT"}, 2, {std::string(kContentOf), "mode", id}},
+       FilePut, "", {}, ""},
+      {{{"file", "delete"}, "delete a file", {"PATH", "FILE"}, 2, {id}}, FileDelete, "", {}, ""},
+      {{{"group", "list"}, "list the groups and repositories in a group",
+        {"GROUP"}, 0, {}}, GroupList, "entries", {"kind", "name"}, ""},
+      {{{"group", "remove"}, "remove an empty group", {"GROUP"}, 1, {id}}, GroupRemove, "", {}, ""},
+      {{{"key", "get"}, "show a key of the store, a partition or a repository",
+        {"KEY"}, 1, {"partition", "repository"}}, KeyGet, "", {}, ""},
+      {{{"key", "put"}, "set a key",
+        {"KEY", "VALUE"}, 2, {"partition", "repository", id}}, KeyPut, "", {}, ""},
+      {{{"key", "delete"}, "delete a key",
+        {"KEY"}, 1, {"partition", "repository", id}}, KeyDelete, "", {}, ""},
+      {{{"key", "list"}, "list keys and their values",
+        {}, 0, {"partition", "repository", "first", "end", "limit"}},
+       KeyList, "keys", {"key", "value"}, "first"},
+      {{{"housekeeping", "plan"}, "show the tasks that one or all repositories need, and why",
+        {"PATH"}, 0, {}}, HousekeepingPlan, "plan", {"path", "task", "reason"}, ""},
+      {{{"housekeeping", "run"}, "run the needed tasks, all tasks, or the named ones",
+        {"PATH"}, 0, {"all", "task", "expire"}},
+       HousekeepingRun, "tasks", {"path", "task", "outcome", "message"}, ""},
+      {{{"housekeeping", "status"}, "show pending and running tasks and the last result of each",
+        {"PATH"}, 0, {}},
+       HousekeepingStatus, "/status/tasks", {"path", "task", "outcome", "started_at", "needed_since", "reason", "message"}, ""},
+      {{{"housekeeping", "pause"}, "pause background tasks until resume or a server restart",
+        {}, 0, {}}, HousekeepingPause, "", {}, ""},
+      {{{"housekeeping", "resume"}, "resume background tasks",
+        {}, 0, {}}, HousekeepingResume, "", {}, ""},
+      {{{"scrub", "run"}, "verify checksums now; a cluster node also repairs itself from its peers",
+        {"PATH"}, 0, {}}, ScrubRun, "", {}, "", "summary"},
+      {{{"scrub", "status"}, "show known damage and the time of the last verification",
+        {"PATH"}, 0, {}}, ScrubStatus, "", {}, "", "summary"},
+      {{{"cluster", "status"}, "show current risks and the state of each node and of the log",
+        {}, 0, {}},
+       ClusterStatus, "", {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries"}, ""},
+      {{{"cluster", "members"}, "list the nodes, their liveness and progress, and the log owner",
+        {}, 0, {}},
+       ClusterMembers, "members", {"name", "role", "alive", "applied_lsn", "lag", "url"}, ""},
+      {{{"cluster", "transfer"}, "transfer log ownership to NODE without failing pushes",
+        {"NODE"}, 1, {}}, ClusterTransfer, "", {}, ""},
+      {{{"cluster", "add"}, "add a running node as a member once it has caught up",
+        {"NODE"}, 1, {"peer", "url"}}, ClusterAdd, "", {}, ""},
+      {{{"cluster", "remove"}, "remove a member; it can then be stopped",
+        {"NODE"}, 1, {}}, ClusterRemove, "", {}, ""},
+      {{{"cluster", "replace"},
+        "remove NODE and add NEW-NODE in one step; omit NEW-NODE if NODE has a new disk",
+        {"NODE", "NEW-NODE"}, 1, {}}, ClusterReplace, "", {}, ""},
+      {{{"cluster", "drain"}, "forbid log ownership; reports whether NODE can be stopped",
+        {"NODE"}, 1, {}}, ClusterDrain, "", {}, ""},
+      {{{"cluster", "undrain"}, "allow log ownership again",
+        {"NODE"}, 1, {}}, ClusterUndrain, "", {}, ""},
+      {{{"cluster", "restore"}, "update etcd from the nodes after it was restored from a backup",
+        {}, 0, {"without"}}, ClusterRestore, "", {}, ""},
+      {{{"cluster", "accept-loss"},
+        "continue without permanently lost nodes and the data only they had",
+        {}, 0, {"without", "confirm"}}, ClusterAcceptLoss, "", {}, "", "summary"},
+      {{{"cluster", "verify"}, "compare all nodes; reports the first file that differs, and where",
+        {}, 0, {}}, ClusterVerify, "", {}, "", "summary"},
+      {{{"cluster", "repair"}, "rebuild NODE from another node's store, copying only what differs",
+        {"NODE"}, 1, {"from"}}, ClusterRepair, "", {}, ""},
+      {{{"outcome"},
+        "show the outcome of a transaction or request; an id reported as not committed can no longer commit",
+        {"ID"}, 0, {"request", "issued-at"}}, OutcomeCall, "", {}, ""},
   };
   return *verbs;
 }
 
 const AdminVerb* FindAdminVerb(const std::vector<std::string>& words) {
   for (const AdminVerb& verb : AdminVerbs()) {
-    if (words.size() >= verb.words.size() &&
-        std::equal(verb.words.begin(), verb.words.end(), words.begin())) {
-      return &verb;
-    }
+    if (verb.Starts(words)) return &verb;
   }
   return nullptr;
-}
-
-bool IsAdminOption(const std::string& name) {
-  for (const AdminVerb& verb : AdminVerbs()) {
-    if (std::find(verb.options.begin(), verb.options.end(), name) != verb.options.end()) return true;
-  }
-  return false;
 }
 
 absl::StatusOr<AdminArguments> ReadAdminArguments(
     const AdminVerb& verb, const std::vector<std::string>& words,
     const std::map<std::string, std::string>& options) {
-  const std::string name = absl::StrJoin(verb.words, " ");
   AdminArguments arguments;
   arguments.operands.assign(words.begin() + static_cast<std::ptrdiff_t>(verb.words.size()),
                             words.end());
-  const size_t count = arguments.operands.size();
-  if (count < verb.operands_min) {
-    const std::string& missing = verb.operands[count];
-    return absl::InvalidArgumentError(
-        absl::StrCat(name, " needs ", missing == "PATH" ? "a repository path" : missing));
-  }
-  if (count > verb.operands.size()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "unexpected argument ", arguments.operands[verb.operands.size()], " after ", name));
-  }
-  for (size_t i = 0; i < count; ++i) {
+  REPOTXN_RETURN_IF_ERROR(verb.Check(arguments.operands, options));
+  for (size_t i = 0; i < arguments.operands.size(); ++i) {
     if (!IsPath(verb.operands[i])) continue;
     REPOTXN_ASSIGN_OR_RETURN(arguments.operands[i], ReadPath(arguments.operands[i]));
   }
   arguments.options = options;
   for (auto& [option, value] : arguments.options) {
-    if (std::find(verb.options.begin(), verb.options.end(), option) == verb.options.end()) {
-      return absl::InvalidArgumentError(absl::StrCat("--", option, " is not valid for ", name));
-    }
     REPOTXN_RETURN_IF_ERROR(CheckOption(option, value));
   }
   return arguments;

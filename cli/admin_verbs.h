@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "admin/call.h"
+#include "cli/verb_syntax.h"
 
 namespace repotxn::cli {
 
@@ -31,12 +32,7 @@ struct AdminArguments {
   std::string Option(const std::string& name) const;
 };
 
-struct AdminVerb {
-  std::vector<std::string> words;
-  // Names for messages. Those that are called PATH, or end in it, are repository paths.
-  std::vector<std::string> operands;
-  size_t operands_min = 0;
-  std::vector<std::string> options;  // without dashes
+struct AdminVerb : VerbSyntax {
   absl::StatusOr<admin::Call> (*call)(const AdminArguments& arguments) = nullptr;
   // Of an answer that is a list: its field (or a JSON pointer to it; "tasks" where there is none), and the columns of a
   // line. One that is called path is left out where an item has none.
@@ -51,8 +47,6 @@ struct AdminVerb {
 const std::vector<AdminVerb>& AdminVerbs();
 // The verb that `words` begin with; null when there is none.
 const AdminVerb* FindAdminVerb(const std::vector<std::string>& words);
-// Whether some verb takes the option, named without dashes.
-bool IsAdminOption(const std::string& name);
 
 // Judges operands and options. kInvalidArgument with a sentence for people.
 absl::StatusOr<AdminArguments> ReadAdminArguments(const AdminVerb& verb,

@@ -33,13 +33,15 @@ class StoreBackend final : public Backend {
 };
 
 // A server at `url` ("http://host:port" or "https://host:port"). `token_file`, when not empty, is a
-// file whose first word is the token that is sent.
+// file whose first word is the token that is sent. `tls_ca`, when not empty, is a PEM file of the
+// authorities to trust instead of those of the system.
 //
 // Errors
 //   kInvalidArgument  no such URL, or no token in the file.
 //   kNotFound         the file cannot be read.
 absl::StatusOr<std::unique_ptr<Backend>> ConnectToServer(const std::string& url,
-                                                         const std::string& token_file);
+                                                         const std::string& token_file,
+                                                         const std::string& tls_ca = "");
 
 }  // namespace repotxn::cli
 

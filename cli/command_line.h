@@ -1,24 +1,12 @@
 // Command line of `repotxn` as a value.
 //
-//   repotxn --store DIR init
-//   repotxn --store DIR | --server URL [--token-file FILE] VERB   (cli/admin_verbs.h)
-//   repotxn --store DIR adopt [--dry-run] SOURCE PATH
-//   repotxn --store DIR adopt [--dry-run] --tree SOURCE [GROUP]
-//   repotxn --store DIR unadopt TARGET PATH
-//   repotxn --store DIR reconcile [--dry-run]
-//   repotxn --store DIR log verify
-//   repotxn --store DIR log list [--from LSN] [--limit N]
-//   repotxn --store DIR log show LSN
-//   repotxn --store DIR recover
-//   repotxn --store DIR rebuild-catalogue
-//   repotxn --store DIR verify [PATH]
-//   repotxn --store DIR consumers list
-//   repotxn --store DIR consumers drop NAME
-//   repotxn --help | --version
+//   repotxn --store DIR VERB                      (StoreVerbs(), AdminVerbs())
+//   repotxn --server URL [--token-file FILE] VERB (AdminVerbs())
+//   repotxn help [VERB] | [VERB] --help | --version
 //
 // `--json` turns the answer into one JSON document on standard output. Options may stand before,
 // between or behind the words of a command, as `--name value` or `--name=value`; `--` ends them.
-// Pure: looks at nothing but its arguments.
+// A leading ~ in the path of a global option is expanded. Thread-safe.
 #ifndef REPOTXN_CLI_COMMAND_LINE_H_
 #define REPOTXN_CLI_COMMAND_LINE_H_
 
@@ -28,6 +16,7 @@
 
 #include "absl/status/statusor.h"
 #include "cli/admin_verbs.h"
+#include "cli/verb_syntax.h"
 #include "txn/repository_path.h"
 
 namespace repotxn::cli {
@@ -50,8 +39,17 @@ enum class Verb : uint8_t {
   kRebuildCatalogue,
 };
 
+// A verb that works on the files of a store and has no route on a server.
+struct StoreVerb : VerbSyntax {
+  Verb verb;
+};
+
+const std::vector<StoreVerb>& StoreVerbs();
+
 struct CommandLine {
   Verb verb = Verb::kHelp;
+  // Of kHelp: the words to explain (cli/help.h).
+  std::vector<std::string> topic;
   // Root of the store as it was typed; relative to the working directory. Empty for help and
   // version, and with a server.
   std::string store;
@@ -60,6 +58,8 @@ struct CommandLine {
   std::string token_file;
   // PEM file of the authorities to trust for an https:// server; empty: those of the system.
   std::string tls_ca;
+  // With a store; empty: the first `git` on PATH.
+  std::string git_program;
   // Of kAdmin. A flag among the options has an empty value.
   const AdminVerb* admin = nullptr;
   AdminArguments arguments;

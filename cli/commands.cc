@@ -6,10 +6,12 @@
 #include "cli/admin_command.h"
 #include "cli/adoption.h"
 #include "cli/answer.h"
+#include "cli/help.h"
 #include "cli/log_entries.h"
 #include "cli/rebuild_catalogue.h"
 #include "cli/session.h"
 #include "cli/verify.h"
+#include "objects/git_child.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -110,10 +112,14 @@ Outcome RunConsumersDrop(const CommandLine& command, const std::string& root, st
 }
 
 Outcome Dispatch(const CommandLine& command, std::ostream& out, std::ostream& err) {
+  if (!command.git_program.empty()) {
+    const absl::Status chosen = objects::SetGitProgram(command.git_program);
+    if (!chosen.ok()) return {ExitCode::kUsage, chosen};
+  }
   const std::string root = AbsoluteStorePath(command.store);
   switch (command.verb) {
     case Verb::kHelp:
-      out << UsageText();
+      out << HelpFor(command.topic).value_or(UsageText());
       return {};
     case Verb::kVersion:
       out << VersionText();
@@ -175,7 +181,8 @@ ExitCode Main(const std::vector<std::string>& arguments, std::ostream& out, std:
   storage::SetLogLevel(storage::LogLevel::kWarning);
   const auto command = ParseCommandLine(arguments);
   if (!command.ok()) {
-    err << "repotxn: " << Printable(std::string(command.status().message())) << "\n\n" << UsageText();
+    err << "repotxn: " << Printable(std::string(command.status().message()))
+        << "\nFor usage, run `repotxn help` or `repotxn help COMMAND`.\n";
     return ExitCode::kUsage;
   }
   return RunCommand(*command, out, err);

@@ -60,7 +60,9 @@ admin::Reply Foreign(int status, const std::string& text) {
 
 class ServerBackend final : public Backend {
  public:
-  ServerBackend(const std::string& url, const std::string& token) : client_(url) {
+  ServerBackend(const std::string& url, const std::string& token, const std::string& tls_ca)
+      : client_(url) {
+    if (!tls_ca.empty()) client_.set_ca_cert_path(tls_ca);
     client_.set_url_encode(false);
     client_.set_connection_timeout(kConnectSeconds);
     client_.set_read_timeout(kAnswerSeconds);
@@ -109,7 +111,8 @@ absl::StatusOr<std::string> ReadToken(const std::string& file) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<Backend>> ConnectToServer(const std::string& url,
-                                                         const std::string& token_file) {
+                                                         const std::string& token_file,
+                                                         const std::string& tls_ca) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string token, ReadToken(token_file));
   const size_t host = url.find("://");
   const bool is_url = absl::StartsWith(url, "http://") || absl::StartsWith(url, "https://");
@@ -118,7 +121,7 @@ absl::StatusOr<std::unique_ptr<Backend>> ConnectToServer(const std::string& url,
     return absl::InvalidArgumentError(
         "invalid server URL: expected http://HOST:PORT or https://HOST:PORT");
   }
-  auto backend = std::make_unique<ServerBackend>(plain, token);
+  auto backend = std::make_unique<ServerBackend>(plain, token, tls_ca);
   if (!backend->is_valid()) {
     return absl::InvalidArgumentError(
         "invalid server URL: expected http://HOST:PORT or https://HOST:PORT");

@@ -94,18 +94,15 @@ class JsonFileBuilder final : public nlohmann::json::json_sax_t {
     return true;
   }
 
-  bool parse_error(size_t, const std::string& token,
-                   const nlohmann::json::exception& error) override {
+  bool parse_error(size_t, const std::string&, const nlohmann::json::exception& error) override {
     absl::string_view cause = error.what();
     cause = cause.substr(0, cause.find("; last read"));
     if (const size_t dash = cause.find(" - "); dash != absl::string_view::npos) {
       cause.remove_prefix(dash + 3);
     }
-    // 0xe2 starts a typographic quote.
-    const bool is_other_quote = cause == "invalid literal" && !token.empty() &&
-                                (token.back() == '\'' || token.back() == '\xe2');
-    return Fail(absl::StrCat("invalid JSON: ",
-                             is_other_quote ? "expected plain double quotes around text" : cause));
+    // This is all that the parser says of a bare word, or of single or typographic quotes.
+    if (cause == "invalid literal") cause = "unexpected character; text needs plain double quotes";
+    return Fail(absl::StrCat("invalid JSON: ", cause));
   }
 
  private:

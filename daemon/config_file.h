@@ -1,15 +1,7 @@
-// The configuration file of repotxnd: `key = value`, one a line.
+// The syntax of the configuration file of repotxnd: one `key = value` per line.
+// docs/operating.md describes it for users. This file does not know which keys exist.
 //
-// Format
-//   * Lines end with '\n'; a '\r' in front of it is dropped. Blanks around key and value do not count.
-//   * Empty lines, and lines whose first character is '#', say nothing. A '#' further on is part of
-//     the value: there are no comments behind a value.
-//   * A key is [a-z][a-z0-9-]*: a long option of the command line without its dashes. A value has at
-//     least one byte and no control character. A key stands there once.
-//   * At most kConfigBytesMax bytes.
-// What the keys mean, and whether they exist, is not decided here.
-//
-// Pure. Thread-compatible.
+// Errors are kInvalidArgument. Thread-compatible.
 #ifndef REPOTXN_DAEMON_CONFIG_FILE_H_
 #define REPOTXN_DAEMON_CONFIG_FILE_H_
 
@@ -26,17 +18,26 @@ namespace repotxn::daemon {
 inline constexpr size_t kConfigBytesMax = 64 << 10;
 
 struct Setting {
-  int line = 0;  // from 1
-  std::string key;
-  std::string value;
+  int line = 0;       // from 1
+  std::string key;    // [a-z][a-z0-9-]*, however it was spelled
+  std::string value;  // as written, with any quotes and comment; not empty
 
   friend bool operator==(const Setting&, const Setting&) = default;
 };
 
-// The settings in their order. kInvalidArgument with the number of the line.
-absl::StatusOr<std::vector<Setting>> ParseConfig(absl::string_view text);
+// Returns the settings in order. A key may appear once. One of `switches` that has no value gets
+// "true". The message of an error starts with "line N: ", unless the file is too large.
+absl::StatusOr<std::vector<Setting>> ParseConfig(absl::string_view text,
+                                                 const std::vector<std::string>& switches = {});
 
-// kInvalidArgument about a line.
+// Returns Setting::value without its quotes and trailing comment.
+absl::StatusOr<std::string> ConfigValue(absl::string_view written);
+
+// Like ConfigValue(), for a path. Expands a leading ~ or $HOME. Almost any text is a valid path, so
+// this refuses text that looks like the syntax of another format, unless it is quoted.
+absl::StatusOr<std::string> ConfigPath(absl::string_view written);
+
+// Returns kInvalidArgument about a line.
 absl::Status ConfigError(int line, absl::string_view what);
 
 }  // namespace repotxn::daemon

@@ -29,7 +29,7 @@ struct ServerOptions {
   std::string token_file;
   // Where committed ref changes are told; empty: nowhere.
   std::string events_file;
-  std::string webhook;  // http://HOST[:PORT][/PATH]
+  std::string webhook;  // http[s]://HOST[:PORT][/PATH]
   // Configuration of a node of a replicated store (cluster/node_options.h); empty: the store is on this node alone.
   std::string cluster_file;
 
@@ -40,9 +40,9 @@ struct ServerOptions {
   absl::Duration pin_duration = absl::Seconds(60);
   // How long running requests may go on after a signal.
   absl::Duration stop_grace = absl::Seconds(30);
-  int connections_max = 256;
-  int pushes_max = 64;   // at once; more get 503
-  int fetches_max = 64;  // at once; more get 503
+  int connections_max = 256;  // requests handled at once
+  int pushes_max = 64;   // at once; more wait in a queue
+  int fetches_max = 64;  // at once; more wait in a queue
 
   // See txn::StoreOptions.
   absl::Duration scrub_interval = absl::Hours(7 * 24);

@@ -86,7 +86,7 @@ TEST(NodeOptionsTest, NamesFileLineAndCause) {
       {"10.0.0.2:7400", "http://10.0.0.2:7400", "line 4: invalid peer"},
       {"10.0.0.1:2379", "a:1,b:2", "line 5: invalid etcd endpoint"},
       {"]},", "]}", "line 6: invalid JSON: unexpected string literal"},
-      {"\"ca.pem\"", "\u201cca.pem\u201d", "line 6: invalid JSON: expected plain double quotes"},
+      {"\"ca.pem\"", "\u201cca.pem\u201d", "line 6: invalid JSON: unexpected character; text needs plain"},
       {"[\"10.0.0.1:2379\"]", "[,]", "line 5: invalid JSON"},
       {"\"etcd\"", "/* \"etcd\"", "line 5: invalid JSON"},
   };

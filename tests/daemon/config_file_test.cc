@@ -33,10 +33,10 @@ TEST(ConfigFileTest, TakesSettingsInTheirOrderWithTheirLines) {
 TEST(ConfigFileTest, NamesTheLineThatIsWrong) {
   const std::vector<std::pair<const char*, const char*>> cases = {
       {"a = 1\nb\n", "line 2: expected key = value"}, {"= 1\n", "line 1: invalid key"},
-      {"A = 1\n", "line 1: invalid key"},             {"\n\na =\n", "line 3: the value is missing"},
+      {"1 = 1\n", "line 1: invalid key"},             {"\n\na =\n", "line 3: the value is missing"},
       {"a = 1\na = 1\n", "line 2: duplicate key"},
       {"a = x\x01\n", "line 1: the value contains a control"},
-      {"--store = x\n", "line 1: invalid key"}};
+      {"-store = x\n", "line 1: invalid key"}};
   for (const auto& [text, message] : cases) EXPECT_THAT(MessageFor(text), HasSubstr(message));
   EXPECT_THAT(MessageFor(std::string(kConfigBytesMax + 1, '\n')), HasSubstr("too large"));
 }
@@ -82,7 +82,7 @@ TEST(ConfigFileTest, RefusesKeysThatAreNoOptionsAndValuesThatAreNone) {
   EXPECT_THAT(message("store = /s\nbogus = 1\n"), HasSubstr("line 2: unknown key bogus"));
   EXPECT_THAT(message("config = other\n"), HasSubstr("line 1: unknown key config"));
   EXPECT_THAT(message("store = /s\n\nmax-connections = 0\n"), HasSubstr("line 3: invalid value for --max-conn"));
-  EXPECT_THAT(message("create-on-push = yes\n"),
+  EXPECT_THAT(message("create-on-push = maybe\n"),
               HasSubstr("line 1: invalid value for --create-on-push: expected true"));
   EXPECT_THAT(message("store = /s\n"), HasSubstr("--listen"));
   EXPECT_THAT(ParseCommandLine({"serve", "--config", ""}).status(),
