@@ -5,6 +5,7 @@
 #include "daemon/push_policy.h"
 #include "daemon/push_report.h"
 #include "daemon/recent_changes.h"
+#include "protocol/hook_set.h"
 #include "protocol/push_judge.h"
 
 namespace repotxn::daemon {

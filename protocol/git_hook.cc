@@ -1,15 +1,15 @@
 #include "protocol/git_hook.h"
 
 #include <algorithm>
-#include <array>
 #include <fstream>
 #include <memory>
 #include <system_error>
-#include <thread>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "protocol/proc_receive.h"
+#include "storage/child_dialogue.h"
 #include "storage/child_process.h"
 #include "storage/errno_status.h"
 #include "storage/status_macros.h"
@@ -17,9 +17,8 @@
 namespace repotxn::protocol {
 namespace {
 
-// A silent hook is looked at this often, to notice its end when something it started still holds
-// its output open.
-constexpr absl::Duration kPollInterval = absl::Milliseconds(100);
+// A filter such as `exec > >(tee log)` passes on a hook's last lines after the hook has ended.
+constexpr absl::Duration kHookOutputLinger = absl::Milliseconds(250);
 
 // Object directory that a repository borrows, from the first line of its alternates file; empty
 // when there is none.
@@ -29,58 +28,36 @@ std::string LentObjects(const std::string& directory) {
   return std::getline(file, line) ? line : "";
 }
 
-// Hands over what is there, up to the end or for as long as something comes.
-absl::Status Drain(int fd, const HookOutput& output) {
-  std::array<char, 4096> buffer;
-  while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_readable,
-                             storage::WaitReadable(fd, absl::ZeroDuration()));
-    if (!is_readable) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const size_t size,
-                             storage::ReadDescriptor(fd, absl::MakeSpan(buffer)));
-    if (size == 0) return absl::OkStatus();
-    output(absl::string_view(buffer.data(), size));
-  }
-}
-
-// Relays output until the hook ends. kDeadlineExceeded when it does not in time.
-absl::StatusOr<storage::ExitStatus> Relay(storage::ChildProcess& child, int fd, absl::Time deadline,
-                                          const HookOutput& output) {
-  std::array<char, 4096> buffer;
-  bool is_open = true;
-  while (true) {
-    const absl::Duration left = deadline - absl::Now();
-    if (left <= absl::ZeroDuration()) return absl::DeadlineExceededError("hook timed out");
-    if (!is_open) return child.Wait(left);
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_readable,
-                             storage::WaitReadable(fd, std::min(left, kPollInterval)));
-    if (is_readable) {
-      REPOTXN_ASSIGN_OR_RETURN(const size_t size,
-                               storage::ReadDescriptor(fd, absl::MakeSpan(buffer)));
-      is_open = size > 0;
-      if (is_open) output(absl::string_view(buffer.data(), size));
-      continue;
-    }
-    absl::StatusOr<storage::ExitStatus> exit = child.Wait(absl::ZeroDuration());
-    if (exit.ok()) {
-      child.KillGroup();
-      REPOTXN_RETURN_IF_ERROR(Drain(fd, output));
-      return exit;
-    }
-    if (!absl::IsDeadlineExceeded(exit.status())) return exit;
-  }
-}
-
 // The hook's file was just written. A child that another thread started meanwhile holds the
 // descriptor until its own exec completes, and until then the kernel refuses to run the file.
-absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartHook(const storage::ChildOptions& options) {
+absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartHook(
+    const storage::ChildOptions& options) {
   constexpr int kAttemptsMax = 200;
   for (int attempt = 1;; ++attempt) {
     auto child = storage::ChildProcess::Start(options);
-    const bool is_busy = storage::ErrnoOf(child.status()) == static_cast<int>(std::errc::text_file_busy);
+    const bool is_busy =
+        storage::ErrnoOf(child.status()) == static_cast<int>(std::errc::text_file_busy);
     if (!is_busy || attempt == kAttemptsMax) return child;
     absl::SleepFor(absl::Milliseconds(5));
   }
+}
+
+absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartHookOrShell(
+    storage::ChildOptions options) {
+  auto child = StartHook(options);
+  if (storage::ErrnoOf(child.status()) != static_cast<int>(std::errc::executable_format_error)) {
+    return child;
+  }
+  options.argv.insert(options.argv.begin(), "/bin/sh");
+  return StartHook(options);
+}
+
+// Returns the end that the hook writes to.
+absl::StatusOr<storage::OwnedDescriptor> AddHookOutput(HookOutput take,
+                                                       storage::ChildDialogue* dialogue) {
+  REPOTXN_ASSIGN_OR_RETURN(storage::Pipe pipe, storage::MakePipe());
+  dialogue->outputs.push_back({std::move(pipe.reader), std::move(take)});
+  return std::move(pipe.writer);
 }
 
 }  // namespace
@@ -92,7 +69,7 @@ std::vector<std::string> HookEnvironment(const HookPlace& place) {
       "GIT_CONFIG_NOSYSTEM=1",
       "GIT_TERMINAL_PROMPT=0",
       "LC_ALL=C",
-      "PATH=/usr/local/bin:/usr/bin:/bin",
+      absl::StrCat("PATH=", place.search_path),
       absl::StrCat("REPOTXN_TRANSACTION_ID=", place.transaction_id),
   };
   if (place.is_quarantine) {
@@ -110,41 +87,61 @@ std::vector<std::string> HookEnvironment(const HookPlace& place) {
       environment.push_back(absl::StrCat("GIT_PUSH_OPTION_", i, "=", place.push_options[i]));
     }
   }
+  environment.insert(environment.end(), place.variables.begin(), place.variables.end());
   std::sort(environment.begin(), environment.end());
   return environment;
+}
+
+absl::StatusOr<bool> CallHook(const HookPlace& place, const HookCall& call, absl::Duration timeout,
+                              const HookOutput& output, HookRemains* remains) {
+  storage::ChildDialogue dialogue;
+  dialogue.input = std::string(call.input);
+  // Both streams share this pipe, so that the client sees them in the order in which they were
+  // written.
+  REPOTXN_ASSIGN_OR_RETURN(storage::OwnedDescriptor messages, AddHookOutput(output, &dialogue));
+  storage::OwnedDescriptor replies;
+  if (call.exchange != nullptr) {
+    dialogue.input = call.exchange->Greeting();
+    dialogue.expects_more_input = true;
+    const auto answer = [&](absl::string_view bytes) {
+      dialogue.input += call.exchange->Take(bytes);
+      dialogue.expects_more_input = !call.exchange->is_over();
+    };
+    REPOTXN_ASSIGN_OR_RETURN(replies, AddHookOutput(answer, &dialogue));
+  }
+
+  storage::ChildOptions options;
+  options.argv = {call.program.starts_with('/') ? call.program
+                                                : absl::StrCat(place.directory, "/", call.program)};
+  options.argv.insert(options.argv.end(), call.arguments.begin(), call.arguments.end());
+  options.environment = HookEnvironment(place);
+  options.working_directory = place.directory;
+  options.stdin_stream = storage::ChildStream::NewPipe();
+  options.stdout_stream = storage::ChildStream::To((replies.is_open() ? replies : messages).get());
+  options.stderr_stream = storage::ChildStream::To(messages.get());
+  REPOTXN_ASSIGN_OR_RETURN(const auto child, StartHookOrShell(std::move(options)));
+  messages.Reset();
+  replies.Reset();
+
+  const absl::StatusOr<storage::ExitStatus> exit =
+      storage::Converse(*child, &dialogue, timeout, kHookOutputLinger);
+  if (absl::IsDeadlineExceeded(exit.status())) return absl::DeadlineExceededError("hook timed out");
+  REPOTXN_RETURN_IF_ERROR(exit.status());
+  if (remains != nullptr) {
+    child->ReleaseGroup();
+    remains->groups.push_back(child->pid());
+    for (storage::ChildDialogue::Output& each : dialogue.outputs) {
+      if (each.pipe.is_open()) remains->outputs.push_back(std::move(each.pipe));
+    }
+  }
+  return exit->ok();
 }
 
 absl::StatusOr<bool> RunHook(const HookPlace& place, absl::string_view name,
                              const std::vector<std::string>& arguments, absl::string_view input,
                              absl::Duration timeout, const HookOutput& output) {
-  // Both output streams go to the client, in the order in which they were written.
-  REPOTXN_ASSIGN_OR_RETURN(storage::Pipe pipe, storage::MakePipe());
-  storage::ChildOptions options;
-  options.argv = {absl::StrCat(place.directory, "/hooks/", name)};
-  options.argv.insert(options.argv.end(), arguments.begin(), arguments.end());
-  options.environment = HookEnvironment(place);
-  options.working_directory = place.directory;
-  options.stdin_stream = storage::ChildStream::NewPipe();
-  options.stdout_stream = storage::ChildStream::To(pipe.writer.get());
-  options.stderr_stream = storage::ChildStream::To(pipe.writer.get());
-  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<storage::ChildProcess> child, StartHook(options));
-  pipe.writer.Reset();
-
-  // A hook may write before it reads, so its input must not hold up its output. One that does not
-  // read all of it is no error; one that never ends is killed below, which ends the thread.
-  std::thread feeder([&child, input] {
-    if (!input.empty()) {
-      IgnoreBecause(storage::WriteDescriptor(child->stdin_descriptor(), input),
-                    "a hook need not read its input");
-    }
-    child->CloseStdin();
-  });
-  const absl::StatusOr<storage::ExitStatus> exit =
-      Relay(*child, pipe.reader.get(), absl::Now() + timeout, output);
-  child->KillGroup();
-  feeder.join();
-  if (!exit.ok()) return exit.status();
-  return exit->ok();
+  return CallHook(place, {absl::StrCat("hooks/", name), arguments, input}, timeout, output,
+                  /*remains=*/nullptr);
 }
 
 }  // namespace repotxn::protocol

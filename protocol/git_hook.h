@@ -1,11 +1,8 @@
-// Runs a repository's own hooks for one push.
+// Runs one hook program.
 //
-// `pre-receive` and `update` run in the staging directory completed with refs, where the objects of
-// the push lie in quarantine; `post-receive` runs after the commit in a private copy. Whatever they
-// write there reaches no repository. Their output goes to the client as it comes, a line at most
-// 1,000 bytes a frame. They get exactly the environment of HookEnvironment(), a process group of
-// their own and no descriptor but the standard three: not the store's LOCK, because what a hook
-// leaves behind would keep the store shut [B16].
+// A hook gets exactly the environment of HookEnvironment(), a process group of its own and no
+// descriptor but the standard three. It does not inherit the store's LOCK, because a background job
+// would then keep the store from being opened. A file without "#!" is run by /bin/sh.
 //
 // Thread-compatible.
 #ifndef REPOTXN_PROTOCOL_GIT_HOOK_H_
@@ -19,8 +16,11 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "storage/descriptor.h"
 
 namespace repotxn::protocol {
+
+class ProcReceiveExchange;
 
 // Where a hook runs and what it may see.
 struct HookPlace {
@@ -29,30 +29,46 @@ struct HookPlace {
   // Its objects/ is the quarantine of a push that is not committed yet.
   bool is_quarantine = false;
   std::vector<std::string> push_options;
-  bool has_push_options = false;  // the client asked for the capability
+  bool has_push_options = false;  // the hook is given them, even if there are none
   std::string transaction_id;
+  std::string search_path = "/usr/local/bin:/usr/bin:/bin";
+  // Further variables, each "NAME=value".
+  std::vector<std::string> variables = {};
 };
 
-// The whole environment, each "NAME=value", sorted:
-//   GIT_DIR                           the directory
-//   GIT_OBJECT_DIRECTORY, GIT_ALTERNATE_OBJECT_DIRECTORIES, GIT_QUARANTINE_PATH
-//                                     in quarantine: its objects/, and what that directory borrows
-//                                     (the live objects), for tools that read no alternates file
-//   GIT_PUSH_OPTION_COUNT, GIT_PUSH_OPTION_<n>     with the capability
-//   GIT_CONFIG_NOSYSTEM, GIT_CONFIG_GLOBAL, GIT_TERMINAL_PROMPT, LC_ALL, PATH, REPOTXN_TRANSACTION_ID
+// The whole environment, each "NAME=value", sorted. docs/hooks.md lists the variables.
 std::vector<std::string> HookEnvironment(const HookPlace& place);
 
 // Takes output of a hook as it comes.
 using HookOutput = std::function<void(absl::string_view text)>;
 
-// Runs `hooks/<name>` of the place with `arguments`, `input` on its standard input.
-//
-// Returns whether it exited with 0. What it left running in its process group is killed.
+struct HookCall {
+  std::string program = {};  // Absolute, or relative to the place's directory.
+  std::vector<std::string> arguments = {};
+  absl::string_view input = {};
+  // If set, it supplies the standard input and takes the standard output.
+  ProcReceiveExchange* exchange = nullptr;
+};
+
+// What a hook that has ended may have left running.
+struct HookRemains {
+  std::vector<int> groups;
+  // Pipes that such processes still hold. They would die of SIGPIPE if these were closed.
+  std::vector<storage::OwnedDescriptor> outputs;
+};
+
+// Returns whether the hook exited with 0. What it left running is added to `*remains`, or killed
+// with its process group if that is null.
 //
 // Errors
 //   kDeadlineExceeded    the timeout passed; the group was killed.
 //   kNotFound            its interpreter or the file is absent.
+//   kPermissionDenied    the file may not be executed.
 //   kResourceExhausted   no process.
+absl::StatusOr<bool> CallHook(const HookPlace& place, const HookCall& call, absl::Duration timeout,
+                              const HookOutput& output, HookRemains* remains);
+
+// Calls `hooks/<name>` of the place and kills what it leaves running.
 absl::StatusOr<bool> RunHook(const HookPlace& place, absl::string_view name,
                              const std::vector<std::string>& arguments, absl::string_view input,
                              absl::Duration timeout, const HookOutput& output);

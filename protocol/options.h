@@ -54,7 +54,12 @@ struct ReceivePackOptions {
   // Refusing a ref here refuses the whole push.
   PushCallback before_commit = nullptr;
   // An absolute directory of hooks that run for every repository, before its own. Empty: none.
+  // While it cannot be read, every push is refused.
   std::string hooks_directory = {};
+  // A hook's copy of the repository is kept while its background jobs run: for at most this long,
+  // and at most this many copies. The jobs themselves are never killed.
+  absl::Duration hook_job_timeout = absl::Hours(1);
+  size_t hook_jobs_max = 128;
 };
 
 struct UploadPackOptions {

@@ -20,7 +20,7 @@ class PendingPush {
 
   virtual const Request& request() const = 0;
   // The updates that were still accepted when the callback began; never empty. Their names are
-  // valid and their old values are current.
+  // valid. Their old values are current, except for updates that the proc-receive hook took over.
   virtual const std::vector<PushedRef>& refs() const = 0;
   // The values of `git push --push-option`.
   virtual const std::vector<std::string>& push_options() const = 0;
@@ -34,7 +34,8 @@ class PendingPush {
   // and false for a deletion. kFailedPrecondition if a value does not lead to a commit.
   virtual absl::StatusOr<bool> IsFastForward(const PushedRef& ref) = 0;
 
-  // Refuses one of refs(). The others go on unless the push is atomic.
+  // Refuses one of refs(). The others go on unless the push is atomic or the proc-receive hook
+  // took this one over.
   virtual void Refuse(const PushedRef& ref, absl::string_view why) = 0;
 
   // Shows `text` to the user as "remote:" lines. End it with a newline.

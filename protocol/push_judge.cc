@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "locks/lock_key.h"
@@ -26,38 +28,78 @@ constexpr absl::string_view kBranchPrefix = "refs/heads/";
 // What a command demands or gives: the zero id is absence.
 RefValue ValueOf(const ObjectId& id) { return RefValue::Object(id); }
 
-}  // namespace
-
-absl::StatusOr<HookSet> ReadHookSet(txn::Transaction& txn, const RepositoryId& id) {
-  HookSet hooks;
-  for (size_t i = 0; i < HookSet::kNames.size(); ++i) {
-    absl::StatusOr<txn::FileValue> file =
-        txn.ReadFile(id, absl::StrCat("hooks/", HookSet::kNames[i]));
-    if (!file.ok() && !absl::IsNotFound(file.status())) return file.status();
-    hooks.present[i] = file.ok() && (file->mode & 0111) != 0;
+// The end of the chain of symbolic refs; its value is absent if the chain is too long.
+absl::StatusOr<refs::NamedRef> FollowRef(txn::Transaction& txn, const RepositoryId& id,
+                                         const RefName& name) {
+  RefName at = name;
+  for (int depth = 0; depth <= kSymbolicDepthMax; ++depth) {
+    REPOTXN_ASSIGN_OR_RETURN(RefValue value, txn.ReadRef(id, at));
+    if (!value.is_symbolic()) return refs::NamedRef{std::move(at), std::move(value)};
+    at = value.target();
   }
-  return hooks;
+  return refs::NamedRef{name, RefValue::Absent()};
 }
+
+void RefuseIfHidden(const PushPolicy& policy, const PushCommand& command, RefReport* ref) {
+  if (!policy.IsHidden(command.name)) return;
+  ref->refusal = std::string(command.is_delete() ? reason::kHiddenDeletion : reason::kHidden);
+}
+
+// Deleting a symbolic ref `name` deletes its `target`, so the rules apply to both.
+absl::Status JudgeDeletion(txn::Transaction& txn, const RepositoryId& id, const PushPolicy& policy,
+                           const RefName& name, const RefName& target, RefReport* ref) {
+  if (policy.deny_deletes && (name.IsBranch() || target.IsBranch())) {
+    ref->refusal = std::string(reason::kDeletionProhibited);
+    ref->detail = absl::StrCat("error: denying ref deletion for ", name.text());
+    return absl::OkStatus();
+  }
+  if (!policy.deny_delete_current && !policy.warn_delete_current) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const refs::NamedRef current, FollowRef(txn, id, RefName::Head()));
+  if (current.name != target) return absl::OkStatus();
+  if (policy.deny_delete_current) {
+    ref->refusal = std::string(reason::kCurrentBranch);
+    ref->detail = absl::StrCat("error: refusing to delete the current branch: ", name.text());
+  } else {
+    ref->detail = "warning: deleting the current branch";
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
 
 absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, txn::ReadSettings(txn, id));
   return PushPolicy::Parse(config);
 }
 
+absl::Status CheckHttpPushes(const PushPolicy& policy) {
+  if (policy.http_receive_pack) return absl::OkStatus();
+  return absl::PermissionDeniedError("pushes to this repository are disabled by http.receivepack");
+}
+
 absl::StatusOr<RefValue> ReadResolved(txn::Transaction& txn, const RepositoryId& id,
                                       const RefName& name) {
-  RefName at = name;
-  for (int depth = 0; depth <= kSymbolicDepthMax; ++depth) {
-    REPOTXN_ASSIGN_OR_RETURN(RefValue value, txn.ReadRef(id, at));
-    if (!value.is_symbolic()) return value;
-    at = value.target();
-  }
-  return RefValue::Absent();
+  REPOTXN_ASSIGN_OR_RETURN(refs::NamedRef found, FollowRef(txn, id, name));
+  return std::move(found.value);
 }
 
 std::string PushJudge::JudgeName(const PushCommand& command) {
   const absl::StatusOr<RefName> name = RefName::Parse(command.name);
-  return name.ok() && !name->IsHead() ? "" : std::string(reason::kBadName);
+  // A ref directly below refs/, such as refs/stash, can only be deleted.
+  const bool is_too_short = !command.is_delete() && absl::c_count(command.name, '/') < 2;
+  return name.ok() && !name->IsHead() && !is_too_short ? "" : std::string(reason::kBadName);
+}
+
+void PushJudge::Route(const PushPolicy& policy, PushReport* report) const {
+  for (size_t i = 0; i < request_.commands.size(); ++i) {
+    const PushCommand& command = request_.commands[i];
+    RefReport& ref = report->refs[i];
+    RefuseIfHidden(policy, command, &ref);
+    ref.is_delegated =
+        ref.ok() &&
+        policy.IsForProcReceive(command.name, command.is_create(), command.is_delete()) &&
+        RefName::Parse(command.name).ok();
+  }
 }
 
 void PushJudge::JudgeWithoutRepository(PushReport* report) const {
@@ -108,40 +150,59 @@ void PushJudge::RefuseMismatch(txn::Transaction& txn, const RepositoryId& id,
 
 absl::Status PushJudge::JudgeOne(txn::Transaction& txn, const RepositoryId& id,
                                  const PushPolicy& policy, const PushCommand& command,
-                                 RefReport* ref) const {
+                                 OldValues old_values, RefReport* ref) const {
   ref->refusal = JudgeName(command);
+  if (ref->ok()) RefuseIfHidden(policy, command, ref);
   if (!ref->ok()) return absl::OkStatus();
   const RefName name = *RefName::Parse(command.name);
-  if (policy.IsHidden(command.name)) {
-    ref->refusal = std::string(reason::kHidden);
+  REPOTXN_ASSIGN_OR_RETURN(const refs::NamedRef found, FollowRef(txn, id, name));
+  // The update hook has not seen an alias, so it must not become an update of its own.
+  if (ref->alias_of && found.name.text() != ref->target) {
+    ref->refusal = std::string(reason::kInconsistentAlias);
     return absl::OkStatus();
   }
-  if (command.is_delete() && policy.deny_deletes) {
-    ref->refusal = std::string(reason::kDeletionProhibited);
-    return absl::OkStatus();
+  ref->target = found.name == name ? "" : found.name.text();
+  if (command.is_delete() && !command.is_create()) {
+    REPOTXN_RETURN_IF_ERROR(JudgeDeletion(txn, id, policy, name, found.name, ref));
   }
-  REPOTXN_ASSIGN_OR_RETURN(const RefValue found, ReadResolved(txn, id, name));
-  if (!found.SameAs(ValueOf(command.old_value))) {
-    RefuseMismatch(txn, id, command, found, ref);
-    return absl::OkStatus();
-  }
-  if (command.is_delete() && !found.is_absent() && policy.deny_delete_current) {
-    REPOTXN_ASSIGN_OR_RETURN(const RefValue head, txn.ReadRef(id, RefName::Head()));
-    if (head.is_symbolic() && head.target() == name) {
-      ref->refusal = std::string(reason::kCurrentBranch);
-    }
+  if (ref->ok() && old_values == OldValues::kCheck &&
+      !found.value.SameAs(ValueOf(command.old_value))) {
+    RefuseMismatch(txn, id, command, found.value, ref);
   }
   return absl::OkStatus();
 }
 
-absl::Status PushJudge::Judge(txn::Transaction& txn, const RepositoryId& id,
-                              const PushPolicy& policy, PushReport* report) const {
-  REPOTXN_DCHECK(report->refs.size() == request_.commands.size());
+void PushJudge::JudgeAliases(PushReport* report) const {
+  absl::flat_hash_map<absl::string_view, size_t> index_of;
+  for (size_t i = 0; i < request_.commands.size(); ++i) index_of[request_.commands[i].name] = i;
   for (size_t i = 0; i < request_.commands.size(); ++i) {
-    if (!report->refs[i].ok()) continue;
-    REPOTXN_RETURN_IF_ERROR(
-        JudgeOne(txn, id, policy, request_.commands[i], &report->refs[i]));
+    RefReport& alias = report->refs[i];
+    const auto found = index_of.find(alias.target);
+    if (found == index_of.end()) continue;
+    const PushCommand& command = request_.commands[i];
+    const PushCommand& other = request_.commands[found->second];
+    if (command.old_value == other.old_value && command.new_value == other.new_value) {
+      alias.alias_of = found->second;
+      continue;
+    }
+    alias.refusal = report->refs[found->second].refusal = std::string(reason::kInconsistentAlias);
+    alias.detail = absl::StrCat("error: refusing inconsistent update between symref '",
+                                command.name, "' and its target '", other.name, "'");
   }
+}
+
+absl::Status PushJudge::Judge(txn::Transaction& txn, const RepositoryId& id,
+                              const PushPolicy& policy, PushReport* report,
+                              OldValues old_values) const {
+  REPOTXN_DCHECK(report->refs.size() == request_.commands.size());
+  bool has_symbolic = false;
+  for (size_t i = 0; i < request_.commands.size(); ++i) {
+    RefReport& ref = report->refs[i];
+    if (!ref.ok() || ref.is_delegated) continue;
+    REPOTXN_RETURN_IF_ERROR(JudgeOne(txn, id, policy, request_.commands[i], old_values, &ref));
+    has_symbolic |= !ref.target.empty();
+  }
+  if (has_symbolic) JudgeAliases(report);
   return absl::OkStatus();
 }
 
@@ -151,7 +212,7 @@ absl::Status PushJudge::Stage(txn::Transaction& txn, const RepositoryId& id,
     for (size_t i = 0; i < request_.commands.size(); ++i) {
       const PushCommand& command = request_.commands[i];
       RefReport& ref = report->refs[i];
-      if (!ref.ok() || command.is_delete() != deletes) continue;
+      if (!ref.is_applied() || command.is_delete() != deletes) continue;
       REPOTXN_ASSIGN_OR_RETURN(const RefName name, RefName::Parse(command.name));
       const absl::Status status = txn.UpdateRef(
           id, refs::RefUpdate{name, ValueOf(command.old_value), ValueOf(command.new_value), false});
@@ -170,7 +231,7 @@ std::string PushJudge::NewHeadTarget(absl::string_view head_target,
   bool has_master = false;
   for (size_t i = 0; i < request_.commands.size(); ++i) {
     const PushCommand& command = request_.commands[i];
-    if (!report.refs[i].ok() || command.is_delete()) continue;
+    if (!report.refs[i].is_applied() || command.is_delete()) continue;
     if (command.name == head_target) return "";
     if (command.name == "refs/heads/master") has_master = true;
     if (first.empty() && absl::StartsWith(command.name, kBranchPrefix)) first = command.name;

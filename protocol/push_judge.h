@@ -1,14 +1,14 @@
 // Judges the commands of a push against one snapshot, and stages those that hold.
 //
-// Used twice: in a read-only transaction before the pack is read (nothing is staged), and in each
-// run of the commit's body. What is read there is a declared read, so a command that was judged
+// Used twice: in a read-only transaction, before the pack is read or else between the hooks, and in
+// each run of the commit's body. What is read there is a declared read, so a command that was judged
 // good cannot have become bad at commit.
 //
 // Single-threaded.
 #ifndef REPOTXN_PROTOCOL_PUSH_JUDGE_H_
 #define REPOTXN_PROTOCOL_PUSH_JUDGE_H_
 
-#include <array>
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -24,22 +24,10 @@
 
 namespace repotxn::protocol {
 
-// A repository's hooks: those whose file is there and executable. Which ones a push met is a
-// declared read.
-struct HookSet {
-  static constexpr std::array<const char*, 3> kNames = {"pre-receive", "update", "post-receive"};
-  std::array<bool, 3> present{};
-
-  bool has_pre_receive() const { return present[0]; }
-  bool has_update() const { return present[1]; }
-  bool has_post_receive() const { return present[2]; }
-  bool has_any_before() const { return present[0] || present[1]; }
-  friend bool operator==(const HookSet&, const HookSet&) = default;
-};
-
-absl::StatusOr<HookSet> ReadHookSet(txn::Transaction& txn, const RepositoryId& id);
 // From the repository's own `config`. A file that is malformed is kFailedPrecondition.
 absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const RepositoryId& id);
+// kPermissionDenied if http.receivepack is false.
+absl::Status CheckHttpPushes(const PushPolicy& policy);
 // The value with symbolic refs followed, at most 5 times; absent when the chain ends nowhere.
 absl::StatusOr<refs::RefValue> ReadResolved(txn::Transaction& txn, const RepositoryId& id,
                                             const refs::RefName& name);
@@ -50,14 +38,20 @@ class PushJudge {
   PushJudge(const PushRequest& request, const RecentChanges* changes)
       : request_(request), changes_(changes) {}
 
+  // Git compares old values last, so its hooks also see commands that are stale.
+  enum class OldValues : uint8_t { kCheck, kSkip };
+
+  // Refuses hidden refs, and delegates those that receive.procReceiveRefs names.
+  void Route(const PushPolicy& policy, PushReport* report) const;
   // Refuses in `report` (one entry a command, in order) what names, policy or old values forbid at
-  // the transaction's snapshot. Entries already refused are left alone.
+  // the transaction's snapshot, and notes symbolic refs. Entries already refused or delegated are
+  // left alone.
   absl::Status Judge(txn::Transaction& txn, const RepositoryId& id, const PushPolicy& policy,
-                     PushReport* report) const;
+                     PushReport* report, OldValues old_values = OldValues::kCheck) const;
   // The same for a repository that does not exist: every old value is absent.
   void JudgeWithoutRepository(PushReport* report) const;
 
-  // Stages the commands that are not refused, deletions first, so that a ref may take the place of
+  // Stages the commands that the server applies, deletions first, so that a ref may take the place of
   // a directory of refs. A command that cannot be staged is refused in `report`.
   absl::Status Stage(txn::Transaction& txn, const RepositoryId& id, PushReport* report) const;
 
@@ -76,7 +70,9 @@ class PushJudge {
   void RefuseMismatch(txn::Transaction& txn, const RepositoryId& id, const PushCommand& command,
                       const refs::RefValue& found, RefReport* ref) const;
   absl::Status JudgeOne(txn::Transaction& txn, const RepositoryId& id, const PushPolicy& policy,
-                        const PushCommand& command, RefReport* ref) const;
+                        const PushCommand& command, OldValues old_values, RefReport* ref) const;
+  // Pairs each symbolic ref with the command for its target.
+  void JudgeAliases(PushReport* report) const;
 
   const PushRequest& request_;
   const RecentChanges* const changes_;

@@ -1,12 +1,33 @@
 #include "protocol/push_report.h"
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "protocol/pkt_line.h"
 
 namespace repotxn::protocol {
 namespace {
 
-std::string ReportLines(const PushReport& report) {
+// Refusals that Git gives before it begins to write refs.
+constexpr absl::string_view kEarlyRefusals[] = {
+    reason::kBadName, reason::kDeletionProhibited, reason::kCurrentBranch, reason::kNonFastForward,
+    reason::kUpdateHookDeclined};
+
+// Follows the "ok" line of `name`.
+void AppendRewrites(const std::string& name, const std::vector<RefRewrite>& rewrites,
+                    std::string* lines) {
+  for (const RefRewrite& rewrite : rewrites) {
+    if (&rewrite != &rewrites.front()) AppendPkt(absl::StrCat("ok ", name, "\n"), lines);
+    const auto option = [lines](absl::string_view key, absl::string_view value) {
+      AppendPkt(absl::StrCat("option ", key, " ", value, "\n"), lines);
+    };
+    if (!rewrite.name.empty()) option("refname", rewrite.name);
+    if (rewrite.old_value) option("old-oid", rewrite.old_value->ToHex());
+    if (rewrite.new_value) option("new-oid", rewrite.new_value->ToHex());
+    if (rewrite.is_forced) AppendPkt("option forced-update\n", lines);
+  }
+}
+
+std::string ReportLines(const PushReport& report, const PushCapabilities& capabilities) {
   std::string lines;
   AppendPkt(report.unpack_error.empty()
                 ? "unpack ok\n"
@@ -19,6 +40,7 @@ std::string ReportLines(const PushReport& report) {
     AppendPkt(ref.ok() ? absl::StrCat("ok ", name, "\n")
                        : absl::StrCat("ng ", name, " ", CleanLine(ref.refusal), "\n"),
               &lines);
+    if (ref.ok() && capabilities.report_status_v2) AppendRewrites(name, ref.rewrites, &lines);
   }
   AppendFlush(&lines);
   return lines;
@@ -39,17 +61,30 @@ bool PushReport::HasRefusal() const {
   return false;
 }
 
+bool PushReport::Narrow(bool is_atomic) {
+  for (RefReport& ref : refs) {
+    if (ref.ok() && ref.alias_of) ref.refusal = refs[*ref.alias_of].refusal;
+  }
+  if (is_atomic && HasRefusal()) {
+    const bool is_early = absl::c_any_of(refs, [](const RefReport& ref) {
+      return absl::c_linear_search(kEarlyRefusals, ref.refusal);
+    });
+    RefuseAll(is_early ? reason::kAtomicRefused : reason::kAtomicFailed);
+  }
+  return absl::c_any_of(refs, [](const RefReport& ref) { return ref.ok(); });
+}
+
 std::string EncodePushReport(const PushReport& report, const PushCapabilities& capabilities) {
   std::string out;
   if (!capabilities.side_band_64k) {
-    return capabilities.wants_report() ? ReportLines(report) : out;
+    return capabilities.wants_report() ? ReportLines(report, capabilities) : out;
   }
   for (const RefReport& ref : report.refs) {
     if (!ref.detail.empty()) {
       AppendBand(Band::kProgress, absl::StrCat(CleanLine(ref.detail), "\n"), &out);
     }
   }
-  if (capabilities.wants_report()) AppendBand(Band::kData, ReportLines(report), &out);
+  if (capabilities.wants_report()) AppendBand(Band::kData, ReportLines(report, capabilities), &out);
   AppendFlush(&out);
   return out;
 }

@@ -9,6 +9,8 @@
 #ifndef REPOTXN_PROTOCOL_PUSH_REPORT_H_
 #define REPOTXN_PROTOCOL_PUSH_REPORT_H_
 
+#include <cstddef>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,15 +27,31 @@ inline constexpr absl::string_view kUpdateFailed = "failed to update ref";
 inline constexpr absl::string_view kMissingObjects = "missing necessary objects";
 inline constexpr absl::string_view kBadName = "funny refname";
 inline constexpr absl::string_view kHidden = "deny updating a hidden ref";
+inline constexpr absl::string_view kHiddenDeletion = "deny deleting a hidden ref";
+inline constexpr absl::string_view kInconsistentAlias = "inconsistent aliased update";
 inline constexpr absl::string_view kDeletionProhibited = "deletion prohibited";
 inline constexpr absl::string_view kCurrentBranch = "deletion of the current branch prohibited";
 inline constexpr absl::string_view kNonFastForward = "non-fast-forward";
 inline constexpr absl::string_view kPreReceiveDeclined = "pre-receive hook declined";
 inline constexpr absl::string_view kUpdateHookDeclined = "hook declined";
+inline constexpr absl::string_view kProcReceiveFailed = "fail to run proc-receive hook";
+inline constexpr absl::string_view kProcReceiveSilent = "proc-receive failed to report status";
+inline constexpr absl::string_view kAbortedByHook = "ref updates aborted by hook";
+inline constexpr absl::string_view kAtomicRefused = "atomic push failure";
 inline constexpr absl::string_view kAtomicFailed = "atomic transaction failed";
 inline constexpr absl::string_view kShallowNotAllowed = "shallow update not allowed";
 inline constexpr absl::string_view kUnpackerError = "unpacker error";
 }  // namespace reason
+
+// A ref that the proc-receive hook changed for a command. What is unset is as in the command.
+struct RefRewrite {
+  std::string name = {};
+  std::optional<ObjectId> old_value = {};
+  std::optional<ObjectId> new_value = {};
+  bool is_forced = false;
+
+  friend bool operator==(const RefRewrite&, const RefRewrite&) = default;
+};
 
 // What became of one command.
 struct RefReport {
@@ -41,8 +59,17 @@ struct RefReport {
   std::string refusal;  // empty: done
   // Sentence for people on band 2, without the newline; may be empty.
   std::string detail;
+  // The proc-receive hook carries it out instead of the server.
+  bool is_delegated = false;
+  std::vector<RefRewrite> rewrites = {};
+  // If the name is a symbolic ref, the ref at the end of its chain.
+  std::string target = {};
+  // The command for `target`, if the push has one with the same values.
+  std::optional<size_t> alias_of = {};
 
   bool ok() const { return refusal.empty(); }
+  // Whether the server writes a ref for it.
+  bool is_applied() const { return ok() && !is_delegated && !alias_of; }
 };
 
 struct PushReport {
@@ -52,6 +79,9 @@ struct PushReport {
   // Refuses every command that is not refused yet.
   void RefuseAll(absl::string_view why);
   bool HasRefusal() const;
+  // Passes refusals on to aliases, and in an atomic push to every command. Returns whether a
+  // command is left.
+  bool Narrow(bool is_atomic);
 };
 
 using storage::CleanLine;

@@ -5,15 +5,17 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "objects/error_detail.h"
 #include "objects/git_child.h"
+#include "protocol/server_info.h"
 #include "refs/ref_name.h"
 #include "storage/check.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/shallow_push.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -23,6 +25,10 @@ using refs::RefValue;
 
 constexpr absl::string_view kBranches = "refs/heads/";
 constexpr absl::Duration kAncestryTimeout = absl::Minutes(2);
+
+absl::Status RepositoryReplaced() {
+  return absl::FailedPreconditionError("the repository was deleted or moved during the push");
+}
 
 }  // namespace
 
@@ -58,7 +64,10 @@ class PushSession::Pending final : public PendingPush {
     const absl::StatusOr<size_t> index = IndexOf(ref);
     // A policy that names the wrong ref must not let the intended one through.
     if (!index.ok()) return session_.attempt_.RefuseAll(index.status().message());
-    session_.attempt_.refs[*index].refusal = CleanLine(absl::StripTrailingAsciiWhitespace(why));
+    RefReport& refused = session_.attempt_.refs[*index];
+    refused.refusal = CleanLine(absl::StripTrailingAsciiWhitespace(why));
+    // What proc-receive wrote for one command cannot be told from the rest.
+    if (refused.is_delegated) session_.attempt_.RefuseAll(reason::kAtomicFailed);
   }
 
  private:
@@ -86,17 +95,6 @@ PushSession::PushSession(Context context, const PushRequest& request)
   }
 }
 
-bool PushSession::Narrow(PushReport* report) const {
-  if (is_atomic() && report->HasRefusal()) {
-    report->RefuseAll(reason::kAtomicFailed);
-    return false;
-  }
-  for (const RefReport& ref : report->refs) {
-    if (ref.ok()) return true;
-  }
-  return false;
-}
-
 absl::Status PushSession::Prepare() {
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
@@ -106,59 +104,86 @@ absl::Status PushSession::Prepare() {
   if (id.ok()) existing_ = *id;
   if (context_.advertised && context_.advertised != existing_ &&
       (id.ok() || absl::IsNotFound(id.status()))) {
-    return absl::FailedPreconditionError("the repository was deleted or moved during the push");
+    return RepositoryReplaced();
   }
-  if (!id.ok()) {
-    if (!absl::IsNotFound(id.status()) || !context_.options->create_on_push) return id.status();
-    judge_.JudgeWithoutRepository(&settled_);
-    if (request_.capabilities.object_format != context_.options->create_format) {
-      settled_.RefuseAll(absl::StrCat("wrong object format: a repository created by a push uses ",
-                                      ObjectFormatName(context_.options->create_format)));
-    }
+  if (!id.ok() && !(absl::IsNotFound(id.status()) && context_.options->create_on_push)) {
+    return id.status();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(server_hooks_, ReadServerHooks(context_.options->hooks_directory));
+  index_options_.pack_bytes_max = context_.options->pack_bytes_max;
+  if (id.ok()) return PrepareExisting(*txn, *id);
+  hooks_ = server_hooks_;
+  judge_.JudgeWithoutRepository(&settled_);
+  if (request_.capabilities.object_format != context_.options->create_format) {
+    settled_.RefuseAll(absl::StrCat("wrong object format: a repository created by a push uses ",
+                                    ObjectFormatName(context_.options->create_format)));
     return absl::OkStatus();
   }
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn->Describe(*id));
+  runs_hooks_before_ = hooks_.has_any_before();
+  return absl::OkStatus();
+}
+
+absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(policy_, ReadPushPolicy(txn, id));
+  if (context_.is_stateless) REPOTXN_RETURN_IF_ERROR(CheckHttpPushes(policy_));
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn.Describe(id));
   if (info.format != request_.capabilities.object_format) {
     settled_.RefuseAll(absl::StrCat("wrong object format: the repository uses ",
                                     ObjectFormatName(info.format)));
     return absl::OkStatus();
   }
-  REPOTXN_ASSIGN_OR_RETURN(policy_, ReadPushPolicy(*txn, *id));
-  REPOTXN_ASSIGN_OR_RETURN(hooks_, ReadHookSet(*txn, *id));
-  REPOTXN_RETURN_IF_ERROR(judge_.Judge(*txn, *id, policy_, &settled_));
+  if (!policy_.advertise_push_options && !request_.options.empty()) {
+    settled_.RefuseAll("push options are disabled by receive.advertisePushOptions");
+    return absl::OkStatus();
+  }
+  REPOTXN_RETURN_IF_ERROR(policy_.ApplyTo(txn, id, &index_options_));
+  REPOTXN_ASSIGN_OR_RETURN(hooks_, ReadHookSet(txn, id, policy_, server_hooks_));
 
-  REPOTXN_ASSIGN_OR_RETURN(const RefValue head, ReadResolved(*txn, *id, RefName::Head()));
+  REPOTXN_ASSIGN_OR_RETURN(const RefValue head, ReadResolved(txn, id, RefName::Head()));
   may_be_empty_ = head.is_absent();
   if (may_be_empty_) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn->ListRefs(*id, kBranches));
+    REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn.ListRefs(id, kBranches));
     may_be_empty_ = branches.empty();
   }
-  return absl::OkStatus();
+
+  judge_.Route(policy_, &settled_);
+  runs_hooks_before_ = hooks_.has_any_before() ||
+                       std::any_of(settled_.refs.begin(), settled_.refs.end(),
+                                   [](const RefReport& ref) { return ref.is_delegated; });
+  // Hooks come before the other checks, as in Git.
+  return runs_hooks_before_ ? absl::OkStatus() : judge_.Judge(txn, id, policy_, &settled_);
 }
 
-void PushSession::FailUnpack(const absl::Status& status, PushReport* report) const {
+absl::Status PushSession::FailUnpack(const absl::Status& status, BandWriter& out) {
   const std::string oid = objects::ErrorDetail(status, "oid");
   const bool is_missing = absl::IsFailedPrecondition(status);
-  report->unpack_error = absl::StrCat(status.message(), oid.empty() ? "" : " ", oid);
-  absl::string_view why = reason::kUnpackerError;
   // A shallow client may lack the history that its new root stands on.
-  if (is_missing) {
-    why = request_.shallow.empty() ? reason::kMissingObjects : reason::kShallowNotAllowed;
+  if (is_missing && !request_.shallow.empty() && !policy_.shallow_update) {
+    settled_.RefuseAll(reason::kShallowNotAllowed);
+    return status;
   }
-  report->RefuseAll(why);
-  const std::string errors = objects::ErrorDetail(status, "stderr");
-  if (!report->refs.empty() && report->refs[0].detail.empty()) report->refs[0].detail = errors;
+  settled_.unpack_error = absl::StrCat(status.message(), oid.empty() ? "" : " ", oid);
+  settled_.RefuseAll(is_missing ? reason::kMissingObjects : reason::kUnpackerError);
+  std::string errors;
+  if (absl::CUnescape(objects::ErrorDetail(status, "stderr"), &errors) && !errors.empty()) {
+    out.Progress(absl::StrCat(CleanText(absl::StripTrailingAsciiWhitespace(errors)), "\n"));
+  }
+  return status;
 }
 
 absl::Status PushSession::IndexPack(const txn::ByteSource& pack) {
   REPOTXN_ASSIGN_OR_RETURN(staging_,
                            context_.store->StageObjects(transaction_id_, context_.client->path,
                                                         request_.capabilities.object_format));
-  txn::IndexPackOptions options;
-  options.pack_bytes_max = context_.options->pack_bytes_max;
-  options.timeout = context_.client->deadline - absl::Now();
-  options.fsck_objects = policy_.fsck_objects;
-  return staging_->IndexPack(pack, options);
+  if (!request_.has_pack()) return absl::OkStatus();
+  index_options_.timeout = context_.client->deadline - absl::Now();
+  if (!policy_.shallow_update || request_.shallow.empty()) {
+    return staging_->IndexPack(pack, index_options_);
+  }
+  REPOTXN_RETURN_IF_ERROR(txn::AssumeShallow(*staging_, request_.shallow));
+  REPOTXN_RETURN_IF_ERROR(staging_->IndexPack(pack, index_options_));
+  REPOTXN_ASSIGN_OR_RETURN(shallow_roots_, txn::FindShallowRoots(*staging_, request_.shallow));
+  return absl::OkStatus();
 }
 
 std::vector<PushedRef> PushSession::PushedRefs(const PushReport& report) const {
@@ -173,39 +198,68 @@ std::vector<PushedRef> PushSession::PushedRefs(const PushReport& report) const {
 }
 
 PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Result* result) {
-  PushReport report = RunSteps(pack, out, result);
-  result->refs = PushedRefs(report);
-  return report;
+  push_hooks_.emplace(PushHooks::Context{context_.store, context_.options, context_.hook_turns,
+                                         context_.hook_jobs, context_.client, &request_, &hooks_,
+                                         &out, transaction_id_});
+  if (const absl::Status status = Receive(pack, out); !status.ok()) {
+    RefuseAll(status);
+    result->status.Update(status);
+  }
+  const bool has_commands = Narrow(&settled_);
+  attempt_ = settled_;
+  if (has_commands) Commit(out, result);
+  if (result->committed() && is_created_) {
+    out.Progress(absl::StrCat("Created repository ", context_.client->path.text(), "\n"));
+  }
+  push_hooks_->Finish(result->commit ? &*result->commit : nullptr, repository_, attempt_);
+  push_hooks_.reset();
+  if (result->committed() && policy_.update_server_info) UpdateServerInfo(out);
+  result->refs = PushedRefs(attempt_);
+  return std::move(attempt_);
 }
 
-PushReport PushSession::RunSteps(const txn::ByteSource& pack, BandWriter& out, Result* result) {
-  if (!Narrow(&settled_)) return settled_;
-  if (request_.has_pack()) {
-    const absl::Status status = IndexPack(pack);
-    if (!status.ok()) {
-      FailUnpack(status, &settled_);
-      result->status.Update(status);
-      return settled_;
-    }
+absl::Status PushSession::Receive(const txn::ByteSource& pack, BandWriter& out) {
+  if (!runs_hooks_before_ && !Narrow(&settled_)) return absl::OkStatus();
+  if (request_.has_pack() || runs_hooks_before_) {
+    if (const absl::Status status = IndexPack(pack); !status.ok()) return FailUnpack(status, out);
   }
   out.StartTicking();
-  if (policy_.deny_non_fast_forwards) {
-    const absl::Status status = CheckFastForwards(&settled_);
-    if (!status.ok()) settled_.RefuseAll(status.message());
-    if (!Narrow(&settled_)) return settled_;
+  if (runs_hooks_before_) {
+    REPOTXN_RETURN_IF_ERROR(RunHooksBefore());
+  } else if (policy_.deny_non_fast_forwards) {
+    REPOTXN_RETURN_IF_ERROR(CheckFastForwards(&settled_));
   }
-  if (hooks_.has_any_before()) {
-    RunHooksBefore(out);
-    if (!Narrow(&settled_)) return settled_;
-  }
-  if (staging_ != nullptr) {
-    const absl::Status status = staging_->Seal();
-    if (!status.ok()) {
-      FailUnpack(status, &settled_);
-      result->status.Update(status);
-      return settled_;
-    }
-  }
+  if (staging_ == nullptr || !Narrow(&settled_)) return absl::OkStatus();
+  const absl::Status sealed = staging_->Seal();
+  return sealed.ok() ? sealed : FailUnpack(sealed, out);
+}
+
+absl::Status PushSession::RunHooksBefore() {
+  REPOTXN_RETURN_IF_ERROR(push_hooks_->Open(existing_, staging_, shallow_roots_, &settled_));
+  push_hooks_->RunPreReceive(&settled_);
+  push_hooks_->RunProcReceive(&settled_);
+  if (existing_) REPOTXN_RETURN_IF_ERROR(JudgeForUpdateHook());
+  push_hooks_->RunUpdate(&settled_);
+  REPOTXN_ASSIGN_OR_RETURN(hook_writes_, push_hooks_->Collect(&settled_));
+  if (hook_writes_.objects != nullptr) staging_ = hook_writes_.objects;
+  return absl::OkStatus();
+}
+
+absl::Status PushSession::JudgeForUpdateHook() {
+  txn::BeginOptions begin;
+  begin.access = txn::Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(const auto txn, context_.store->Begin(begin));
+  const absl::Status judged =
+      judge_.Judge(*txn, *existing_, policy_, &settled_, PushJudge::OldValues::kSkip);
+  if (absl::IsNotFound(judged)) return RepositoryReplaced();
+  REPOTXN_RETURN_IF_ERROR(judged);
+  if (!policy_.deny_non_fast_forwards) return absl::OkStatus();
+  // Ancestry cannot be read for an old value that the repository has never had.
+  REPOTXN_RETURN_IF_ERROR(judge_.Judge(*txn, *existing_, policy_, &settled_));
+  return CheckFastForwards(&settled_);
+}
+
+void PushSession::Commit(BandWriter& out, Result* result) {
   txn::RunOptions run;
   run.begin.deadline = context_.client->deadline;
   run.begin.transaction_id = transaction_id_;
@@ -213,20 +267,30 @@ PushReport PushSession::RunSteps(const txn::ByteSource& pack, BandWriter& out, R
   const txn::CommitResult commit =
       context_.store->Run(run, [this, &out](txn::Transaction& txn) { return Body(txn, out); });
   ReportOutcome(commit);
-  if (!has_nothing_left_) {
-    result->commit = commit;
-    result->status.Update(commit.status);
-  }
-  if (commit.committed() && hooks_.has_post_receive()) RunPostReceive(out);
-  return attempt_;
+  if (has_nothing_left_) return;
+  result->commit = commit;
+  result->status.Update(commit.status);
 }
 
-absl::StatusOr<RepositoryId> PushSession::OpenOrCreate(txn::Transaction& txn) const {
+void PushSession::UpdateServerInfo(BandWriter& out) const {
+  txn::RunOptions run;
+  run.retries_max = context_.options->retries_max;
+  const txn::CommitResult result = context_.store->Run(run, [this](txn::Transaction& txn) {
+    txn.SetActor(context_.client->actor, context_.client->origin);
+    return StageServerInfo(txn, repository_);
+  });
+  if (result.committed()) return;
+  out.Progress(absl::StrCat("warning: the push is committed, but info/refs was not updated: ",
+                            CleanLine(result.status.message()), "\n"));
+}
+
+absl::StatusOr<RepositoryId> PushSession::OpenOrCreate(txn::Transaction& txn) {
   absl::StatusOr<RepositoryId> id = txn.OpenRepository(context_.client->path);
   if (existing_ && (id.ok() ? *id != *existing_ : absl::IsNotFound(id.status()))) {
-    return absl::FailedPreconditionError("the repository was deleted or moved during the push");
+    return RepositoryReplaced();
   }
-  if (id.ok() || !absl::IsNotFound(id.status()) || !context_.options->create_on_push) return id;
+  is_created_ = absl::IsNotFound(id.status()) && context_.options->create_on_push;
+  if (!is_created_) return id;
   txn::CreateOptions create;
   create.format = request_.capabilities.object_format;
   return txn.CreateRepository(context_.client->path, create);
@@ -253,18 +317,11 @@ absl::Status PushSession::Body(txn::Transaction& txn, BandWriter& out) {
     return absl::FailedPreconditionError(
         "the repository was created with a different object format");
   }
-  REPOTXN_ASSIGN_OR_RETURN(const HookSet hooks, ReadHookSet(txn, repository_));
-  if (hooks != hooks_) {
-    return absl::FailedPreconditionError("the hooks changed during the push, push again");
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(txn, repository_));
+  REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadCurrentPolicy(txn));
   REPOTXN_RETURN_IF_ERROR(judge_.Judge(txn, repository_, policy, &attempt_));
   if (policy.deny_non_fast_forwards) REPOTXN_RETURN_IF_ERROR(CheckFastForwards(&attempt_));
   if (Narrow(&attempt_)) {
-    // The pack first: the new tips are looked for in it.
-    if (staging_ != nullptr && staging_->has_pack()) {
-      REPOTXN_RETURN_IF_ERROR(txn.AddPack(repository_, staging_));
-    }
+    REPOTXN_RETURN_IF_ERROR(StageContent(txn));
     REPOTXN_RETURN_IF_ERROR(RunCallback(context_.options->policy, txn, out));
   }
   if (Narrow(&attempt_)) {
@@ -281,6 +338,9 @@ absl::Status PushSession::Body(txn::Transaction& txn, BandWriter& out) {
     // A staged update cannot be taken back alone.
     if (accepted() != staged) attempt_.RefuseAll(reason::kAtomicFailed);
   }
+  if (Narrow(&attempt_) && !push_hooks_->Prepare(attempt_)) {
+    attempt_.RefuseAll(reason::kAbortedByHook);
+  }
   if (!Narrow(&attempt_)) {
     has_nothing_left_ = true;
     return absl::CancelledError("every command of the push was refused");
@@ -288,6 +348,26 @@ absl::Status PushSession::Body(txn::Transaction& txn, BandWriter& out) {
   // Before the commit, so that whoever sees the new values also finds who made them.
   NoteChanges(repository_, wal::Lsn::Zero());
   return absl::OkStatus();
+}
+
+absl::StatusOr<PushPolicy> PushSession::ReadCurrentPolicy(txn::Transaction& txn) const {
+  REPOTXN_ASSIGN_OR_RETURN(PushPolicy policy, ReadPushPolicy(txn, repository_));
+  if (context_.is_stateless) REPOTXN_RETURN_IF_ERROR(CheckHttpPushes(policy));
+  REPOTXN_ASSIGN_OR_RETURN(const HookSet hooks,
+                           ReadHookSet(txn, repository_, policy, server_hooks_));
+  if (hooks != hooks_ || policy.proc_receive_refs != policy_.proc_receive_refs) {
+    return absl::FailedPreconditionError("the hooks changed during the push, push again");
+  }
+  return policy;
+}
+
+absl::Status PushSession::StageContent(txn::Transaction& txn) const {
+  REPOTXN_RETURN_IF_ERROR(txn::AddShallowRoots(txn, repository_, shallow_roots_));
+  // The pack comes before all refs: their new tips are looked for in it.
+  if (staging_ != nullptr && staging_->has_pack()) {
+    REPOTXN_RETURN_IF_ERROR(txn.AddPack(repository_, staging_));
+  }
+  return txn::StageHookWrites(txn, repository_, hook_writes_);
 }
 
 absl::Status PushSession::StageHead(txn::Transaction& txn, const RepositoryId& id) {
@@ -306,7 +386,7 @@ absl::Status PushSession::StageHead(txn::Transaction& txn, const RepositoryId& i
 
 void PushSession::NoteChanges(const RepositoryId& id, wal::Lsn lsn) const {
   for (size_t i = 0; i < request_.commands.size(); ++i) {
-    if (!attempt_.refs[i].ok()) continue;
+    if (!attempt_.refs[i].ok() || attempt_.refs[i].is_delegated) continue;
     context_.changes->Note(id, request_.commands[i].name, request_.commands[i].new_value,
                            {transaction_id_, lsn});
   }
@@ -318,8 +398,6 @@ void PushSession::ReportOutcome(const txn::CommitResult& result) {
     return;
   }
   if (has_nothing_left_) return;
-  // The body may have ended before it judged anything.
-  if (attempt_.refs.empty()) attempt_ = settled_;
   if (result.outcome == txn::CommitOutcome::kUnknown) {
     attempt_.RefuseAll(
         absl::StrCat("outcome unknown, transaction ", transaction_id_.ToHex()));
@@ -330,111 +408,21 @@ void PushSession::ReportOutcome(const txn::CommitResult& result) {
   }
 }
 
-// Hooks.
-
-HookPlace PushSession::PlaceAt(const std::string& directory, bool is_quarantine) const {
-  HookPlace place;
-  place.directory = directory;
-  place.is_quarantine = is_quarantine;
-  place.push_options = request_.options;
-  place.has_push_options = request_.capabilities.push_options;
-  place.transaction_id = transaction_id_.ToHex();
-  return place;
-}
-
-std::string PushSession::HookInput(const PushReport& report) const {
-  std::string input;
-  for (size_t i = 0; i < request_.commands.size(); ++i) {
-    const PushCommand& command = request_.commands[i];
-    if (!report.refs[i].ok()) continue;
-    absl::StrAppend(&input, command.old_value.ToHex(), " ", command.new_value.ToHex(), " ",
-                    command.name, "\n");
-  }
-  return input;
-}
-
-bool PushSession::RunOneHook(const HookPlace& place, const char* name,
-                             const std::vector<std::string>& arguments, absl::string_view input,
-                             BandWriter& out) const {
-  const absl::StatusOr<bool> is_accepted =
-      RunHook(place, name, arguments, input, context_.options->hook_timeout,
-              [&out](absl::string_view text) { out.Progress(text); });
-  if (is_accepted.ok()) return *is_accepted;
-  out.Progress(absl::StrCat("hook ", name, ": ", CleanLine(is_accepted.status().message()), "\n"));
-  storage::LogWarning(absl::StrCat("hook ", name, " failed in transaction ",
-                                   transaction_id_.ToHex(), ": ",
-                                   is_accepted.status().message()));
-  return false;
-}
-
-absl::StatusOr<txn::RepositoryPath> PushSession::CurrentPath(const RepositoryId& id) const {
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
-  REPOTXN_ASSIGN_OR_RETURN(const auto reader, context_.store->Begin(begin));
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, reader->Describe(id));
-  return txn::RepositoryPath::Parse(info.path);
-}
-
-absl::Status PushSession::MakeHookDirectory(const RepositoryId& id, const txn::RepositoryPath& path,
-                                            std::shared_ptr<txn::ObjectStaging>* staging) const {
-  if (*staging == nullptr) {
-    REPOTXN_ASSIGN_OR_RETURN(
-        *staging, context_.store->StageObjects(transaction_id_, path, request_.capabilities.object_format));
-  }
-  // The staging was found by path; the hooks of another repository must not see this push.
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath current, CurrentPath(id));
-  if (current != path) return absl::FailedPreconditionError("the repository was moved during the push");
-  return (*staging)->CompleteWithRefs();
-}
-
-void PushSession::RunHooksBefore(BandWriter& out) {
-  REPOTXN_DCHECK(existing_.has_value());
-  const absl::Status status = MakeHookDirectory(*existing_, context_.client->path, &staging_);
-  if (!status.ok()) return settled_.RefuseAll(status.message());
-  const HookPlace place = PlaceAt(staging_->absolute_path(), /*is_quarantine=*/true);
-  if (hooks_.has_pre_receive() &&
-      !RunOneHook(place, "pre-receive", {}, HookInput(settled_), out)) {
-    return settled_.RefuseAll(reason::kPreReceiveDeclined);
-  }
-  if (!hooks_.has_update()) return;
-  for (size_t i = 0; i < request_.commands.size(); ++i) {
-    const PushCommand& command = request_.commands[i];
-    RefReport& ref = settled_.refs[i];
-    if (!ref.ok()) continue;
-    const std::vector<std::string> arguments = {command.name, command.old_value.ToHex(),
-                                                command.new_value.ToHex()};
-    if (!RunOneHook(place, "update", arguments, "", out)) {
-      ref.refusal = std::string(reason::kUpdateHookDeclined);
-      if (is_atomic()) return;
-    }
-  }
-}
-
-void PushSession::RunPostReceive(BandWriter& out) const {
-  std::shared_ptr<txn::ObjectStaging> directory;
-  const absl::StatusOr<txn::RepositoryPath> path = CurrentPath(repository_);
-  const absl::Status made = path.ok() ? MakeHookDirectory(repository_, *path, &directory) : path.status();
-  if (!made.ok()) {
-    storage::LogWarning(
-        absl::StrCat("cannot create a snapshot for the post-receive hook of transaction ",
-                     transaction_id_.ToHex(), ": ", made.message()));
-    out.Progress("warning: the push is committed, but the post-receive hook could not be run\n");
-    return;
-  }
-  // The push is done; what the hook answers changes nothing.
-  RunOneHook(PlaceAt(directory->absolute_path(), /*is_quarantine=*/false), "post-receive", {},
-             HookInput(attempt_), out);
-}
-
 // Ancestry.
 
 absl::Status PushSession::CheckFastForwards(PushReport* report) {
   for (size_t i = 0; i < request_.commands.size(); ++i) {
     const PushCommand& command = request_.commands[i];
     const bool is_update = !command.is_create() && !command.is_delete();
-    if (!report->refs[i].ok() || !is_update || !absl::StartsWith(command.name, kBranches)) continue;
+    RefReport& ref = report->refs[i];
+    const bool is_branch =
+        absl::StartsWith(command.name, kBranches) || absl::StartsWith(ref.target, kBranches);
+    if (!ref.is_applied() || !is_update || !is_branch) continue;
     REPOTXN_ASSIGN_OR_RETURN(const bool is_fast_forward, IsFastForward(i));
-    if (!is_fast_forward) report->refs[i].refusal = std::string(reason::kNonFastForward);
+    if (is_fast_forward) continue;
+    ref.refusal = std::string(reason::kNonFastForward);
+    ref.detail = absl::StrCat("error: denying non-fast-forward ", command.name,
+                              " (you should pull first)");
   }
   return absl::OkStatus();
 }

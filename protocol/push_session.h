@@ -12,15 +12,17 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "protocol/band_writer.h"
-#include "protocol/git_hook.h"
+#include "protocol/hook_set.h"
 #include "protocol/options.h"
 #include "protocol/pending_push.h"
+#include "protocol/push_hooks.h"
 #include "protocol/push_judge.h"
 #include "protocol/push_report.h"
 #include "protocol/push_request.h"
 #include "protocol/recent_changes.h"
 #include "protocol/request.h"
 #include "protocol/result.h"
+#include "txn/hook_directory.h"
 #include "txn/object_staging.h"
 #include "txn/repository_path.h"
 #include "txn/store.h"
@@ -33,7 +35,10 @@ class PushSession {
     txn::Store* store = nullptr;
     const ReceivePackOptions* options = nullptr;
     RecentChanges* changes = nullptr;
+    HookTurns* hook_turns = nullptr;
+    HookJobs* hook_jobs = nullptr;
     const Request* client = nullptr;
+    bool is_stateless = false;
     // The repository that this connection advertised, if any.
     std::optional<RepositoryId> advertised;
   };
@@ -41,47 +46,51 @@ class PushSession {
   // All of the context and `request` must outlive the session.
   PushSession(Context context, const PushRequest& request);
 
-  // Step 1. kNotFound when the repository is absent and not created by pushes; other errors are
-  // the store's. The report has the refusals so far.
+  // Step 1. kNotFound when the repository is absent and not created by pushes; kPermissionDenied
+  // under http.receivepack; kFailedPrecondition for unusable settings or hooks; other errors are the
+  // store's. The report has the refusals so far.
   absl::Status Prepare();
   // Steps 2 to 6. The pack is read from `pack` unless nothing is left to do. Fills in `*result`.
   PushReport Execute(const txn::ByteSource& pack, BandWriter& out, Result* result);
   // Makes Execute() report `why` for every ref.
   void RefuseAll(const absl::Status& why) { settled_.RefuseAll(CleanLine(why.message())); }
+  // After Prepare(): the repository's receive.keepAlive, or else the server's option.
+  absl::Duration keep_alive_interval() const {
+    return policy_.keep_alive.value_or(context_.options->keep_alive_interval);
+  }
 
  private:
   class Pending;
 
-  PushReport RunSteps(const txn::ByteSource& pack, BandWriter& out, Result* result);
+  absl::Status PrepareExisting(txn::Transaction& txn, const RepositoryId& id);
+  // Steps 2 to 4, which leave their refusals in settled_. Errors refuse the whole push.
+  absl::Status Receive(const txn::ByteSource& pack, BandWriter& out);
+  // Step 5.
+  void Commit(BandWriter& out, Result* result);
+  void UpdateServerInfo(BandWriter& out) const;
   std::vector<PushedRef> PushedRefs(const PushReport& report) const;
-  bool is_atomic() const { return request_.capabilities.atomic; }
   // Whether something is left to commit in `report`; with `atomic` one refusal refuses all.
-  bool Narrow(PushReport* report) const;
-  void FailUnpack(const absl::Status& status, PushReport* report) const;
+  bool Narrow(PushReport* report) const { return report->Narrow(request_.capabilities.atomic); }
+  // Reports and returns `status`, an error of the pack.
+  absl::Status FailUnpack(const absl::Status& status, BandWriter& out);
 
   absl::Status IndexPack(const txn::ByteSource& pack);
-  absl::StatusOr<txn::RepositoryPath> CurrentPath(const RepositoryId& id) const;
-  // Makes `*staging`, which is created if null, a private copy of repository `id` at `path`.
-  absl::Status MakeHookDirectory(const RepositoryId& id, const txn::RepositoryPath& path,
-                                 std::shared_ptr<txn::ObjectStaging>* staging) const;
-  void RunHooksBefore(BandWriter& out);
-  // Runs `hooks/<name>`; an error counts as refusal, and the client is told.
-  bool RunOneHook(const HookPlace& place, const char* name,
-                  const std::vector<std::string>& arguments, absl::string_view input,
-                  BandWriter& out) const;
-  void RunPostReceive(BandWriter& out) const;
-  // "<old> <new> <name>" lines of the commands that are not refused.
-  std::string HookInput(const PushReport& report) const;
-  HookPlace PlaceAt(const std::string& directory, bool is_quarantine) const;
+  absl::Status RunHooksBefore();
+  // The built-in checks that precede the update hook.
+  absl::Status JudgeForUpdateHook();
 
   // Refuses what does not descend from the old value; asks Git once for each command.
   absl::Status CheckFastForwards(PushReport* report);
   absl::StatusOr<bool> IsFastForward(size_t index);
 
   absl::Status Body(txn::Transaction& txn, BandWriter& out);
+  // The policy at the snapshot; an error if the hooks that ran are no longer the repository's.
+  absl::StatusOr<PushPolicy> ReadCurrentPolicy(txn::Transaction& txn) const;
+  // Everything but the pushed refs.
+  absl::Status StageContent(txn::Transaction& txn) const;
   absl::Status RunCallback(const PushCallback& callback, txn::Transaction& txn, BandWriter& out);
   absl::Status StageHead(txn::Transaction& txn, const RepositoryId& id);
-  absl::StatusOr<RepositoryId> OpenOrCreate(txn::Transaction& txn) const;
+  absl::StatusOr<RepositoryId> OpenOrCreate(txn::Transaction& txn);
   void NoteChanges(const RepositoryId& id, wal::Lsn lsn) const;
   void ReportOutcome(const txn::CommitResult& result);
 
@@ -93,16 +102,23 @@ class PushSession {
   // What step 1 found.
   std::optional<RepositoryId> existing_;  // the push commits to no other
   bool may_be_empty_ = true;  // no branch and no HEAD target
-  HookSet hooks_;
+  HookSet server_hooks_;
+  HookSet hooks_;  // the server's and the repository's
+  bool runs_hooks_before_ = false;
   PushPolicy policy_;
+  txn::IndexPackOptions index_options_;
 
-  std::shared_ptr<txn::ObjectStaging> staging_;  // null: only deletions
+  std::shared_ptr<txn::ObjectStaging> staging_;  // null: only deletions, and no hooks
+  std::vector<ObjectId> shallow_roots_;
+  std::optional<PushHooks> push_hooks_;  // during Execute()
+  txn::HookWrites hook_writes_;
   std::vector<std::optional<bool>> fast_forwards_;
   // Refusals that no replay takes back; each run of the body begins with them.
   PushReport settled_;
   // Of the body's last run.
   PushReport attempt_;
   RepositoryId repository_;
+  bool is_created_ = false;
   bool has_nothing_left_ = false;
 };
 

@@ -27,6 +27,8 @@ constexpr const char* kBorrowedName = ".have";
 struct Advertised {
   std::optional<RepositoryId> repository;
   ObjectFormat format = ObjectFormat::kSha1;
+  PushPolicy policy;
+  std::string session_id;  // Empty unless transfer.advertiseSID is set.
   std::vector<std::pair<std::string, ObjectId>> refs;
   std::vector<ObjectId> borrowed;
 };
@@ -45,10 +47,11 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const txn::Reposito
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn->Describe(*id));
   shown.repository = *id;
   shown.format = info.format;
-  REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(*txn, *id));
+  REPOTXN_ASSIGN_OR_RETURN(shown.policy, ReadPushPolicy(*txn, *id));
+  if (shown.policy.advertise_session_id) shown.session_id = txn->id().ToHex();
   REPOTXN_ASSIGN_OR_RETURN(const auto refs, txn->ListRefs(*id, ""));
   for (const auto& [name, value] : refs) {
-    if (policy.IsHidden(name.text())) continue;
+    if (shown.policy.IsHidden(name.text())) continue;
     ObjectId oid = value.oid();
     if (value.is_symbolic()) {
       REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue resolved, ReadResolved(*txn, *id, name));
@@ -62,11 +65,14 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const txn::Reposito
   return shown;
 }
 
-std::string Capabilities(ObjectFormat format) {
-  return absl::StrCat(
-      "report-status report-status-v2 delete-refs side-band-64k quiet atomic ofs-delta "
-      "push-options object-format=",
-      ObjectFormatName(format), " agent=repotxn");
+std::string Capabilities(const Advertised& shown) {
+  const PushPolicy& policy = shown.policy;
+  return absl::StrCat("report-status report-status-v2 delete-refs side-band-64k quiet",
+                      policy.advertise_atomic ? " atomic" : "",
+                      policy.advertise_ofs_delta ? " ofs-delta" : "",
+                      policy.advertise_push_options ? " push-options" : "",
+                      shown.session_id.empty() ? "" : " session-id=", shown.session_id,
+                      " object-format=", ObjectFormatName(shown.format), " agent=repotxn");
 }
 
 // Reads up to the end of the commands.
@@ -96,7 +102,7 @@ txn::ByteSource PackSource(std::string prefix, Stream& stream) {
 absl::Status WriteAdvertised(std::string text, Version version, Advertised* shown, Stream& out) {
   // Version 2 does not define pushes; Git falls back to version 0.
   if (version == Version::kV1) AppendPkt("version 1\n", &text);
-  const std::string capabilities = Capabilities(shown->format);
+  const std::string capabilities = Capabilities(*shown);
   if (shown->refs.empty() && shown->borrowed.empty()) {
     std::string line =
         absl::StrCat(ObjectId::Zero(shown->format).ToHex(), " capabilities^{}");
@@ -129,6 +135,7 @@ absl::Status WriteAdvertised(std::string text, Version version, Advertised* show
 Result ReceivePack::Advertise(const Request& request, Stream& stream) {
   auto shown = ReadAdvertised(store_, request.path, options_, request.deadline);
   if (!shown.ok()) return {shown.status()};
+  if (absl::Status status = CheckHttpPushes(shown->policy); !status.ok()) return {std::move(status)};
   stream.BeginResponse();
   std::string header;
   AppendPkt("# service=git-receive-pack\n", &header);
@@ -141,13 +148,14 @@ Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
   Result result{ReadRequest(stream, /*may_be_empty=*/false, &parser)};
   if (!result.status.ok() || parser.request().is_probe()) return result;
 
-  PushSession session({store_, &options_, &recent_changes_, &request, std::nullopt},
+  PushSession session({store_, &options_, &recent_changes_, &hook_turns_, &hook_jobs_, &request,
+                       /*is_stateless=*/true, std::nullopt},
                       parser.request());
   result.status = session.Prepare();
   if (!result.status.ok()) return result;
 
   stream.BeginResponse();
-  BandWriter bands(stream, parser.request().capabilities, options_.keep_alive_interval);
+  BandWriter bands(stream, parser.request().capabilities, session.keep_alive_interval());
   const PushReport report =
       session.Execute(PackSource(parser.TakePackPrefix(), stream), bands, &result);
   result.status.Update(bands.Finish(report));
@@ -170,13 +178,15 @@ Result ReceivePack::Serve(const Request& request, Stream& stream) {
   }
   if (push.commands.empty()) return result;
 
-  PushSession session({store_, &options_, &recent_changes_, &request, shown->repository}, push);
+  PushSession session({store_, &options_, &recent_changes_, &hook_turns_, &hook_jobs_, &request,
+                       /*is_stateless=*/false, shown->repository},
+                      push);
   result.status = session.Prepare();
   if (!result.status.ok()) session.RefuseAll(result.status);
 
   PackReader pack(PackSource(parser.TakePackPrefix(), stream), push.capabilities.object_format,
                   options_.pack_bytes_max);
-  BandWriter bands(stream, push.capabilities, options_.keep_alive_interval);
+  BandWriter bands(stream, push.capabilities, session.keep_alive_interval());
   const PushReport report =
       session.Execute([&pack](absl::Span<char> out) { return pack.Read(out); }, bands, &result);
   // The client reads the report only after it has sent the whole pack, even a refused one.

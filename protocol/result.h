@@ -2,6 +2,7 @@
 #ifndef REPOTXN_PROTOCOL_RESULT_H_
 #define REPOTXN_PROTOCOL_RESULT_H_
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
@@ -43,6 +44,15 @@ struct Result {
 
   // Whether the accepted refs are durable and visible.
   bool committed() const { return commit.has_value() && commit->committed(); }
+  // Whether at least one update of a push was refused.
+  bool has_refusal() const {
+    return std::any_of(refs.begin(), refs.end(), [](const PushedRef& ref) { return !ref.ok(); });
+  }
+  // Whether a push gave up after conflicts with other transactions.
+  bool retries_exhausted() const {
+    return commit.has_value() && commit->outcome == txn::CommitOutcome::kNotCommitted &&
+           absl::IsAborted(commit->status);
+  }
 };
 
 }  // namespace repotxn::protocol

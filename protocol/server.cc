@@ -94,6 +94,9 @@ Result Server::ServeStateless(const Request& request, Stream& stream) {
                             : upload_pack_->ServeStateless(request, session));
 }
 
-void Server::Shutdown() { upload_pack_->DropPins(); }
+void Server::Shutdown() {
+  receive_pack_->Shutdown();
+  upload_pack_->DropPins();
+}
 
 }  // namespace repotxn::protocol

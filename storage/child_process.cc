@@ -287,7 +287,7 @@ absl::StatusOr<std::unique_ptr<ChildProcess>> ChildProcess::Start(const ChildOpt
 }
 
 ChildProcess::~ChildProcess() {
-  KillGroup();
+  if (!is_group_released_) KillGroup();
   int ignored = 0;
   while (waitpid(pid_, &ignored, 0) < 0 && errno == EINTR) {
   }

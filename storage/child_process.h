@@ -143,6 +143,11 @@ class ChildProcess {
 
   // Kills the leader and all that stayed in its group. Idempotent.
   void KillGroup();
+  // Lets the rest of the group outlive this object and this process. Requires that Wait() has seen
+  // the leader's end. Not thread-safe.
+  void ReleaseGroup() { is_group_released_ = true; }
+  // Readable once the leader has ended. Owned by the child object.
+  int exit_descriptor() const { return pid_descriptor_.get(); }
 
  private:
   ChildProcess(int pid, OwnedDescriptor pid_descriptor);
@@ -152,6 +157,7 @@ class ChildProcess {
   OwnedDescriptor stdin_;
   OwnedDescriptor stdout_;
   OwnedDescriptor stderr_;
+  bool is_group_released_ = false;
 };
 
 }  // namespace repotxn::storage

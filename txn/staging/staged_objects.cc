@@ -220,6 +220,12 @@ std::shared_ptr<objects::ObjectLookup> StagedObjects::Lookup(
   return lookup_;
 }
 
+absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> StagedObjects::AllObjects() {
+  if (live_ == nullptr) return Lookup(nullptr);
+  REPOTXN_ASSIGN_OR_RETURN(auto known, live_->Objects());
+  return Lookup(std::move(known));
+}
+
 wal::AddPack StagedObjects::AddPackTo(const RepositoryId& repository) const {
   REPOTXN_DCHECK(is_sealed_ && has_pack());
   wal::AddPack operation = operation_;

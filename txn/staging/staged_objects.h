@@ -92,11 +92,16 @@ class StagedObjects final : public ObjectStaging {
   }
   uint64_t unlinks_seen() const { return context_.unlinks_seen; }
   const std::string& pack_name() const { return pack_name_; }
+  const Context& context() const { return context_; }
+  // Null for a repository that the transaction creates.
+  const std::shared_ptr<RepositoryState>& live() const { return live_; }
 
   const TransactionId& transaction_id() const { return id_; }
   ObjectFormat format() const { return format_; }
   // The staged objects in front of the repository's. Kept, since opening a pack costs reading its index.
   std::shared_ptr<objects::ObjectLookup> Lookup(std::shared_ptr<objects::ObjectLookup> live);
+  // The same in front of the repository that it was staged for.
+  absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> AllObjects();
   // The operation that adds the sealed pack. Requires Seal() and has_pack().
   wal::AddPack AddPackTo(const RepositoryId& repository) const;
 

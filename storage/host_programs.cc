@@ -1,0 +1,56 @@
+#include "storage/host_programs.h"
+
+#include <dirent.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <climits>
+#include <cstdlib>
+#include <memory>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "storage/errno_status.h"
+
+namespace repotxn::storage {
+
+absl::StatusOr<bool> IsProgram(const std::string& path) {
+  struct stat info = {};
+  if (stat(path.c_str(), &info) == 0) return !S_ISDIR(info.st_mode) && (info.st_mode & 0111) != 0;
+  if (errno == ENOENT || errno == ENOTDIR) return false;
+  return ErrnoStatus(errno, "look up program");
+}
+
+absl::Status CheckSearchableDirectory(const std::string& path) {
+  const std::string inside = absl::StrCat(path, "/.");
+  if (access(inside.c_str(), X_OK) != 0) return ErrnoStatus(errno, "open directory");
+  return absl::OkStatus();
+}
+
+std::vector<RunningProcess> ListRunningProcesses() {
+  std::vector<RunningProcess> processes;
+  const std::unique_ptr<DIR, int (*)(DIR*)> directory(opendir("/proc"), closedir);
+  if (directory == nullptr) return processes;
+  std::array<char, PATH_MAX> target;
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread has this stream.
+  while (const dirent* entry = readdir(directory.get())) {
+    int pid = 0;
+    if (!absl::SimpleAtoi(entry->d_name, &pid)) continue;
+    const std::string link = absl::StrCat("/proc/", pid, "/cwd");
+    const ssize_t size = readlink(link.c_str(), target.data(), target.size());
+    // A zombie has no working directory.
+    if (size < 0 && errno != EACCES) continue;
+    processes.push_back(
+        {getpgid(pid), std::string(target.data(), size < 0 ? 0 : static_cast<size_t>(size))});
+  }
+  return processes;
+}
+
+std::string ResolvedPath(const std::string& path) {
+  std::array<char, PATH_MAX> resolved;
+  return realpath(path.c_str(), resolved.data()) != nullptr ? resolved.data() : path;
+}
+
+}  // namespace repotxn::storage

@@ -1,0 +1,78 @@
+// A private copy of one repository, in which hooks run and from which their writes are collected.
+//
+// Unlike a WriteSnapshot it belongs to no transaction. Hooks have side effects and must run once,
+// so their writes are collected as values, which every retry of a transaction can stage again.
+//
+// Nothing here is durable; the store removes leftover directories when it opens. Not thread-safe.
+#ifndef REPOTXN_TXN_HOOK_DIRECTORY_H_
+#define REPOTXN_TXN_HOOK_DIRECTORY_H_
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "storage/id128.h"
+#include "storage/object_id.h"
+#include "txn/capture.h"
+#include "txn/object_staging.h"
+#include "txn/transaction.h"
+
+namespace repotxn::txn {
+
+struct HookWrites {
+  struct File {
+    std::string path;
+    std::optional<FileValue> before, after;  // No value: absent.
+  };
+
+  std::vector<CapturedRef> refs;
+  std::vector<File> files;
+  std::vector<std::string> made_directories, removed_directories;  // Parents first.
+  // Null if the hooks wrote no objects. Otherwise it also holds the objects of the pushed pack, if
+  // this is the first collection, and takes that pack's place.
+  std::shared_ptr<ObjectStaging> objects;
+
+  // What a repository cannot hold, each as "path (reason)". Reflogs, lock files and the files that
+  // Git derives from objects are left out without mention.
+  std::vector<std::string> dropped;
+  // The copy is no longer a sound repository, so nothing was collected.
+  bool is_damaged = false;
+
+  bool empty() const {
+    return refs.empty() && files.empty() && made_directories.empty() &&
+           removed_directories.empty() && objects == nullptr;
+  }
+};
+
+// Must not outlive its store. Keeps the repository's packs on disk while it exists.
+class HookDirectory {
+ public:
+  // Copies the newest state of the repository that `staging` was made for, or an empty repository
+  // if there is none, together with the staged pack. `shallow` is added to the copy's shallow file.
+  static absl::StatusOr<std::unique_ptr<HookDirectory>> Make(
+      const std::shared_ptr<ObjectStaging>& staging, const std::vector<ObjectId>& shallow = {});
+  virtual ~HookDirectory() = default;
+
+  // A bare repository whose objects/ borrows from the live one.
+  virtual const std::string& absolute_path() const = 0;
+  // No value if the repository does not exist yet.
+  virtual std::optional<RepositoryId> repository() const = 0;
+  // Whether the staged pack or the repository has the object. Only before the first Collect().
+  virtual absl::StatusOr<bool> HasObject(const ObjectId& oid) = 0;
+
+  // Returns what was written since the last successful call, for transaction `id`. New objects are
+  // hashed and checked like pushed ones, with the errors of ObjectStaging::IndexPack().
+  virtual absl::StatusOr<HookWrites> Collect(const TransactionId& id) = 0;
+};
+
+// Stages `writes` for repository `id`. If somebody else has changed one of the refs or files since
+// the hooks saw it, the result is kFailedPrecondition, unless it has the new value already or both
+// only appended to a file. After an error, abort the transaction.
+absl::Status StageHookWrites(Transaction& txn, const RepositoryId& id, const HookWrites& writes);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_HOOK_DIRECTORY_H_
