@@ -37,6 +37,7 @@ Json ReportToJson(const txn::AdoptionReport& report) {
   document["objects"] = report.objects;
   document["set_aside"] = FindingsOf(report.set_aside);
   document["refusals"] = FindingsOf(report.refusals);
+  document["notes"] = FindingsOf(report.notes);
   document["borrows_from"] = report.borrows_from;
   Json holes = Json::array();
   for (const objects::MissingLink& link : report.missing_links) {
@@ -58,6 +59,9 @@ void WriteReport(std::ostream& out, const txn::AdoptionReport& report) {
   }
   for (const txn::AdoptionFinding& finding : report.set_aside) {
     out << "  set aside  " << Printable(finding.path) << ": " << Printable(finding.reason) << "\n";
+  }
+  for (const txn::AdoptionFinding& finding : report.notes) {
+    out << "  note       " << Printable(finding.path) << ": " << Printable(finding.reason) << "\n";
   }
   for (const objects::MissingLink& link : report.missing_links) {
     out << "  missing    " << link.missing.ToHex() << ", named by " << link.referrer.ToHex() << "\n";

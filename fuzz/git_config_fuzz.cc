@@ -3,8 +3,10 @@
 #include <cstdint>
 #include <cstdlib>
 
-#include "daemon/git_config.h"
 #include "objects/config_rules.h"
+#include "objects/served_settings.h"
+#include "protocol/fetch_policy.h"
+#include "protocol/push_policy.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using repotxn::ObjectFormat;
@@ -13,7 +15,14 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const bool fits_sha1 = CheckConfigIsUsable(text, ObjectFormat::kSha1).ok();
   const bool fits_sha256 = CheckConfigIsUsable(text, ObjectFormat::kSha256).ok();
   if (fits_sha1 && fits_sha256) std::abort();
-  if ((fits_sha1 || fits_sha256) && !repotxn::daemon::GitConfig::Parse(text).ok()) std::abort();
+  const auto config = repotxn::objects::ParsedConfig::Parse(text);
+  if (config.ok()) {
+    const auto faults = repotxn::objects::FindUnsupportedSettings(*config);
+    const bool is_writable = (fits_sha1 || fits_sha256) && faults.ok() && faults->empty();
+    const bool is_served = repotxn::protocol::PushPolicy::Parse(*config).ok() &&
+                           repotxn::protocol::FetchPolicy::Parse(*config).ok();
+    if (is_writable && !is_served) std::abort();
+  }
   if (repotxn::objects::ConfiguredGrace(text) < absl::ZeroDuration()) std::abort();
   return 0;
 }

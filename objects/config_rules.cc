@@ -66,6 +66,11 @@ constexpr ValueRule kValueRules[] = {
      "uploadpack.allowsidebandall uploadpack.allowtipsha1inwant uploadpackfilter.allow "
      "uploadpackfilter.*.allow user.useconfigonly",
      ValueType::kBool},
+    // Read by `git http-backend`, or by later versions of Git.
+    {"http.getanyfile http.receivepack http.uploadarchive http.uploadpack promisor.advertise "
+     "transfer.advertiseobjectinfo uploadarchive.allowunreachable uploadpack.advertisebundleuris",
+     ValueType::kBool},
+    {"http.maxrequestbuffer", ValueType::kNumber, "", 0, kConfigSizeMax},
     {"core.autocrlf", ValueType::kBool, "input"},
     {"core.safecrlf", ValueType::kBool, "warn"},
     {"core.logallrefupdates", ValueType::kBool, "always"},
@@ -99,7 +104,7 @@ constexpr ValueRule kValueRules[] = {
      "core.checkroundtripencoding core.checkstat core.editor core.fsync core.fsyncmethod "
      "core.notesref core.untrackedcache core.whitespace i18n.commitencoding "
      "i18n.logoutputencoding mailmap.blob receive.hiderefs transfer.hiderefs "
-     "uploadpack.hiderefs user.email user.name",
+     "receive.procreceiverefs uploadpack.hiderefs user.email user.name",
      ValueType::kText},
     {"core.attributesfile core.excludesfile core.hookspath fsck.skiplist mailmap.file",
      ValueType::kPath},
@@ -305,13 +310,6 @@ std::optional<bool> ConfigBool(const std::string& text) {
   if (word.empty() || IsAmongWords(word, "false no off")) return false;
   const auto number = ConfigNumber(text, -kConfigIntMax, kConfigIntMax);
   return number ? std::optional(*number != 0) : std::nullopt;
-}
-
-absl::string_view UnsupportedPathPrefix(absl::string_view path) {
-  for (const absl::string_view prefix : {"%(prefix)/", ":(optional)"}) {
-    if (absl::StartsWith(path, prefix)) return prefix;
-  }
-  return "";
 }
 
 absl::Status CheckConfigIsUsable(absl::string_view text, ObjectFormat format, ConfigFile file) {

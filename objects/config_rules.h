@@ -32,15 +32,17 @@ absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view te
 using ConfigVisitor = std::function<void(absl::string_view subsection, const ConfigEntry&)>;
 absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit);
 
-// Checks only the syntax and counts the settings. Errors: kInvalidArgument with the detail "line".
-absl::StatusOr<size_t> CountConfigEntries(absl::string_view text);
+struct ConfigExtent {
+  size_t settings = 0;
+  size_t key_bytes = 0;  // of all keys, each with its section and subsection
+};
+// Checks only the syntax. Errors: kInvalidArgument with the detail "line".
+absl::StatusOr<ConfigExtent> MeasureConfig(absl::string_view text);
 
 inline constexpr int64_t kConfigSizeMax = int64_t{1} << 62;
 // An integer in C notation with an optional k, m or g.
 std::optional<int64_t> ConfigNumber(const std::string& text, int64_t min, int64_t max);
 std::optional<bool> ConfigBool(const std::string& text);
-// The prefix of a path that Git expands and repotxn does not; empty if it has none.
-absl::string_view UnsupportedPathPrefix(absl::string_view path);
 
 enum class ConfigFile : bool { kMain, kWorktree };
 

@@ -5,11 +5,13 @@
 #include <mutex>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/config_rules.h"
 #include "objects/error_detail.h"
@@ -21,6 +23,9 @@ namespace repotxn::objects {
 namespace {
 
 using SettingList = std::vector<ParsedConfig::Setting>;
+
+// Each key repeats its section's name, so a short text can have very long keys.
+constexpr size_t kConfigKeyBytesMax = 16 << 20;
 
 // Every push and fetch reads its repository's configuration, and most repositories have the same.
 class ParsedConfigCache {
@@ -108,14 +113,18 @@ absl::StatusOr<ParsedConfig> ParsedConfig::Parse(absl::string_view text) {
   if (config.settings_ != nullptr) return config;
 
   // Git children read the same file, and libgit2 accepts some syntax that they refuse.
-  const absl::StatusOr<size_t> count = CountConfigEntries(text);
-  if (!count.ok()) {
+  const absl::StatusOr<ConfigExtent> extent = MeasureConfig(text);
+  if (!extent.ok()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("malformed configuration in line ", ErrorDetail(count.status(), "line")));
+        absl::StrCat("malformed configuration in line ", ErrorDetail(extent.status(), "line")));
+  }
+  if (extent->key_bytes > kConfigKeyBytesMax) {
+    return absl::InvalidArgumentError(
+        "configuration is too large: expected at most 16 MiB of keys");
   }
   REPOTXN_ASSIGN_OR_RETURN(SettingList settings, ParseWithLibgit2(text));
   // libgit2 continues a value across blank lines and comments, which could swallow a protection.
-  if (settings.size() != *count) {
+  if (settings.size() != extent->settings) {
     return absl::InvalidArgumentError(
         "ambiguous configuration: expected the rest of the value after a line that ends in a "
         "backslash");
@@ -125,9 +134,25 @@ absl::StatusOr<ParsedConfig> ParsedConfig::Parse(absl::string_view text) {
   return config;
 }
 
+ParsedConfig ParsedConfig::FromListing(absl::string_view listing) {
+  SettingList settings;
+  for (const absl::string_view record : absl::StrSplit(listing, '\0', absl::SkipEmpty())) {
+    const size_t end = record.find('\n');
+    settings.push_back({std::string(record.substr(0, end)), std::nullopt});
+    if (end != absl::string_view::npos) settings.back().value = std::string(record.substr(end + 1));
+  }
+  ParsedConfig config;
+  config.settings_ = std::make_shared<const SettingList>(std::move(settings));
+  return config;
+}
+
 absl::Span<const ParsedConfig::Setting> ParsedConfig::settings() const {
   if (settings_ == nullptr) return {};
   return *settings_;
+}
+
+bool ParsedConfig::Has(absl::string_view key) const {
+  return absl::c_any_of(settings(), [key](const Setting& setting) { return key == setting.key; });
 }
 
 absl::StatusOr<bool> ParsedConfig::Bool(absl::string_view key, bool fallback) const {
@@ -189,12 +214,22 @@ absl::StatusOr<std::string> TextOf(const ParsedConfig::Setting& setting) {
   return *setting.value;
 }
 
+absl::StatusOr<std::string> FsckSeverityOf(const ParsedConfig::Setting& setting) {
+  std::string severity = setting.value.value_or("");
+  if (severity == "error" || severity == "warn" || severity == "ignore") return severity;
+  return InvalidSetting(setting, "error, warn or ignore");
+}
+
 absl::StatusOr<std::string> PathOf(const ParsedConfig::Setting& setting) {
   REPOTXN_ASSIGN_OR_RETURN(std::string path, TextOf(setting));
-  if (const absl::string_view prefix = UnsupportedPathPrefix(path); !prefix.empty()) {
-    return InvalidSetting(setting, absl::StrCat("a path without ", prefix));
+  if (path.starts_with("%(prefix)/") || path.starts_with(":(optional)")) {
+    return InvalidSetting(setting, "a path without %(prefix) or :(optional)");
   }
-  if (!path.starts_with('~')) return path;
+  if (path.starts_with('/')) return path;
+  if (!path.starts_with('~')) {
+    if (!absl::StrContains(absl::StrCat("/", path, "/"), "/../")) return path;
+    return InvalidSetting(setting, "an absolute path, or one inside the repository");
+  }
   const std::string first = path.substr(0, path.find('/'));
   const std::optional<std::string> home = storage::HomeDirectoryOf(first.substr(1));
   if (!home) return InvalidSetting(setting, "a path; ~user must name an existing user");

@@ -32,9 +32,13 @@ class ParsedConfig {
   // Errors: kInvalidArgument for bad syntax, and those of storage::MakeMemoryFile().
   static absl::StatusOr<ParsedConfig> Parse(absl::string_view text);
 
+  // From the output of `git config --list --null`, in which Git has resolved the includes.
+  static ParsedConfig FromListing(absl::string_view listing);
+
   // In file order.
   absl::Span<const Setting> settings() const;
 
+  bool Has(absl::string_view key) const;
   // These return the last value of `key`, or `fallback` if it has none. As in Git, any invalid
   // value is an error (kFailedPrecondition), even if a later line overrides it.
   absl::StatusOr<bool> Bool(absl::string_view key, bool fallback) const;
@@ -53,7 +57,10 @@ class ParsedConfig {
 // The value of one setting. Errors: kFailedPrecondition, from InvalidSetting().
 absl::StatusOr<bool> BoolOf(const ParsedConfig::Setting& setting);
 absl::StatusOr<std::string> TextOf(const ParsedConfig::Setting& setting);
-// Expands a leading ~ or ~user.
+// "error", "warn" or "ignore".
+absl::StatusOr<std::string> FsckSeverityOf(const ParsedConfig::Setting& setting);
+// Expands a leading ~ or ~user. A relative path must stay inside the repository, because the
+// repository's place in the store is not the one that it had.
 absl::StatusOr<std::string> PathOf(const ParsedConfig::Setting& setting);
 absl::Status InvalidSetting(const ParsedConfig::Setting& setting, absl::string_view expected);
 

@@ -183,12 +183,17 @@ absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& vis
   return ConfigScanner(text, &visit).Scan();
 }
 
-absl::StatusOr<size_t> CountConfigEntries(absl::string_view text) {
-  size_t count = 0;
-  const ConfigVisitor add = [&count](absl::string_view, const ConfigEntry&) { ++count; };
+absl::StatusOr<ConfigExtent> MeasureConfig(absl::string_view text) {
+  ConfigExtent extent;
+  const ConfigVisitor add = [&](absl::string_view subsection, const ConfigEntry& entry) {
+    // The real length of a section name that was cut is at most that of the text.
+    const size_t section = entry.section.size() == kSectionBytesMax ? text.size() : entry.section.size();
+    ++extent.settings;
+    extent.key_bytes += section + subsection.size() + entry.key.size();
+  };
   const absl::Status scanned = ConfigScanner(text, &add).Scan(/*checks_only_syntax=*/true);
   if (!scanned.ok()) return scanned;
-  return count;
+  return extent;
 }
 
 absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text) {

@@ -48,10 +48,7 @@ absl::Status ReadFsckSeverity(const PolicySetting& setting, absl::string_view id
   // Git skips an id that it does not know.
   REPOTXN_ASSIGN_OR_RETURN(const bool is_known, objects::IsFsckMessageId(id));
   if (!is_known) return absl::OkStatus();
-  const std::string severity = setting.value.value_or("");
-  if (severity != "error" && severity != "warn" && severity != "ignore") {
-    return objects::InvalidSetting(setting, "error, warn or ignore");
-  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::string severity, objects::FsckSeverityOf(setting));
   absl::StrAppend(&policy->fsck_severities, policy->fsck_severities.empty() ? "" : ",", id, "=",
                   severity);
   return absl::OkStatus();

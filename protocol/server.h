@@ -6,7 +6,9 @@
 // Errors in Result::status, besides those of the callbacks, the stream and the commit:
 //   kNotFound            The repository does not exist.
 //   kInvalidArgument     The request or its pack is malformed or cut off, or the pack is too large.
-//   kFailedPrecondition  The pack needs a missing object, or the repository was replaced meanwhile.
+//   kFailedPrecondition  The pack needs a missing object, the repository was replaced meanwhile,
+//                        or one of its settings has an invalid value.
+//   kPermissionDenied    http.uploadpack or http.receivepack forbids a stateless request.
 //   kResourceExhausted   The request exceeds a limit.
 //   kDeadlineExceeded    Request::deadline passed.
 //   kUnknown, kInternal  `git upload-pack` refused the request or could not read the repository.

@@ -14,13 +14,12 @@
 #include "storage/child_process.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/repository_settings.h"
 
 namespace repotxn::protocol {
 namespace {
 
 constexpr size_t kPackPieceBytes = 64 << 10;
-
-enum class ChildMode : uint8_t { kAdvertise, kOneRequest, kSession };
 
 absl::StatusOr<std::string> ReadAll(Stream& stream, size_t bytes_max) {
   std::string all;
@@ -34,18 +33,19 @@ absl::StatusOr<std::string> ReadAll(Stream& stream, size_t bytes_max) {
 }
 
 absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
-    const txn::SnapshotDirectory& snapshot, ChildMode mode, Version version, int lock_descriptor) {
+    const txn::SnapshotDirectory& snapshot, const FetchPolicy& policy, FetchStep mode,
+    Version version, int lock_descriptor) {
   objects::GitCommand git;
   git.repository = snapshot.absolute_path();
   git.arguments = {"upload-pack", "--strict"};
-  if (mode != ChildMode::kSession) git.arguments.push_back("--stateless-rpc");
-  if (mode == ChildMode::kAdvertise) git.arguments.push_back("--http-backend-info-refs");
+  if (mode != FetchStep::kSession) git.arguments.push_back("--stateless-rpc");
+  if (mode == FetchStep::kAdvertise) git.arguments.push_back("--http-backend-info-refs");
   git.arguments.push_back(snapshot.absolute_path());
   if (version != Version::kV0) {
     git.environment.emplace_back("GIT_PROTOCOL", absl::StrCat("version=", static_cast<int>(version)));
   }
   git.settings = snapshot.GitSettings();
-  git.settings.push_back("uploadpack.allowFilter=true");
+  for (std::string& setting : policy.DefaultsFor(mode)) git.settings.push_back(std::move(setting));
   git.lock_fd = lock_descriptor;
   storage::ChildOptions options;
   REPOTXN_ASSIGN_OR_RETURN(options.argv, objects::ClosedArguments(git));
@@ -80,6 +80,19 @@ absl::Status SilentChildError(bool is_advertisement) {
                           : absl::InvalidArgumentError("invalid fetch request");
 }
 
+// The configuration of a snapshot as its Git children see it.
+absl::StatusOr<objects::ParsedConfig> ListSettings(const txn::SnapshotDirectory& snapshot,
+                                                   int lock_descriptor) {
+  objects::GitCommand git;
+  git.repository = snapshot.absolute_path();
+  git.arguments = {"config", "--list", "--includes", "--null"};
+  git.lock_fd = lock_descriptor;
+  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
+                           objects::RunGit(git, nullptr, {.timeout = absl::Minutes(1)}));
+  if (result.exit_code != 0) return SilentChildError(/*is_advertisement=*/true);
+  return objects::ParsedConfig::FromListing(result.output);
+}
+
 // Whether output begins with the refusal of a want.
 bool IsWantRefusal(absl::string_view output) {
   return output.size() > kPktHeaderBytes &&
@@ -88,33 +101,38 @@ bool IsWantRefusal(absl::string_view output) {
 
 }  // namespace
 
-absl::StatusOr<PinnedSnapshots::Snapshot> UploadPack::NewestSnapshot(
-    const txn::RepositoryPath& path) {
-  auto snapshot = store_->ReadSnapshot(path);
-  if (!snapshot.ok()) store_->SuspectDamage(path);
-  return snapshot;
-}
-
 void UploadPack::Pin(const std::string& key, PinnedSnapshots::Snapshot snapshot) {
   std::call_once(expiry_started_, [this] { pins_.StartExpiry(absl::Seconds(1)); });
   pins_.Pin(key, std::move(snapshot));
 }
 
-absl::StatusOr<std::string> UploadPack::PinKey(const txn::RepositoryPath& path) {
+absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request) {
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, store_->Begin(begin));
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, txn->OpenRepository(path));
-  return id.ToHex();
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, txn->OpenRepository(request.path));
+  absl::StatusOr<objects::ParsedConfig> config = txn::ReadSettings(*txn, id);
+  txn.reset();
+  auto snapshot = store_->ReadSnapshot(request.path);
+  if (snapshot.ok() && !(config.ok() && config->CheckIsComplete().ok())) {
+    // Transactions refuse such a file, but an older store may hold one that Git can read.
+    config = ListSettings(**snapshot, store_->lock_descriptor());
+  }
+  if (!snapshot.ok() || !config.ok()) {
+    store_->SuspectDamage(request.path);
+    return snapshot.ok() ? config.status() : snapshot.status();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Parse(*config));
+  return Source{id.ToHex(), *std::move(snapshot), policy};
 }
 
 UploadPack::ChildRun UploadPack::RunChild(const Request& request,
                                           const txn::SnapshotDirectory& snapshot,
-                                          bool is_advertisement, const std::string& input,
-                                          absl::string_view prefix, bool holds_refusal,
-                                          Stream& out) {
-  const ChildMode mode = is_advertisement ? ChildMode::kAdvertise : ChildMode::kOneRequest;
-  auto started = StartChild(snapshot, mode, request.version, store_->lock_descriptor());
+                                          const FetchPolicy& policy, bool is_advertisement,
+                                          const std::string& input, absl::string_view prefix,
+                                          bool holds_refusal, Stream& out) {
+  const FetchStep mode = is_advertisement ? FetchStep::kAdvertise : FetchStep::kOneRequest;
+  auto started = StartChild(snapshot, policy, mode, request.version, store_->lock_descriptor());
   if (!started.ok()) {
     storage::LogWarning(absl::StrCat("upload-pack did not start: ", started.status().message()));
     return {ChildEnd::kFailed, SilentChildError(is_advertisement)};
@@ -166,10 +184,9 @@ UploadPack::ChildRun UploadPack::RunChild(const Request& request,
   return {end, status};
 }
 
-absl::Status UploadPack::Negotiate(const Request& request, const txn::SnapshotDirectory& snapshot,
-                                   Stream& stream) {
-  const auto child =
-      StartChild(snapshot, ChildMode::kSession, request.version, store_->lock_descriptor());
+absl::Status UploadPack::Negotiate(const Request& request, const Source& source, Stream& stream) {
+  const auto child = StartChild(*source.snapshot, source.policy, FetchStep::kSession,
+                                request.version, store_->lock_descriptor());
   if (!child.ok()) return SendError(child.status(), stream);
   FetchRelay relay(child->get(), &stream, request.deadline, options_.request_bytes_max);
   absl::Status status = relay.Run();
@@ -179,15 +196,16 @@ absl::Status UploadPack::Negotiate(const Request& request, const txn::SnapshotDi
   return status;
 }
 
-absl::Status UploadPack::ServeCommands(const Request& request,
-                                       const txn::SnapshotDirectory& snapshot, Stream& stream) {
+absl::Status UploadPack::ServeCommands(const Request& request, const Source& source,
+                                       Stream& stream) {
   // Version 2 keeps no state between commands, so each gets a child of its own. The first round
   // has no command and advertises the capabilities.
   PktReader reader(&stream);
   absl::StatusOr<std::string> command = std::string();
   do {
-    const ChildRun run = RunChild(request, snapshot, /*is_advertisement=*/command->empty(),
-                                  *command, "", /*holds_refusal=*/false, stream);
+    const ChildRun run =
+        RunChild(request, *source.snapshot, source.policy, /*is_advertisement=*/command->empty(),
+                 *command, "", /*holds_refusal=*/false, stream);
     if (run.end == ChildEnd::kFailed) return SendError(run.status, stream);
     REPOTXN_RETURN_IF_ERROR(run.status);
     command = ReadCommand(reader, options_.request_bytes_max);
@@ -197,58 +215,58 @@ absl::Status UploadPack::ServeCommands(const Request& request,
 }
 
 Result UploadPack::Serve(const Request& request, Stream& stream) {
-  const auto snapshot = NewestSnapshot(request.path);
-  if (!snapshot.ok()) return {SendError(snapshot.status(), stream)};
-  return {.status = request.version == Version::kV2 ? ServeCommands(request, **snapshot, stream)
-                                                    : Negotiate(request, **snapshot, stream),
-          .snapshot_lsn = (*snapshot)->lsn()};
+  const absl::StatusOr<Source> source = OpenSource(request);
+  if (!source.ok()) return {SendError(source.status(), stream)};
+  return {.status = request.version == Version::kV2 ? ServeCommands(request, *source, stream)
+                                                    : Negotiate(request, *source, stream),
+          .snapshot_lsn = source->snapshot->lsn()};
 }
 
 Result UploadPack::Advertise(const Request& request, Stream& stream) {
-  const absl::StatusOr<std::string> key = PinKey(request.path);
-  if (!key.ok()) return {key.status()};
-  const auto snapshot = NewestSnapshot(request.path);
-  if (!snapshot.ok()) return {snapshot.status()};
+  const absl::StatusOr<Source> source = OpenSource(request);
+  if (!source.ok()) return {source.status()};
+  if (const absl::Status status = source->policy.AdmitStateless(0); !status.ok()) return {status};
   std::string prefix;
   if (request.version != Version::kV2) {
     // Version 2 shows only capabilities here.
-    Pin(*key, *snapshot);
+    Pin(source->pin_key, source->snapshot);
     AppendPkt("# service=git-upload-pack\n", &prefix);
     AppendFlush(&prefix);
   }
-  const ChildRun run = RunChild(request, **snapshot, /*is_advertisement=*/true, "", prefix,
-                                /*holds_refusal=*/false, stream);
-  return {.status = run.status, .snapshot_lsn = (*snapshot)->lsn()};
+  const ChildRun run = RunChild(request, *source->snapshot, source->policy,
+                                /*is_advertisement=*/true, "", prefix, /*holds_refusal=*/false, stream);
+  return {.status = run.status, .snapshot_lsn = source->snapshot->lsn()};
 }
 
 Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
   const absl::StatusOr<std::string> input = ReadAll(stream, options_.request_bytes_max);
   if (!input.ok()) return {input.status()};
-  const absl::StatusOr<std::string> key = PinKey(request.path);
-  if (!key.ok()) return {key.status()};
+  const absl::StatusOr<Source> source = OpenSource(request);
+  if (!source.ok()) return {source.status()};
+  if (const absl::Status status = source->policy.AdmitStateless(input->size()); !status.ok()) {
+    return {status};
+  }
   // Git probes with a lone flush packet before it sends a request larger than http.postBuffer.
   if (*input == "0000") return {};
-  const auto newest = NewestSnapshot(request.path);
-  if (!newest.ok()) return {newest.status()};
 
   const bool is_v2 = request.version == Version::kV2;
   if (is_v2 && absl::StrContains(input->substr(0, 64), "command=ls-refs")) {
-    Pin(*key, *newest);
+    Pin(source->pin_key, source->snapshot);
   }
   // Version 2 takes any object that exists. Before it a want must be a tip: if it is none any more
   // it was one in what the client was shown.
   // Held to the end in any case: a transfer may take longer than a pin, and what it sends must not go meanwhile.
-  const std::vector<PinnedSnapshots::Snapshot> shown = pins_.Of(*key);
-  std::vector<PinnedSnapshots::Snapshot> places = {*newest};
+  const std::vector<PinnedSnapshots::Snapshot> shown = pins_.Of(source->pin_key);
+  std::vector<PinnedSnapshots::Snapshot> places = {source->snapshot};
   if (!is_v2) {
     for (const PinnedSnapshots::Snapshot& pinned : shown) {
-      if (pinned != *newest) places.push_back(pinned);
+      if (pinned != source->snapshot) places.push_back(pinned);
     }
   }
   for (size_t i = 0;; ++i) {
     const bool is_last = i + 1 == places.size();
-    const ChildRun run = RunChild(request, *places[i], /*is_advertisement=*/false, *input, "",
-                                  /*holds_refusal=*/!is_last, stream);
+    const ChildRun run = RunChild(request, *places[i], source->policy, /*is_advertisement=*/false,
+                                  *input, "", /*holds_refusal=*/!is_last, stream);
     if (run.end != ChildEnd::kNotOurRef) {
       return {.status = run.status, .snapshot_lsn = places[i]->lsn()};
     }

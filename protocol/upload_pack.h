@@ -21,6 +21,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "protocol/fetch_policy.h"
 #include "protocol/options.h"
 #include "protocol/pinned_snapshots.h"
 #include "protocol/request.h"
@@ -58,20 +59,24 @@ class UploadPack {
     ChildEnd end = ChildEnd::kFailed;
     absl::Status status;
   };
+  // The newest state of a request's repository.
+  struct Source {
+    // Key of the repository's pins: its id, so that a new repository of the same path has none.
+    std::string pin_key;
+    PinnedSnapshots::Snapshot snapshot;
+    FetchPolicy policy;
+  };
+  absl::StatusOr<Source> OpenSource(const Request& request);
   // Runs upload-pack in `snapshot`. `prefix` goes before its output. Refused wants are kept from the
   // client only when `holds_refusal`. If the child fails, the repository is scrubbed soon.
   ChildRun RunChild(const Request& request, const txn::SnapshotDirectory& snapshot,
-                    bool is_advertisement, const std::string& input, absl::string_view prefix,
-                    bool holds_refusal, Stream& out);
+                    const FetchPolicy& policy, bool is_advertisement,
+                    const std::string& input, absl::string_view prefix, bool holds_refusal,
+                    Stream& out);
   // A stateful session of version 0 or 1, and of version 2.
-  absl::Status Negotiate(const Request& request, const txn::SnapshotDirectory& snapshot,
-                         Stream& stream);
-  absl::Status ServeCommands(const Request& request, const txn::SnapshotDirectory& snapshot,
-                             Stream& stream);
-  absl::StatusOr<PinnedSnapshots::Snapshot> NewestSnapshot(const txn::RepositoryPath& path);
+  absl::Status Negotiate(const Request& request, const Source& source, Stream& stream);
+  absl::Status ServeCommands(const Request& request, const Source& source, Stream& stream);
   void Pin(const std::string& key, PinnedSnapshots::Snapshot snapshot);
-  // Key of a repository's pins: its id, so that a new repository of the same path has none.
-  absl::StatusOr<std::string> PinKey(const txn::RepositoryPath& path);
 
   txn::Store* const store_;
   const UploadPackOptions options_;

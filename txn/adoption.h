@@ -67,6 +67,8 @@ struct AdoptionReport {
   std::vector<ObjectId> open_objects;
   // Directories that it borrows from, below the store's root, in order.
   std::vector<std::string> borrows_from;
+  // Settings and hooks that are kept but will not act as they did (docs/git-settings.md).
+  std::vector<AdoptionFinding> notes = {};
 
   bool is_adopted() const { return !id.IsZero(); }
 };

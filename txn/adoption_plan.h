@@ -52,6 +52,8 @@ struct AdoptionPlan {
   std::vector<AdoptionFinding> set_aside;  // sorted by path; nothing below a directory that is set aside whole
   std::vector<AdoptionFinding> refusals;
   std::set<std::string> packs;  // stems of all packs that Git reads
+  // Settings and hooks that are kept but will not act as they did.
+  std::vector<AdoptionFinding> notes = {};
 };
 
 // `now` and `lock_age_min`: locks and pid files younger than this are refused instead of set aside.

@@ -54,6 +54,8 @@ struct ForeignChange {
   RepositoryId id;
   ForeignKind kind = ForeignKind::kSymlink;
   std::string path;  // inside the repository
+  // For the message of ForeignChangesError(); ForeignChangesOf() leaves it empty.
+  std::string reason = {};
 
   friend bool operator==(const ForeignChange&, const ForeignChange&) = default;
 };

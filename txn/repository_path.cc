@@ -23,15 +23,14 @@ bool IsAllowed(char c) {
 absl::Status CheckComponent(absl::string_view component, size_t offset) {
   if (component.empty()) return Malformed(offset, "empty component");
   if (component.size() > kComponentBytesMax) return Malformed(offset, "component too long");
-  if (component[0] == '.' || component[0] == '-') {
-    return Malformed(offset, "component begins with '.' or '-'");
-  }
+  if (component[0] == '-') return Malformed(offset, "component begins with '-'");
+  if (component == "." || component == "..") return Malformed(offset, "component is '.' or '..'");
   for (size_t i = 0; i < component.size(); ++i) {
     if (!IsAllowed(component[i])) {
       return Malformed(offset + i, "expected only characters from [A-Za-z0-9._+@~-]");
     }
   }
-  if (component == "@id") return Malformed(offset, "reserved component");
+  if (component == "@id" || component == ".repotxn-probe") return Malformed(offset, "reserved component");
   // Case-insensitively: a file system may fold names, and people's tools do.
   if (absl::EndsWithIgnoreCase(component, ".git") || absl::EndsWithIgnoreCase(component, ".lock")) {
     return Malformed(offset, "component ends in .git or .lock");

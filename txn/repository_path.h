@@ -1,8 +1,8 @@
 // Name of a repository for people: normalised and validated.
 //
-// One or more components of [A-Za-z0-9._+@~-], none beginning with '.' or '-', none equal to "@id", none ending in
-// ".git" or ".lock", separated by one '/'; at most 8 components and 1,000 bytes. So the symlink `a.git`, the directory
-// `a/` and `@id` can never collide below repositories/.
+// One or more components of [A-Za-z0-9._+@~-], none beginning with '-', none ending in ".git" or ".lock", none equal to
+// ".", "..", "@id" or ".repotxn-probe", separated by one '/'; at most 8 components and 1,000 bytes.
+// So the symlink `a.git`, the directory `a/` and `@id` can never collide below repositories/.
 //
 // Errors: kInvalidArgument with the offset of the offending byte and the rule.
 // Thread-compatible.

@@ -205,7 +205,8 @@ class Transaction {
   absl::StatusOr<std::vector<RepositoryId>> Members(const RepositoryId& pool);
   // A new repository in the partition of `source` that borrows its objects and begins with its refs at the snapshot
   // (they are no declared reads: later pushes to the source do not abort the fork). The cost does not depend on the
-  // number of objects. Errors: as CreateRepository() and LinkAlternate().
+  // number of objects. Refs that the source hides from fetches are left out, so its `config` is a declared read.
+  // Errors: as CreateRepository() and LinkAlternate(); kFailedPrecondition if that file cannot be understood.
   absl::StatusOr<RepositoryId> ForkRepository(const RepositoryId& source, const RepositoryPath& path,
                                               const ForkOptions& options);
   // A new repository in the partition of `member` that has all its objects and no refs, and from which `member` borrows from now on.

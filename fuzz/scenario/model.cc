@@ -271,6 +271,7 @@ std::string ModelTransaction::Fork(const Context& c) {
   if (DepthBelow(view_, c[0]) == kChainLinksMax) return "refused";
   std::string result = Create(c[1], c[2]);
   Link(c[1], c[0]);
+  view_.Read(c[0] + ":file:config");  // for hideRefs, which no scenario sets
   for (const auto& [name, value] : c.Take(WithPrefixes(RowsUnder(view_.base(), c[0] + ":ref:"),
                                                        {"HEAD", "refs/heads/", "refs/tags/"}))) {
     if (name != "HEAD" || IsSymbolic(value)) view_.Put(c[1] + ":ref:" + name, value);

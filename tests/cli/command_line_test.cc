@@ -126,7 +126,7 @@ TEST(CommandLineTest, TakesEveryVerbOfTheAdministrationOnStoreAndServer) {
 // is opened.
 TEST(CommandLineTest, RefusesRepositoryPathsThatLeaveTheRule) {
   for (const std::string path :
-       {"../x", "a/../b", "/", "a//b", "a/.b", "a.lock", "@id/x", "-x/..", "a\nb", ""}) {
+       {"../x", "a/../b", "/", "a//b", "a/.", "a.lock", "@id/x", "-x/..", "a\nb", ""}) {
     const auto command = ParseCommandLine({"--store", "d", "repo", "create", "--", path});
     EXPECT_THAT(command, StatusIs(absl::StatusCode::kInvalidArgument)) << path;
   }

@@ -13,7 +13,9 @@
 #include "objects/config_rules.h"
 #include "objects/error_detail.h"
 #include "objects/git_child.h"
+#include "objects/served_settings.h"
 #include "refs/ref_name.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::txn {
 namespace {
@@ -84,6 +86,22 @@ class Planner {
     for (const objects::ConfigSetting& setting : *settings) JudgeSetting(setting);
     const absl::Status usable = objects::CheckConfigIsUsable(listing_.config, plan_.format);
     if (!usable.ok() && plan_.refusals.size() == refused) Refuse("config", std::string(usable.message()));
+    if (plan_.refusals.size() > refused) return;
+    const absl::Status noted = NoteUnsupportedSettings();
+    if (!noted.ok()) Refuse("config", noted.message());
+  }
+  absl::Status NoteUnsupportedSettings() {
+    REPOTXN_ASSIGN_OR_RETURN(const auto config, objects::ParsedConfig::Parse(listing_.config));
+    REPOTXN_ASSIGN_OR_RETURN(const auto faults, objects::FindUnsupportedSettings(config));
+    for (const std::string& fault : faults) plan_.notes.push_back({"config", fault});
+    for (const objects::ParsedConfig::Setting& setting : config.settings()) {
+      // Git runs no hooks if the directory is missing, and a migration may have moved it.
+      if (setting.key == "core.hookspath" && objects::PathOf(setting).value_or("").starts_with('/')) {
+        plan_.notes.push_back({"config", "core.hooksPath is outside the repository: check that the "
+                                         "server can still read that directory"});
+      }
+    }
+    return absl::OkStatus();
   }
   void JudgeSetting(const objects::ConfigSetting& setting) {
     absl::string_view extension = setting.name;
@@ -123,6 +141,9 @@ class Planner {
       if (lock_age_min_ > absl::ZeroDuration() && now_ - entry.modified < lock_age_min_)
         return Refuse(path, "lock file may still be in use");
       return SetAside(entry, "stale lock");
+    }
+    if (std::string fault = objects::UnsupportedHookMessage(path); !fault.empty()) {
+      plan_.notes.push_back({path, std::move(fault)});
     }
     if (path == "logs") return SetAside(entry, "reflogs");
     if (path == "FETCH_HEAD" || path == "gc.log" || path == "packed-refs.new") {

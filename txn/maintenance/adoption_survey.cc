@@ -109,6 +109,7 @@ class Surveyor {
     survey_.report.format = plan.format;
     survey_.report.set_aside = std::move(plan.set_aside);
     survey_.report.refusals = std::move(plan.refusals);
+    survey_.report.notes = std::move(plan.notes);
     survey_.head_target = std::move(plan.head_target);
     packs_ = std::move(plan.packs);
     for (AdoptionEntry& entry : listing.entries) files_.push_back(std::move(entry.path));

@@ -211,7 +211,8 @@ absl::Status ForeignChangesError(const std::vector<ForeignChange>& changes) {
   }
   absl::Status status = absl::FailedPreconditionError(
       absl::StrCat("write snapshot contains a change that cannot be captured: ",
-                   ForeignKindText(changes[0].kind)));
+                   ForeignKindText(changes[0].kind), changes[0].reason.empty() ? "" : ": ",
+                   changes[0].reason));
   return storage::WithFields(std::move(status), kForeignUrl, fields);
 }
 

@@ -126,8 +126,12 @@ absl::Status ReadPutFiles(storage::FileSystem& fs, FoundChanges* found,
     }
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, found->part->path.Child(path));
     REPOTXN_ASSIGN_OR_RETURN(std::string content, storage::ReadFile(fs, file, kFileBytesMax));
-    if (IsConfiguration(path) && !CheckFileWrite(path, content, item.mode, found->part->format).ok()) {
-      foreign->push_back({found->part->id, ForeignKind::kConfiguration, path});
+    if (IsConfiguration(path)) {
+      const absl::Status checked = CheckFileWrite(path, content, item.mode, found->part->format);
+      if (!checked.ok() && !absl::IsInvalidArgument(checked)) return checked;
+      if (!checked.ok()) {
+        foreign->push_back({found->part->id, ForeignKind::kConfiguration, path, std::string(checked.message())});
+      }
     }
     found->put.emplace(path, FileValue{std::move(content), item.mode & 0777});
   }

@@ -2,15 +2,26 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/config_rules.h"
+#include "objects/served_settings.h"
 #include "storage/checksum.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::txn {
 namespace {
 
 bool RedirectsGit(absl::string_view path) { return path == "commondir" || path == ".git"; }
+
+absl::Status CheckConfigWrite(absl::string_view content, ObjectFormat format,
+                              objects::ConfigFile file) {
+  REPOTXN_RETURN_IF_ERROR(objects::CheckConfigIsUsable(content, format, file));
+  REPOTXN_ASSIGN_OR_RETURN(const auto config, objects::ParsedConfig::Parse(content));
+  REPOTXN_ASSIGN_OR_RETURN(const auto faults, objects::FindUnsupportedSettings(config));
+  return faults.empty() ? absl::OkStatus() : absl::InvalidArgumentError(absl::StrJoin(faults, "; "));
+}
 
 absl::Status CheckShallowSyntax(absl::string_view content, ObjectFormat format) {
   if (content.empty()) return absl::OkStatus();
@@ -56,9 +67,13 @@ absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, u
     return absl::InvalidArgumentError(
         "commondir and .git are reserved: they redirect Git to another directory");
   }
-  if (path == "config") return objects::CheckConfigIsUsable(content, format);
+  if (path == "config") return CheckConfigWrite(content, format, objects::ConfigFile::kMain);
   if (path == "config.worktree")
-    return objects::CheckConfigIsUsable(content, format, objects::ConfigFile::kWorktree);
+    return CheckConfigWrite(content, format, objects::ConfigFile::kWorktree);
+  if (const std::string fault = objects::UnsupportedHookMessage(path);
+      !fault.empty() && (mode & 0111) != 0) {
+    return absl::InvalidArgumentError(fault);
+  }
   if (path == "shallow") return CheckShallowSyntax(content, format);
   if (path == "info/grafts") return CheckHasNoGrafts(content);
   if (path == "index") return CheckIndexFile(content, format);

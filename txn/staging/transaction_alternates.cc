@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "storage/status_macros.h"
+#include "txn/repository_settings.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/shallow_rules.h"
@@ -113,10 +114,15 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
   changes_->repositories[id].is_fork = true;
   REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, source, id));
   REPOTXN_RETURN_IF_ERROR(LinkAlternate(id, source));
+  // The fork has a configuration of its own, so it would show the refs that its source hides.
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, ReadSettings(*this, source));
+  REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> hidden, config.HiddenRefs("uploadpack"));
   for (const std::string& prefix : options.ref_prefixes) {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> refs,
                              live->ListRefs(prefix, changes_->snapshot_lsn));
     for (const refs::NamedRef& ref : refs) {
+      if (objects::IsRefHidden(hidden, ref.name.text())) continue;
       refs::RefUpdate update{.name = ref.name, .value = ref.value};
       update.no_deref = true;
       REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), source, UpdateRef(id, update)));
