@@ -64,17 +64,21 @@ if(REPOTXN_CLUSTER)
   repotxn_grpc(cluster etcd.proto peer.proto)
 endif()
 if(REPOTXN_PROGRAMS)
+  repotxn_library(http DEPS storage LINK Boost::headers OpenSSL::SSL)
+  # Asio 1.74 misdetects coroutine support. Beast 1.74 asserts on a valid empty chunked body that
+  # arrives in pieces.
+  target_compile_definitions(repotxn_http PUBLIC BOOST_ASIO_DISABLE_CO_AWAIT PRIVATE BOOST_DISABLE_ASSERTS)
   repotxn_library(admin DEPS txn LINK nlohmann_json::nlohmann_json)
   find_package(CLI11 2.1 REQUIRED)
   target_link_libraries(repotxn_admin PRIVATE CLI11::CLI11)
   # The only file that includes CLI11, which is slow to compile.
   set_source_files_properties(admin/arguments.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
     SKIP_PRECOMPILE_HEADERS ON)
-  repotxn_library(cli DEPS admin LINK httplib::httplib)
+  repotxn_library(cli DEPS admin http)
   repotxn_program(repotxn cli)
 endif()
 if(REPOTXN_PROGRAMS AND REPOTXN_CLUSTER)
-  repotxn_library(daemon DEPS admin cluster protocol LINK httplib::httplib ZLIB::ZLIB)
+  repotxn_library(daemon DEPS admin cluster protocol http LINK ZLIB::ZLIB)
   repotxn_program(repotxnd daemon)
 endif()
 if(REPOTXN_TESTING)

@@ -10,6 +10,7 @@ add_library(repotxn_bench STATIC ${shared}
   ${CMAKE_SOURCE_DIR}/tests/support/etcd_cluster.cc ${CMAKE_SOURCE_DIR}/tests/support/temp_directory.cc)
 target_link_libraries(repotxn_bench PUBLIC repotxn_txn benchmark::benchmark
   PRIVATE repotxn_daemon nlohmann_json::nlohmann_json repotxn_flags)
+target_compile_definitions(repotxn_bench PRIVATE REPOTXND_PATH="$<TARGET_FILE:repotxnd>")
 
 add_custom_target(benchmarks)
 foreach(source ${benchmarks})
@@ -20,6 +21,6 @@ foreach(source ${benchmarks})
   add_dependencies(benchmarks ${name})
 endforeach()
 
-target_compile_definitions(growth_bench PRIVATE REPOTXND_PATH="$<TARGET_FILE:repotxnd>")
 target_link_libraries(growth_bench PRIVATE nlohmann_json::nlohmann_json absl::str_format)
 add_dependencies(growth_bench repotxnd)
+add_dependencies(connections_bench repotxnd)

@@ -26,6 +26,7 @@ class OurServer final : public GitServer {
     daemon::ServerOptions options;
     options.store = root_;
     options.create_on_push = true;
+    options.access_log = root_ + ".log";
     REPOTXN_ASSIGN_OR_RETURN(server_, daemon::Server::Start(options));
     const std::string url = server_->url();
     return absl::SimpleAtoi(url.substr(url.rfind(':') + 1), &port_)

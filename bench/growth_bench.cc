@@ -3,12 +3,10 @@
 // Creates many repositories and commits to all of them with a short outcome retention, printing the
 // resident memory and the size of meta/ as it goes. Then it starts repotxnd on the store and leaves
 // it idle. A commit retargets HEAD, so that the repositories need no objects.
-#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
-#include <csignal>
 #include <cstdio>
 #include <ctime>
 #include <filesystem>
@@ -25,13 +23,9 @@
 #include "bench/heap.h"
 #include "bench/load.h"
 #include "bench/program.h"
-#include "storage/child_process.h"
+#include "bench/server_process.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
-
-#ifndef REPOTXND_PATH
-#define REPOTXND_PATH "repotxnd"
-#endif
 
 namespace repotxn::bench {
 namespace {
@@ -70,11 +64,7 @@ absl::StatusOr<Sizes> TakeSizes(int* argc, char** argv) {
   return sizes;
 }
 
-double ResidentMebibytes(int pid) {
-  double pages = 0, resident = 0;
-  std::ifstream(absl::StrCat("/proc/", pid, "/statm")) >> pages >> resident;
-  return resident * getpagesize() / kMebibyte;
-}
+double ResidentMebibytes(int pid) { return ProcessStatus(pid, "VmRSS") / 1024; }
 
 double DirectoryMebibytes(const std::string& directory) {
   double bytes = 0;
@@ -206,30 +196,17 @@ class GrowthBench {
   }
 
   absl::Status MeasureIdleServer() {
-    storage::ChildOptions options;
-    options.argv = {REPOTXND_PATH, "serve", "--store", root_, "--listen", "127.0.0.1:0"};
-    options.environment = {"PATH=/usr/local/bin:/usr/bin:/bin"};
-    options.stdout_stream = storage::ChildStream::NewPipe();
-    options.stderr_stream = storage::ChildStream::To(STDERR_FILENO);
-    REPOTXN_ASSIGN_OR_RETURN(const auto server, storage::ChildProcess::Start(options));
-    // Its first output is the address that it listens on.
-    pollfd output{server->stdout_descriptor(), POLLIN, 0};
-    if (poll(&output, 1, /*timeout=*/120'000) != 1 || (output.revents & POLLIN) == 0) {
-      return absl::UnavailableError("repotxnd did not start");
-    }
+    REPOTXN_ASSIGN_OR_RETURN(ServerProcess server, ServerProcess::Start(root_, {}));
     absl::SleepFor(absl::Seconds(3));  // opening is followed by a compaction
     const absl::Duration idle = absl::Seconds(sizes_.idle_seconds);
     const auto wait = [idle] {
       absl::SleepFor(idle);
       return absl::OkStatus();
     };
-    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration cpu, CpuTimeOf(server->pid(), wait));
+    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration cpu, CpuTimeOf(server.pid(), wait));
     Report("CPU of an idle repotxnd", 100 * absl::FDivDuration(cpu, idle), "% of a core");
-    Report("RSS of an idle repotxnd", ResidentMebibytes(server->pid()), "MiB");
-    kill(server->pid(), SIGTERM);
-    REPOTXN_ASSIGN_OR_RETURN(const storage::ExitStatus ended, server->Wait(absl::Minutes(1)));
-    return ended.ok() ? absl::OkStatus()
-                      : absl::UnknownError("repotxnd ended with " + ended.ToString());
+    Report("RSS of an idle repotxnd", ResidentMebibytes(server.pid()), "MiB");
+    return server.Stop();
   }
 
   const std::string root_, table_file_;

@@ -1,47 +1,31 @@
-#include <httplib.h>
-
+#include <algorithm>
 #include <fstream>
 #include <sstream>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "admin/bounded_json.h"
 #include "admin/error_json.h"
 #include "admin/token_file.h"
 #include "cli/backend.h"
+#include "http/client.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::cli {
 namespace {
 
-constexpr time_t kConnectSeconds = 10;
 // Unlinking from a pool and making one copy objects before they answer, and housekeeping does its work.
-constexpr time_t kAnswerSeconds = 3600;
+constexpr absl::Duration kAnswerTimeout = absl::Hours(1);
 constexpr size_t kAnswerDepthMax = 32;
 
-// Everything but letters, digits, "-._~" and, in a path, '/' as %XX.
-std::string Escaped(const std::string& bytes, bool keeps_slash) {
-  std::string text;
-  for (const char c : bytes) {
-    const bool is_plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-                          c == '-' || c == '.' || c == '_' || c == '~' || (c == '/' && keeps_slash);
-    if (is_plain) {
-      text.push_back(c);
-    } else {
-      absl::StrAppendFormat(&text, "%%%02x", static_cast<unsigned char>(c));
-    }
-  }
-  return text;
-}
-
 std::string Target(const admin::Call& call) {
-  std::string target = absl::StrCat("/api/", Escaped(call.path, /*keeps_slash=*/true));
+  std::string target = absl::StrCat("/api/", http::PercentEncode(call.path, /*kept=*/"/"));
   char separator = '?';
   for (const auto& [name, value] : call.query) {
-    target += absl::StrCat(std::string(1, separator), Escaped(name, false), "=",
-                           Escaped(value, false));
+    target += absl::StrCat(std::string(1, separator), http::PercentEncode(name), "=",
+                           http::PercentEncode(value));
     separator = '&';
   }
   return target;
@@ -60,30 +44,27 @@ admin::Reply Foreign(int status, const std::string& text) {
 
 class ServerBackend final : public Backend {
  public:
-  ServerBackend(const std::string& url, const std::string& token, const std::string& tls_ca)
-      : client_(url) {
-    if (!tls_ca.empty()) client_.set_ca_cert_path(tls_ca);
-    client_.set_url_encode(false);
-    client_.set_connection_timeout(kConnectSeconds);
-    client_.set_read_timeout(kAnswerSeconds);
-    if (!token.empty()) headers_.emplace("Authorization", "Bearer " + token);
+  ServerBackend(const http::Url& url, const std::string& token, http::TlsContext::Shared tls)
+      : client_(url, {.read_timeout = kAnswerTimeout, .tls = std::move(tls)}) {
+    if (!token.empty()) headers_.emplace_back("Authorization", "Bearer " + token);
   }
-  bool is_valid() const { return client_.is_valid(); }
 
   absl::StatusOr<admin::Reply> Send(const admin::Call& call) override {
-    httplib::Request request;
-    request.method = call.method;
-    request.path = Target(call);
-    request.headers = headers_;
-    if (!call.request_id.empty()) request.set_header("Idempotency-Key", call.request_id);
-    if (!call.body.empty()) {
-      request.body = call.body;
-      request.set_header("Content-Type", "application/json");
+    http::ClientRequest request = {.method = call.method, .target = Target(call), .headers = headers_, .body = call.body};
+    if (!call.request_id.empty()) {
+      // A header cannot carry these, and an altered id could equal another.
+      const auto is_control = [](char c) { return absl::ascii_iscntrl(static_cast<unsigned char>(c)); };
+      if (std::any_of(call.request_id.begin(), call.request_id.end(), is_control) ||
+          absl::StripAsciiWhitespace(call.request_id) != call.request_id) {
+        return absl::InvalidArgumentError(
+            "invalid request id: expected no control characters and no space at either end");
+      }
+      request.headers.emplace_back("Idempotency-Key", call.request_id);
     }
-    const httplib::Result result = client_.send(request);
-    if (!result) {
-      return absl::UnavailableError(
-          absl::StrCat("no response from the server: ", httplib::to_string(result.error())));
+    if (!call.body.empty()) request.headers.emplace_back("Content-Type", "application/json");
+    const absl::StatusOr<http::ClientResponse> result = client_.Send(request);
+    if (!result.ok()) {
+      return absl::UnavailableError(absl::StrCat("no response from the server: ", result.status().message()));
     }
     absl::StatusOr<admin::Json> body = admin::ParseBoundedJson(result->body, kAnswerDepthMax);
     if (!body.ok() && absl::StartsWith(result->body, "{")) {
@@ -95,8 +76,8 @@ class ServerBackend final : public Backend {
   }
 
  private:
-  httplib::Client client_;
-  httplib::Headers headers_;
+  http::Client client_;
+  http::HeaderList headers_;
 };
 
 absl::StatusOr<std::string> ReadToken(const std::string& file) {
@@ -105,7 +86,7 @@ absl::StatusOr<std::string> ReadToken(const std::string& file) {
   if (!stream) return absl::NotFoundError("the token file cannot be read");
   std::ostringstream text;
   text << stream.rdbuf();
-  return admin::FirstToken(text.str());
+  return admin::FirstToken(text.str(), file);
 }
 
 }  // namespace
@@ -114,19 +95,16 @@ absl::StatusOr<std::unique_ptr<Backend>> ConnectToServer(const std::string& url,
                                                          const std::string& token_file,
                                                          const std::string& tls_ca) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string token, ReadToken(token_file));
-  const size_t host = url.find("://");
-  const bool is_url = absl::StartsWith(url, "http://") || absl::StartsWith(url, "https://");
-  const std::string plain = absl::EndsWith(url, "/") ? url.substr(0, url.size() - 1) : url;
-  if (!is_url || plain.find('/', host + 3) != std::string::npos) {
+  const absl::StatusOr<http::Url> server = http::ParseUrl(url);
+  if (!server.ok() || server->target != "/") {
     return absl::InvalidArgumentError(
         "invalid server URL: expected http://HOST:PORT or https://HOST:PORT");
   }
-  auto backend = std::make_unique<ServerBackend>(plain, token, tls_ca);
-  if (!backend->is_valid()) {
-    return absl::InvalidArgumentError(
-        "invalid server URL: expected http://HOST:PORT or https://HOST:PORT");
+  http::TlsContext::Shared tls;
+  if (server->is_https) {
+    REPOTXN_ASSIGN_OR_RETURN(tls, http::TlsContext::ForClient(tls_ca));
   }
-  return backend;
+  return std::make_unique<ServerBackend>(*server, token, std::move(tls));
 }
 
 }  // namespace repotxn::cli

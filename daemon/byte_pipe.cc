@@ -7,6 +7,13 @@
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
+namespace {
+
+// A reader of 20 MB/s or more is waited for: a file would cost more than the wait.
+constexpr absl::Duration kWaitPerByte = absl::Nanoseconds(50);
+constexpr absl::Duration kPatienceMax = absl::Milliseconds(250);
+
+}  // namespace
 
 absl::Status BytePipe::Wait(absl::Time deadline) {
   const absl::Duration left = deadline - absl::Now();
@@ -15,73 +22,103 @@ absl::Status BytePipe::Wait(absl::Time deadline) {
   return absl::OkStatus();
 }
 
+void BytePipe::NoteChange() {
+  changed_.SignalAll();
+  if (std::exchange(needs_wake_, false) && wake_) wake_();
+}
+
 absl::Status BytePipe::Write(absl::string_view bytes, absl::Time deadline) {
   storage::MutexLock lock(&mutex_);
   is_writing_ = true;
   const auto end = absl::MakeCleanup([this]() ABSL_NO_THREAD_SAFETY_ANALYSIS { is_writing_ = false; });
-  while (!bytes.empty()) {
-    if (!broken_.ok()) return broken_;
-    const size_t held = buffer_.size() - consumed_;
-    if (held >= bytes_max_) {
-      REPOTXN_RETURN_IF_ERROR(Wait(deadline));
+  while (!bytes.empty() && broken_.ok()) {
+    const bool may_use_file = patience_ <= absl::ZeroDuration();
+    if (const size_t size = buffer_.Put(bytes, may_use_file); size > 0) {
+      bytes.remove_prefix(size);
+      if (!may_use_file) patience_ = std::min(patience_ + kWaitPerByte * size, kPatienceMax);
+      NoteChange();
       continue;
     }
-    if (consumed_ > 0) {
-      buffer_.erase(0, consumed_);
-      consumed_ = 0;
+    const absl::Time begun = absl::Now();
+    if (may_use_file || deadline <= begun + patience_) {
+      REPOTXN_RETURN_IF_ERROR(Wait(deadline));
+    } else {
+      changed_.WaitFor(&mutex_, patience_);
     }
-    const absl::string_view piece = bytes.substr(0, bytes_max_ - held);
-    buffer_.append(piece.data(), piece.size());
-    bytes.remove_prefix(piece.size());
-    changed_.SignalAll();
+    patience_ -= absl::Now() - begun;
   }
   return broken_;
+}
+
+absl::StatusOr<size_t> BytePipe::TryWrite(absl::string_view bytes) {
+  storage::MutexLock lock(&mutex_);
+  if (!broken_.ok()) return broken_;
+  size_t written = 0;
+  while (const size_t size = buffer_.Put(bytes.substr(written), /*may_use_file=*/true)) written += size;
+  changed_.SignalAll();
+  needs_wake_ = written < bytes.size();
+  return written;
 }
 
 void BytePipe::FillSilence(absl::string_view filler, absl::Duration silence) {
   storage::MutexLock lock(&mutex_);
   filler_ = std::string(filler.data(), filler.size());
   silence_ = silence;
-  filled_from_ = absl::Now();
-  changed_.SignalAll();
+  silent_since_ = absl::Now();
+  NoteChange();
+}
+
+absl::StatusOr<BytePipe::Piece> BytePipe::Take(absl::Span<char> out) {
+  if (!broken_.ok()) return broken_;
+  Piece piece;
+  const absl::Time now = absl::Now();
+  if (unread_filler_.empty() && buffer_.empty() && !is_closed_ && !is_writing_ && !filler_.empty()) {
+    piece.retry_after = silent_since_ + silence_ - now;
+    if (piece.retry_after <= absl::ZeroDuration()) unread_filler_ = filler_;
+  }
+  if (unread_filler_.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(piece.size, buffer_.Take(out));
+  } else {
+    piece.size = unread_filler_.copy(out.data(), out.size());
+    unread_filler_.erase(0, piece.size);
+  }
+  piece.is_last = is_closed_ && buffer_.empty() && unread_filler_.empty();
+  if (piece.size > 0) {
+    silent_since_ = now;
+    NoteChange();
+  }
+  return piece;
 }
 
 absl::StatusOr<size_t> BytePipe::Read(absl::Span<char> out, absl::Time deadline) {
-  const absl::Time begun = absl::Now();
   storage::MutexLock lock(&mutex_);
   while (true) {
-    if (!broken_.ok()) return broken_;
-    const size_t held = buffer_.size() - consumed_;
-    if (held > 0) {
-      const size_t size = std::min(out.size(), held);
-      std::copy_n(buffer_.data() + consumed_, size, out.data());
-      consumed_ += size;
-      changed_.SignalAll();
-      return size;
-    }
-    if (is_closed_) return size_t{0};
-    const bool has_filler = !filler_.empty() && !is_writing_;
-    const absl::Time filled_at = has_filler ? std::max(begun, filled_from_) + silence_ : absl::InfiniteFuture();
-    if (filled_at <= absl::Now()) {
-      buffer_ = filler_;
-      consumed_ = 0;
-      continue;
-    }
+    REPOTXN_ASSIGN_OR_RETURN(const Piece piece, Take(out));
+    if (piece.size > 0 || piece.is_last) return piece.size;
+    const absl::Time filled_at = absl::Now() + piece.retry_after;
     // Not the deadline when the filler comes first: then there is another look.
     if (absl::Status waited = Wait(std::min(deadline, filled_at)); !waited.ok() && deadline <= filled_at) return waited;
   }
 }
 
+absl::StatusOr<BytePipe::Piece> BytePipe::TryRead(absl::Span<char> out) {
+  storage::MutexLock lock(&mutex_);
+  needs_wake_ = false;
+  absl::StatusOr<Piece> piece = Take(out);
+  needs_wake_ = piece.ok() && piece->size == 0 && !piece->is_last;
+  return piece;
+}
+
 void BytePipe::Close() {
   storage::MutexLock lock(&mutex_);
   is_closed_ = true;
-  changed_.SignalAll();
+  NoteChange();
 }
 
 void BytePipe::Break(absl::Status reason) {
   storage::MutexLock lock(&mutex_);
   if (broken_.ok()) broken_ = std::move(reason);
-  changed_.SignalAll();
+  NoteChange();
 }
 
 }  // namespace repotxn::daemon

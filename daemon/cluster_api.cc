@@ -66,8 +66,13 @@ void ReplyJsonText(const Json& json, ResponseWriter& out) {
 
 }  // namespace
 
-ClusterApi::ClusterApi(cluster::Node* node, absl::Duration idle_timeout)
-    : node_(node), idle_timeout_(idle_timeout), recovery_(node), router_(node), watcher_([this] { WatchOwner(); }) {}
+ClusterApi::ClusterApi(cluster::Node* node, absl::Duration idle_timeout, http::TlsContext::Shared tls)
+    : node_(node),
+      idle_timeout_(idle_timeout),
+      tls_(std::move(tls)),
+      recovery_(node),
+      router_(node),
+      watcher_([this] { WatchOwner(); }) {}
 
 ClusterApi::~ClusterApi() {
   is_stopping_.store(true);
@@ -154,7 +159,7 @@ void ClusterApi::GiveLogAway(absl::Duration patience) {
 cluster::ForwardResult ClusterApi::Forward(const cluster::OwnerAddress& owner, const HttpRequest& request,
                                            const BodyReader& body, ResponseWriter& out) {
   if (owner.url.empty() || IsForwardedInCircles(request)) return cluster::ForwardResult::kGiveUp;
-  ForwardedCall call(owner.url, node_->members()->self().text(), idle_timeout_);
+  ForwardedCall call(owner.url, node_->members()->self().text(), idle_timeout_, tls_);
   {
     const storage::MutexLock lock(&mutex_);
     calls_.emplace(&call, Target{.node = owner.node});

@@ -41,7 +41,8 @@ inline constexpr absl::string_view kClusterPrefix = "/api/cluster";
 
 class ClusterApi {
  public:
-  ClusterApi(cluster::Node* node, absl::Duration idle_timeout);
+  // `tls`: the authorities to trust when a node has an https URL; null for those of the system.
+  ClusterApi(cluster::Node* node, absl::Duration idle_timeout, http::TlsContext::Shared tls = nullptr);
   ~ClusterApi();
 
   // Answers a request at or below kClusterPrefix.
@@ -75,6 +76,7 @@ class ClusterApi {
 
   cluster::Node* const node_;
   const absl::Duration idle_timeout_;
+  const http::TlsContext::Shared tls_;
   ClusterRecovery recovery_;
   cluster::WriteRouter router_;
   std::atomic<int64_t> forwarded_{0};

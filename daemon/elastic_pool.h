@@ -1,6 +1,6 @@
 // Threads that run tasks, made when needed up to a bound.
 //
-// A connection occupies its thread as long as it lives, so a fixed pool would either hold hundreds
+// A request occupies its thread until it is answered, so a fixed pool would either hold hundreds
 // of idle threads or starve. Tasks beyond the bound wait.
 //
 // Thread-safe.

@@ -1,14 +1,14 @@
 #include "daemon/forwarder.h"
 
-#include <httplib.h>
-
 #include <algorithm>
 #include <array>
 #include <cstddef>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/types/span.h"
+#include "http/client.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -22,42 +22,15 @@ constexpr absl::Duration kConnectTimeout = absl::Seconds(1);
 constexpr std::array<const char*, 6> kPassedHeaders = {"authorization", "accept",     "git-protocol",
                                                        "content-type",  "user-agent", "idempotency-key"};
 
-httplib::Headers HeadersFor(const HttpRequest& request, const std::string& from) {
-  httplib::Headers headers;
+HeaderList HeadersFor(const HttpRequest& request, const std::string& from) {
+  HeaderList headers;
   for (const char* const name : kPassedHeaders) {
     const absl::string_view value = request.Header(name);
-    if (!value.empty()) headers.emplace(name, std::string(value.data(), value.size()));
+    if (!value.empty()) headers.emplace_back(name, value);
   }
   const absl::string_view before = request.Header(kForwardedHeader);
-  headers.emplace(std::string(kForwardedHeader.data(), kForwardedHeader.size()),
-                  absl::StrCat(before, before.empty() ? "" : ",", from));
+  headers.emplace_back(kForwardedHeader, absl::StrCat(before, before.empty() ? "" : ",", from));
   return headers;
-}
-
-// `broken`: why the client's body could not be read to its end.
-httplib::Result Send(httplib::Client& client, httplib::Headers headers, const HttpRequest& request, const BodyReader& body,
-                     absl::Status* broken) {
-  if (!request.has_body) {
-    httplib::Request plain;
-    plain.method = request.method;
-    plain.path = request.raw_target;
-    plain.headers = std::move(headers);
-    return client.send(plain);
-  }
-  const auto provide = [&](size_t /*offset*/, httplib::DataSink& sink) {
-    std::array<char, 32 << 10> buffer;
-    const auto size = body(absl::MakeSpan(buffer));
-    *broken = size.status();
-    if (!size.ok()) return false;
-    if (*size > 0) return sink.write(buffer.data(), *size);
-    sink.done();
-    return true;
-  };
-  const absl::string_view type = request.Header("content-type");
-  const std::string content_type(type.data(), type.size());
-  headers.erase("content-type");
-  return request.method == "PUT" ? client.Put(request.raw_target, headers, provide, content_type)
-                                 : client.Post(request.raw_target, headers, provide, content_type);
 }
 
 }  // namespace
@@ -67,44 +40,56 @@ bool IsForwardedInCircles(const HttpRequest& request) {
   return !nodes.empty() && std::count(nodes.begin(), nodes.end(), ',') + 1 >= kHopsMax;
 }
 
-class ForwardedCall::Client {
- public:
-  Client(const std::string& url, absl::Duration idle_timeout) : http(url) {
-    http.set_url_encode(false);
-    http.set_follow_location(false);
-    http.set_connection_timeout(absl::ToChronoMicroseconds(kConnectTimeout));
-    http.set_write_timeout(absl::ToChronoMicroseconds(idle_timeout));
+ForwardedCall::ForwardedCall(const std::string& url, const std::string& from, absl::Duration idle_timeout,
+                             http::TlsContext::Shared tls)
+    : from_(from) {
+  if (absl::StatusOr<http::Url> server = http::ParseUrl(url); server.ok()) {
+    client_ = std::make_unique<http::Client>(*std::move(server),
+                                             http::ClientOptions{.connect_timeout = kConnectTimeout,
+                                                                 .write_timeout = idle_timeout,
+                                                                 .read_timeout = absl::InfiniteDuration(),
+                                                                 .tls = std::move(tls)});
   }
-  httplib::Client http;
-};
-
-ForwardedCall::ForwardedCall(const std::string& url, const std::string& from, absl::Duration idle_timeout)
-    : from_(from), client_(std::make_unique<Client>(url, idle_timeout)) {}
+}
 ForwardedCall::~ForwardedCall() = default;
 
-void ForwardedCall::Stop() { client_->http.stop(); }
+void ForwardedCall::Stop() {
+  if (client_ != nullptr) client_->Cancel();
+}
 
 bool ForwardedCall::Run(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
-  client_->http.set_read_timeout(absl::ToChronoMicroseconds(request.deadline - absl::Now()));
-  absl::Status broken;
-  const httplib::Result result = Send(client_->http, HeadersFor(request, from_), request, body, &broken);
-  const bool is_unreached = !result && (result.error() == httplib::Error::Connection ||
-                                        result.error() == httplib::Error::ConnectionTimeout);
-  if (is_unreached) return false;
-  if (!broken.ok()) {
-    out.Reply(400, "text/plain", "the request is truncated\n");
-    return true;
+  if (client_ == nullptr) return false;
+  http::ClientRequest forwarded = {.method = request.method,
+                                   .target = request.raw_target,
+                                   .headers = HeadersFor(request, from_),
+                                   .deadline = request.deadline};
+  bool is_body_broken = false;
+  if (request.has_body) {
+    forwarded.body_source = [&](absl::Span<char> buffer) {
+      absl::StatusOr<size_t> size = body(buffer);
+      is_body_broken = !size.ok();
+      return size;
+    };
   }
-  if (!result) {
-    out.Reply(503, "text/plain", "the node that owns the store did not respond; the outcome is not known\n",
-              {{"Retry-After", "1"}});
+  absl::StatusOr<http::ClientResponse> response = client_->Send(forwarded);
+  if (!response.ok()) {
+    out.notes().detail = absl::StrCat("forwarding failed: ", response.status().message());
+    if (!client_->may_have_sent()) return false;
+    if (is_body_broken) {
+      out.Reply(400, "text/plain", "the request is truncated\n");
+    } else {
+      out.Reply(503, "text/plain", "the node that owns the store did not respond; the outcome is not known\n",
+                {{"Retry-After", "1"}});
+    }
     return true;
   }
   HeaderList passed;
   for (const char* const name : {"Cache-Control", "Retry-After", "WWW-Authenticate"}) {
-    if (result->has_header(name)) passed.emplace_back(name, result->get_header_value(name));
+    const std::string& value = response->headers[absl::AsciiStrToLower(name)];
+    if (!value.empty()) passed.emplace_back(name, value);
   }
-  out.Reply(result->status, result->get_header_value("Content-Type"), result->body, passed);
+  out.notes().result = kResultForwarded;
+  out.Reply(response->status, response->headers["content-type"], response->body, passed);
   return true;
 }
 

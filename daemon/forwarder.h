@@ -16,6 +16,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "daemon/http_message.h"
+#include "http/client.h"
 
 namespace repotxn::daemon {
 
@@ -26,7 +27,9 @@ bool IsForwardedInCircles(const HttpRequest& request);
 class ForwardedCall {
  public:
   // `url`: of the node that gets it. `from`: this node's name. `idle_timeout`: without a byte of the client.
-  ForwardedCall(const std::string& url, const std::string& from, absl::Duration idle_timeout);
+  // `tls`: the authorities to trust for https; null for those of the system.
+  ForwardedCall(const std::string& url, const std::string& from, absl::Duration idle_timeout,
+                http::TlsContext::Shared tls = nullptr);
   ~ForwardedCall();
 
   // When the other node goes away under way, or Stop() is called, the client gets 503: what became of the write is not known then.
@@ -36,9 +39,8 @@ class ForwardedCall {
   void Stop();
 
  private:
-  class Client;
   const std::string from_;
-  const std::unique_ptr<Client> client_;
+  std::unique_ptr<http::Client> client_;  // null if the URL is invalid
 };
 
 }  // namespace repotxn::daemon

@@ -7,6 +7,7 @@
 #ifndef REPOTXN_DAEMON_HTTP_MESSAGE_H_
 #define REPOTXN_DAEMON_HTTP_MESSAGE_H_
 
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <string>
@@ -44,6 +45,22 @@ using BodyReader = txn::ByteSource;
 
 using HeaderList = std::vector<std::pair<std::string, std::string>>;
 
+// What a handler knows about a request, for the access log. Empty fields are left out.
+struct RequestNotes {
+  std::string user = {};
+  std::string repository = {};
+  std::string result = {};  // By default it is derived from the HTTP status.
+  std::string detail = {};
+  uint64_t lsn = 0;  // That the request committed or read.
+};
+
+// Values of RequestNotes::result for writes.
+inline constexpr const char* kResultCommitted = "committed";
+inline constexpr const char* kResultPartial = "partial";  // Some refs of a push were refused.
+inline constexpr const char* kResultRefused = "refused";
+inline constexpr const char* kResultUnknown = "unknown";
+inline constexpr const char* kResultForwarded = "forwarded";
+
 class ResponseWriter {
  public:
   virtual ~ResponseWriter() = default;
@@ -62,6 +79,11 @@ class ResponseWriter {
   void Reply(int status, absl::string_view content_type, absl::string_view body) {
     Reply(status, content_type, body, {});
   }
+
+  virtual RequestNotes& notes() { return notes_; }
+
+ private:
+  RequestNotes notes_;
 };
 
 using HttpHandler =

@@ -1,36 +1,82 @@
 // Serves HTTP/1.1 on one address and hands each request to one handler.
 //
-// The HTTP library is behind this interface alone. Bodies may be chunked and gzipped and are
-// streamed; a request is bounded in bytes (after decompression) and in time. A connection is kept
-// for the next request only when the body of the last was read to its end.
-//
-// Limits: lines of a request and its headers are at most 8 KiB each. No TLS: put a proxy in front.
+// One thread runs an event loop for all connections, and handlers run on a pool. A connection uses
+// a thread of the pool only while its handler runs. Bodies may be chunked and gzipped; a request is
+// bounded in bytes (after decompression) and in time. docs/network.md lists the limits.
 //
 // Thread-safe. The handler runs on one thread a request, many at once.
 #ifndef REPOTXN_DAEMON_HTTP_SERVER_H_
 #define REPOTXN_DAEMON_HTTP_SERVER_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "daemon/http_exchange.h"
 #include "daemon/http_message.h"
+#include "daemon/request_queue.h"
+#include "daemon/spool.h"
+#include "http/tls_context.h"
 
 namespace repotxn::daemon {
+
+// How a request is scheduled.
+struct Admission {
+  size_t lane = 0;
+  // So much of the body is received before the handler starts, as far as the spool has room, so that
+  // a slow upload occupies no thread.
+  int64_t buffered_bytes = 0;
+};
+
+// A request that has been answered or abandoned. The references are valid during the call.
+struct FinishedRequest {
+  const HttpRequest& request;
+  int status;  // 0 if there was no response.
+  const RequestNotes& notes;
+  const TransferRecord& transfer;
+  absl::Duration duration;
+};
+
+struct HttpServerStats {
+  int64_t open_connections = 0;
+  int64_t waiting_requests = 0;
+  int64_t spooled_bytes = 0;
+  // Totals: requests refused by a full queue or its timeout, and connections closed to make room.
+  int64_t queue_refusals = 0;
+  int64_t dropped_connections = 0;
+};
 
 struct HttpServerOptions {
   std::string host = "127.0.0.1";  // address or name; an IPv6 literal without brackets
   int port = 0;                    // 0: any free one
-  // Connections served at once; more wait for a thread. [1, 10000].
+  // Requests handled at once; more wait in the queue. [1, 10000].
   int connections_max = 256;
   // Bytes of one body after decompression.
   int64_t body_bytes_max = int64_t{4} << 30;
   // Time of one whole exchange.
   absl::Duration request_timeout = absl::Hours(1);
-  // Longest time without a byte in either direction.
+  // Longest time without a byte in either direction, and for the whole head of a request.
   absl::Duration idle_timeout = absl::Seconds(30);
+
+  // Null: plain HTTP.
+  http::TlsContext::Shared tls = nullptr;
+  // At the limit, the connection that has been waiting longest for a request is closed. It is
+  // lowered to three quarters of the process's descriptors.
+  int open_connections_max = 16384;
+  // Lanes 1 and above. Lane 0 has no limit but connections_max.
+  std::vector<LaneLimits> lanes = {};
+  // For each lane. Further requests, and those that wait too long, get 503.
+  int queue_length_max = 1024;
+  absl::Duration queue_timeout = absl::Minutes(5);
+  SpoolOptions spool = {};
+
+  // Optional. Both run on the event loop, so they must not block or throw.
+  std::function<Admission(const HttpRequest&)> admit = nullptr;
+  std::function<void(const FinishedRequest&)> on_finish = nullptr;
 };
 
 class HttpServer {
@@ -42,6 +88,9 @@ class HttpServer {
   ~HttpServer();
 
   int port() const;
+  HttpServerStats Stats() const;
+  // New connections use `tls`; open ones keep their certificate.
+  void SetTls(http::TlsContext::Shared tls);
   // Accepts nothing more, waits up to `grace` for the requests that run, then breaks their
   // connections and waits for their handlers. False when it had to break one. Idempotent.
   bool Stop(absl::Duration grace);

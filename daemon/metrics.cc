@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/types/span.h"
+#include "daemon/http_server.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -81,6 +82,9 @@ void RequestMetrics::End(RequestKind kind, int status, absl::Duration latency) {
 void RequestMetrics::AppendText(std::string* out) const {
   AppendHead("repotxn_requests_in_flight", "gauge", "HTTP requests being served.", out);
   absl::StrAppend(out, "repotxn_requests_in_flight ", in_flight(), "\n");
+  AppendSamples({{"pushes_refused_total", "counter", "Pushes that were refused in whole or in part.",
+                  static_cast<double>(refused_pushes_.load(std::memory_order_relaxed))}},
+                out);
   AppendHead("repotxn_requests_total", "counter", "HTTP requests by kind and status class.", out);
   for (size_t k = 0; k < kRequestKinds; ++k) {
     for (size_t c = 1; c < kinds_[k].by_class.size(); ++c) {
@@ -98,6 +102,21 @@ void RequestMetrics::AppendText(std::string* out) const {
                     absl::StrCat("kind=\"", RequestKindName(static_cast<RequestKind>(k)), "\","), kBounds,
                     kinds_[k].buckets, static_cast<double>(micros) * 1e-6, out);
   }
+}
+
+void AppendHttpMetrics(const HttpServerStats& stats, int64_t dropped_log_lines, std::string* out) {
+  const auto number = [](int64_t value) { return static_cast<double>(value); };
+  AppendSamples(
+      {{"connections_open", "gauge", "Open HTTP connections.", number(stats.open_connections)},
+       {"connections_dropped_total", "counter", "Idle connections closed to make room.",
+        number(stats.dropped_connections)},
+       {"requests_waiting", "gauge", "Requests in the queue.", number(stats.waiting_requests)},
+       {"queue_refusals_total", "counter", "Requests refused by a full queue or its timeout.",
+        number(stats.queue_refusals)},
+       {"spooled_bytes", "gauge", "Bodies of slow clients in temporary files.", number(stats.spooled_bytes)},
+       {"access_log_dropped_total", "counter", "Access log lines that could not be written.",
+        number(dropped_log_lines)}},
+      out);
 }
 
 void AppendConsumerMetrics(const std::vector<txn::ConsumerInfo>& consumers, std::string* out) {

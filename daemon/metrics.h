@@ -30,6 +30,7 @@ class RequestMetrics {
   void Begin() { in_flight_.fetch_add(1, std::memory_order_relaxed); }
   // `status` is the HTTP status that was answered.
   void End(RequestKind kind, int status, absl::Duration latency);
+  void CountRefusedPush() { refused_pushes_.fetch_add(1, std::memory_order_relaxed); }
   int64_t in_flight() const { return in_flight_.load(std::memory_order_relaxed); }
 
   // Appends the text of these counters.
@@ -42,9 +43,12 @@ class RequestMetrics {
     std::atomic<int64_t> total_microseconds{0};
   };
   std::atomic<int64_t> in_flight_{0};
+  std::atomic<int64_t> refused_pushes_{0};
   std::array<PerKind, kRequestKinds> kinds_;
 };
 
+struct HttpServerStats;
+void AppendHttpMetrics(const HttpServerStats& stats, int64_t dropped_log_lines, std::string* out);
 // Appends how far each consumer of committed entries lags.
 void AppendConsumerMetrics(const std::vector<txn::ConsumerInfo>& consumers, std::string* out);
 // Appends the text of a store's counters.

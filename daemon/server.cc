@@ -12,25 +12,20 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/time/clock.h"
 #include "cluster/node.h"
 #include "daemon/access.h"
+#include "daemon/access_log.h"
 #include "daemon/authorizer.h"
 #include "daemon/cluster_api.h"
-#include "daemon/error_reply.h"
 #include "daemon/event_delivery.h"
 #include "daemon/event_file.h"
 #include "daemon/http_server.h"
 #include "daemon/metrics.h"
-#include "daemon/read_freshness.h"
-#include "daemon/receive_pack.h"
-#include "daemon/rest.h"
-#include "daemon/routing.h"
-#include "daemon/upload_pack.h"
+#include "daemon/request_handler.h"
 #include "daemon/webhook.h"
+#include "objects/git_child.h"
 #include "storage/clock.h"
 #include "storage/descriptor.h"
-#include "storage/errno_status.h"
 #include "storage/host_checks.h"
 #include "storage/lock_holders.h"
 #include "storage/lock_order.h"
@@ -43,46 +38,6 @@ namespace {
 
 // To itself: a node of a cluster begins anew.
 constexpr int kRestartSignal = SIGUSR1;
-
-// Lets at most so many in at once.
-class Gate {
- public:
-  explicit Gate(int max) : max_(max) {}
-  bool Enter() {
-    if (count_.fetch_add(1) < max_) return true;
-    count_.fetch_sub(1);
-    return false;
-  }
-  void Leave() { count_.fetch_sub(1); }
-
- private:
-  const int max_;
-  std::atomic<int> count_{0};
-};
-
-// Passes a handler's answer on and remembers its status for the metrics.
-class WatchedWriter final : public ResponseWriter {
- public:
-  explicit WatchedWriter(ResponseWriter& out) : out_(out) {}
-  void Start(int status, absl::string_view content_type, const HeaderList& headers) override {
-    status_ = status;
-    out_.Start(status, content_type, headers);
-  }
-  absl::Status Write(absl::string_view bytes) override { return out_.Write(bytes); }
-  void Reply(int status, absl::string_view content_type, absl::string_view body,
-             const HeaderList& headers) override {
-    status_ = status;
-    out_.Reply(status, content_type, body, headers);
-  }
-  bool is_started() const override { return out_.is_started(); }
-  void FillSilence(absl::string_view filler, absl::Duration silence) override { out_.FillSilence(filler, silence); }
-  using ResponseWriter::Reply;
-  int status() const { return status_; }
-
- private:
-  ResponseWriter& out_;
-  int status_ = 500;
-};
 
 // Keeps symbolic links, which an operator may change while the server runs.
 absl::StatusOr<std::string> AbsolutePath(const std::string& path) {
@@ -103,26 +58,53 @@ absl::StatusOr<std::string> AbsoluteHooksDirectory(const std::string& path) {
   return AbsolutePath(path);
 }
 
+// Null without a certificate.
+absl::StatusOr<http::TlsContext::Shared> LoadServerTls(const ServerOptions& options) {
+  if (options.tls_cert.empty() && options.tls_key.empty()) return nullptr;
+  return http::TlsContext::ForServer(options.tls_cert, options.tls_key);
+}
+
+// What is loaded before the store is opened, so that a bad file creates no store.
+struct Prerequisites {
+  std::unique_ptr<Authorizer> authorizer;
+  http::TlsContext::Shared server_tls;
+  http::TlsContext::Shared client_tls;
+  std::unique_ptr<AccessLog> access_log;
+};
+
+absl::StatusOr<Prerequisites> LoadPrerequisites(const ServerOptions& options) {
+  Prerequisites loaded;
+  REPOTXN_ASSIGN_OR_RETURN(loaded.authorizer, Authorizer::Open(options.token_file));
+  REPOTXN_ASSIGN_OR_RETURN(loaded.server_tls, LoadServerTls(options));
+  // Loading the system's authorities is too slow to repeat for each forwarded write.
+  if (!options.tls_ca.empty() || (loaded.server_tls != nullptr && !options.cluster_file.empty())) {
+    REPOTXN_ASSIGN_OR_RETURN(loaded.client_tls, http::TlsContext::ForClient(options.tls_ca));
+  }
+  if (!options.git_program.empty()) REPOTXN_RETURN_IF_ERROR(objects::SetGitProgram(options.git_program));
+  if (!options.access_log.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(loaded.access_log, AccessLog::Open(options.access_log));
+  }
+  return loaded;
+}
+
 }  // namespace
 
 class Server::Impl {
  public:
   // One of `own_store` and `node` is null.
-  Impl(const ServerOptions& options, std::unique_ptr<Authorizer> authorizer, std::unique_ptr<txn::Store> own_store,
+  Impl(const ServerOptions& options, Prerequisites prerequisites, std::unique_ptr<txn::Store> own_store,
        std::unique_ptr<cluster::Node> node)
       : options_(options),
-        authorizer_(std::move(authorizer)),
+        authorizer_(std::move(prerequisites.authorizer)),
+        access_log_(std::move(prerequisites.access_log)),
+        client_tls_(std::move(prerequisites.client_tls)),
         own_store_(std::move(own_store)),
         node_(std::move(node)),
         store_(node_ != nullptr ? node_->store() : own_store_.get()),
-        freshness_(store_, node_.get()),
-        rest_(store_),
-        receive_pack_(store_, ReceiveOptions(options)),
-        upload_pack_(store_, storage::Clock::System(), UploadOptions(options)),
-        pushes_(options.pushes_max),
-        fetches_(options.fetches_max) {
-    if (node_ != nullptr) cluster_ = std::make_unique<ClusterApi>(node_.get(), options.idle_timeout);
-  }
+        cluster_(node_ != nullptr ? std::make_unique<ClusterApi>(node_.get(), options.idle_timeout, client_tls_)
+                                  : nullptr),
+        handler_(options, authorizer_.get(), store_, node_.get(), cluster_.get(),
+                 [this](std::string* out) { AppendOwnMetrics(out); }) {}
 
   // Before the first push: the consumers are there when it is committed.
   absl::Status StartDeliveries() {
@@ -133,12 +115,12 @@ class Server::Impl {
     if (!options_.webhook.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(const WebhookUrl url, ParseWebhookUrl(options_.webhook));
       REPOTXN_RETURN_IF_ERROR(
-          StartDelivery("webhook", MakeWebhook(url, WebhookOptions(), store_->incarnation())));
+          StartDelivery("webhook", MakeWebhook(url, {.tls = client_tls_}, store_->incarnation())));
     }
     return absl::OkStatus();
   }
 
-  absl::Status Listen() {
+  absl::Status Listen(const std::string& root, http::TlsContext::Shared tls) {
     HttpServerOptions http;
     http.host = options_.host;
     http.port = options_.port;
@@ -146,19 +128,42 @@ class Server::Impl {
     http.body_bytes_max = options_.body_bytes_max;
     http.request_timeout = options_.request_timeout;
     http.idle_timeout = options_.idle_timeout;
+    http.tls = std::move(tls);
+    http.open_connections_max = options_.open_connections_max;
+    http.lanes = RequestHandler::Lanes(options_);
+    http.queue_length_max = options_.queue_length_max;
+    http.queue_timeout = options_.queue_timeout;
+    http.spool.directory = root;
+    http.admit = [this](const HttpRequest& request) { return handler_.Admit(request); };
+    if (access_log_ != nullptr) {
+      http.on_finish = [this](const FinishedRequest& finished) { access_log_->Write(finished); };
+    }
     REPOTXN_ASSIGN_OR_RETURN(
         http_, HttpServer::Start(http, [this](const HttpRequest& request, const BodyReader& body,
                                               ResponseWriter& out) {
-          Handle(request, body, out);
+          handler_.Handle(request, body, out);
         }));
+    is_listening_.store(true);
     return absl::OkStatus();
   }
 
   std::string url() const {
-    return absl::StrCat("http://", HostForUrl(options_.host), ":", http_->port());
+    return absl::StrCat(options_.tls_cert.empty() ? "http" : "https", "://", HostForUrl(options_.host), ":",
+                        http_->port());
   }
 
-  absl::Status Reload() { return authorizer_->Reload(); }
+  // A bad file does not keep the others from being reloaded.
+  absl::Status Reload() {
+    const absl::StatusOr<http::TlsContext::Shared> tls = LoadServerTls(options_);
+    if (tls.ok()) http_->SetTls(*tls);
+    absl::Status result;
+    for (const absl::Status& status :
+         {authorizer_->Reload(), tls.status(), access_log_ != nullptr ? access_log_->Reopen() : absl::OkStatus()}) {
+      if (status.ok()) continue;
+      result = result.ok() ? status : absl::Status(result.code(), absl::StrCat(result.message(), "; ", status.message()));
+    }
+    return result;
+  }
 
   absl::Status Stop() {
     if (is_stopped_.exchange(true)) return absl::OkStatus();
@@ -172,7 +177,7 @@ class Server::Impl {
     if (http_ != nullptr && !http_->Stop(grace)) {
       storage::LogWarning("server shutdown interrupted requests in progress");
     }
-    upload_pack_.DropPins();
+    handler_.Shutdown();
     for (const auto& delivery : deliveries_) delivery->Stop();
     return node_ != nullptr ? node_->Stop() : store_->Close();
   }
@@ -186,119 +191,22 @@ class Server::Impl {
     return absl::OkStatus();
   }
 
-  static ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
-    ReceivePackOptions receive;
-    receive.create_on_push = options.create_on_push;
-    receive.pack_bytes_max = options.body_bytes_max;
-    receive.hook_timeout = options.hook_timeout;
-    receive.hooks_directory = options.hooks_directory;
-    return receive;
-  }
-  static UploadPackOptions UploadOptions(const ServerOptions& options) {
-    UploadPackOptions upload;
-    upload.pin_duration = options.pin_duration;
-    return upload;
-  }
-
-  void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& raw) {
-    const absl::Time begun = absl::Now();
-    const Route route = RouteOf(request);
-    WatchedWriter out(raw);
-    requests_.Begin();
-    const Authorization authorization = authorizer_->Authorize(request, route);
-    const Caller& caller = authorization.caller;
-    if (!authorization.status.ok()) {
-      ReplyDenied(authorization.status, out);
-    } else if (cluster_ != nullptr && route.is_cluster) {
-      cluster_->Handle(request, body, out);
-    } else if (cluster_ != nullptr && route.runs_on_owner) {
-      cluster_->Write(request, body, out, [&] { Dispatch(route, caller, request, body, out); });
-    } else if (const absl::Status fresh = Freshness(route, request); !fresh.ok()) {
-      route.kind == RequestKind::kRest ? ReplyJsonError(fresh, out) : ReplyTextError(fresh, out);
-    } else {
-      Dispatch(route, caller, request, body, out);
-    }
-    requests_.End(route.kind, out.status(), absl::Now() - begun);
-  }
-
-  // A write sees everything: it is done where the log is.
-  absl::Status Freshness(const Route& route, const HttpRequest& request) {
-    return route.needs == Right::kRead ? freshness_.Await(request) : absl::OkStatus();
-  }
-
-  void Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
-                const BodyReader& body, ResponseWriter& out) {
-    if (route.kind == RequestKind::kProbe) return Probe(request, out);
-    if (route.kind == RequestKind::kOther) return ReplyTextError(absl::NotFoundError("no such endpoint"), out);
-    if (const absl::Status url = CheckNoEncodedSeparator(request); !url.ok()) return ReplyTextError(url, out);
-    route.is_git() ? Git(route, caller, request, body, out) : rest_.Handle(caller, request, body, out);
-  }
-
-  void Probe(const HttpRequest& request, ResponseWriter& out) {
-    if (request.path == "/healthz") return out.Reply(200, "text/plain", "alive\n");
-    if (request.path == "/readyz") {
-      if (const absl::Status ready = store_->Readiness(); !ready.ok()) {
-        // The probe needs no token, so it does not show messages, which may name repositories.
-        const int error = storage::ErrnoOf(ready);
-        const std::string cause = error == 0 ? "" : absl::StrCat(": ", std::generic_category().message(error));
-        return out.Reply(503, "text/plain",
-                         absl::StrCat("the store is not accepting writes", cause, "\n"),
-                         {{"Retry-After", "5"}});
-      }
-      if (node_ != nullptr && !node_->is_member()) {
-        return out.Reply(503, "text/plain", "the node is not a member of the cluster\n",
-                         {{"Retry-After", "5"}});
-      }
-      // A node that does not follow would show old refs as new ones, and forward to nobody.
-      if (node_ != nullptr && !node_->Health().ok()) {
-        return out.Reply(503, "text/plain", "the node is not following the log\n", {{"Retry-After", "1"}});
-      }
-      return out.Reply(200, "text/plain", "ready\n");
-    }
-    std::string text;
-    requests_.AppendText(&text);
-    AppendStoreMetrics(store_->Metrics(), &text);
-    AppendScrubMetrics(store_->ScrubStatus(), &text);
-    AppendConsumerMetrics(store_->ListConsumers(), &text);
-    if (cluster_ != nullptr) cluster_->AppendMetrics(&text);
-    out.Reply(200, "text/plain; version=0.0.4", text);
-  }
-
-  void Git(const Route& route, const Caller& caller, const HttpRequest& request,
-           const BodyReader& body, ResponseWriter& out) {
-    if (route.kind == RequestKind::kAdvertise && !NamesGitService(request)) {
-      return out.Reply(403, "text/plain", "only the smart HTTP protocol is supported\n");
-    }
-    const auto path = txn::RepositoryPath::ParseUrl(route.repository);
-    if (!path.ok()) return ReplyTextError(path.status(), out);
-    Gate& gate = route.is_upload ? fetches_ : pushes_;
-    if (!gate.Enter()) {
-      return out.Reply(503, "text/plain", "too many requests of this kind, try again\n",
-                       {{"Retry-After", "1"}});
-    }
-    if (route.kind == RequestKind::kAdvertise) {
-      route.is_upload ? upload_pack_.Advertise(*path, request, out)
-                      : receive_pack_.Advertise(*path, request, out);
-    } else {
-      route.is_upload ? upload_pack_.Serve(*path, request, body, out)
-                      : receive_pack_.Push(*path, caller.name, request, body, out);
-    }
-    gate.Leave();
+  void AppendOwnMetrics(std::string* out) const {
+    // A request can arrive before http_ is set.
+    if (!is_listening_.load()) return;
+    AppendHttpMetrics(http_->Stats(), access_log_ != nullptr ? access_log_->dropped_lines() : 0, out);
   }
 
   const ServerOptions options_;
   const std::unique_ptr<Authorizer> authorizer_;
+  const std::unique_ptr<AccessLog> access_log_;
+  const http::TlsContext::Shared client_tls_;
   const std::unique_ptr<txn::Store> own_store_;
   const std::unique_ptr<cluster::Node> node_;
   txn::Store* const store_;
-  ReadFreshness freshness_;
-  RestApi rest_;
-  ReceivePack receive_pack_;
-  UploadPack upload_pack_;
-  Gate pushes_;
-  Gate fetches_;
-  RequestMetrics requests_;
-  std::unique_ptr<ClusterApi> cluster_;
+  const std::unique_ptr<ClusterApi> cluster_;
+  RequestHandler handler_;
+  std::atomic<bool> is_listening_{false};
   std::atomic<bool> is_stopped_{false};
   std::vector<std::unique_ptr<EventDelivery>> deliveries_;
   // Last, so that it is destroyed first: its handlers use all of the above.
@@ -317,7 +225,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
     return absl::FailedPreconditionError(
         "listening on an address other than loopback requires --token-file");
   }
-  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<Authorizer> authorizer, Authorizer::Open(options.token_file));
+  REPOTXN_ASSIGN_OR_RETURN(Prerequisites prerequisites, LoadPrerequisites(options));
   ServerOptions resolved = options;
   if (!options.hooks_directory.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(resolved.hooks_directory, AbsoluteHooksDirectory(options.hooks_directory));
@@ -338,9 +246,10 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
                              cluster::ParseNodeOptionsFile(options.cluster_file, text));
     REPOTXN_ASSIGN_OR_RETURN(node, cluster::Node::Open(root, store_options, node_options, std::move(restart)));
   }
-  auto impl = std::make_unique<Impl>(resolved, std::move(authorizer), std::move(store), std::move(node));
+  http::TlsContext::Shared tls = std::move(prerequisites.server_tls);
+  auto impl = std::make_unique<Impl>(resolved, std::move(prerequisites), std::move(store), std::move(node));
   REPOTXN_RETURN_IF_ERROR(impl->StartDeliveries());
-  REPOTXN_RETURN_IF_ERROR(impl->Listen());
+  REPOTXN_RETURN_IF_ERROR(impl->Listen(root, std::move(tls)));
   return std::unique_ptr<Server>(new Server(std::move(impl)));
 }
 

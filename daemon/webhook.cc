@@ -1,77 +1,57 @@
 #include "daemon/webhook.h"
 
-#include <httplib.h>
-
-#include <algorithm>
-#include <atomic>
-
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "daemon/server_options.h"
-#include "storage/status_macros.h"
+#include "http/client.h"
 
 namespace repotxn::daemon {
 namespace {
 
-constexpr absl::string_view kScheme = "http://";
+// Only the status matters. A longer body costs the connection.
+constexpr size_t kWebhookResponseBytesMax = 64 << 10;
 
 class Webhook final : public EventSink {
  public:
   Webhook(const WebhookUrl& url, const WebhookOptions& options, const StoreId& incarnation)
-      : target_(url.target), incarnation_(incarnation), client_(url.host, url.port) {
-    client_.set_connection_timeout(absl::ToChronoMicroseconds(options.connect_timeout));
-    client_.set_read_timeout(absl::ToChronoMicroseconds(options.idle_timeout));
-    client_.set_write_timeout(absl::ToChronoMicroseconds(options.idle_timeout));
-    client_.set_follow_location(false);
-    client_.set_keep_alive(true);
-  }
+      : target_(url.target),
+        incarnation_(incarnation),
+        client_({.is_https = url.is_https, .host = url.host, .port = url.port},
+                {.connect_timeout = options.connect_timeout,
+                 .write_timeout = options.idle_timeout,
+                 .read_timeout = options.idle_timeout,
+                 .keeps_alive = true,
+                 .response_bytes_max = kWebhookResponseBytesMax,
+                 .tls = options.tls}) {}
 
   absl::Status Deliver(const txn::ConsumedEntry& entry) override {
-    if (is_cancelled_.load()) return absl::CancelledError("webhook is stopping");
-    const httplib::Headers headers = {{"Repotxn-Incarnation", incarnation_.ToHex()},
-                                      {"Repotxn-Lsn", absl::StrCat(entry.lsn.value())},
-                                      {"Repotxn-Transaction", entry.transaction_id.ToHex()}};
-    const httplib::Result result =
-        client_.Post(target_.c_str(), headers, EventJson(incarnation_, entry), "application/json");
-    if (!result) return absl::UnavailableError(absl::StrCat("webhook: ", httplib::to_string(result.error())));
-    if (result->status / 100 == 2) return absl::OkStatus();
-    return absl::UnavailableError(absl::StrCat("webhook returned HTTP status ", result->status));
+    const auto response = client_.Send({.method = "POST",
+                                        .target = target_,
+                                        .headers = {{"Content-Type", "application/json"},
+                                                    {"Repotxn-Incarnation", incarnation_.ToHex()},
+                                                    {"Repotxn-Lsn", absl::StrCat(entry.lsn.value())},
+                                                    {"Repotxn-Transaction", entry.transaction_id.ToHex()}},
+                                        .body = EventJson(incarnation_, entry)});
+    if (absl::IsCancelled(response.status())) return absl::CancelledError("webhook is stopping");
+    if (!response.ok()) return absl::UnavailableError(absl::StrCat("webhook: ", response.status().message()));
+    if (response->status / 100 == 2) return absl::OkStatus();
+    return absl::UnavailableError(absl::StrCat("webhook returned HTTP status ", response->status));
   }
 
-  void Cancel() override {
-    is_cancelled_.store(true);
-    client_.stop();
-  }
+  void Cancel() override { client_.Cancel(); }
 
  private:
   const std::string target_;
   const StoreId incarnation_;
-  std::atomic<bool> is_cancelled_{false};
-  httplib::Client client_;
+  http::Client client_;
 };
 
 }  // namespace
 
 absl::StatusOr<WebhookUrl> ParseWebhookUrl(const std::string& url) {
-  const absl::Status fault =
-      absl::InvalidArgumentError("invalid value for --webhook: expected http://HOST[:PORT][/PATH]");
-  if (!absl::StartsWith(url, kScheme)) return fault;
-  for (const char c : url) {
-    if (c <= ' ' || c == '\x7f' || c == '@' || c == '#') return fault;
+  const absl::StatusOr<http::Url> parsed = http::ParseUrl(url);
+  if (!parsed.ok()) {
+    return absl::InvalidArgumentError("invalid value for --webhook: expected http[s]://HOST[:PORT][/PATH]");
   }
-  const std::string rest = url.substr(kScheme.size());
-  const size_t slash = std::min(rest.find_first_of("/?"), rest.size());
-  std::string authority = rest.substr(0, slash);
-  const size_t bracket = authority.rfind(']');
-  const size_t colon = authority.rfind(':');
-  if (colon == std::string::npos || (bracket != std::string::npos && colon < bracket)) {
-    authority += ":80";
-  }
-  WebhookUrl parsed;
-  if (!ParseListenAddress(authority, &parsed.host, &parsed.port).ok() || parsed.port == 0) return fault;
-  parsed.target = rest.substr(slash);
-  if (!absl::StartsWith(parsed.target, "/")) parsed.target = "/" + parsed.target;
-  return parsed;
+  return WebhookUrl{parsed->host, parsed->port, parsed->target, parsed->is_https};
 }
 
 std::unique_ptr<EventSink> MakeWebhook(const WebhookUrl& url, const WebhookOptions& options,

@@ -4,8 +4,7 @@
 // have arrived and is sent again, so receivers must bear repetition. Headers to know an entry by:
 //   Repotxn-Incarnation, Repotxn-Lsn   name the entry for ever
 //   Repotxn-Transaction                id of its transaction
-// Redirects are not followed. Plain HTTP only, to the address that the operator gave: put a proxy with TLS in between where
-// the way is not trusted.
+// Redirects are not followed.
 //
 // Externally synchronised; Cancel() from any thread.
 #ifndef REPOTXN_DAEMON_WEBHOOK_H_
@@ -18,6 +17,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "daemon/event_sink.h"
+#include "http/tls_context.h"
 
 namespace repotxn::daemon {
 
@@ -25,14 +25,17 @@ struct WebhookUrl {
   std::string host;  // without brackets
   int port = 80;
   std::string target;  // path and query
+  bool is_https = false;
 };
-// http://HOST[:PORT][/PATH]; kInvalidArgument for anything else.
+// http[s]://HOST[:PORT][/PATH]; kInvalidArgument for anything else.
 absl::StatusOr<WebhookUrl> ParseWebhookUrl(const std::string& url);
 
 struct WebhookOptions {
   absl::Duration connect_timeout = absl::Seconds(10);
   // Without a byte in either direction.
   absl::Duration idle_timeout = absl::Seconds(30);
+  // For https. Null trusts the authorities of the system.
+  http::TlsContext::Shared tls = nullptr;
 };
 
 std::unique_ptr<EventSink> MakeWebhook(const WebhookUrl& url, const WebhookOptions& options,

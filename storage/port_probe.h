@@ -1,6 +1,6 @@
 // Checks that a TCP port is free before a server listens on it.
 //
-// The HTTP and gRPC libraries both succeed if they can bind any one address of a host name. Without
+// The HTTP server and gRPC both succeed if they can bind any one address of a host name. Without
 // this check, two servers could answer at "localhost:8470", one over IPv4 and one over IPv6.
 //
 // Thread-safe.

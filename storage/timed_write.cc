@@ -1,12 +1,15 @@
 #include "storage/timed_write.h"
 
+#include <fcntl.h>
 #include <poll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <climits>
 
+#include "absl/time/clock.h"
 #include "storage/clock.h"
 #include "storage/descriptor.h"
 #include "storage/errno_status.h"
@@ -31,6 +34,22 @@ absl::StatusOr<size_t> WriteSomeWithin(int fd, absl::string_view data, absl::Dur
     if (ready > 0 && !is_socket) return WriteSomeDescriptor(fd, data.substr(0, PIPE_BUF));
     if (ready == 0 && wait_ms < INT_MAX) return 0;
   }
+}
+
+bool WriteLeavingRoom(int fd, absl::string_view data, absl::Duration timeout) {
+  const absl::Duration end = Clock::System()->Monotonic() + timeout;
+  const int capacity = fcntl(fd, F_GETPIPE_SZ);
+  for (int unread = 0;
+       capacity > 0 && ioctl(fd, FIONREAD, &unread) == 0 && unread > capacity / 2;) {
+    if (Clock::System()->Monotonic() >= end) return false;
+    absl::SleepFor(absl::Milliseconds(1));
+  }
+  while (!data.empty()) {
+    const size_t size = WriteSomeWithin(fd, data, end - Clock::System()->Monotonic()).value_or(0);
+    if (size == 0) return false;
+    data.remove_prefix(size);
+  }
+  return true;
 }
 
 }  // namespace repotxn::storage

@@ -14,6 +14,10 @@ namespace repotxn::storage {
 // if there was no room within `timeout`. Raises no SIGPIPE. `fd` must have no other writer.
 absl::StatusOr<size_t> WriteSomeWithin(int fd, absl::string_view data, absl::Duration timeout);
 
+// Writes all of `data` unless that takes longer than `timeout`. It never fills more than half of a
+// pipe, so that more important output still fits when nobody reads. Returns whether it succeeded.
+bool WriteLeavingRoom(int fd, absl::string_view data, absl::Duration timeout);
+
 }  // namespace repotxn::storage
 
 #endif  // REPOTXN_STORAGE_TIMED_WRITE_H_

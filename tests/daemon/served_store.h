@@ -22,6 +22,7 @@ class ServedStore : public ::testing::Test {
   ServedStore() {
     options_.store = store_.path() + "/store";
     options_.create_on_push = true;
+    options_.access_log = store_.path() + "/access.log";
     options_.stop_grace = absl::Seconds(20);
   }
 

@@ -82,27 +82,22 @@ TEST_F(ServerTest, ServesAnIpv6Address) {
   git_.Must("one", {"push", "-q", (*server)->url() + "/x.git", "main"});
 }
 
-TEST_F(ServerTest, TurnsAwayPushesBeyondTheBoundAndTakesThemLater) {
+TEST_F(ServerTest, APushThatWaitsForItsBodyTakesNoPlace) {
   options_.pushes_max = 1;
+  options_.connections_max = 1;
   Serve();
   git_.Init("one");
   git_.Commit("one", "a", "x");
-  // A push that waits for its own body holds the only place. Whoever of the two comes second is
-  // turned away, so that it may take a few rounds.
-  std::string answer;
-  for (int round = 0; round < 100 && StatusOfAnswer(answer) != 503; ++round) {
-    RawConnection slow(port());
-    slow.Send(testing::PostHead("/demo.git/git-receive-pack",
-                                "Content-Type: application/x-git-receive-pack-request\r\n"
-                                "Content-Length: 100\r\n"));
-    answer = Get("/demo.git/info/refs?service=git-receive-pack");
-    slow.EndSending();
-    slow.Read();
-  }
-  EXPECT_EQ(StatusOfAnswer(answer), 503);
-  EXPECT_THAT(answer, HasSubstr("Retry-After"));
+  RawConnection slow(port());
+  slow.Send(testing::PostHead("/demo.git/git-receive-pack",
+                              "Content-Type: application/x-git-receive-pack-request\r\n"
+                              "Expect: 100-continue\r\nContent-Length: 4\r\n"));
+  ASSERT_EQ(StatusOfAnswer(slow.Read("\r\n\r\n")), 100);
+  slow.Send("00");
 
   git_.Must("one", {"push", "-q", Url("demo"), "main"});
+  slow.Send("00");
+  EXPECT_EQ(StatusOfAnswer(slow.Read()), 200);
 }
 
 TEST_F(ServerTest, RefusesAPackAboveTheLimit) {

@@ -1,0 +1,383 @@
+#include "daemon/http_connection.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "http/url.h"
+#include "storage/check.h"
+#include "storage/clock.h"
+
+namespace repotxn::daemon {
+namespace {
+
+using TransferBuffer = std::array<char, kTransferBytes>;
+
+// After so many steps a busy connection lets the others run.
+constexpr int kStepsAtOnce = 16;
+// How much of a refused body is read and dropped to keep the connection.
+constexpr int64_t kDrainRefusedBytes = 1 << 20;
+constexpr size_t kChunkFramingBytes = 32;
+constexpr absl::Duration kLingerSilence = absl::Seconds(2);
+
+absl::Duration MonotonicNow() { return storage::Clock::System()->Monotonic(); }
+
+HttpRequest ToRequest(const http::Head& head, const std::string& peer, absl::Duration timeout) {
+  HttpRequest request;
+  request.method = head.method;
+  request.raw_target = http::OriginForm(head.target);
+  http::Target target = http::DecodeTarget(request.raw_target);
+  request.path = std::move(target.path);
+  request.query = std::move(target.query);
+  request.headers = head.headers;
+  request.peer = peer;
+  request.has_body = head.headers.contains("transfer-encoding") || head.content_length > 0U;
+  request.deadline = absl::Now() + timeout;
+  return request;
+}
+
+std::string BodyTooLarge(int64_t bytes_max) {
+  return absl::StrCat("the body is too large: expected at most ", bytes_max, " bytes");
+}
+
+// Why a well-formed request is refused before any handler sees it.
+std::optional<http::ParseError> CheckHead(const HttpRequest& request, const http::Head& head,
+                                          int64_t body_bytes_max) {
+  const auto is_control = [](char c) { return absl::ascii_iscntrl(static_cast<unsigned char>(c)); };
+  if (std::any_of(request.path.begin(), request.path.end(), is_control)) {
+    return {{400, "control character in the path"}};
+  }
+  if (head.content_length > static_cast<uint64_t>(body_bytes_max)) {
+    return {{413, BodyTooLarge(body_bytes_max)}};
+  }
+  const std::string encoding = absl::AsciiStrToLower(request.Header("content-encoding"));
+  if (!encoding.empty() && encoding != "gzip" && encoding != "x-gzip" && encoding != "identity") {
+    return {{415, "unknown content encoding: expected gzip"}};
+  }
+  const std::string& method = request.method;
+  if (method == "GET" || method == "HEAD") {
+    if (request.has_body) return {{400, "unexpected request body"}};
+  } else if (method != "POST" && method != "PUT" && method != "PATCH" && method != "DELETE") {
+    return {{405, "unknown method"}};
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+HttpConnection::HttpConnection(std::unique_ptr<WatchedSocket> socket, const http::TlsContext* tls,
+                               const HttpServerOptions* options, HttpDispatcher* dispatcher,
+                               ConnectionTable* table)
+    : options_(*options),
+      dispatcher_(*dispatcher),
+      table_(*table),
+      socket_(std::move(socket)),
+      channel_(socket_->descriptor(), tls) {}
+
+void HttpConnection::Start() {
+  socket_->OnEvent([weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->Advance();
+  });
+  parser_.emplace(http::MessageParser::Kind::kRequest);
+  Enter(State::kReadHead);
+  Advance();
+}
+
+void HttpConnection::Close() {
+  if (state_ == State::kClosed) return;
+  // An HTTP/1.0 client would take the end of the connection for the end of the response.
+  socket_->Close(/*reset=*/state_ == State::kWriteResponse && !request_->is_chunked);
+  state_ = State::kClosed;
+  EndRequest();
+  table_.Remove(this);
+}
+
+void HttpConnection::Advance() {
+  for (int i = 0; i < kStepsAtOnce; ++i) {
+    if (!Step()) return;
+  }
+  socket_->Waker()();
+}
+
+bool HttpConnection::Step() {
+  switch (state_) {
+    case State::kReadHead:
+      return ReadHead();
+    case State::kReadBody:
+      return Flush() && ReadBody();
+    case State::kAwaitResponse:
+      return AwaitResponse();
+    case State::kWriteResponse:
+      return Flush() && WriteResponse();
+    case State::kLinger:
+      return Linger();
+    case State::kClosed:
+      break;
+  }
+  return false;
+}
+
+bool HttpConnection::ReadHead() {
+  if (parser_->has_head() || parser_->error()) {
+    BeginRequest();
+    return true;
+  }
+  const bool had_bytes = parser_->buffered_bytes() > 0;
+  const Input input = Receive(entered_at_ + options_.idle_timeout);
+  if (input == Input::kEnded) Close();
+  if (input != Input::kBytes) return false;
+  if (!parser_->has_head()) {
+    // The head has the whole timeout, however long the connection was idle before it.
+    if (!had_bytes && parser_->buffered_bytes() > 0) Enter(State::kReadHead);
+    table_.SetHeadBytes(this, parser_->buffered_bytes());
+  }
+  return true;
+}
+
+void HttpConnection::BeginRequest() {
+  table_.SetIdle(this, false);
+  const http::Head& head = parser_->head();
+  request_ = Request();
+  request_->exchange = dispatcher_.Open(ToRequest(head, socket_->peer(), options_.request_timeout),
+                                        socket_->Waker());
+  request_->deadline = MonotonicNow() + options_.request_timeout;
+  HttpExchange& exchange = *request_->exchange;
+
+  std::optional<http::ParseError> refusal =
+      parser_->has_head() ? CheckHead(exchange.request(), head, options_.body_bytes_max)
+                          : parser_->error();
+  if (!refusal && dispatcher_.is_stopping()) refusal = {503, "the server is stopping"};
+  if (refusal) {
+    Refuse(exchange, refusal->status, refusal->message);
+    request_->is_fully_read = false;
+    return Enter(State::kAwaitResponse);
+  }
+  if (options_.admit) request_->admission = options_.admit(exchange.request());
+  if (!parser_->is_complete() && !head.is_http_1_0 &&
+      absl::EqualsIgnoreCase(exchange.request().Header("expect"), "100-continue")) {
+    output_ = http::ResponseHead(100, {});
+  }
+  Enter(State::kReadBody);
+  if (request_->admission.buffered_bytes == 0) Submit();
+}
+
+bool HttpConnection::ReadBody() {
+  HttpExchange& exchange = *request_->exchange;
+  if (exchange.record().bytes_received + std::ssize(input_body_) > options_.body_bytes_max) {
+    return FailBody(absl::ResourceExhaustedError(BodyTooLarge(options_.body_bytes_max)));
+  }
+  if (MonotonicNow() >= request_->deadline) {
+    return FailBody(absl::DeadlineExceededError("the request timed out"));
+  }
+  const bool is_delivered = DeliverBody();
+  if (!is_delivered || exchange.record().bytes_received > request_->admission.buffered_bytes)
+    Submit();
+  socket_->WakeAt(CheckQueueTimeout());
+  if (!is_delivered) return false;
+  if (parser_->error()) return FailBody(absl::InvalidArgumentError(parser_->error()->message));
+  if (parser_->is_complete()) {
+    exchange.body().Close();
+    Submit();
+    Enter(State::kAwaitResponse);
+    return true;
+  }
+
+  // An error is sent without waiting for the client. After a success, such as the report of a
+  // refused push, the body is read to its end: Git reads no report before it has sent everything.
+  const bool is_refused = exchange.is_started() && exchange.head()->status >= 400;
+  const Input input = is_refused && request_->dropped_bytes > kDrainRefusedBytes
+                          ? Input::kEnded
+                          : Receive(last_progress_ + options_.idle_timeout);
+  if (input == Input::kBytes) return true;
+  if (input == Input::kWaiting && !is_refused) return false;
+  return FailBody(absl::InvalidArgumentError("the request body is truncated or timed out"));
+}
+
+bool HttpConnection::DeliverBody() {
+  if (input_body_.empty()) return true;
+  const absl::StatusOr<size_t> written = request_->exchange->body().TryWrite(input_body_);
+  const size_t size = written.value_or(input_body_.size());
+  if (!written.ok()) request_->dropped_bytes += static_cast<int64_t>(size);
+  request_->exchange->record().bytes_received += static_cast<int64_t>(size);
+  // Time spent waiting for the handler is not the client's silence.
+  last_progress_ = MonotonicNow();
+  input_body_.substr(size).swap(input_body_);
+  return input_body_.empty();
+}
+
+bool HttpConnection::FailBody(const absl::Status& reason) {
+  request_->exchange->body().Break(reason);
+  request_->is_fully_read = false;
+  Submit();  // The handler answers in the format of its route.
+  Enter(State::kAwaitResponse);
+  return true;
+}
+
+void HttpConnection::Submit() {
+  if (std::exchange(request_->is_submitted, true)) return;
+  request_->queued_at = MonotonicNow();
+  request_->ticket = dispatcher_.Submit(request_->exchange, request_->admission.lane);
+}
+
+absl::Duration HttpConnection::CheckQueueTimeout() {
+  if (!request_->ticket) return request_->deadline;
+  const absl::Duration limit =
+      std::min(request_->queued_at + options_.queue_timeout, request_->deadline);
+  if (MonotonicNow() < limit) return limit;
+  if (dispatcher_.Withdraw(request_->admission.lane, *request_->ticket)) {
+    dispatcher_.RefuseAsBusy(*request_->exchange);
+  }
+  request_->ticket.reset();
+  return request_->deadline;
+}
+
+bool HttpConnection::AwaitResponse() {
+  const absl::Duration limit = CheckQueueTimeout();
+  if (const HttpExchange::Head* head = request_->exchange->head()) {
+    BeginResponse(*head);
+  } else if (request_->ticket || MonotonicNow() < request_->deadline) {
+    socket_->WakeAt(limit);
+    return false;
+  } else {
+    const std::string text = "the request timed out\n";
+    request_->is_fully_read = false;
+    BeginResponse({503, {{"Content-Type", "text/plain"}, {"Retry-After", "1"}}, text.size(), text});
+  }
+  return true;
+}
+
+void HttpConnection::BeginResponse(const HttpExchange::Head& head) {
+  const http::Head& request = parser_->head();
+  HeaderList headers = head.headers;
+  request_->is_chunked = !head.length && !request.is_http_1_0;
+  if (head.length) headers.emplace_back("Content-Length", absl::StrCat(*head.length));
+  if (request_->is_chunked) headers.emplace_back("Transfer-Encoding", "chunked");
+  if (!request.keeps_alive || request.is_http_1_0 || !request_->is_fully_read ||
+      dispatcher_.is_stopping()) {
+    headers.emplace_back("Connection", "close");
+    request_->is_last = true;
+  }
+  output_ += http::ResponseHead(head.status, headers);
+  Enter(State::kWriteResponse);
+  request_->has_more_response = !head.body.has_value();
+  if (!head.body) {
+    WriteResponse();  // Sends what is ready in one packet with the head.
+  } else if (request.method != "HEAD") {
+    output_ += *head.body;
+  }
+}
+
+bool HttpConnection::WriteResponse() {
+  if (!request_->has_more_response) {
+    CompleteResponse();
+    return true;
+  }
+  TransferBuffer buffer;
+  const auto piece = request_->exchange->response().TryRead(absl::MakeSpan(buffer));
+  const absl::Duration now = MonotonicNow();
+  if (!piece.ok() || (!piece->is_last && now >= request_->deadline)) {
+    Close();  // The client sees a response that is cut off.
+    return false;
+  }
+  if (piece->size == 0 && !piece->is_last) {
+    socket_->WakeAt(std::min(request_->deadline, now + piece->retry_after));
+    return false;
+  }
+  last_progress_ = now;
+  request_->has_more_response = !piece->is_last;
+  if (parser_->head().method == "HEAD") return true;
+  if (!request_->is_chunked) {
+    output_.append(buffer.data(), piece->size);
+    return true;
+  }
+  output_.reserve(output_.size() + piece->size + kChunkFramingBytes);
+  if (piece->size > 0) http::AppendChunk(absl::string_view(buffer.data(), piece->size), &output_);
+  if (piece->is_last) http::AppendChunk("", &output_);
+  return true;
+}
+
+void HttpConnection::CompleteResponse() {
+  request_->exchange->record().is_complete = true;
+  const bool is_last = request_->is_last;
+  const std::string rest = parser_->TakeRest();
+  const bool may_have_input = !request_->is_fully_read || !rest.empty();
+  EndRequest();
+  table_.SetIdle(this, true);
+  if (is_last) {
+    parser_.reset();
+    channel_.EndOutput();
+    Enter(State::kLinger);
+    if (!may_have_input) Close();
+    return;
+  }
+  parser_.emplace(http::MessageParser::Kind::kRequest);
+  parser_->Feed(rest, &input_body_);
+  Enter(State::kReadHead);
+  table_.SetHeadBytes(this, parser_->buffered_bytes());
+}
+
+void HttpConnection::EndRequest() {
+  if (!request_) return;
+  if (request_->ticket) dispatcher_.Withdraw(request_->admission.lane, *request_->ticket);
+  request_->exchange->Break(absl::UnavailableError("the client disconnected"));
+  request_.reset();
+  std::string().swap(input_body_);
+  std::string().swap(output_);
+}
+
+bool HttpConnection::Linger() {
+  const absl::Duration end = entered_at_ + options_.idle_timeout;
+  const Input input =
+      MonotonicNow() < end ? Receive(last_progress_ + kLingerSilence) : Input::kEnded;
+  if (input == Input::kEnded) Close();
+  return input == Input::kBytes;
+}
+
+HttpConnection::Input HttpConnection::Receive(absl::Duration limit) {
+  TransferBuffer buffer;
+  const absl::StatusOr<http::Transfer> read = channel_.Read(absl::MakeSpan(buffer));
+  if (!read.ok()) return Input::kEnded;
+  if (read->wait != http::Wait::kNone) {
+    return WaitForSocket(read->wait, limit) ? Input::kWaiting : Input::kEnded;
+  }
+  if (read->bytes == 0) return Input::kEnded;
+  last_progress_ = MonotonicNow();
+  if (parser_) parser_->Feed(absl::string_view(buffer.data(), read->bytes), &input_body_);
+  return Input::kBytes;
+}
+
+bool HttpConnection::Flush() {
+  while (!output_.empty()) {
+    const absl::StatusOr<http::Transfer> written = channel_.Write(output_);
+    if (written.ok() && written->wait == http::Wait::kNone) {
+      output_.erase(0, written->bytes);
+      request_->exchange->record().bytes_sent += static_cast<int64_t>(written->bytes);
+      last_progress_ = MonotonicNow();
+      continue;
+    }
+    const absl::Duration limit =
+        std::min(last_progress_ + options_.idle_timeout, request_->deadline);
+    if (!written.ok() || !WaitForSocket(written->wait, limit)) Close();
+    return false;
+  }
+  return true;
+}
+
+bool HttpConnection::WaitForSocket(http::Wait wait, absl::Duration limit) {
+  if (MonotonicNow() >= limit) return false;
+  socket_->WakeWhen(wait);
+  socket_->WakeAt(limit);
+  return true;
+}
+
+void HttpConnection::Enter(State state) {
+  REPOTXN_DCHECK(state_ != State::kClosed);
+  state_ = state;
+  entered_at_ = last_progress_ = MonotonicNow();
+}
+
+}  // namespace repotxn::daemon

@@ -1,0 +1,199 @@
+#include "daemon/request_handler.h"
+
+#include <limits>
+#include <system_error>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "daemon/error_reply.h"
+#include "storage/clock.h"
+#include "storage/errno_status.h"
+
+namespace repotxn::daemon {
+namespace {
+
+enum Lane : uint8_t { kGeneralLane, kPushLane, kFetchLane, kProbeLane };
+constexpr int kProbesMax = 8;
+
+// Passes a handler's answer on and remembers its status for the metrics.
+class WatchedWriter final : public ResponseWriter {
+ public:
+  explicit WatchedWriter(ResponseWriter& out) : out_(out) {}
+  void Start(int status, absl::string_view content_type, const HeaderList& headers) override {
+    status_ = status;
+    out_.Start(status, content_type, headers);
+  }
+  absl::Status Write(absl::string_view bytes) override { return out_.Write(bytes); }
+  void Reply(int status, absl::string_view content_type, absl::string_view body,
+             const HeaderList& headers) override {
+    status_ = status;
+    out_.Reply(status, content_type, body, headers);
+  }
+  bool is_started() const override { return out_.is_started(); }
+  void FillSilence(absl::string_view filler, absl::Duration silence) override {
+    out_.FillSilence(filler, silence);
+  }
+  RequestNotes& notes() override { return out_.notes(); }
+  using ResponseWriter::Reply;
+  int status() const { return status_; }
+
+ private:
+  ResponseWriter& out_;
+  int status_ = 500;
+};
+
+ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
+  ReceivePackOptions receive;
+  receive.create_on_push = options.create_on_push;
+  receive.pack_bytes_max = options.body_bytes_max;
+  receive.hook_timeout = options.hook_timeout;
+  receive.hooks_directory = options.hooks_directory;
+  return receive;
+}
+UploadPackOptions UploadOptions(const ServerOptions& options) {
+  UploadPackOptions upload;
+  upload.pin_duration = options.pin_duration;
+  return upload;
+}
+
+std::string RepositoryForLog(const Route& route) {
+  if (!route.is_git()) return route.repository;
+  const auto path = txn::RepositoryPath::ParseUrl(route.repository);
+  return path.ok() ? path->text() : "";
+}
+
+// A forwarded push is counted by the owner, and 401 is how a client learns to send its token.
+bool IsRefusal(const RequestNotes& notes, int status) {
+  if (notes.result.empty()) return status >= 400 && status != 401;
+  return notes.result == kResultRefused || notes.result == kResultPartial;
+}
+
+}  // namespace
+
+RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* authorizer,
+                               txn::Store* store, cluster::Node* node, ClusterApi* cluster,
+                               std::function<void(std::string*)> append_metrics)
+    : authorizer_(authorizer),
+      store_(store),
+      node_(node),
+      cluster_(cluster),
+      append_metrics_(std::move(append_metrics)),
+      freshness_(store, node),
+      rest_(store),
+      receive_pack_(store, ReceiveOptions(options)),
+      upload_pack_(store, storage::Clock::System(), UploadOptions(options)) {}
+
+std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
+  return {{.running_max = options.pushes_max},
+          {.running_max = options.fetches_max},
+          {.running_max = kProbesMax, .is_reserved = true}};
+}
+
+Admission RequestHandler::Admit(const HttpRequest& request) const {
+  const Route route = RouteOf(request);
+  // A request that will be denied gets no buffer and no place among the pushes and fetches.
+  if (!authorizer_->Authorize(request, route).status.ok()) return {kGeneralLane};
+  if (route.kind == RequestKind::kProbe && !request.has_body) return {kProbeLane};
+  if (!route.is_git()) return {kGeneralLane, admin::kBodyBytesMax};
+  if (route.is_upload) {
+    return {kFetchLane, static_cast<int64_t>(UploadPackOptions().request_bytes_max)};
+  }
+  // Pushes that this node forwards must not fill the lane: after a handover they may come back.
+  const bool is_forwarded = node_ != nullptr && !node_->is_owner();
+  return {is_forwarded ? kGeneralLane : kPushLane, std::numeric_limits<int64_t>::max()};
+}
+
+void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,
+                            ResponseWriter& response) {
+  const absl::Time begun = absl::Now();
+  const Route route = RouteOf(request);
+  WatchedWriter out(response);
+  requests_.Begin();
+  const Authorization authorization = authorizer_->Authorize(request, route);
+  const Caller& caller = authorization.caller;
+  out.notes().user = caller.name;
+  out.notes().repository = RepositoryForLog(route);
+  if (!authorization.status.ok()) {
+    out.notes().detail = std::string(authorization.status.message());
+    ReplyDenied(authorization.status, out);
+  } else if (cluster_ != nullptr && route.is_cluster) {
+    cluster_->Handle(request, body, out);
+  } else if (cluster_ != nullptr && route.runs_on_owner) {
+    cluster_->Write(request, body, out, [&] { Dispatch(route, caller, request, body, out); });
+  } else if (const absl::Status fresh = Freshness(route, request); !fresh.ok()) {
+    route.kind == RequestKind::kRest ? ReplyJsonError(fresh, out) : ReplyTextError(fresh, out);
+  } else {
+    Dispatch(route, caller, request, body, out);
+  }
+  if (route.kind == RequestKind::kPush && IsRefusal(out.notes(), out.status()))
+    requests_.CountRefusedPush();
+  requests_.End(route.kind, out.status(), absl::Now() - begun);
+}
+
+// A write sees everything: it is done where the log is.
+absl::Status RequestHandler::Freshness(const Route& route, const HttpRequest& request) {
+  return route.needs == Right::kRead ? freshness_.Await(request) : absl::OkStatus();
+}
+
+void RequestHandler::Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
+                              const BodyReader& body, ResponseWriter& out) {
+  if (route.kind == RequestKind::kProbe) return Probe(request, out);
+  if (route.kind == RequestKind::kOther)
+    return ReplyTextError(absl::NotFoundError("no such endpoint"), out);
+  if (const absl::Status url = CheckNoEncodedSeparator(request); !url.ok())
+    return ReplyTextError(url, out);
+  route.is_git() ? Git(route, caller, request, body, out)
+                 : rest_.Handle(caller, request, body, out);
+}
+
+void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
+  if (request.path == "/healthz") return out.Reply(200, "text/plain", "alive\n");
+  if (request.path == "/readyz") {
+    if (const absl::Status ready = store_->Readiness(); !ready.ok()) {
+      // The probe needs no token, so it does not show messages, which may name repositories.
+      const int error = storage::ErrnoOf(ready);
+      const std::string cause =
+          error == 0 ? "" : absl::StrCat(": ", std::generic_category().message(error));
+      return out.Reply(503, "text/plain",
+                       absl::StrCat("the store is not accepting writes", cause, "\n"),
+                       {{"Retry-After", "5"}});
+    }
+    if (node_ != nullptr && !node_->is_member()) {
+      return out.Reply(503, "text/plain", "the node is not a member of the cluster\n",
+                       {{"Retry-After", "5"}});
+    }
+    // A node that does not follow would show old refs as new ones, and forward to nobody.
+    if (node_ != nullptr && !node_->Health().ok()) {
+      return out.Reply(503, "text/plain", "the node is not following the log\n",
+                       {{"Retry-After", "1"}});
+    }
+    return out.Reply(200, "text/plain", "ready\n");
+  }
+  std::string text;
+  requests_.AppendText(&text);
+  append_metrics_(&text);
+  AppendStoreMetrics(store_->Metrics(), &text);
+  AppendScrubMetrics(store_->ScrubStatus(), &text);
+  AppendConsumerMetrics(store_->ListConsumers(), &text);
+  if (cluster_ != nullptr) cluster_->AppendMetrics(&text);
+  out.Reply(200, "text/plain; version=0.0.4", text);
+}
+
+void RequestHandler::Git(const Route& route, const Caller& caller, const HttpRequest& request,
+                         const BodyReader& body, ResponseWriter& out) {
+  if (route.kind == RequestKind::kAdvertise && !NamesGitService(request)) {
+    return out.Reply(403, "text/plain", "only the smart HTTP protocol is supported\n");
+  }
+  const auto path = txn::RepositoryPath::ParseUrl(route.repository);
+  if (!path.ok()) return ReplyTextError(path.status(), out);
+  if (route.kind == RequestKind::kAdvertise) {
+    route.is_upload ? upload_pack_.Advertise(*path, request, out)
+                    : receive_pack_.Advertise(*path, request, out);
+  } else {
+    route.is_upload ? upload_pack_.Serve(*path, request, body, out)
+                    : receive_pack_.Push(*path, caller.name, request, body, out);
+  }
+}
+
+}  // namespace repotxn::daemon

@@ -1,0 +1,64 @@
+// Answers the HTTP requests of a server: authorizes each one and passes it to the Git protocol, the
+// JSON API, the cluster or the probes. Thread-safe.
+#ifndef REPOTXN_DAEMON_REQUEST_HANDLER_H_
+#define REPOTXN_DAEMON_REQUEST_HANDLER_H_
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "cluster/node.h"
+#include "daemon/authorizer.h"
+#include "daemon/cluster_api.h"
+#include "daemon/http_server.h"
+#include "daemon/metrics.h"
+#include "daemon/read_freshness.h"
+#include "daemon/receive_pack.h"
+#include "daemon/rest.h"
+#include "daemon/routing.h"
+#include "daemon/server_options.h"
+#include "daemon/upload_pack.h"
+#include "txn/store.h"
+
+namespace repotxn::daemon {
+
+class RequestHandler {
+ public:
+  // `node` and `cluster` are null outside a cluster. The pointers must outlive the handler.
+  // `append_metrics` adds those of the HTTP server to /metrics.
+  RequestHandler(const ServerOptions& options, const Authorizer* authorizer, txn::Store* store,
+                 cluster::Node* node, ClusterApi* cluster,
+                 std::function<void(std::string*)> append_metrics);
+
+  // The lanes that Admit() refers to.
+  static std::vector<LaneLimits> Lanes(const ServerOptions& options);
+  // Does not block.
+  Admission Admit(const HttpRequest& request) const;
+  void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& response);
+
+  // Releases the snapshots kept for clients. Call it before the store closes.
+  void Shutdown() { upload_pack_.DropPins(); }
+
+ private:
+  absl::Status Freshness(const Route& route, const HttpRequest& request);
+  void Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
+                const BodyReader& body, ResponseWriter& out);
+  void Probe(const HttpRequest& request, ResponseWriter& out);
+  void Git(const Route& route, const Caller& caller, const HttpRequest& request,
+           const BodyReader& body, ResponseWriter& out);
+
+  const Authorizer* const authorizer_;
+  txn::Store* const store_;
+  cluster::Node* const node_;
+  ClusterApi* const cluster_;
+  const std::function<void(std::string*)> append_metrics_;
+  ReadFreshness freshness_;
+  RestApi rest_;
+  ReceivePack receive_pack_;
+  UploadPack upload_pack_;
+  RequestMetrics requests_;
+};
+
+}  // namespace repotxn::daemon
+
+#endif  // REPOTXN_DAEMON_REQUEST_HANDLER_H_
