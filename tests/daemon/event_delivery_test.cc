@@ -45,7 +45,7 @@ TEST(EventBackoffTest, DoublesUpToItsBound) {
   EXPECT_EQ(BackoffAfter(1'000'000, options), absl::Seconds(60));
 }
 
-TEST(WebhookUrlTest, TakesPlainHttpAddressesOnly) {
+TEST(WebhookUrlTest, TakesHttpAndHttpsAddressesOnly) {
   const auto text = [](const std::string& url) {
     const auto parsed = ParseWebhookUrl(url);
     return parsed.ok() ? absl::StrCat(parsed->host, " ", parsed->port, " ", parsed->target) : "refused";
@@ -54,7 +54,8 @@ TEST(WebhookUrlTest, TakesPlainHttpAddressesOnly) {
   EXPECT_EQ(text("http://127.0.0.1:8080"), "127.0.0.1 8080 /");
   EXPECT_EQ(text("http://[::1]:81/x"), "::1 81 /x");
   EXPECT_EQ(text("http://[::1]/x"), "::1 80 /x");
-  for (const std::string url : {"", "http://", "https://a/", "ftp://a/", "http://a:0/", "http://a:x/", "http://u@a/",
+  EXPECT_EQ(text("https://a/"), "a 443 /");
+  for (const std::string url : {"", "http://", "ftp://a/", "http://a:0/", "http://a:x/", "http://u@a/",
                                 "http://a/ b", "http://a/#f", "http://a/\r\nX: y"}) {
     EXPECT_EQ(text(url), "refused") << url;
   }
