@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "storage/host_programs.h"
@@ -22,7 +23,10 @@ absl::Status AddHostHooks(const std::string& directory, HookSet* hooks) {
   for (size_t i = 0; i < kHookNames.size(); ++i) {
     std::string path = absl::StrCat(directory, "/", kHookNames[i]);
     REPOTXN_ASSIGN_OR_RETURN(const bool is_hook, storage::IsProgram(path));
-    if (is_hook) hooks->programs[i].push_back(std::move(path));
+    // core.hooksPath may name the server's directory.
+    if (is_hook && !absl::c_linear_search(hooks->programs[i], path)) {
+      hooks->programs[i].push_back(std::move(path));
+    }
   }
   return absl::OkStatus();
 }

@@ -18,6 +18,11 @@ void AppendUpdateLine(const ObjectId& old_value, const ObjectId& new_value, absl
   absl::StrAppend(lines, old_value.ToHex(), " ", new_value.ToHex(), " ", name, "\n");
 }
 
+std::string TransactionValue(const refs::RefValue& value, ObjectFormat format) {
+  if (value.is_symbolic()) return absl::StrCat("ref:", value.target().text());
+  return (value.is_object() ? value.oid() : ObjectId::Zero(format)).ToHex();
+}
+
 bool IsDelegated(const RefReport& ref) { return ref.ok() && ref.is_delegated; }
 
 void RefuseDelegated(absl::string_view why, PushReport* report) {
@@ -68,7 +73,7 @@ void PushHooks::RunPreReceive(PushReport* report) {
                                           [](unsigned char c) { return c <= ' '; });
     if (is_one_word) AppendUpdateLine(command.old_value, command.new_value, command.name, &input);
   }
-  if (!input.empty() && !Ask(Hook::kPreReceive, {}, input)) {
+  if (!input.empty() && !Ask(Hook::kPreReceive, hooks_.of(Hook::kPreReceive), {}, input)) {
     report->RefuseAll(reason::kPreReceiveDeclined);
   }
 }
@@ -82,36 +87,58 @@ void PushHooks::RunProcReceive(PushReport* report) {
     context_.out->Progress("error: cannot find hook 'proc-receive'\n");
     return RefuseDelegated(reason::kProcReceiveFailed, report);
   }
-  for (const std::string& program : hooks_.of(Hook::kProcReceive)) {
-    if (open.empty()) return;
-    ProcReceiveExchange exchange(*context_.request, open);
+  Delegate(ServerPrograms(Hook::kProcReceive), &open, report);
+  if (OwnPrograms(Hook::kProcReceive).empty()) return;
+  // Otherwise a repository could evade the server's update hook by taking over its refs.
+  for (const size_t i : open) AskUpdate(ServerPrograms(Hook::kUpdate), i, report);
+  seen_by_server_.insert(open.begin(), open.end());
+  std::erase_if(open, [report](size_t i) { return !report->refs[i].ok(); });
+  Delegate(OwnPrograms(Hook::kProcReceive), &open, report);
+}
+
+void PushHooks::Delegate(absl::Span<const std::string> programs, std::vector<size_t>* open,
+                         PushReport* report) {
+  for (const std::string& program : programs) {
+    if (open->empty()) return;
+    ProcReceiveExchange exchange(*context_.request, *open);
     const std::optional<bool> is_ok =
         CallOne(Hook::kProcReceive, {.program = program, .exchange = &exchange});
-    // Killed or never started, so what it has written may be incomplete.
-    if (!is_ok.has_value()) {
-      for (const size_t i : open) report->refs[i].refusal = std::string(reason::kProcReceiveFailed);
-      return;
+    if (is_ok.has_value()) {
+      for (const std::string& error : exchange.Conclude(*is_ok, report)) {
+        context_.out->Progress(absl::StrCat("error: ", error, "\n"));
+      }
+    } else {
+      // Killed or never started, so whatever it has answered may not have been done.
+      for (const size_t i : *open) {
+        report->refs[i].refusal = std::string(reason::kProcReceiveFailed);
+      }
     }
-    for (const std::string& error : exchange.Conclude(*is_ok, report)) {
-      context_.out->Progress(absl::StrCat("error: ", error, "\n"));
-    }
-    std::erase_if(
-        open, [report](size_t i) { return !report->refs[i].ok() || report->refs[i].is_delegated; });
+    std::erase_if(*open, [report](size_t i) {
+      return !report->refs[i].ok() || report->refs[i].is_delegated;
+    });
   }
 }
 
 void PushHooks::RunUpdate(PushReport* report) {
   for (size_t i = 0; i < report->refs.size(); ++i) {
-    const PushCommand& command = context_.request->commands[i];
-    RefReport& ref = report->refs[i];
-    if (ref.is_applied() &&
-        !Ask(Hook::kUpdate, {command.name, command.old_value.ToHex(), command.new_value.ToHex()},
-             "")) {
-      ref.refusal = std::string(reason::kUpdateHookDeclined);
-      context_.out->Progress(absl::StrCat("error: hook declined to update ", command.name, "\n"));
+    if (report->refs[i].is_applied()) {
+      AskUpdate(seen_by_server_.contains(i) ? OwnPrograms(Hook::kUpdate)
+                                            : absl::MakeConstSpan(hooks_.of(Hook::kUpdate)),
+                i, report);
     }
-    if (!ref.ok() && context_.request->capabilities.atomic) return;
+    if (!report->refs[i].ok() && context_.request->capabilities.atomic) return;
   }
+}
+
+void PushHooks::AskUpdate(absl::Span<const std::string> programs, size_t index,
+                          PushReport* report) {
+  const PushCommand& command = context_.request->commands[index];
+  if (Ask(Hook::kUpdate, programs,
+          {command.name, command.old_value.ToHex(), command.new_value.ToHex()}, "")) {
+    return;
+  }
+  report->refs[index].refusal = std::string(reason::kUpdateHookDeclined);
+  context_.out->Progress(absl::StrCat("error: hook declined to update ", command.name, "\n"));
 }
 
 absl::StatusOr<txn::HookWrites> PushHooks::Collect(PushReport* report) {
@@ -121,6 +148,11 @@ absl::StatusOr<txn::HookWrites> PushHooks::Collect(PushReport* report) {
                                                              writes.status().message()));
   }
   has_written_ = !writes->empty();
+  const ObjectFormat format = context_.request->capabilities.object_format;
+  for (const txn::CapturedRef& ref : writes->refs) {
+    absl::StrAppend(&written_refs_, TransactionValue(ref.before, format), " ",
+                    TransactionValue(ref.after, format), " ", ref.name.text(), "\n");
+  }
   for (const std::string& warning : WarningsOf(*writes)) Warn(warning);
   // The effect of such a command is nothing but what the hook wrote.
   if (writes->is_damaged) RefuseDelegated(reason::kProcReceiveFailed, report);
@@ -138,16 +170,27 @@ bool PushHooks::Prepare(const PushReport& report) {
                      ref.target.empty() ? command.name : ref.target, &updates);
   }
   if (updates == prepared_) return true;
-  Abort();
-  prepared_ = std::move(updates);
-  if (prepared_.empty() || Ask(Hook::kReferenceTransaction, {"prepared"}, prepared_)) return true;
-  Abort();
+  Conclude("aborted");
+  prepared_ = updates;
+  const auto accepts = [this](absl::Span<const std::string> programs, const std::string& lines) {
+    return lines.empty() || Ask(Hook::kReferenceTransaction, programs, {"prepared"}, lines);
+  };
+  if (accepts(ServerPrograms(Hook::kReferenceTransaction), written_refs_ + updates) &&
+      accepts(OwnPrograms(Hook::kReferenceTransaction), updates)) {
+    return true;
+  }
+  Conclude("aborted");
   return false;
 }
 
-void PushHooks::Abort() {
-  if (!prepared_.empty()) Tell(Hook::kReferenceTransaction, {"aborted"}, prepared_);
-  prepared_.clear();
+void PushHooks::Conclude(const std::string& state) {
+  if (!prepared_) return;
+  const auto tell = [&](absl::Span<const std::string> programs, const std::string& lines) {
+    if (!lines.empty()) Tell(Hook::kReferenceTransaction, programs, {state}, lines);
+  };
+  tell(ServerPrograms(Hook::kReferenceTransaction), written_refs_ + *prepared_);
+  tell(OwnPrograms(Hook::kReferenceTransaction), *prepared_);
+  prepared_.reset();
 }
 
 void PushHooks::Finish(const txn::CommitResult* commit, const RepositoryId& repository,
@@ -155,7 +198,7 @@ void PushHooks::Finish(const txn::CommitResult* commit, const RepositoryId& repo
   if (commit == nullptr || !commit->committed()) {
     // After an unknown outcome neither "aborted" nor "committed" would be true.
     if (commit == nullptr || commit->outcome == txn::CommitOutcome::kNotCommitted) {
-      Abort();
+      Conclude("aborted");
       if (has_written_.value_or(false)) {
         Warn("the push was refused, so what its hooks wrote was not kept");
       }
@@ -213,7 +256,7 @@ absl::Status PushHooks::OpenAfterCommit(const RepositoryId& repository) {
 }
 
 void PushHooks::RunAfterCommit(const PushReport& report) {
-  if (!prepared_.empty()) Tell(Hook::kReferenceTransaction, {"committed"}, prepared_);
+  Conclude("committed");
   std::string input;
   std::vector<std::string> names;
   for (size_t i = 0; i < report.refs.size(); ++i) {
@@ -232,8 +275,8 @@ void PushHooks::RunAfterCommit(const PushReport& report) {
     }
   }
   if (names.empty()) return;
-  Tell(Hook::kPostReceive, {}, input);
-  Tell(Hook::kPostUpdate, names, "");
+  Tell(Hook::kPostReceive, hooks_.of(Hook::kPostReceive), {}, input);
+  Tell(Hook::kPostUpdate, hooks_.of(Hook::kPostUpdate), names, "");
 }
 
 HookPlace PushHooks::PlaceOf(Hook hook) const {
@@ -270,18 +313,16 @@ std::optional<bool> PushHooks::CallOne(Hook hook, const HookCall& call) {
   return std::nullopt;
 }
 
-bool PushHooks::Ask(Hook hook, const std::vector<std::string>& arguments, absl::string_view input) {
-  return std::all_of(hooks_.of(hook).begin(), hooks_.of(hook).end(),
-                     [&](const std::string& program) {
-                       return CallOne(hook, {program, arguments, input}).value_or(false);
-                     });
+bool PushHooks::Ask(Hook hook, absl::Span<const std::string> programs,
+                    const std::vector<std::string>& arguments, absl::string_view input) {
+  return std::all_of(programs.begin(), programs.end(), [&](const std::string& program) {
+    return CallOne(hook, {program, arguments, input}).value_or(false);
+  });
 }
 
-void PushHooks::Tell(Hook hook, const std::vector<std::string>& arguments,
-                     absl::string_view input) {
-  for (const std::string& program : hooks_.of(hook)) {
-    CallOne(hook, {program, arguments, input});
-  }
+void PushHooks::Tell(Hook hook, absl::Span<const std::string> programs,
+                     const std::vector<std::string>& arguments, absl::string_view input) {
+  for (const std::string& program : programs) CallOne(hook, {program, arguments, input});
 }
 
 void PushHooks::Warn(absl::string_view text) const {

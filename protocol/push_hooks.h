@@ -10,8 +10,10 @@
 #include <string>
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "protocol/band_writer.h"
 #include "protocol/git_hook.h"
 #include "protocol/hook_jobs.h"
@@ -38,6 +40,7 @@ class PushHooks {
     const Request* client = nullptr;
     const PushRequest* request = nullptr;
     const HookSet* hooks = nullptr;
+    const HookSet* server_hooks = nullptr;  // Its programs come first in `hooks`.
     BandWriter* out = nullptr;
     TransactionId transaction_id = {};
   };
@@ -72,15 +75,29 @@ class PushHooks {
   void CloseWorkspace();
   absl::Status OpenAfterCommit(const RepositoryId& repository);
   void RunAfterCommit(const PushReport& report);
-  void Abort();
 
   HookPlace PlaceOf(Hook hook) const;
   // Whether it exited with 0. No value if it could not be run or timed out, which is reported.
   std::optional<bool> CallOne(Hook hook, const HookCall& call);
-  // Whether all programs of `hook` accept. The first refusal ends the calls.
-  bool Ask(Hook hook, const std::vector<std::string>& arguments, absl::string_view input);
-  // Calls all programs of `hook`, whatever they answer.
-  void Tell(Hook hook, const std::vector<std::string>& arguments, absl::string_view input);
+  // Whether all `programs` accept. The first refusal ends the calls.
+  bool Ask(Hook hook, absl::Span<const std::string> programs,
+           const std::vector<std::string>& arguments, absl::string_view input);
+  // Calls all `programs`, whatever they answer.
+  void Tell(Hook hook, absl::Span<const std::string> programs,
+            const std::vector<std::string>& arguments, absl::string_view input);
+  absl::Span<const std::string> ServerPrograms(Hook hook) const {
+    return context_.server_hooks->of(hook);
+  }
+  absl::Span<const std::string> OwnPrograms(Hook hook) const {
+    return absl::MakeConstSpan(hooks_.of(hook)).subspan(ServerPrograms(hook).size());
+  }
+  // Refuses command `index` unless the update hooks `programs` accept it.
+  void AskUpdate(absl::Span<const std::string> programs, size_t index, PushReport* report);
+  // Gives the `*open` commands to each of `programs` in turn, and leaves those that fall through.
+  void Delegate(absl::Span<const std::string> programs, std::vector<size_t>* open,
+                PushReport* report);
+  // Tells reference-transaction the outcome of the prepared updates, if there are any.
+  void Conclude(const std::string& state);
   void Warn(absl::string_view text) const;
 
   const Context context_;
@@ -89,8 +106,12 @@ class PushHooks {
   std::unique_ptr<HookWorkspace> workspace_;
   std::string path_;  // The repository's, when the copy was made.
   wal::Lsn lsn_;      // The push's, once it has committed.
-  // The updates that reference-transaction has accepted and not yet heard the outcome of.
-  std::string prepared_;
+  // Commands that the server's update hook has seen before the repository's proc-receive.
+  absl::flat_hash_set<size_t> seen_by_server_;
+  // The updates whose outcome reference-transaction has not heard yet.
+  std::optional<std::string> prepared_;
+  // Refs that hooks wrote. Git has told only the repository's reference-transaction of them.
+  std::string written_refs_;
   std::optional<bool> has_written_;  // No value before the first collection.
 };
 

@@ -47,15 +47,21 @@ void RefuseIfHidden(const PushPolicy& policy, const PushCommand& command, RefRep
 
 // Deleting a symbolic ref `name` deletes its `target`, so the rules apply to both.
 absl::Status JudgeDeletion(txn::Transaction& txn, const RepositoryId& id, const PushPolicy& policy,
-                           const RefName& name, const RefName& target, RefReport* ref) {
+                           PushJudge::Pass pass, const RefName& name, const RefName& target,
+                           RefReport* ref) {
   if (policy.deny_deletes && (name.IsBranch() || target.IsBranch())) {
     ref->refusal = std::string(reason::kDeletionProhibited);
     ref->detail = absl::StrCat("error: denying ref deletion for ", name.text());
     return absl::OkStatus();
   }
   if (!policy.deny_delete_current && !policy.warn_delete_current) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const refs::NamedRef current, FollowRef(txn, id, RefName::Head()));
-  if (current.name != target) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const RefValue head, txn.ReadRef(id, RefName::Head()));
+  if (!head.is_symbolic()) return absl::OkStatus();
+  refs::NamedRef current{head.target(), RefValue()};
+  if (pass != PushJudge::Pass::kCommit) {
+    REPOTXN_ASSIGN_OR_RETURN(current, FollowRef(txn, id, head.target()));
+  }
+  if (current.name != name && current.name != target) return absl::OkStatus();
   if (policy.deny_delete_current) {
     ref->refusal = std::string(reason::kCurrentBranch);
     ref->detail = absl::StrCat("error: refusing to delete the current branch: ", name.text());
@@ -150,7 +156,7 @@ void PushJudge::RefuseMismatch(txn::Transaction& txn, const RepositoryId& id,
 
 absl::Status PushJudge::JudgeOne(txn::Transaction& txn, const RepositoryId& id,
                                  const PushPolicy& policy, const PushCommand& command,
-                                 OldValues old_values, RefReport* ref) const {
+                                 Pass pass, RefReport* ref) const {
   ref->refusal = JudgeName(command);
   if (ref->ok()) RefuseIfHidden(policy, command, ref);
   if (!ref->ok()) return absl::OkStatus();
@@ -163,10 +169,9 @@ absl::Status PushJudge::JudgeOne(txn::Transaction& txn, const RepositoryId& id,
   }
   ref->target = found.name == name ? "" : found.name.text();
   if (command.is_delete() && !command.is_create()) {
-    REPOTXN_RETURN_IF_ERROR(JudgeDeletion(txn, id, policy, name, found.name, ref));
+    REPOTXN_RETURN_IF_ERROR(JudgeDeletion(txn, id, policy, pass, name, found.name, ref));
   }
-  if (ref->ok() && old_values == OldValues::kCheck &&
-      !found.value.SameAs(ValueOf(command.old_value))) {
+  if (ref->ok() && pass != Pass::kBeforeUpdateHook && !found.value.SameAs(ValueOf(command.old_value))) {
     RefuseMismatch(txn, id, command, found.value, ref);
   }
   return absl::OkStatus();
@@ -193,13 +198,13 @@ void PushJudge::JudgeAliases(PushReport* report) const {
 
 absl::Status PushJudge::Judge(txn::Transaction& txn, const RepositoryId& id,
                               const PushPolicy& policy, PushReport* report,
-                              OldValues old_values) const {
+                              Pass pass) const {
   REPOTXN_DCHECK(report->refs.size() == request_.commands.size());
   bool has_symbolic = false;
   for (size_t i = 0; i < request_.commands.size(); ++i) {
     RefReport& ref = report->refs[i];
     if (!ref.ok() || ref.is_delegated) continue;
-    REPOTXN_RETURN_IF_ERROR(JudgeOne(txn, id, policy, request_.commands[i], old_values, &ref));
+    REPOTXN_RETURN_IF_ERROR(JudgeOne(txn, id, policy, request_.commands[i], pass, &ref));
     has_symbolic |= !ref.target.empty();
   }
   if (has_symbolic) JudgeAliases(report);

@@ -38,8 +38,14 @@ class PushJudge {
   PushJudge(const PushRequest& request, const RecentChanges* changes)
       : request_(request), changes_(changes) {}
 
-  // Git compares old values last, so its hooks also see commands that are stale.
-  enum class OldValues : uint8_t { kCheck, kSkip };
+  enum class Pass : uint8_t {
+    kEarly,
+    // Skips old values: Git compares them last, so its update hook also sees stale commands.
+    kBeforeUpdateHook,
+    // Takes HEAD's target for the current branch without reading it, so that a deletion does not
+    // conflict with pushes to that branch.
+    kCommit,
+  };
 
   // Refuses hidden refs, and delegates those that receive.procReceiveRefs names.
   void Route(const PushPolicy& policy, PushReport* report) const;
@@ -47,7 +53,7 @@ class PushJudge {
   // the transaction's snapshot, and notes symbolic refs. Entries already refused or delegated are
   // left alone.
   absl::Status Judge(txn::Transaction& txn, const RepositoryId& id, const PushPolicy& policy,
-                     PushReport* report, OldValues old_values = OldValues::kCheck) const;
+                     PushReport* report, Pass pass = Pass::kCommit) const;
   // The same for a repository that does not exist: every old value is absent.
   void JudgeWithoutRepository(PushReport* report) const;
 
@@ -70,7 +76,7 @@ class PushJudge {
   void RefuseMismatch(txn::Transaction& txn, const RepositoryId& id, const PushCommand& command,
                       const refs::RefValue& found, RefReport* ref) const;
   absl::Status JudgeOne(txn::Transaction& txn, const RepositoryId& id, const PushPolicy& policy,
-                        const PushCommand& command, OldValues old_values, RefReport* ref) const;
+                        const PushCommand& command, Pass pass, RefReport* ref) const;
   // Pairs each symbolic ref with the command for its target.
   void JudgeAliases(PushReport* report) const;
 

@@ -151,7 +151,8 @@ absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const Repositor
                        std::any_of(settled_.refs.begin(), settled_.refs.end(),
                                    [](const RefReport& ref) { return ref.is_delegated; });
   // Hooks come before the other checks, as in Git.
-  return runs_hooks_before_ ? absl::OkStatus() : judge_.Judge(txn, id, policy_, &settled_);
+  if (runs_hooks_before_) return absl::OkStatus();
+  return judge_.Judge(txn, id, policy_, &settled_, PushJudge::Pass::kEarly);
 }
 
 absl::Status PushSession::FailUnpack(const absl::Status& status, BandWriter& out) {
@@ -200,7 +201,7 @@ std::vector<PushedRef> PushSession::PushedRefs(const PushReport& report) const {
 PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Result* result) {
   push_hooks_.emplace(PushHooks::Context{context_.store, context_.options, context_.hook_turns,
                                          context_.hook_jobs, context_.client, &request_, &hooks_,
-                                         &out, transaction_id_});
+                                         &server_hooks_, &out, transaction_id_});
   if (const absl::Status status = Receive(pack, out); !status.ok()) {
     RefuseAll(status);
     result->status.Update(status);
@@ -250,7 +251,7 @@ absl::Status PushSession::JudgeForUpdateHook() {
   begin.access = txn::Access::kReadOnly;
   REPOTXN_ASSIGN_OR_RETURN(const auto txn, context_.store->Begin(begin));
   const absl::Status judged =
-      judge_.Judge(*txn, *existing_, policy_, &settled_, PushJudge::OldValues::kSkip);
+      judge_.Judge(*txn, *existing_, policy_, &settled_, PushJudge::Pass::kBeforeUpdateHook);
   if (absl::IsNotFound(judged)) return RepositoryReplaced();
   REPOTXN_RETURN_IF_ERROR(judged);
   if (!policy_.deny_non_fast_forwards) return absl::OkStatus();

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/pack_index.h"
 #include "objects/repository_skeleton.h"
 #include "refs/ref_reader.h"
 #include "storage/check.h"
@@ -106,7 +107,14 @@ class HookCopy final : public HookDirectory {
     REPOTXN_ASSIGN_OR_RETURN(DirectoryState state, ReadDirectoryState(fs_, copy_));
     DirectoryDifference difference = DiffDirectories(state_, state, format_);
     HookWrites writes;
-    for (const ForeignChange& change : difference.foreign) NoteForeign(change, &writes);
+    for (const ForeignChange& change : difference.foreign) {
+      // Symlinks and special files are listed whether or not they are new.
+      const auto known = state_.find(change.path);
+      const bool is_noted =
+          (change.kind == ForeignKind::kSymlink || change.kind == ForeignKind::kSpecialFile) &&
+          known != state_.end() && known->second.kind == state.at(change.path).kind;
+      if (!is_noted) NoteForeign(change, &writes);
+    }
     if (!writes.is_damaged) REPOTXN_RETURN_IF_ERROR(CollectRefs(difference, &writes));
     if (writes.is_damaged) {
       is_damaged_ = true;
@@ -236,12 +244,35 @@ class HookCopy final : public HookDirectory {
     return LinkObjectFile(from, to, absl::StrCat("pack/", stem, ".idx"));
   }
 
+  // Leaves out packs without a new object, such as the copy of everything that `git repack -a`
+  // makes.
+  absl::StatusOr<std::vector<std::string>> PacksWithNewObjects(
+      const std::vector<std::string>& stems) {
+    if (live_ == nullptr) return stems;
+    std::vector<std::string> kept;
+    for (const std::string& stem : stems) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto known,
+                               pushed_ != nullptr ? pushed_->AllObjects() : live_->Objects());
+      REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file,
+                               copy_.Child(absl::StrCat("objects/pack/", stem, ".idx")));
+      REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs_, file, format_));
+      bool has_new = false;
+      REPOTXN_RETURN_IF_ERROR(index->ForEach([&](const ObjectId& oid, int64_t) {
+        has_new = has_new || !known->Exists(oid).value_or(false);
+        return absl::OkStatus();
+      }));
+      if (has_new) kept.push_back(stem);
+    }
+    return kept;
+  }
+
   // Packs `found` and the pushed objects. Git runs in a directory of its own, since hooks may have
   // changed the copy's configuration or removed the pushed pack from it.
   absl::StatusOr<std::shared_ptr<ObjectStaging>> CollectObjects(const TransactionId& id,
                                                                 NewObjects found) {
     const bool has_pushed_pack = pushed_ != nullptr && pushed_->has_pack();
     if (has_pushed_pack) std::erase(found.packs, pushed_->pack_name());
+    REPOTXN_ASSIGN_OR_RETURN(found.packs, PacksWithNewObjects(found.packs));
     if (found.empty()) return std::shared_ptr<ObjectStaging>();
     StagedObjects::Context context = context_;
     context.options = {};
