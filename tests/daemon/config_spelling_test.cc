@@ -54,9 +54,7 @@ TEST(ConfigSpellingTest, SpellingsOfOneSettingAgree) {
        {"store=d", "\tstore\t=\td\t\r\n", "\ufeffstore = d", "# caf\xe9\rstore = d\r",
         "; a\n// b\n  # c\n[Server] # d\nstore = d", "Store = d", "STORE: d", "store d",
         "--store=d", "store\u00a0=\u00a0d\u200b", "store = \\\n  d", "store = \"d\"",
-        "store = 'd' # it's big", "store = \u201cd\u201d",
-        "store = \x93"
-        "d\x94",
+        "store = 'd' # it's big", "store = \u201cd\u201d", "store = \223d\224",
         "store = d\t# a = \"b\"", "store = d ; a", "store = d // a", "store = d\u00a0#a"}) {
     EXPECT_EQ(MeaningOfConfig(text), "store=d") << text;
   }
