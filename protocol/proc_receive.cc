@@ -166,7 +166,8 @@ std::vector<std::string> ProcReceiveExchange::Conclude(bool exited_with_zero, Pu
     RefReport& ref = report->refs[answer.command];
     ref.refusal = std::move(answer.refusal);
     if (!answer.is_given) {
-      ref.refusal = std::string(has_report_ ? reason::kProcReceiveSilent : reason::kProcReceiveFailed);
+      ref.refusal =
+          std::string(has_report_ ? reason::kProcReceiveSilent : reason::kProcReceiveFailed);
     }
     ref.is_delegated = !answer.falls_through;
     ref.rewrites = std::move(answer.rewrites);

@@ -24,8 +24,7 @@ absl::Status StageHookRef(Transaction& txn, const RepositoryId& id, const Captur
     if (current->SameAs(ref.after)) return absl::OkStatus();
     if (!current->SameAs(ref.before)) return HookWriteConflict(ref.name.text());
   }
-  const absl::Status status =
-      txn.UpdateRef(id, {.name = ref.name, .value = ref.after, .no_deref = true});
+  absl::Status status = txn.UpdateRef(id, {.name = ref.name, .value = ref.after, .no_deref = true});
   if (!absl::IsFailedPrecondition(status)) return status;
   return absl::FailedPreconditionError(
       absl::StrCat("a hook wrote ", ref.name.text(), ": ", status.message()));
