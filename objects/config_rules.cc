@@ -68,8 +68,12 @@ constexpr ValueRule kValueRules[] = {
      ValueType::kBool},
     // Read by `git http-backend`, or by later versions of Git.
     {"http.getanyfile http.receivepack http.uploadarchive http.uploadpack promisor.advertise "
-     "transfer.advertiseobjectinfo uploadarchive.allowunreachable uploadpack.advertisebundleuris",
+     "core.lockfilepid index.skiphash pack.readreverseindex pack.usebitmapboundarytraversal "
+     "pack.usepathwalk transfer.advertiseobjectinfo uploadarchive.allowunreachable "
+     "uploadpack.advertisebundleuris",
      ValueType::kBool},
+    {"commitgraph.changedpathsversion core.maxtreedepth", ValueType::kNumber, "", -kConfigIntMax,
+     kConfigIntMax},
     {"http.maxrequestbuffer", ValueType::kNumber, "", 0, kConfigSizeMax},
     {"core.autocrlf", ValueType::kBool, "input"},
     {"core.safecrlf", ValueType::kBool, "warn"},

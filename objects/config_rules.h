@@ -32,12 +32,13 @@ absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view te
 using ConfigVisitor = std::function<void(absl::string_view subsection, const ConfigEntry&)>;
 absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit);
 
-struct ConfigExtent {
+struct CheckedConfig {
+  std::string joined_text;  // with each continued value on one line
   size_t settings = 0;
   size_t key_bytes = 0;  // of all keys, each with its section and subsection
 };
 // Checks only the syntax. Errors: kInvalidArgument with the detail "line".
-absl::StatusOr<ConfigExtent> MeasureConfig(absl::string_view text);
+absl::StatusOr<CheckedConfig> CheckConfigSyntax(absl::string_view text);
 
 inline constexpr int64_t kConfigSizeMax = int64_t{1} << 62;
 // An integer in C notation with an optional k, m or g.

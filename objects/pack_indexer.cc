@@ -16,8 +16,9 @@
 namespace repotxn::objects {
 namespace {
 
-// What index-pack prints is one line of 46 or 70 bytes; a little more shows that there is more.
-constexpr int64_t kOutputBytesMax = 16 << 10;
+// index-pack prints one line of 46 or 70 bytes, then what it has read beyond the pack: at most its
+// input buffer, which has 128 KiB in Git 2.56.
+constexpr int64_t kOutputBytesMax = 1 << 20;
 
 absl::Status TooLarge() { return absl::ResourceExhaustedError("pack is larger than allowed"); }
 

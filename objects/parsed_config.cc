@@ -113,21 +113,21 @@ absl::StatusOr<ParsedConfig> ParsedConfig::Parse(absl::string_view text) {
   if (config.settings_ != nullptr) return config;
 
   // Git children read the same file, and libgit2 accepts some syntax that they refuse.
-  const absl::StatusOr<ConfigExtent> extent = MeasureConfig(text);
-  if (!extent.ok()) {
+  const absl::StatusOr<CheckedConfig> checked = CheckConfigSyntax(text);
+  if (!checked.ok()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("malformed configuration in line ", ErrorDetail(extent.status(), "line")));
+        absl::StrCat("malformed configuration in line ", ErrorDetail(checked.status(), "line")));
   }
-  if (extent->key_bytes > kConfigKeyBytesMax) {
+  if (checked->key_bytes > kConfigKeyBytesMax) {
     return absl::InvalidArgumentError(
         "configuration is too large: expected at most 16 MiB of keys");
   }
-  REPOTXN_ASSIGN_OR_RETURN(SettingList settings, ParseWithLibgit2(text));
-  // libgit2 continues a value across blank lines and comments, which could swallow a protection.
-  if (settings.size() != extent->settings) {
+  // Unlike Git, libgit2 continues a value across blank lines, where it could swallow a protection.
+  REPOTXN_ASSIGN_OR_RETURN(SettingList settings, ParseWithLibgit2(checked->joined_text));
+  // libgit2 also ends at a NUL byte, and takes a file that it cannot find for an empty one.
+  if (settings.size() != checked->settings) {
     return absl::InvalidArgumentError(
-        "ambiguous configuration: expected the rest of the value after a line that ends in a "
-        "backslash");
+        "malformed configuration: libgit2 and Git read it differently");
   }
   config.settings_ = std::make_shared<const SettingList>(std::move(settings));
   cache->Add(text, config.settings_);

@@ -1,6 +1,8 @@
 // The part of git_child.h that judges text: a repository's configuration, a child's standard error.
 #include <algorithm>
 #include <cctype>
+#include <utility>
+#include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
@@ -50,6 +52,18 @@ class ConfigScanner {
       if (!is_sound) return Fault(absl::InvalidArgumentError("configuration is malformed"));
     }
     return absl::OkStatus();
+  }
+
+  // After Scan(): the text with each continued value on one line.
+  std::string JoinedText() const {
+    std::string joined;
+    size_t from = 0;
+    for (const auto& [begin, end] : continuations_) {
+      absl::StrAppend(&joined, text_.substr(from, begin - from));
+      from = end;
+    }
+    absl::StrAppend(&joined, text_.substr(from));
+    return joined;
   }
 
  private:
@@ -142,7 +156,9 @@ class ConfigScanner {
         continue;
       }
       if (c == '\\') {
+        const size_t backslash = at_ - 1;
         c = Next();
+        if (c == '\n') continuations_.emplace_back(backslash, at_);
         if (c == kEnd || !absl::StrContains("\ntbn\"\\", static_cast<char>(c))) return false;
         if (c == '\n') continue;
         c = c == 't' ? '\t' : c == 'b' ? '\b' : c == 'n' ? '\n' : c;
@@ -170,6 +186,7 @@ class ConfigScanner {
   std::string subsection_;
   std::string key_;
   std::string value_;
+  std::vector<std::pair<size_t, size_t>> continuations_;  // of each backslash and its newline
   bool has_subsection_ = false;
   bool has_value_ = false;
   const ConfigVisitor* const visit_;
@@ -183,17 +200,18 @@ absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& vis
   return ConfigScanner(text, &visit).Scan();
 }
 
-absl::StatusOr<ConfigExtent> MeasureConfig(absl::string_view text) {
-  ConfigExtent extent;
+absl::StatusOr<CheckedConfig> CheckConfigSyntax(absl::string_view text) {
+  CheckedConfig checked;
   const ConfigVisitor add = [&](absl::string_view subsection, const ConfigEntry& entry) {
     // The real length of a section name that was cut is at most that of the text.
     const size_t section = entry.section.size() == kSectionBytesMax ? text.size() : entry.section.size();
-    ++extent.settings;
-    extent.key_bytes += section + subsection.size() + entry.key.size();
+    ++checked.settings;
+    checked.key_bytes += section + subsection.size() + entry.key.size();
   };
-  const absl::Status scanned = ConfigScanner(text, &add).Scan(/*checks_only_syntax=*/true);
-  if (!scanned.ok()) return scanned;
-  return extent;
+  ConfigScanner scanner(text, &add);
+  if (absl::Status scanned = scanner.Scan(/*checks_only_syntax=*/true); !scanned.ok()) return scanned;
+  checked.joined_text = scanner.JoinedText();
+  return checked;
 }
 
 absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text) {

@@ -44,7 +44,7 @@ TEST(ClosedGitTest, EnvironmentIsExactlyThis) {
                   "GIT_CONFIG_NOSYSTEM=1", "GIT_DIR=/srv/x.git", "GIT_NO_LAZY_FETCH=1",
                   "GIT_OPTIONAL_LOCKS=0", "GIT_TERMINAL_PROMPT=0", "HOME=/nonexistent", "LC_ALL=C",
                   "MALLOC_MMAP_THRESHOLD_=33554432", "MALLOC_TRIM_THRESHOLD_=67108864",
-                  "PATH=/usr/local/bin:/usr/bin:/bin", "TZ=UTC", "XDG_CONFIG_HOME=/nonexistent"));
+                  "PATH=" + GitSearchPath(), "TZ=UTC", "XDG_CONFIG_HOME=/nonexistent"));
 }
 
 TEST(ClosedGitTest, CommandLineIsExactlyThis) {
@@ -57,7 +57,7 @@ TEST(ClosedGitTest, CommandLineIsExactlyThis) {
   ASSERT_OK_AND_ASSIGN(const auto environment, ClosedEnvironment(command));
 
   EXPECT_THAT(arguments,
-              ElementsAre("git", "-c", "core.alternateRefsPrefixes=refs/none", "-c",
+              ElementsAre(::testing::EndsWith("git"), "-c", "core.alternateRefsPrefixes=refs/none", "-c",
                           "core.hooksPath=/srv/hooks", "-c", "core.logAllRefUpdates=false", "-c",
                           "core.fsync=none", "-c", "core.fsmonitor=false", "-c",
                           "core.untrackedCache=false", "-c", "core.attributesFile=/dev/null", "-c",

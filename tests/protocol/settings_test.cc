@@ -72,6 +72,14 @@ TEST(ParsedConfigTest, OpensNoIncludedFile) {
   EXPECT_EQ(config.settings()[1].key, "include.path");
 }
 
+TEST(ParsedConfigTest, ContinuesValuesAsGitDoes) {
+  ASSERT_OK_AND_ASSIGN(const ParsedConfig config,
+                       ParsedConfig::Parse("[a]b=c\\\n\n[receive]\nhideRefs=\\\r\n\trefs/\\\nx\n"
+                                           "# comment \\\nhideRefs=refs/y\n"));
+  ASSERT_OK_AND_ASSIGN(const auto hidden, config.HiddenRefs("receive"));
+  EXPECT_THAT(hidden, ::testing::ElementsAre("refs/x", "refs/y"));
+}
+
 TEST(ParsedConfigTest, RefusesKeysThatWouldExhaustMemory) {
   std::string text = "[" + std::string(1 << 20, 'a') + "]\n";
   for (int i = 0; i < 100; ++i) text += "b\n";
@@ -188,8 +196,7 @@ TEST_F(StoredSettingsTest, AWriteNamesWhatWouldNotBeObeyed) {
       {"[http]uploadpack=flase", "http.uploadpack"},
       {"[receive.fsck]noSuchId=ignore", "receive.fsck.nosuchid"},
       {"[receive.fsck]badDate=off", "receive.fsck.baddate"},
-      {"[core]hooksPath=a/../../b", "core.hookspath"},
-      {"[a]b=c\\\n\n[receive]denyDeletes", "ambiguous"}};
+      {"[core]hooksPath=a/../../b", "core.hookspath"}};
   for (const auto& [text, name] : refused) {
     const absl::Status status = Put("config", text);
     EXPECT_THAT(status, StatusIs(StatusCode::kInvalidArgument)) << text;
