@@ -90,16 +90,17 @@ def die_with_parent():
 class Server:
     """One repotxnd on 127.0.0.1, on a port that it picks itself."""
 
-    def __init__(self, binary_dir, store, log, env):
+    def __init__(self, binary_dir, store, log, env, flags=()):
         self.program = os.path.join(os.path.abspath(binary_dir), "repotxnd")
-        self.store, self.log, self.env = store, log, env
+        self.store, self.log, self.env, self.flags = store, log, env, flags
         self.child, self.url = None, None
 
     def spawn(self):
         os.makedirs(self.store, exist_ok=True)
         with open(self.log, "ab") as log:
             self.child = subprocess.Popen(
-                [self.program, "serve", "--store", self.store, "--listen", "127.0.0.1:0", "--create-on-push"],
+                [self.program, "serve", "--store", self.store, "--listen", "127.0.0.1:0", "--create-on-push",
+                 *self.flags],
                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, env=self.env, start_new_session=True,
                 preexec_fn=die_with_parent)
 
@@ -113,7 +114,7 @@ class Server:
             if not byte:
                 fail(f"the server ended with {self.child.wait()} before it was ready:\n{self.tail()}")
             line += byte
-        match = re.fullmatch(rb"listening on (http://\S+)\n", line)
+        match = re.fullmatch(rb"listening on (https?://\S+)\n", line)
         if not match:
             fail(f"unexpected first line of the server: {line!r}")
         self.url = match.group(1).decode()
@@ -195,9 +196,9 @@ def housekeeping_outcome(status, answer):
 
 
 @contextlib.contextmanager
-def server(binary_dir, base, env):
+def server(binary_dir, base, env, flags=()):
     """A server whose store is base/store; not started yet."""
-    one = Server(binary_dir, os.path.join(base, "store"), os.path.join(base, "server.log"), env)
+    one = Server(binary_dir, os.path.join(base, "store"), os.path.join(base, "server.log"), env, flags)
     try:
         yield one
     finally:
