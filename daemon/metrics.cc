@@ -208,6 +208,8 @@ void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out) {
       {"history_bytes", "gauge", "Bytes of conflict history in memory.",
        number(metrics.history_bytes)},
       {"retries_total", "counter", "Transaction retries.", number(metrics.retries)},
+      {"retries_exhausted_total", "counter", "Transactions that gave up after conflicts.",
+       number(metrics.retries_exhausted)},
       {"log_syncs_total", "counter", "Syncs of the log.", number(metrics.log_syncs)},
       {"materialized_batches_total", "counter", "Batches written into repositories.",
        number(metrics.materialized_batches)},

@@ -220,6 +220,7 @@ struct StoreMetrics {
   bool poisoned = false;
   bool disk_is_full = false;
   bool background_is_failing = false;
+  int64_t retries_exhausted = 0;  // calls of Run() that gave up after a conflict
 };
 
 // What opening found and did.

@@ -501,6 +501,18 @@ TEST_F(TransactionTest, RunReplaysTheBodyWithTheConflictOfTheAttemptBefore) {
   EXPECT_EQ(result.attempts, 2);
   EXPECT_EQ(locks::ConflictDetailOf(told)->rule, locks::ConflictRule::kRefWritten);
   EXPECT_EQ(World::Name(world_.Read(id_, Branch("a"))), "c7");
+  EXPECT_EQ(world_.store().Metrics().retries_exhausted, 0);
+}
+
+TEST_F(TransactionTest, CountsARunThatExhaustsItsRetries) {
+  const CommitResult result = world_.store().Run({.begin = {}, .retries_max = 0}, [&](Transaction& txn) {
+    const absl::Status status = Stage(txn, "a", World::At(5));
+    EXPECT_TRUE(Set("a", 2).committed());
+    return status;
+  });
+
+  EXPECT_THAT(result.status, StatusIs(absl::StatusCode::kAborted));
+  EXPECT_EQ(world_.store().Metrics().retries_exhausted, 1);
 }
 
 }  // namespace

@@ -106,8 +106,10 @@ CommitResult TransactionManager::Run(const RunOptions& options,
       return result;
     // Standing in line costs no retry: it is done at most once between two conflicts.
     if (!call.was_put_off) {
-      if (retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline)
+      if (retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline) {
+        retries_exhausted_.fetch_add(1, std::memory_order_relaxed);
         return result;
+      }
       call.previous_conflict = result.status;
       retries_.fetch_add(1, std::memory_order_relaxed);
     }
@@ -206,6 +208,7 @@ CommitResult TransactionManager::OutcomeOfRequest(absl::string_view request_id,
 
 void TransactionManager::AddTo(StoreMetrics* metrics) const {
   metrics->retries = retries_.load(std::memory_order_relaxed);
+  metrics->retries_exhausted = retries_exhausted_.load(std::memory_order_relaxed);
   metrics->writers_in_line = intents_.size();
   metrics->open_transactions = static_cast<int64_t>(outcomes_->live()->count());
 }

@@ -76,6 +76,7 @@ class TransactionManager {
   ObjectStager stager_;
   TransactionCommitter committer_;
   std::atomic<int64_t> retries_{0};
+  std::atomic<int64_t> retries_exhausted_{0};
   storage::Mutex pause_mutex_{storage::MutexRank::kLeaf};
   storage::CondVar pause_over_;
 };
