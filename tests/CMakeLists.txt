@@ -12,6 +12,14 @@ if(TARGET repotxn_test_pch)
 endif()
 add_subdirectory(support)
 
+# See optimized_strings.cc. Link options are the only way to put an object before a target's own.
+add_library(repotxn_optimized_strings OBJECT optimized_strings.cc)
+target_compile_options(repotxn_optimized_strings PRIVATE -O2)
+function(repotxn_use_optimized_strings target)
+  target_link_options(${target} PRIVATE $<TARGET_OBJECTS:repotxn_optimized_strings>)
+  add_dependencies(${target} repotxn_optimized_strings)
+endfunction()
+
 # Suites that start a cluster of etcd for all their tests: one run each, not one cluster a test.
 set(cluster_suites OneEtcd ThreeEtcds EtcdSequencerTest)
 list(TRANSFORM cluster_suites APPEND "*" OUTPUT_VARIABLE cluster_filter)
@@ -52,6 +60,7 @@ foreach(folder storage wal locks refs objects txn protocol cluster admin daemon 
     target_compile_definitions(${folder}_tests PRIVATE
       REPOTXN_SOURCE_DIR="${CMAKE_SOURCE_DIR}" REPOTXN_BINARY_DIR="${CMAKE_BINARY_DIR}")
     repotxn_use_pch(${folder}_tests repotxn_test_pch)
+    repotxn_use_optimized_strings(${folder}_tests)
     gtest_discover_tests(${folder}_tests TEST_FILTER "-${cluster_filter}:${unsupported}"
       DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
       PROPERTIES TIMEOUT 300 LABELS ${folder})
@@ -112,7 +121,8 @@ set_tests_properties(Lint.HouseRulesAreKept Lint.NoticesWhatItForbids Lint.Every
 add_test(NAME Lint.SnippetsComeFromExamples COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/snippets ${CMAKE_SOURCE_DIR})
 set_tests_properties(Lint.SnippetsComeFromExamples PROPERTIES LABELS lint)
 add_test(NAME Lint.LintersCheckOnlyNewFiles COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/new_files_test)
-set_tests_properties(Lint.LintersCheckOnlyNewFiles PROPERTIES LABELS lint TIMEOUT 300)
+add_test(NAME Lint.BatchesHideNoFailure COMMAND ${CMAKE_SOURCE_DIR}/tests/lint/batch_tests_test)
+set_tests_properties(Lint.LintersCheckOnlyNewFiles Lint.BatchesHideNoFailure PROPERTIES LABELS lint TIMEOUT 300)
 
 # The installed package, used by a program that knows nothing of this tree.
 add_test(NAME Install.ConsumerBuildsAndRuns

@@ -31,6 +31,8 @@ if(NOT REPOTXN_FUZZ AND REPOTXN_TESTING)
   add_executable(scenario_tests ${tests})
   target_link_libraries(scenario_tests PRIVATE repotxn_scenario GTest::gmock_main repotxn_flags)
   target_compile_options(scenario_tests PRIVATE -O0)
+  repotxn_use_pch(scenario_tests repotxn_test_pch)
+  repotxn_use_optimized_strings(scenario_tests)
   target_compile_definitions(scenario_tests PRIVATE REPOTXN_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
   gtest_discover_tests(scenario_tests DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
     PROPERTIES TIMEOUT 600 LABELS fuzz)

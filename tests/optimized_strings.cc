@@ -1,0 +1,8 @@
+// In C++20, libstdc++ 12 instantiates std::string in every object file. The linker keeps the first
+// copy and exports it, so the tests' unoptimized one would also serve the product, RocksDB and
+// libstdc++ itself. This file is optimized and linked first.
+#include <string>
+
+template class std::allocator<char>;
+template class std::basic_string<char>;
+template std::string::basic_string(const char*, const std::allocator<char>&);
