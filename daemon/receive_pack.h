@@ -20,6 +20,8 @@ class ReceivePack {
   // Answers POST git-receive-pack. `actor` is who pushes, for the log; may be empty.
   void Push(const txn::RepositoryPath& path, absl::string_view actor, const HttpRequest& request,
             const BodyReader& body, ResponseWriter& out);
+  // Commits what the background jobs of hooks have written; before the store closes.
+  void Shutdown() { server_.Shutdown(); }
 
  private:
   protocol::Server server_;

@@ -36,8 +36,11 @@ class RequestHandler {
   Admission Admit(const HttpRequest& request) const;
   void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& response);
 
-  // Releases the snapshots kept for clients. Call it before the store closes.
-  void Shutdown() { upload_pack_.DropPins(); }
+  // Releases what is kept for clients and for hooks. Call it before the store closes.
+  void Shutdown() {
+    receive_pack_.Shutdown();
+    upload_pack_.DropPins();
+  }
 
  private:
   absl::Status Freshness(const Route& route, const HttpRequest& request);
