@@ -19,10 +19,9 @@ FIRST_REFS = {MAIN: TWO, TOPIC: TWO, TAG: TWO, PRIVATE: SECRET}
 FIRST_OBJECTS = [ONE, TWO, SECRET]
 
 
-def push(*updates, capabilities="", options=(), shallow=None):
-    """Each update is a ref and its new object or None; the old value is that of FIRST_REFS."""
-    lines = [f"{FIRST_REFS[ref].id if ref in FIRST_REFS else ZERO} {new.id if new else ZERO} {ref}"
-             for ref, new in updates]
+def push(*updates, capabilities="", options=(), shallow=None, old=FIRST_REFS):
+    """Each update is a ref and its new object or None; `old` has the values that the client expects."""
+    lines = [f"{old[ref].id if ref in old else ZERO} {new.id if new else ZERO} {ref}" for ref, new in updates]
     lines[0] += f"\0 report-status-v2 side-band-64k {capabilities} {'push-options' if options else ''}"
     body = wire.packets(*([f"shallow {shallow.id}"] if shallow else []), *lines) + wire.FLUSH
     if options:
@@ -167,6 +166,24 @@ CASES = {
     "update declines": Case(
         "ng refs/heads/new hook declined", [], [MIXED], {**PUSH_HOOKS, "update": f"[ $1 != {NEW} ]"}),
     "hooks and a refusal": Case("deletion prohibited", [("receive.denyDeletes", "true")], [MIXED], PUSH_HOOKS),
+    "hooks and a stale value": Case(
+        "ng refs/heads/topic", [], [push((TOPIC, NEXT), (NEW, NEXT), old={TOPIC: ONE})], PUSH_HOOKS),
+    "hooks and a name conflict": Case(
+        "ng refs/heads/topic/x", [], [push((TOPIC + "/x", NEXT), (NEW, NEXT))], PUSH_HOOKS),
+    "hooks and a bad name": Case("ng refs/x", [], [push(("refs/x", NEXT), (NEW, NEXT))], PUSH_HOOKS),
+    "hooks and a hidden ref": Case(
+        "hidden ref", [("transfer.hideRefs", PRIVATE)], [push((PRIVATE, NEXT), (NEW, NEXT))], PUSH_HOOKS),
+    "hooks and a non-fast-forward": Case(
+        "non-fast-forward", [("receive.denyNonFastForwards", "true")], [push((TOPIC, ONE), (NEW, NEXT))], PUSH_HOOKS),
+    "hooks and an atomic refusal": Case(
+        "!post-receive", [], [push((MAIN, NEXT), (NEW, NEXT), (TOPIC, NEXT), capabilities="atomic")],
+        {**PUSH_HOOKS, "update": f"[ $1 != {NEW} ]"}),
+    "hooks and a bad pack": Case("!pre-receive", [FSCK], [push((NEW, NO_EMAIL))], PUSH_HOOKS),
+    "hooks and an unchanged ref": Case("ok refs/heads/topic", [], [push((TOPIC, TWO))], PUSH_HOOKS),
+    "hooks and a missing ref": Case("pre-receive", [], [push((NEW, None))], PUSH_HOOKS),
+    "server info of tags": Case(
+        "refs/tags/t^{}", [("receive.updateServerInfo", "true")],
+        [push(("refs/tags/t", NO_TAGGER)), ("file", "info/refs")]),
     "late hooks fail": Case("ok refs/heads/topic", [], [FORWARD], {"post-receive": "exit 1", "post-update": "exit 1"}),
     "hooks outside": Case(
         "hook declined", [("core.hooksPath", "{outside}")], [FORWARD], {**PUSH_HOOKS, "update": "exit 1"}, "{outside}"),
@@ -175,6 +192,8 @@ CASES = {
     "reference-transaction": Case(
         "reference-transaction committed", [], [push((TOPIC, NEXT), (NEW, NEXT), capabilities="atomic")],
         {**PUSH_HOOKS, "reference-transaction": ""}),
+    "reference-transaction of one ref": Case(
+        "reference-transaction committed", [], [push((NEW, NEXT))], {"reference-transaction": ""}),
     "reference-transaction declines": Case(
         "reference-transaction prepared", [], [("refused push", FORWARD[1])],
         {"post-receive": "", "reference-transaction": "[ $1 != prepared ]"}),
@@ -188,6 +207,10 @@ CASES = {
     "proc-receive falls through": Case(
         "ok refs/heads/topic", [("receive.procReceiveRefs", "m!:refs/tags")], [FORWARD],
         {**PUSH_HOOKS, "proc-receive": proc_receive("ok " + TOPIC, "option fall-through")}),
+    "proc-receive in an atomic push": Case(
+        "ng refs/heads/topic", [("receive.procReceiveRefs", "refs/for")],
+        [push(("refs/for/main", NEXT), (TOPIC, NEXT), capabilities="atomic")],
+        {**PUSH_HOOKS, "proc-receive": proc_receive("ng refs/for/main by the hook")}),
     "proc-receive is missing": Case(
         "ng refs/for/main", [("receive.procReceiveRefs", "refs/for")], [push(("refs/for/main", NEXT), (TOPIC, NEXT))]),
 }
