@@ -33,7 +33,7 @@ using ConfigVisitor = std::function<void(absl::string_view subsection, const Con
 absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit);
 
 struct CheckedConfig {
-  std::string joined_text;  // with each continued value on one line
+  std::string joined_text;  // with each value on one line and without leading blanks
   size_t settings = 0;
   size_t key_bytes = 0;  // of all keys, each with its section and subsection
 };

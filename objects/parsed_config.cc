@@ -36,7 +36,7 @@ class ParsedConfigCache {
     return found == by_text_.end() ? nullptr : found->second;
   }
 
-  void Add(absl::string_view text, std::shared_ptr<const SettingList> settings) {
+  void Add(absl::string_view text, const std::shared_ptr<const SettingList>& settings) {
     size_t bytes = text.size();
     for (const ParsedConfig::Setting& setting : *settings) {
       bytes += sizeof(setting) + setting.key.size() + (setting.value ? setting.value->size() : 0);
@@ -46,7 +46,7 @@ class ParsedConfigCache {
       by_text_.clear();
       bytes_ = 0;
     }
-    if (by_text_.emplace(text, std::move(settings)).second) bytes_ += bytes;
+    if (by_text_.emplace(text, settings).second) bytes_ += bytes;
   }
 
  private:

@@ -54,11 +54,11 @@ class ConfigScanner {
     return absl::OkStatus();
   }
 
-  // After Scan(): the text with each continued value on one line.
+  // After Scan(): the text with each value on one line and without leading blanks.
   std::string JoinedText() const {
     std::string joined;
     size_t from = 0;
-    for (const auto& [begin, end] : continuations_) {
+    for (const auto& [begin, end] : omitted_) {
       absl::StrAppend(&joined, text_.substr(from, begin - from));
       from = end;
     }
@@ -152,13 +152,14 @@ class ConfigScanner {
         continue;
       }
       if (!is_quoted && IsBlank(c)) {
+        if (value_.empty()) omitted_.emplace_back(at_ - 1, at_);
         if (!value_.empty()) value_.push_back(' ');
         continue;
       }
       if (c == '\\') {
         const size_t backslash = at_ - 1;
         c = Next();
-        if (c == '\n') continuations_.emplace_back(backslash, at_);
+        if (c == '\n') omitted_.emplace_back(backslash, at_);
         if (c == kEnd || !absl::StrContains("\ntbn\"\\", static_cast<char>(c))) return false;
         if (c == '\n') continue;
         c = c == 't' ? '\t' : c == 'b' ? '\b' : c == 'n' ? '\n' : c;
@@ -186,7 +187,7 @@ class ConfigScanner {
   std::string subsection_;
   std::string key_;
   std::string value_;
-  std::vector<std::pair<size_t, size_t>> continuations_;  // of each backslash and its newline
+  std::vector<std::pair<size_t, size_t>> omitted_;  // ranges that JoinedText() leaves out
   bool has_subsection_ = false;
   bool has_value_ = false;
   const ConfigVisitor* const visit_;

@@ -75,7 +75,7 @@ TEST(ParsedConfigTest, OpensNoIncludedFile) {
 TEST(ParsedConfigTest, ContinuesValuesAsGitDoes) {
   ASSERT_OK_AND_ASSIGN(const ParsedConfig config,
                        ParsedConfig::Parse("[a]b=c\\\n\n[receive]\nhideRefs=\\\r\n\trefs/\\\nx\n"
-                                           "# comment \\\nhideRefs=refs/y\n"));
+                                           "# comment \\\nhideRefs=\"\" refs/y\n"));
   ASSERT_OK_AND_ASSIGN(const auto hidden, config.HiddenRefs("receive"));
   EXPECT_THAT(hidden, ::testing::ElementsAre("refs/x", "refs/y"));
 }
