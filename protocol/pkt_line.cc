@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "absl/strings/str_split.h"
 #include "storage/check.h"
 
 namespace repotxn::protocol {
@@ -99,6 +100,10 @@ std::string PktDecoder::TakeRest() {
   buffer_.clear();
   consumed_ = 0;
   return rest;
+}
+
+std::pair<absl::string_view, absl::string_view> SplitFirstWord(absl::string_view text) {
+  return absl::StrSplit(text, absl::MaxSplits(' ', 1));
 }
 
 }  // namespace repotxn::protocol

@@ -16,6 +16,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -47,6 +48,9 @@ void AppendResponseEnd(std::string* out);
 void AppendBand(Band band, absl::string_view data, std::string* out);
 // An empty frame on band 1: says "still here" to a waiting client.
 void AppendKeepAlive(std::string* out);
+
+// Splits a line at its first space. The second part is empty if there is none.
+std::pair<absl::string_view, absl::string_view> SplitFirstWord(absl::string_view text);
 
 // Takes bytes as they come and gives frames.
 class PktDecoder {

@@ -16,10 +16,6 @@ namespace {
 constexpr size_t kProcReceiveBytesMax = 64 << 20;
 constexpr size_t kProcReceiveErrorsMax = 20;
 
-std::pair<absl::string_view, absl::string_view> SplitFirstWord(absl::string_view text) {
-  return absl::StrSplit(text, absl::MaxSplits(' ', 1));
-}
-
 }  // namespace
 
 ProcReceiveExchange::ProcReceiveExchange(const PushRequest& request,

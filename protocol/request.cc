@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "protocol/pkt_line.h"
 #include "protocol/pkt_reader.h"
 #include "storage/status_macros.h"
 
@@ -20,10 +21,6 @@ absl::StatusOr<Request> MakeRequest(absl::string_view service, absl::string_view
   REPOTXN_ASSIGN_OR_RETURN(request.path,
                            txn::RepositoryPath::ParseUrl(absl::StripSuffix(path, "/")));
   return request;
-}
-
-std::pair<absl::string_view, absl::string_view> SplitFirstWord(absl::string_view text) {
-  return absl::StrSplit(text, absl::MaxSplits(' ', 1));
 }
 
 }  // namespace
