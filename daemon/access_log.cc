@@ -83,8 +83,8 @@ std::string AccessLogLine(const FinishedRequest& finished, absl::Time now) {
   add_text("method", finished.request.method);
   add_text("path", finished.request.path);
   add_text("repository", notes.repository);
-  line["status"] = finished.status;
-  line["result"] = notes.result.empty() ? DefaultResult(finished.status) : notes.result;
+  line["status"] = finished.transfer.status;
+  line["result"] = notes.result.empty() ? DefaultResult(finished.transfer.status) : notes.result;
   add_text("detail", notes.detail);
   if (notes.lsn != 0) line["lsn"] = notes.lsn;
   line["duration_ms"] = RoundedMilliseconds(finished.duration);

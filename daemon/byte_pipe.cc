@@ -41,7 +41,11 @@ absl::Status BytePipe::Write(absl::string_view bytes, absl::Time deadline) {
     }
     const absl::Time begun = absl::Now();
     if (may_use_file || deadline <= begun + patience_) {
-      REPOTXN_RETURN_IF_ERROR(Wait(deadline));
+      is_writer_blocked_ = true;
+      if (wake_) wake_();
+      const absl::Status waited = Wait(deadline);
+      is_writer_blocked_ = false;
+      REPOTXN_RETURN_IF_ERROR(waited);
     } else {
       changed_.WaitFor(&mutex_, patience_);
     }
@@ -58,6 +62,11 @@ absl::StatusOr<size_t> BytePipe::TryWrite(absl::string_view bytes) {
   changed_.SignalAll();
   needs_wake_ = written < bytes.size();
   return written;
+}
+
+bool BytePipe::IsWriterBlocked() {
+  storage::MutexLock lock(&mutex_);
+  return is_writer_blocked_;
 }
 
 void BytePipe::FillSilence(absl::string_view filler, absl::Duration silence) {

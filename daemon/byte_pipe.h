@@ -52,6 +52,9 @@ class BytePipe {
   };
   absl::StatusOr<Piece> TryRead(absl::Span<char> out) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // Whether a Write() can only continue once something is read. `wake` is called when that begins.
+  bool IsWriterBlocked() ABSL_LOCKS_EXCLUDED(mutex_);
+
   // From now on a reader that has waited for `silence` gets `filler` instead, though never within what one Write() hands over.
   // Empty: no more of it.
   void FillSilence(absl::string_view filler, absl::Duration silence) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -73,6 +76,7 @@ class BytePipe {
   SpoolBuffer buffer_ ABSL_GUARDED_BY(mutex_);
   // How long Write() may still wait for the reader before it uses a file.
   absl::Duration patience_ ABSL_GUARDED_BY(mutex_) = absl::Milliseconds(50);
+  bool is_writer_blocked_ ABSL_GUARDED_BY(mutex_) = false;
   bool needs_wake_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_writing_ ABSL_GUARDED_BY(mutex_) = false;

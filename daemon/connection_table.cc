@@ -8,9 +8,13 @@ namespace repotxn::daemon {
 
 bool ConnectionTable::CloseOldestIdle() {
   if (idle_.empty()) return false;
-  ++dropped_;
-  std::shared_ptr<Entry>(idle_.front())->Close();
+  Drop(idle_.front().get());
   return true;
+}
+
+void ConnectionTable::Drop(Entry* connection) {
+  ++dropped_;
+  std::shared_ptr<Entry>(*places_.at(connection).position)->Close();
 }
 
 void ConnectionTable::CloseAll() {
@@ -27,8 +31,8 @@ void ConnectionTable::Add(std::shared_ptr<Entry> connection) {
 }
 
 void ConnectionTable::Remove(Entry* connection) {
+  Charge(connection, 0);
   const Place place = places_.extract(connection).mapped();
-  head_bytes_ -= place.head_bytes;
   --size_;
   (place.is_idle ? idle_ : busy_).erase(place.position);
 }
@@ -38,14 +42,23 @@ void ConnectionTable::SetIdle(Entry* connection, bool is_idle) {
   List& target = is_idle ? idle_ : busy_;
   target.splice(target.end(), place.is_idle ? idle_ : busy_, place.position);
   place.is_idle = is_idle;
-  head_bytes_ -= std::exchange(place.head_bytes, 0);
+  Charge(connection, 0);
 }
 
 void ConnectionTable::SetHeadBytes(Entry* connection, size_t bytes) {
+  REPOTXN_DCHECK(places_.at(connection).is_idle);
+  Charge(connection, bytes);
+  while (head_bytes_ > head_bytes_max_) Drop(with_head_.front());
+}
+
+void ConnectionTable::Charge(Entry* connection, size_t head_bytes) {
   Place& place = places_.at(connection);
-  REPOTXN_DCHECK(place.is_idle);
-  head_bytes_ += bytes - std::exchange(place.head_bytes, bytes);
-  while (head_bytes_ > head_bytes_max_) CloseOldestIdle();
+  if (place.head_bytes == 0 && head_bytes > 0) {
+    place.head_position = with_head_.insert(with_head_.end(), connection);
+  } else if (place.head_bytes > 0 && head_bytes == 0) {
+    with_head_.erase(place.head_position);
+  }
+  head_bytes_ += head_bytes - std::exchange(place.head_bytes, head_bytes);
 }
 
 }  // namespace repotxn::daemon

@@ -35,7 +35,7 @@ class ConnectionTable {
   void Add(std::shared_ptr<Entry> connection);
   void Remove(Entry* connection);
   void SetIdle(Entry* connection, bool is_idle);
-  // Records the size of an incomplete head. May close any idle connection, including this one.
+  // Records the size of an incomplete head. May close the oldest ones with such a head, even this.
   void SetHeadBytes(Entry* connection, size_t bytes);
 
   int64_t size() const { return size_; }
@@ -47,12 +47,17 @@ class ConnectionTable {
     List::iterator position;
     bool is_idle = true;
     size_t head_bytes = 0;
+    std::list<Entry*>::iterator head_position;  // Valid unless head_bytes is 0.
   };
+
+  void Charge(Entry* connection, size_t head_bytes);
+  void Drop(Entry* connection);
 
   const int64_t connections_max_;
   const size_t head_bytes_max_;
   List idle_;  // Oldest first.
   List busy_;
+  std::list<Entry*> with_head_;  // Oldest first.
   absl::flat_hash_map<Entry*, Place> places_;
   size_t head_bytes_ = 0;
   std::atomic<int64_t> size_{0};

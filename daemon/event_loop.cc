@@ -176,7 +176,8 @@ class EventLoop::Impl {
       if (!accepted.is_open()) {
         if (errno == EAGAIN) break;
         if (errno == ECONNABORTED || errno == EINTR) continue;
-        if (errno == EMFILE && listener_.release_descriptor()) continue;
+        // accept() fails in this way even if nobody is waiting, which is known only at first.
+        if (errno == EMFILE && (i > 0 || listener_.release_descriptor())) break;
         retry_timer_.expires_after(kAcceptRetryDelay);
         retry_timer_.async_wait([this](const AsioError&) {
           if (acceptor_.is_open()) AwaitConnections();

@@ -59,7 +59,7 @@ void ForwardedCall::Stop() {
 
 bool ForwardedCall::Run(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
   if (client_ == nullptr) return false;
-  http::ClientRequest forwarded = {.method = request.method,
+  http::ClientRequest forwarded = {.method = request.method == "HEAD" ? "GET" : request.method,
                                    .target = request.raw_target,
                                    .headers = HeadersFor(request, from_),
                                    .deadline = request.deadline};
@@ -78,6 +78,7 @@ bool ForwardedCall::Run(const HttpRequest& request, const BodyReader& body, Resp
     if (is_body_broken) {
       out.Reply(400, "text/plain", "the request is truncated\n");
     } else {
+      out.notes().result = kResultUnknown;
       out.Reply(503, "text/plain", "the node that owns the store did not respond; the outcome is not known\n",
                 {{"Retry-After", "1"}});
     }

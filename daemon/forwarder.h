@@ -26,7 +26,7 @@ bool IsForwardedInCircles(const HttpRequest& request);
 // One request on its way.
 class ForwardedCall {
  public:
-  // `url`: of the node that gets it. `from`: this node's name. `idle_timeout`: without a byte of the client.
+  // `url`: of the node that gets it. `from`: this node's name. `idle_timeout`: how long that node may read nothing.
   // `tls`: the authorities to trust for https; null for those of the system.
   ForwardedCall(const std::string& url, const std::string& from, absl::Duration idle_timeout,
                 http::TlsContext::Shared tls = nullptr);

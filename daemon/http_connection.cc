@@ -84,7 +84,12 @@ void HttpConnection::Start() {
   });
   parser_.emplace(http::MessageParser::Kind::kRequest);
   Enter(State::kReadHead);
-  Advance();
+  // The first TLS read allocates the buffers of a handshake, which a silent client does not need.
+  if (channel_.is_tls()) {
+    WaitForSocket(http::Wait::kReadable, entered_at_ + options_.idle_timeout);
+  } else {
+    Advance();
+  }
 }
 
 void HttpConnection::Close() {
@@ -128,14 +133,16 @@ bool HttpConnection::ReadHead() {
   }
   const bool had_bytes = parser_->buffered_bytes() > 0;
   const Input input = Receive(entered_at_ + options_.idle_timeout);
-  if (input == Input::kEnded) Close();
-  if (input != Input::kBytes) return false;
+  if (input == Input::kEnded) {
+    Close();
+    return false;
+  }
   if (!parser_->has_head()) {
     // The head has the whole timeout, however long the connection was idle before it.
     if (!had_bytes && parser_->buffered_bytes() > 0) Enter(State::kReadHead);
-    table_.SetHeadBytes(this, parser_->buffered_bytes());
+    table_.SetHeadBytes(this, parser_->buffered_bytes() + channel_.HandshakeBytes());
   }
-  return true;
+  return input == Input::kBytes;
 }
 
 void HttpConnection::BeginRequest() {
@@ -157,6 +164,12 @@ void HttpConnection::BeginRequest() {
     return Enter(State::kAwaitResponse);
   }
   if (options_.admit) request_->admission = options_.admit(exchange.request());
+  if (request_->admission.drops_body) {
+    exchange.body().Break(absl::CancelledError("the request body was dropped"));
+    request_->is_fully_read = parser_->is_complete();
+    Submit();
+    return Enter(State::kAwaitResponse);
+  }
   if (!parser_->is_complete() && !head.is_http_1_0 &&
       absl::EqualsIgnoreCase(exchange.request().Header("expect"), "100-continue")) {
     output_ = http::ResponseHead(100, {});
@@ -177,7 +190,12 @@ bool HttpConnection::ReadBody() {
   if (!is_delivered || exchange.record().bytes_received > request_->admission.buffered_bytes)
     Submit();
   socket_->WakeAt(CheckQueueTimeout());
-  if (!is_delivered) return false;
+  if (!is_delivered) {
+    // The response is sent only after the body, so neither side could ever continue.
+    if (!exchange.response().IsWriterBlocked()) return false;
+    exchange.body().Break(absl::ResourceExhaustedError("the response began before the body ended"));
+    return true;
+  }
   if (parser_->error()) return FailBody(absl::InvalidArgumentError(parser_->error()->message));
   if (parser_->is_complete()) {
     exchange.body().Close();
@@ -212,7 +230,12 @@ bool HttpConnection::DeliverBody() {
 bool HttpConnection::FailBody(const absl::Status& reason) {
   request_->exchange->body().Break(reason);
   request_->is_fully_read = false;
-  Submit();  // The handler answers in the format of its route.
+  // The handler answers in the format of its route, but that is not worth a place in the queue.
+  Submit();
+  if (IsQueued() && !absl::IsDeadlineExceeded(reason)) {
+    dispatcher_.Withdraw(request_->admission.lane, *request_->ticket);
+    Refuse(*request_->exchange, absl::IsResourceExhausted(reason) ? 413 : 400, reason.message());
+  }
   Enter(State::kAwaitResponse);
   return true;
 }
@@ -223,15 +246,17 @@ void HttpConnection::Submit() {
   request_->ticket = dispatcher_.Submit(request_->exchange, request_->admission.lane);
 }
 
+bool HttpConnection::IsQueued() const {
+  return request_->ticket && dispatcher_.IsWaiting(request_->admission.lane, *request_->ticket);
+}
+
 absl::Duration HttpConnection::CheckQueueTimeout() {
-  if (!request_->ticket) return request_->deadline;
+  if (!IsQueued()) return request_->deadline;
   const absl::Duration limit =
       std::min(request_->queued_at + options_.queue_timeout, request_->deadline);
   if (MonotonicNow() < limit) return limit;
-  if (dispatcher_.Withdraw(request_->admission.lane, *request_->ticket)) {
-    dispatcher_.RefuseAsBusy(*request_->exchange);
-  }
-  request_->ticket.reset();
+  dispatcher_.Withdraw(request_->admission.lane, *request_->ticket);
+  dispatcher_.RefuseAsBusy(*request_->exchange);
   return request_->deadline;
 }
 
@@ -239,8 +264,11 @@ bool HttpConnection::AwaitResponse() {
   const absl::Duration limit = CheckQueueTimeout();
   if (const HttpExchange::Head* head = request_->exchange->head()) {
     BeginResponse(*head);
-  } else if (request_->ticket || MonotonicNow() < request_->deadline) {
+  } else if (IsQueued() || MonotonicNow() < request_->deadline) {
     socket_->WakeAt(limit);
+    // A push must not commit minutes after its client has given up.
+    if (!IsQueued() || !parser_->is_complete() || parser_->buffered_bytes() > 0) return false;
+    if (Receive(absl::InfiniteDuration()) == Input::kEnded) Close();
     return false;
   } else {
     const std::string text = "the request timed out\n";
@@ -252,6 +280,7 @@ bool HttpConnection::AwaitResponse() {
 
 void HttpConnection::BeginResponse(const HttpExchange::Head& head) {
   const http::Head& request = parser_->head();
+  request_->exchange->record().status = head.status;
   HeaderList headers = head.headers;
   request_->is_chunked = !head.length && !request.is_http_1_0;
   if (head.length) headers.emplace_back("Content-Length", absl::StrCat(*head.length));

@@ -47,7 +47,6 @@ class HttpConnection final : public ConnectionTable::Entry,
     Admission admission;
     int64_t dropped_bytes = 0;
     bool is_submitted = false;
-    // While the request may still be in the queue.
     std::optional<RequestQueue::Ticket> ticket;
     absl::Duration queued_at;
     bool is_chunked = false;
@@ -70,10 +69,11 @@ class HttpConnection final : public ConnectionTable::Entry,
   bool DeliverBody();
   bool FailBody(const absl::Status& reason);
   void Submit();
+  bool IsQueued() const;
   void BeginResponse(const HttpExchange::Head& head);
   void CompleteResponse();
   void EndRequest();
-  // Returns the time until which the request may wait in the queue or for its handler.
+  // Refuses a request that has been queued for too long. Returns when to check again.
   absl::Duration CheckQueueTimeout();
 
   enum class Input : uint8_t { kBytes, kWaiting, kEnded };

@@ -69,10 +69,9 @@ std::optional<RequestQueue::Ticket> HttpDispatcher::Submit(const Exchange& excha
   return ticket;
 }
 
-bool HttpDispatcher::Withdraw(size_t lane, RequestQueue::Ticket ticket) {
-  const bool was_waiting = queue_.Cancel(lane, ticket);
+void HttpDispatcher::Withdraw(size_t lane, RequestQueue::Ticket ticket) {
+  queue_.Cancel(lane, ticket);
   waiting_ = queue_.waiting();
-  return was_waiting;
 }
 
 void HttpDispatcher::RefuseAsBusy(HttpExchange& exchange) {
@@ -100,7 +99,6 @@ void HttpDispatcher::Finish(HttpExchange* exchange, absl::Duration duration) {
   const std::unique_ptr<HttpExchange> owned(exchange);
   if (options_.on_finish) {
     options_.on_finish({.request = exchange->request(),
-                        .status = exchange->is_started() ? exchange->head()->status : 0,
                         .notes = exchange->notes(),
                         .transfer = exchange->record(),
                         .duration = duration});

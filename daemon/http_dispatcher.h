@@ -35,8 +35,11 @@ class HttpDispatcher {
   // Starts the handler now or when its turn comes. If the queue is full, it answers the request
   // with 503 and returns nothing.
   std::optional<RequestQueue::Ticket> Submit(const Exchange& exchange, size_t lane);
-  // Removes a request from the queue. Returns false if its handler has started.
-  bool Withdraw(size_t lane, RequestQueue::Ticket ticket);
+  bool IsWaiting(size_t lane, RequestQueue::Ticket ticket) const {
+    return queue_.IsWaiting(lane, ticket);
+  }
+  // Removes a request from the queue, if it is still there.
+  void Withdraw(size_t lane, RequestQueue::Ticket ticket);
   // Answers a request that could not be queued any longer.
   void RefuseAsBusy(HttpExchange& exchange);
 

@@ -47,6 +47,13 @@ void HttpExchange::Start(int status, absl::string_view content_type, const Heade
   wake_();
 }
 
+absl::Status HttpExchange::Write(absl::string_view bytes) {
+  absl::Status status = response_.Write(bytes, request_.deadline);
+  // Otherwise the client could take what was written for the whole response.
+  if (!status.ok()) response_.Break(status);
+  return status;
+}
+
 void HttpExchange::Reply(int status, absl::string_view content_type, absl::string_view body,
                          const HeaderList& headers) {
   head_.length = body.size();

@@ -26,6 +26,7 @@ inline constexpr size_t kTransferBytes = 32 << 10;
 
 // What the event loop has seen of a request.
 struct TransferRecord {
+  int status = 0;  // 0 if no response was begun.
   int64_t bytes_received = 0;
   int64_t bytes_sent = 0;
   absl::Duration queued = {};
@@ -59,9 +60,7 @@ class HttpExchange final : public ResponseWriter {
   // The handler's side. Runs it, and answers 500 if it does not answer.
   void Run(const HttpHandler& handler, int64_t body_bytes_max);
   void Start(int status, absl::string_view content_type, const HeaderList& headers) override;
-  absl::Status Write(absl::string_view bytes) override {
-    return response_.Write(bytes, request_.deadline);
-  }
+  absl::Status Write(absl::string_view bytes) override;
   void Reply(int status, absl::string_view content_type, absl::string_view body,
              const HeaderList& headers) override;
   bool is_started() const override { return is_started_.load(); }

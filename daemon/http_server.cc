@@ -14,8 +14,8 @@
 namespace repotxn::daemon {
 namespace {
 
-// Of all incomplete request heads together.
-constexpr size_t kIncompleteHeadBytesMax = 32 << 20;
+// Of all incomplete request heads and TLS handshakes together; about 2,000 of the latter.
+constexpr size_t kIncompleteHeadBytesMax = 96 << 20;
 
 }  // namespace
 

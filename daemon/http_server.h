@@ -30,12 +30,13 @@ struct Admission {
   // So much of the body is received before the handler starts, as far as the spool has room, so that
   // a slow upload occupies no thread.
   int64_t buffered_bytes = 0;
+  // The handler will not read the body, so it is neither stored nor waited for.
+  bool drops_body = false;
 };
 
 // A request that has been answered or abandoned. The references are valid during the call.
 struct FinishedRequest {
   const HttpRequest& request;
-  int status;  // 0 if there was no response.
   const RequestNotes& notes;
   const TransferRecord& transfer;
   absl::Duration duration;

@@ -1,5 +1,6 @@
 #include "daemon/request_handler.h"
 
+#include <algorithm>
 #include <limits>
 #include <system_error>
 #include <utility>
@@ -13,8 +14,9 @@
 namespace repotxn::daemon {
 namespace {
 
-enum Lane : uint8_t { kGeneralLane, kPushLane, kFetchLane, kProbeLane };
+enum Lane : uint8_t { kGeneralLane, kPushLane, kFetchLane, kForwardLane, kProbeLane, kDenialLane };
 constexpr int kProbesMax = 8;
+constexpr int kDenialsMax = 2;
 
 // Passes a handler's answer on and remembers its status for the metrics.
 class WatchedWriter final : public ResponseWriter {
@@ -87,21 +89,27 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
 std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
   return {{.running_max = options.pushes_max},
           {.running_max = options.fetches_max},
-          {.running_max = kProbesMax, .is_reserved = true}};
+          // After a handover forwarded writes can come back, and must then find a free thread.
+          {.running_max = std::max(1, options.connections_max / 2)},
+          {.running_max = kProbesMax, .is_reserved = true},
+          {.running_max = kDenialsMax, .is_reserved = true}};
 }
 
 Admission RequestHandler::Admit(const HttpRequest& request) const {
   const Route route = RouteOf(request);
-  // A request that will be denied gets no buffer and no place among the pushes and fetches.
-  if (!authorizer_->Authorize(request, route).status.ok()) return {kGeneralLane};
-  if (route.kind == RequestKind::kProbe && !request.has_body) return {kProbeLane};
-  if (!route.is_git()) return {kGeneralLane, admin::kBodyBytesMax};
-  if (route.is_upload) {
-    return {kFetchLane, static_cast<int64_t>(UploadPackOptions().request_bytes_max)};
+  // A client without a token can use neither the spool nor the shared threads.
+  if (!authorizer_->Authorize(request, route).status.ok()) {
+    return {.lane = kDenialLane, .drops_body = true};
   }
-  // Pushes that this node forwards must not fill the lane: after a handover they may come back.
-  const bool is_forwarded = node_ != nullptr && !node_->is_owner();
-  return {is_forwarded ? kGeneralLane : kPushLane, std::numeric_limits<int64_t>::max()};
+  if (route.kind == RequestKind::kProbe) return {.lane = kProbeLane, .drops_body = true};
+  Admission admission = {kGeneralLane, admin::kBodyBytesMax};
+  if (route.is_git() && route.is_upload) {
+    admission = {kFetchLane, static_cast<int64_t>(UploadPackOptions().request_bytes_max)};
+  } else if (route.is_git()) {
+    admission = {kPushLane, std::numeric_limits<int64_t>::max()};
+  }
+  if (route.runs_on_owner && node_ != nullptr && !node_->is_owner()) admission.lane = kForwardLane;
+  return admission;
 }
 
 void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,

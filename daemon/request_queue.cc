@@ -26,10 +26,6 @@ std::optional<RequestQueue::Ticket> RequestQueue::Add(size_t lane, std::function
   return ticket;
 }
 
-bool RequestQueue::Cancel(size_t lane, Ticket ticket) {
-  return lanes_.at(lane).waiting.erase(ticket) > 0;
-}
-
 void RequestQueue::Finish(size_t lane) {
   Count(lanes_.at(lane), -1);
   Lane* oldest = nullptr;

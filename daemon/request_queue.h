@@ -27,8 +27,11 @@ class RequestQueue {
 
   // Calls `start` now, or from a later Finish(). Returns nothing if the lane's queue is full.
   std::optional<Ticket> Add(size_t lane, std::function<void()> start);
-  // Removes a request that still waits. Returns false if it has started.
-  bool Cancel(size_t lane, Ticket ticket);
+  bool IsWaiting(size_t lane, Ticket ticket) const {
+    return lanes_.at(lane).waiting.contains(ticket);
+  }
+  // Removes a request if it still waits.
+  void Cancel(size_t lane, Ticket ticket) { lanes_.at(lane).waiting.erase(ticket); }
   // Reports the end of a started request, and starts the oldest one that now fits.
   void Finish(size_t lane);
 

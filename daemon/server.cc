@@ -101,7 +101,9 @@ class Server::Impl {
         own_store_(std::move(own_store)),
         node_(std::move(node)),
         store_(node_ != nullptr ? node_->store() : own_store_.get()),
-        cluster_(node_ != nullptr ? std::make_unique<ClusterApi>(node_.get(), options.idle_timeout, client_tls_)
+        // The owner may not read a forwarded body while it is queued there.
+        cluster_(node_ != nullptr ? std::make_unique<ClusterApi>(
+                                        node_.get(), options.idle_timeout + options.queue_timeout, client_tls_)
                                   : nullptr),
         handler_(options, authorizer_.get(), store_, node_.get(), cluster_.get(),
                  [this](std::string* out) { AppendOwnMetrics(out); }) {}

@@ -139,6 +139,12 @@ absl::StatusOr<Transfer> Channel::TlsResult(int result, size_t bytes) {
   return absl::UnavailableError(message);
 }
 
+size_t Channel::HandshakeBytes() const {
+  constexpr size_t kBufferBytes = 48 << 10;
+  if (tls_ == nullptr || SSL_is_init_finished(tls_) == 1) return 0;
+  return kBufferBytes + BIO_number_read(SSL_get_rbio(tls_));
+}
+
 void Channel::EndOutput() {
   if (tls_ != nullptr && SSL_is_init_finished(tls_) == 1) SSL_shutdown(tls_);
   shutdown(socket_, SHUT_WR);

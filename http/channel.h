@@ -39,6 +39,10 @@ class Channel {
   absl::StatusOr<Transfer> Read(absl::Span<char> buffer);
   absl::StatusOr<Transfer> Write(absl::string_view bytes);
 
+  bool is_tls() const { return tls_ != nullptr; }
+  // Estimates the memory of an unfinished TLS handshake; 0 if there is none.
+  size_t HandshakeBytes() const;
+
   // Tells the peer that nothing more will be written.
   void EndOutput();
 

@@ -103,8 +103,8 @@ class Client::Impl {
                                                       Tcp::resolver::numeric_service, error);
     absl::Status status = absl::UnavailableError(error.message());
     for (const auto& address : addresses) {
-      Disconnect();
-      socket_.async_connect(address.endpoint(), [this](const BoostError& code) { result_ = code; });
+      socket_.emplace(io_).async_connect(address.endpoint(),
+                                         [this](const BoostError& code) { result_ = code; });
       status = Await(options_.connect_timeout);
       if (status.ok() || absl::IsCancelled(status)) break;
     }
@@ -112,16 +112,15 @@ class Client::Impl {
       return {status.code(),
               absl::StrCat("cannot connect to ", server_.Authority(), ": ", status.message())};
     }
-    socket_.set_option(Tcp::no_delay(true), error);
-    channel_.emplace(socket_.native_handle(), server_.is_https ? options_.tls.get() : nullptr,
+    socket_->set_option(Tcp::no_delay(true), error);
+    channel_.emplace(socket_->native_handle(), server_.is_https ? options_.tls.get() : nullptr,
                      server_.host);
     return absl::OkStatus();
   }
 
   void Disconnect() {
     channel_.reset();
-    BoostError ignored;
-    socket_.close(ignored);
+    socket_.reset();
   }
 
   absl::Status WriteAll(absl::string_view bytes) {
@@ -171,8 +170,8 @@ class Client::Impl {
   absl::Status AwaitSocket(Wait wait, absl::Duration timeout) {
     if (is_cancelled_.load()) return Cancelled();
     if (wait == Wait::kNone) return absl::OkStatus();
-    socket_.async_wait(wait == Wait::kReadable ? Tcp::socket::wait_read : Tcp::socket::wait_write,
-                       [this](const BoostError& code) { result_ = code; });
+    socket_->async_wait(wait == Wait::kReadable ? Tcp::socket::wait_read : Tcp::socket::wait_write,
+                        [this](const BoostError& code) { result_ = code; });
     return Await(timeout);
   }
 
@@ -195,7 +194,8 @@ class Client::Impl {
   const Url server_;
   ClientOptions options_;
   boost::asio::io_context io_;
-  Tcp::socket socket_{io_};
+  // Created for each connection, since the first one makes Asio open descriptors and may throw.
+  std::optional<Tcp::socket> socket_;
   std::optional<Channel> channel_;
   std::optional<BoostError> result_;
   absl::Time deadline_;

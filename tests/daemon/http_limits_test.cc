@@ -9,6 +9,7 @@
 
 #include "absl/time/clock.h"
 #include "daemon/access_log.h"
+#include "daemon/connection_table.h"
 #include "daemon/http_server.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -51,7 +52,7 @@ class HttpLimitsTest : public ::testing::Test {
     options_.spool.file_bytes_max = 16 << 20;
     options_.lanes = {{.running_max = 1, .is_reserved = true}};
     options_.admit = [](const HttpRequest& request) {
-      return Admission{request.path == "/probe" ? 1U : 0U, INT64_MAX};
+      return Admission{request.path == "/probe" ? 1U : 0U, INT64_MAX, request.path == "/dropped"};
     };
   }
   void TearDown() override { Release(); }
@@ -165,6 +166,38 @@ TEST_F(HttpLimitsTest, ARequestThatWaitsTooLongIsRefusedAndNeverRuns) {
   EXPECT_EQ(served_, 1);
 }
 
+TEST_F(HttpLimitsTest, AQueuedRequestWhoseClientLeavesNeverRuns) {
+  Serve();
+  Hold();
+  RawConnection& whole = Connect(GetAndClose("/"));
+  Await([](const auto& stats) { return stats.waiting_requests == 1; });
+  whole.EndSending();
+  EXPECT_EQ(whole.Read(), "");
+  RawConnection& cut = Connect(PostHead("/", "Content-Length: 9\r\n") + "abc");
+  cut.EndSending();
+  EXPECT_EQ(StatusOfAnswer(cut.Read()), 400);
+  Release();
+  EXPECT_TRUE(server_->Stop(absl::Seconds(60)));
+  EXPECT_EQ(served_, 1);
+}
+
+TEST_F(HttpLimitsTest, ADroppedBodyIsNotWaitedFor) {
+  Serve();
+  const std::string answer = RawExchange(
+      port(), "POST /dropped HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n");
+  EXPECT_EQ(StatusOfAnswer(answer), 400);
+  EXPECT_THAT(answer, HasSubstr("Connection: close"));
+}
+
+TEST_F(HttpLimitsTest, ALargeResponseToAnUnreadBodyDoesNotDeadlock) {
+  options_.spool.directory = "";
+  Serve();
+  const auto response =
+      http::Client(Address(), {}).Send({.method = "POST", .target = "/large", .body = large_});
+  ASSERT_THAT(response, IsOk());
+  EXPECT_TRUE(response->body == large_);
+}
+
 TEST_F(HttpLimitsTest, TheOldestIdleConnectionMakesRoom) {
   options_.open_connections_max = 3;
   Serve();
@@ -200,7 +233,9 @@ TEST_F(HttpLimitsTest, AnswersPipelinedRequestsInOrderAndHeadWithoutABody) {
 
 TEST_F(HttpLimitsTest, ReportsEveryRequestOnceEvenIfNoHandlerRan) {
   std::vector<int> statuses;
-  options_.on_finish = [&](const FinishedRequest& done) { statuses.push_back(done.status); };
+  options_.on_finish = [&](const FinishedRequest& done) {
+    statuses.push_back(done.transfer.status);
+  };
   Serve();
   RawExchange(port(), GetAndClose("/"));
   RawExchange(port(), "GET / HTTP/1.1\r\nX: " + std::string(100'000, 'x'));
@@ -275,11 +310,30 @@ TEST(RequestQueueTest, AFullLaneDoesNotBlockAnotherAndTheOldestRequestStartsFirs
   const RequestQueue::Ticket cancelled = add(1, 4).value();
   add(1, 5);
   EXPECT_FALSE(add(1, 6).has_value());
-  EXPECT_FALSE(queue.Cancel(0, running));
-  EXPECT_TRUE(queue.Cancel(1, cancelled));
+  EXPECT_FALSE(queue.IsWaiting(0, running));
+  EXPECT_TRUE(queue.IsWaiting(1, cancelled));
+  queue.Cancel(1, cancelled);
   queue.Finish(0);
   queue.Finish(1);
   EXPECT_THAT(started, ElementsAre(1, 3, 2, 5));
+}
+
+TEST(ConnectionTableTest, OnlyConnectionsWithAnIncompleteHeadMakeRoomForAnother) {
+  struct Fake final : ConnectionTable::Entry {
+    void Close() override { std::exchange(table, nullptr)->Remove(this); }
+    ConnectionTable* table = nullptr;
+  };
+  ConnectionTable table(/*connections_max=*/10, /*head_bytes_max=*/100);
+  std::vector<std::shared_ptr<Fake>> connections;
+  for (const size_t head_bytes : {0U, 40U, 40U, 40U}) {
+    const auto& added = connections.emplace_back(std::make_shared<Fake>());
+    added->table = &table;
+    table.Add(added);
+    table.SetHeadBytes(added.get(), head_bytes);
+  }
+  EXPECT_EQ(table.size(), 3);
+  EXPECT_EQ(connections[1]->table, nullptr);
+  table.CloseAll();
 }
 
 TEST(AccessLogTest, TextFromTheClientStaysInItsField) {
@@ -287,12 +341,11 @@ TEST(AccessLogTest, TextFromTheClientStaysInItsField) {
   request.method = "GET";
   request.path = "/a\n\"\x1b\xff\xe2\x80\xa8";
   const RequestNotes notes = {.user = "b\",\"lsn\":1", .lsn = 7};
-  const TransferRecord transfer = {.bytes_sent = 3, .is_complete = true};
-  EXPECT_EQ(
-      AccessLogLine({request, 403, notes, transfer, absl::Microseconds(1500)}, absl::UnixEpoch()),
-      R"({"time":"1970-01-01T00:00:00.000Z","user":"b\",\"lsn\":1","method":"GET",)"
-      R"("path":"/a\n\"\u001b\ufffd\u2028","status":403,"result":"denied","lsn":7,)"
-      R"("duration_ms":1.5,"queue_ms":0.0,"bytes_in":0,"bytes_out":3})");
+  const TransferRecord transfer = {.status = 403, .bytes_sent = 3, .is_complete = true};
+  EXPECT_EQ(AccessLogLine({request, notes, transfer, absl::Microseconds(1500)}, absl::UnixEpoch()),
+            R"({"time":"1970-01-01T00:00:00.000Z","user":"b\",\"lsn\":1","method":"GET",)"
+            R"("path":"/a\n\"\u001b\ufffd\u2028","status":403,"result":"denied","lsn":7,)"
+            R"("duration_ms":1.5,"queue_ms":0.0,"bytes_in":0,"bytes_out":3})");
 }
 
 }  // namespace

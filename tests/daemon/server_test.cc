@@ -100,6 +100,14 @@ TEST_F(ServerTest, APushThatWaitsForItsBodyTakesNoPlace) {
   EXPECT_EQ(StatusOfAnswer(slow.Read()), 200);
 }
 
+TEST_F(ServerTest, WaitsForNoBodyOfAProbeOrADeniedRequest) {
+  Serve();
+  const std::string length = "Content-Length: 1000000\r\n";
+  EXPECT_EQ(StatusOfAnswer(testing::RawExchange(port(), testing::PostHead("/healthz", length))), 200);
+  const std::string foreign = testing::PostHead("/demo.git/git-receive-pack", "Origin: http://a.example\r\n" + length);
+  EXPECT_EQ(StatusOfAnswer(testing::RawExchange(port(), foreign)), 403);
+}
+
 TEST_F(ServerTest, RefusesAPackAboveTheLimit) {
   options_.body_bytes_max = 100'000;
   Serve();
