@@ -133,7 +133,7 @@ add_test(NAME Install.SubprojectBringsNoDevelopmentSettings
 set_tests_properties(Install.ConsumerBuildsAndRuns Install.SubprojectBringsNoDevelopmentSettings
   PROPERTIES LABELS install TIMEOUT 300)
 
-# Upgrades: a program and stores from release 0.1.0.
+# Upgrades: a program from release 0.1.0, and stores of each format level.
 add_test(NAME Upgrade.ReleasedProgramBuildsAndRuns
   COMMAND ${CMAKE_SOURCE_DIR}/tests/released/check-program ${CMAKE_BINARY_DIR} ${CMAKE_CXX_COMPILER}
     ${REPOTXN_SANITIZE})

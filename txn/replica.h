@@ -74,6 +74,7 @@ class Replica {
   ~Replica();
 
   // Gives a new store its replicas, this node among them, which begin where this node stands. kAlreadyExists: it has them.
+  // A store above the base format level needs all of them to be open (kUnavailable) and to read that level (kFailedPrecondition).
   absl::Status Found(std::vector<wal::NodeName> replicas);
 
   // Applies committed entries that others have added, and returns how many; 0 when there is none now, or this node is the owner.

@@ -11,6 +11,7 @@
 #include "locks/verdict.h"
 #include "storage/status_macros.h"
 #include "txn/format/transaction_id.h"
+#include "wal/format/format_level.h"
 #include "wal/format/manifest_codec.h"
 
 namespace repotxn::txn {
@@ -106,6 +107,12 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
                                              TransactionPayload* payload, PendingCommit* commit) {
   if (absl::Status valid = ValidateManifest(manifest); !valid.ok()) {
     return absl::InternalError(absl::StrCat("staged a malformed manifest: ", valid.message()));
+  }
+  if (const wal::FormatLevel level = wal::FormatLevelOf(manifest); level > wal::kBaseFormatLevel) {
+    // A node that cannot commit must not raise anything.
+    REPOTXN_RETURN_IF_ERROR(refusal());
+    REPOTXN_RETURN_IF_ERROR(role_->AgreeOnFormatLevel(level));
+    REPOTXN_RETURN_IF_ERROR(root_->RaiseFormatLevel(level));
   }
   auto prepared = wal::PrepareEntry(manifest);
   if (absl::IsResourceExhausted(prepared.status())) {

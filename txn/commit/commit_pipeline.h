@@ -33,7 +33,8 @@ class CommitPipeline {
   // Derives the locks of `manifest` and `reads` at the snapshot of `commit`, by partition.
   absl::Status SplitFootprint(const wal::Manifest& manifest, const locks::DeclaredReads& reads,
                               PendingCommit* commit);
-  // The same; also encodes the entry and makes its payload durable.
+  // The same; also raises the store to the entry's format level, encodes the entry and makes its
+  // payload durable.
   absl::Status PrepareManifest(const wal::Manifest& manifest, const locks::DeclaredReads& reads,
                                TransactionPayload* payload, PendingCommit* commit);
   // Both return kAborted with the conflict if a locked key was written after the snapshot.

@@ -17,6 +17,7 @@
 #include "txn/retention/consumer_table.h"
 #include "txn/retention/unlink_condemned.h"
 #include "txn/state/open_checks.h"
+#include "txn/state/stored_level.h"
 
 namespace repotxn::txn {
 namespace {
@@ -121,6 +122,9 @@ absl::StatusOr<wal::LogTail> AcquireLog(wal::Replicator& log, bool may_drop_log)
 absl::Status PrepareForWriting(StoreRoot& root, storage::MetadataStore& metadata, bool is_metadata_on_disk) {
   storage::FileSystem& fs = *root.file_system();
   REPOTXN_RETURN_IF_ERROR(root.PrepareDirectories([&] { return RestoreEmptyDirectories(fs, metadata); }));
+  // Completes a raise that a crash interrupted.
+  REPOTXN_ASSIGN_OR_RETURN(const wal::FormatLevel level, ReadStoredLevel(fs));
+  REPOTXN_RETURN_IF_ERROR(root.RaiseFormatLevel(level));
   REPOTXN_RETURN_IF_ERROR(metadata.Resume());
   if (!is_metadata_on_disk) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(fs, layout::StoreFile()));

@@ -7,28 +7,38 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::txn {
 namespace {
 
-constexpr absl::string_view kFormatLine = "repotxn store, format 1";
+constexpr absl::string_view kFormatPrefix = "repotxn store, format ";
 constexpr absl::string_view kStoreFileDamaged = "STORE is damaged: restore it from its copy meta/STORE";
 
 }  // namespace
 
 std::string StoreFileContent(const StoreId& id, const StoreId& incarnation) {
-  return absl::StrCat(kFormatLine, "\nid ", id.ToHex(), "\nincarnation ", incarnation.ToHex(), "\n");
+  return StoreFileContent(id, incarnation, wal::kBaseFormatLevel);
+}
+
+std::string StoreFileContent(const StoreId& id, const StoreId& incarnation, wal::FormatLevel level) {
+  return absl::StrCat(kFormatPrefix, level, "\nid ", id.ToHex(), "\nincarnation ", incarnation.ToHex(), "\n");
+}
+
+absl::StatusOr<wal::FormatLevel> StoreFileLevel(absl::string_view content) {
+  absl::string_view text = content.substr(0, content.find('\n'));
+  wal::FormatLevel level = 0;
+  if (!absl::ConsumePrefix(&text, kFormatPrefix) || !absl::SimpleAtoi(text, &level)) {
+    return absl::DataLossError(kStoreFileDamaged);
+  }
+  if (level > wal::kNewestFormatLevel) return absl::UnimplementedError("store has a newer format level: written by a newer version");
+  if (level < wal::kBaseFormatLevel || text != absl::StrCat(level)) return absl::DataLossError(kStoreFileDamaged);
+  return level;
 }
 
 absl::StatusOr<std::pair<StoreId, StoreId>> ParseStoreFile(const std::string& content) {
+  REPOTXN_RETURN_IF_ERROR(StoreFileLevel(content).status());
   const std::vector<std::string> lines = absl::StrSplit(content, '\n');
-  absl::string_view level_text = lines[0];
-  int level = 0;
-  if (!absl::ConsumePrefix(&level_text, "repotxn store, format ") || !absl::SimpleAtoi(level_text, &level) ||
-      (level <= 1 && lines[0] != kFormatLine)) {
-    return absl::DataLossError(kStoreFileDamaged);
-  }
-  if (lines[0] != kFormatLine) return absl::UnimplementedError("store has a newer format level: written by a newer version");
   if (lines.size() != 4 || !absl::StartsWith(lines[1], "id ") ||
       !absl::StartsWith(lines[2], "incarnation ")) {
     return absl::DataLossError(kStoreFileDamaged);

@@ -10,10 +10,15 @@
 
 #include "absl/status/statusor.h"
 #include "storage/id128.h"
+#include "wal/format/format_level.h"
 
 namespace repotxn::txn {
 
+// At the base level.
 std::string StoreFileContent(const StoreId& id, const StoreId& incarnation);
+std::string StoreFileContent(const StoreId& id, const StoreId& incarnation, wal::FormatLevel level);
+// Reads only the format line. Errors as below.
+absl::StatusOr<wal::FormatLevel> StoreFileLevel(absl::string_view content);
 // Id and incarnation. kDataLoss; kUnimplemented: a newer format level.
 absl::StatusOr<std::pair<StoreId, StoreId>> ParseStoreFile(const std::string& content);
 

@@ -15,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "storage/lock_holders.h"
 #include "storage/status_macros.h"
 #include "txn/commit/outcome_expiry.h"
@@ -26,6 +27,7 @@
 #include "txn/maintenance/retained_log.h"
 #include "txn/retention/consumer_table.h"
 #include "txn/state/open_checks.h"
+#include "txn/state/stored_level.h"
 #include "wal/log/positions.h"
 
 namespace repotxn::txn {
@@ -84,6 +86,18 @@ std::vector<std::string> NotesOnLosses(wal::Lsn start) {
     notes.push_back(absl::StrCat("lost: ", what, " up to LSN ", start.value()));
   }
   return notes;
+}
+
+// Paths that were found on disk have not been through a commit, which would have raised the level.
+absl::Status RaiseLevelForPaths(storage::FileSystem& fs, const RetainedLog& log) {
+  const std::string prefix = PathKey("");
+  wal::FormatLevel level = wal::kBaseFormatLevel;
+  for (const auto& [key, row] : log.rows) {
+    absl::string_view path = key;
+    if (!row.value || !absl::ConsumePrefix(&path, prefix)) continue;
+    level = std::max(level, wal::FormatLevelOfPath(path));
+  }
+  return level > wal::kBaseFormatLevel ? RaiseStoredLevel(fs, level) : absl::OkStatus();
 }
 
 absl::Status WriteRebuiltMetadata(storage::FileSystem& fs, const RetainedLog& log, absl::Time now,
@@ -160,6 +174,7 @@ absl::Status ReplaceCatalogue(storage::FileSystem& fs, storage::Random& random, 
   REPOTXN_RETURN_IF_ERROR(
       directories.WriteRepositories(DrawTransactionId(random, now), &set_aside));
   REPOTXN_RETURN_IF_ERROR(CompleteRowsFromDisk(&fs, &log, &notes));
+  REPOTXN_RETURN_IF_ERROR(RaiseLevelForPaths(fs, log));
   REPOTXN_RETURN_IF_ERROR(directories.WritePaths());
   REPOTXN_RETURN_IF_ERROR(WriteRebuiltMetadata(fs, log, now, std::move(set_aside)));
   return InstallRebuiltMetadata(fs, std::move(notes));

@@ -25,16 +25,22 @@ CopySession::~CopySession() {
 }
 
 absl::StatusOr<wal::LogPosition> CopySession::Begin() {
-  const auto position = link_->Call(node_, kCopyBeginMethod, "", {}, {}, kCopyCallTimeout);
+  const auto position = link_->Call(node_, kCopyBeginMethod, absl::StrCat(wal::kNewestFormatLevel),
+                                    {}, {}, kCopyCallTimeout);
   health_ = position.status();
   REPOTXN_RETURN_IF_ERROR(health_);
   return wal::DecodeReplicaPosition(*position);
 }
 
 absl::StatusOr<wal::Lsn> CopySession::End() {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string end, Call(kCopyEndMethod, ""));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string end,
+                           Call(kCopyEndMethod, absl::StrCat(wal::kNewestFormatLevel)));
   health_ = absl::FailedPreconditionError("the copy has ended");
-  if (end.size() != 8) return absl::DataLossError("copy of the store is malformed");
+  // The level follows the LSN unless it is the base level.
+  if (end.size() == 12) format_level_ = wal::Load32(end, 8);
+  if ((end.size() != 8 && end.size() != 12) || format_level_ > wal::kNewestFormatLevel) {
+    return absl::DataLossError("copy of the store is malformed");
+  }
   return wal::Lsn(wal::Load64(end, 0));
 }
 

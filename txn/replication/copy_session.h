@@ -13,6 +13,7 @@
 
 #include "txn/replication/copy_stream.h"
 #include "wal/format/entry_codec.h"
+#include "wal/format/format_level.h"
 #include "wal/peer_link.h"
 
 namespace repotxn::txn {
@@ -32,6 +33,8 @@ class CopySession {
   absl::StatusOr<wal::LogPosition> Begin();
   // Nothing that was read from the node is newer than the result.
   absl::StatusOr<wal::Lsn> End();
+  // After End(): nothing that was read from the node has a higher level.
+  wal::FormatLevel format_level() const { return format_level_; }
 
   absl::StatusOr<std::vector<CopiedItem>> List();
   using RowVisitor = std::function<absl::Status(absl::string_view key, absl::string_view value)>;
@@ -53,6 +56,7 @@ class CopySession {
   wal::PeerLink* const link_;
   const wal::NodeName node_;
   const Role role_;
+  wal::FormatLevel format_level_ = wal::kBaseFormatLevel;
   absl::Status health_ = absl::FailedPreconditionError("the copy has not begun");
 };
 

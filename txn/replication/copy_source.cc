@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "storage/file_digest.h"
 #include "storage/log.h"
@@ -17,6 +18,7 @@
 #include "txn/state/committed_state.h"
 #include "txn/state/store_root.h"
 #include "wal/format/byte_order.h"
+#include "wal/format/format_level.h"
 
 namespace repotxn::txn {
 namespace {
@@ -40,6 +42,15 @@ class Gatherer {
   const wal::ByteSink& sink_;
   std::string piece_;
 };
+
+// The request's header is the newest level that the receiver reads. Release 0.1.0 sends none.
+absl::Status CheckReceiverReads(const wal::PeerRequest& request, wal::FormatLevel level) {
+  wal::FormatLevel newest = 0;
+  if (!absl::SimpleAtoi(request.header, &newest)) newest = wal::kBaseFormatLevel;
+  if (newest >= level) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat("the store has format level ", level, ", but node ", request.from.plain().text(),
+                                                    " reads only level ", newest, ": upgrade that node"));
+}
 
 }  // namespace
 
@@ -85,6 +96,7 @@ CopySource::~CopySource() {
 }
 
 absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
+  REPOTXN_RETURN_IF_ERROR(CheckReceiverReads(request, root_->format_level()));
   // The pin first: what the checkpoint covers is still there when it is read.
   const wal::Lsn pinned = state_->registry()->EnterDirectory();
   const absl::Status checkpointed = checkpointer_->Checkpoint();
@@ -120,8 +132,12 @@ absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
     state_->registry()->LeaveDirectory(found->second.pinned);
     copies_.erase(found);
   }
+  // It may have risen during the copy.
+  const wal::FormatLevel level = root_->format_level();
+  REPOTXN_RETURN_IF_ERROR(CheckReceiverReads(request, level));
   std::string reply;
   wal::Append64(state_->committed_lsn().value(), &reply);
+  if (level > wal::kBaseFormatLevel) wal::Append32(level, &reply);
   return reply;
 }
 

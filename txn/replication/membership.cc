@@ -10,6 +10,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/payload_manager.h"
 #include "txn/replica.h"
+#include "txn/replication/level_agreement.h"
 #include "txn/retention/checkpointer.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/store_root.h"
@@ -30,12 +31,13 @@ constexpr int kMemberRowsAtOnce = 64;
 }  // namespace
 
 Membership::Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
-                       Replica* replica, wal::PeerLink* link)
+                       Replica* replica, LevelAgreement* levels, wal::PeerLink* link)
     : root_(root),
       state_(state),
       payloads_(payloads),
       checkpointer_(checkpointer),
       replica_(replica),
+      levels_(levels),
       link_(link),
       has_payload_above_(checkpointer->AppliedPosition().lsn) {  // recovery has brought the rest
   link_->Serve(kCatchUpMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
@@ -153,12 +155,15 @@ absl::Status Membership::Change(const wal::MemberChange& change) {
     const auto record = log->record();
     if (!log->is_owner() || !record) return absl::UnavailableError("this node does not own the store");
     REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord next, wal::ChangedRecord(*record, change));
+    const wal::FormatLevel level = root_->format_level();
+    if (!change.joins.IsNone()) REPOTXN_RETURN_IF_ERROR(levels_->RaiseNodes({change.joins}, level));
     REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim_before, log->ReadTrim());
     std::vector<wal::NodeName> absent;
     REPOTXN_RETURN_IF_ERROR(CheckCount(next.replicas, next.majority(), change.joins, {log->head().position, trim_before},
                                        /*is_final=*/false, &absent));
     changed = log->ChangeRecord([&](const wal::ReplicaRecord& own, const wal::LogHead& head,
                                     const wal::LogPosition& trim) -> absl::StatusOr<wal::ReplicaRecord> {
+      if (root_->format_level() != level) return absl::AbortedError("the format level was raised concurrently");
       REPOTXN_ASSIGN_OR_RETURN(wal::ReplicaRecord made, wal::ChangedRecord(own, change));
       REPOTXN_RETURN_IF_ERROR(CheckCount(made.replicas, made.majority(), change.joins, {head.position, trim}, /*is_final=*/true, &absent));
       return made;

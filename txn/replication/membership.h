@@ -34,6 +34,7 @@ namespace repotxn::txn {
 
 class Checkpointer;
 class CommittedState;
+class LevelAgreement;
 class PayloadManager;
 class Replica;
 class StoreRoot;
@@ -42,14 +43,14 @@ class Membership {
  public:
   // Answers other nodes that ask whether this one counts.
   Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
-             Replica* replica, wal::PeerLink* link);
+             Replica* replica, LevelAgreement* levels, wal::PeerLink* link);
   ~Membership();
 
   // Of the owner. OK: the replicas are those.
   //
   // Errors, nothing was changed: kAlreadyExists, kNotFound, kFailedPrecondition as wal::ChangedRecord(); kUnavailable the new member
   // or too many of the others do not count yet, or this node does not own the log. kUnavailable also: the sequencer did not answer, the
-  // change may have been made. Call again in each case.
+  // change may have been made. Call again in each case. kFailedPrecondition also: the new member does not read the store's format level.
   absl::Status Change(const wal::MemberChange& change);
   // The same for wal::DrainedRecord().
   absl::Status SetDrained(const wal::NodeName& node, bool is_drained);
@@ -81,6 +82,7 @@ class Membership {
   PayloadManager* const payloads_;
   Checkpointer* const checkpointer_;
   Replica* const replica_;
+  LevelAgreement* const levels_;
   wal::PeerLink* const link_;
   mutable storage::Mutex payload_mutex_{storage::MutexRank::kLeaf};
   // The payload of every row above it is here.

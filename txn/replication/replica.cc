@@ -35,7 +35,8 @@ Replica::Replica(StoreRoot* root, CommittedState* state, PayloadManager* payload
       complete_at_ns_(absl::ToInt64Nanoseconds(root->clock()->Monotonic())) {
   copy_source_ = std::make_unique<CopySource>(root, state, checkpointer, this, link);
   comparison_ = std::make_unique<ReplicaComparison>(root, state, this, link);
-  membership_ = std::make_unique<Membership>(root, state, payloads, checkpointer, this, link);
+  membership_ = std::make_unique<Membership>(root, state, payloads, checkpointer, this, role->levels(), link);
+  role->levels()->Serve();
 }
 
 Replica::~Replica() = default;
@@ -48,6 +49,7 @@ void Replica::EndSilentSessions() {
 }
 
 absl::Status Replica::Found(std::vector<wal::NodeName> replicas) {
+  REPOTXN_RETURN_IF_ERROR(role_->levels()->RaiseNodes(replicas, root_->format_level()));
   // Where it stands durably: the others begin with a copy of that.
   REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
   return log_->Found(std::move(replicas), state_->publisher()->committed_position());

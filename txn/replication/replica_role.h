@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "txn/apply/payload_manager.h"
+#include "txn/replication/level_agreement.h"
 #include "txn/state/node_role.h"
 #include "txn/state/store_root.h"
 #include "wal/replicated/sequenced_replicator.h"
@@ -18,7 +19,7 @@ class ReplicaRole final : public NodeRole {
  public:
   // Returns the replicated log over `local`, and starts to serve payload files to other nodes. Call
   // it once, first. The arguments must outlive this object, and the result must outlive all calls.
-  std::unique_ptr<wal::Replicator> Replicate(const StoreRoot& root, const Replication& replication,
+  std::unique_ptr<wal::Replicator> Replicate(StoreRoot& root, const Replication& replication,
                                              PayloadManager* payloads,
                                              std::unique_ptr<wal::LocalReplicator> local);
 
@@ -31,16 +32,19 @@ class ReplicaRole final : public NodeRole {
   absl::Status FetchPayload(const wal::DecodedEntry& entry) override {
     return log_->BringPayload(entry);
   }
+  absl::Status AgreeOnFormatLevel(wal::FormatLevel level) override { return levels_->Agree(level); }
 
   // The newest entry known to be gone from the sequencer.
   wal::Lsn trimmed_lsn() const { return wal::Lsn(trimmed_lsn_.load()); }
   void set_trimmed_lsn(wal::Lsn lsn) { trimmed_lsn_.store(lsn.value()); }
   wal::SequencedReplicator* log() { return log_; }
+  LevelAgreement* levels() { return levels_.get(); }
   const wal::PayloadCopies& payload_copies() const { return *payload_copies_; }
 
  private:
   std::unique_ptr<wal::PayloadCopies> payload_copies_;
   wal::SequencedReplicator* log_ = nullptr;
+  std::unique_ptr<LevelAgreement> levels_;
   std::atomic<uint64_t> trimmed_lsn_{0};
 };
 

@@ -16,6 +16,7 @@
 #include "txn/replication/copy_files.h"
 #include "txn/replication/copy_history.h"
 #include "txn/retention/consumer_table.h"
+#include "txn/state/stored_level.h"
 #include "wal/log/recovery.h"
 #include "wal/replicated/replica_rows.h"
 
@@ -43,6 +44,8 @@ class Receiver {
 
   absl::StatusOr<CopiedStore> Run(const std::vector<wal::NodeName>& witnesses, bool is_source_chosen) {
     REPOTXN_ASSIGN_OR_RETURN(const auto lock, fs_->Lock(layout::LockFile(), "copies the store\n"));
+    // The level of a member never falls. If its files cannot be read, the source's level applies.
+    format_level_ = ReadStoredLevel(*fs_).value_or(wal::kBaseFormatLevel);
     REPOTXN_ASSIGN_OR_RETURN(copied_.position, source_.Begin());
     const std::vector<FileCopier::Witness> present = BeginWitnesses(witnesses, is_source_chosen);
     const storage::StorePath rows = layout::Staging() / "copied-meta";  // 1
@@ -111,6 +114,7 @@ class Receiver {
     for (CopySession* const node : files.used) {
       REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn newest, node->End());
       copied_.complete_at = std::max(copied_.complete_at, newest);
+      format_level_ = std::max(format_level_, node->format_level());
     }
     return absl::OkStatus();
   }
@@ -119,7 +123,7 @@ class Receiver {
     const auto clean = fs_->Remove(layout::CleanMarker());
     if (!clean.ok() && !absl::IsNotFound(clean)) return clean;
     REPOTXN_RETURN_IF_ERROR(
-        storage::WriteFileSynced(*fs_, layout::StoreFile(), StoreFileContent(replication_.store, replication_.store)));
+        storage::WriteFileSynced(*fs_, layout::StoreFile(), StoreFileContent(replication_.store, replication_.store, format_level_)));
     REPOTXN_RETURN_IF_ERROR(fs_->SyncAll());
     REPOTXN_RETURN_IF_ERROR(fs_->Remove(layout::CopyMarker()));
     REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(storage::StorePath()));
@@ -132,6 +136,7 @@ class Receiver {
   CopySession source_;
   std::list<CopySession> witnesses_;
   CopiedStore copied_;
+  wal::FormatLevel format_level_ = wal::kBaseFormatLevel;
 };
 
 }  // namespace

@@ -6,6 +6,7 @@
 
 #include "absl/status/status.h"
 #include "wal/format/entry_codec.h"
+#include "wal/format/format_level.h"
 
 namespace repotxn::txn {
 
@@ -28,6 +29,8 @@ class NodeRole {
   virtual absl::Status FlushLog() = 0;
   // Fetches missing or damaged payload files of `entry` from other nodes.
   virtual absl::Status FetchPayload(const wal::DecodedEntry& entry) = 0;
+  // OK if every other member reads entries of `level`. May wait for them.
+  virtual absl::Status AgreeOnFormatLevel(wal::FormatLevel level) = 0;
 };
 
 class SingleNodeRole final : public NodeRole {
@@ -43,6 +46,7 @@ class SingleNodeRole final : public NodeRole {
   }
   absl::Status FlushLog() override { return absl::OkStatus(); }
   absl::Status FetchPayload(const wal::DecodedEntry&) override { return absl::OkStatus(); }
+  absl::Status AgreeOnFormatLevel(wal::FormatLevel) override { return absl::OkStatus(); }
 
  private:
   const absl::Status outside_cluster_;

@@ -11,8 +11,6 @@
 namespace repotxn::txn {
 namespace {
 
-storage::StorePath StoreFileCopy() { return layout::Metadata() / "STORE"; }
-
 absl::StatusOr<std::string> ReadOrEmpty(storage::FileSystem& fs, const storage::StorePath& path) {
   absl::StatusOr<std::string> content = storage::ReadFile(fs, path);
   if (absl::IsNotFound(content.status())) return std::string();
@@ -35,9 +33,13 @@ absl::StatusOr<bool> HasStoreData(storage::FileSystem& fs) {
   return false;
 }
 
+storage::StorePath StoreFileCopy() { return layout::Metadata() / "STORE"; }
+
 absl::Status CheckStoreFileCopy(storage::FileSystem& fs, const std::string& content) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string copy, ReadOrEmpty(fs, StoreFileCopy()));
-  if (copy == content || !ParseStoreFile(copy).ok()) return absl::OkStatus();
+  if (!ParseStoreFile(copy).ok()) return absl::OkStatus();
+  // A crash can interrupt a raise of the level, on the first line, between the two files.
+  if (absl::EndsWith(content, copy.substr(copy.find('\n')))) return absl::OkStatus();
   return absl::DataLossError(
       "STORE differs from its copy meta/STORE: one is damaged, or meta/ belongs to another store. "
       "If meta/ is the right one, copy the intact file over the other");

@@ -16,7 +16,8 @@ namespace repotxn::txn {
 // Whether the root has ever been opened as a store, judged without STORE and meta/.
 absl::StatusOr<bool> HasStoreData(storage::FileSystem& fs);
 
-// STORE has no checksum, so meta/ keeps a copy to compare it with.
+// STORE has no checksum, so meta/ keeps a copy to compare it with. Their format levels may differ.
+storage::StorePath StoreFileCopy();
 absl::Status CheckStoreFileCopy(storage::FileSystem& fs, const std::string& content);
 absl::Status WriteStoreFileCopy(storage::FileSystem& fs, const std::string& content);
 

@@ -13,6 +13,7 @@
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
 #include "txn/state/open_checks.h"
+#include "txn/state/stored_level.h"
 
 namespace repotxn::txn {
 namespace {
@@ -50,6 +51,7 @@ absl::Status StoreRoot::LockRoot() {
 }
 
 void StoreRoot::ReleaseLock() {
+  const storage::MutexLock lock(&level_mutex_);
   lock_descriptor_.store(-1);
   lock_.reset();
 }
@@ -157,6 +159,16 @@ absl::Status StoreRoot::PrepareDirectories(absl::FunctionRef<absl::Status()> res
     if (!has(directory)) REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
   }
   return WipeTemporary();
+}
+
+absl::Status StoreRoot::RaiseFormatLevel(wal::FormatLevel level) {
+  if (level <= format_level()) return absl::OkStatus();
+  const storage::MutexLock lock(&level_mutex_);
+  if (level <= format_level()) return absl::OkStatus();
+  if (lock_ == nullptr) return absl::UnavailableError("store is closed");
+  REPOTXN_RETURN_IF_ERROR(RaiseStoredLevel(*fs_, level));
+  format_level_.store(level);
+  return absl::OkStatus();
 }
 
 absl::Status StoreRoot::RemoveCleanMarker() {

@@ -12,6 +12,7 @@
 #include "txn/state/disk_space.h"
 #include "txn/store.h"
 #include "wal/format/entry_codec.h"
+#include "wal/format/format_level.h"
 
 namespace repotxn::txn {
 
@@ -38,6 +39,12 @@ class StoreRoot {
   // The first call after MarkOpen() runs `shut_down`, writes its position to CLEAN and releases
   // LOCK. Later calls wait for it and return the same status.
   absl::Status Close(absl::FunctionRef<absl::StatusOr<wal::LogPosition>()> shut_down);
+
+  // Call it before writing data of `level`. Durable on return; takes no lock if the store has that
+  // level already. Needs PrepareDirectories(). kUnavailable once LOCK is released.
+  absl::Status RaiseFormatLevel(wal::FormatLevel level) ABSL_LOCKS_EXCLUDED(level_mutex_);
+  // The level that STORE is known to record durably.
+  wal::FormatLevel format_level() const { return format_level_.load(); }
 
   bool is_closed() const { return is_closed_.load(); }
   // kUnavailable after Close().
@@ -68,6 +75,9 @@ class StoreRoot {
   std::unique_ptr<storage::FileLock> lock_;
   std::atomic<int> lock_descriptor_{-1};
   std::atomic<bool> is_closed_{true};
+  // Held while STORE is rewritten, and to release LOCK.
+  storage::Mutex level_mutex_{storage::MutexRank::kMetadata};
+  std::atomic<wal::FormatLevel> format_level_{wal::kBaseFormatLevel};
   storage::Mutex close_mutex_{storage::MutexRank::kLeaf};
   storage::CondVar close_ended_;
   bool is_closing_ ABSL_GUARDED_BY(close_mutex_) = false;

@@ -7,6 +7,7 @@
 #include "storage/check.h"
 #include "storage/checksum.h"
 #include "storage/status_macros.h"
+#include "wal/format/format_level.h"
 #include "wal/format/manifest.pb.h"
 #include "wal/format/message_writer.h"
 
@@ -473,6 +474,10 @@ bool Same(const std::string& a, absl::string_view b) {
   return absl::string_view(a.data(), a.size()) == b;
 }
 
+absl::Status NewerManifest() {
+  return absl::UnimplementedError("manifest has a newer format level: written by a newer version");
+}
+
 }  // namespace
 
 std::string EncodeManifest(const Manifest& manifest) {
@@ -480,7 +485,7 @@ std::string EncodeManifest(const Manifest& manifest) {
   std::string bytes;
   bytes.reserve(kSmallManifestBytes);
   MessageWriter out(&bytes);
-  out.Number(M::kFormatLevelFieldNumber, kManifestFormatLevel);
+  out.Number(M::kFormatLevelFieldNumber, FormatLevelOf(manifest));
   out.Bytes(M::kTransactionIdFieldNumber, manifest.transaction_id.bytes());
   out.Bytes(M::kRequestIdFieldNumber, manifest.request_id);
   out.Signed(M::kCreatedAtNsFieldNumber, absl::ToUnixNanos(manifest.created_at));
@@ -496,12 +501,13 @@ absl::StatusOr<Manifest> DecodeManifest(absl::string_view bytes) {
   Arena arena;
   pb::Manifest* const parsed = Arena::CreateMessage<pb::Manifest>(&arena);
   if (!parsed->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return Malformed();
-  if (parsed->format_level() > kManifestFormatLevel) {
-    return absl::UnimplementedError("manifest has a newer format level: written by a newer version");
-  }
-  if (parsed->format_level() != kManifestFormatLevel) return Malformed();
+  const FormatLevel level = parsed->format_level();
+  if (level > kNewestFormatLevel) return NewerManifest();
+  if (level < kBaseFormatLevel) return Malformed();
   Manifest manifest;
   REPOTXN_RETURN_IF_ERROR(DecodeParsed(parsed, &manifest));
+  // Its writer needed the level for something that this version does not see in it.
+  if (level > FormatLevelOf(manifest)) return NewerManifest();
   // The only accepted encoding is ours: unknown fields, other orders and spelt-out defaults end
   // here.
   if (!Same(EncodeManifest(manifest), bytes)) return MalformedOrNewer(parsed);

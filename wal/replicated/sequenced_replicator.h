@@ -67,6 +67,8 @@ class SequencedReplicator : public Replicator {
     absl::Duration fetch_timeout = absl::Seconds(2);
     // Committed entries that wait in memory for the node's own log; beyond it they are written by who brings more.
     int64_t waiting_bytes_max = 8 << 20;
+    // Called before a pulled entry can reach this node's log. After an error the entry is not taken.
+    std::function<absl::Status(const Manifest&)> before_taking = nullptr;
   };
 
   // `payloads`: where the node's payload files are, the transport's too.

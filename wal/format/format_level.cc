@@ -1,0 +1,40 @@
+#include "wal/format/format_level.h"
+
+#include <algorithm>
+#include <variant>
+
+#include "absl/strings/match.h"
+
+namespace repotxn::wal {
+namespace {
+
+struct OperationLevel {
+  FormatLevel operator()(const CreateRepository& op) const { return FormatLevelOfPath(op.path); }
+  FormatLevel operator()(const RemoveRepository& op) const { return FormatLevelOfPath(op.path); }
+  FormatLevel operator()(const EnsureGroup& op) const { return FormatLevelOfPath(op.path); }
+  FormatLevel operator()(const RemoveGroup& op) const { return FormatLevelOfPath(op.path); }
+  FormatLevel operator()(const SetPath& op) const {
+    return std::max(FormatLevelOfPath(op.path), FormatLevelOfPath(op.old_path));
+  }
+  template <typename Other>
+  FormatLevel operator()(const Other& /*op*/) const {
+    return kBaseFormatLevel;
+  }
+};
+
+}  // namespace
+
+FormatLevel FormatLevelOfPath(absl::string_view path) {
+  const bool has_dot_name = absl::StartsWith(path, ".") || absl::StrContains(path, "/.");
+  return has_dot_name ? kDotPathFormatLevel : kBaseFormatLevel;
+}
+
+FormatLevel FormatLevelOf(const Manifest& manifest) {
+  FormatLevel level = kBaseFormatLevel;
+  for (const Operation& operation : manifest.operations) {
+    level = std::max(level, std::visit(OperationLevel{}, operation));
+  }
+  return level;
+}
+
+}  // namespace repotxn::wal

@@ -1,0 +1,35 @@
+// Format levels. A program reads every level up to its kNewestFormatLevel and refuses higher ones.
+// Data is written at the lowest level that can express it, so that older programs keep working
+// until a newer feature is used.
+//
+// To add a level: add its constant, report it from FormatLevelOf(), store a sample in
+// tests/released/ and extend the table in docs/operating.md. The commit path, followers and store
+// copies need no change.
+//
+// Thread-safe (pure functions).
+#ifndef REPOTXN_WAL_FORMAT_FORMAT_LEVEL_H_
+#define REPOTXN_WAL_FORMAT_FORMAT_LEVEL_H_
+
+#include <cstdint>
+
+#include "absl/strings/string_view.h"
+#include "wal/operation.h"
+
+namespace repotxn::wal {
+
+using FormatLevel = uint32_t;
+
+// Release 0.1.0.
+inline constexpr FormatLevel kBaseFormatLevel = 1;
+// A component of the path of a repository or group may start with a dot.
+inline constexpr FormatLevel kDotPathFormatLevel = 2;
+inline constexpr FormatLevel kNewestFormatLevel = kDotPathFormatLevel;
+
+// The lowest level that can record the path of a repository or group.
+FormatLevel FormatLevelOfPath(absl::string_view path);
+// The lowest level that can record the manifest and its effects. Does not allocate.
+FormatLevel FormatLevelOf(const Manifest& manifest);
+
+}  // namespace repotxn::wal
+
+#endif  // REPOTXN_WAL_FORMAT_FORMAT_LEVEL_H_
