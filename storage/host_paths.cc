@@ -66,7 +66,7 @@ std::optional<std::string> HomeDirectoryOf(const std::string& user) {
   const int error = user.empty()
                         ? getpwuid_r(geteuid(), &entry, buffer.data(), buffer.size(), &found)
                         : getpwnam_r(user.c_str(), &entry, buffer.data(), buffer.size(), &found);
-  if (error != 0 || found == nullptr) return std::nullopt;
+  if (error != 0 || found == nullptr || *found->pw_dir == '\0') return std::nullopt;
   return found->pw_dir;
 }
 

@@ -1,8 +1,5 @@
 #include "storage/setting_value.h"
 
-#include <pwd.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <cstdlib>
 #include <limits>
@@ -17,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "storage/host_paths.h"
 #include "storage/status_macros.h"
 #include "storage/text_file.h"
 
@@ -126,19 +124,6 @@ absl::Status CheckNoDecimalComma(absl::string_view number) {
   if (std::count(number.begin(), number.end(), ',') != 1) return absl::OkStatus();
   return absl::InvalidArgumentError(
       "expected a number without a comma, which could separate decimals or thousands");
-}
-
-std::optional<std::string> HomeDirectoryOf(const std::string& user) {
-  const char* const home = std::getenv("HOME");
-  if (user.empty() && home != nullptr && *home != '\0') return home;
-  passwd entry{};
-  passwd* found = nullptr;
-  std::vector<char> buffer(size_t{16} << 10);
-  const int error = user.empty()
-                        ? getpwuid_r(geteuid(), &entry, buffer.data(), buffer.size(), &found)
-                        : getpwnam_r(user.c_str(), &entry, buffer.data(), buffer.size(), &found);
-  if (error != 0 || found == nullptr || *entry.pw_dir == '\0') return std::nullopt;
-  return entry.pw_dir;
 }
 
 }  // namespace

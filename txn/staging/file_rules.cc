@@ -20,7 +20,8 @@ absl::Status CheckConfigWrite(absl::string_view content, ObjectFormat format,
   REPOTXN_RETURN_IF_ERROR(objects::CheckConfigIsUsable(content, format, file));
   REPOTXN_ASSIGN_OR_RETURN(const auto config, objects::ParsedConfig::Parse(content));
   REPOTXN_ASSIGN_OR_RETURN(const auto faults, objects::FindUnsupportedSettings(config));
-  return faults.empty() ? absl::OkStatus() : absl::InvalidArgumentError(absl::StrJoin(faults, "; "));
+  return faults.empty() ? absl::OkStatus()
+                        : absl::InvalidArgumentError(absl::StrJoin(faults, "; "));
 }
 
 absl::Status CheckShallowSyntax(absl::string_view content, ObjectFormat format) {
