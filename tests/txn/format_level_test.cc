@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"
 #include "txn/format/store_file.h"
@@ -108,6 +109,23 @@ TEST(FormatLevelTest, NoCrashLeavesADotNameInALevelOneStore) {
     EXPECT_EQ(LevelInFile(after, "meta/STORE"), level);
   }
   EXPECT_GT(half_raised, 0);
+}
+
+TEST(FormatLevelTest, WritesTheFilesAgainAfterAFailedSync) {
+  World world;
+  FaultFileSystem fault(&world.fs());
+  ASSERT_THAT(world.OpenOn(&fault, SmallOptions()), IsOk());
+  int renames = 0;
+  fault.SetWatcher([&](FileOperation operation, const storage::StorePath& path) {
+    renames += operation == FileOperation::kRename && path == txn::layout::StoreFile() ? 1 : 0;
+  });
+  fault.AddRule(
+      {.operation = FileOperation::kSyncDirectory, .status = absl::UnavailableError("sync")});
+  EXPECT_FALSE(CreateAtPath(world, ".a").ok());
+  EXPECT_EQ(renames, 1);
+  EXPECT_THAT(CreateAtPath(world, ".a"), IsOk());
+  EXPECT_EQ(renames, 2);
+  world.Drop();
 }
 
 class ClusterFormatLevelTest : public ::testing::Test {

@@ -166,7 +166,9 @@ absl::Status StoreRoot::RaiseFormatLevel(wal::FormatLevel level) {
   const storage::MutexLock lock(&level_mutex_);
   if (level <= format_level()) return absl::OkStatus();
   if (lock_ == nullptr) return absl::UnavailableError("store is closed");
-  REPOTXN_RETURN_IF_ERROR(RaiseStoredLevel(*fs_, level));
+  const absl::Status raised = RaiseStoredLevel(*fs_, level, /*rewrite=*/has_raise_failed_);
+  has_raise_failed_ = !raised.ok();
+  REPOTXN_RETURN_IF_ERROR(raised);
   format_level_.store(level);
   return absl::OkStatus();
 }

@@ -77,6 +77,7 @@ class StoreRoot {
   std::atomic<bool> is_closed_{true};
   // Held while STORE is rewritten, and to release LOCK.
   storage::Mutex level_mutex_{storage::MutexRank::kMetadata};
+  bool has_raise_failed_ ABSL_GUARDED_BY(level_mutex_) = false;
   std::atomic<wal::FormatLevel> format_level_{wal::kBaseFormatLevel};
   storage::Mutex close_mutex_{storage::MutexRank::kLeaf};
   storage::CondVar close_ended_;

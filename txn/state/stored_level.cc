@@ -21,7 +21,7 @@ absl::StatusOr<wal::FormatLevel> ReadStoredLevel(storage::FileSystem& fs) {
   return level;
 }
 
-absl::Status RaiseStoredLevel(storage::FileSystem& fs, wal::FormatLevel level) {
+absl::Status RaiseStoredLevel(storage::FileSystem& fs, wal::FormatLevel level, bool rewrite) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::FormatLevel stored, ReadStoredLevel(fs));
   REPOTXN_ASSIGN_OR_RETURN(const std::string old, storage::ReadFile(fs, layout::StoreFile()));
   REPOTXN_ASSIGN_OR_RETURN(const auto ids, ParseStoreFile(old));
@@ -30,13 +30,13 @@ absl::Status RaiseStoredLevel(storage::FileSystem& fs, wal::FormatLevel level) {
     const absl::StatusOr<std::string> content = storage::ReadFile(fs, path);
     if (absl::IsNotFound(content.status())) continue;
     REPOTXN_RETURN_IF_ERROR(content.status());
-    if (*content != raised) {
+    if (rewrite || *content != raised) {
       const storage::StorePath temporary = layout::Staging() / "STORE";
       REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs, temporary));
       REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(fs, temporary, raised));
       REPOTXN_RETURN_IF_ERROR(fs.Rename(temporary, path));
     }
-    // Even if nothing was written: an earlier attempt may have ended right after its rename.
+    // Even if nothing was written: an earlier process may have died right after its rename.
     REPOTXN_RETURN_IF_ERROR(fs.SyncDirectory(path.Parent()));
   }
   return absl::OkStatus();

@@ -16,7 +16,11 @@ absl::StatusOr<wal::FormatLevel> ReadStoredLevel(storage::FileSystem& fs);
 
 // Raises STORE, and the copy if it exists, to at least `level`. Durable on return. After a failure
 // or a crash each file is intact, at the old level or the new one. staging/ must exist.
-absl::Status RaiseStoredLevel(storage::FileSystem& fs, wal::FormatLevel level);
+//
+// A call after a failed one must `rewrite` files that look raised already: their sync may have
+// failed, and repeating only the sync would prove nothing.
+absl::Status RaiseStoredLevel(storage::FileSystem& fs, wal::FormatLevel level,
+                              bool rewrite = false);
 
 }  // namespace repotxn::txn
 
