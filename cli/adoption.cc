@@ -95,6 +95,9 @@ Outcome RunAdopt(const CommandLine& command, const std::string& root, std::ostre
       }
     }
     if (command.json) WriteJson(out, Json{{"repositories", std::move(list)}});
+    if (!command.json && reports->empty()) {
+      out << "no bare repositories found in " << Printable(command.directory) << "\n";
+    }
     return outcome;
   });
 }

@@ -1,6 +1,8 @@
 #include "objects/served_settings.h"
 
+#include <map>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -9,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "objects/config_rules.h"
 #include "objects/git_program.h"
 #include "storage/status_macros.h"
@@ -155,18 +158,75 @@ absl::StatusOr<std::string> UnsupportedSettingMessage(const ParsedConfig::Settin
   return "";
 }
 
+// The names of the enabled hook.<name> sections that have an event of the server.
+std::vector<std::string> ConfiguredServerHooks(const ParsedConfig& config) {
+  std::map<std::string, bool> has_server_event;
+  std::map<std::string, bool> is_disabled;
+  for (const ParsedConfig::Setting& setting : config.settings()) {
+    absl::string_view name = setting.key;
+    if (!absl::ConsumePrefix(&name, "hook.")) continue;
+    if (absl::ConsumeSuffix(&name, ".enabled")) {
+      is_disabled[std::string(name)] = !BoolOf(setting).value_or(true);
+    } else if (absl::ConsumeSuffix(&name, ".event")) {
+      const std::string event = setting.value.value_or("");
+      const ServedSetting* const row = FindServedSetting(absl::StrCat("hooks/", event));
+      bool& has_event = has_server_event[std::string(name)];
+      // An empty value clears the list of events.
+      if (event.empty()) has_event = false;
+      if (row != nullptr && row->support == SettingSupport::kObeyed) has_event = true;
+    }
+  }
+  std::vector<std::string> names;
+  for (const auto& [name, has_event] : has_server_event) {
+    if (has_event && !is_disabled[name]) names.push_back(name);
+  }
+  return names;
+}
+
 }  // namespace
 
 absl::Span<const ServedSetting> ServedSettings() { return kServedSettings; }
 
-absl::StatusOr<std::vector<std::string>> FindUnsupportedSettings(const ParsedConfig& config) {
+absl::StatusOr<std::vector<std::string>> FindUnsupportedSettings(const ParsedConfig& config,
+                                                                 const ParsedConfig& before) {
   constexpr size_t kMessagesMax = 100;
+  // `git config` leaves other lines alone, but another editor may spell out an implied "true".
+  const auto identity = [](const ParsedConfig::Setting& setting) {
+    return std::pair(setting.key, setting.value.value_or("true"));
+  };
+  std::set<std::pair<std::string, std::string>> kept;
+  for (const ParsedConfig::Setting& setting : before.settings()) kept.insert(identity(setting));
   std::vector<std::string> messages;
   for (const ParsedConfig::Setting& setting : config.settings()) {
+    if (kept.contains(identity(setting))) continue;
     REPOTXN_ASSIGN_OR_RETURN(std::string message, UnsupportedSettingMessage(setting));
     if (message.empty() || absl::c_linear_search(messages, message)) continue;
     messages.push_back(std::move(message));
     if (messages.size() == kMessagesMax) break;
+  }
+  return messages;
+}
+
+absl::StatusOr<std::vector<std::string>> FindSettingsThatBreakPushes(const ParsedConfig& config) {
+  std::vector<std::string> messages;
+  for (const ParsedConfig::Setting& setting : config.settings()) {
+    absl::string_view key = setting.key;
+    absl::Status valid;
+    if (key == "core.hookspath" || key == "receive.fsck.skiplist") {
+      valid = PathOf(setting).status();
+    } else if (absl::ConsumePrefix(&key, "receive.fsck.")) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_known, IsFsckMessageId(key));
+      if (is_known) valid = FsckSeverityOf(setting).status();
+    }
+    if (valid.ok()) continue;
+    messages.push_back(
+        absl::StrCat(valid.message(), "; every push would fail, so correct or unset it"));
+  }
+  for (const std::string& name : ConfiguredServerHooks(config)) {
+    messages.push_back(absl::StrCat(
+        "hook.", absl::CHexEscape(name.substr(0, 100)),
+        ".event defines a server-side hook that would not run; call its command from a file in "
+        "hooks/ or core.hooksPath, and remove the section"));
   }
   return messages;
 }

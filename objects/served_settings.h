@@ -33,8 +33,14 @@ struct ServedSetting {
 absl::Span<const ServedSetting> ServedSettings();
 
 // One message for each setting in `config` that would not be obeyed. A value that a later line
-// overrides counts too. Errors: those of IsFsckMessageId().
-absl::StatusOr<std::vector<std::string>> FindUnsupportedSettings(const ParsedConfig& config);
+// overrides counts too; one that `before` has for the same key does not. Errors: those of
+// IsFsckMessageId().
+absl::StatusOr<std::vector<std::string>> FindUnsupportedSettings(const ParsedConfig& config,
+                                                                 const ParsedConfig& before = {});
+
+// One message, with the remedy, for each setting that would make every push fail or that defines a
+// server-side hook which would not run. Errors: those of IsFsckMessageId().
+absl::StatusOr<std::vector<std::string>> FindSettingsThatBreakPushes(const ParsedConfig& config);
 
 // A message if `path` in a repository is a hook that Git's server would run and repotxn never runs;
 // otherwise empty.

@@ -1,12 +1,15 @@
 #include "protocol/git_hook.h"
 
 #include <algorithm>
+#include <array>
 #include <fstream>
 #include <memory>
 #include <system_error>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "protocol/proc_receive.h"
 #include "storage/child_dialogue.h"
@@ -42,9 +45,26 @@ absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartHook(
   }
 }
 
+// The kernel reports a missing interpreter as if `program` itself were missing.
+absl::Status ExplainMissingInterpreter(const std::string& program, absl::Status status) {
+  std::array<char, 256> start = {};  // The kernel reads no more.
+  std::ifstream(program, std::ios::binary).read(start.data(), start.size() - 1);
+  absl::string_view line = start.data();
+  if (!absl::ConsumePrefix(&line, "#!")) return status;
+  line = line.substr(0, line.find('\n'));
+  const bool has_return = absl::ConsumeSuffix(&line, "\r");
+  return absl::NotFoundError(absl::StrCat(
+      "the interpreter in the #! line was not found: ", absl::StripAsciiWhitespace(line),
+      has_return ? " (the line ends with a carriage return; convert the file to LF line ends)"
+                 : ""));
+}
+
 absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartHookOrShell(
     storage::ChildOptions options) {
   auto child = StartHook(options);
+  if (storage::ErrnoOf(child.status()) == static_cast<int>(std::errc::no_such_file_or_directory)) {
+    return ExplainMissingInterpreter(options.argv[0], child.status());
+  }
   if (storage::ErrnoOf(child.status()) != static_cast<int>(std::errc::executable_format_error)) {
     return child;
   }

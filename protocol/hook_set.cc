@@ -5,6 +5,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "storage/host_programs.h"
 #include "storage/status_macros.h"
 
@@ -19,10 +20,22 @@ absl::Status UnreadableHooks(absl::string_view whose, const absl::Status& why) {
   return absl::FailedPreconditionError(absl::StrCat("cannot read ", whose, ": ", why.message()));
 }
 
-absl::Status AddHostHooks(const std::string& directory, HookSet* hooks) {
+void HintAtIgnoredHook(absl::string_view path, storage::ProgramState state, HookSet* hooks) {
+  std::string hint = absl::StrCat("The '", path, "' hook was ignored because it's ",
+                                  state == storage::ProgramState::kDanglingLink
+                                      ? "a symbolic link to a missing file."
+                                      : "not set as executable.");
+  if (!absl::c_linear_search(hooks->hints, hint)) hooks->hints.push_back(std::move(hint));
+}
+
+absl::Status AddHostHooks(const std::string& directory, bool advises, HookSet* hooks) {
   for (size_t i = 0; i < kHookNames.size(); ++i) {
     std::string path = absl::StrCat(directory, "/", kHookNames[i]);
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_hook, storage::IsProgram(path));
+    REPOTXN_ASSIGN_OR_RETURN(const storage::ProgramState state, storage::LookUpProgram(path));
+    const bool is_hook = state == storage::ProgramState::kExecutable;
+    if (advises && !is_hook && state != storage::ProgramState::kAbsent) {
+      HintAtIgnoredHook(path, state, hooks);
+    }
     // core.hooksPath may name the server's directory.
     if (is_hook && !absl::c_linear_search(hooks->programs[i], path)) {
       hooks->programs[i].push_back(std::move(path));
@@ -50,6 +63,16 @@ absl::StatusOr<std::string> HookPrefix(absl::string_view path) {
   return prefix;
 }
 
+// A listing does not tell an empty directory from a missing one, so this asks the parent.
+absl::StatusOr<bool> HasHookDirectory(txn::Transaction& txn, const RepositoryId& id,
+                                      absl::string_view path) {
+  if (path.empty()) return true;
+  const size_t name_start = path.rfind('/') + 1;  // 0 if there is no slash
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto names, txn.ListDirectory(id, absl::StripSuffix(path.substr(0, name_start), "/")));
+  return absl::c_linear_search(names, path.substr(name_start)) && !txn.ReadFile(id, path).ok();
+}
+
 }  // namespace
 
 absl::string_view HookName(Hook hook) { return kHookNames[static_cast<size_t>(hook)]; }
@@ -69,7 +92,7 @@ absl::StatusOr<HookSet> ReadServerHooks(const std::string& directory) {
   absl::Status status = directory.starts_with('/')
                             ? storage::CheckSearchableDirectory(directory)
                             : absl::InvalidArgumentError("expected an absolute path");
-  if (status.ok()) status = AddHostHooks(directory, &hooks);
+  if (status.ok()) status = AddHostHooks(directory, /*advises=*/true, &hooks);
   if (!status.ok()) return UnreadableHooks("the server's hooks directory", status);
   return hooks;
 }
@@ -79,7 +102,7 @@ absl::StatusOr<HookSet> ReadHookSet(txn::Transaction& txn, const RepositoryId& i
   const std::string directory = policy.hooks_path.value_or("hooks");
   if (directory.empty()) return hooks;
   if (directory.starts_with('/')) {
-    const absl::Status status = AddHostHooks(directory, &hooks);
+    const absl::Status status = AddHostHooks(directory, policy.advise_ignored_hook, &hooks);
     if (!status.ok()) return UnreadableHooks("core.hooksPath", status);
     return hooks;
   }
@@ -91,9 +114,31 @@ absl::StatusOr<HookSet> ReadHookSet(txn::Transaction& txn, const RepositoryId& i
     if (absl::IsNotFound(file.status())) continue;
     if (absl::IsInvalidArgument(file.status())) return UnreadableHooks(path, file.status());
     REPOTXN_RETURN_IF_ERROR(file.status());
-    if ((file->mode & 0111) != 0) hooks.programs[i].push_back(std::move(path));
+    if ((file->mode & 0111) != 0) {
+      hooks.programs[i].push_back(std::move(path));
+    } else if (policy.advise_ignored_hook) {
+      HintAtIgnoredHook(path, storage::ProgramState::kNotExecutable, &hooks);
+    }
   }
   return hooks;
+}
+
+absl::Status HintAtMissingHooksPath(txn::Transaction& txn, const RepositoryId& id,
+                                    const PushPolicy& policy, HookSet* hooks) {
+  const std::string directory = policy.hooks_path.value_or("");
+  if (directory.empty() || directory == "/dev/null") return absl::OkStatus();
+  if (directory.starts_with('/')) {
+    if (storage::CheckSearchableDirectory(directory).ok()) return absl::OkStatus();
+  } else {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string prefix, HookPrefix(directory));
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists,
+                             HasHookDirectory(txn, id, absl::StripSuffix(prefix, "/")));
+    if (exists) return absl::OkStatus();
+  }
+  hooks->hints.push_back(
+      absl::StrCat("The repository's hooks were ignored because core.hooksPath '", directory,
+                   "' is not an existing directory."));
+  return absl::OkStatus();
 }
 
 }  // namespace repotxn::protocol

@@ -34,6 +34,8 @@ absl::string_view HookName(Hook hook);
 struct HookSet {
   // For each Hook, its programs in order. A relative path starts at the repository.
   std::array<std::vector<std::string>, 6> programs;
+  // For the pusher: why a hook that someone may rely on does not run. Not compared.
+  std::vector<std::string> hints = {};
 
   const std::vector<std::string>& of(Hook hook) const {
     return programs[static_cast<size_t>(hook)];
@@ -44,7 +46,7 @@ struct HookSet {
   bool has_post_receive() const { return has(Hook::kPostReceive); }
   bool has_any_before() const;
   bool has_any_after() const;
-  friend bool operator==(const HookSet&, const HookSet&) = default;
+  friend bool operator==(const HookSet& a, const HookSet& b) { return a.programs == b.programs; }
 };
 
 // The executable hooks in `directory`; none if that is empty. kFailedPrecondition if it cannot be
@@ -56,6 +58,10 @@ absl::StatusOr<HookSet> ReadServerHooks(const std::string& directory);
 // relative path that leaves the repository.
 absl::StatusOr<HookSet> ReadHookSet(txn::Transaction& txn, const RepositoryId& id,
                                     const PushPolicy& policy = {}, HookSet hooks = {});
+
+// Adds a hint if core.hooksPath names no directory. Reads nothing unless it is set.
+absl::Status HintAtMissingHooksPath(txn::Transaction& txn, const RepositoryId& id,
+                                    const PushPolicy& policy, HookSet* hooks);
 
 }  // namespace repotxn::protocol
 

@@ -85,6 +85,8 @@ absl::StatusOr<PushPolicy> PushPolicy::Parse(const objects::ParsedConfig& config
   if (seconds > 0) policy.keep_alive = absl::Seconds(seconds);
   REPOTXN_ASSIGN_OR_RETURN(const int64_t bytes_max, config.Number("receive.maxinputsize", 0));
   policy.input_bytes_max = std::max<int64_t>(bytes_max, 0);
+  // It protects nothing, so an invalid value does not stop the push.
+  policy.advise_ignored_hook = config.Bool("advice.ignoredhook", true).value_or(true);
   REPOTXN_ASSIGN_OR_RETURN(policy.hidden, config.HiddenRefs("receive"));
   return policy;
 }

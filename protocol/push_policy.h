@@ -45,6 +45,7 @@ struct PushPolicy {
   std::vector<std::string> proc_receive_refs = {};  // receive.procReceiveRefs
   std::string fsck_severities = {};                 // receive.fsck.<id>, as "id=severity,..."
   std::vector<std::string> fsck_skip_lists = {};    // receive.fsck.skipList, paths like hooks_path
+  bool advise_ignored_hook = true;                  // advice.ignoredHook
 
   // kFailedPrecondition if one of these settings has an invalid value or the configuration includes
   // another file, because the push may be one that it is meant to forbid.

@@ -138,6 +138,7 @@ absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const Repositor
   }
   REPOTXN_RETURN_IF_ERROR(policy_.ApplyTo(txn, id, &index_options_));
   REPOTXN_ASSIGN_OR_RETURN(hooks_, ReadHookSet(txn, id, policy_, server_hooks_));
+  REPOTXN_RETURN_IF_ERROR(HintAtMissingHooksPath(txn, id, policy_, &hooks_));
 
   REPOTXN_ASSIGN_OR_RETURN(const RefValue head, ReadResolved(txn, id, RefName::Head()));
   may_be_empty_ = head.is_absent();
@@ -225,6 +226,9 @@ absl::Status PushSession::Receive(const txn::ByteSource& pack, BandWriter& out) 
     if (const absl::Status status = IndexPack(pack); !status.ok()) return FailUnpack(status, out);
   }
   out.StartTicking();
+  for (const std::string& hint : hooks_.hints) {
+    out.Progress(absl::StrCat("hint: ", CleanLine(hint), "\n"));
+  }
   if (runs_hooks_before_) {
     REPOTXN_RETURN_IF_ERROR(RunHooksBefore());
   } else if (policy_.deny_non_fast_forwards) {

@@ -16,11 +16,15 @@
 
 namespace repotxn::storage {
 
-absl::StatusOr<bool> IsProgram(const std::string& path) {
+absl::StatusOr<ProgramState> LookUpProgram(const std::string& path) {
   struct stat info = {};
-  if (stat(path.c_str(), &info) == 0) return !S_ISDIR(info.st_mode) && (info.st_mode & 0111) != 0;
-  if (errno == ENOENT || errno == ENOTDIR) return false;
-  return ErrnoStatus(errno, "look up program");
+  const bool has_name = lstat(path.c_str(), &info) == 0;
+  if (!has_name || (S_ISLNK(info.st_mode) && stat(path.c_str(), &info) != 0)) {
+    if (errno != ENOENT && errno != ENOTDIR) return ErrnoStatus(errno, "look up program");
+    return has_name ? ProgramState::kDanglingLink : ProgramState::kAbsent;
+  }
+  if (S_ISDIR(info.st_mode)) return ProgramState::kAbsent;
+  return (info.st_mode & 0111) != 0 ? ProgramState::kExecutable : ProgramState::kNotExecutable;
 }
 
 absl::Status CheckSearchableDirectory(const std::string& path) {

@@ -2,6 +2,7 @@
 #ifndef REPOTXN_STORAGE_HOST_PROGRAMS_H_
 #define REPOTXN_STORAGE_HOST_PROGRAMS_H_
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -10,9 +11,11 @@
 
 namespace repotxn::storage {
 
-// Whether `path` leads to a file with an execute bit, whether or not this process may run it. False
-// if nothing is there; an error if that cannot be told.
-absl::StatusOr<bool> IsProgram(const std::string& path);
+enum class ProgramState : uint8_t { kAbsent, kExecutable, kNotExecutable, kDanglingLink };
+
+// kExecutable if `path` leads to a file with an execute bit, whether or not this process may run
+// it. A directory counts as absent. An error if the state cannot be told.
+absl::StatusOr<ProgramState> LookUpProgram(const std::string& path);
 
 // OK if `path` leads to a directory in which this process can look up names.
 absl::Status CheckSearchableDirectory(const std::string& path);

@@ -263,6 +263,14 @@ TEST_F(CommandsTest, HelpAndVersionNeedNoStore) {
   EXPECT_EQ(err.str(), "");
 }
 
+TEST_F(CommandsTest, AdoptSaysWhenItFindsNothing) {
+  MakeStore();
+  fs::create_directories(root() + "/incoming");
+  EXPECT_EQ(Run({"adopt", "--tree", "incoming"}).out, "no bare repositories found in incoming\n");
+  EXPECT_THAT(Run({"adopt", "--tree", "s/incoming"}).err, HasSubstr("relative to the store's root"));
+  EXPECT_THAT(Run({"adopt", "x.git", "x"}).err, HasSubstr("relative to the store's root"));
+}
+
 TEST_F(CommandsTest, AdoptsAPlainRepositoryAndGivesItBack) {
   MakeStore();
   fs::create_directories(root() + "/incoming");

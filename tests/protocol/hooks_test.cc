@@ -337,6 +337,60 @@ TEST_F(HooksTest, ServerHooksComeFirstWhateverTheRepositorySays) {
   EXPECT_EQ(Push({"@0 @2 refs/heads/yes"}).messages, "server\nCreated repository new\n");
 }
 
+TEST_F(HooksTest, HintsAtHooksThatDoNotRun) {
+  Put("hooks/pre-receive", "exit 1");
+  Shell("mkdir @H/shared @H/server; echo 'exit 1' >@H/shared/update; ln -s gone @H/server/update");
+  const auto ignored = [](absl::string_view path, absl::string_view why) {
+    return StrCat("hint: The '", path, "' hook was ignored because it's ", why, ".\n");
+  };
+  const auto missing = [](absl::string_view path) {
+    return StrCat("hint: The repository's hooks were ignored because core.hooksPath '", path,
+                  "' is not an existing directory.\n");
+  };
+  int count = 0;
+  for (const auto& [config, messages] : std::map<std::string, std::string>{
+           {"", ignored("hooks/pre-receive", "not set as executable")},
+           {"[advice]ignoredHook = false", ""},
+           {"hooksPath = @H/shared", ignored("@H/shared/update", "not set as executable")},
+           {"hooksPath = @H/gone", missing("@H/gone")},
+           {"hooksPath = gone", missing("gone")},
+           {"hooksPath = config", missing("config")},
+           {"hooksPath = hooks/", ignored("hooks/pre-receive", "not set as executable")},
+           {"hooksPath = /dev/null", ""}}) {
+    Configure(config);
+    const Pushed pushed = Push({StrCat("@0 @2 refs/heads/b", ++count)});
+    EXPECT_EQ(pushed.messages, messages) << config;
+    EXPECT_TRUE(pushed.result.committed()) << config;
+  }
+  Configure("hooksPath = /dev/null");
+  options_.push.hooks_directory = git_.Tree("server");
+  Restart();
+  EXPECT_EQ(Push({advance_}).messages,
+            ignored("@H/server/update", "a symbolic link to a missing file"));
+}
+
+TEST_F(HooksTest, NamesAMissingInterpreter) {
+  Install("pre-receive", "#!/no/such\n");
+  EXPECT_EQ(Push({advance_}).messages,
+            "hook pre-receive: the interpreter in the #! line was not found: /no/such\n");
+  Install("pre-receive", "#!/bin/sh\r\nexit 0\r\n");
+  EXPECT_THAT(Push({advance_}).messages, HasSubstr("/bin/sh (the line ends with a carriage"));
+}
+
+TEST_F(HooksTest, MayEditAConfigThatHasUnsupportedSettings) {
+  server_.reset();
+  store_.reset();
+  Shell("git config -f @H/store/repositories/app.git/config receive.unpackLimit 100");
+  ASSERT_OK_AND_ASSIGN(store_, txn::Store::Open(git_.Tree("store"), {.reserve_bytes = 0}));
+  Restart();
+  Install("post-receive", "git config own.key 1");
+  EXPECT_EQ(Push({advance_}).messages, "");
+  EXPECT_THAT(File("config"), AllOf(HasSubstr("key = 1"), HasSubstr("unpackLimit = 100")));
+  Install("post-receive", "git config receive.unpackLimit 50");
+  EXPECT_THAT(Push({"@0 @2 refs/heads/b"}).messages, HasSubstr("receive.unpackLimit"));
+  EXPECT_THAT(File("config"), HasSubstr("unpackLimit = 100"));
+}
+
 TEST_F(HooksTest, ProcReceiveDoesNotEvadeServerHooks) {
   InstallOutside("server/update", "test $1 != refs/heads/no");
   InstallOutside("server/reference-transaction", "! grep -q refs/heads/main");

@@ -14,6 +14,8 @@
 #include "protocol/server.h"
 #include "tests/daemon/git_client.h"
 #include "tests/support/status_matchers.h"
+#include "txn/capture.h"
+#include "txn/write_snapshot.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -214,6 +216,62 @@ TEST_F(StoredSettingsTest, AdoptionReportsWhatIsNotObeyedAndServesTheRest) {
   EXPECT_THAT(report.notes[0].reason, HasSubstr("receive.certNonceSeed"));
   EXPECT_EQ(report.notes[1].path, "hooks/pre-auto-gc");
   EXPECT_THAT(Offer(Service::kReceivePack, path_), HasSubstr("refs/heads/main"));
+}
+
+TEST_F(StoredSettingsTest, AdoptionRefusesWhatDisablesAHookOrEveryPush) {
+  git_.Must("", {"init", "-q", "--bare", git_.Tree("store/other.git")});
+  const std::string checked = "[transfer]fsckObjects\n[receive.fsck]skipList=";
+  // An empty reason stands for a repository that can be adopted.
+  const std::pair<std::string, std::string> cases[] = {
+      {"[core]hooksPath=" + git_.Tree("gone"), "not an existing"},
+      {"[core]hooksPath=gone", "not an existing"},
+      {"[core]hooksPath=config", "not an existing"},
+      {"[core]hooksPath=refs", "Git reserves"},
+      {"[core]hooksPath=" + Incoming(), "adoption moves"},
+      {"[core]hooksPath=" + git_.Tree("store/other.git/refs"), "adoption moves"},
+      {"[core]hooksPath=../hooks", "every push would fail"},
+      {"[receive.fsck]badDate=off", "every push would fail"},
+      {"[receive]denyDeleteCurrent=wran", "invalid value"},
+      {"[receive]keepAlive=soon", "invalid value"},
+      {"[receive]maxInputSize=big", "invalid value"},
+      {checked + "gone", "every push would fail"},
+      {checked + git_.Tree("gone"), "every push would fail"},
+      {"[hook \"a\"]command=false\nevent=update", "hook.a.event"},
+      {"[hook \"a\"]command=false\nevent=update\nenabled=false", ""},
+      {"[hook \"a\"]command=false\nevent=pre-commit", ""},
+      {"[receive.fsck]skipList=gone", ""},
+      {"[core]hooksPath=gone\nhooksPath=/dev/null", ""},
+      {"[core]hooksPath=.", ""},
+      {"[core]hooksPath=" + git_.Tree("work"), ""}};
+  for (const auto& [text, reason] : cases) {
+    std::ofstream(Incoming() + "/config") << text << "\n";
+    ASSERT_OK_AND_ASSIGN(const auto report, store_->Adopt("in.git", path_, {.dry_run = true}));
+    ASSERT_EQ(report.refusals.size(), reason.empty() ? 0u : 1u) << text;
+    if (reason.empty()) continue;
+    EXPECT_THAT(report.refusals[0].reason, HasSubstr(reason)) << text;
+    EXPECT_THAT(store_->Adopt("in.git", path_, {}), StatusIs(StatusCode::kFailedPrecondition));
+  }
+}
+
+TEST_F(StoredSettingsTest, AWriteMayKeepButNotAddOrChangeUnsupportedSettings) {
+  const std::string kept = "[receive]\nunpackLimit = 100\nautogc\n";
+  Adopt(kept);
+  const auto capture = [&](const std::string& key, const std::string& value) {
+    const auto body = [&](txn::Transaction& txn) {
+      txn::WriteSnapshot* const snapshot = txn.OpenWriteSnapshot({id_}, {}).value();
+      git_.Must("", {"config", "-f", snapshot->absolute_path(id_) + "/config", key, value});
+      return txn.Capture(snapshot).status();
+    };
+    return store_->Run({}, body).status;
+  };
+  EXPECT_OK(capture("receive.denyDeletes", "true"));
+  EXPECT_THAT(capture("receive.unpackLimit", "50").ToString(), HasSubstr("receive.unpackLimit"));
+  EXPECT_OK(Put("config", kept + "denyNonFastForwards = true\n"));
+  EXPECT_THAT(Put("config", kept + "certNonceSeed = x\n").ToString(),
+              ::testing::AllOf(HasSubstr("certNonceSeed"), Not(HasSubstr("unpackLimit"))));
+  EXPECT_THAT(Put("config", "[receive]unpackLimit = 50"), StatusIs(StatusCode::kInvalidArgument));
+  EXPECT_OK(Put("config", "[receive]autogc = true"));
+  EXPECT_THAT(Put("config", kept), StatusIs(StatusCode::kInvalidArgument));
 }
 
 TEST_F(StoredSettingsTest, AnOlderFileStopsOnlyWhatItMayProtect) {

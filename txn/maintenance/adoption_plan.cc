@@ -87,16 +87,20 @@ class Planner {
     const absl::Status usable = objects::CheckConfigIsUsable(listing_.config, plan_.format);
     if (!usable.ok() && plan_.refusals.size() == refused) Refuse("config", std::string(usable.message()));
     if (plan_.refusals.size() > refused) return;
-    const absl::Status noted = NoteUnsupportedSettings();
-    if (!noted.ok()) Refuse("config", noted.message());
+    const absl::Status judged = JudgeServedSettings();
+    if (!judged.ok()) Refuse("config", judged.message());
   }
-  absl::Status NoteUnsupportedSettings() {
+  absl::Status JudgeServedSettings() {
     REPOTXN_ASSIGN_OR_RETURN(const auto config, objects::ParsedConfig::Parse(listing_.config));
+    REPOTXN_ASSIGN_OR_RETURN(const auto fatal, objects::FindSettingsThatBreakPushes(config));
+    for (const std::string& fault : fatal) Refuse("config", fault);
+    if (!fatal.empty()) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const auto faults, objects::FindUnsupportedSettings(config));
     for (const std::string& fault : faults) plan_.notes.push_back({"config", fault});
     for (const objects::ParsedConfig::Setting& setting : config.settings()) {
-      // Git runs no hooks if the directory is missing, and a migration may have moved it.
-      if (setting.key == "core.hookspath" && objects::PathOf(setting).value_or("").starts_with('/')) {
+      if (setting.key != "core.hookspath" || setting.value == "/dev/null") continue;
+      // The server may run as another user than the one who adopts.
+      if (objects::PathOf(setting).value_or("").starts_with('/')) {
         plan_.notes.push_back({"config", "core.hooksPath is outside the repository: check that the "
                                          "server can still read that directory"});
       }

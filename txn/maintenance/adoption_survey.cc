@@ -1,6 +1,7 @@
 #include "txn/maintenance/adoption_survey.h"
 
 #include <algorithm>
+#include <fstream>
 #include <memory>
 #include <set>
 #include <utility>
@@ -9,6 +10,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/alternates.h"
@@ -17,8 +19,10 @@
 #include "objects/object_lookup.h"
 #include "objects/object_reader.h"
 #include "objects/pack_index.h"
+#include "objects/parsed_config.h"
 #include "refs/loose_refs.h"
 #include "refs/packed_refs.h"
+#include "storage/host_programs.h"
 #include "storage/status_macros.h"
 #include "txn/format/entry_effects.h"
 
@@ -112,8 +116,71 @@ class Surveyor {
     survey_.report.notes = std::move(plan.notes);
     survey_.head_target = std::move(plan.head_target);
     packs_ = std::move(plan.packs);
+    if (const auto config = objects::ParsedConfig::Parse(listing.config); config.ok()) {
+      JudgeConfiguredPaths(*config, listing);
+    }
     for (AdoptionEntry& entry : listing.entries) files_.push_back(std::move(entry.path));
     return absl::OkStatus();
+  }
+
+  // Without its hooks directory a repository takes every push, and without its skip list none.
+  void JudgeConfiguredPaths(const objects::ParsedConfig& config, const AdoptionListing& listing) {
+    const bool checks_by_default = config.Bool("transfer.fsckobjects", false).value_or(false);
+    const bool checks = config.Bool("receive.fsckobjects", checks_by_default).value_or(false);
+    std::string hooks;
+    for (const objects::ParsedConfig::Setting& setting : config.settings()) {
+      // The plan has refused an invalid path.
+      if (setting.key == "core.hookspath") hooks = objects::PathOf(setting).value_or("");
+      if (setting.key != "receive.fsck.skiplist" || !checks) continue;
+      const absl::StatusOr<std::string> path = objects::PathOf(setting);
+      const std::string fault = path.ok() ? PathFault(*path, FileKind::kRegular, listing) : "";
+      if (fault.empty()) continue;
+      Refuse("config", absl::StrCat("receive.fsck.skipList ", *path, fault,
+                                    "; every push would fail, so correct or unset it"));
+    }
+    if (hooks.empty() || hooks == "/dev/null") return;
+    const std::string fault = PathFault(hooks, FileKind::kDirectory, listing);
+    if (fault.empty()) return;
+    Refuse("config", absl::StrCat("core.hooksPath ", hooks, fault,
+                                  "; set it to where the hooks will be, unset it to use hooks/, or "
+                                  "set it to /dev/null for no hooks"));
+  }
+
+  // Why `path` would not lead to something of this kind after the adoption; empty if it would.
+  std::string PathFault(const std::string& path, FileKind kind, const AdoptionListing& listing) {
+    const bool is_directory = kind == FileKind::kDirectory;
+    const char* const missing =
+        is_directory ? " is not an existing, readable directory" : " is not an existing, readable file";
+    if (path.starts_with('/')) {
+      const bool is_listable = storage::CheckSearchableDirectory(path).ok();
+      if (is_listable != is_directory || (!is_directory && !std::ifstream(path))) return missing;
+      return MovesWithAdoption(path) ? " is inside a repository that adoption moves" : "";
+    }
+    std::vector<absl::string_view> parts = absl::StrSplit(path, '/', absl::SkipEmpty());
+    std::erase(parts, ".");
+    if (parts.empty()) return is_directory ? "" : missing;
+    if (parts[0] == "objects" || parts[0] == "refs" || parts[0] == "logs") {
+      return " is in a directory that Git reserves";
+    }
+    const std::string name = absl::StrJoin(parts, "/");
+    const bool exists = std::any_of(listing.entries.begin(), listing.entries.end(), [&](const AdoptionEntry& entry) {
+      return entry.path == name && entry.kind == kind;
+    });
+    return exists ? "" : missing;
+  }
+
+  // Whether the absolute `path` is in this repository or in another that awaits adoption.
+  bool MovesWithAdoption(const std::string& path) {
+    const absl::StatusOr<std::string> root = fs_->AbsolutePath(StorePath());
+    if (!root.ok()) return false;
+    const std::string resolved = storage::ResolvedPath(path);
+    absl::string_view below = resolved;
+    if (!absl::ConsumePrefix(&below, storage::ResolvedPath(*root) + "/")) return false;
+    if (absl::StartsWith(below, "repositories/@id/")) return false;
+    for (StorePath at = StorePath::Parse(below).value_or(StorePath()); at != StorePath(); at = at.Parent()) {
+      if (fs_->Stat(at / "HEAD").ok() && fs_->Stat(at / "objects").ok()) return true;
+    }
+    return false;
   }
 
   absl::Status ReadRefs() {

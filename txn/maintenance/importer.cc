@@ -52,6 +52,14 @@ absl::StatusOr<StorePath> BelowRoot(storage::FileSystem& fs, absl::string_view s
   return StorePath::Parse(source);
 }
 
+absl::Status CheckSourceExists(storage::FileSystem& fs, const StorePath& source) {
+  absl::Status found = fs.Stat(source).status();
+  // kFailedPrecondition: a parent is a file.
+  if (!absl::IsNotFound(found) && !absl::IsFailedPrecondition(found)) return found;
+  return absl::NotFoundError(absl::StrCat(
+      "directory ", source.text(), " does not exist: expected a path relative to the store's root"));
+}
+
 // The id of an adopted repository's directory; none when `directory` is another.
 std::optional<RepositoryId> IdOfDirectory(const StorePath& directory) {
   absl::string_view name = directory.Name();
@@ -298,6 +306,7 @@ absl::StatusOr<AdoptionReport> Importer::Adopt(absl::string_view source, const R
   storage::FileSystem& fs = *root_->file_system();
   REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, BelowRoot(fs, source));
   REPOTXN_RETURN_IF_ERROR(CheckAdoptable(directory.text()));
+  REPOTXN_RETURN_IF_ERROR(CheckSourceExists(fs, directory));
   Adoptee adoptee;
   adoptee.path = path;
   adoptee.surveyed_at = state_->committed_lsn();
@@ -315,6 +324,7 @@ absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_vie
   storage::FileSystem& fs = *root_->file_system();
   REPOTXN_ASSIGN_OR_RETURN(const StorePath top, BelowRoot(fs, root));
   REPOTXN_RETURN_IF_ERROR(CheckAdoptable(top.text()));
+  REPOTXN_RETURN_IF_ERROR(CheckSourceExists(fs, top));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<StorePath> sources, FindRepositories(fs, top));
   std::vector<Adoptee> adoptees;
   for (const StorePath& source : sources) {

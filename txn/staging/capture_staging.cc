@@ -116,7 +116,7 @@ class RefComparison {
   refs::RefReader reader_;
 };
 
-absl::Status ReadPutFiles(storage::FileSystem& fs, FoundChanges* found,
+absl::Status ReadPutFiles(storage::FileSystem& fs, wal::Lsn at, FoundChanges* found,
                           std::vector<ForeignChange>* foreign) {
   for (const std::string& path : found->difference.put_files) {
     const DirectoryItem& item = found->after.at(path);
@@ -127,7 +127,13 @@ absl::Status ReadPutFiles(storage::FileSystem& fs, FoundChanges* found,
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, found->part->path.Child(path));
     REPOTXN_ASSIGN_OR_RETURN(std::string content, storage::ReadFile(fs, file, kFileBytesMax));
     if (IsConfiguration(path)) {
-      const absl::Status checked = CheckFileWrite(path, content, item.mode, found->part->format);
+      // Staging the file declares this read.
+      const auto read_old = [&]() -> absl::StatusOr<std::string> {
+        if (found->part->live == nullptr) return "";
+        REPOTXN_ASSIGN_OR_RETURN(const FileState old, found->part->live->ReadFile(path, at));
+        return old.kind == FileState::Kind::kFile ? *old.content : "";
+      };
+      const absl::Status checked = CheckFileWrite(path, content, item.mode, found->part->format, read_old);
       if (!checked.ok() && !absl::IsInvalidArgument(checked)) return checked;
       if (!checked.ok()) {
         foreign->push_back({found->part->id, ForeignKind::kConfiguration, path, std::string(checked.message())});
@@ -174,7 +180,7 @@ absl::Status CompareValues(storage::FileSystem& fs, wal::Lsn at, FoundChanges* f
   }
   REPOTXN_ASSIGN_OR_RETURN(found->changes.refs,
                            RefComparison(fs, *found->part, at).Compare(found->difference, foreign));
-  REPOTXN_RETURN_IF_ERROR(ReadPutFiles(fs, found, foreign));
+  REPOTXN_RETURN_IF_ERROR(ReadPutFiles(fs, at, found, foreign));
   found->changes.removed_files = found->difference.removed_files;
   found->changes.made_directories = found->difference.made_directories;
   found->changes.removed_directories = found->difference.removed_directories;

@@ -16,10 +16,18 @@ namespace {
 bool RedirectsGit(absl::string_view path) { return path == "commondir" || path == ".git"; }
 
 absl::Status CheckConfigWrite(absl::string_view content, ObjectFormat format,
-                              objects::ConfigFile file) {
+                              objects::ConfigFile file, OldContentReader read_old) {
   REPOTXN_RETURN_IF_ERROR(objects::CheckConfigIsUsable(content, format, file));
   REPOTXN_ASSIGN_OR_RETURN(const auto config, objects::ParsedConfig::Parse(content));
-  REPOTXN_ASSIGN_OR_RETURN(const auto faults, objects::FindUnsupportedSettings(config));
+  REPOTXN_ASSIGN_OR_RETURN(auto faults, objects::FindUnsupportedSettings(config));
+  if (faults.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const std::string old_content, read_old());
+  // A malformed file has no settings to keep.
+  if (const auto old = objects::ParsedConfig::Parse(old_content);
+      !absl::IsInvalidArgument(old.status())) {
+    REPOTXN_RETURN_IF_ERROR(old.status());
+    REPOTXN_ASSIGN_OR_RETURN(faults, objects::FindUnsupportedSettings(config, *old));
+  }
   return faults.empty() ? absl::OkStatus()
                         : absl::InvalidArgumentError(absl::StrJoin(faults, "; "));
 }
@@ -61,16 +69,17 @@ absl::Status CheckIndexFile(absl::string_view content, ObjectFormat format) {
 }  // namespace
 
 absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, uint32_t mode,
-                            ObjectFormat format) {
+                            ObjectFormat format, OldContentReader read_old) {
   if ((mode & 0400) == 0)
     return absl::InvalidArgumentError("invalid mode: expected a file that its owner can read");
   if (RedirectsGit(path)) {
     return absl::InvalidArgumentError(
         "commondir and .git are reserved: they redirect Git to another directory");
   }
-  if (path == "config") return CheckConfigWrite(content, format, objects::ConfigFile::kMain);
+  if (path == "config")
+    return CheckConfigWrite(content, format, objects::ConfigFile::kMain, read_old);
   if (path == "config.worktree")
-    return CheckConfigWrite(content, format, objects::ConfigFile::kWorktree);
+    return CheckConfigWrite(content, format, objects::ConfigFile::kWorktree, read_old);
   if (const std::string fault = objects::UnsupportedHookMessage(path);
       !fault.empty() && (mode & 0111) != 0) {
     return absl::InvalidArgumentError(fault);

@@ -5,16 +5,23 @@
 #define REPOTXN_TXN_FILE_RULES_H_
 
 #include <cstdint>
+#include <string>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "storage/object_id.h"
 
 namespace repotxn::txn {
 
-// kInvalidArgument if the file may not have this path, content or mode.
+// Returns the content that a write replaces; empty if there is no such file.
+using OldContentReader = absl::FunctionRef<absl::StatusOr<std::string>()>;
+
+// kInvalidArgument if the file may not have this path, content or mode. A configuration may keep
+// the unsupported settings that it has; `read_old` is called only if `content` has any.
 absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, uint32_t mode,
-                            ObjectFormat format);
+                            ObjectFormat format, OldContentReader read_old);
 
 // kFailedPrecondition if Git needs the file.
 absl::Status CheckFileRemoval(absl::string_view path, ObjectFormat format);

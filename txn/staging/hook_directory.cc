@@ -190,22 +190,31 @@ class HookCopy final : public HookDirectory {
     return FileValue{std::move(content), info.mode & 0777};
   }
 
+  // The file at the last collection, or else when the copy was made.
+  absl::StatusOr<std::optional<FileValue>> ReadBefore(const std::string& path) {
+    if (const auto known = collected_files_.find(path); known != collected_files_.end()) {
+      return known->second;
+    }
+    absl::StatusOr<FileValue> value = ReadValue(original_, path);
+    if (absl::IsNotFound(value.status())) return std::optional<FileValue>();
+    REPOTXN_RETURN_IF_ERROR(value.status());
+    return std::optional<FileValue>(*std::move(value));
+  }
+
   absl::Status AddFile(const std::string& path, std::optional<FileValue> after,
                        HookWrites* writes) {
-    const absl::Status allowed = after ? CheckFileWrite(path, after->content, after->mode, format_)
-                                       : CheckFileRemoval(path, format_);
+    const auto read_old = [&]() -> absl::StatusOr<std::string> {
+      REPOTXN_ASSIGN_OR_RETURN(const std::optional<FileValue> old, ReadBefore(path));
+      return old ? old->content : "";
+    };
+    const absl::Status allowed =
+        after ? CheckFileWrite(path, after->content, after->mode, format_, read_old)
+              : CheckFileRemoval(path, format_);
     if (!allowed.ok()) {
       NoteDropped(path, allowed.message(), writes);
       return absl::OkStatus();
     }
-    std::optional<FileValue> before;
-    if (const auto known = collected_files_.find(path); known != collected_files_.end()) {
-      before = known->second;
-    } else if (absl::StatusOr<FileValue> value = ReadValue(original_, path); value.ok()) {
-      before = *std::move(value);
-    } else if (!absl::IsNotFound(value.status())) {
-      return value.status();
-    }
+    REPOTXN_ASSIGN_OR_RETURN(std::optional<FileValue> before, ReadBefore(path));
     if (before != after) writes->files.push_back({path, std::move(before), std::move(after)});
     return absl::OkStatus();
   }

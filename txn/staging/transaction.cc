@@ -331,7 +331,8 @@ absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path
   if (before.kind == FileState::Kind::kDirectory) {
     return absl::FailedPreconditionError("path is a directory");
   }
-  REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, repository->format()));
+  const auto read_old = [&before] { return before.kind == FileState::Kind::kFile ? *before.content : std::string(); };
+  REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, repository->format(), read_old));
   if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, value.content));
   return StageWithParents(changes_.get(), repository, text,
                           FileState{FileState::Kind::kFile, value.mode,
