@@ -273,6 +273,11 @@ absl::StatusOr<TokenFields> AssignTokenFields(TokenWords words) {
     fields.right = &words.back();
     words.remove_suffix(1);
   }
+  for (size_t i = 0; i + 2 < words.size(); ++i) {
+    if (RightNamed(words[i].text) && absl::StrContains(words[i + 1].text, '/')) {
+      return MalformedTokenLine("too many words after the right (a token has at most one prefix)");
+    }
+  }
   if (words.size() > 1) {
     return MalformedTokenLine(fields.right == nullptr
                                   ? "the right is missing or unknown"

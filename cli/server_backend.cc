@@ -32,7 +32,8 @@ std::string Target(const admin::Call& call) {
 }
 
 // What is not from the interface itself (a proxy, a refusal of the token) as if it were.
-admin::Reply Foreign(int status, const std::string& text) {
+admin::Reply Foreign(int status, absl::string_view text) {
+  text = absl::StripAsciiWhitespace(text);
   const absl::StatusCode code = status == 401   ? absl::StatusCode::kUnauthenticated
                                 : status == 403 ? absl::StatusCode::kPermissionDenied
                                                 : absl::StatusCode::kUnavailable;

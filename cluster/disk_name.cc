@@ -74,7 +74,11 @@ absl::Status CheckDiskIsOfStore(storage::FileSystem* file_system, const StoreId&
     if (ids.ok() && ids->first == store) return absl::OkStatus();
     names_other = names_other || ids.ok();
   }
-  if (names_other) return absl::FailedPreconditionError("the store id in this directory does not match the cluster's");
+  if (names_other) {
+    return absl::FailedPreconditionError(
+        "the store id in this directory does not match the cluster's; to form a cluster from this "
+        "store, set \"store\" in every node's cluster file to the id line of its file STORE");
+  }
   REPOTXN_ASSIGN_OR_RETURN(const bool is_node, storage::Exists(*file_system, txn::layout::NodeFile()));
   const auto repositories = file_system->List(txn::layout::RepositoryDirectories());
   if (is_node || !repositories.ok() || repositories->empty()) return absl::OkStatus();

@@ -55,9 +55,11 @@ absl::Status CheckCaller(const Caller& caller, const Route& route) {
   }
   if (route.is_store_wide) return caller.prefix.CheckWholeStore();
   if (!route.is_git()) return absl::OkStatus();
-  // Only the whole store covers the empty path. The handler then reports the malformed one.
   const auto path = txn::RepositoryPath::ParseUrl(route.repository);
-  return caller.prefix.Check(path.ok() ? path->text() : "");
+  if (path.ok()) return caller.prefix.Check(path->text());
+  // No prefix covers a malformed path. For the whole store, the handler reports it.
+  return caller.prefix.is_whole_store() ? absl::OkStatus()
+                                        : absl::PermissionDeniedError(path.status().message());
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "admin/bounded_json.h"
@@ -19,6 +20,7 @@ namespace {
 using admin::Json;
 
 constexpr absl::Duration kWatchPeriod = absl::Milliseconds(250);
+constexpr absl::Duration kForwardingLogPeriod = absl::Minutes(1);
 
 Json MemberJson(const cluster::MemberStatus& member, uint64_t head) {
   const char* const role = member.is_owner     ? "owner"
@@ -141,9 +143,8 @@ void ClusterApi::Transfer(const HttpRequest& request, const BodyReader& body, Re
   if (!to.ok()) return ReplyJsonError(to.status(), out);
   if (!node_->is_owner()) {
     const auto nobody = [&out] { ReplyJsonError(absl::UnavailableError("ownership has just changed"), out); };
-    if (!ForwardToOwner(request, TextBody(*text), out, nobody)) {
-      ReplyJsonError(absl::UnavailableError("no node owns the store now"), out);
-    }
+    const absl::Status routed = ForwardToOwner(request, TextBody(*text), out, nobody);
+    if (!routed.ok()) ReplyJsonError(routed, out);
     return;
   }
   const auto handover = router_.HandOver(*to);
@@ -158,7 +159,11 @@ void ClusterApi::GiveLogAway(absl::Duration patience) {
 
 cluster::ForwardResult ClusterApi::Forward(const cluster::OwnerAddress& owner, const HttpRequest& request,
                                            const BodyReader& body, ResponseWriter& out) {
-  if (owner.url.empty() || IsForwardedInCircles(request)) return cluster::ForwardResult::kGiveUp;
+  if (owner.url.empty() || IsForwardedInCircles(request)) {
+    out.notes().detail = absl::StrCat(
+        kForwardingFailed, owner.url.empty() ? "the node has no url" : "the request has passed through too many nodes");
+    return cluster::ForwardResult::kGiveUp;
+  }
   ForwardedCall call(owner.url, node_->members()->self().text(), idle_timeout_, tls_);
   {
     const storage::MutexLock lock(&mutex_);
@@ -174,10 +179,30 @@ cluster::ForwardResult ClusterApi::Forward(const cluster::OwnerAddress& owner, c
   return cluster::ForwardResult::kSent;
 }
 
-bool ClusterApi::ForwardToOwner(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
-                                const std::function<void()>& serve) {
+absl::Status ClusterApi::ExplainUnrouted(ResponseWriter& out) {
+  const wal::NodeName owner = node_->owner();
+  absl::string_view cause = out.notes().detail;
+  if (owner.IsNone() || !absl::ConsumePrefix(&cause, kForwardingFailed)) {
+    return absl::UnavailableError("no node owns the store now");
+  }
+  const std::string message = absl::StrCat(
+      "cannot forward the write to the owner, node ", owner.plain().text(), ": ", cause,
+      absl::StrContains(cause, "certificate verify failed") ? " (check the forwarding node's --tls-ca)" : "");
+  bool is_due = false;
+  {
+    const storage::MutexLock lock(&mutex_);
+    const absl::Duration now = storage::Clock::System()->Monotonic();
+    is_due = now - failure_logged_at_ >= kForwardingLogPeriod;
+    if (is_due) failure_logged_at_ = now;
+  }
+  if (is_due) storage::LogWarning(message);
+  return absl::UnavailableError(message);
+}
+
+absl::Status ClusterApi::ForwardToOwner(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
+                                        const std::function<void()>& serve) {
   const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out); };
-  return router_.RunOnOwner(serve, forward).ok();
+  return router_.RunOnOwner(serve, forward).ok() ? absl::OkStatus() : ExplainUnrouted(out);
 }
 
 void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
@@ -190,7 +215,7 @@ void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, Respo
                      "this node is not a member of the cluster; use another node\n",
                      {{"Retry-After", "5"}});
   }
-  out.Reply(503, "text/plain", "no node owns the store now, try again\n", {{"Retry-After", "1"}});
+  out.Reply(503, "text/plain", absl::StrCat(ExplainUnrouted(out).message(), ", try again\n"), {{"Retry-After", "1"}});
 }
 
 void ClusterApi::AppendMetrics(std::string* out) const {

@@ -60,9 +60,11 @@ class ClusterApi {
   void GiveLogAway(absl::Duration patience);
 
  private:
-  // Of a request whose body nobody has read yet. False: no owner could be reached in time.
-  bool ForwardToOwner(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
-                      const std::function<void()>& serve);
+  // Of a request whose body nobody has read yet. kUnavailable: no owner could be reached in time.
+  absl::Status ForwardToOwner(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
+                              const std::function<void()>& serve);
+  // Why a request reached no owner. Logs a failure to forward, at most once a minute.
+  absl::Status ExplainUnrouted(ResponseWriter& out) ABSL_LOCKS_EXCLUDED(mutex_);
   // Calls off what was forwarded to a node that has lost the log: it may be stopped, and would never answer.
   void WatchOwner() ABSL_LOCKS_EXCLUDED(mutex_);
   void ShowStatus(bool asks_others, ResponseWriter& out);
@@ -87,6 +89,7 @@ class ClusterApi {
     absl::Duration lost_at = absl::InfiniteDuration();  // when it was seen first that the log is another node's
   };
   std::map<ForwardedCall*, Target> calls_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration failure_logged_at_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();
   std::atomic<bool> is_stopping_{false};
   std::thread watcher_;
 };

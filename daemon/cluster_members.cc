@@ -78,14 +78,16 @@ void ClusterApi::ChangeMembers(absl::string_view verb, const HttpRequest& reques
       const absl::Status moved =
           router_.HandOverToDepart(verb == "drain" ? cluster::Departure::kDrain : cluster::Departure::kRemove);
       if (!moved.ok()) return ReplyJsonError(moved, out);
-      if (!ForwardToOwner(request, TextBody(*text), out, nobody)) nobody();
+      const absl::Status routed = ForwardToOwner(request, TextBody(*text), out, nobody);
+      if (!routed.ok()) ReplyJsonError(routed, out);
       return;
     }
     const auto done = Change(verb, *wanted, node_->members());
     if (!done.ok()) return ReplyJsonError(done.status(), out);
     out.Reply(200, "application/json", admin::JsonText(*done));
   };
-  if (!ForwardToOwner(request, TextBody(*text), out, change)) nobody();
+  const absl::Status routed = ForwardToOwner(request, TextBody(*text), out, change);
+  if (!routed.ok()) ReplyJsonError(routed, out);
 }
 
 }  // namespace repotxn::daemon

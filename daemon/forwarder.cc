@@ -58,7 +58,10 @@ void ForwardedCall::Stop() {
 }
 
 bool ForwardedCall::Run(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
-  if (client_ == nullptr) return false;
+  if (client_ == nullptr) {
+    out.notes().detail = absl::StrCat(kForwardingFailed, "the node has no valid url");
+    return false;
+  }
   http::ClientRequest forwarded = {.method = request.method == "HEAD" ? "GET" : request.method,
                                    .target = request.raw_target,
                                    .headers = HeadersFor(request, from_),
@@ -73,7 +76,7 @@ bool ForwardedCall::Run(const HttpRequest& request, const BodyReader& body, Resp
   }
   absl::StatusOr<http::ClientResponse> response = client_->Send(forwarded);
   if (!response.ok()) {
-    out.notes().detail = absl::StrCat("forwarding failed: ", response.status().message());
+    out.notes().detail = absl::StrCat(kForwardingFailed, response.status().message());
     if (!client_->may_have_sent()) return false;
     if (is_body_broken) {
       out.Reply(400, "text/plain", "the request is truncated\n");

@@ -20,6 +20,9 @@
 
 namespace repotxn::daemon {
 
+// How the `detail` of a response's notes starts when the request could not be forwarded.
+inline constexpr absl::string_view kForwardingFailed = "forwarding failed: ";
+
 // Whether it has come through too many nodes.
 bool IsForwardedInCircles(const HttpRequest& request);
 

@@ -159,11 +159,15 @@ class Server::Impl {
     const absl::StatusOr<http::TlsContext::Shared> tls = LoadServerTls(options_);
     if (tls.ok()) http_->SetTls(*tls);
     absl::Status result;
-    for (const absl::Status& status :
-         {authorizer_->Reload(), tls.status(), access_log_ != nullptr ? access_log_->Reopen() : absl::OkStatus()}) {
-      if (status.ok()) continue;
-      result = result.ok() ? status : absl::Status(result.code(), absl::StrCat(result.message(), "; ", status.message()));
-    }
+    const auto note = [&result](absl::string_view part, const absl::Status& status) {
+      if (status.ok()) return;
+      const std::string kept = absl::StrCat("kept the previous ", part, ": ", status.message());
+      result = result.ok() ? absl::Status(status.code(), kept)
+                           : absl::Status(result.code(), absl::StrCat(result.message(), "; ", kept));
+    };
+    note("tokens", authorizer_->Reload());
+    note("TLS certificate", tls.status());
+    if (access_log_ != nullptr) note("access log file", access_log_->Reopen());
     return result;
   }
 
@@ -299,7 +303,7 @@ int RunDaemon(int argc, char** argv) {
       if (const absl::Status reloaded = (*server)->Reload(); reloaded.ok()) {
         storage::LogInfo("reloaded on SIGHUP");
       } else {
-        storage::LogError(absl::StrCat("reload failed, keeping the previous settings: ", reloaded.message()));
+        storage::LogError(absl::StrCat("reload incomplete: ", reloaded.message(), "; everything else took effect"));
       }
     }
     const absl::Status status = (*server)->Stop();

@@ -384,6 +384,18 @@ TEST_F(RouteRightsTest, GitPushesOnlyInsideThePrefix) {
   EXPECT_THAT(ListByPages("root", ""), ElementsAre("team/app"));
 }
 
+TEST_F(RouteRightsTest, RefusalsNameTheirCause) {
+  const std::string request = "GET /team/bad%20name.git/info/refs?service=git-receive-pack";
+  const Response refused = Send("team-pusher", request);
+  EXPECT_EQ(refused.status, 403);
+  EXPECT_EQ(refused.text, Send("pusher", request).text);
+
+  std::ofstream(options_.token_file) << SecretOf("new") << " ann push a/ b/\n";
+  EXPECT_THAT(server_->Reload().ToString(),
+              ::testing::AllOf(HasSubstr("kept the previous tokens: "),
+                               HasSubstr("at most one prefix"), Not(HasSubstr("certificate"))));
+}
+
 TEST_F(RouteRightsTest, ReloadReplacesTheTokensUnlessTheFileIsBad) {
   std::ofstream(options_.token_file) << SecretOf("new") << " ro\nshort\n";
   EXPECT_THAT(server_->Reload().ToString(), HasSubstr(options_.token_file + ", line 2: "));

@@ -31,6 +31,7 @@ BEAT_SECONDS = 0.05
 SHARED = ("refs/heads/shared0", "refs/heads/shared1")
 LOST_RACE = "another client was faster on a shared branch"
 REPOSITORIES = ("team/one", "team/two")
+UNROUTED = "no node owns the store|cannot forward the write"
 BEAT_REPOSITORY = "team/beat"
 
 
@@ -306,7 +307,7 @@ class Metronome:
         if outcome == "acknowledged":
             self.value = value
             self.acknowledged_at.append(time.monotonic())
-        elif "no node owns the store" not in reason:
+        elif not re.search(UNROUTED, reason):
             self.look(node)
         return outcome, reason
 
@@ -357,7 +358,7 @@ def raw_outcome(connection, ref):
     answer = connection.getresponse()
     text = answer.read().decode(errors="replace")
     if answer.status != 200:
-        outcome = "refused" if re.search("no node owns the store|not a member of the cluster", text) else "unknown"
+        outcome = "refused" if re.search(f"{UNROUTED}|not a member of the cluster", text) else "unknown"
         return outcome, f"{answer.status} {text.strip()}"
     if f"ok {ref}\n" in text:
         return "acknowledged", ""

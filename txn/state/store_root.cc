@@ -138,7 +138,8 @@ absl::StatusOr<bool> StoreRoot::Open(const Replication* replication) {
   incarnation_ = ids.second;
   if (replication != nullptr && store_id_ != replication->store) {
     return absl::FailedPreconditionError(
-        "the store id in this directory does not match the cluster's");
+        "the store id in this directory does not match the cluster's; to form a cluster from this "
+        "store, set \"store\" in every node's cluster file to the id line of its file STORE");
   }
   // Of a store that one node had before: all nodes tell the same.
   if (replication != nullptr) incarnation_ = store_id_;
