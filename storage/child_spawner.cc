@@ -98,7 +98,8 @@ REPOTXN_IN_CHILD int RunChild(void* argument) {
   const auto fail = [&request](const char* step) {
     request.error = errno;
     request.failed_step = step;
-    _exit(kExecFailed);
+    // Not _exit(): before a noreturn call on this stack, ASan warns on the child's standard error.
+    syscall(SYS_exit_group, kExecFailed);
   };
   umask(022);
   if (!DieWithParent(start.parent)) fail("set parent-death signal");
