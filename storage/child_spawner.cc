@@ -98,7 +98,8 @@ REPOTXN_IN_CHILD int RunChild(void* argument) {
   const auto fail = [&request](const char* step) {
     request.error = errno;
     request.failed_step = step;
-    // Not _exit(): before a noreturn call on this stack, ASan warns on the child's standard error.
+    // Not _exit(): ASan would warn on the child's standard error, and TSan would shut down its
+    // runtime in the memory that the child shares with us.
     syscall(SYS_exit_group, kExecFailed);
   };
   umask(022);
