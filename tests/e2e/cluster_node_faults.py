@@ -32,7 +32,8 @@ def kill_owner(scene):
 
 
 def pause_owner(scene):
-    """SIGSTOP of the owner in the middle of a large push. Another takes over; the old one wakes, and must refuse the push."""
+    """SIGSTOP of the owner in the middle of a large push. Another takes over; the old one wakes, and must forward or
+    refuse the push. The history check then holds it to its answer."""
     owner, *others = scene.roles()
     push = scene.large_push(owner)
     scene.await_upload(owner)
@@ -42,10 +43,10 @@ def pause_owner(scene):
     gap = scene.until_pushed(others, began)
     owner.signal(signal.SIGCONT)
     outcome, reason = push.finish()
-    if outcome != "refused":
+    if outcome not in ("acknowledged", "refused"):
         e2e.fail(f"the push to the paused owner: {outcome} {reason!r}")
     back = scene.until_pushed([owner], time.monotonic())
-    return f"pushes again after {gap:.2f} s; refused: {reason!r}; the old owner forwards after {back:.2f} s"
+    return f"pushes again after {gap:.2f} s; {outcome} {reason!r}; the old owner forwards after {back:.2f} s"
 
 
 def silent_owner(scene):

@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import random
+import re
 import signal
 import threading
 import time
@@ -145,7 +146,9 @@ class Scene:
         staging = os.path.join(node.store, "staging")
 
         def has_begun():
-            return any(size >= LARGE_BYTES // 6 for size in sizes_below(staging).values())
+            # It is spooled, or staged at once if the disk has too little room for a spool.
+            spooled = re.findall(r"^repotxn_spooled_bytes (\d+)$", ask(node.url, "/metrics")[1], re.M)
+            return any(size >= LARGE_BYTES // 6 for size in [*map(int, spooled), *sizes_below(staging).values()])
 
         wait_for(f"the upload to {node.name}", has_begun, PATIENCE_SECONDS)
 
