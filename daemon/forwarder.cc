@@ -35,6 +35,8 @@ HeaderList HeadersFor(const HttpRequest& request, const std::string& from) {
 
 }  // namespace
 
+bool IsForwarded(const HttpRequest& request) { return !request.Header(kForwardedHeader).empty(); }
+
 bool IsForwardedInCircles(const HttpRequest& request) {
   const absl::string_view nodes = request.Header(kForwardedHeader);
   return !nodes.empty() && std::count(nodes.begin(), nodes.end(), ',') + 1 >= kHopsMax;

@@ -23,6 +23,8 @@ namespace repotxn::daemon {
 // How the `detail` of a response's notes starts when the request could not be forwarded.
 inline constexpr absl::string_view kForwardingFailed = "forwarding failed: ";
 
+// Whether another node has sent it.
+bool IsForwarded(const HttpRequest& request);
 // Whether it has come through too many nodes.
 bool IsForwardedInCircles(const HttpRequest& request);
 

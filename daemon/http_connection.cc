@@ -157,13 +157,15 @@ void HttpConnection::BeginRequest() {
   std::optional<http::ParseError> refusal =
       parser_->has_head() ? CheckHead(exchange.request(), head, options_.body_bytes_max)
                           : parser_->error();
-  if (!refusal && dispatcher_.is_stopping()) refusal = {503, "the server is stopping"};
+  if (!refusal && options_.admit) request_->admission = options_.admit(exchange.request());
+  if (!refusal && dispatcher_.is_stopping() && !request_->admission.runs_while_stopping) {
+    refusal = {503, "the server is stopping"};
+  }
   if (refusal) {
     Refuse(exchange, refusal->status, refusal->message);
     request_->is_fully_read = false;
     return Enter(State::kAwaitResponse);
   }
-  if (options_.admit) request_->admission = options_.admit(exchange.request());
   if (request_->admission.drops_body) {
     exchange.body().Break(absl::CancelledError("the request body was dropped"));
     request_->is_fully_read = parser_->is_complete();

@@ -32,6 +32,8 @@ struct Admission {
   int64_t buffered_bytes = 0;
   // The handler will not read the body, so it is neither stored nor waited for.
   bool drops_body = false;
+  // It is served, not refused, while Stop() waits for other requests.
+  bool runs_while_stopping = false;
 };
 
 // A request that has been answered or abandoned. The references are valid during the call.

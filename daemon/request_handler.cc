@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "daemon/error_reply.h"
+#include "daemon/forwarder.h"
 #include "storage/clock.h"
 #include "storage/errno_status.h"
 
@@ -109,6 +110,8 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
     admission = {kPushLane, std::numeric_limits<int64_t>::max()};
   }
   if (route.runs_on_owner && node_ != nullptr && !node_->is_owner()) admission.lane = kForwardLane;
+  // The sender has not heard of the handover yet, and can no longer send the body elsewhere.
+  admission.runs_while_stopping = node_ != nullptr && IsForwarded(request);
   return admission;
 }
 

@@ -52,7 +52,10 @@ class HttpLimitsTest : public ::testing::Test {
     options_.spool.file_bytes_max = 16 << 20;
     options_.lanes = {{.running_max = 1, .is_reserved = true}};
     options_.admit = [](const HttpRequest& request) {
-      return Admission{request.path == "/probe" ? 1U : 0U, INT64_MAX, request.path == "/dropped"};
+      return Admission{.lane = request.path == "/probe" ? 1U : 0U,
+                       .buffered_bytes = INT64_MAX,
+                       .drops_body = request.path == "/dropped",
+                       .runs_while_stopping = request.query.contains("late")};
     };
   }
   void TearDown() override { Release(); }
@@ -179,6 +182,18 @@ TEST_F(HttpLimitsTest, AQueuedRequestWhoseClientLeavesNeverRuns) {
   Release();
   EXPECT_TRUE(server_->Stop(absl::Seconds(60)));
   EXPECT_EQ(served_, 1);
+}
+
+TEST_F(HttpLimitsTest, OnlyChosenRequestsRunWhileTheServerStops) {
+  Serve();
+  Hold();
+  std::thread stopper([this] { EXPECT_TRUE(server_->Stop(absl::Seconds(60))); });
+  int status = 200;
+  while (status == 200) status = StatusOfAnswer(RawExchange(port(), GetAndClose("/probe")));
+  EXPECT_EQ(status, 503);
+  EXPECT_EQ(StatusOfAnswer(RawExchange(port(), GetAndClose("/probe?late"))), 200);
+  Release();
+  stopper.join();
 }
 
 TEST_F(HttpLimitsTest, ADroppedBodyIsNotWaitedFor) {
