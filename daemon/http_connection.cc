@@ -208,7 +208,8 @@ bool HttpConnection::ReadBody() {
 
   // An error is sent without waiting for the client. After a success, such as the report of a
   // refused push, the body is read to its end: Git reads no report before it has sent everything.
-  const bool is_refused = exchange.is_started() && exchange.head()->status >= 400;
+  const HttpExchange::Head* const response = exchange.head();
+  const bool is_refused = response != nullptr && response->status >= 400;
   const Input input = is_refused && request_->dropped_bytes > kDrainRefusedBytes
                           ? Input::kEnded
                           : Receive(last_progress_ + options_.idle_timeout);

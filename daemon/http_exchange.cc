@@ -23,6 +23,7 @@ HttpExchange::HttpExchange(HttpRequest request, Spool* spool, const std::functio
       response_(kPipeBytes, spool, wake) {}
 
 void HttpExchange::Run(const HttpHandler& handler, int64_t body_bytes_max) {
+  is_running_.store(true);
   try {
     BodyReader reader = [this](absl::Span<char> out) { return body_.Read(out, request_.deadline); };
     if (absl::EndsWithIgnoreCase(request_.Header("content-encoding"), "gzip")) {
@@ -36,6 +37,8 @@ void HttpExchange::Run(const HttpHandler& handler, int64_t body_bytes_max) {
   if (!is_started()) Reply(500, "text/plain", "internal server error\n", {});
   body_.Break(absl::CancelledError("the handler has already responded"));
   response_.Close();
+  is_running_.store(false);
+  if (head_.body) wake_();
 }
 
 void HttpExchange::Start(int status, absl::string_view content_type, const HeaderList& headers) {
@@ -44,7 +47,7 @@ void HttpExchange::Start(int status, absl::string_view content_type, const Heade
   head_.headers = headers;
   if (!content_type.empty()) head_.headers.emplace_back("Content-Type", content_type);
   is_started_.store(true);
-  wake_();
+  if (head() != nullptr) wake_();
 }
 
 absl::Status HttpExchange::Write(absl::string_view bytes) {

@@ -51,8 +51,9 @@ class HttpExchange final : public ResponseWriter {
   // The loop's side.
   BytePipe& body() { return body_; }
   BytePipe& response() { return response_; }
-  // Null until the response has started.
-  const Head* head() const { return is_started() ? &head_ : nullptr; }
+  // Null until the response may be sent. A short reply waits for the end of its handler, so that
+  // the client's next request sees everything that the handler did, such as counting it.
+  const Head* head() const { return is_started() && !(head_.body && is_running_) ? &head_ : nullptr; }
   TransferRecord& record() { return record_; }
   // Makes the handler's next call on the body or the response fail with `reason`.
   void Break(const absl::Status& reason);
@@ -75,6 +76,7 @@ class HttpExchange final : public ResponseWriter {
   // Written before is_started_ is set, and constant afterwards.
   Head head_;
   std::atomic<bool> is_started_{false};
+  std::atomic<bool> is_running_{false};
 };
 
 }  // namespace repotxn::daemon

@@ -286,6 +286,19 @@ TEST_F(HttpLimitsTest, TheClientCanBeCancelledAndTimesOut) {
               StatusIs(absl::StatusCode::kDeadlineExceeded));
 }
 
+TEST(HttpExchangeTest, AShortReplyIsSentOnlyAfterItsHandlerHasReturned) {
+  int wakes = 0;
+  HttpExchange exchange({}, nullptr, [&wakes] { ++wakes; });
+  const auto handler = [&](const HttpRequest&, const BodyReader&, ResponseWriter& out) {
+    out.Reply(200, "text/plain", "done");
+    EXPECT_EQ(exchange.head(), nullptr);
+  };
+  exchange.Run(handler, /*body_bytes_max=*/0);
+  ASSERT_NE(exchange.head(), nullptr);
+  EXPECT_EQ(exchange.head()->body, "done");
+  EXPECT_EQ(wakes, 1);
+}
+
 TEST(SpoolBufferTest, BehavesLikeAQueueOfBytes) {
   const repotxn::testing::TempDirectory directory;
   Spool spool({.directory = directory.path(), .file_bytes_max = 4000});
