@@ -406,7 +406,16 @@ void ModelTransaction::Repack(const Context& c) {
     if (c[1] == "prune" || !pools.empty()) view_.Put(key, kOptionalObject);
     if (c[1] == "prune" && !used.contains(object) && stamp != kOptionalObject) unused[key] = stamp;
   }
-  pruned_ = c.Take(c.check == ObjectCheck::kExact && writes_ == 0 ? unused : Rows());
+  if (c[1] == "prune") {
+    pruned_ = c.Take(c.check == ObjectCheck::kExact && writes_ == 0 ? unused : Rows());
+  } else {
+    pruned_.clear();
+    // The new pack holds the objects of the snapshot, so it may bring back ones pruned since.
+    const Rows present = view_.PeekUnder(c[0] + ":object:");
+    for (const auto& [object, stamp] : c.Take(present)) {
+      if (!present.contains(object)) view_.Put(c[0] + ":object:" + object, kOptionalObject);
+    }
+  }
   view_.Put(c[0] + ":rewritten", c.Stamp());
   view_.Put(c[0] + ":pruned", c.Stamp());
 }
