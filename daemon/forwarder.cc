@@ -95,6 +95,7 @@ bool ForwardedCall::Run(const HttpRequest& request, const BodyReader& body, Resp
     if (!value.empty()) passed.emplace_back(name, value);
   }
   out.notes().result = kResultForwarded;
+  out.notes().detail.clear();  // of an earlier attempt
   out.Reply(response->status, response->headers["content-type"], response->body, passed);
   return true;
 }

@@ -1,12 +1,10 @@
 #include "daemon/server.h"
 
 #include <atomic>
-#include <cerrno>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
-#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -27,6 +25,7 @@
 #include "storage/clock.h"
 #include "storage/descriptor.h"
 #include "storage/host_checks.h"
+#include "storage/host_programs.h"
 #include "storage/lock_holders.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
@@ -49,11 +48,8 @@ absl::StatusOr<std::string> AbsolutePath(const std::string& path) {
 
 // Hooks run in another working directory, so they need an absolute path.
 absl::StatusOr<std::string> AbsoluteHooksDirectory(const std::string& path) {
-  // The suffix makes realpath() fail for anything but a directory that can be searched.
-  const std::unique_ptr<char, decltype(&std::free)> found(realpath((path + "/.").c_str(), nullptr), &std::free);
-  if (found == nullptr) {
-    return absl::NotFoundError(
-        absl::StrCat("cannot use the hooks directory ", path, ": ", std::generic_category().message(errno)));
+  if (const absl::Status usable = storage::CheckSearchableDirectory(path); !usable.ok()) {
+    return absl::NotFoundError(absl::StrCat("cannot use the hooks directory ", path, ": ", usable.message()));
   }
   return AbsolutePath(path);
 }
