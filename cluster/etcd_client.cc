@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/etcd.grpc.pb.h"
+#include "cluster/etcd_watch.h"
 #include "grpcpp/grpcpp.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
@@ -50,12 +51,6 @@ grpc::ChannelArguments ArgumentsOfChannels() {
   // The members are in our own network, whatever the environment says of the web.
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   return arguments;
-}
-
-// On the monotonic clock: the wall clock may jump.
-gpr_timespec DeadlineIn(absl::Duration timeout) {
-  const gpr_timespec span = gpr_time_from_nanos(absl::ToInt64Nanoseconds(timeout), GPR_TIMESPAN);
-  return gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), span);
 }
 
 // Whatever is not known to be a refusal is unknown. etcd itself tells its errors apart by their texts.
@@ -143,6 +138,7 @@ class EtcdClient::Members {
     channel->WaitForStateChange(channel->GetState(/*try_to_connect=*/true), DeadlineIn(pause));
   }
 
+  Member* current() { return members_[current_].get(); }
   size_t size() const { return members_.size(); }
   absl::Duration patience() const { return patience_; }
 
@@ -218,6 +214,13 @@ absl::Status EtcdClient::AwaitEvent(const std::string& key, int64_t revision, ab
     return is_over ? grpc::Status::OK : ended;
   };
   return members_->CallOnce(timeout, watch);
+}
+
+absl::StatusOr<std::unique_ptr<RowWatch>> EtcdClient::WatchPuts(const std::string& begin, const std::string& end,
+                                                                absl::Duration timeout) {
+  auto watch = std::make_unique<EtcdWatch>();
+  REPOTXN_RETURN_IF_ERROR(watch->Start(&members_->current()->watches, begin, end, timeout));
+  return watch;
 }
 
 absl::Status EtcdClient::Compact(int64_t revision, absl::Duration timeout) {

@@ -24,6 +24,7 @@
 #include "absl/types/span.h"
 #include "cluster/etcd.pb.h"
 #include "cluster/etcd_options.h"
+#include "cluster/row_watch.h"
 
 namespace repotxn::cluster {
 
@@ -52,6 +53,9 @@ class EtcdClient {
                                                       absl::Duration timeout);
   // Returns when `key` was changed in `revision` or later, or when `timeout` has passed, or for nothing.
   absl::Status AwaitEvent(const std::string& key, int64_t revision, absl::Duration timeout);
+  // Watches for puts in [begin, end) from now on, at the member that answered last. Must not outlive the client.
+  absl::StatusOr<std::unique_ptr<RowWatch>> WatchPuts(const std::string& begin, const std::string& end,
+                                                      absl::Duration timeout);
   absl::Status Compact(int64_t revision, absl::Duration timeout);
 
   // Returns the lease's number.

@@ -121,6 +121,10 @@ absl::Status EtcdSequencer::AwaitChange(const std::string& key, const std::optio
   return rest <= absl::ZeroDuration() ? absl::OkStatus() : client_->AwaitEvent(key, next_revision, rest);
 }
 
+absl::StatusOr<std::unique_ptr<RowWatch>> EtcdSequencer::Watch(const wal::KeyRange& range, absl::Duration timeout) {
+  return client_->WatchPuts(range.begin, range.end, timeout);
+}
+
 absl::Status EtcdSequencer::Announce(const std::string& key, const std::string& value, absl::Duration time_to_live) {
   // What etcd would refuse for ever must not stand in the way of the other rows.
   REPOTXN_RETURN_IF_ERROR(wal::CheckProposal({{}, {{key, value, ""}}, {}}));

@@ -21,6 +21,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "cluster/etcd_options.h"
+#include "cluster/row_watch.h"
 #include "wal/sequencer.h"
 
 namespace repotxn::cluster {
@@ -50,6 +51,10 @@ class EtcdSequencer final : public wal::Sequencer {
                            absl::Duration timeout) override;
   absl::Status Announce(const std::string& key, const std::string& value, absl::Duration time_to_live) override;
   absl::Status Withdraw(const std::string& key) override;
+
+  // Delivers the rows that are put in `range` after this call. The watch must not outlive this object.
+  // kUnavailable: it could not be created within `timeout`.
+  absl::StatusOr<std::unique_ptr<RowWatch>> Watch(const wal::KeyRange& range, absl::Duration timeout);
 
   // kUnavailable: no member answers. Those that do not are left out.
   absl::StatusOr<SpaceUse> Space();

@@ -11,6 +11,7 @@
 #include "cluster/etcd_sequencer.h"
 #include "cluster/fault_watch.h"
 #include "cluster/grpc_peer_link.h"
+#include "cluster/log_subscription.h"
 #include "cluster/owner_watch.h"
 #include "cluster/pem.h"
 #include "storage/log.h"
@@ -118,6 +119,9 @@ class Node::Impl {
       wake_.SignalAll();
     });
     faults_ = std::make_unique<FaultWatch>(store_.get(), link_.get(), storage::Clock::System(), options_.lease);
+    subscription_ = std::make_unique<LogSubscription>(store_->replica(), storage::Clock::System(), [this](const wal::KeyRange& range) {
+      return sequencer_->Watch(range, kAnswerTimeout);
+    });
     thread_ = std::thread([this] { Work(); });
     watcher_ = std::thread([this] { WatchOwner(); });
     return absl::OkStatus();
@@ -495,8 +499,7 @@ class Node::Impl {
       // Else its disk fills up, whatever is trimmed.
       if (replica->log()->is_owner()) REPOTXN_RETURN_IF_ERROR(sequencer_->CompactBehind(kOldRevisions));
     }
-    if (!replica->log()->is_owner()) replica->AwaitNews(RoundTime());
-    return absl::OkStatus();
+    return subscription_->FollowFor(RoundTime());
   }
 
   bool ReachesMajority(const wal::ReplicaRecord& record) {
@@ -575,6 +578,7 @@ class Node::Impl {
   std::unique_ptr<Recovery> recovery_;
   std::unique_ptr<DamageReports> damage_;
   std::unique_ptr<FaultWatch> faults_;
+  std::unique_ptr<LogSubscription> subscription_;  // of the first thread
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::SteadyCondVar wake_;

@@ -84,6 +84,9 @@ class Replica {
   //   kOutOfRange   this node lags behind what the log still holds: it needs a copy of the store.
   //   kDataLoss     its log is another one than that of the others; it serves no reads beyond the difference, and needs a copy.
   absl::StatusOr<int> Follow() ABSL_LOCKS_EXCLUDED(role_mutex_);
+  // Like Follow(), from rows of the log that the caller has received from the sequencer, in order. Returns whether this node
+  // now has all of them. If not (a gap, a pause, or it owns the log), call Follow().
+  absl::StatusOr<bool> FollowRows(absl::Span<const wal::SequencerRow> rows) ABSL_LOCKS_EXCLUDED(role_mutex_);
   // Whether a local error keeps this node from applying the next entry. Follow() retries it.
   bool is_stalled() const { return is_stalled_.load(); }
   // Returns when Follow() may find something, after `timeout`, or for nothing.
@@ -141,6 +144,7 @@ class Replica {
   // The head as it stands still under a new epoch of this node.
   absl::StatusOr<wal::LogHead> Claim(const std::optional<wal::ReplicaRecord>& judged) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
   absl::StatusOr<int> FollowOnce(int entries_max) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
+  absl::StatusOr<int> ApplyPulled(int entries_max) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
   absl::Status Apply(const wal::DecodedEntry& entry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(role_mutex_);
 
   StoreRoot* const root_;

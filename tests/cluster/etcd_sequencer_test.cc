@@ -131,6 +131,24 @@ class EtcdSequencerTest : public ::testing::Test {
 
 std::unique_ptr<EtcdCluster> EtcdSequencerTest::cluster_;
 
+TEST_F(EtcdSequencerTest, AWatchDeliversLaterPutsInItsRangeInOrder) {
+  const std::unique_ptr<EtcdSequencer> sequencer = Connect(cluster_->endpoints());
+  const auto change = [&](std::vector<wal::SequencerChange> changes) {
+    ASSERT_OK(sequencer->Propose({{}, std::move(changes), {}}, kPatience));
+  };
+  change({{"/watch/a", "earlier", ""}});
+  auto watch = sequencer->Watch({"/watch/", "/watch0", 0}, kPatience);
+  ASSERT_OK(watch);
+  EXPECT_THAT((*watch)->Next(absl::Milliseconds(1)), IsOkAndHolds(IsEmpty()));
+
+  change({{"/watch/a", std::nullopt, ""}, {"/watch0", "outside", ""}});
+  change({{"/watch/b", "1", ""}, {"/watch/c", "2", ""}});
+  EXPECT_THAT((*watch)->Next(kPatience),
+              IsOkAndHolds(ElementsAre(SequencerRow{"/watch/b", "1"}, SequencerRow{"/watch/c", "2"})));
+  // The watch is destroyed with a read outstanding.
+  EXPECT_THAT((*watch)->Next(absl::Milliseconds(1)), IsOkAndHolds(IsEmpty()));
+}
+
 TEST_F(EtcdSequencerTest, ADenseLogSurvivesTheDeathOfTheLeader) {
   const size_t leader = cluster_->Leader();
 

@@ -71,6 +71,17 @@ absl::StatusOr<int> Replica::Follow() {
   return FollowOnce(kFollowedMax);
 }
 
+absl::StatusOr<bool> Replica::FollowRows(absl::Span<const wal::SequencerRow> rows) {
+  const storage::MutexLock role(&role_mutex_);
+  if (log_->is_owner() || root_->clock()->Monotonic() < paused_until_ || !pulled_.empty()) return false;
+  REPOTXN_RETURN_IF_ERROR(pipeline_->poison());
+  StepAside();
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<wal::DecodedEntry> entries, log_->PullFrom(rows));
+  for (wal::DecodedEntry& entry : entries) pulled_.push_back(std::move(entry));
+  REPOTXN_RETURN_IF_ERROR(ApplyPulled(static_cast<int>(pulled_.size())).status());
+  return rows.empty() || rows.back().key <= log_->keys().log(state_->committed_lsn());
+}
+
 wal::Lsn Replica::PauseFollowing(absl::Duration duration) {
   const storage::MutexLock role(&role_mutex_);
   if (!log_->is_owner()) paused_until_ = root_->clock()->Monotonic() + duration;
@@ -103,6 +114,10 @@ absl::StatusOr<int> Replica::FollowOnce(int entries_max) {
     for (wal::DecodedEntry& entry : entries) pulled_.push_back(std::move(entry));
   }
   if (pulled_.empty()) complete_at_ns_.store(absl::ToInt64Nanoseconds(root_->clock()->Monotonic()));
+  return ApplyPulled(entries_max);
+}
+
+absl::StatusOr<int> Replica::ApplyPulled(int entries_max) {
   int applied = 0;
   for (; applied < entries_max && !pulled_.empty(); ++applied) {
     REPOTXN_RETURN_IF_ERROR(Apply(pulled_.front()));

@@ -83,7 +83,13 @@ absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringBehind(LogPo
     // A gap without a trim: an answer that was older than our own knowledge. It will come.
     return std::vector<DecodedEntry>();
   }
+  return BringRows(rows, behind, take);
+}
+
+absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringRows(absl::Span<const SequencerRow> rows,
+                                                                          LogPosition behind, const Take& take) {
   std::vector<DecodedEntry> entries;
+  entries.reserve(rows.size());
   for (const SequencerRow& found : rows) {
     if (found.key != keys_.log(behind.lsn.Next())) break;
     REPOTXN_ASSIGN_OR_RETURN(const LogRow row, DecodeLogRow(found.value));
@@ -104,13 +110,22 @@ absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringBehind(LogPo
   return entries;
 }
 
+void SequencedReplicator::TakePulled(SealedEntry entry) {
+  const uint64_t epoch = entry.epoch;
+  std::vector<SealedEntry> one;
+  one.push_back(std::move(entry));
+  TakeCommitted(std::move(one), epoch);
+}
+
 absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::Pull(int entries_max) {
-  return BringBehind(head().position, entries_max, [this](SealedEntry entry) {
-    const uint64_t epoch = entry.epoch;
-    std::vector<SealedEntry> one;
-    one.push_back(std::move(entry));
-    TakeCommitted(std::move(one), epoch);
-  });
+  return BringBehind(head().position, entries_max, [this](SealedEntry entry) { TakePulled(std::move(entry)); });
+}
+
+absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::PullFrom(absl::Span<const SequencerRow> rows) {
+  const LogPosition behind = head().position;
+  const std::string next = keys_.log(behind.lsn.Next());
+  while (!rows.empty() && rows.front().key < next) rows.remove_prefix(1);
+  return BringRows(rows, behind, [this](SealedEntry entry) { TakePulled(std::move(entry)); });
 }
 
 absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringAgain(const LogPosition& behind, int entries_max) {

@@ -95,6 +95,9 @@ class SequencedReplicator : public Replicator {
   //   kDataLoss     S1: this node's log is another one. Or a payload that nobody has.
   //   kUnavailable  the sequencer, or every holder of a payload, cannot be reached. Call again.
   absl::StatusOr<std::vector<DecodedEntry>> Pull(int entries_max);
+  // Like Pull(), from rows of the log that the caller has received, in order. Rows that this node already has are skipped, and
+  // a gap ends the result.
+  absl::StatusOr<std::vector<DecodedEntry>> PullFrom(absl::Span<const SequencerRow> rows);
   // The rows behind `behind` once more, with their payload here afterwards: for entries that came with a copy of the store.
   absl::StatusOr<std::vector<DecodedEntry>> BringAgain(const LogPosition& behind, int entries_max);
   // Sees to it that the payload of an entry of this node's own log is whole here: from disk, else from another node. Errors: as
@@ -143,6 +146,7 @@ class SequencedReplicator : public Replicator {
   // Gives ownership up when the record shows another one: a hint is enough to stop. kUnavailable: it could not be read.
   absl::Status CheckOwnership();
   const NodeName& self() const { return options_.self; }
+  const ReplicaKeys& keys() const { return keys_; }
   bool is_owner() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Why ownership was lost last, or OK.
   absl::Status lost_because() const ABSL_LOCKS_EXCLUDED(mutex_);
@@ -197,6 +201,8 @@ class SequencedReplicator : public Replicator {
   using Take = std::function<void(SealedEntry)>;
   // The entries behind `behind` with their payload; each goes to `take` as well.
   absl::StatusOr<std::vector<DecodedEntry>> BringBehind(LogPosition behind, int entries_max, const Take& take);
+  absl::StatusOr<std::vector<DecodedEntry>> BringRows(absl::Span<const SequencerRow> rows, LogPosition behind, const Take& take);
+  void TakePulled(SealedEntry entry) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status CheckNotTrimmed(const LogPosition& behind);
   // The replicas as they are now, not as they were known last.
   absl::Status AskForRecord() ABSL_LOCKS_EXCLUDED(mutex_);
