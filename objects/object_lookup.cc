@@ -154,6 +154,17 @@ absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int l
   return object;
 }
 
+absl::StatusOr<std::pair<std::shared_ptr<const Pack>, int64_t>> ObjectLookup::Locate(const ObjectId& oid) {
+  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
+  std::pair<std::shared_ptr<const Pack>, int64_t> place;
+  if (oid == EmptyTree(options_.format)) return place;
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, 1, [&place](const Found& found) {
+    place = {found.pack, found.offset};
+    return absl::OkStatus();
+  }));
+  return place;
+}
+
 absl::StatusOr<ObjectLookup::Peeled> ObjectLookup::Peel(const ObjectId& oid) {
   Peeled peeled;
   peeled.oid = oid;

@@ -35,6 +35,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -116,6 +117,9 @@ class ObjectLookup {
   absl::StatusOr<ObjectContent> ReadAtMost(const ObjectId& oid, int64_t bytes_max);
   // As Read(), without a second look: kNotFound may be wrong of what others have just added.
   absl::StatusOr<ObjectContent> ReadListed(const ObjectId& oid);
+  // The pack that holds `oid` and the offset in it; null if the object is not packed. Like
+  // ReadListed(), it takes no second look.
+  absl::StatusOr<std::pair<std::shared_ptr<const Pack>, int64_t>> Locate(const ObjectId& oid);
   // Follows annotated tags from `oid` to what is none, as `<oid>^{}` does; the final object exists,
   // and is of the type that the last tag says (else kDataLoss). kResourceExhausted beyond
   // kTagChainMax.

@@ -106,6 +106,9 @@ class PackFile {
   absl::StatusOr<std::string> Inflate(int64_t offset, const PackEntryHeader& header,
                                       int64_t bytes) const;
 
+  // Reads the file as it is stored; fewer bytes only at its end.
+  absl::StatusOr<size_t> ReadStored(int64_t offset, absl::Span<char> out) const { return file_->ReadAt(offset, out); }
+
   absl::StatusOr<storage::NameStamp> Names() const { return file_->Names(); }
 
   int64_t count() const { return count_; }

@@ -35,4 +35,10 @@ absl::Status TemporaryFile::ReadAt(int64_t offset, absl::Span<char> out) {
   return ErrnoStatus(size < 0 ? errno : EIO, "pread");
 }
 
+absl::StatusOr<int64_t> TemporaryFile::FreeBytes() const {
+  struct statvfs space = {};
+  if (fstatvfs(file_.get(), &space) != 0) return ErrnoStatus(errno, "fstatvfs");
+  return static_cast<int64_t>(space.f_bavail * space.f_frsize);
+}
+
 }  // namespace repotxn::storage

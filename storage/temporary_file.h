@@ -1,5 +1,5 @@
 // A file without a name, for data that is too large for memory. It disappears when it is destroyed
-// or the process dies, and is never synced. Thread-compatible.
+// or the process dies, and is never synced. Calls on disjoint ranges may be concurrent.
 #ifndef REPOTXN_STORAGE_TEMPORARY_FILE_H_
 #define REPOTXN_STORAGE_TEMPORARY_FILE_H_
 
@@ -24,6 +24,9 @@ class TemporaryFile {
   // Both transfer all of the bytes or fail.
   absl::Status WriteAt(int64_t offset, absl::string_view bytes);
   absl::Status ReadAt(int64_t offset, absl::Span<char> out);
+
+  // The space that is available on its file system.
+  absl::StatusOr<int64_t> FreeBytes() const;
 
  private:
   explicit TemporaryFile(OwnedDescriptor file) : file_(std::move(file)) {}

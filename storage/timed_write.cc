@@ -52,4 +52,6 @@ bool WriteLeavingRoom(int fd, absl::string_view data, absl::Duration timeout) {
   return true;
 }
 
+void EnlargePipe(int fd, int bytes) { fcntl(fd, F_SETPIPE_SZ, bytes); }
+
 }  // namespace repotxn::storage

@@ -1,5 +1,6 @@
 #include "txn/repository_objects.h"
 
+#include <algorithm>
 #include <memory>
 #include <type_traits>
 #include <utility>
@@ -17,6 +18,7 @@
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/visible_objects.h"
 #include "txn/staging/written_packs.h"
+#include "txn/stored_objects.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -51,7 +53,7 @@ absl::StatusOr<ObjectId> RequirePeeled(ObjectView& view, const ObjectId& oid, Ob
   return info.type == type ? oid : objects::PeelTo(view, oid, type);
 }
 
-class TransactionObjects final : public RepositoryObjects {
+class TransactionObjects final : public StoredObjects {
  public:
   TransactionObjects(Transaction* txn, CommittedState* state, OutcomeTable* outcomes,
                      TransactionValidator* validator, ObjectStager* stager, StagedChanges* changes,
@@ -180,6 +182,30 @@ class TransactionObjects final : public RepositoryObjects {
     });
   }
 
+  absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Lookup() override {
+    const ActiveCall call(outcomes_, changes_);
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(id_, changes_->snapshot_lsn));
+    return live->Objects();
+  }
+
+  absl::StatusOr<std::string> Version() override {
+    const ActiveCall call(outcomes_, changes_);
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, txn_->Describe(id_));
+    std::string version = absl::StrCat(info.version.value());
+    absl::Status failure;
+    for (const RepositoryId& id : state_->ChainOf(id_, changes_->snapshot_lsn, &failure)) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(id, changes_->snapshot_lsn));
+      const wal::Lsn changed = std::max(live->changed_lsn(), live->objects_removed());
+      if (changed > changes_->snapshot_lsn)
+        return absl::AbortedError("the repository has changed since the snapshot");
+      absl::StrAppend(&version, " ", id.ToHex(), "@", changed.value());
+    }
+    REPOTXN_RETURN_IF_ERROR(failure);
+    return version;
+  }
+
  private:
   template <typename Body>
   std::invoke_result_t<Body, ObjectView&> WithView(Body body) {
@@ -241,6 +267,11 @@ absl::StatusOr<RepositoryObjects*> Transaction::Objects(const RepositoryId& id) 
         this, state_, outcomes_, validator_, stager_, changes_.get(), *repository);
   }
   return repository->objects_handle.get();
+}
+
+absl::StatusOr<StoredObjects*> StoredObjects::Of(Transaction& transaction, const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects * handle, transaction.Objects(id));
+  return static_cast<TransactionObjects*>(handle);
 }
 
 }  // namespace repotxn::txn

@@ -1,0 +1,33 @@
+// Direct access to a repository's committed objects, for serving fetches. Not part of the API.
+//
+// Owned by the transaction and valid until that is destroyed. One caller at a time may use the two.
+// Errors are those of every Transaction call.
+#ifndef REPOTXN_TXN_STORED_OBJECTS_H_
+#define REPOTXN_TXN_STORED_OBJECTS_H_
+
+#include <memory>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "objects/object_lookup.h"
+#include "txn/repository_objects.h"
+#include "txn/transaction.h"
+
+namespace repotxn::txn {
+
+class StoredObjects : public RepositoryObjects {
+ public:
+  static absl::StatusOr<StoredObjects*> Of(Transaction& transaction, const RepositoryId& id);
+
+  // The objects of the repository and its pools. Reads through it are not declared.
+  virtual absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Lookup() = 0;
+
+  // An opaque value that changes with the path, refs, files, objects and links of the repository
+  // or of its pools, and never recurs while the store is open. kAborted if one of them has changed
+  // since the transaction's snapshot.
+  virtual absl::StatusOr<std::string> Version() = 0;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STORED_OBJECTS_H_
