@@ -109,9 +109,10 @@ class StockServer final : public GitServer {
     const size_t from = type + std::string("Content-Type: ").size();
     out.Reply(200, head.substr(from, head.find('\r', from) - from), answer->substr(end + 4));
   }
-  static std::vector<std::string> Settings(const std::vector<std::string>& command) {
-    std::vector<std::string> words = {"-c", "core.fsync=all",       "-c", "receive.autogc=false",
-                                      "-c", "http.receivepack=true"};
+  std::vector<std::string> Settings(const std::vector<std::string>& command) const {
+    std::vector<std::string> words = {"-c", "core.fsync=all",        "-c", "receive.autogc=false",
+                                      "-c", "http.receivepack=true", "-c", "core.fsyncMethod=batch"};
+    if (kind_ == StockKind::kPreparedRequestsKeepingPacks) words.insert(words.end(), {"-c", "receive.unpackLimit=1"});
     words.insert(words.end(), command.begin(), command.end());
     return words;
   }

@@ -4,7 +4,7 @@
 // Stock Git answers in one of two ways. Prepared requests go straight to one `git receive-pack` or
 // `git upload-pack --stateless-rpc`: the least that a server of Git's can be. Real clients need
 // more, and talk to `git http-backend`, as behind any web server. Everything that it writes is
-// synced (core.fsync=all), and its automatic housekeeping is off.
+// synced (core.fsync=all, in batches), and its automatic housekeeping is off.
 //
 // Thread-safe but for Start and Stop.
 #ifndef REPOTXN_BENCH_GIT_SERVER_H_
@@ -37,7 +37,8 @@ class GitServer {
 // The server of repotxnd, in this process, with the store at `root`.
 absl::StatusOr<std::unique_ptr<GitServer>> StartOurServer(const std::string& root);
 
-enum class StockKind { kPreparedRequests, kRealClients };
+// The last stores each push as a pack (receive.unpackLimit=1) instead of as loose objects.
+enum class StockKind { kPreparedRequests, kRealClients, kPreparedRequestsKeepingPacks };
 // Stock Git with the repositories below `root`.
 absl::StatusOr<std::unique_ptr<GitServer>> StartStockServer(const std::string& root,
                                                             StockKind kind);

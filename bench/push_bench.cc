@@ -56,7 +56,7 @@ class Pushes {
   }
   // The refs of all repositories, each of which is sound.
   absl::StatusOr<std::string> Finish() {
-    REPOTXN_RETURN_IF_ERROR(server_->Stop());
+    if (!std::exchange(is_stopped_, true)) REPOTXN_RETURN_IF_ERROR(server_->Stop());
     std::string refs;
     for (int i = 0; next_ > 0 && i < repositories_; ++i) {
       const std::string at = "--git-dir=" + server_->Directory(NameOf(static_cast<size_t>(i)));
@@ -76,6 +76,7 @@ class Pushes {
   const int clients_;
   const int repositories_;
   int64_t next_ = 0;
+  bool is_stopped_ = false;
 };
 
 class PushBench final : public Program {
@@ -112,15 +113,19 @@ class PushBench final : public Program {
       return pushes;
     };
     REPOTXN_ASSIGN_OR_RETURN(auto ours, StartOurServer(place + "-ours"));
-    REPOTXN_ASSIGN_OR_RETURN(auto stock,
-                             StartStockServer(place + "-stock", StockKind::kPreparedRequests));
-    auto our_pushes = add("DurablePush", std::move(ours));
-    pairs_.emplace_back(our_pushes, add("GitReceivePack", std::move(stock)));
-    questions_.push_back({absl::StrCat("durable pushes of one commit, ", clients,
-                                       clients == 1 ? " client, " : " clients, ", repositories,
-                                       repositories == 1 ? " repository" : " repositories"),
-                          "/s", "DurablePush" + n, "git receive-pack, core.fsync=all",
-                          "GitReceivePack" + n});
+    const auto our_pushes = add("DurablePush", std::move(ours));
+    const std::string text = absl::StrCat("durable pushes of one commit, ", clients,
+                                          clients == 1 ? " client, " : " clients, ", repositories,
+                                          repositories == 1 ? " repository" : " repositories");
+    for (const bool keeps_packs : {false, true}) {
+      const std::string name = keeps_packs ? "GitReceivePackKeepingPacks" : "GitReceivePack";
+      const StockKind kind = keeps_packs ? StockKind::kPreparedRequestsKeepingPacks : StockKind::kPreparedRequests;
+      REPOTXN_ASSIGN_OR_RETURN(auto stock, StartStockServer(absl::StrCat(place, "-", name), kind));
+      pairs_.emplace_back(our_pushes, add(name, std::move(stock)));
+      questions_.push_back({text, "/s", "DurablePush" + n,
+                            keeps_packs ? "git receive-pack, unpackLimit=1" : "git receive-pack, fsyncMethod=batch",
+                            name + n});
+    }
     return absl::OkStatus();
   }
 

@@ -3,6 +3,8 @@
 #include <rocksdb/options.h>
 #include <rocksdb/utilities/transaction.h>
 
+#include "storage/status_macros.h"
+
 namespace repotxn::bench {
 namespace {
 
@@ -46,6 +48,23 @@ absl::Status RocksPeer::Transact(const std::string& ref, const ObjectId& value) 
   if (!read.ok() && !read.IsNotFound()) return ToStatus(read);
   const rocksdb::Status put = transaction->Put(ref, ValueOf(value));
   return ToStatus(put.ok() ? transaction->Commit() : put);
+}
+
+absl::Status RocksPeer::Advance(const std::string& ref, const std::string& other,
+                                const absl::flat_hash_map<ObjectId, ObjectId>& successors,
+                                int64_t* attempts) {
+  while (true) {
+    ++*attempts;
+    const std::unique_ptr<rocksdb::Transaction> transaction(db_->BeginTransaction(Synced(true)));
+    std::string value;
+    for (const std::string* key : {&other, &ref}) {
+      REPOTXN_RETURN_IF_ERROR(ToStatus(transaction->GetForUpdate(rocksdb::ReadOptions(), *key, &value)));
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId old, ObjectId::FromBytes(value));
+    REPOTXN_RETURN_IF_ERROR(ToStatus(transaction->Put(ref, ValueOf(successors.at(old)))));
+    const rocksdb::Status committed = transaction->Commit();
+    if (!committed.IsBusy() && !committed.IsTryAgain()) return ToStatus(committed);
+  }
 }
 
 }  // namespace repotxn::bench

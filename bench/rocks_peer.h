@@ -12,6 +12,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "storage/object_id.h"
@@ -26,6 +27,10 @@ class RocksPeer {
   absl::Status Put(const std::string& ref, const ObjectId& value);
   // A synced transaction that reads the ref and sets it.
   absl::Status Transact(const std::string& ref, const ObjectId& value);
+  // Like Transact(), but reads `other` too and sets `ref` to the successor of its value. Retries
+  // after a conflict, and counts the attempts.
+  absl::Status Advance(const std::string& ref, const std::string& other,
+                       const absl::flat_hash_map<ObjectId, ObjectId>& successors, int64_t* attempts);
   // A put that is in the log and not synced.
   absl::Status PutUnsynced(const std::string& ref, const ObjectId& value);
 

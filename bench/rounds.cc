@@ -96,11 +96,11 @@ nlohmann::json Answer(const Samples& samples, const Question& question) {
   nlohmann::json answer = {{"question", question.text}, {"value", Median(own)},
                            {"unit", question.unit},     {"peer", nullptr},
                            {"peer_value", nullptr},     {"ratio", nullptr},
-                           {"runs", own.size()}};
+                           {"runs", own.size()},        {"benchmark", question.benchmark}};
   if (!peer.empty()) {
     answer["peer"] = question.peer;
     answer["peer_value"] = Median(peer);
-    answer["ratio"] = Median(own) / Median(peer);
+    if (Median(peer) != 0) answer["ratio"] = Median(own) / Median(peer);
     answer["runs"] = std::min(own.size(), peer.size());
   }
   return answer;
@@ -124,9 +124,9 @@ void PrintAnswers(const nlohmann::json& answers) {
     std::printf("%s: %.1f %s", answer["question"].get<std::string>().c_str(),
                 answer["value"].get<double>(), answer["unit"].get<std::string>().c_str());
     if (!answer["peer"].is_null()) {
-      std::printf("; %s: %.1f; ratio %.3f", answer["peer"].get<std::string>().c_str(),
-                  answer["peer_value"].get<double>(), answer["ratio"].get<double>());
+      std::printf("; %s: %.1f", answer["peer"].get<std::string>().c_str(), answer["peer_value"].get<double>());
     }
+    if (!answer["ratio"].is_null()) std::printf("; ratio %.3f", answer["ratio"].get<double>());
     std::printf("\n");
   }
   std::fflush(stdout);

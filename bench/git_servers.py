@@ -1,0 +1,187 @@
+"""repotxnd and stock Git behind one interface, for replaying prepared smart-HTTP requests."""
+
+import http.client
+import os
+import re
+import shutil
+import subprocess
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from pathlib import Path
+
+GIT_ENVIRONMENT = {"PATH": os.environ.get("PATH", os.defpath), "LC_ALL": "C",
+                   "GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_SYSTEM": os.devnull}
+# A ref's name, old id and new id.
+Update = tuple[str, str, str]
+
+
+class BenchmarkError(Exception):
+    """The input is unusable, or a server gave a wrong answer."""
+
+
+def git(directory: Path, *words: str, data: bytes = b"", protocol: str = "") -> bytes:
+    done = subprocess.run(["git", f"--git-dir={directory}", *words], input=data, capture_output=True,
+                          env=GIT_ENVIRONMENT | {"GIT_PROTOCOL": protocol}, check=False)
+    if done.returncode != 0:
+        raise BenchmarkError(f"git {words[0]} failed in {directory}: {done.stderr.decode(errors='replace').strip()}")
+    return done.stdout
+
+
+def packets(*lines: str) -> bytes:
+    return b"".join(b"%04x%s" % (len(data) + 4, data) for data in map(str.encode, lines))
+
+
+def pack_of(response: bytes) -> bytes:
+    """Extracts the pack from the response to a protocol v2 fetch."""
+    pieces, at = [], 0
+    while at < len(response):
+        size = int(response[at:at + 4], 16)
+        if size > 4 and response[at + 4] == 1:
+            pieces.append(response[at + 5:at + size])
+        at += max(size, 4)
+    return b"".join(pieces)
+
+
+class Server(ABC):
+    """One repository. Each operation sends the requests that a Git client would send."""
+
+    def __init__(self, name: str, object_format: str) -> None:
+        self.name = name
+        self.object_format = object_format
+
+    @abstractmethod
+    def request(self, service: str, body: bytes | None) -> bytes:
+        """Sends `body` to upload-pack or receive-pack, or asks for the advertisement."""
+
+    @abstractmethod
+    def housekeeping(self) -> None:
+        """Repacks everything and writes the indexes that speed up fetches."""
+
+    @abstractmethod
+    def create_refs(self, updates: Sequence[Update], empty_pack: bytes) -> None:
+        """Creates many refs and packs them. Not measured."""
+
+    @abstractmethod
+    def install_hook(self, script: Path) -> None:
+        """Installs a pre-receive hook."""
+
+    def push(self, updates: Sequence[Update], pack: bytes) -> None:
+        lines = [f"{old} {new} {name}" for name, old, new in updates]
+        lines[0] += f"\0 report-status atomic object-format={self.object_format}"
+        self.request("receive-pack", None)
+        report = self.request("receive-pack", packets(*lines) + b"0000" + pack)
+        if b"unpack ok" not in report or report.count(b"ok refs/") != len(updates):
+            raise BenchmarkError(f"{self.name} refused a push: {report[:500]!r}")
+
+    def poll(self, tip: str) -> None:
+        self.request("upload-pack", None)
+        if tip.encode() not in self._command("ls-refs", "peel", "symrefs", "ref-prefix refs/heads/main"):
+            raise BenchmarkError(f"{self.name} does not show {tip} as main")
+
+    def fetch(self, tip: str, *arguments: str) -> bytes:
+        self.poll(tip)
+        return self._command("fetch", "thin-pack", "ofs-delta", "no-progress", "include-tag", f"want {tip}", *arguments)
+
+    def _command(self, command: str, *arguments: str) -> bytes:
+        head = packets(f"command={command}\n", f"object-format={self.object_format}\n")
+        return self.request("upload-pack", head + b"0001" + packets(*(a + "\n" for a in arguments)) + b"0000")
+
+
+class Repotxnd(Server):
+    """The server with its default options, over HTTP on loopback. Call stop()."""
+
+    def __init__(self, binaries: Path, directory: Path, object_format: str) -> None:
+        super().__init__("repotxn", object_format)
+        self._cli = binaries / "repotxn"
+        self._store = directory
+        with open(f"{directory}.log", "wb") as log:
+            self._process = subprocess.Popen(
+                [binaries / "repotxnd", "serve", "--store", directory, "--listen", "127.0.0.1:0"],
+                stdout=subprocess.PIPE, stderr=log, text=True)
+        assert self._process.stdout is not None
+        address = re.search(r"127\.0\.0\.1:(\d+)", self._process.stdout.readline())
+        if address is None:
+            self.stop()
+            raise BenchmarkError(f"repotxnd did not start: {Path(f'{directory}.log').read_text()}")
+        self._port = int(address[1])
+
+    def create_repository(self) -> None:
+        self._admin("repo", "create", "r", "--object-format", self.object_format)
+
+    def stop(self) -> None:
+        self._process.terminate()
+        self._process.communicate()
+
+    def peak_memory_mib(self) -> float:
+        status = Path(f"/proc/{self._process.pid}/status").read_text()
+        return int(status.split("VmHWM:")[1].split()[0]) / 1024
+
+    def request(self, service: str, body: bytes | None) -> bytes:
+        headers = {"Git-Protocol": "version=2"} if service == "upload-pack" else {}
+        connection = http.client.HTTPConnection("127.0.0.1", self._port, timeout=3600)
+        try:
+            if body is None:
+                connection.request("GET", f"/r.git/info/refs?service=git-{service}", headers=headers)
+            else:
+                headers["Content-Type"] = f"application/x-git-{service}-request"
+                connection.request("POST", f"/r.git/git-{service}", body, headers)
+            response = connection.getresponse()
+            answer = response.read()
+        finally:
+            connection.close()
+        if response.status != 200:
+            raise BenchmarkError(f"repotxnd answered {response.status}: {answer[:500]!r}")
+        return answer
+
+    def housekeeping(self) -> None:
+        # A task that the background is running is refused. The wait counts as part of the time.
+        for _ in range(600):
+            try:
+                return self._admin("housekeeping", "run", "r", "--all")
+            except BenchmarkError as error:
+                if "already" not in str(error):
+                    raise
+                time.sleep(0.1)
+        raise BenchmarkError("background housekeeping did not end within a minute")
+
+    def create_refs(self, updates: Sequence[Update], empty_pack: bytes) -> None:
+        for at in range(0, len(updates), 5000):
+            self.push(updates[at:at + 5000], empty_pack)
+
+    def install_hook(self, script: Path) -> None:
+        self._admin("file", "put", "r", "hooks/pre-receive", "--content-of", str(script), "--mode", "0755")
+
+    def _admin(self, *words: str) -> None:
+        done = subprocess.run([self._cli, "--server", f"http://127.0.0.1:{self._port}", *words],
+                              capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise BenchmarkError(f"repotxn {' '.join(words)} failed: {done.stdout}{done.stderr}")
+
+
+class StockGit(Server):
+    """One `--stateless-rpc` process per request, without the cost of a web server."""
+
+    def __init__(self, directory: Path, object_format: str, setting: str) -> None:
+        super().__init__(f"git, {setting}", object_format)
+        self._directory = directory
+        git(directory, "init", "-q", "--bare", "-b", "main", f"--object-format={object_format}")
+        for line in ("core.fsync=all", "receive.autogc=false", setting):
+            git(directory, "config", *line.split("="))
+
+    def request(self, service: str, body: bytes | None) -> bytes:
+        advertise = ["--advertise-refs"] if body is None else []
+        return git(self._directory, service, "--stateless-rpc", *advertise, str(self._directory), data=body or b"",
+                   protocol="version=2" if service == "upload-pack" else "")
+
+    def housekeeping(self) -> None:
+        git(self._directory, "gc", "-q")
+
+    def create_refs(self, updates: Sequence[Update], empty_pack: bytes) -> None:
+        # Without its header the file may be unsorted; Git then rewrites it sorted and peeled.
+        existing = git(self._directory, "for-each-ref", "--format=%(objectname) %(refname)").decode()
+        (self._directory / "packed-refs").write_text(existing + "".join(f"{new} {name}\n" for name, _, new in updates))
+        git(self._directory, "pack-refs", "--all")
+
+    def install_hook(self, script: Path) -> None:
+        shutil.copy(script, self._directory / "hooks" / "pre-receive")

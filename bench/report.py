@@ -1,0 +1,144 @@
+#!/usr/bin/env python3
+"""Prints the results of benchmarks as one table, and draws them with gnuplot."""
+
+import argparse
+import json
+import re
+import subprocess
+from collections import defaultdict
+from collections.abc import Iterable
+from pathlib import Path
+from typing import TypedDict
+
+TIME_UNITS = ("ns", "us", "ms")
+Series = dict[str, list[tuple[int, float]]]
+
+
+class Row(TypedDict):
+    question: str
+    benchmark: str
+    value: float
+    unit: str
+    peer: str | None
+    peer_value: float | None
+    ratio: float | None
+    runs: int
+
+
+def amount(value: float | None, unit: str) -> str:
+    if value is None:
+        return "-"
+    return f"{value:,.{0 if abs(value) >= 100 else 1 if abs(value) >= 10 else 2}f} {unit}".rstrip()
+
+
+def factor(ratio: float | None) -> str:
+    return "-" if ratio is None else f"{ratio:.2f}" if ratio >= 0.1 else f"{ratio:.1g}"
+
+
+def speed_up(row: Row) -> float | None:
+    """How many times faster repotxn is, for rates and times alike."""
+    if not row["ratio"]:
+        return None
+    return 1 / row["ratio"] if row["unit"] in TIME_UNITS else row["ratio"] if row["unit"].endswith("/s") else None
+
+
+def print_table(rows: list[Row]) -> None:
+    table = [("question", "repotxn", "peer", "peer value", "ratio", "speed-up", "runs")]
+    table += [(row["question"], amount(row["value"], row["unit"]), row["peer"] or "-",
+               amount(row["peer_value"], row["unit"]), factor(row["ratio"]), factor(speed_up(row)), str(row["runs"]))
+              for row in rows]
+    widths = [max(map(len, column)) for column in zip(*table)]
+    table.insert(1, tuple("-" * width for width in widths))  # type: ignore[arg-type]
+    for line in table:
+        print(" | ".join(cell.ljust(width) if at in (0, 2) else cell.rjust(width)
+                         for at, (cell, width) in enumerate(zip(line, widths))))
+
+
+def quoted(text: str) -> str:
+    """A gnuplot string. Names of repositories end up here, and gnuplot runs backquoted text."""
+    return "'" + re.sub(r"[^\w ,.:/()=%+-]", "?", text) + "'"
+
+
+def draw(path: Path, width: int, height: int, commands: Iterable[str]) -> None:
+    setup = [f"set terminal svg size {width},{height} font 'sans-serif,13' noenhanced background 'white'",
+             "set border 3 linecolor '#888888'", "set tics nomirror", "set grid linetype 1 linecolor '#e8e8e8'"]
+    svg = subprocess.run(["gnuplot"], input="\n".join([*setup, *commands]) + "\n", stdout=subprocess.PIPE,
+                         text=True, check=True).stdout
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(svg)
+    print(f"drew {path}")
+
+
+def lines(series: Series, x_label: str, y_label: str) -> list[str]:
+    plots = ", ".join(f"'-' with linespoints linewidth 2 pointtype 7 pointsize 0.6 title {quoted(name)}"
+                      for name in series)
+    data = ["".join(f"{x} {y}\n" for x, y in sorted(set(points))) + "e" for points in series.values()]
+    return ["set logscale x 4", "set xrange [0.8:320]", "set key top left Left reverse",
+            f"set xlabel {quoted(x_label)}", f"set ylabel {quoted(y_label)}", f"plot {plots}", *data]
+
+
+def draw_history(rows: list[Row], directory: Path) -> None:
+    histories: dict[str, dict[str, float]] = defaultdict(dict)
+    for row in rows:
+        if row["benchmark"].startswith("History/") and (speed := speed_up(row)):
+            histories[row["benchmark"].removeprefix("History/")][row["question"]] = speed
+    if not histories:
+        return
+    questions = list(next(iter(histories.values())))
+    plots = ", ".join(f"'-' with points pointtype {7 + 2 * n} title {quoted(name)}" for n, name in enumerate(histories))
+    draw(directory / "history.svg", 860, 110 + 26 * len(questions), [
+        "set logscale x", "set xtics (0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200)", "set xrange [*<0.5:20<*]",
+        f"set yrange [{len(questions) - 0.5}:-0.5]", "set key above", "set xlabel 'Speed-up over stock Git'",
+        "set ytics (" + ", ".join(f"{quoted(text)} {n}" for n, text in enumerate(questions)) + ")",
+        "set arrow from 1, graph 0 to 1, graph 1 nohead", f"plot {plots}",
+        *("".join(f"{speeds[text]} {n}\n" for n, text in enumerate(questions) if text in speeds) + "e"
+          for speeds in histories.values())])
+
+
+def draw_commits(rows: list[Row], directory: Path) -> None:
+    series: Series = defaultdict(list)
+    for row in rows:
+        found = re.fullmatch(r"(\w*)SingleRefCommit/\w+:(\d+)", row["benchmark"])
+        if found and row["unit"] == "/s":
+            is_blocking = found[1] == "Durable"
+            series[f"repotxn, {'blocking' if is_blocking else 'asynchronous'}"].append((int(found[2]), row["value"]))
+            if is_blocking and row["peer"] and row["peer_value"] and "put" not in row["peer"]:
+                name = "raw log" if row["peer"].startswith("raw") else row["peer"].removesuffix(" synced").rstrip(",")
+                series[name].append((int(found[2]), row["peer_value"]))
+    if series:
+        draw(directory / "commits.svg", 860, 420, lines(series, "Commits in flight", "Durable commits per second"))
+
+
+def draw_contention(rows: list[Row], directory: Path) -> None:
+    panels: dict[str, Series] = {"commits": defaultdict(list), "p99": defaultdict(list)}
+    for row in rows:
+        found = re.fullmatch(r"Contention/(\w+)/clients:(\d+)", row["benchmark"])
+        series = panels.get(row["question"].rpartition(": ")[2])
+        if found and series is not None and row["peer_value"] is not None:
+            series[f"repotxn, {found[1]}"].append((int(found[2]), row["value"]))
+            series[f"RocksDB, {found[1]}"].append((int(found[2]), row["peer_value"]))
+    if panels["commits"]:
+        draw(directory / "contention.svg", 860, 380, [
+            "set multiplot layout 1,2", "set yrange [0:*]", *lines(panels["commits"], "Clients", "Commits per second"),
+            "set yrange [*:*]", "set logscale y", *lines(panels["p99"], "Clients", "99th percentile latency, ms"),
+            "unset multiplot"])
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("tables", nargs="*", type=Path, help="results as JSON, from scripts/bench --json")
+    parser.add_argument("--json", type=Path, help="write all rows to this file")
+    parser.add_argument("--plots", type=Path, help="draw SVG files in this directory")
+    options = parser.parse_args()
+    rows: list[Row] = [{"benchmark": "", **row} for table in options.tables  # type: ignore[misc]
+                       for row in json.loads(table.read_text())]
+    print_table(rows)
+    if options.json:
+        options.json.write_text(json.dumps(rows, indent=1) + "\n")
+    if options.plots:
+        for plot in (draw_history, draw_commits, draw_contention):
+            plot(rows, options.plots)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,203 @@
+#!/usr/bin/env python3
+"""Replays a repository's history against repotxnd and stock Git. See bench/README.md."""
+
+import argparse
+import json
+import os
+import signal
+import statistics
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+from git_servers import BenchmarkError, Repotxnd, Server, StockGit, git, pack_of
+
+Item = TypeVar("Item")
+MAIN = "refs/heads/main"
+# Each is durable. Which is faster depends on the disk and the history, so both are measured.
+GIT_SETTINGS = ("core.fsyncMethod=batch", "receive.unpackLimit=1")
+# Commits that are pushed for each row after the first.
+STEPS = {"fetch": 40, "clone": 3, "many push": 10, "many fetch": 10, "hook": 20}
+
+
+@dataclass(frozen=True)
+class Step:
+    old: str
+    new: str
+    pack: bytes
+
+
+class History:
+    """The last first-parent commits of a repository, as prepared pushes. Only reads the source."""
+
+    def __init__(self, source: Path, revision: str, pushes: int) -> None:
+        if (source / ".git").exists():
+            source /= ".git"
+        self.source = source
+        if git(source, "rev-parse", "--is-shallow-repository").strip() == b"true":
+            raise BenchmarkError(f"{source} is shallow: expected a full history (git fetch --unshallow)")
+        self.object_format = git(source, "rev-parse", "--show-object-format").decode().strip()
+        reserved = sum(STEPS.values())
+        self.commits = git(source, "rev-list", "--first-parent", "--reverse", f"--max-count={pushes + reserved + 1}",
+                           "--end-of-options", f"{revision}^{{commit}}", "--").decode().split()
+        if len(self.commits) < reserved + 2:
+            raise BenchmarkError(f"{revision} has {len(self.commits)} first-parent commits: expected at least "
+                                 f"{reserved + 2}")
+        self.zero = "0" * len(self.commits[0])
+        self.first = Step(self.zero, self.commits[0], self.pack(self.commits[0]))
+        rest = [Step(old, new, self.pack(new, f"^{old}")) for old, new in zip(self.commits, self.commits[1:])]
+        self.steps = {}
+        for name, count in {"push": len(rest) - reserved, **STEPS}.items():
+            self.steps[name], rest = rest[:count], rest[count:]
+
+    def pack(self, *revisions: str) -> bytes:
+        return git(self.source, "pack-objects", "-q", "--revs", "--thin", "--delta-base-offset", "--stdout",
+                   data="".join(r + "\n" for r in revisions).encode())
+
+    def count_objects(self, *arguments: str) -> int:
+        return git(self.source, "rev-list", "--objects", *arguments).count(b"\n")
+
+
+def push(server: Server, step: Step) -> None:
+    server.push([(MAIN, step.old, step.new)], step.pack)
+
+
+def fetch(server: Server, step: Step) -> bytes:
+    # A client's first round: its newest commits, without "done".
+    return server.fetch(step.new, f"have {step.old}")
+
+
+class Round:
+    """One replay into new repositories. The servers take turns, one operation at a time."""
+
+    def __init__(self, history: History, ours: Repotxnd, peers: list[Server], directory: Path) -> None:
+        self._history, self._ours, self._peers, self._directory = history, ours, peers, directory
+        # For each row: our mean time, the fastest peer's and its name.
+        self.rows: dict[str, tuple[float, float, str]] = {}
+
+    def run(self, refs: int) -> None:
+        steps = self._history.steps
+        self._compare("first push of the history", [self._history.first], push)
+        self._compare("push of the next commit", steps["push"], push)
+        self._compare("fetch of the commit just pushed", steps["fetch"], fetch, before=push)
+        tip = steps["fetch"][-1].new
+        self._compare("poll with nothing new", [tip] * 50, Server.poll)
+        self._compare("full housekeeping", [None], lambda server, _: server.housekeeping())
+        self._clones(tip)
+        self._many_refs(refs)
+
+    def _clones(self, tip: str) -> None:
+        count = self._history.count_objects
+        self._compare("same clone of depth 1, 10 times", [tip] * 10,
+                      lambda server, tip: server.fetch(tip, "deepen 1", "done"), objects=count("-1", tip))
+        self._compare("same full clone, 5 times", [tip] * 5, lambda server, tip: server.fetch(tip, "done"),
+                      objects=count(tip))
+        self._compare("uncached full clone", self._history.steps["clone"],
+                      lambda server, step: server.fetch(step.new, "done"), before=push, objects=count(tip))
+
+    def _many_refs(self, refs: int) -> None:
+        history, steps = self._history, self._history.steps
+        targets = [step.new for step in steps["push"]]
+        names = sorted(f"refs/changes/{n % 100:02}/{n}/1" for n in range(refs))
+        created = [(name, history.zero, targets[n % len(targets)]) for n, name in enumerate(names)]
+        for server in (self._ours, *self._peers):
+            server.create_refs(created, history.pack())
+        os.sync()
+        self._compare("many refs: push", steps["many push"], push)
+        self._compare("many refs: fetch of the commit just pushed", steps["many fetch"], fetch, before=push)
+        tip = steps["many fetch"][-1].new
+        self._compare("many refs: poll after a ref was deleted", created[:10], lambda server, _: server.poll(tip),
+                      before=lambda server, ref: server.push([(ref[0], ref[2], history.zero)], b""))
+        hook = self._directory / "hook"
+        hook.write_text("#!/bin/sh\ncat >/dev/null\n")
+        hook.chmod(0o755)
+        for server in (self._ours, *self._peers):
+            server.install_hook(hook)
+        self._compare("many refs: push with a hook", steps["hook"], push)
+
+    def _compare(self, row: str, items: Iterable[Item], act: Callable[[Server, Item], bytes | None],
+                 before: Callable[[Server, Item], None] | None = None, objects: int = 1) -> None:
+        """Times `act` for each item. A response must hold a pack of at least `objects` objects."""
+        times: dict[Server, list[float]] = defaultdict(list)
+        for item in items:
+            for server in (self._ours, *self._peers):
+                if before is not None:
+                    before(server, item)
+                start = time.perf_counter()
+                response = act(server, item)
+                times[server].append(1000 * (time.perf_counter() - start))
+                if response is not None and int.from_bytes(pack_of(response)[8:12], "big") < objects:
+                    raise BenchmarkError(f"{row}: {server.name} sent fewer than {objects} objects")
+        means = {server: statistics.mean(values) for server, values in times.items()}
+        best = min(self._peers, key=means.__getitem__)
+        self.rows[row] = (means[self._ours], means[best], best.name)
+        print(f"{row:44}" + "".join(f"{mean:11.2f} ms" for mean in means.values()), flush=True)
+
+
+def run_rounds(options: argparse.Namespace) -> list[dict[str, object]]:
+    history = History(options.repository, options.rev, options.pushes or (30 if options.quick else 300))
+    rounds, memory = [], []
+    for number in range(options.rounds or (1 if options.quick else 3)):
+        print(f"round {number + 1}: repotxn; git with " + "; git with ".join(GIT_SETTINGS), flush=True)
+        with tempfile.TemporaryDirectory(dir=options.dir) as name:
+            directory = Path(name)
+            peers: list[Server] = [StockGit(directory / f"{n}.git", history.object_format, setting)
+                                   for n, setting in enumerate(GIT_SETTINGS)]
+            ours = Repotxnd(options.binaries, directory / "store", history.object_format)
+            try:
+                ours.create_repository()
+                replay = Round(history, ours, peers, directory)
+                replay.run(options.refs or (10_000 if options.quick else 100_000))
+                memory.append(ours.peak_memory_mib())
+            finally:
+                ours.stop()
+            git(directory / "store" / "repositories" / "r.git", "fsck", "--connectivity-only", "--no-dangling")
+        rounds.append(replay.rows)
+    label = options.repository.name.removesuffix(".git") or options.repository.parent.name
+    common = {"benchmark": f"History/{label}", "runs": len(rounds)}
+    table: list[dict[str, object]] = []
+    for row in rounds[0]:
+        own, peer, names = zip(*(rows[row] for rows in rounds))
+        value, peer_value = statistics.median(own), statistics.median(peer)
+        table.append({"question": row, "value": value, "unit": "ms", "peer": statistics.mode(names),
+                      "peer_value": peer_value, "ratio": value / peer_value, **common})
+    table.append({"question": "peak resident memory of repotxnd", "value": statistics.median(memory), "unit": "MiB",
+                  "peer": None, "peer_value": None, "ratio": None, **common})
+    return table
+
+
+def positive(text: str) -> int:
+    if not text.isdecimal() or int(text) == 0:
+        raise argparse.ArgumentTypeError(f"expected a positive number, got {text!r}")
+    return int(text)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--repository", type=Path, required=True, help="the repository to replay; it is only read")
+    parser.add_argument("--binaries", type=Path, required=True, help="the directory of repotxnd and repotxn")
+    parser.add_argument("--dir", type=Path, required=True, help="scratch space on a journaled file system")
+    parser.add_argument("--table", type=Path, required=True, help="file for the results as JSON")
+    parser.add_argument("--rev", default="HEAD", help="the last commit to replay")
+    parser.add_argument("--pushes", type=positive, help="commits for the row of pushes (300)")
+    parser.add_argument("--refs", type=positive, help="refs for the rows with many refs (100000)")
+    parser.add_argument("--rounds", type=positive, help="replays, of which the median is reported (3)")
+    parser.add_argument("--quick", action="store_true", help="one round, and a tenth of the pushes and refs")
+    options = parser.parse_args()
+    # Unwinds, so that the server is stopped.
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    try:
+        options.table.write_text(json.dumps(run_rounds(options), indent=1) + "\n")
+    except (BenchmarkError, OSError) as error:
+        print(f"repository_bench: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
