@@ -51,6 +51,11 @@ void RunOne(const std::string& content, ObjectFormat format) {
   if (!less.ok() || !less->changed) std::abort();
   const auto third = PackedRefs::Parse(less->content, format);
   if (!third.ok() || RefsOf(*third) != rest) std::abort();
+
+  // The index that an edit makes is the one that parsing finds.
+  const auto indexed = PackedRefs::FromEdit(*less, format);
+  if (!indexed.ok() || RefsOf(*indexed) != rest || indexed->peeling() != third->peeling()) std::abort();
+  if (RefsOf(*PackedRefs::FromEdit(*written, format)) != refs) std::abort();
 }
 
 }  // namespace

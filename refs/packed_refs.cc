@@ -25,6 +25,7 @@
 #include "refs/packed_refs.h"
 
 #include <algorithm>
+#include <cstring>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -191,22 +192,43 @@ absl::StatusOr<PackedRefs> PackedRefs::Parse(std::string content, ObjectFormat f
   return PackedRefsParser(std::move(content), format).Parse();
 }
 
+absl::StatusOr<PackedRefs> PackedRefs::FromEdit(PackedRefsEdit edit, ObjectFormat format) {
+  REPOTXN_DCHECK(edit.changed);
+  if (edit.content.size() > static_cast<uint64_t>(kPackedRefsBytesMax)) {
+    return absl::OutOfRangeError("packed-refs is too large to index");
+  }
+  PackedRefs refs(format);
+  refs.content_ = std::move(edit.content);
+  refs.lines_ = std::move(edit.lines);
+  refs.peeling_ = edit.peeling;
+  return refs;
+}
+
 absl::string_view PackedRefs::NameAt(size_t position) const {
   const absl::string_view content = content_;
   const size_t begin = lines_[position] + HexDigits(format_) + 1;
   return content.substr(begin, content.find('\n', begin) - begin);
 }
 
-PackedRefs::Entry PackedRefs::At(size_t position) const {
+PackedRefs::Text PackedRefs::TextAt(size_t position) const {
   REPOTXN_DCHECK(position < lines_.size());
-  const absl::string_view content = content_;
   const size_t digits = HexDigits(format_);
+  const char* const line = content_.data() + lines_[position];
+  const char* const name = line + digits + 1;
+  // Every line ends with a newline, and the string with a null character.
+  const char* const end = std::strchr(name, '\n');
+  return {{name, static_cast<size_t>(end - name)},
+          {line, digits},
+          end[1] == '^' ? absl::string_view(end + 2, digits) : absl::string_view()};
+}
+
+PackedRefs::Entry PackedRefs::At(size_t position) const {
+  const Text text = TextAt(position);
   Entry entry;
-  entry.name = NameAt(position);
-  entry.oid = OidOfHex(content.substr(lines_[position], digits), format_).value_or(ObjectId());
-  const size_t next = lines_[position] + digits + 1 + entry.name.size() + 1;
-  if (next < content.size() && content[next] == '^') {
-    entry.peeled = OidOfHex(content.substr(next + 1, digits), format_).value_or(ObjectId());
+  entry.name = text.name;
+  entry.oid = OidOfHex(text.hex, format_).value_or(ObjectId());
+  if (!text.peeled_hex.empty()) {
+    entry.peeled = OidOfHex(text.peeled_hex, format_).value_or(ObjectId());
   }
   REPOTXN_DCHECK(!entry.oid.empty());
   return entry;

@@ -37,6 +37,8 @@ enum class Peeling : uint8_t {
   kFully,    // known for every ref; what we write
 };
 
+struct PackedRefsEdit;
+
 class PackedRefs {
  public:
   // One ref. `name` points into the PackedRefs.
@@ -46,6 +48,10 @@ class PackedRefs {
     ObjectId peeled;  // no id: not an annotated tag, or not known (see peeling())
 
     RefValue value() const { return RefValue::Object(oid, peeled); }
+  };
+  // The same as the file spells it.
+  struct Text {
+    absl::string_view name, hex, peeled_hex;
   };
   // Half-open range of positions.
   struct Range {
@@ -62,6 +68,8 @@ class PackedRefs {
   // peeled line without a ref, another comment line. kOutOfRange above kPackedRefsBytesMax. An
   // empty file has no refs.
   static absl::StatusOr<PackedRefs> Parse(std::string content, ObjectFormat format);
+  // What Parse() would make of an edit that changed something, without reading it again.
+  static absl::StatusOr<PackedRefs> FromEdit(PackedRefsEdit edit, ObjectFormat format);
 
   size_t size() const { return lines_.size(); }
   bool empty() const { return lines_.empty(); }
@@ -74,6 +82,7 @@ class PackedRefs {
 
   // The ref at a position; positions are in order of names. Requires position < size().
   Entry At(size_t position) const;
+  Text TextAt(size_t position) const;
   std::optional<Entry> Find(absl::string_view name) const;
   // First position whose name is not less than `name`.
   size_t LowerBound(absl::string_view name) const;
@@ -99,6 +108,9 @@ absl::string_view PackedRefsHeader(Peeling peeling);
 struct PackedRefsEdit {
   bool changed = false;  // false: the file on disk already says this
   std::string content;   // the whole new file; empty when nothing changed
+  // For PackedRefs::FromEdit(): where the refs of `content` begin, and what its header says.
+  std::vector<uint32_t> lines = {};
+  Peeling peeling = Peeling::kFully;
 };
 
 // The file after setting and removing named lines; what is not named keeps its bytes, a removed ref

@@ -55,7 +55,8 @@ class PackedRefsMerger {
     // the new lines before it, which have the same position.
     std::sort(steps_.begin(), steps_.end(),
               [](const Step& a, const Step& b) { return *a.name < *b.name; });
-    WriteHeader();
+    const Peeling peeling = WriteHeader();
+    lines_.reserve(packed_.size() + set.size());
     size_t next = 0;
     for (const Step& step : steps_) {
       REPOTXN_DCHECK(next <= step.position);
@@ -64,7 +65,7 @@ class PackedRefsMerger {
       next = step.position + (step.replaces ? 1 : 0);
     }
     CopyRun(next, packed_.size());
-    return PackedRefsEdit{true, std::move(out_)};
+    return PackedRefsEdit{true, std::move(out_), std::move(lines_), peeling};
   }
 
  private:
@@ -93,12 +94,13 @@ class PackedRefsMerger {
     steps_.push_back(Step{&name, nullptr, position, true});
   }
 
-  void WriteHeader() {
+  Peeling WriteHeader() {
     // A file that did not vouch for all peeled lines does not begin to by an edit of some.
     const Peeling peeling = packed_.empty() ? Peeling::kFully : packed_.peeling();
     const absl::string_view header = PackedRefsHeader(peeling);
     out_.reserve(packed_.content().size() + header.size() + bytes_added_);
     out_.append(header.data(), header.size());
+    return peeling;
   }
 
   // Copies the lines at [begin, end), each with its peeled line.
@@ -108,6 +110,9 @@ class PackedRefsMerger {
     if (packed_.in_file_order_) {
       const size_t from = packed_.lines_[begin];
       const size_t to = end < packed_.size() ? packed_.lines_[end] : content.size();
+      for (size_t position = begin; position < end; ++position) {
+        lines_.push_back(static_cast<uint32_t>(out_.size() + (packed_.lines_[position] - from)));
+      }
       out_.append(content, from, to - from);
       return;
     }
@@ -115,11 +120,13 @@ class PackedRefsMerger {
       const size_t from = packed_.lines_[position];
       size_t to = content.find('\n', from) + 1;
       if (to < content.size() && content[to] == '^') to = content.find('\n', to) + 1;
+      lines_.push_back(static_cast<uint32_t>(out_.size()));
       out_.append(content, from, to - from);
     }
   }
 
   void WriteRef(const wal::PackedRef& ref) {
+    lines_.push_back(static_cast<uint32_t>(out_.size()));
     AppendHex(ref.oid);
     out_.push_back(' ');
     out_ += ref.name;
@@ -143,6 +150,7 @@ class PackedRefsMerger {
   std::vector<Step> steps_;
   size_t bytes_added_ = 0;
   std::string out_;
+  std::vector<uint32_t> lines_;  // offset of each ref in out_
 };
 
 absl::StatusOr<PackedRefsEdit> EditPackedRefs(const PackedRefs& packed,

@@ -99,6 +99,14 @@ TEST_F(PackedRefsEditTest, RandomEditsAgreeWithAMapOfNames) {
       ASSERT_EQ(edit->changed, next != model);
       if (edit->changed) content = edit->content;
       model = next;
+      if (!edit->changed) continue;
+      const auto indexed = PackedRefs::FromEdit(*edit, packed->format());
+      const auto parsed = PackedRefs::Parse(content, packed->format());
+      ASSERT_EQ(indexed->size(), parsed->size());
+      ASSERT_EQ(indexed->peeling(), parsed->peeling());
+      for (size_t at = 0; at < parsed->size(); ++at) {
+        ASSERT_EQ(indexed->At(at).name, parsed->At(at).name);
+      }
     }
   }
 }

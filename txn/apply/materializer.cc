@@ -231,7 +231,7 @@ absl::StatusOr<std::shared_ptr<const DiskRefs>> Materializer::WriteRefs(
   }
   if (edit.changed) {
     REPOTXN_ASSIGN_OR_RETURN(refs::PackedRefs packed,
-                             refs::PackedRefs::Parse(std::move(edit.content), repository.format()));
+                             refs::PackedRefs::FromEdit(std::move(edit), repository.format()));
     disk->packed = std::make_shared<const refs::PackedRefs>(std::move(packed));
   }
   for (const std::string& name : plan.remove_loose) {
