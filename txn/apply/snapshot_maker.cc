@@ -1,9 +1,11 @@
 #include "txn/apply/snapshot_maker.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/alternates.h"
@@ -139,20 +141,35 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> SnapshotMaker::Make(
   return std::shared_ptr<const SnapshotDirectory>(std::move(directory));
 }
 
-absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> SnapshotMaker::Share(
-    RepositoryState* repository) {
-  {
-    const storage::MutexLock lock(&mutex_);
+std::shared_ptr<const SnapshotDirectory> SnapshotMaker::FindOrBeginBuilding(RepositoryState* repository) {
+  // Fixed before the wait, so that later commits cannot keep a reader waiting. In this order: changed_lsn() then covers
+  // every entry up to `committed`.
+  const wal::Lsn committed = publisher_->committed_lsn();
+  const wal::Lsn needed = std::min(committed, repository->changed_lsn());
+  const storage::MutexLock lock(&mutex_);
+  while (true) {
     const auto it = newest_.find(repository->id());
-    if (it != newest_.end() && repository->changed_lsn() <= it->second.directory->lsn()) {
+    if (it != newest_.end() && needed <= it->second.directory->lsn()) {
       shared_.fetch_add(1, std::memory_order_relaxed);
       it->second.idle_rounds = 0;
       return it->second.directory;
     }
+    if (building_.insert(repository->id()).second) return nullptr;
+    built_.Wait(&mutex_);
   }
+}
+
+absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> SnapshotMaker::Share(
+    RepositoryState* repository) {
+  if (auto found = FindOrBeginBuilding(repository)) return found;
+  std::vector<std::shared_ptr<const SnapshotDirectory>> dropped;  // removed outside the mutex, after the waiters have woken
+  const auto end_building = absl::MakeCleanup([this, repository] {
+    const storage::MutexLock ending(&mutex_);
+    building_.erase(repository->id());
+    built_.SignalAll();
+  });
   const uint64_t invalidations = invalidations_.load();
   REPOTXN_ASSIGN_OR_RETURN(auto made, Make(repository));
-  std::vector<std::shared_ptr<const SnapshotDirectory>> dropped;  // removed outside the mutex
   const storage::MutexLock lock(&mutex_);
   if (invalidations != invalidations_.load()) return made;
   Shared& newest = newest_[repository->id()];

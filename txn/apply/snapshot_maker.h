@@ -16,6 +16,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -42,7 +43,8 @@ class SnapshotMaker {
                 SnapshotRegistry* registry, uint64_t opening);
   ~SnapshotMaker();
 
-  // A shared snapshot at the newest committed LSN or later.
+  // A shared snapshot at the newest committed LSN or later. Only one is built at a time for a repository; other callers
+  // wait for it, and one of them builds the next if it failed or is too old for them.
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Share(RepositoryState* repository)
       ABSL_LOCKS_EXCLUDED(mutex_);
   // Links everything of the repository that a snapshot has, except objects/, into an existing directory, replacing
@@ -68,6 +70,8 @@ class SnapshotMaker {
  private:
   class Directory;
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Make(RepositoryState* repository);
+  // A snapshot that is new enough, or null: then the caller has to build one and take its id out of building_.
+  std::shared_ptr<const SnapshotDirectory> FindOrBeginBuilding(RepositoryState* repository) ABSL_LOCKS_EXCLUDED(mutex_);
 
   storage::FileSystem* const fs_;
   Materializer* const materializer_;
@@ -84,6 +88,8 @@ class SnapshotMaker {
     int idle_rounds = 0;
   };
   absl::flat_hash_map<RepositoryId, Shared> newest_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_set<RepositoryId> building_ ABSL_GUARDED_BY(mutex_);
+  storage::CondVar built_;
   std::atomic<uint64_t> invalidations_{0};
 };
 
