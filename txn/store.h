@@ -278,6 +278,9 @@ class Store {
 
   // A shared directory that shows the repository at the newest committed LSN or later. kNotFound when absent.
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path);
+  // Returns the newest committed LSN. Packs and repositories that are removed after it stay on disk while the pointer is
+  // held, as they do for a snapshot directory. Must not outlive the store.
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFiles();
 
   // Repositories at the newest committed LSN whose paths begin with `prefix`, sorted by path, after `after`.
   absl::StatusOr<std::vector<RepositoryInfo>> ListRepositories(absl::string_view prefix, absl::string_view after,

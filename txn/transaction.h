@@ -58,6 +58,7 @@ class TransactionManager;
 class TransactionValidator;
 class WriteSnapshot;
 struct CapturedChanges;
+struct RefSelection;
 struct StagedChanges;
 struct WriteSnapshotOptions;
 
@@ -250,6 +251,9 @@ class Transaction {
   // Refs below refs/ whose names begin with `prefix` (any bytes), sorted; "" is all of them. HEAD is not listed.
   absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> ListRefs(const RepositoryId& id,
                                                                                 absl::string_view prefix);
+  // For the library's own servers (txn/ref_selection.h is not installed): the refs that match any of `prefixes`, at a cost
+  // that does not depend on how many of them are packed.
+  absl::StatusOr<RefSelection> SelectRefs(const RepositoryId& id, std::vector<std::string> prefixes);
   // kFailedPrecondition: expected old value differs at the snapshot, a directory/file conflict with an existing ref,
   // or the new object is absent (or not a commit, below refs/heads/).
   absl::Status UpdateRef(const RepositoryId& id, const refs::RefUpdate& update);

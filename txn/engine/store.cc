@@ -100,6 +100,11 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::ReadSnapshot(
   return impl_->ReadSnapshot(path);
 }
 
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFiles() {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  return impl_->KeepFiles();
+}
+
 absl::StatusOr<std::vector<RepositoryInfo>> Store::ListRepositories(absl::string_view prefix,
                                                                    absl::string_view after,
                                                                    int limit) {

@@ -276,6 +276,14 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
   return applier_->snapshots()->Share(live.get());
 }
 
+std::shared_ptr<const wal::Lsn> Store::Impl::KeepFiles() {
+  SnapshotRegistry* const registry = state_->registry();
+  return {new wal::Lsn(registry->EnterDirectory()), [registry](const wal::Lsn* kept) {
+            registry->LeaveDirectory(*kept);
+            delete kept;
+          }};
+}
+
 StoreMetrics Store::Impl::Metrics() {
   StoreMetrics metrics;
   pipeline_->AddTo(&metrics);

@@ -59,6 +59,7 @@ class Store::Impl {
   absl::Status RunBackgroundWork();
   absl::Status Readiness();
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path);
+  std::shared_ptr<const wal::Lsn> KeepFiles();
   StoreMetrics Metrics();
   absl::Status Close();
 

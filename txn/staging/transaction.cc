@@ -17,6 +17,7 @@
 #include "refs/directory_file_rule.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/ref_selection.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
@@ -247,6 +248,30 @@ absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transactio
   std::vector<std::pair<refs::RefName, refs::RefValue>> all;
   for (auto& [text, ref] : listed) all.push_back(std::move(ref));
   return all;
+}
+
+absl::StatusOr<RefSelection> Transaction::SelectRefs(const RepositoryId& id, std::vector<std::string> prefixes) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  prefixes = refs::DisjointPrefixes(std::move(prefixes));
+  absl::StatusOr<RefSelection> selection =
+      repository->live != nullptr
+          ? repository->live->SelectRefs(prefixes, changes_->snapshot_lsn)
+          : RefSelection{refs::RefList(std::make_shared<const refs::PackedRefs>(repository->format()), prefixes)};
+  if (!selection.ok()) return selection;
+  std::vector<refs::RefList::Override> staged;
+  for (const refs::RefName& name : repository->refs.StagedNames()) {
+    const auto matches = [&name](const std::string& prefix) { return absl::StartsWith(name.view(), prefix); };
+    if (name.IsHead() || std::none_of(prefixes.begin(), prefixes.end(), matches)) continue;
+    staged.push_back({name.text(), *repository->refs.Staged(name)});
+  }
+  std::sort(staged.begin(), staged.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
+  selection->refs.Apply(std::move(staged));
+  if (repository->live != nullptr) {
+    for (std::string& prefix : prefixes) changes_->reads.ref_prefixes.push_back({id, std::move(prefix)});
+  }
+  return selection;
 }
 
 absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdate& update) {

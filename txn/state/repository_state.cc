@@ -9,6 +9,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/ref_selection.h"
 
 namespace repotxn::txn {
 namespace {
@@ -205,6 +206,35 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::stri
   });
   for (; next != newer.end(); ++next) add(next->first, next->second);
   return listed;
+}
+
+absl::StatusOr<RefSelection> RepositoryState::SelectRefs(const std::vector<std::string>& prefixes, wal::Lsn at) {
+  REPOTXN_RETURN_IF_ERROR(EnsureImage());
+  std::vector<refs::RefList::Override> loose, unreadable, newer;
+  std::shared_ptr<const DiskRefs> disk;
+  wal::Lsn changed;
+  const auto for_each_match = [&prefixes](const auto& map, const auto& visit) {
+    for (const std::string& prefix : prefixes) {
+      for (auto it = map.lower_bound(prefix); it != map.end() && absl::StartsWith(it->first, prefix); ++it) {
+        if (it->first != refs::kHeadText) visit(it->first, it->second);
+      }
+    }
+  };
+  {
+    const storage::MutexLock lock(&mutex_);
+    disk = disk_;
+    changed = changed_lsn_;
+    for_each_match(refs_.chains(), [&](const std::string& name, const auto& chain) {
+      if (const auto* version = VersionTable<RefState>::NewestAt(chain, at)) newer.push_back({name, version->state.value});
+    });
+  }
+  for_each_match(disk->loose, [&](const std::string& name, const refs::RefValue& value) { loose.push_back({name, value}); });
+  for_each_match(disk->faults, [&](const std::string& name, const absl::Status&) { unreadable.push_back({name, {}}); });
+  RefSelection selection{refs::RefList(disk->packed, prefixes), changed, !disk->faults.empty()};
+  selection.refs.Apply(std::move(loose));
+  selection.refs.Apply(std::move(unreadable));
+  selection.refs.Apply(std::move(newer));
+  return selection;
 }
 
 absl::Status RepositoryState::CheckRefsAreReadable(wal::Lsn at) {

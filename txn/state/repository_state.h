@@ -74,6 +74,8 @@ class RepositoryState {
   // Reads at `at`, a snapshot in use. Errors: those of the disk; kDataLoss damaged refs.
   absl::StatusOr<refs::RefValue> ReadRef(const refs::RefName& name, wal::Lsn at);
   absl::StatusOr<std::vector<refs::NamedRef>> ListRefs(absl::string_view prefix, wal::Lsn at);
+  // `prefixes` come from refs::DisjointPrefixes().
+  absl::StatusOr<RefSelection> SelectRefs(const std::vector<std::string>& prefixes, wal::Lsn at);
   // kDataLoss if ListRefs() leaves out a ref because its file is damaged.
   absl::Status CheckRefsAreReadable(wal::Lsn at);
   // The first ref below directory `name` whose name is greater than `after`.

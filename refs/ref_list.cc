@@ -1,0 +1,73 @@
+#include "refs/ref_list.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "absl/strings/match.h"
+#include "storage/check.h"
+
+namespace repotxn::refs {
+namespace {
+
+bool IsNamedBefore(const RefList::Override& a, const RefList::Override& b) {
+  return a.name < b.name;
+}
+
+bool VisitOverride(const RefList::Override& ref,
+                   absl::FunctionRef<bool(const RefList::Ref&)> visit) {
+  if (ref.value.is_absent()) return true;
+  const std::string hex = ref.value.is_object() ? ref.value.oid().ToHex() : "";
+  const std::string peeled = ref.value.peeled().empty() ? "" : ref.value.peeled().ToHex();
+  return visit({ref.name, hex, peeled, ref.target});
+}
+
+}  // namespace
+
+std::vector<std::string> DisjointPrefixes(std::vector<std::string> prefixes) {
+  std::sort(prefixes.begin(), prefixes.end());
+  std::vector<std::string> disjoint;
+  for (std::string& prefix : prefixes) {
+    if (disjoint.empty() || !absl::StartsWith(prefix, disjoint.back())) {
+      disjoint.push_back(std::move(prefix));
+    }
+  }
+  return disjoint;
+}
+
+void RefList::Apply(std::vector<Override> newer) {
+  REPOTXN_DCHECK(std::is_sorted(newer.begin(), newer.end(), IsNamedBefore));
+  if (newer.empty()) return;
+  std::vector<Override> merged;
+  merged.reserve(newer.size() + overrides_.size());
+  // Of two equal elements, set_union takes the one from the first range.
+  std::set_union(std::make_move_iterator(newer.begin()), std::make_move_iterator(newer.end()),
+                 std::make_move_iterator(overrides_.begin()),
+                 std::make_move_iterator(overrides_.end()), std::back_inserter(merged),
+                 IsNamedBefore);
+  overrides_ = std::move(merged);
+}
+
+bool RefList::IsPackedPeelingKnown() const {
+  return packed_->empty() || packed_->peeling() == Peeling::kFully;
+}
+
+bool RefList::ForEach(absl::FunctionRef<bool(const Ref&)> visit) const {
+  auto next = overrides_.begin();
+  for (const std::string& prefix : prefixes_) {
+    const PackedRefs::Range range = packed_->PrefixRange(prefix);
+    for (size_t position = range.begin; position < range.end; ++position) {
+      const PackedRefs::Text text = packed_->TextAt(position);
+      int order = 1;
+      while (order != 0 && next != overrides_.end()) {
+        order = absl::string_view(next->name).compare(text.name);
+        if (order > 0) break;
+        if (!VisitOverride(*next++, visit)) return false;
+      }
+      if (order != 0 && !visit({text.name, text.hex, text.peeled_hex, {}})) return false;
+    }
+  }
+  return std::all_of(next, overrides_.end(),
+                     [visit](const Override& ref) { return VisitOverride(ref, visit); });
+}
+
+}  // namespace repotxn::refs
