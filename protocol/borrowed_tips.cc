@@ -4,6 +4,7 @@
 #include "protocol/push_judge.h"
 #include "protocol/push_policy.h"
 #include "storage/status_macros.h"
+#include "txn/ref_selection.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -34,14 +35,16 @@ absl::StatusOr<std::vector<ObjectId>> BorrowedTips(txn::Transaction& transaction
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, Chain(transaction, id));
   for (const RepositoryId& pool : chain) {
     REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(transaction, pool));
-    REPOTXN_ASSIGN_OR_RETURN(const auto refs, transaction.ListRefs(pool, ""));
-    for (const bool wants_branches : {true, false}) {
-      for (const auto& [name, value] : refs) {
-        if (name.IsBranch() != wants_branches || !value.is_object()) continue;
-        if (policy.IsHidden(name.text())) continue;
-        if (tips.size() == tips_max) return tips;
-        if (known.insert(value.oid()).second) tips.push_back(value.oid());
-      }
+    // Branches go first, and are known by the time all refs are walked.
+    for (const char* prefix : {"refs/heads/", ""}) {
+      if (tips.size() == tips_max) return tips;
+      REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection listed, transaction.SelectRefs(pool, {prefix}));
+      listed.refs.ForEach([&](const refs::RefList::Ref& ref) {
+        if (ref.hex.empty() || policy.IsHidden(ref.name)) return true;
+        const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(ref.hex);
+        if (oid.ok() && known.insert(*oid).second) tips.push_back(*oid);
+        return tips.size() < tips_max;
+      });
     }
   }
   return tips;

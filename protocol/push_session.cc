@@ -15,6 +15,7 @@
 #include "refs/ref_name.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
+#include "txn/ref_selection.h"
 #include "txn/shallow_push.h"
 
 namespace repotxn::protocol {
@@ -143,8 +144,8 @@ absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const Repositor
   REPOTXN_ASSIGN_OR_RETURN(const RefValue head, ReadResolved(txn, id, RefName::Head()));
   may_be_empty_ = head.is_absent();
   if (may_be_empty_) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn.ListRefs(id, kBranches));
-    may_be_empty_ = branches.empty();
+    REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn.SelectRefs(id, {std::string(kBranches)}));
+    may_be_empty_ = branches.refs.empty();
   }
 
   judge_.Route(policy_, &settled_);
@@ -382,8 +383,8 @@ absl::Status PushSession::StageHead(txn::Transaction& txn, const RepositoryId& i
   if (target.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const RefValue current, txn.ReadRef(id, head.target()));
   if (!current.is_absent()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn.ListRefs(id, kBranches));
-  if (!branches.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn.SelectRefs(id, {std::string(kBranches)}));
+  if (!branches.refs.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const RefName name, RefName::Parse(target));
   return txn.UpdateRef(id, refs::RefUpdate{RefName::Head(), std::nullopt, RefValue::Symbolic(name),
                                            /*no_deref=*/true});

@@ -10,16 +10,17 @@
 #include "protocol/band_writer.h"
 #include "protocol/borrowed_tips.h"
 #include "protocol/pack_reader.h"
-#include "protocol/pkt_line.h"
+#include "protocol/pkt_batch.h"
 #include "protocol/push_judge.h"
 #include "protocol/push_session.h"
+#include "protocol/ref_completer.h"
 #include "storage/status_macros.h"
+#include "txn/ref_selection.h"
 
 namespace repotxn::protocol {
 namespace {
 
 constexpr size_t kReadBytes = 64 << 10;
-constexpr size_t kWriteBytes = 64 << 10;
 // Stands in for a name that a client must not see as a ref.
 constexpr const char* kBorrowedName = ".have";
 
@@ -29,7 +30,7 @@ struct Advertised {
   ObjectFormat format = ObjectFormat::kSha1;
   PushPolicy policy;
   std::string session_id;  // Empty unless transfer.advertiseSID is set.
-  std::vector<std::pair<std::string, ObjectId>> refs;
+  std::optional<refs::RefList> refs;  // With the hidden ones; symbolic refs are resolved.
   std::vector<ObjectId> borrowed;
 };
 
@@ -49,18 +50,20 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const txn::Reposito
   shown.format = info.format;
   REPOTXN_ASSIGN_OR_RETURN(shown.policy, ReadPushPolicy(*txn, *id));
   if (shown.policy.advertise_session_id) shown.session_id = txn->id().ToHex();
-  REPOTXN_ASSIGN_OR_RETURN(const auto refs, txn->ListRefs(*id, ""));
-  for (const auto& [name, value] : refs) {
-    if (shown.policy.IsHidden(name.text())) continue;
-    ObjectId oid = value.oid();
-    if (value.is_symbolic()) {
-      REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue resolved, ReadResolved(*txn, *id, name));
-      oid = resolved.oid();
-    }
-    if (!oid.empty()) shown.refs.emplace_back(name.text(), oid);
+  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection all, txn->SelectRefs(*id, {""}));
+  RefCompleter completer(*txn, *id, /*peel=*/false);
+  for (refs::RefList::Override& ref : all.refs.overrides()) {
+    if (!shown.policy.IsHidden(ref.name)) REPOTXN_RETURN_IF_ERROR(completer.Complete(&ref));
   }
+  shown.refs = std::move(all.refs);
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, txn->Alternates(*id));
+  if (pools.empty()) return shown;
   absl::flat_hash_set<ObjectId> known;
-  for (const auto& [name, oid] : shown.refs) known.insert(oid);
+  shown.refs->ForEach([&](const refs::RefList::Ref& ref) {
+    const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(ref.hex, shown.format);
+    if (oid.ok() && !shown.policy.IsHidden(ref.name)) known.insert(*oid);
+    return true;
+  });
   REPOTXN_ASSIGN_OR_RETURN(shown.borrowed, BorrowedTips(*txn, *id, std::move(known)));
   return shown;
 }
@@ -98,36 +101,23 @@ txn::ByteSource PackSource(std::string prefix, Stream& stream) {
   };
 }
 
-// Sends `text`, then the refs, which it moves out of `*shown`.
-absl::Status WriteAdvertised(std::string text, Version version, Advertised* shown, Stream& out) {
+absl::Status WriteAdvertised(const Advertised& shown, Version version, PktBatch& lines) {
   // Version 2 does not define pushes; Git falls back to version 0.
-  if (version == Version::kV1) AppendPkt("version 1\n", &text);
-  const std::string capabilities = Capabilities(*shown);
-  if (shown->refs.empty() && shown->borrowed.empty()) {
-    std::string line =
-        absl::StrCat(ObjectId::Zero(shown->format).ToHex(), " capabilities^{}");
-    line.push_back('\0');
-    AppendPkt(absl::StrCat(line, capabilities, "\n"), &text);
-  }
+  if (version == Version::kV1) lines.Add("version 1\n");
   bool is_first = true;
-  std::vector<std::pair<std::string, ObjectId>> lines = std::move(shown->refs);
-  for (const ObjectId& oid : shown->borrowed) lines.emplace_back(kBorrowedName, oid);
-  for (const auto& [name, oid] : lines) {
-    std::string line = absl::StrCat(oid.ToHex(), " ", name);
-    if (is_first) {
-      line.push_back('\0');
-      line += capabilities;
-    }
-    is_first = false;
-    line.push_back('\n');
-    AppendPkt(line, &text);
-    if (text.size() >= kWriteBytes) {
-      REPOTXN_RETURN_IF_ERROR(out.Write(text));
-      text.clear();
-    }
+  const auto add = [&](absl::string_view hex, absl::string_view name) {
+    if (!std::exchange(is_first, false)) return lines.Add(hex, " ", name, "\n");
+    return lines.Add(hex, " ", name, absl::string_view("\0", 1), Capabilities(shown), "\n");
+  };
+  const bool hides_refs = !shown.policy.hidden.empty();
+  if (shown.refs) {
+    shown.refs->ForEach([&](const refs::RefList::Ref& ref) {
+      return (hides_refs && shown.policy.IsHidden(ref.name)) || add(ref.hex, ref.name);
+    });
   }
-  AppendFlush(&text);
-  return out.Write(text);
+  for (const ObjectId& oid : shown.borrowed) add(oid.ToHex(), kBorrowedName);
+  if (is_first) add(ObjectId::Zero(shown.format).ToHex(), "capabilities^{}");
+  return lines.Finish();
 }
 
 }  // namespace
@@ -137,10 +127,10 @@ Result ReceivePack::Advertise(const Request& request, Stream& stream) {
   if (!shown.ok()) return {shown.status()};
   if (absl::Status status = CheckHttpPushes(shown->policy); !status.ok()) return {std::move(status)};
   stream.BeginResponse();
-  std::string header;
-  AppendPkt("# service=git-receive-pack\n", &header);
-  AppendFlush(&header);
-  return {WriteAdvertised(std::move(header), request.version, &*shown, stream)};
+  PktBatch lines(stream);
+  lines.Add("# service=git-receive-pack\n");
+  lines.AddFlush();
+  return {WriteAdvertised(*shown, request.version, lines)};
 }
 
 Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
@@ -165,7 +155,9 @@ Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
 Result ReceivePack::Serve(const Request& request, Stream& stream) {
   auto shown = ReadAdvertised(store_, request.path, options_, request.deadline);
   if (!shown.ok()) return {SendError(shown.status(), stream)};
-  Result result{WriteAdvertised("", request.version, &*shown, stream)};
+  PktBatch lines(stream);
+  Result result{WriteAdvertised(*shown, request.version, lines)};
+  shown->refs.reset();  // It would keep an old packed-refs in memory for the whole push.
   if (!result.status.ok()) return result;
 
   PushRequestParser parser(options_.request_limits, /*is_stateful=*/true);
