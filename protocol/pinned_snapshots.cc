@@ -5,16 +5,47 @@
 
 namespace repotxn::protocol {
 
-void PinnedSnapshots::DropExpired(std::vector<Snapshot>* dropped) {
+void PinnedSnapshots::DropExpired(Dropped* dropped) {
   const absl::Duration now = clock_->Monotonic();
   while (!entries_.empty() && (entries_.front().until <= now || entries_.size() > count_max_)) {
     dropped->push_back(std::move(entries_.front().snapshot));
     entries_.pop_front();
   }
+  while (!file_pins_.empty() && (file_pins_.front().until <= now || count_max_ == 0)) {
+    dropped->push_back(std::move(file_pins_.front().files));
+    file_pins_.pop_front();
+  }
+}
+
+void PinnedSnapshots::PinFiles(std::shared_ptr<const wal::Lsn> files) {
+  // Bounds the number of pins, and how much longer than `duration_` one lasts.
+  constexpr int kPinsPerDuration = 16;
+  Dropped dropped;
+  storage::MutexLock lock(&mutex_);
+  const absl::Duration now = clock_->Monotonic();
+  if (file_pins_.empty() || now - file_pins_.back().since >= duration_ / kPinsPerDuration) {
+    file_pins_.push_back(FilePin{files, now, now});
+  }
+  FilePin& pin = file_pins_.back();
+  if (*files < *pin.files) pin.files.swap(files);
+  pin.until = now + duration_;
+  dropped.push_back(std::move(files));
+  DropExpired(&dropped);
+}
+
+std::shared_ptr<const wal::Lsn> PinnedSnapshots::OldestFiles() {
+  Dropped dropped;
+  storage::MutexLock lock(&mutex_);
+  DropExpired(&dropped);
+  std::shared_ptr<const wal::Lsn> oldest;
+  for (const FilePin& pin : file_pins_) {
+    if (oldest == nullptr || *pin.files < *oldest) oldest = pin.files;
+  }
+  return oldest;
 }
 
 void PinnedSnapshots::Pin(const std::string& repository, Snapshot snapshot) {
-  std::vector<Snapshot> dropped;
+  Dropped dropped;
   storage::MutexLock lock(&mutex_);
   const auto same = std::find_if(entries_.begin(), entries_.end(), [&](const Entry& entry) {
     return entry.snapshot == snapshot && entry.repository == repository;
@@ -25,7 +56,7 @@ void PinnedSnapshots::Pin(const std::string& repository, Snapshot snapshot) {
 }
 
 std::vector<PinnedSnapshots::Snapshot> PinnedSnapshots::Of(const std::string& repository) {
-  std::vector<Snapshot> dropped;
+  Dropped dropped;
   storage::MutexLock lock(&mutex_);
   DropExpired(&dropped);
   std::vector<Snapshot> found;
@@ -39,7 +70,7 @@ void PinnedSnapshots::StartExpiry(absl::Duration period) {
   storage::MutexLock starting(&mutex_);
   expiry_ = std::thread([this, period] {
     while (true) {
-      std::vector<Snapshot> dropped;
+      Dropped dropped;
       storage::MutexLock lock(&mutex_);
       if (!expiry_.joinable()) return;  // Clear() has taken it
       cleared_.WaitFor(&mutex_, period);
@@ -50,10 +81,12 @@ void PinnedSnapshots::StartExpiry(absl::Duration period) {
 
 void PinnedSnapshots::Clear() {
   std::deque<Entry> dropped;
+  std::deque<FilePin> dropped_files;
   std::thread expiry;
   {
     storage::MutexLock lock(&mutex_);
     dropped.swap(entries_);
+    dropped_files.swap(file_pins_);
     expiry.swap(expiry_);
     cleared_.Signal();
   }
@@ -61,7 +94,7 @@ void PinnedSnapshots::Clear() {
 }
 
 size_t PinnedSnapshots::size() {
-  std::vector<Snapshot> dropped;
+  Dropped dropped;
   storage::MutexLock lock(&mutex_);
   DropExpired(&dropped);
   return entries_.size();

@@ -40,6 +40,11 @@ class PinnedSnapshots {
   void Pin(const std::string& repository, Snapshot snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   // Those of a repository that are still pinned, youngest first.
   std::vector<Snapshot> Of(const std::string& repository) ABSL_LOCKS_EXCLUDED(mutex_);
+  // For a listing that needed no directory: pins the result of Store::KeepFiles(). It serves all
+  // repositories, so calls that are close in time share one pin.
+  void PinFiles(std::shared_ptr<const wal::Lsn> files) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The pin that keeps the most files, or null.
+  std::shared_ptr<const wal::Lsn> OldestFiles() ABSL_LOCKS_EXCLUDED(mutex_);
   // Lets go of everything; before the store closes.
   void Clear() ABSL_LOCKS_EXCLUDED(mutex_);
   size_t size() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -50,15 +55,22 @@ class PinnedSnapshots {
     Snapshot snapshot;
     absl::Duration until;  // on the monotonic clock
   };
+  struct FilePin {
+    std::shared_ptr<const wal::Lsn> files;
+    absl::Duration since, until;
+  };
+
+  using Dropped = std::vector<std::shared_ptr<const void>>;
 
   // Moves what has expired or is too much to `dropped`, to be destroyed outside the mutex.
-  void DropExpired(std::vector<Snapshot>* dropped) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void DropExpired(Dropped* dropped) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   storage::Clock* const clock_;
   const absl::Duration duration_;
   const size_t count_max_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::deque<Entry> entries_ ABSL_GUARDED_BY(mutex_);  // oldest first
+  std::deque<FilePin> file_pins_ ABSL_GUARDED_BY(mutex_);  // oldest first
   std::thread expiry_ ABSL_GUARDED_BY(mutex_);
   storage::CondVar cleared_;
 };

@@ -101,9 +101,13 @@ bool IsWantRefusal(absl::string_view output) {
 
 }  // namespace
 
-void UploadPack::Pin(const std::string& key, PinnedSnapshots::Snapshot snapshot) {
+PinnedSnapshots& UploadPack::Pins() {
   std::call_once(expiry_started_, [this] { pins_.StartExpiry(absl::Seconds(1)); });
-  pins_.Pin(key, std::move(snapshot));
+  return pins_;
+}
+
+void UploadPack::Pin(const std::string& key, PinnedSnapshots::Snapshot snapshot) {
+  Pins().Pin(key, std::move(snapshot));
 }
 
 absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request) {
@@ -202,10 +206,16 @@ absl::Status UploadPack::ServeCommands(const Request& request, const Source& sou
   // has no command and advertises the capabilities.
   PktReader reader(&stream);
   absl::StatusOr<std::string> command = std::string();
+  const RefAdvertiser::Session session{source.pin_key, source.snapshot->lsn()};
   do {
+    const std::optional<Result> listed = advertiser_.Answer(
+        request, command->empty() ? std::nullopt : std::optional<absl::string_view>(*command),
+        &session, stream);
     const ChildRun run =
-        RunChild(request, *source.snapshot, source.policy, /*is_advertisement=*/command->empty(),
-                 *command, "", /*holds_refusal=*/false, stream);
+        listed ? ChildRun{ChildEnd::kAnswered, listed->status}
+               : RunChild(request, *source.snapshot, source.policy,
+                          /*is_advertisement=*/command->empty(), *command, "",
+                          /*holds_refusal=*/false, stream);
     if (run.end == ChildEnd::kFailed) return SendError(run.status, stream);
     REPOTXN_RETURN_IF_ERROR(run.status);
     command = ReadCommand(reader, options_.request_bytes_max);
@@ -223,6 +233,7 @@ Result UploadPack::Serve(const Request& request, Stream& stream) {
 }
 
 Result UploadPack::Advertise(const Request& request, Stream& stream) {
+  if (auto result = advertiser_.Answer(request, std::nullopt, nullptr, stream)) return *result;
   const absl::StatusOr<Source> source = OpenSource(request);
   if (!source.ok()) return {source.status()};
   if (const absl::Status status = source->policy.AdmitStateless(0); !status.ok()) return {status};
@@ -241,6 +252,9 @@ Result UploadPack::Advertise(const Request& request, Stream& stream) {
 Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
   const absl::StatusOr<std::string> input = ReadAll(stream, options_.request_bytes_max);
   if (!input.ok()) return {input.status()};
+  if (auto result = advertiser_.Answer(request, *input, nullptr, stream)) return *result;
+  // What a listing showed must stay to the end of the transfer, which may outlast the pin.
+  const std::shared_ptr<const wal::Lsn> listed_files = pins_.OldestFiles();
   const absl::StatusOr<Source> source = OpenSource(request);
   if (!source.ok()) return {source.status()};
   if (const absl::Status status = source->policy.AdmitStateless(input->size()); !status.ok()) {

@@ -17,6 +17,7 @@
 #include <cstdint>
 #include <mutex>
 #include <string>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -24,6 +25,7 @@
 #include "protocol/fetch_policy.h"
 #include "protocol/options.h"
 #include "protocol/pinned_snapshots.h"
+#include "protocol/ref_advertiser.h"
 #include "protocol/request.h"
 #include "protocol/result.h"
 #include "protocol/stream.h"
@@ -39,7 +41,8 @@ class UploadPack {
   UploadPack(txn::Store* store, storage::Clock* clock, const UploadPackOptions& options)
       : store_(store),
         options_(options),
-        pins_(clock, options.pin_duration, options.pins_max) {}
+        pins_(clock, options.pin_duration, options.pins_max),
+        advertiser_(store, clock, [this](auto files) { Pins().PinFiles(std::move(files)); }) {}
 
   // As the methods of Server, after authorization.
   Result Serve(const Request& request, Stream& stream);
@@ -77,10 +80,13 @@ class UploadPack {
   absl::Status Negotiate(const Request& request, const Source& source, Stream& stream);
   absl::Status ServeCommands(const Request& request, const Source& source, Stream& stream);
   void Pin(const std::string& key, PinnedSnapshots::Snapshot snapshot);
+  // For adding a pin: starts their expiry.
+  PinnedSnapshots& Pins();
 
   txn::Store* const store_;
   const UploadPackOptions options_;
   PinnedSnapshots pins_;
+  RefAdvertiser advertiser_;
   std::once_flag expiry_started_;
 };
 
