@@ -1,4 +1,4 @@
-// Remembers the version 2 capabilities that `git upload-pack` advertised.
+// Remembers the capabilities that `git upload-pack` advertised.
 //
 // They depend only on the Git program, the object format and the settings, so repositories share
 // entries. An entry also proves that this Git accepts those settings. Entries expire, because the

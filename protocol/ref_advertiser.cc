@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "objects/git_child.h"
 #include "protocol/fetch_policy.h"
@@ -29,11 +30,38 @@ bool AllowsUnbornHead(const objects::ParsedConfig& config) {
   return is_allowed;
 }
 
-// The answer to `ls-refs`. It is sent after the transaction has ended, so that a slow client holds
-// no snapshot.
-class LsRefsAnswer {
+constexpr absl::string_view kHeadCapability = " symref=HEAD:";
+
+// The capabilities in a version 0 advertisement that begins with a symbolic HEAD, without the name
+// of its target.
+absl::StatusOr<std::string> CapabilitiesOfFirstRef(absl::string_view advertisement) {
+  const absl::string_view line = advertisement.substr(0, advertisement.find('\n'));
+  const size_t begin = line.find('\0');
+  const size_t head = line.find(kHeadCapability, begin);
+  if (head == absl::string_view::npos) return LeftToGit();
+  const size_t target = head + kHeadCapability.size();
+  return absl::StrCat(line.substr(begin, target - begin),
+                      line.substr(std::min(line.find(' ', target), line.size())));
+}
+
+// Git versions differ in what they send without HEAD, and a shallow repository needs more lines.
+absl::Status CheckIsPlainForVersion0(txn::Transaction& txn, const RepositoryId& id,
+                                     const objects::ParsedConfig& config) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> hidden, config.HiddenRefs("uploadpack"));
+  RefList::Override head{"HEAD", {}};
+  REPOTXN_ASSIGN_OR_RETURN(head.value, txn.ReadRef(id, refs::RefName::Head()));
+  REPOTXN_RETURN_IF_ERROR(RefCompleter(txn, id, /*peel=*/false).Complete(&head));
+  const bool is_plain = head.value.is_object() && !head.target.empty() &&
+                        !objects::IsRefHidden(hidden, head.name) &&
+                        absl::IsNotFound(txn.ReadFile(id, "shallow").status());
+  return is_plain ? absl::OkStatus() : LeftToGit();
+}
+
+// The refs to show. They are sent after the transaction has ended, so that a slow client holds no
+// snapshot.
+class RefsAnswer {
  public:
-  LsRefsAnswer(LsRefsRequest request, RefList list)
+  RefsAnswer(LsRefsRequest request, RefList list)
       : request_(std::move(request)), list_(std::move(list)) {}
 
   absl::Status Complete(txn::Transaction& txn, const RepositoryId& id,
@@ -53,7 +81,25 @@ class LsRefsAnswer {
     return completer.Complete(&head_);
   }
 
-  absl::Status Send(Stream& out) const {
+  // For smart HTTP before version 2. `capabilities` come from CapabilitiesOfFirstRef().
+  absl::Status SendAdvertisement(Version version, std::string capabilities, Stream& out) const {
+    capabilities.insert(capabilities.find(std::string(kHeadCapability)) + kHeadCapability.size(),
+                        head_.target);
+    PktBatch lines(out);
+    lines.Add("# service=git-upload-pack\n");
+    lines.AddFlush();
+    if (version == Version::kV1) lines.Add("version 1\n");
+    lines.Add(head_.value.oid().ToHex(), " HEAD", capabilities, "\n");
+    if (!head_.value.peeled().empty()) lines.Add(head_.value.peeled().ToHex(), " HEAD^{}\n");
+    list_.ForEach([&](const RefList::Ref& ref) {
+      if (IsHidden(ref.name)) return true;
+      return lines.Add(ref.hex, " ", ref.name, "\n") &&
+             (ref.peeled_hex.empty() || lines.Add(ref.peeled_hex, " ", ref.name, "^{}\n"));
+    });
+    return lines.Finish();
+  }
+
+  absl::Status SendLsRefs(Stream& out) const {
     PktBatch lines(out);
     const auto add = [&](const RefList::Ref& ref) {
       if (IsHidden(ref.name)) return true;
@@ -99,7 +145,9 @@ struct RefAdvertiser::Reading {
 
 absl::StatusOr<std::string> RefAdvertiser::LearnCapabilities(const Request& request,
                                                              const Reading& reading) {
-  const std::string key = CapabilityCache::KeyOf(reading.format, reading.config);
+  const bool is_v2 = request.version == Version::kV2;
+  const std::string key =
+      (is_v2 ? "2 " : "0 ") + CapabilityCache::KeyOf(reading.format, reading.config);
   if (std::optional<std::string> known = capabilities_.Find(key)) return *std::move(known);
   REPOTXN_ASSIGN_OR_RETURN(const auto snapshot, store_->ReadSnapshot(request.path));
   // Proves that the directory has the settings that the transaction has read.
@@ -108,14 +156,16 @@ absl::StatusOr<std::string> RefAdvertiser::LearnCapabilities(const Request& requ
   git.repository = snapshot->absolute_path();
   git.arguments = {"upload-pack", "--strict", "--stateless-rpc", "--http-backend-info-refs",
                    git.repository};
-  git.environment.emplace_back("GIT_PROTOCOL", "version=2");
+  git.environment.emplace_back("GIT_PROTOCOL", is_v2 ? "version=2" : "version=0");
   git.settings = reading.policy.DefaultsFor(FetchStep::kAdvertise);
+  if (!is_v2) git.settings.emplace_back("uploadpack.hideRefs=refs");  // HEAD is enough.
   git.lock_fd = store_->lock_descriptor();
   const absl::Duration timeout = std::min(request.deadline - absl::Now(), absl::Seconds(30));
   REPOTXN_ASSIGN_OR_RETURN(objects::GitResult result,
                            objects::RunGit(git, nullptr, {.timeout = timeout}));
-  if (result.exit_code != 0 || !absl::StartsWith(result.output, "000eversion 2\n")) {
-    return LeftToGit();
+  if (result.exit_code != 0) return LeftToGit();
+  if (!is_v2) {
+    REPOTXN_ASSIGN_OR_RETURN(result.output, CapabilitiesOfFirstRef(result.output));
   }
   capabilities_.Insert(key, result.output);
   return std::move(result.output);
@@ -141,6 +191,9 @@ absl::StatusOr<RefAdvertiser::Reading> RefAdvertiser::BeginReading(
   if (!command && reading.config.Bool("transfer.advertisesid", false).value_or(true)) {
     return LeftToGit();
   }
+  if (request.version != Version::kV2) {
+    REPOTXN_RETURN_IF_ERROR(CheckIsPlainForVersion0(*reading.txn, reading.id, reading.config));
+  }
   REPOTXN_ASSIGN_OR_RETURN(reading.capabilities, LearnCapabilities(request, reading));
   // Without HEAD, Git does not take the directory for a repository.
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue head,
@@ -152,7 +205,8 @@ absl::StatusOr<RefAdvertiser::Reading> RefAdvertiser::BeginReading(
 std::optional<Result> RefAdvertiser::Answer(const Request& request,
                                             std::optional<absl::string_view> command,
                                             const Session* session, Stream& out) {
-  if (request.version != Version::kV2) return std::nullopt;
+  const bool is_v2 = request.version == Version::kV2;
+  if (!is_v2 && (command || session == nullptr)) return std::nullopt;
   std::optional<LsRefsRequest> listing = command ? ParseLsRefs(*command) : std::nullopt;
   if (command && !listing) return std::nullopt;
   std::shared_ptr<const wal::Lsn> files;
@@ -162,6 +216,7 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   }
   absl::StatusOr<Reading> reading = BeginReading(request, command, session == nullptr);
   if (!reading.ok() || (listing && listing->format != reading->format)) return std::nullopt;
+  if (!is_v2) listing = LsRefsRequest{.peel = true, .prefixes = {""}};
   txn::Transaction& txn = *reading->txn;
   absl::StatusOr<txn::RefSelection> selection =
       txn.SelectRefs(reading->id, listing ? listing->prefixes : std::vector<std::string>());
@@ -172,7 +227,7 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   }
 
   Result result{.snapshot_lsn = txn.snapshot_lsn()};
-  std::optional<LsRefsAnswer> answer;
+  std::optional<RefsAnswer> answer;
   if (listing) {
     answer.emplace(*std::move(listing), std::move(selection->refs));
     if (!answer->Complete(txn, reading->id, reading->config).ok()) return std::nullopt;
@@ -180,7 +235,11 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   reading->txn.reset();
   if (files != nullptr) pin_(std::move(files));
   out.BeginResponse();
-  result.status = answer ? answer->Send(out) : out.Write(reading->capabilities);
+  if (is_v2) {
+    result.status = answer ? answer->SendLsRefs(out) : out.Write(reading->capabilities);
+  } else {
+    result.status = answer->SendAdvertisement(request.version, reading->capabilities, out);
+  }
   return result;
 }
 

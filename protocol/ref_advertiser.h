@@ -1,6 +1,6 @@
-// Answers the version 2 capability advertisement and `ls-refs` from committed state in memory, with
-// the bytes that `git upload-pack` would send. It needs no snapshot directory and no subprocess,
-// except to learn the capabilities (protocol/capability_cache.h).
+// Answers `ls-refs` and the advertisements of a fetch from committed state in memory, with the
+// bytes that `git upload-pack` would send. It needs no snapshot directory and no subprocess, except
+// to learn the capabilities (protocol/capability_cache.h).
 //
 // It declines whatever it is not sure of, and every error. Nothing has been sent then, and the
 // caller gives the request to Git.
@@ -32,7 +32,7 @@ class RefAdvertiser {
   // that the client may ask for next.
   using FilePinner = std::function<void(std::shared_ptr<const wal::Lsn>)>;
 
-  // The state that a stateful session shows throughout.
+  // The snapshot directory that will serve the client's next request. The answer must match it.
   struct Session {
     std::string repository;  // its id in hex
     wal::Lsn lsn;
@@ -43,7 +43,9 @@ class RefAdvertiser {
       : store_(store), pin_(std::move(pin)), capabilities_(clock) {}
 
   // For an authorized request. `command` is a whole version 2 request, or no value for the
-  // advertisement. `session` is null for a stateless request. Returns no value if it declines.
+  // advertisement. `session` is null for a stateless version 2 request. Earlier versions get only
+  // the smart HTTP advertisement, with its header, and need a `session`. Returns no value if it
+  // declines.
   std::optional<Result> Answer(const Request& request, std::optional<absl::string_view> command,
                                const Session* session, Stream& out);
 

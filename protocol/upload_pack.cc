@@ -38,8 +38,8 @@ absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
   objects::GitCommand git;
   git.repository = snapshot.absolute_path();
   git.arguments = {"upload-pack", "--strict"};
-  if (mode != FetchStep::kSession) git.arguments.push_back("--stateless-rpc");
-  if (mode == FetchStep::kAdvertise) git.arguments.push_back("--http-backend-info-refs");
+  if (mode != FetchStep::kSession) git.arguments.emplace_back("--stateless-rpc");
+  if (mode == FetchStep::kAdvertise) git.arguments.emplace_back("--http-backend-info-refs");
   git.arguments.push_back(snapshot.absolute_path());
   if (version != Version::kV0) {
     git.environment.emplace_back("GIT_PROTOCOL", absl::StrCat("version=", static_cast<int>(version)));
@@ -241,6 +241,8 @@ Result UploadPack::Advertise(const Request& request, Stream& stream) {
   if (request.version != Version::kV2) {
     // Version 2 shows only capabilities here.
     Pin(source->pin_key, source->snapshot);
+    const RefAdvertiser::Session pinned{source->pin_key, source->snapshot->lsn()};
+    if (auto result = advertiser_.Answer(request, std::nullopt, &pinned, stream)) return *result;
     AppendPkt("# service=git-upload-pack\n", &prefix);
     AppendFlush(&prefix);
   }

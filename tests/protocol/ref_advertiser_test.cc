@@ -113,13 +113,15 @@ class RefAdvertiserTest : public ::testing::Test {
 
   // No value if Git fails.
   std::optional<std::string> Stock(const std::string& service,
-                                   const std::optional<std::string>& command) {
+                                   const std::optional<std::string>& command,
+                                   Version version = Version::kV2) {
     objects::GitCommand git;
     git.repository = git_.Tree("plain.git");
     git.arguments = {service, "--stateless-rpc", git.repository};
     if (!command) git.arguments.insert(git.arguments.begin() + 1, "--advertise-refs");
-    git.environment.emplace_back("GIT_PROTOCOL", "version=2");
-    git.settings = {"uploadpack.allowFilter=true"};
+    git.environment.emplace_back("GIT_PROTOCOL",
+                                 absl::StrCat("version=", static_cast<int>(version)));
+    git.settings = {"uploadpack.allowFilter=true", "uploadpack.allowReachableSHA1InWant=true"};
     const auto result = objects::RunGit(git, objects::TextSource(command.value_or("")), {});
     if (!result.ok() || result->exit_code != 0) return std::nullopt;
     return result->output;
@@ -136,6 +138,17 @@ class RefAdvertiserTest : public ::testing::Test {
     const std::optional<std::string> ours = Ours(command);
     ASSERT_TRUE(ours.has_value()) << command.value_or("").substr(0, 500);
     EXPECT_EQ(ours, Stock("upload-pack", command)) << command.value_or("").substr(0, 500);
+  }
+  // Returns whether it was made in process.
+  bool ExpectSameAdvertisement(Version version) {
+    StringStream out;
+    const RefAdvertiser::Session session{id_.ToHex(), store_->committed_lsn()};
+    if (!advertiser_->Answer({.path = path_, .version = version}, std::nullopt, &session, out)) {
+      return false;
+    }
+    EXPECT_EQ(out.output(), Framed({"# service=git-upload-pack\n", "0000"}) +
+                                Stock("upload-pack", std::nullopt, version).value());
+    return true;
   }
   // The capabilities of a push are the server's own.
   void ExpectSamePushRefs() {
@@ -229,12 +242,17 @@ TEST_P(RandomListingTest, MatchesStockGit) {
   const int seed = GTEST_FLAG_GET(shuffle) ? ::testing::UnitTest::GetInstance()->random_seed() : 0;
   random_.seed(static_cast<unsigned>(4 * seed + (is_current ? 2 : 0) + (format == "sha1" ? 1 : 0)));
   Create(format);
+  for (const char* head : {"refs/tags/nested", "refs/heads/main"}) {
+    ASSERT_TRUE(Set("HEAD", absl::StrCat("ref: ", head)));
+    WritePlainRefs();
+    EXPECT_TRUE(ExpectSameAdvertisement(Version::kV0) && ExpectSameAdvertisement(Version::kV1));
+  }
   for (int round = 0; round < 10 && !HasFailure(); ++round) {
     SCOPED_TRACE(absl::StrCat("round ", round));
     const std::string settings = Settings();
     SCOPED_TRACE(settings);
     PutBoth("config", settings);
-    if (round == 5) PutBoth("shallow", commits_[0] + "\n");
+    if (round == 8) PutBoth("shallow", commits_[0] + "\n");
     ExpectSame(std::nullopt);
     // Leaves refs in packed-refs, in loose files and only in memory.
     for (int i = 0; i < 20; ++i) {
@@ -245,7 +263,8 @@ TEST_P(RandomListingTest, MatchesStockGit) {
     }
     WritePlainRefs();
     for (int i = 0; i < 10; ++i) ExpectSame(Command());
-    if (round < 5) ExpectSamePushRefs();
+    if (round < 8) ExpectSamePushRefs();
+    ExpectSameAdvertisement(round % 2 == 0 ? Version::kV0 : Version::kV1);
   }
 }
 
