@@ -14,6 +14,7 @@
 #include "txn/replication/node_directory.h"
 #include "txn/retention/unlink_condemned.h"
 #include "txn/state/open_checks.h"
+#include "wal/format/entry_codec.h"
 
 namespace repotxn::txn {
 namespace {
@@ -82,10 +83,11 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
                                             });
   outcomes_ = std::make_unique<OutcomeTable>(&root_, state_.get());
   // A record must fit into a quarter of a segment, and the sequencer is made for small entries.
+  // A quarter of the largest inline manifest is left for the operations.
   const int64_t inline_bytes_max =
       role_->is_replica()
           ? 0
-          : std::min(wal::kInlineContentBytesMax, root_.options().segment_bytes / 16);
+          : std::min(wal::kManifestInlineBytesMax / 4 * 3, root_.options().segment_bytes / 16);
   payloads_ = std::make_unique<PayloadManager>(root_.file_system(), inline_bytes_max,
                                                [this](const TransactionId& id) {
                                                  if (!root_.is_closed())
