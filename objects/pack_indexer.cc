@@ -88,6 +88,14 @@ std::string MissingOid(absl::string_view errors) {
   return oid.ok() ? oid->ToHex() : "";
 }
 
+// index-pack reports a malformed entry after a tree's first, skips the rest of the tree and succeeds. Stock Git refuses the push
+// later, when it walks the new commits.
+bool ReportsMalformedTree(absl::string_view errors) {
+  return absl::StrContains(errors, "error: malformed mode in tree entry") ||
+         absl::StrContains(errors, "error: empty filename in tree entry") ||
+         absl::StrContains(errors, "error: too-short tree object");
+}
+
 absl::Status Refusal(const GitResult& result, absl::string_view object_snapshot) {
   const absl::string_view errors = result.errors;
   absl::Status status = absl::InvalidArgumentError("invalid pack");
@@ -194,6 +202,7 @@ absl::StatusOr<PackIndexer::Result> PackIndexer::Index(const std::string& object
                       SanitisedErrors(result.errors, kErrorLinesMax, object_snapshot));
   }
   if (!name.ok()) return name.status();
+  if (options_.refuses_malformed_trees && ReportsMalformedTree(result.errors)) return Refusal(result, object_snapshot);
   indexed.pack_name = *std::move(name);
   // The child may have stopped at the trailer before the source ended.
   REPOTXN_RETURN_IF_ERROR(watched.Drain());

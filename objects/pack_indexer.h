@@ -53,6 +53,8 @@ class PackIndexer {
     std::string program = "git";
     // With `fsck`: files that list the objects to exempt, absolute or relative to the snapshot.
     std::vector<std::string> fsck_skip_files = {};
+    // Refuses a tree that Git cannot parse to its end. Leave it off for objects that are stored already.
+    bool refuses_malformed_trees = false;
   };
 
   struct Result {

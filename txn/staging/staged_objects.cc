@@ -107,6 +107,7 @@ absl::Status StagedObjects::IndexPack(const ByteSource& source, const IndexPackO
   indexer.input_bytes_max = options.pack_bytes_max;
   indexer.timeout = options.timeout;
   indexer.fsck = options.fsck_objects;
+  indexer.refuses_malformed_trees = true;
   indexer.fsck_severities = options.fsck_severities;
   indexer.fsck_skip_files = options.fsck_skip_files;
   if (options.fsck_objects && !options.fsck_skip_list.empty()) {
