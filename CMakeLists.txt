@@ -56,7 +56,7 @@ repotxn_library(storage LINK absl::status absl::statusor absl::strings absl::str
 repotxn_library(wal DEPS storage LINK protobuf::libprotobuf PROTO format/manifest.proto)
 repotxn_library(locks DEPS wal)
 repotxn_library(refs DEPS locks)
-repotxn_library(objects DEPS locks LINK ZLIB::ZLIB libgit2::libgit2)
+repotxn_library(objects DEPS locks LINK ZLIB::ZLIB PkgConfig::libdeflate libgit2::libgit2)
 repotxn_library(txn DEPS refs objects)
 repotxn_library(protocol DEPS txn LINK ZLIB::ZLIB)
 if(REPOTXN_CLUSTER)

@@ -25,7 +25,7 @@ endif()
 repotxn_install_pc(repotxn
   DESCRIPTION "ACID transactions over bare Git repositories"
   REQUIRES absl_statusor absl_str_format absl_synchronization absl_flat_hash_map absl_random_random
-    rocksdb spdlog libxxhash libcrypto protobuf zlib libgit2
+    rocksdb spdlog libxxhash libcrypto protobuf zlib libdeflate libgit2
   CFLAGS ${repotxn_pc_cflags}
   LIBS ${repotxn_pc_libs} -lrepotxn_wal_proto -lboost_filesystem -pthread)
 

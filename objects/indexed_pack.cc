@@ -1,6 +1,6 @@
 #include "objects/indexed_pack.h"
 
-#include <zlib.h>
+#include <libdeflate.h>
 
 #include <algorithm>
 #include <utility>
@@ -29,8 +29,7 @@ bool AppendChecksum(ObjectFormat format, std::string* file) {
 }  // namespace
 
 uint32_t PackedCrc(absl::string_view bytes) {
-  return static_cast<uint32_t>(
-      crc32(0, reinterpret_cast<const Bytef*>(bytes.data()), static_cast<uInt>(bytes.size())));
+  return libdeflate_crc32(0, bytes.data(), bytes.size());
 }
 
 void AppendPackEntryHeader(PackEntryKind kind, size_t size, std::string* pack) {

@@ -10,15 +10,13 @@
 #include "objects/error_detail.h"
 #include "objects/git_stream.h"
 #include "objects/object_reader.h"
+#include "objects/raw_tree_entry.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
 namespace {
 
 constexpr int64_t kShallowBytesMax = 32 << 20;
-constexpr uint32_t kModeTypeMask = 0170000;
-constexpr uint32_t kModeGitlink = 0160000;
-constexpr uint32_t kModeTree = 0040000;
 
 absl::StatusOr<std::vector<ObjectLink>> CommitLinks(absl::string_view content, ObjectFormat format) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> parents, ParseCommitParents(content, format));
@@ -32,33 +30,13 @@ absl::StatusOr<std::vector<ObjectLink>> CommitLinks(absl::string_view content, O
   return links;
 }
 
-// Mode digits of a tree entry. Old writers padded them with zeros.
-bool ParseMode(absl::string_view digits, uint32_t* mode) {
-  if (digits.empty() || digits.size() > 10) return false;
-  *mode = 0;
-  for (const char c : digits) {
-    if (c < '0' || c > '7') return false;
-    *mode = *mode * 8 + static_cast<uint32_t>(c - '0');
-  }
-  return true;
-}
-
 absl::StatusOr<std::vector<ObjectLink>> TreeLinks(absl::string_view content, ObjectFormat format) {
-  const absl::Status bad = absl::DataLossError("tree is malformed");
-  const size_t id_bytes = ObjectIdBytes(format);
   std::vector<ObjectLink> links;
-  while (!content.empty()) {
-    const size_t blank = content.find(' ');
-    uint32_t mode = 0;
-    if (blank == absl::string_view::npos || !ParseMode(content.substr(0, blank), &mode)) return bad;
-    const size_t nul = content.find('\0', blank);
-    if (nul == absl::string_view::npos || content.size() - nul <= id_bytes) return bad;
-    if ((mode & kModeTypeMask) != kModeGitlink) {
-      REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid,
-                               ObjectId::FromBytes(content.substr(nul + 1, id_bytes)));
-      links.push_back({oid, (mode & kModeTypeMask) == kModeTree ? ObjectType::kTree : ObjectType::kBlob});
-    }
-    content.remove_prefix(nul + 1 + id_bytes);
+  for (RawTreeEntry entry; !content.empty(); content.remove_prefix(entry.bytes.size())) {
+    if (!ParseRawTreeEntry(content, format, &entry)) return absl::DataLossError("tree is malformed");
+    if (entry.is_gitlink()) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromBytes(entry.id));
+    links.push_back({oid, entry.is_tree() ? ObjectType::kTree : ObjectType::kBlob});
   }
   return links;
 }

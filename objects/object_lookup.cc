@@ -20,7 +20,8 @@ constexpr int kLooksMax = 100;
 
 using storage::StorePath;
 
-absl::Status NoSuchObject() { return absl::NotFoundError("no such object"); }
+// A miss in one file or directory. A status without a message allocates nothing.
+absl::Status NotHere() { return absl::Status(absl::StatusCode::kNotFound, ""); }
 
 // The first fault is what the caller sees when no copy is sound; absence is no fault.
 void Remember(const absl::Status& status, absl::Status* fault) {
@@ -132,21 +133,27 @@ absl::StatusOr<ObjectContent> ObjectLookup::ReadAtMost(const ObjectId& oid, int6
   return ReadAfter(oid, kLooksMax, bytes_max);
 }
 
+absl::StatusOr<ObjectContent> ObjectLookup::ReadWithStream(const ObjectId& oid, int64_t bytes_max, std::string* stream) {
+  stream->clear();
+  return ReadAfter(oid, kLooksMax, bytes_max, stream);
+}
+
 absl::StatusOr<ObjectContent> ObjectLookup::ReadListed(const ObjectId& oid) {
   return ReadAfter(oid, 1, options_.content_bytes_max);
 }
 
-absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max) {
+absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max,
+                                                      std::string* stream) {
   REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   ObjectContent object{ObjectType::kTree, ""};
   if (oid == EmptyTree(options_.format)) return object;
-  REPOTXN_RETURN_IF_ERROR(Visit(oid, looks_max, [this, bytes_max, &object](const Found& found) {
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, looks_max, [this, bytes_max, stream, &object](const Found& found) {
     if (found.pending != nullptr) {
       if (std::ssize(found.pending->content) > bytes_max) return absl::OutOfRangeError("object is too large");
       object = *found.pending;
       return absl::OkStatus();
     }
-    auto read = found.pack != nullptr ? found.pack->Read(found.offset, bytes_max)
+    auto read = found.pack != nullptr ? found.pack->ReadWithStream(found.offset, bytes_max, stream)
                                       : ReadLooseObject(*fs_, found.file, bytes_max);
     if (read.ok()) object = *std::move(read);
     return read.status();
@@ -229,7 +236,7 @@ absl::Status ObjectLookup::Visit(const ObjectId& oid, int looks_max, const Visit
     Remember(visited, &fault);
   }
   if (!fault.ok()) return fault;
-  return WithDetail(NoSuchObject(), "oid", oid.ToHex());
+  return WithDetail(absl::NotFoundError("no such object"), "oid", oid.ToHex());
 }
 
 bool ObjectLookup::AreAlike(const DirectoryList& a, const DirectoryList& b) {
@@ -251,7 +258,7 @@ absl::Status ObjectLookup::VisitDirectory(const Directory& directory, const Obje
   const absl::Status visited = VisitLoose(directory, oid, visit);
   if (IsFinal(visited)) return visited;
   Remember(visited, &fault);
-  return fault.ok() ? NoSuchObject() : fault;
+  return fault.ok() ? NotHere() : fault;
 }
 
 absl::Status ObjectLookup::VisitPack(const Directory& directory, const ListedPack& listed,
@@ -259,10 +266,10 @@ absl::Status ObjectLookup::VisitPack(const Directory& directory, const ListedPac
                                      bool* is_in_condemned) {
   REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<const Pack> pack, UsePack(directory, listed));
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> offset, pack->index().Find(oid));
-  if (!offset) return NoSuchObject();
+  if (!offset) return NotHere();
   if (IsCondemned(listed.file)) {
     *is_in_condemned = true;
-    return NoSuchObject();
+    return NotHere();
   }
   // A handle outlives its name; only what still has one counts.
   REPOTXN_ASSIGN_OR_RETURN(const bool has_its_names, pack->HasItsNames());
@@ -281,7 +288,7 @@ absl::Status ObjectLookup::VisitLoose(const Directory& directory, const ObjectId
   if (info->kind != storage::FileKind::kRegular) {
     return Damaged("loose object is not a regular file", file.text(), 0);
   }
-  if (IsCondemned(file)) return NoSuchObject();
+  if (IsCondemned(file)) return NotHere();
   return visit({nullptr, 0, file});
 }
 

@@ -115,6 +115,8 @@ class ObjectLookup {
   absl::StatusOr<ObjectContent> Read(const ObjectId& oid);
   // As Read(), with another limit.
   absl::StatusOr<ObjectContent> ReadAtMost(const ObjectId& oid, int64_t bytes_max);
+  // As ReadAtMost(). `stream` gets the object's zlib stream if a pack has one to copy, and is otherwise empty.
+  absl::StatusOr<ObjectContent> ReadWithStream(const ObjectId& oid, int64_t bytes_max, std::string* stream);
   // As Read(), without a second look: kNotFound may be wrong of what others have just added.
   absl::StatusOr<ObjectContent> ReadListed(const ObjectId& oid);
   // The pack that holds `oid` and the offset in it; null if the object is not packed. Like
@@ -167,7 +169,7 @@ class ObjectLookup {
   absl::Status CheckFormat(const ObjectId& oid) const;
   // Shows copies of `oid` to `visit` until it is content with one. kNotFound when there is none after that many looks.
   absl::Status Visit(const ObjectId& oid, int looks_max, const Visitor& visit);
-  absl::StatusOr<ObjectContent> ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max);
+  absl::StatusOr<ObjectContent> ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max, std::string* stream = nullptr);
   static bool AreAlike(const DirectoryList& a, const DirectoryList& b);
   // `*is_in_condemned` becomes true when a condemned pack has the object.
   absl::Status VisitDirectory(const Directory& directory, const ObjectId& oid,

@@ -127,6 +127,11 @@ absl::StatusOr<ObjectInfo> Pack::Info(int64_t offset) const {
 }
 
 absl::StatusOr<ObjectContent> Pack::Read(int64_t offset, int64_t bytes_max) const {
+  return ReadWithStream(offset, bytes_max, nullptr);
+}
+
+absl::StatusOr<ObjectContent> Pack::ReadWithStream(int64_t offset, int64_t bytes_max, std::string* stream) const {
+  if (stream != nullptr) stream->clear();
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<Link> chain, Chain(offset));
   for (const Link& link : chain) {
     if (link.header.size > bytes_max) {
@@ -137,7 +142,7 @@ absl::StatusOr<ObjectContent> Pack::Read(int64_t offset, int64_t bytes_max) cons
   object.type = static_cast<ObjectType>(chain.back().header.kind);
   for (auto link = chain.rbegin(); link != chain.rend(); ++link) {
     REPOTXN_ASSIGN_OR_RETURN(std::string piece,
-                             file_->Inflate(link->offset, link->header, link->header.size));
+                             file_->InflateAll(link->offset, link->header, chain.size() == 1 ? stream : nullptr));
     if (!link->header.IsDelta()) {
       object.content = std::move(piece);
       continue;

@@ -57,6 +57,8 @@ class Pack {
   absl::StatusOr<ObjectInfo> Info(int64_t offset) const;
   // The object at `offset`.
   absl::StatusOr<ObjectContent> Read(int64_t offset, int64_t bytes_max = kContentBytesMax) const;
+  // As Read(). Unless `stream` is null, it gets the object's zlib stream as stored, or nothing for a delta or a large object.
+  absl::StatusOr<ObjectContent> ReadWithStream(int64_t offset, int64_t bytes_max, std::string* stream) const;
 
  private:
   // One entry of a delta chain, from the object wanted to the one stored whole.

@@ -8,6 +8,7 @@
 #include "absl/types/span.h"
 #include "objects/big_endian.h"
 #include "objects/error_detail.h"
+#include "objects/whole_zlib.h"
 #include "objects/zlib_stream.h"
 #include "storage/status_macros.h"
 
@@ -18,6 +19,8 @@ constexpr uint32_t kPackMagic = 0x5041434b;  // "PACK"
 // Longest entry header: 10 bytes of type and size, then 10 of distance or 32 of id.
 constexpr size_t kEntryHeaderBytesMax = 42;
 constexpr size_t kInputBytes = 16 << 10;
+// A larger entry is streamed, so that a damaged size costs no memory.
+constexpr int64_t kInflatedAtOnceBytesMax = 2 << 20;
 
 uint8_t ByteAt(absl::string_view bytes, size_t i) { return static_cast<uint8_t>(bytes[i]); }
 
@@ -228,6 +231,26 @@ absl::StatusOr<PackEntryHeader> PackFile::ReadHeader(int64_t offset) const {
 
 absl::StatusOr<std::string> PackFile::Inflate(int64_t offset, const PackEntryHeader& header,
                                               int64_t bytes) const {
+  return bytes >= header.size ? InflateAll(offset, header, nullptr) : InflateStreaming(offset, header, bytes);
+}
+
+absl::StatusOr<std::string> PackFile::InflateAll(int64_t offset, const PackEntryHeader& header, std::string* stream) const {
+  if (stream != nullptr) stream->clear();
+  if (header.size > kInflatedAtOnceBytesMax) return InflateStreaming(offset, header, header.size);
+  const int64_t at = offset + header.header_bytes;
+  // No usual compressor makes a longer stream.
+  const size_t wanted = static_cast<size_t>(std::clamp<int64_t>(EntriesEnd() - at, 0, header.size + header.size / 8 + 64));
+  const auto input = std::make_unique_for_overwrite<char[]>(wanted);
+  REPOTXN_ASSIGN_OR_RETURN(const size_t got, file_->ReadAt(at, absl::MakeSpan(input.get(), wanted)));
+  size_t used = 0;
+  auto whole = InflateWhole(absl::string_view(input.get(), got), static_cast<size_t>(header.size), &used);
+  // zlib takes a stream of any length, and says what is wrong with a damaged one.
+  if (!whole) return InflateStreaming(offset, header, header.size);
+  if (stream != nullptr) stream->assign(input.get(), used);
+  return *std::move(whole);
+}
+
+absl::StatusOr<std::string> PackFile::InflateStreaming(int64_t offset, const PackEntryHeader& header, int64_t bytes) const {
   const bool is_whole = bytes >= header.size;
   const size_t bytes_max = static_cast<size_t>(std::min(bytes, header.size));
   ZlibStream stream;

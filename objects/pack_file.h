@@ -105,6 +105,9 @@ class PackFile {
   // of it also proves that the stream ends there. kDataLoss when damaged.
   absl::StatusOr<std::string> Inflate(int64_t offset, const PackEntryHeader& header,
                                       int64_t bytes) const;
+  // Inflates all of the entry. Unless `stream` is null, it gets the compressed bytes, or nothing if the entry is too large to
+  // be read at once.
+  absl::StatusOr<std::string> InflateAll(int64_t offset, const PackEntryHeader& header, std::string* stream) const;
 
   // Reads the file as it is stored; fewer bytes only at its end.
   absl::StatusOr<size_t> ReadStored(int64_t offset, absl::Span<char> out) const { return file_->ReadAt(offset, out); }
@@ -122,6 +125,7 @@ class PackFile {
 
   PackFile() = default;
   int64_t EntriesEnd() const;
+  absl::StatusOr<std::string> InflateStreaming(int64_t offset, const PackEntryHeader& header, int64_t bytes) const;
   // Fills `out`, of few bytes.
   absl::Status ReadNear(int64_t offset, absl::Span<char> out) const ABSL_LOCKS_EXCLUDED(window_mutex_);
 

@@ -129,7 +129,8 @@ absl::StatusOr<std::optional<int64_t>> PackIndex::Find(const ObjectId& oid) cons
   int64_t high = fanout_[bucket];
   const size_t hash_bytes = wanted.size();
   char id[32];
-  while (high - low > kBlockRows) {
+  const int64_t block_rows = resident_.empty() ? kBlockRows : 1;
+  while (high - low > block_rows) {
     const int64_t middle = low + (high - low) / 2;
     REPOTXN_RETURN_IF_ERROR(Read(IdsStart() + middle * hash_bytes_, hash_bytes, id));
     const int order = std::memcmp(wanted.data(), id, hash_bytes);

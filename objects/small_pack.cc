@@ -1,92 +1,106 @@
 #include "objects/small_pack.h"
 
 #include <algorithm>
+#include <cstdint>
+#include <deque>
+#include <iterator>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/checksum.h"
 #include "objects/object_hash.h"
-#include "objects/object_links.h"
+#include "objects/pack_connectivity.h"
 #include "objects/pack_file.h"
+#include "objects/whole_zlib.h"
 #include "objects/zlib_stream.h"
-#include "storage/check.h"
 
 namespace repotxn::objects {
 namespace {
+
+// Bytes that may be processed for each byte that may be in memory.
+constexpr int64_t kWorkPerContentByte = 16;
+// Git refuses a shorter delta.
+constexpr int64_t kDeltaBytesMin = 4;
 
 struct Entry {
   int64_t offset = 0;
   uint32_t crc = 0;  // of the packed bytes
   PackEntryHeader header;
-  std::string content;  // inflated; of a delta its result once it is resolved
-  bool is_resolved = false;
+  // Inflated. Of a delta: the delta, then its result while other deltas need it.
+  std::string content;
+  std::vector<size_t> deltas;  // entries that wait for this one
+  int depth = 0;               // deltas to the whole object behind it
   ObjectType type = ObjectType::kBlob;
-  ObjectId oid;
+  ObjectId oid;  // empty until it is resolved
 };
 
-// Git takes no tree with an entry without a name; ParseTypedLinks() does.
-bool HasNamelessEntry(absl::string_view tree, ObjectFormat format) {
-  while (!tree.empty()) {
-    const size_t blank = tree.find(' ');
-    const size_t nul = tree.find('\0', blank);
-    if (nul == blank + 1) return true;
-    tree.remove_prefix(nul + 1 + ObjectIdBytes(format));
-  }
-  return false;
-}
-
-// ParseTypedLinks() reads only the first two lines.
-bool HasTagName(absl::string_view tag) {
-  const size_t object_line = tag.find('\n');
-  const size_t type_line = tag.find('\n', object_line + 1);
-  if (type_line == absl::string_view::npos) return false;
-  const absl::string_view rest = tag.substr(type_line + 1);
-  return absl::StartsWith(rest, "tag ") && absl::StrContains(rest, '\n');
+// A stored object was checked for collision attacks when it arrived, so the faster plain hash is enough to detect damage.
+bool StoredObjectHasId(const ObjectContent& object, const ObjectId& oid) {
+  Checksum hash(oid.format());
+  hash.Add(absl::StrCat(ObjectTypeName(object.type), " ", object.content.size(), absl::string_view("\0", 1)));
+  hash.Add(object.content);
+  const auto digest = hash.Digest();
+  return digest.ok() && *digest == oid.bytes();
 }
 
 // One pack on its way. Each step answers whether the pack is still one that is taken here.
 class SmallPack {
  public:
   SmallPack(absl::string_view pack, ObjectFormat format, ObjectLookup* known, const SmallPackLimits& limits)
-      : pack_(pack), format_(format), known_(known), limits_(limits), content_left_(limits.content_bytes_max) {}
+      : pack_(pack),
+        format_(format),
+        known_(known),
+        limits_(limits),
+        content_left_(limits.content_bytes_max),
+        work_left_(std::min(limits.content_bytes_max, INT64_MAX / kWorkPerContentByte) * kWorkPerContentByte),
+        connectivity_(format, known, limits.links_max) {}
 
-  bool Judge() {
-    return HasSoundFrame() && ReadEntries() && HashWhole() && ResolveDeltas() && MeetsItself() && IsConnected();
-  }
+  bool Judge() { return HasSoundFrame() && ReadEntries() && ResolveWhole() && ResolveThin() && IsConnected(); }
   std::optional<IndexedPack> Build();
 
  private:
   size_t EntriesEnd() const { return pack_.size() - ObjectIdBytes(format_); }
-  bool Take(int64_t bytes) { return (content_left_ -= bytes) >= 0; }
+  bool Spend(int64_t bytes) { return (work_left_ -= bytes) >= 0; }
+  bool Take(int64_t bytes) { return (content_left_ -= bytes) >= 0 && Spend(bytes); }
+  void Release(std::string* content) {
+    content_left_ += std::ssize(*content);
+    std::string().swap(*content);
+  }
 
   bool HasSoundFrame();
   bool ReadEntries();
-  bool HashWhole();
-  // The object of `entry` is known now: it gets its id.
-  bool Resolve(Entry* entry, ObjectType type);
-  bool ResolveDeltas();
-  // Resolves deltas whose bases are known, until there are no more of them.
-  bool ResolveWhatCanBe(bool* has_moved);
-  const Entry* BaseInPack(const Entry& delta) const;
-  // Makes an entry of one base that the repository has and a delta waits for.
-  bool TakeBase(bool* is_taken);
-  bool MeetsItself() const;
+  // Makes the last entry, a delta, wait for its base.
+  bool AwaitBase();
+  // Resolves the whole objects of the pack and the deltas that build on them.
+  bool ResolveWhole();
+  // Resolves the other deltas with bases from the repository.
+  bool ResolveThin();
+  // `stream` is the compressed content, or empty.
+  bool AppendBase(const ObjectId& oid, ObjectContent object, absl::string_view stream);
+  // Resolves every delta that builds on the resolved entry `root`, directly or not.
+  bool ResolveDeltasOf(size_t root);
+  bool ResolveDelta(const Entry& base, size_t index);
+  // Hashes the content of an entry that was sent.
+  bool Identify(size_t index);
+  // Records the id of an entry, which inherits the deltas that wait for that id.
+  bool Register(size_t index, const ObjectId& oid);
   bool IsConnected();
-  bool IsLinkSound(const ObjectLink& link);
-  bool AppendBases(std::string* pack);
 
   const absl::string_view pack_;
   const ObjectFormat format_;
   ObjectLookup* const known_;
   const SmallPackLimits& limits_;
   int64_t content_left_;
-  std::vector<Entry> entries_;  // in the order of offsets; `sent_` of them, then bases
+  int64_t work_left_;
+  PackConnectivity connectivity_;
+  std::deque<Entry> entries_;  // in the order of offsets; `sent_` of them, then bases
   size_t sent_ = 0;
   absl::flat_hash_map<ObjectId, size_t> by_id_;
-  absl::flat_hash_map<ObjectId, ObjectType> links_outside_;  // that were found sound
+  absl::flat_hash_map<ObjectId, std::vector<size_t>> waiting_for_id_;
+  std::string completed_;  // the pack with the bases so far, without its checksum; empty before the first
 };
 
 bool SmallPack::HasSoundFrame() {
@@ -102,7 +116,6 @@ bool SmallPack::HasSoundFrame() {
 }
 
 bool SmallPack::ReadEntries() {
-  entries_.reserve(sent_);
   size_t at = static_cast<size_t>(kPackHeaderBytes);
   while (entries_.size() < sent_) {
     const absl::string_view rest = pack_.substr(at, EntriesEnd() - at);
@@ -120,135 +133,133 @@ bool SmallPack::ReadEntries() {
     entry.crc = PackedCrc(rest.substr(0, header_bytes + used));
     at += header_bytes + used;
     entries_.push_back(std::move(entry));
+    if (entries_.back().header.IsDelta() && !AwaitBase()) return false;
   }
   return at == EntriesEnd();
 }
 
-bool SmallPack::HashWhole() {
-  for (Entry& entry : entries_) {
-    if (!entry.header.IsDelta() && !Resolve(&entry, static_cast<ObjectType>(entry.header.kind))) return false;
-  }
-  return true;
-}
-
-bool SmallPack::Resolve(Entry* entry, ObjectType type) {
-  const auto oid = HashObject(format_, type, entry->content);
-  if (!oid.ok()) return false;
-  entry->type = type;
-  entry->oid = *oid;
-  entry->is_resolved = true;
-  return by_id_.try_emplace(*oid, static_cast<size_t>(entry - entries_.data())).second;
-}
-
-bool SmallPack::ResolveDeltas() {
-  bool has_moved = true;
-  while (has_moved) {
-    if (!ResolveWhatCanBe(&has_moved)) return false;
-    if (!has_moved && !TakeBase(&has_moved)) return false;
-  }
-  return std::all_of(entries_.begin(), entries_.end(), [](const Entry& entry) { return entry.is_resolved; });
-}
-
-bool SmallPack::ResolveWhatCanBe(bool* has_moved) {
-  *has_moved = false;
-  for (Entry& entry : entries_) {
-    if (entry.is_resolved) continue;
-    const Entry* const base = BaseInPack(entry);
-    if (base == nullptr || !base->is_resolved) continue;
-    auto result = ApplyDelta(base->content, entry.content, content_left_);
-    if (!result.ok() || !Take(static_cast<int64_t>(result->size()))) return false;
-    entry.content = *std::move(result);
-    if (!Resolve(&entry, base->type)) return false;
-    *has_moved = true;
-  }
-  return true;
-}
-
-const Entry* SmallPack::BaseInPack(const Entry& delta) const {
+bool SmallPack::AwaitBase() {
+  const Entry& delta = entries_.back();
+  if (delta.header.size < kDeltaBytesMin) return false;
   if (delta.header.kind == PackEntryKind::kIdDelta) {
-    const auto found = by_id_.find(delta.header.base);
-    return found == by_id_.end() ? nullptr : &entries_[found->second];
+    waiting_for_id_[delta.header.base].push_back(entries_.size() - 1);
+    return true;
   }
   const int64_t offset = delta.offset - delta.header.distance;
-  const auto end = entries_.begin() + static_cast<std::ptrdiff_t>(sent_);
-  const auto found = std::lower_bound(entries_.begin(), end, offset,
-                                      [](const Entry& entry, int64_t wanted) { return entry.offset < wanted; });
-  return found != end && found->offset == offset ? &*found : nullptr;
+  const auto base = std::lower_bound(entries_.begin(), entries_.end(), offset,
+                                     [](const Entry& entry, int64_t wanted) { return entry.offset < wanted; });
+  if (base == entries_.end() || base->offset != offset) return false;
+  base->deltas.push_back(entries_.size() - 1);
+  return true;
 }
 
-bool SmallPack::TakeBase(bool* is_taken) {
-  *is_taken = false;
-  if (known_ == nullptr) return true;
+bool SmallPack::ResolveWhole() {
   for (size_t i = 0; i < sent_; ++i) {
-    if (entries_[i].is_resolved || entries_[i].header.kind != PackEntryKind::kIdDelta) continue;
-    auto object = known_->Read(entries_[i].header.base);
-    if (!object.ok()) continue;
-    if (!Take(static_cast<int64_t>(object->content.size()))) return false;
-    Entry base;
-    base.content = std::move(object->content);
-    entries_.push_back(std::move(base));
-    *is_taken = true;
-    return Resolve(&entries_.back(), object->type);
+    Entry& entry = entries_[i];
+    if (entry.header.IsDelta()) continue;
+    entry.type = static_cast<ObjectType>(entry.header.kind);
+    if (!Identify(i) || !connectivity_.AddWhole(entry.oid, entry.type, entry.content) || !ResolveDeltasOf(i)) return false;
   }
   return true;
 }
 
-bool SmallPack::MeetsItself() const {
-  if (known_ == nullptr) return true;
-  for (size_t i = 0; i < sent_; ++i) {
-    const auto there = known_->ReadListed(entries_[i].oid);
-    if (absl::IsNotFound(there.status())) continue;
-    if (!there.ok() || there->type != entries_[i].type || there->content != entries_[i].content) return false;
+bool SmallPack::ResolveThin() {
+  for (size_t i = 0; i < sent_ && known_ != nullptr; ++i) {
+    const Entry& delta = entries_[i];
+    if (!delta.oid.empty() || delta.header.kind != PackEntryKind::kIdDelta) continue;
+    if (waiting_for_id_.at(delta.header.base).front() != i) continue;  // looked for already
+    std::string stream;
+    auto object = known_->ReadWithStream(delta.header.base, content_left_, &stream);
+    // A later delta may yet produce it.
+    if (absl::IsNotFound(object.status())) continue;
+    if (!object.ok() || !AppendBase(delta.header.base, *std::move(object), stream)) return false;
+    if (!ResolveDeltasOf(entries_.size() - 1)) return false;
+    Release(&entries_.back().content);
   }
-  return true;
+  return by_id_.size() == entries_.size();
 }
 
-bool SmallPack::IsConnected() {
-  int64_t links_left = limits_.links_max;
-  for (size_t i = 0; i < sent_; ++i) {
-    const Entry& entry = entries_[i];
-    const auto links = ParseTypedLinks(entry.type, entry.content, format_);
-    if (!links.ok()) return false;
-    if (entry.type == ObjectType::kTree && HasNamelessEntry(entry.content, format_)) return false;
-    if (entry.type == ObjectType::kTag && !HasTagName(entry.content)) return false;
-    links_left -= static_cast<int64_t>(links->size());
-    if (links_left < 0) return false;
-    for (const ObjectLink& link : *links) {
-      if (!IsLinkSound(link)) return false;
+bool SmallPack::AppendBase(const ObjectId& oid, ObjectContent object, absl::string_view stream) {
+  if (!Take(std::ssize(object.content)) || !StoredObjectHasId(object, oid)) return false;
+  if (completed_.empty()) completed_.assign(pack_.data(), EntriesEnd());
+  Entry& base = entries_.emplace_back();
+  base.offset = std::ssize(completed_);
+  base.type = object.type;
+  base.content = std::move(object.content);
+  AppendPackEntryHeader(static_cast<PackEntryKind>(base.type), base.content.size(), &completed_);
+  completed_.append(stream.data(), stream.size());
+  if (stream.empty() && !AppendDeflated(base.content, &completed_)) return false;
+  base.crc = PackedCrc(absl::string_view(completed_).substr(static_cast<size_t>(base.offset)));
+  return Take(std::ssize(completed_) - base.offset) && Register(entries_.size() - 1, oid);
+}
+
+bool SmallPack::ResolveDeltasOf(size_t root) {
+  // Depth first, so that few results are in memory at once.
+  std::vector<size_t> open;
+  if (!entries_[root].deltas.empty()) open.push_back(root);
+  while (!open.empty()) {
+    Entry& base = entries_[open.back()];
+    const size_t index = base.deltas.back();
+    base.deltas.pop_back();
+    if (!ResolveDelta(base, index)) return false;
+    if (base.deltas.empty()) {
+      if (open.back() != root) Release(&base.content);
+      open.pop_back();
+    }
+    if (entries_[index].deltas.empty()) {
+      Release(&entries_[index].content);
+    } else {
+      open.push_back(index);
     }
   }
   return true;
 }
 
-bool SmallPack::IsLinkSound(const ObjectLink& link) {
-  if (const auto here = by_id_.find(link.oid); here != by_id_.end()) return entries_[here->second].type == link.type;
-  if (link.oid == EmptyTree(format_)) return link.type == ObjectType::kTree;
-  const auto [seen, is_new] = links_outside_.try_emplace(link.oid, link.type);
-  if (!is_new) return seen->second == link.type;
-  if (known_ == nullptr) return false;
-  const auto type = known_->Type(link.oid);
-  return type.ok() && *type == link.type;
+bool SmallPack::ResolveDelta(const Entry& base, size_t index) {
+  Entry& entry = entries_[index];
+  entry.type = base.type;
+  entry.depth = base.depth + 1;
+  if (entry.depth >= kDeltaDepthMax) return false;
+  // A tree is compared with all of its base, however small it is itself.
+  if (base.type == ObjectType::kTree && !Spend(std::ssize(base.content))) return false;
+  auto result = ApplyDelta(base.content, entry.content, content_left_);
+  if (!result.ok() || !Take(std::ssize(*result))) return false;
+  Release(&entry.content);
+  entry.content = *std::move(result);
+  return Identify(index) && connectivity_.AddDelta(entry.oid, entry.type, entry.content, base.content);
 }
 
-bool SmallPack::AppendBases(std::string* pack) {
-  pack->assign(pack_.data(), EntriesEnd());
-  for (size_t i = sent_; i < entries_.size(); ++i) {
-    Entry& base = entries_[i];
-    base.offset = static_cast<int64_t>(pack->size());
-    AppendPackEntryHeader(static_cast<PackEntryKind>(base.type), base.content.size(), pack);
-    const auto deflated = Deflate(base.content);
-    if (!deflated.ok()) return false;
-    pack->append(*deflated);
-    base.crc = PackedCrc(absl::string_view(*pack).substr(static_cast<size_t>(base.offset)));
+bool SmallPack::Identify(size_t index) {
+  const Entry& entry = entries_[index];
+  const auto oid = HashObject(format_, entry.type, entry.content);
+  if (!oid.ok() || !Register(index, *oid)) return false;
+  if (known_ == nullptr) return true;
+  const auto there = known_->ReadListed(*oid);
+  return absl::IsNotFound(there.status()) || (there.ok() && there->type == entry.type && there->content == entry.content);
+}
+
+bool SmallPack::Register(size_t index, const ObjectId& oid) {
+  Entry& entry = entries_[index];
+  entry.oid = oid;
+  if (const auto waiting = waiting_for_id_.extract(oid)) {
+    entry.deltas.insert(entry.deltas.end(), waiting.mapped().begin(), waiting.mapped().end());
   }
-  return FinishPack(entries_.size(), format_, pack);
+  return by_id_.try_emplace(oid, index).second;
+}
+
+bool SmallPack::IsConnected() {
+  return connectivity_.Finish([this](const ObjectId& oid) -> std::optional<ObjectType> {
+    const auto found = by_id_.find(oid);
+    if (found == by_id_.end()) return std::nullopt;
+    return entries_[found->second].type;
+  });
 }
 
 std::optional<IndexedPack> SmallPack::Build() {
-  std::string pack;
-  if (entries_.size() == sent_) {
+  std::string pack = std::move(completed_);
+  if (pack.empty()) {
     pack.assign(pack_.data(), pack_.size());
-  } else if (!AppendBases(&pack)) {
+  } else if (!FinishPack(entries_.size(), format_, &pack)) {
     return std::nullopt;
   }
   std::vector<PackedEntry> packed;

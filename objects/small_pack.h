@@ -8,14 +8,15 @@
 //   (2) every delta has its base in the pack, or (a thin pack) in the repository; such bases are appended, as `--fix-thin` does;
 //   (3) no object is in it twice, and one that the repository has already is the same byte for byte;
 //   (4) commits, trees and tags are well-formed, and every object that one names is in the pack or the repository and of the
-//       type that the name says.
+//       type that the name says (objects/pack_connectivity.h).
 //
 // With the closure of what was there before, (4) gives closure of the result. Parents of shallow commits are looked for too: a
 // pack for a shallow repository is for the child. Content is not checked (fsck).
 //
-// What comes out (objects/indexed_pack.h) are the bytes that Git writes for that pack.
+// The result (objects/indexed_pack.h) has the indexes that Git writes for that pack. A base that is stored whole is appended
+// as it is. The others are compressed at the fastest level, because merging packs drops most of them.
 //
-// Cost: memory within the limits; every object is inflated and hashed once.
+// Cost: every object is inflated and hashed once. The result of a delta is freed after the last delta that builds on it.
 //
 // Thread-safe (no state).
 #ifndef REPOTXN_OBJECTS_SMALL_PACK_H_
@@ -33,9 +34,10 @@ namespace repotxn::objects {
 
 struct SmallPackLimits {
   int64_t pack_bytes_max = 1 << 20;
-  int64_t objects_max = 2000;
-  // Of all deltas, bases and objects, inflated.
+  int64_t objects_max = 10'000;
+  // Of the deltas, bases and objects that are in memory at once, inflated. Sixteen times as much is processed in all.
   int64_t content_bytes_max = 16 << 20;
+  // Distinct objects whose existence is checked.
   int64_t links_max = 50'000;
 };
 

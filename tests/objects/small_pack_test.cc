@@ -11,7 +11,9 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "objects/object_hash.h"
 #include "objects/pack_indexer.h"
 #include "objects/quarantine.h"
@@ -31,6 +33,20 @@ using repotxn::testing::PackBuilder;
 using repotxn::testing::RandomHistory;
 using repotxn::testing::SmallDelta;
 using storage::StorePath;
+
+// A delta that copies nothing from its base.
+std::string LiteralDelta(size_t base_size, const std::string& result) {
+  std::string delta;
+  for (size_t size : {base_size, result.size()}) {
+    for (; size >= 0x80; size >>= 7) delta.push_back(static_cast<char>(0x80 | (size & 0x7f)));
+    delta.push_back(static_cast<char>(size));
+  }
+  for (size_t at = 0; at < result.size(); at += 127) {
+    const std::string piece = result.substr(at, 127);
+    delta += static_cast<char>(piece.size()) + piece;
+  }
+  return delta;
+}
 
 class SmallPackTest : public ::testing::TestWithParam<ObjectFormat> {
  protected:
@@ -63,7 +79,7 @@ class SmallPackTest : public ::testing::TestWithParam<ObjectFormat> {
     options.format = GetParam();
     options.live_repository = StorePath::Literal("live.git");
     EXPECT_THAT(MakeObjectSnapshot(git_.fs(), snapshot, options), IsOk());
-    return PackIndexer({}).Index(git_.path() + "/" + snapshot.text(), GetParam(), TextSource(pack)).ok();
+    return PackIndexer({.refuses_malformed_trees = true}).Index(git_.path() + "/" + snapshot.text(), GetParam(), TextSource(pack)).ok();
   }
   // The files that came out are those that Git makes of that pack.
   void ExpectFilesOfGit(const IndexedPack& indexed) {
@@ -80,6 +96,44 @@ class SmallPackTest : public ::testing::TestWithParam<ObjectFormat> {
     return "tree " + Hex(tree) + "\n" + parents + "author A <a@b> 1 +0000\ncommitter C <c@d> 1 +0000\n\nm\n";
   }
 
+  std::string TreeEntry(const std::string& mode, const std::string& name, const ObjectId& oid) {
+    return mode + " " + name + '\0' + Bytes(oid);
+  }
+  ObjectId Blob(const std::string& content) { return OidOf(ObjectType::kBlob, content, GetParam()); }
+  ObjectId Tree(const std::string& content) { return OidOf(ObjectType::kTree, content, GetParam()); }
+  // Stores a commit whose directory "dir" has 40 entries, and returns them. Git ignores the last, which has an unknown mode.
+  std::vector<std::string> StoreWideTree() {
+    PackBuilder builder(GetParam());
+    std::vector<std::string> entries;
+    for (int i = 10; i < 49; ++i) {
+      const std::string name = absl::StrCat("file", i);
+      entries.push_back(TreeEntry("100644", name, builder.Add(ObjectType::kBlob, name)));
+    }
+    entries.push_back(TreeEntry("644", "odd", Blob("missing")));
+    wide_ = absl::StrJoin(entries, "");
+    const ObjectId root = builder.Add(ObjectType::kTree, TreeEntry("40000", "dir", builder.Add(ObjectType::kTree, wide_)));
+    wide_commit_ = builder.Add(ObjectType::kCommit, Commit(root));
+    git_.Write("input", builder.Pack());
+    git_.Run("git -C live.git index-pack --stdin < input");
+    OpenLive();
+    return entries;
+  }
+  // A child of that commit in which "dir" is `tree`.
+  std::string PackOfChild(const std::string& tree, bool is_delta) {
+    PackBuilder builder(GetParam());
+    const std::string root = TreeEntry("40000", "dir", Tree(tree));
+    builder.Add(ObjectType::kCommit, Commit(Tree(root), "parent " + Hex(wide_commit_) + "\n"));
+    if (is_delta) {
+      builder.AddIdDelta(Tree(tree), Tree(wide_), LiteralDelta(wide_.size(), tree));
+    } else {
+      builder.Add(ObjectType::kTree, tree);
+    }
+    builder.Add(ObjectType::kTree, root);
+    return builder.Pack();
+  }
+
+  std::string wide_;
+  ObjectId wide_commit_;
   GitSandbox git_;
   std::shared_ptr<ObjectLookup> live_;
   int snapshots_ = 0;
@@ -202,6 +256,7 @@ TEST_P(SmallPackTest, LeavesToGitWhatIsNotPlain) {
   add("a delta that reaches too far", [&](PackBuilder& pack) {
     pack.AddOffsetDelta(absent, 12, SmallDelta(7, 3, 7, ""));
   });
+  add("a delta of two bytes", [&](PackBuilder& pack) { pack.AddOffsetDelta(absent, 12, LiteralDelta(7, "")); });
   for (const auto& [what, pack] : cases) {
     EXPECT_FALSE(Index(pack).has_value()) << what;
     EXPECT_FALSE(IsTakenByGit(pack)) << what;
@@ -242,6 +297,103 @@ TEST_P(SmallPackTest, LinksAreAnsweredFromNoCondemnedPack) {
   EXPECT_TRUE(IndexSmallPack(pack, GetParam(), live->get(), SmallPackLimits()).has_value());
   is_condemned = true;
   EXPECT_FALSE(IndexSmallPack(pack, GetParam(), live->get(), SmallPackLimits()).has_value());
+}
+
+TEST_P(SmallPackTest, LooksUpOnlyTheEntriesThatChanged) {
+  std::vector<std::string> entries = StoreWideTree();
+  entries[20] = TreeEntry("100755", "file30", Blob("file11"));
+  entries.erase(entries.begin() + 5, entries.begin() + 9);
+  bool is_condemned = false;
+  const auto live = ObjectLookup::Open(&git_.fs(), StorePath::Literal("live.git/objects"),
+                                       {.format = GetParam(), .is_condemned = [&](const StorePath&) { return is_condemned; }});
+  ASSERT_THAT(live, IsOk());
+  for (const bool is_delta : {true, false}) {
+    const std::string pack = PackOfChild(absl::StrJoin(entries, ""), is_delta);
+    // The parent, the two trees and the blob.
+    const SmallPackLimits limits{.links_max = 4};
+    is_condemned = false;
+    EXPECT_TRUE(IndexSmallPack(pack, GetParam(), live->get(), limits).has_value()) << is_delta;
+    is_condemned = true;
+    EXPECT_FALSE(IndexSmallPack(pack, GetParam(), live->get(), limits).has_value()) << is_delta;
+  }
+}
+
+TEST_P(SmallPackTest, JudgesEditedTreesAsGitDoes) {
+  const std::vector<std::string> stored = StoreWideTree();
+  const std::vector<std::string> replacements = {
+      TreeEntry("100644", "file20", Blob("file21")),   TreeEntry("100644", "file20", Blob("nowhere")),
+      TreeEntry("100644", "odd", Blob("missing")),     TreeEntry("40000", "file20", Blob("file20")),
+      TreeEntry("100644", "file20", Tree(wide_)),      TreeEntry("40000", "file20", Tree(wide_)),
+      TreeEntry("160000", "file20", Blob("nowhere")),  TreeEntry("100648", "file20", Blob("file20")),
+      TreeEntry("100644", "", Blob("file20")),         TreeEntry("0100644", ".git", Blob("file20")),
+      TreeEntry("120000", "zzz", wide_commit_),        ""};
+  repotxn::testing::SeededRandom random(17);
+  int taken = 0;
+  const size_t rounds = 4 * replacements.size();
+  for (size_t round = 0; round < rounds; ++round) {
+    std::vector<std::string> entries = stored;
+    // The last entry stays in its place or is replaced: if it moved, the pack would be left to Git.
+    const size_t last = entries.size() - 1;
+    if (random.Below(2) == 0) std::swap(entries[random.Below(last)], entries[random.Below(last)]);
+    const std::string& replacement = replacements[round / 4];
+    const bool sorts_last = absl::StrContains(replacement, " odd") || absl::StrContains(replacement, " zzz");
+    entries[sorts_last ? last : round % 4 < 2 ? 10 : random.Below(last)] = replacement;
+    const std::string pack = PackOfChild(absl::StrJoin(entries, ""), round % 2 == 0);
+    const bool is_taken = Index(pack).has_value();
+    EXPECT_EQ(is_taken, IsTakenByGit(pack)) << round;
+    taken += is_taken ? 1 : 0;
+  }
+  EXPECT_EQ(taken, 5 * 4);
+}
+
+TEST_P(SmallPackTest, TrustsNoEntryOfAMalformedBase) {
+  const std::string dangling = TreeEntry("100644", "a", Blob("missing"));
+  const std::string nameless = TreeEntry("100644", "", Blob("missing"));
+  for (const std::string& base : {dangling + nameless, nameless + dangling, dangling + "100644 b"}) {
+    git_.Write("input", base);
+    git_.Run("git -C live.git hash-object -w --literally -t tree --stdin < input");
+    PackBuilder builder(GetParam());
+    builder.AddIdDelta(Tree(dangling), Tree(base), LiteralDelta(base.size(), dangling));
+    EXPECT_FALSE(Index(builder.Pack()).has_value());
+    EXPECT_FALSE(IsTakenByGit(builder.Pack()));
+  }
+}
+
+TEST_P(SmallPackTest, HoldsFewResultsOfALongChainAndBoundsTheWork) {
+  const auto chain = [&](int length) {
+    PackBuilder builder(GetParam());
+    std::string content(250, 'x');
+    int64_t base = builder.NextOffset();
+    builder.Add(ObjectType::kBlob, content);
+    for (int i = 0; i < length; ++i) {
+      const std::string tail = absl::StrCat(100 + i);
+      content.replace(247, 3, tail);
+      const int64_t offset = builder.NextOffset();
+      builder.AddOffsetDelta(Blob(content), std::exchange(base, offset), SmallDelta(250, 0, 247, tail));
+    }
+    return builder.Pack();
+  };
+  const SmallPackLimits limits{.content_bytes_max = 4000};
+  const auto indexed = IndexSmallPack(chain(200), GetParam(), live_.get(), limits);
+  ASSERT_TRUE(indexed.has_value());
+  ExpectFilesOfGit(*indexed);
+  EXPECT_FALSE(IndexSmallPack(chain(260), GetParam(), live_.get(), limits).has_value());
+}
+
+TEST_P(SmallPackTest, TakesALargeBaseAndRefusesOneWithTheWrongContent) {
+  const std::string large(2 * kContentBytesMax + 1, 'x');
+  git_.Write("input", large);
+  git_.Run("git -C live.git hash-object -w --stdin < input");
+  PackBuilder builder(GetParam());
+  builder.AddIdDelta(Blob("xxy"), Blob(large), SmallDelta(large.size(), 0, 2, "y"));
+  const auto indexed = Index(builder.Pack());
+  ASSERT_TRUE(indexed.has_value());
+  ExpectFilesOfGit(*indexed);
+
+  const std::string file = "live.git/objects/" + LooseObjectName(Blob(large));
+  git_.Run("rm -f " + file);
+  git_.Write(file, repotxn::testing::Deflated(repotxn::testing::LooseText(ObjectType::kBlob, std::string(large.size(), 'z'))));
+  EXPECT_FALSE(Index(builder.Pack()).has_value());
 }
 
 // Whatever is done to the entries, with the checksum made right again.
