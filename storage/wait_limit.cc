@@ -27,10 +27,13 @@ CancellationWaker::CancellationWaker(const WaitLimit& limit, Mutex* mutex, CondV
   });
 }
 
+absl::Duration NextCheckIn(const WaitLimit& limit) {
+  if (limit.deadline == absl::InfiniteFuture()) return absl::InfiniteDuration();
+  return std::clamp(limit.deadline - limit.clock->Now(), kShortestWait, kLookAgain);
+}
+
 void WaitWithin(const WaitLimit& limit, CondVar* cond, Mutex* mutex, absl::Duration patience) {
-  if (limit.deadline != absl::InfiniteFuture()) {
-    patience = std::min({patience, limit.deadline - limit.clock->Now(), kLookAgain});
-  }
+  patience = std::min(patience, NextCheckIn(limit));
   if (patience == absl::InfiniteDuration()) return cond->Wait(mutex);
   cond->WaitFor(mutex, std::max(patience, kShortestWait));
 }

@@ -45,6 +45,9 @@ class CancellationWaker {
   std::optional<std::stop_callback<std::function<void()>>> callback_;
 };
 
+// How long a waiter may sleep before it has to Check() again. Infinite without a deadline.
+absl::Duration NextCheckIn(const WaitLimit& limit);
+
 // Waits until `cond` is signalled or it is time to Check() again; may wake spuriously. `patience` bounds it further.
 void WaitWithin(const WaitLimit& limit, CondVar* cond, Mutex* mutex,
                 absl::Duration patience = absl::InfiniteDuration()) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);

@@ -205,7 +205,7 @@ struct StoreMetrics {
   int64_t writers_in_line = 0;    // for hot keys
   int64_t commits_waiting = 0;    // in admission queues
   int64_t commits_in_flight = 0;  // admitted, without an outcome yet
-  int64_t commits_detached = 0;   // of them, under way without their callers
+  int64_t commits_detached = 0;   // of them, asynchronous or given up by their callers
   int64_t open_transactions = 0;
   int64_t transactions_ended_idle = 0;
   int64_t transactions_ended_too_old = 0;
@@ -434,6 +434,7 @@ class Store {
   // returned OK another process may open the root. When a step fails there is no CLEAN, LOCK is kept until the store is
   // destroyed, and the status says what is left. Idempotent. Afterwards every call but Metrics(), Health(),
   // committed_lsn() and recovery_report() fails with kUnavailable, reads of transactions still open included.
+  // Waits for the callbacks of Transaction::CommitAsync().
   absl::Status Close();
 
  private:

@@ -18,13 +18,14 @@
 //                        snapshot is too old (conflict detail kTooOld) because what it kept grew beyond the bounds.
 //                        Begin a new one; nothing of this one is or will be committed.
 //
-// Durability: none before Commit() returns kCommitted.
+// Durability: none before Commit() or CommitAsync() reports kCommitted.
 // Single-threaded (one caller at a time). Must not outlive its Store.
 #ifndef REPOTXN_TXN_TRANSACTION_H_
 #define REPOTXN_TXN_TRANSACTION_H_
 
 #include <any>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -329,6 +330,29 @@ class Transaction {
   absl::StatusOr<std::vector<std::string>> DescribeLocks();
   // Commits. Afterwards the transaction has ended whatever the outcome. See CommitResult.
   CommitResult Commit();
+  // Commits without waiting for the log. `done` runs exactly once, with the result that Commit() would have returned;
+  // kCommitted means durable and visible. A conflict is reported, not retried. `done` may be empty.
+  //
+  // The calling thread does everything up to the conflict check, including the sync of a large pack. Commits of one
+  // thread therefore get their LSNs in call order. The transaction has ended when the call returns, and may be destroyed
+  // then or by `done`. Later transactions may not see the change until `done` runs.
+  //
+  // Thread: callbacks run one at a time, in no fixed order, on a thread of the store that holds no lock, possibly before
+  // this call returns. A callback may call any function of the store, including Commit(), CommitAsync() and Close(). It
+  // must not throw, destroy the store or wait for another callback. While it runs, other callbacks wait; commits do not.
+  // Without StoreOptions::background_thread, callbacks run inside Store::RunBackgroundWork(), Close() and ~Store().
+  //
+  // Back-pressure: the call waits for admission as Commit() does (StoreOptions::commits_in_flight_max; a full queue
+  // gives kResourceExhausted). Outside a callback it also waits while that many callbacks are due, so do not hold a
+  // lock that they need. The transaction's deadline and cancellation end these waits with kNotCommitted. They have no
+  // effect once the entry has its LSN.
+  //
+  // Store::Close() and a replica's hand-over first write the entries that have an LSN; later commits get kUnavailable.
+  // Close() returns after all callbacks have, unless a callback called it. If a write to the log fails or the node loses
+  // ownership, the entries of that write are kUnknown and those queued behind it kNotCommitted.
+  //
+  // Inside Store::Run() the transaction ends with kFailedPrecondition and commits nothing.
+  void CommitAsync(std::function<void(const CommitResult&)> done);
   void Abort();
 
  private:

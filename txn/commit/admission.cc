@@ -29,14 +29,17 @@ bool Admission::TakeRoom() {
   return false;
 }
 
+bool Admission::TryEnter() {
+  if (waiting_.load() > 0 || !TakeRoom()) return false;
+  // The closing one looks at in_flight() after it has closed: one of the two sees the other.
+  if (!is_closed_.load()) return true;
+  Leave();
+  return false;
+}
+
 absl::Status Admission::Enter(const std::vector<wal::PartitionId>& partitions, const storage::WaitLimit& limit) {
   REPOTXN_RETURN_IF_ERROR(limit.Check());
-  if (waiting_.load() == 0 && TakeRoom()) {
-    // The closing one looks at in_flight() after it has closed: one of the two sees the other.
-    if (!is_closed_.load()) return absl::OkStatus();
-    Leave();
-    return absl::UnavailableError("store is closing");
-  }
+  if (TryEnter()) return absl::OkStatus();
   Waiter waiter;
   waiter.partitions = QueuesOf(partitions);
   return Wait(&waiter, limit);

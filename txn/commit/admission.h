@@ -47,6 +47,8 @@ class Admission {
   // limit came first; kUnavailable after Close(). Not admitted then.
   absl::Status Enter(const std::vector<wal::PartitionId>& partitions, const storage::WaitLimit& limit)
       ABSL_LOCKS_EXCLUDED(mutex_);
+  // Admits a commit if that needs no waiting.
+  bool TryEnter();
   // For a commit of the store's own, whose thread carries on what others have left: never waits, and counts.
   absl::Status EnterOwn();
   void Leave() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -57,6 +59,7 @@ class Admission {
   void Close() ABSL_LOCKS_EXCLUDED(mutex_);
 
   int in_flight() const { return in_flight_.load(); }
+  bool has_room() const { return in_flight_.load() < room_.load(); }
   int waiting() const { return waiting_.load(); }
 
  private:

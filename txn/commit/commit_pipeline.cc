@@ -52,6 +52,9 @@ CommitPipeline::CommitPipeline(StoreRoot* root, CommittedState* state, NodeRole*
         return absl::OkStatus();
       },
       [this] { return replicator_->PrepareSpace(); }, committer);
+  async_ = std::make_unique<AsyncCommits>(
+      committer_.get(), AsyncCommits::Options{root_->options().background_thread,
+                                              root_->options().commits_in_flight_max});
 }
 
 absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
@@ -156,7 +159,7 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
   }
   commit->is_of_store = true;
   const int64_t manifest_bytes = commit->prepared.body_payload.size;
-  CommitResult result = committer_->Commit(&commit);
+  CommitResult result = committer_->Commit(commit.get());
   if (result.outcome == CommitOutcome::kNotCommitted) return result;
   payloads_->KeepPayload(result, payload.get(), manifest.transaction_id, manifest_bytes,
                          /*file_bytes=*/0);

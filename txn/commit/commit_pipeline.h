@@ -11,6 +11,7 @@
 #include "locks/derivation.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/apply/payload_manager.h"
+#include "txn/commit/async_commits.h"
 #include "txn/commit/committer.h"
 #include "txn/commit/pack_pressure.h"
 #include "txn/commit/read_barrier.h"
@@ -72,6 +73,7 @@ class CommitPipeline {
   wal::Replicator* log() { return replicator_.get(); }
   wal::LogQueue* queue() { return queue_.get(); }
   Committer* committer() { return committer_.get(); }
+  AsyncCommits* async() { return async_.get(); }
   PartitionTable* partitions() { return partitions_.get(); }
   PackPressure* pack_pressure() { return &pack_pressure_; }
   void AddTo(StoreMetrics* metrics) const;
@@ -90,6 +92,7 @@ class CommitPipeline {
   std::atomic<uint64_t> idle_since_{0};
   std::atomic<int64_t> log_syncs_{0};
   storage::TimeHistogram payload_times_;
+  std::unique_ptr<AsyncCommits> async_;  // last, because its threads use the members above
 };
 
 }  // namespace repotxn::txn

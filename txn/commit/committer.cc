@@ -1,7 +1,9 @@
 #include "txn/commit/committer.h"
 
 #include <algorithm>
+#include <iterator>
 #include <tuple>
+#include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
@@ -108,6 +110,7 @@ void DropWrittenRefs(PendingCommit* commit) {
 
 absl::Status Committer::Admit(const PendingCommit& commit) {
   REPOTXN_RETURN_IF_ERROR(queue_->refusal());
+  if (!commit.is_of_store && commit.limit.Check().ok() && admission_.TryEnter()) return absl::OkStatus();
   std::vector<wal::PartitionId> partitions;
   partitions.reserve(commit.parts.size());
   for (const PendingCommit::Part& part : commit.parts) partitions.push_back(part.partition->id);
@@ -142,7 +145,7 @@ void Committer::AwaitNoneUnderWay() {
     AdvanceDetached(newest_detached());
     const storage::MutexLock lock(&drain_mutex_);
     // Who detaches, or leaves, signals after it: neither is missed.
-    while (admission_.in_flight() > 0 && unattended_.load() == 0) drained_.Wait(&drain_mutex_);
+    while (admission_.in_flight() > 0 && !has_queued_detached()) drained_.Wait(&drain_mutex_);
     is_done = admission_.in_flight() == 0;
   }
   drain_waiters_.fetch_sub(1);
@@ -184,55 +187,63 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
   return locks::ToStatus(failed.result, failed.part->footprint);
 }
 
-CommitResult Committer::Commit(std::unique_ptr<PendingCommit>* owned) {
-  PendingCommit* const commit = owned->get();
+absl::Status Committer::Reserve(PendingCommit* commit) {
   REPOTXN_DCHECK(std::is_sorted(
       commit->parts.begin(), commit->parts.end(),
       [](const auto& a, const auto& b) { return a.partition->id < b.partition->id; }));
-  CommitResult result;
-  result.transaction_id = commit->id;
   commit->looks_outdated_by = wal::Lsn::Zero();
-  result.status = Admit(*commit);
-  if (!result.status.ok()) return result;
+  REPOTXN_RETURN_IF_ERROR(Admit(*commit));
   // A packing waits for its committer: its effects are cut to what the critical section left of it.
   commit->is_ready.store(!commit->effects.has_directory_work() && commit->packings.empty(),
                          std::memory_order_relaxed);
-  result.status = CheckAndReserve(commit);
+  absl::Status status = CheckAndReserve(commit);
   // A burst may use up the segments that exist before the background has made another: make it now, outside.
-  for (int i = 0; i < kSpaceTries && absl::IsResourceExhausted(result.status); ++i) {
-    if (absl::Status prepared = prepare_space_(); !prepared.ok()) {
-      result.status = prepared;
-      break;
-    }
-    result.status = CheckAndReserve(commit);
+  for (int i = 0; i < kSpaceTries && absl::IsResourceExhausted(status); ++i) {
+    status = prepare_space_();
+    if (!status.ok()) break;
+    status = CheckAndReserve(commit);
   }
-  if (!result.status.ok()) {
+  if (!status.ok()) {
     Leave();
-    return result;
+    return status;
   }
   if (!commit->dropped.empty()) DropPackedRefs(commit->dropped, &commit->effects);
   if (REPOTXN_PLANT("txn.publish_before_durable")) publisher_->OnDurable(commit->ticket.lsn());
   if (REPOTXN_PLANT("txn.apply_before_durable") && commit->effects.has_directory_work()) {
     IgnoreBecause(directory_work_(*commit), "planted: it is done again below");
   }
-  const auto appended = queue_->AwaitDurable(&commit->ticket, commit->limit, &result.status);
+  return absl::OkStatus();
+}
+
+bool Committer::Await(PendingCommit* commit, CommitResult* result) {
+  absl::Status why;
+  const auto appended = queue_->AwaitDurable(&commit->ticket, commit->limit, &why);
   if (!appended) {
-    result.outcome = CommitOutcome::kUnknown;
-    Detach(std::move(*owned));
-    return result;
+    *result = {CommitOutcome::kUnknown, wal::Lsn::Zero(), commit->id, std::move(why)};
+    return false;
   }
   if (*appended == wal::AppendOutcome::kCommitted) {
     const absl::Duration durable_at = clock_->Monotonic();
     DoDirectoryWork(commit);
     // Before the wait: it may be for one of them.
-    AdvanceDetached(wal::Lsn::Zero());
-    result = AwaitPublished(commit);
+    if (!commit->is_published.load()) SettleDetached();
+    *result = AwaitPublished(commit);
     apply_times_.Add(clock_->Monotonic() - durable_at);
   } else {
-    result = NotDurable(*commit, *appended, std::move(result.status));
+    *result = NotDurable(*commit, *appended, std::move(why));
   }
   Leave();
-  AdvanceDetached(wal::Lsn::Zero());
+  SettleDetached();
+  return true;
+}
+
+CommitResult Committer::Commit(PendingCommit* commit) {
+  CommitResult result;
+  result.transaction_id = commit->id;
+  result.status = Reserve(commit);
+  if (!result.status.ok()) return result;
+  [[maybe_unused]] const bool has_outcome = Await(commit, &result);
+  REPOTXN_DCHECK(has_outcome);
   return result;
 }
 
@@ -273,83 +284,83 @@ CommitResult Committer::AwaitPublished(PendingCommit* commit) {
 
 void Committer::Detach(std::unique_ptr<PendingCommit> commit) {
   REPOTXN_PROBE("txn.detached_commit");
+  commit->detached_at = clock_->Monotonic();
+  bool may_proceed = false;
   {
     const storage::MutexLock lock(&detached_mutex_);
-    const auto place = std::find_if(detached_.begin(), detached_.end(), [&](const auto& other) {
-      return other->ticket.lsn() > commit->ticket.lsn();
-    });
-    detached_.insert(place, std::move(commit));
+    auto place = detached_.end();
+    while (place != detached_.begin() && (*std::prev(place))->ticket.lsn() > commit->ticket.lsn()) --place;
+    place = detached_.insert(place, std::move(commit));
+    newest_detached_.store(detached_.back()->ticket.lsn().value());
     detached_count_.fetch_add(1);
-    unattended_.fetch_add(1);
+    // A leader decides before it reads the count, so one of the two sees the other. A caller that
+    // gave up may also have led earlier groups.
+    may_proceed = queue_->IsDecided(detached_.front()->ticket);
   }
-  // It may have become durable since, and those who looked before it stood here are gone.
-  AdvanceDetached(wal::Lsn::Zero());
+  if (may_proceed) SettleDetached();
   WakeDrain();
 }
 
-// The first detached commit, in the order of LSNs, with which something can be done now.
-PendingCommit* Committer::TakeDetached(wal::Lsn wait_for) {
+PendingCommit* Committer::TakeDetached(std::vector<std::unique_ptr<PendingCommit>>* ended) {
   const storage::MutexLock lock(&detached_mutex_);
-  for (const auto& commit : detached_) {
-    if (commit->is_being_advanced) continue;
-    const bool can_go_on = commit->ticket.lsn() <= wait_for || (commit->is_durable ? publisher_->IsDecided(*commit)
-                                                           : queue_->IsDecided(commit->ticket));
-    if (!can_go_on) continue;
-    commit->is_being_advanced = true;
-    unattended_.fetch_sub(1);
-    return commit.get();
+  PendingCommit* needs_work = nullptr;
+  bool is_held_back = false;  // by an unpublished entry, as are then all later ones
+  auto next = detached_.begin();
+  for (; next != detached_.end() && needs_work == nullptr && queue_->IsDecided((*next)->ticket); ++next) {
+    PendingCommit& commit = **next;
+    if (commit.ticket.outcome() == wal::AppendOutcome::kCommitted) {
+      if (!commit.is_ready.load()) {
+        if (!std::exchange(commit.is_being_advanced, true)) needs_work = &commit;
+        continue;
+      }
+      is_held_back = is_held_back || !publisher_->TryPublish(commit);
+      if (is_held_back) continue;
+    }
+    ended->push_back(std::move(*next));
   }
-  return nullptr;
+  if (ended->empty()) return needs_work;
+  detached_.erase(std::remove(detached_.begin(), next, nullptr), next);
+  detached_count_.store(static_cast<int>(detached_.size()));
+  newest_detached_.store(detached_.empty() ? 0 : detached_.back()->ticket.lsn().value());
+  return needs_work;
 }
 
-wal::Lsn Committer::newest_detached() const {
-  const storage::MutexLock lock(&detached_mutex_);
-  return detached_.empty() ? wal::Lsn::Zero() : detached_.back()->ticket.lsn();
+void Committer::SettleDetached() {
+  std::vector<std::unique_ptr<PendingCommit>> ended;
+  while (detached_count_.load() > 0) {
+    PendingCommit* const needs_work = TakeDetached(&ended);
+    for (std::unique_ptr<PendingCommit>& commit : ended) Settle(std::move(commit));
+    ended.clear();
+    if (needs_work == nullptr) return;
+    const absl::Duration begun = clock_->Monotonic();
+    DoDirectoryWork(needs_work);  // another thread may settle it from here on
+    apply_times_.Add(clock_->Monotonic() - begun);
+  }
 }
 
-void Committer::PutBackDetached(PendingCommit* commit, bool is_durable) {
-  const storage::MutexLock lock(&detached_mutex_);
-  commit->is_durable = is_durable;
-  commit->is_being_advanced = false;
-  unattended_.fetch_add(1);
+void Committer::Settle(std::unique_ptr<PendingCommit> commit) {
+  absl::Status why;
+  const wal::AppendOutcome appended = queue_->TakeOutcome(&commit->ticket, commit->detached_at, &why);
+  const bool is_durable = appended == wal::AppendOutcome::kCommitted;
+  if (is_durable && !commit->is_being_advanced) apply_times_.Add(absl::ZeroDuration());
+  const CommitResult result =
+      is_durable ? AwaitPublished(commit.get()) : NotDurable(*commit, appended, std::move(why));
+  if (commit->settle) commit->settle(result);
+  const std::function<void(const CommitResult&)> report = std::move(commit->report);
+  commit.reset();
+  Leave();
+  if (report) report(result);
 }
 
 void Committer::AdvanceDetached(wal::Lsn wait_for, const storage::WaitLimit& limit) {
   if (detached_count_.load() == 0) return;
-  while (PendingCommit* const commit = TakeDetached(wait_for)) {
-    if (commit->is_durable) {
-      Settle(commit, AwaitPublished(commit));
-      continue;
-    }
-    absl::Status why;
-    const auto appended = queue_->AwaitDurable(&commit->ticket, limit, &why);
-    if (!appended) {
-      PutBackDetached(commit, /*is_durable=*/false);
-      // Who closes the store may have found it attended.
-      WakeDrain();
-      return;
-    }
-    if (*appended != wal::AppendOutcome::kCommitted) {
-      Settle(commit, NotDurable(*commit, *appended, std::move(why)));
-      continue;
-    }
-    DoDirectoryWork(commit);
-    PutBackDetached(commit, /*is_durable=*/true);
-  }
+  queue_->AwaitDecided(std::min(wait_for, newest_detached()), limit);
+  SettleDetached();
 }
 
-void Committer::Settle(PendingCommit* commit, const CommitResult& result) {
-  if (commit->settle) commit->settle(result);
-  std::unique_ptr<PendingCommit> done;  // destroyed outside the mutex
-  {
-    const storage::MutexLock lock(&detached_mutex_);
-    const auto it = std::find_if(detached_.begin(), detached_.end(),
-                                 [&](const auto& other) { return other.get() == commit; });
-    done = std::move(*it);
-    detached_.erase(it);
-    detached_count_.fetch_sub(1);
-  }
-  Leave();
+void Committer::WriteNextGroup() {
+  queue_->WriteNextGroup();
+  SettleDetached();
 }
 
 absl::Status Committer::DryRun(const PendingCommit& commit) {

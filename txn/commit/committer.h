@@ -11,9 +11,9 @@
 //      work          log, opening does the work again.
 //   5  publish       in LSN order: versions, committed LSN, answer. If we die here: as in step 4.
 //
-// A caller that waits in step 3 may give up: the commit is *detached*. It goes on without its caller, whose answer is
-// unknown and can be asked for: steps 4 and 5 are done by whoever comes by first, a committer of the same time (others
-// wait for the publication of what stands before them) or the background work.
+// A commit is *detached* when it goes on without its caller: it is asynchronous, or the caller gave up waiting in step 3.
+// Every thread that has written a group or published an entry then does steps 4 and 5 for the detached commits that can
+// proceed. A detached entry that nobody writes is left to txn/commit/async_commits.h or the background work.
 //
 // Invariants
 //   I1  The critical section makes no system call but the futex of its mutexes, starts no child and allocates nothing
@@ -28,6 +28,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -73,14 +74,24 @@ class Committer {
         clock_(options.clock),
         admission_(options.admission) {}
 
-  // Steps 1 to 5. Not committed: nothing happened and nothing will. Unknown: see CommitResult. When the limit of the
-  // commit came during step 3 it is detached: taken (`*commit` is null), and settle() tells the outcome later.
-  CommitResult Commit(std::unique_ptr<PendingCommit>* commit);
-  // Carries detached commits on: those up to `wait_for` to their ends, the others as far as it goes without waiting. With
-  // newest_detached() it ends however many come meanwhile. `limit` ends the wait for the log; what was waited for is left to
-  // the next who comes by.
+  // Steps 1 and 2. After an error nothing has happened. After OK the caller must call Await() or Detach().
+  absl::Status Reserve(PendingCommit* commit);
+  // Steps 3 to 5. Returns false, with an unknown outcome, if the commit's limit came during step 3; the caller must then
+  // call Detach().
+  bool Await(PendingCommit* commit, CommitResult* result);
+  // Takes over a reserved commit. Its settle() and report() get the outcome, possibly before this call returns.
+  void Detach(std::unique_ptr<PendingCommit> commit) ABSL_LOCKS_EXCLUDED(detached_mutex_, drain_mutex_);
+  // Reserve() and Await() for a commit without a limit.
+  CommitResult Commit(PendingCommit* commit);
+
+  // Writes the detached commits up to `wait_for` to the log, waiting within `limit`, and settles those that can be settled.
   void AdvanceDetached(wal::Lsn wait_for, const storage::WaitLimit& limit = {}) ABSL_LOCKS_EXCLUDED(detached_mutex_);
-  wal::Lsn newest_detached() const ABSL_LOCKS_EXCLUDED(detached_mutex_);
+  // The same for one group of queued entries.
+  void WriteNextGroup() ABSL_LOCKS_EXCLUDED(detached_mutex_);
+  // Zero if no commit is detached.
+  wal::Lsn newest_detached() const { return wal::Lsn(newest_detached_.load()); }
+  // Whether a detached commit is still in the log's queue.
+  bool has_queued_detached() const { return newest_detached() > queue_->taken_lsn(); }
   // The check of step 2 alone.
   absl::Status DryRun(const PendingCommit& commit);
 
@@ -119,11 +130,11 @@ class Committer {
   CommitResult AwaitPublished(PendingCommit* commit);
   // What the log's answer means when it is not "committed".
   CommitResult NotDurable(const PendingCommit& commit, wal::AppendOutcome appended, absl::Status why);
-  void Detach(std::unique_ptr<PendingCommit> commit) ABSL_LOCKS_EXCLUDED(detached_mutex_, drain_mutex_);
-  // Gives back one that was taken, for others to carry on.
-  void PutBackDetached(PendingCommit* commit, bool is_durable) ABSL_LOCKS_EXCLUDED(detached_mutex_);
-  PendingCommit* TakeDetached(wal::Lsn wait_for) ABSL_LOCKS_EXCLUDED(detached_mutex_);
-  void Settle(PendingCommit* commit, const CommitResult& result) ABSL_LOCKS_EXCLUDED(detached_mutex_);
+  // Does steps 4 and 5 for detached commits as far as that needs no waiting.
+  void SettleDetached() ABSL_LOCKS_EXCLUDED(detached_mutex_);
+  // Moves the detached commits that have an outcome to `ended`. Returns one that needs step 4, or null.
+  PendingCommit* TakeDetached(std::vector<std::unique_ptr<PendingCommit>>* ended) ABSL_LOCKS_EXCLUDED(detached_mutex_);
+  void Settle(std::unique_ptr<PendingCommit> commit);
 
   wal::LogQueue* const queue_;
   Publisher* const publisher_;
@@ -138,9 +149,10 @@ class Committer {
   storage::CondVar drained_;
   // Taken with no partition held; the log's and the publisher's mutexes are taken below it.
   mutable storage::Mutex detached_mutex_{storage::MutexRank::kPartition};
-  std::vector<std::unique_ptr<PendingCommit>> detached_ ABSL_GUARDED_BY(detached_mutex_);
+  std::deque<std::unique_ptr<PendingCommit>> detached_ ABSL_GUARDED_BY(detached_mutex_);  // by LSN
+  // Written under the mutex.
   std::atomic<int> detached_count_{0};
-  std::atomic<int> unattended_{0};  // of them, those that nobody advances just now
+  std::atomic<uint64_t> newest_detached_{0};
   std::atomic<int64_t> conflicts_{0};
   std::atomic<int64_t> commits_{0};
   storage::TimeHistogram section_times_, apply_times_;

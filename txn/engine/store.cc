@@ -135,7 +135,9 @@ absl::Status Store::Checkpoint() {
 }
 absl::Status Store::RunBackgroundWork() {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  return impl_->RunBackgroundWork();
+  absl::Status status = impl_->RunBackgroundWork();
+  impl_->pipeline().async()->RunCallbacks();
+  return status;
 }
 absl::Status Store::RunHousekeeping() {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());

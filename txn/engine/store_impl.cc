@@ -334,7 +334,10 @@ absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
 
 absl::Status Store::Impl::Close() {
   if (scrub_ != nullptr) scrub_->Stop();
-  return root_.Close([this] { return ShutDown(); });
+  absl::Status closed = root_.Close([this] { return ShutDown(); });
+  // Outside of the shutdown, so that a callback may call Close() too.
+  if (pipeline_ != nullptr) pipeline_->async()->Drain();
+  return closed;
 }
 
 }  // namespace repotxn::txn

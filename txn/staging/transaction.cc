@@ -541,6 +541,34 @@ CommitResult Transaction::Commit() {
   return result;
 }
 
+void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
+  AsyncCommits* const async = committer_->async();
+  CommitResult result;
+  result.transaction_id = changes_->id;
+  std::unique_ptr<PendingCommit> commit;
+  {
+    const ActiveCall call(outcomes_, changes_.get());
+    async->Enter(changes_->limit);
+    result.status = call.CheckOpen();
+    if (result.status.ok()) {
+      if (changes_->is_attempt) {
+        result.status = absl::FailedPreconditionError(
+            "CommitAsync() cannot be called inside Store::Run(); use Store::Begin()");
+        changes_->result = result;
+      } else {
+        commit = committer_->StartCommit(changes_.get(), &result);
+      }
+      committer_->End(changes_.get(), /*outcome_unknown=*/false);
+    }
+  }
+  // From here on the callback may run and destroy this transaction.
+  if (commit != nullptr) {
+    async->Submit(std::move(commit), std::move(done));
+  } else {
+    async->Complete(std::move(done), result);
+  }
+}
+
 void Transaction::Abort() {
   if (!changes_->has_ended) committer_->End(changes_.get(), false);
 }

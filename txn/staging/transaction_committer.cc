@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 #include "txn/staging/grace_period.h"
@@ -33,6 +34,58 @@ bool OnlyDeletes(const wal::Manifest& manifest) {
 }  // namespace
 
 CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
+  auto commit = std::make_unique<PendingCommit>();
+  Cleanup cleanup;
+  if (auto ended = Reserve(changes, commit.get(), &cleanup)) return *std::move(ended);
+  CommitResult result;
+  if (pipeline_->committer()->Await(commit.get(), &result)) {
+    CleanUp(cleanup, result);
+    return result;
+  }
+  PrepareToDetach(changes, std::move(cleanup), commit.get());
+  pipeline_->committer()->Detach(std::move(commit));
+  // Nobody may come by: then the background carries it on.
+  wake_background_();
+  return result;
+}
+
+std::unique_ptr<PendingCommit> TransactionCommitter::StartCommit(StagedChanges* changes,
+                                                                 CommitResult* result) {
+  auto commit = std::make_unique<PendingCommit>();
+  Cleanup cleanup;
+  if (auto ended = Reserve(changes, commit.get(), &cleanup)) {
+    *result = *std::move(ended);
+    return nullptr;
+  }
+  PrepareToDetach(changes, std::move(cleanup), commit.get());
+  return commit;
+}
+
+void TransactionCommitter::PrepareToDetach(StagedChanges* changes, Cleanup cleanup,
+                                           PendingCommit* commit) {
+  changes->is_detached = true;
+  // Publication expects the repositories to be open.
+  absl::InlinedVector<std::shared_ptr<RepositoryState>, 1> open;
+  for (const auto& [id, repository] : changes->repositories) open.push_back(repository.live);
+  commit->settle = [this, cleanup = std::move(cleanup),
+                    open = std::move(open)](const CommitResult& result) {
+    CleanUp(cleanup, result);
+    outcomes_->live()->Leave(cleanup.id, result.outcome == CommitOutcome::kUnknown);
+  };
+}
+
+void TransactionCommitter::CleanUp(const Cleanup& cleanup, const CommitResult& result) {
+  if (result.outcome == CommitOutcome::kNotCommitted) {
+    for (const RepositoryId& repository : cleanup.created)
+      applier_->materializer()->DiscardSkeleton(repository);
+    return;
+  }
+  payloads_->KeepPayload(result, cleanup.payload.get(), cleanup.id, cleanup.manifest_bytes,
+                         cleanup.file_bytes);
+}
+
+std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes,
+                                                          PendingCommit* commit, Cleanup* cleanup) {
   if (absl::Status open = root_->CheckNotClosed(); !open.ok())
     return NotCommitted(changes->id, std::move(open));
   if (!changes->request_id.empty() && !changes->fences_request) {
@@ -62,30 +115,19 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
   if (absl::Status renewed = RenewDroppedTips(*state_, *validator_, *stager_, changes, room);
       !renewed.ok())
     return NotCommitted(changes->id, std::move(renewed));
-  const std::shared_ptr<TransactionPayload> payload = payloads_->Of(changes->id);
-  auto commit = std::make_unique<PendingCommit>();
-  auto manifest = BuildManifest(*root_, *changes, payload.get());
+  cleanup->id = changes->id;
+  cleanup->payload = payloads_->Of(changes->id);
+  auto manifest = BuildManifest(*root_, *changes, cleanup->payload.get());
   if (!manifest.ok()) return NotCommitted(changes->id, manifest.status());
-  const int64_t file_bytes = LargeFileBytes(*manifest);
-  std::vector<RepositoryId> created;
-  const absl::Status prepared = Prepare(*changes, *manifest, payload.get(), commit.get());
+  cleanup->file_bytes = LargeFileBytes(*manifest);
+  const absl::Status prepared = Prepare(*changes, *manifest, cleanup->payload.get(), commit);
   *manifest = {};  // It can be large, and the commit may have to wait.
   for (const wal::CreateRepository& operation : commit->effects.created)
-    created.push_back(operation.id);
-  // What is left to do once the outcome is known, by whoever gets to know it.
-  const auto conclude = [this, payload, created = std::move(created), id = changes->id, file_bytes,
-                         manifest_bytes =
-                             commit->prepared.body_payload.size](const CommitResult& result) {
-    if (result.outcome == CommitOutcome::kNotCommitted) {
-      for (const RepositoryId& repository : created)
-        applier_->materializer()->DiscardSkeleton(repository);
-      return;
-    }
-    payloads_->KeepPayload(result, payload.get(), id, manifest_bytes, file_bytes);
-  };
-  const auto refuse = [&conclude, changes](absl::Status why) {
-    CommitResult result = NotCommitted(changes->id, std::move(why));
-    conclude(result);
+    cleanup->created.push_back(operation.id);
+  cleanup->manifest_bytes = commit->prepared.body_payload.size;
+  const auto refuse = [this, cleanup](absl::Status why) {
+    CommitResult result = NotCommitted(cleanup->id, std::move(why));
+    CleanUp(*cleanup, result);
     return result;
   };
   if (!prepared.ok()) return refuse(prepared);
@@ -102,31 +144,21 @@ CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
       return refuse(absl::AbortedError("other transactions are queued for a contended key"));
     }
   }
-  commit->settle = [this, conclude, id = changes->id](const CommitResult& result) {
-    conclude(result);
-    outcomes_->live()->Leave(id, result.outcome == CommitOutcome::kUnknown);
-  };
   pipeline_->AwaitPackMerge(commit->effects, changes->limit);
-  ObjectLooks looks(state_, pipeline_, intents_, changes, commit.get());
-  CommitResult result;
+  ObjectLooks looks(state_, pipeline_, intents_, changes, commit);
+  absl::Status reserved;
   do {
     if (absl::Status looked = looks.Take(); !looked.ok()) return refuse(std::move(looked));
     if (absl::Status whole = CheckNotDeferred(*changes, commit->effects); !whole.ok())
       return refuse(std::move(whole));
-    result = pipeline_->committer()->Commit(&commit);
-  } while (commit != nullptr && commit->are_looks_outdated());
-  if (commit == nullptr) {
-    changes->is_detached = true;
-    // Nobody may come by: then the background carries it on.
-    wake_background_();
-    return result;
-  }
+    reserved = pipeline_->committer()->Reserve(commit);
+  } while (commit->are_looks_outdated());
+  if (reserved.ok()) return std::nullopt;
   if (commit->lost_on) {
     if (auto line = locks::IntentQueue::LineFor(*commit->lost_on))
       changes->lines_to_stand_in.push_back(*std::move(line));
   }
-  conclude(result);
-  return result;
+  return refuse(std::move(reserved));
 }
 
 void TransactionCommitter::End(StagedChanges* changes, bool outcome_unknown) {

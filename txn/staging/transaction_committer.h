@@ -4,7 +4,10 @@
 #define REPOTXN_TXN_STAGING_TRANSACTION_COMMITTER_H_
 
 #include <functional>
+#include <memory>
+#include <optional>
 #include <utility>
+#include <vector>
 
 #include "locks/intent_queue.h"
 #include "txn/apply/entry_applier.h"
@@ -37,10 +40,30 @@ class TransactionCommitter {
 
   // See Transaction::Commit(). The caller then calls End().
   CommitResult CommitChanges(StagedChanges* changes);
+  // The first half of Transaction::CommitAsync(). Returns the commit if it got an LSN, and otherwise
+  // null and `*result`. The caller then calls End().
+  std::unique_ptr<PendingCommit> StartCommit(StagedChanges* changes, CommitResult* result);
+  AsyncCommits* async() { return pipeline_->async(); }
   // Releases the snapshot, directories and id of a transaction.
   void End(StagedChanges* changes, bool outcome_unknown);
 
  private:
+  // What remains to be done once the outcome of a commit is known.
+  struct Cleanup {
+    TransactionId id;
+    std::shared_ptr<TransactionPayload> payload;
+    std::vector<RepositoryId> created;
+    int64_t manifest_bytes = 0;
+    int64_t file_bytes = 0;
+  };
+
+  // Takes a commit through its critical section. Returns nothing if it got an LSN, and otherwise
+  // the final result.
+  std::optional<CommitResult> Reserve(StagedChanges* changes, PendingCommit* commit,
+                                      Cleanup* cleanup);
+  void CleanUp(const Cleanup& cleanup, const CommitResult& result);
+  // Lets a reserved commit outlive its transaction.
+  void PrepareToDetach(StagedChanges* changes, Cleanup cleanup, PendingCommit* commit);
   absl::Status Prepare(const StagedChanges& changes, const wal::Manifest& manifest,
                        TransactionPayload* payload, PendingCommit* commit);
   // kUnavailable if the entry changes a repository whose directory cannot be written.

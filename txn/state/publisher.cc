@@ -39,8 +39,8 @@ void Publisher::Pump() {
     SlotOf(next).store(nullptr, std::memory_order_relaxed);
     position_ = wal::LogPosition{wal::Lsn(next), commit->ticket.position().chain};
     committed_lsn_.store(next, std::memory_order_release);
-    commit->is_published = true;
     commit->published.Signal();
+    commit->is_published.store(true, std::memory_order_release);
   }
   if (position_.lsn.value() != before && committed_waiters_ > 0) advanced_.SignalAll();
 }
@@ -70,6 +70,7 @@ void Publisher::MarkReady(PendingCommit* commit) {
 }
 
 bool Publisher::AwaitPublished(PendingCommit* commit) {
+  if (commit->is_published.load(std::memory_order_acquire)) return true;
   commit->is_ready.store(true, std::memory_order_release);
   const storage::MutexLock lock(&mutex_);
   Pump();
@@ -77,8 +78,10 @@ bool Publisher::AwaitPublished(PendingCommit* commit) {
   return commit->is_published;
 }
 
-bool Publisher::IsDecided(const PendingCommit& commit) const {
+bool Publisher::TryPublish(const PendingCommit& commit) {
+  if (commit.is_published.load(std::memory_order_acquire)) return true;
   const storage::MutexLock lock(&mutex_);
+  Pump();
   return commit.is_published || is_failed_;
 }
 

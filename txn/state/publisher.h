@@ -67,6 +67,8 @@ struct PendingCommit {
   bool is_of_store = false;  // housekeeping: stands in no queue
   // Called once when the outcome of a detached commit is known; by any thread, with nothing held.
   std::function<void(const CommitResult&)> settle;
+  // Called after `settle`, once the commit is destroyed and its admission released.
+  std::function<void(const CommitResult&)> report;
   std::vector<Part> parts;  // sorted by partition id
   std::vector<Packing> packings;
   // Looks at objects, taken outside (txn/staging/object_looks.h): none of `object_uses` may have lost objects after `objects_checked`,
@@ -86,11 +88,12 @@ struct PendingCommit {
   std::vector<wal::DroppedRef> dropped;
   wal::LogQueue::Ticket ticket;
   std::atomic<bool> is_ready{false};  // effects are final, and no directory work is left
-  bool is_published = false;          // guarded by the publisher's mutex
+  // The publisher's last access: whoever sees it set may destroy the commit.
+  std::atomic<bool> is_published{false};
   storage::CondVar published;
-  // Guarded by the committer's detached_mutex_.
+  absl::Duration detached_at;
+  // A thread has taken on step 4. Guarded by the committer's detached_mutex_.
   bool is_being_advanced = false;
-  bool is_durable = false;            // step 4 is done too
 };
 
 class Publisher {
@@ -112,8 +115,8 @@ class Publisher {
   bool AwaitPublished(PendingCommit* commit) ABSL_LOCKS_EXCLUDED(mutex_);
   // The first half of it: never waits.
   void MarkReady(PendingCommit* commit) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Whether AwaitPublished() would return at once.
-  bool IsDecided(const PendingCommit& commit) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Publishes what can be, and returns whether AwaitPublished() would now return at once.
+  bool TryPublish(const PendingCommit& commit) ABSL_LOCKS_EXCLUDED(mutex_);
   // Waits until `lsn` is committed, the log or the publisher failed, or the limit came. Returns whether it is committed.
   bool AwaitCommitted(wal::Lsn lsn, const storage::WaitLimit& limit) ABSL_LOCKS_EXCLUDED(mutex_);
   // For readers of the log. Waits until `lsn` is committed, somebody calls WakeWaiters(), or `timeout` passed; not at all

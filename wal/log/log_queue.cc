@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <memory>
+#include <stop_token>
 #include <utility>
 
-#include "absl/cleanup/cleanup.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
 #include "wal/format/segment.h"
@@ -20,7 +20,9 @@ LogQueue::LogQueue(Replicator* replicator, const LogTail& tail, Options options)
       chain_(tail.chain),
       epoch_(tail.epoch),
       durable_lsn_(tail.last.value()),
-      reserved_lsn_(tail.last.value()) {
+      reserved_lsn_(tail.last.value()),
+      taken_lsn_(tail.last.value()),
+      decided_lsn_(tail.last.value()) {
   REPOTXN_DCHECK(options_.group_entries_max >= 1 && options_.group_bytes_max >= 1);
   if (options_.is_shared) suspension_ = absl::UnavailableError("this node does not own the store");
 }
@@ -29,7 +31,6 @@ absl::StatusOr<Lsn> LogQueue::Reserve(PreparedEntry* entry, std::string* dropped
   const int64_t bytes = EntryRecordBytes(static_cast<int64_t>(entry->body.size()),
                                          static_cast<int64_t>(dropped->size()));
   MutexLock lock(&mutex_);
-  REPOTXN_DCHECK(ticket->state_ == Ticket::State::kIdle);
   if (!poison_.ok()) return poison_;
   if (!suspension_.ok()) return suspension_;
   REPOTXN_RETURN_IF_ERROR(replicator_->ReserveSpace(bytes));
@@ -38,7 +39,6 @@ absl::StatusOr<Lsn> LogQueue::Reserve(PreparedEntry* entry, std::string* dropped
   ticket->dropped_ = std::move(*dropped);
   ticket->record_bytes_ = bytes;
   ticket->lsn_ = next_lsn_;
-  ticket->state_ = Ticket::State::kQueued;
   ticket->next_ = nullptr;
   ticket->taken_at_ = absl::InfiniteDuration();
   (tail_ == nullptr ? head_ : tail_->next_) = ticket;
@@ -55,39 +55,62 @@ AppendOutcome LogQueue::AwaitDurable(Ticket* ticket, absl::Status* status) {
 
 std::optional<AppendOutcome> LogQueue::AwaitDurable(Ticket* ticket, const storage::WaitLimit& limit,
                                                     absl::Status* status) {
-  const storage::CancellationWaker waker(limit, &mutex_, &ticket->wake_);
+  REPOTXN_DCHECK(ticket->lsn_ > Lsn::Zero());
   const absl::Duration came_at = options_.clock->Monotonic();
-  absl::Duration taken_at = absl::InfiniteDuration();
-  const auto note_wait = absl::MakeCleanup([&] {  // outside of the mutex
-    if (taken_at < absl::InfiniteDuration()) wait_times_.Add(std::max(taken_at - came_at, absl::ZeroDuration()));
-  });
-  MutexLock lock(&mutex_);
-  REPOTXN_DCHECK(ticket->state_ != Ticket::State::kIdle);
-  ticket->is_left_ = false;
-  while (ticket->state_ != Ticket::State::kDone) {
-    // Leading comes before leaving: whoever was chosen to lead must not go unnoticed.
-    if (!leader_active_) {
-      leader_active_ = true;
-      LeadGroup();
-      StepDown();
-      continue;
-    }
-    if (absl::Status over = limit.Check(); !over.ok()) {
-      ticket->is_left_ = true;
-      *status = std::move(over);
-      return std::nullopt;
-    }
-    storage::WaitWithin(limit, &ticket->wake_, &mutex_);
-  }
-  ticket->state_ = Ticket::State::kIdle;
-  taken_at = ticket->taken_at_;
+  *status = Await(ticket->lsn_, &decided_lsn_, limit);
+  if (!status->ok()) return std::nullopt;
+  return TakeOutcome(ticket, came_at, status);
+}
+
+AppendOutcome LogQueue::TakeOutcome(Ticket* ticket, absl::Duration waiting_since,
+                                    absl::Status* status) {
+  REPOTXN_DCHECK(IsDecided(*ticket));
+  if (ticket->taken_at_ < absl::InfiniteDuration())
+    wait_times_.Add(std::max(ticket->taken_at_ - waiting_since, absl::ZeroDuration()));
   *status = std::move(ticket->status_);
   return ticket->outcome_;
 }
 
-bool LogQueue::IsDecided(const Ticket& ticket) const {
-  MutexLock lock(&mutex_);
-  return ticket.state_ == Ticket::State::kDone;
+void LogQueue::AwaitDecided(Lsn lsn, const storage::WaitLimit& limit) {
+  IgnoreBecause(Await(lsn, &decided_lsn_, limit), "the caller sees which tickets are decided");
+}
+
+void LogQueue::WriteNextGroup() {
+  IgnoreBecause(Await(taken_lsn().Next(), &taken_lsn_, storage::WaitLimit()), "there is no limit");
+}
+
+absl::Status LogQueue::Await(Lsn lsn, const std::atomic<uint64_t>* mark,
+                             const storage::WaitLimit& limit) {
+  const std::stop_callback wake_if_cancelled(limit.cancellation, [this] {
+    const MutexLock lock(&mutex_);
+    for (storage::EventCount& event : events_) event.NotifyAll();
+  });
+  while (mark->load() < lsn.value()) {
+    mutex_.Lock();
+    // An LSN that was never reserved, or was reserved before Resume(), has no ticket.
+    if (mark->load() >= lsn.value() || lsn >= next_lsn_) {
+      mutex_.Unlock();
+      break;
+    }
+    const bool is_queued = lsn > taken_lsn();
+    // Leading comes before leaving: whoever was woken to lead must not go unnoticed.
+    if (is_queued && !leader_active_) {
+      LeadGroupAndUnlock();
+      continue;
+    }
+    if (absl::Status over = limit.Check(); !over.ok()) {
+      mutex_.Unlock();
+      return over;
+    }
+    uint64_t group = groups_taken_;
+    if (is_queued) {
+      ++group;
+    } else if (leader_active_ && finishing_ && lsn <= *finishing_) {
+      --group;
+    }
+    EventOf(group).UnlockAndWait(&mutex_, storage::MutexRank::kLog, storage::NextCheckIn(limit));
+  }
+  return absl::OkStatus();
 }
 
 LogQueue::Group LogQueue::TakeGroup() {
@@ -97,27 +120,60 @@ LogQueue::Group LogQueue::TakeGroup() {
   while (head_ != nullptr && group.entries < options_.group_entries_max) {
     if (group.entries > 0 && bytes + head_->record_bytes_ > options_.group_bytes_max) break;
     bytes += head_->record_bytes_;
-    head_->state_ = Ticket::State::kInGroup;
     if (last == nullptr) group.first = head_;
     last = head_;
     head_ = head_->next_;
     ++group.entries;
   }
-  if (last != nullptr) last->next_ = nullptr;
+  if (last != nullptr) {
+    last->next_ = nullptr;
+    taken_lsn_.store(last->lsn_.value());
+  }
   if (head_ == nullptr) tail_ = nullptr;
+  group.last = taken_lsn();
   return group;
 }
 
-void LogQueue::LeadGroup() {
-  mutex_.AssertHeld();
-  REPOTXN_DCHECK(leader_active_);
-  Group group = TakeGroup();
+void LogQueue::LeadGroupAndUnlock() {
+  REPOTXN_DCHECK(!leader_active_);
+  leader_active_ = true;
+  const uint64_t number = ++groups_taken_;
+  const Group group = TakeGroup();
   mutex_.Unlock();
-  absl::Status status;
   std::vector<SealedEntry> sealed = SealGroup(group);
-  const AppendOutcome outcome = SendGroup(std::move(sealed), &group, &status);
+  const bool answers_early = REPOTXN_PLANT("wal.ack_before_sync");
+  if (answers_early) {
+    decided_lsn_.store(group.last.value());
+    EventOf(number).NotifyAll();
+  }
+  absl::Status status;
+  const AppendOutcome outcome = SendGroup(std::move(sealed), &status);
+
   mutex_.Lock();
-  FinishGroup(group, outcome, status);
+  while (finishing_) group_finished_.Wait(&mutex_);  // I5
+  leader_active_ = false;
+  if (outcome != AppendOutcome::kCommitted) {
+    FailGroup(answers_early ? Group() : group, outcome, status);
+    group_finished_.SignalAll();
+    mutex_.Unlock();
+    for (storage::EventCount& event : events_) event.NotifyAll();
+  } else {
+    newest_is_provable_ = group.entries == 0 && head_ == nullptr;
+    finishing_ = group.last;
+    const bool needs_leader = head_ != nullptr;
+    mutex_.Unlock();
+    // Any waiter of the queue can lead. If none waits yet, the first to come does.
+    if (needs_leader) EventOf(number + 1).NotifyOne();
+    if (group.entries > 0 && options_.durable_observer) options_.durable_observer(group.last);
+    mutex_.Lock();
+    finishing_.reset();
+    decided_lsn_.store(group.last.value());
+    group_finished_.SignalAll();
+    mutex_.Unlock();
+    // This also wakes those whose entries did not fit into the group.
+    EventOf(number).NotifyAll();
+  }
+  if (options_.space_observer && !replicator_->HasSpareSpace()) options_.space_observer();
 }
 
 std::vector<SealedEntry> LogQueue::SealGroup(const Group& group) {
@@ -130,102 +186,63 @@ std::vector<SealedEntry> LogQueue::SealGroup(const Group& group) {
                                std::move(ticket->dropped_)));
     chain_ = sealed.back().chain;
     ticket->chain_ = chain_;
+    ticket->outcome_ = AppendOutcome::kCommitted;  // unless FailGroup() follows
   }
   return sealed;
 }
 
-// The part outside the log mutex: I/O, then the observers.
-AppendOutcome LogQueue::SendGroup(std::vector<SealedEntry> sealed, Group* group,
-                                  absl::Status* status) {
-  const Lsn newest = sealed.empty() ? durable_lsn() : sealed.back().lsn;
-  REPOTXN_DCHECK(sealed.empty() || sealed.front().lsn == durable_lsn().Next());  // I1
+AppendOutcome LogQueue::SendGroup(std::vector<SealedEntry> sealed, absl::Status* status) {
+  const bool is_empty = sealed.empty();
+  const Lsn newest = is_empty ? durable_lsn() : sealed.back().lsn;
+  REPOTXN_DCHECK(is_empty || sealed.front().lsn == durable_lsn().Next());  // I1
   const std::unique_ptr<PendingAppend> pending = replicator_->Append(std::move(sealed));
-  AppendOutcome outcome = AppendOutcome::kCommitted;
-  if (REPOTXN_PLANT("wal.ack_before_sync")) {
-    mutex_.Lock();
-    FinishGroup(*group, outcome, *status);
-    mutex_.Unlock();
-    group->first = nullptr;  // gone with their owners
-  }
   const absl::Duration begun = options_.clock->Monotonic();
-  outcome = pending->Wait(status);
-  if (group->entries > 0) append_times_.Add(options_.clock->Monotonic() - begun);
+  const AppendOutcome outcome = pending->Wait(status);
+  if (!is_empty) append_times_.Add(options_.clock->Monotonic() - begun);
   if (outcome == AppendOutcome::kCommitted) {
     REPOTXN_DCHECK(newest >= durable_lsn());  // I2
     durable_lsn_.store(newest.value(), std::memory_order_release);
-    if (group->entries > 0 && options_.durable_observer) options_.durable_observer(newest);
   }
-  if (options_.space_observer && !replicator_->HasSpareSpace()) options_.space_observer();
   return outcome;
 }
 
-void LogQueue::FinishGroup(const Group& group, AppendOutcome outcome, const absl::Status& status) {
-  for (Ticket* ticket = group.first; ticket != nullptr;) {
-    Ticket* const next = ticket->next_;
+void LogQueue::FailGroup(const Group& group, AppendOutcome outcome, const absl::Status& status) {
+  for (Ticket* ticket = group.first; ticket != nullptr; ticket = ticket->next_) {
     ticket->outcome_ = outcome;
     ticket->status_ = status;
-    ticket->state_ = Ticket::State::kDone;
-    // Its owner may destroy it as soon as the mutex is free.
-    ticket->wake_.Signal();
-    ticket = next;
   }
-  if (outcome == AppendOutcome::kCommitted) {
-    newest_is_provable_ = group.entries == 0 && next_lsn_ == durable_lsn().Next();
-  } else {
-    // I3
-    absl::Status& refusal = options_.is_shared ? suspension_ : poison_;
-    if (refusal.ok()) {
-      refusal = options_.is_shared
-                    ? status
-                    : absl::UnavailableError("log is poisoned: a group commit failed");
-    }
-    FailQueued(refusal);
+  absl::Status& refusal = options_.is_shared ? suspension_ : poison_;
+  if (refusal.ok()) {
+    refusal = options_.is_shared ? status
+                                 : absl::UnavailableError("log is poisoned: a group commit failed");
   }
-}
-
-// Entries that were never sent: their LSNs follow those of a group that did not commit.
-void LogQueue::FailQueued(const absl::Status& why) {
-  for (Ticket* ticket = head_; ticket != nullptr;) {
-    Ticket* const next = ticket->next_;
+  // These were never sent.
+  for (Ticket* ticket = head_; ticket != nullptr; ticket = ticket->next_) {
     ticket->outcome_ = AppendOutcome::kNotCommitted;
-    ticket->status_ = why;
-    ticket->state_ = Ticket::State::kDone;
-    ticket->wake_.Signal();
-    ticket = next;
+    ticket->status_ = refusal;
   }
   head_ = tail_ = nullptr;
-}
-
-void LogQueue::StepDown() {
-  leader_active_ = false;
-  // The owner of the oldest queued entry leads next, except who has left; if it has not come to wait
-  // yet, it will lead when it comes.
-  Ticket* next = head_;
-  while (next != nullptr && next->is_left_) next = next->next_;
-  if (next != nullptr) next->wake_.Signal();
-  leader_gone_.SignalAll();
+  taken_lsn_.store(reserved_lsn().value());
+  decided_lsn_.store(reserved_lsn().value());
 }
 
 absl::Status LogQueue::WriteEmptyGroup(WhenBusy when_busy) {
   MutexLock lock(&mutex_);
-  while (leader_active_ || head_ != nullptr) {
+  while (leader_active_ || finishing_ || head_ != nullptr) {
     if (when_busy == WhenBusy::kGiveUp) return absl::OkStatus();
-    if (leader_active_) {
-      leader_gone_.Wait(&mutex_);
+    if (leader_active_ || finishing_) {
+      group_finished_.Wait(&mutex_);
       continue;
     }
-    leader_active_ = true;
-    LeadGroup();
-    StepDown();
+    LeadGroupAndUnlock();
+    mutex_.Lock();
   }
   if (!poison_.ok()) return poison_;
   if (!suspension_.ok() || newest_is_provable_) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(replicator_->ReserveSpace(0));
-  leader_active_ = true;
-  LeadGroup();
-  StepDown();
-  if (!poison_.ok()) return poison_;
-  return absl::OkStatus();
+  LeadGroupAndUnlock();
+  mutex_.Lock();
+  return poison_;
 }
 
 absl::Status LogQueue::poison() const {
@@ -246,13 +263,17 @@ void LogQueue::Suspend(const absl::Status& why) {
 
 void LogQueue::Resume(const LogTail& tail) {
   MutexLock lock(&mutex_);
-  REPOTXN_DCHECK(!suspension_.ok() && !leader_active_ && head_ == nullptr);  // I1
+  // An empty group has no ticket that the caller could have waited for.
+  while (leader_active_ || finishing_) group_finished_.Wait(&mutex_);
+  REPOTXN_DCHECK(!suspension_.ok() && head_ == nullptr);  // I1
   next_lsn_ = tail.last.Next();
   chain_ = tail.chain;
   epoch_ = tail.epoch;
   newest_is_provable_ = true;
   durable_lsn_.store(tail.last.value(), std::memory_order_release);
   reserved_lsn_.store(tail.last.value(), std::memory_order_release);
+  taken_lsn_.store(tail.last.value());
+  decided_lsn_.store(tail.last.value());
   suspension_ = absl::OkStatus();
 }
 

@@ -6,6 +6,10 @@
 // and wakes the others. There is no log thread, since a wake-up costs as much as a sixth of a sync.
 // Who arrives meanwhile forms the next group and shares its sync.
 //
+// A leader steps down as soon as its group is durable. It then *finishes* the group while the next
+// one is being written: it runs the observer and wakes the group's committers with one system call.
+// Groups finish one at a time, in order.
+//
 //   LogQueue::Ticket ticket;
 //   // inside the critical section:
 //   auto lsn = queue.Reserve(&prepared, &dropped, &ticket);
@@ -13,7 +17,7 @@
 //   AppendOutcome outcome = queue.AwaitDurable(&ticket, &status);
 //
 // Invariants
-//   I1  Queue order is LSN order, dense; one group is under way at a time.
+//   I1  Queue order is LSN order, dense; one group is being written at a time.
 //   I2  durable_lsn() never decreases, and covers an LSN only after the append that holds it was
 //       committed.
 //   I3  After a group that did not commit nothing is reserved and nothing is sent any more
@@ -24,11 +28,12 @@
 //
 // Thread-safe. Mutex: rank kLog; no I/O, no allocation and no callback under it.
 //
-// Lifetime: the replicator must outlive the queue; a ticket must outlive its AwaitDurable(). The
+// Lifetime: the replicator must outlive the queue; a ticket must live until it is decided. The
 // queue must be idle (no ticket waiting) when it is destroyed.
 #ifndef REPOTXN_WAL_LOG_QUEUE_H_
 #define REPOTXN_WAL_LOG_QUEUE_H_
 
+#include <array>
 #include <atomic>
 #include <cstdint>
 #include <functional>
@@ -40,6 +45,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "storage/clock.h"
+#include "storage/event_count.h"
 #include "storage/sync.h"
 #include "storage/time_histogram.h"
 #include "storage/wait_limit.h"
@@ -81,22 +87,20 @@ class LogQueue {
     Lsn lsn() const { return lsn_; }
     // Valid after AwaitDurable() returned kCommitted: the place of the entry, with its chain.
     LogPosition position() const { return LogPosition{lsn_, chain_}; }
+    // Valid once it is decided.
+    AppendOutcome outcome() const { return outcome_; }
 
    private:
     friend class LogQueue;
-    enum class State : uint8_t { kIdle, kQueued, kInGroup, kDone };
     PreparedEntry entry_;
     std::string dropped_;
     Lsn lsn_;
     ChainChecksum chain_;
     int64_t record_bytes_ = 0;
-    State state_ = State::kIdle;
     AppendOutcome outcome_ = AppendOutcome::kUnknown;
     absl::Status status_;
     Ticket* next_ = nullptr;
-    bool is_left_ = false;  // nobody waits for it any more, or again
     absl::Duration taken_at_ = absl::InfiniteDuration();  // into a group; as yet not
-    storage::CondVar wake_;
   };
 
   // `tail` is what Replicator::Acquire() returned.
@@ -116,12 +120,23 @@ class LogQueue {
   // Exactly once a ticket. `status` says why when the outcome is not kCommitted.
   AppendOutcome AwaitDurable(Ticket* ticket, absl::Status* status);
 
-  // The same for a caller that does not wait for ever. Nothing: the limit came first, `status` says how. The entry goes
-  // on; its ticket is kept until somebody has called AwaitDurable() for it again. Who leads a group stays until it is
-  // written, and gets the outcome.
+  // The same with a limit. Returns nothing if the limit came first; `status` says how. The entry
+  // stays queued, and its ticket must live until it is decided. A leader stays until its group is
+  // written.
   std::optional<AppendOutcome> AwaitDurable(Ticket* ticket, const storage::WaitLimit& limit, absl::Status* status);
-  // Whether AwaitDurable() would return at once.
-  bool IsDecided(const Ticket& ticket) const ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // The following calls serve tickets for which no committer waits.
+  //
+  // Whether the outcome of a reserved ticket is known. Tickets are decided in LSN order.
+  bool IsDecided(const Ticket& ticket) const { return ticket.lsn_.value() <= decided_lsn_.load(); }
+  // The outcome of a decided ticket that has waited since `waiting_since`. Once a ticket.
+  AppendOutcome TakeOutcome(Ticket* ticket, absl::Duration waiting_since, absl::Status* status);
+  // Waits until the tickets up to `lsn` are decided or the limit comes, leading groups as needed.
+  void AwaitDecided(Lsn lsn, const storage::WaitLimit& limit) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Leads one group. Returns without doing so if the queue is empty or another leader takes it.
+  void WriteNextGroup() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Entries above this LSN are still queued.
+  Lsn taken_lsn() const { return Lsn(taken_lsn_.load()); }
 
   // Makes the newest durable entry provable by a group without entries, so that later damage to it
   // is told from a torn tail. For idle and closing logs. Queued entries go first; does nothing when
@@ -156,23 +171,34 @@ class LogQueue {
   struct Group {
     Ticket* first = nullptr;
     int entries = 0;
+    Lsn last;  // the newest LSN taken so far, also if the group is empty
   };
+  // Waits until `*mark`, which is taken_lsn_ or decided_lsn_, reaches `lsn`. Returns the limit's
+  // error if that comes first.
+  absl::Status Await(Lsn lsn, const std::atomic<uint64_t>* mark, const storage::WaitLimit& limit)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  storage::EventCount& EventOf(uint64_t group) { return events_[group % events_.size()]; }
   Group TakeGroup() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Writes one group with the mutex released around the I/O. The caller has set leader_active_.
-  void LeadGroup() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Writes and finishes one group. There must be no leader.
+  void LeadGroupAndUnlock() ABSL_UNLOCK_FUNCTION(mutex_);
   std::vector<SealedEntry> SealGroup(const Group& group);
-  AppendOutcome SendGroup(std::vector<SealedEntry> sealed, Group* group, absl::Status* status);
-  void FinishGroup(const Group& group, AppendOutcome outcome, const absl::Status& status)
+  AppendOutcome SendGroup(std::vector<SealedEntry> sealed, absl::Status* status);
+  // Fails a group that did not commit, and everything queued behind it (I3).
+  void FailGroup(const Group& group, AppendOutcome outcome, const absl::Status& status)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void FailQueued(const absl::Status& why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void StepDown() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // Constant after construction.
   Replicator* const replicator_;
   const Options options_;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLog};
-  storage::CondVar leader_gone_;
+  storage::CondVar group_finished_;
+  // Committers wait on the event of their group's number. At most three groups have waiters: the
+  // one that is finishing, the one being written and the queue.
+  std::array<storage::EventCount, 4> events_;
+  uint64_t groups_taken_ ABSL_GUARDED_BY(mutex_) = 0;
+  // The last LSN of the group that is finishing, if any.
+  std::optional<Lsn> finishing_ ABSL_GUARDED_BY(mutex_);
   // Queue in LSN order (I1).
   Ticket* head_ ABSL_GUARDED_BY(mutex_) = nullptr;
   Ticket* tail_ ABSL_GUARDED_BY(mutex_) = nullptr;
@@ -189,6 +215,9 @@ class LogQueue {
 
   std::atomic<uint64_t> durable_lsn_;
   std::atomic<uint64_t> reserved_lsn_;
+  // Written under the mutex. The owner of a decided ticket may destroy it at once.
+  std::atomic<uint64_t> taken_lsn_;
+  std::atomic<uint64_t> decided_lsn_;
   storage::TimeHistogram wait_times_, append_times_;
 };
 

@@ -1,0 +1,128 @@
+#include "txn/commit/async_commits.h"
+
+#include <utility>
+
+#include "storage/check.h"
+
+namespace repotxn::txn {
+
+AsyncCommits::~AsyncCommits() {
+  REPOTXN_DCHECK(outstanding_.load() == 0);
+  if (threads_.empty()) return;
+  must_stop_.store(true);
+  {
+    const storage::MutexLock lock(&writer_mutex_);
+    entry_queued_.SignalAll();
+  }
+  {
+    const storage::MutexLock lock(&mutex_);
+    callback_due_.SignalAll();
+  }
+  for (std::thread& thread : threads_) thread.join();
+}
+
+void AsyncCommits::StartThreads() {
+  const storage::MutexLock lock(&mutex_);
+  if (is_started_.load()) return;
+  threads_.emplace_back([this] { WriterLoop(); });
+  threads_.emplace_back([this] { WriterLoop(); });
+  threads_.emplace_back([this] { CallbackLoop(); });
+  is_started_.store(true);
+}
+
+void AsyncCommits::Enter(const storage::WaitLimit& limit) {
+  outstanding_.fetch_add(1);
+  if (!options_.has_threads) {
+    // Nobody else would make room.
+    if (!committer_->admission()->has_room())
+      committer_->AdvanceDetached(committer_->newest_detached(), limit);
+    return;
+  }
+  if (!is_started_.load()) StartThreads();
+  if (due_count_.load() < options_.due_max || IsInCallback()) return;
+  const storage::CancellationWaker waker(limit, &mutex_, &changed_);
+  const storage::MutexLock lock(&mutex_);
+  while (due_count_.load() >= options_.due_max && limit.Check().ok())
+    storage::WaitWithin(limit, &changed_, &mutex_);
+}
+
+void AsyncCommits::Submit(std::unique_ptr<PendingCommit> commit, Callback done) {
+  commit->report = [this, done = std::move(done)](const CommitResult& result) mutable {
+    Complete(std::move(done), result);
+  };
+  committer_->Detach(std::move(commit));
+  // A writer counts itself idle before it looks for entries, so one of the two sees the other.
+  if (idle_writers_.load() == 0) return;
+  const storage::MutexLock lock(&writer_mutex_);
+  entry_queued_.Signal();
+}
+
+void AsyncCommits::Complete(Callback done, const CommitResult& result) {
+  const storage::MutexLock lock(&mutex_);
+  due_.push_back({std::move(done), result});
+  due_count_.fetch_add(1);
+  if (due_.size() == 1) (options_.has_threads ? callback_due_ : changed_).SignalAll();
+}
+
+void AsyncCommits::WriterLoop() {
+  while (!must_stop_.load()) {
+    if (committer_->has_queued_detached()) {
+      committer_->WriteNextGroup();
+      continue;
+    }
+    const storage::MutexLock lock(&writer_mutex_);
+    idle_writers_.fetch_add(1);
+    while (!must_stop_.load() && !committer_->has_queued_detached())
+      entry_queued_.Wait(&writer_mutex_);
+    idle_writers_.fetch_sub(1);
+  }
+}
+
+void AsyncCommits::CallbackLoop() {
+  const storage::MutexLock lock(&mutex_);
+  while (!must_stop_.load()) {
+    if (due_.empty()) {
+      callback_due_.Wait(&mutex_);
+    } else {
+      RunBatch();
+    }
+  }
+}
+
+void AsyncCommits::RunBatch() {
+  runner_.store(std::this_thread::get_id());
+  batch_.swap(due_);
+  mutex_.Unlock();
+  const auto count = static_cast<int64_t>(batch_.size());
+  for (Completion& completion : batch_) {
+    // What the callback captured is destroyed before the next one runs.
+    const Callback done = std::exchange(completion.done, nullptr);
+    if (done) done(completion.result);
+  }
+  batch_.clear();
+  mutex_.Lock();
+  runner_.store(std::thread::id());
+  due_count_.fetch_sub(count);
+  outstanding_.fetch_sub(count);
+  changed_.SignalAll();
+}
+
+void AsyncCommits::RunCallbacks() {
+  if (options_.has_threads || due_count_.load() == 0) return;
+  const storage::MutexLock lock(&mutex_);
+  if (runner_.load() == std::thread::id()) RunBatch();
+}
+
+void AsyncCommits::Drain() {
+  if (outstanding_.load() == 0 || IsInCallback()) return;
+  const storage::MutexLock lock(&mutex_);
+  while (outstanding_.load() > 0) {
+    if (!options_.has_threads && !due_.empty() && runner_.load() == std::thread::id()) {
+      RunBatch();
+    } else {
+      changed_.Wait(&mutex_);
+    }
+  }
+}
+
+}  // namespace repotxn::txn
