@@ -222,6 +222,31 @@ TEST_F(LogQueueTest, ObserverSeesEachDurableLsnBeforeItsCommitterReturns) {
   EXPECT_EQ(seen.size(), 2u);
 }
 
+TEST_F(LogQueueTest, WritesTheNextGroupWhileTheObserverRunsButFinishesInOrder) {
+  LogQueue::Ticket a, b;
+  LogQueue* queue = nullptr;
+  std::thread next;
+  std::vector<uint64_t> seen;
+  LogQueue::Options options;
+  options.durable_observer = [&](Lsn durable) {
+    if (durable == a.lsn()) {
+      ASSERT_OK(Reserve(&b));
+      next = std::thread([&] { queue->WriteNextGroup(); });
+      while (queue->durable_lsn() < b.lsn()) std::this_thread::yield();
+      EXPECT_FALSE(queue->IsDecided(a) || queue->IsDecided(b));
+    }
+    seen.push_back(durable.value());
+  };
+  queue = &Queue(options);
+  ASSERT_OK(Reserve(&a));
+
+  EXPECT_EQ(Await(&a), AppendOutcome::kCommitted);
+  EXPECT_EQ(Await(&b), AppendOutcome::kCommitted);
+  next.join();
+
+  EXPECT_EQ(seen, (std::vector<uint64_t>{1, 2}));
+}
+
 TEST_F(LogQueueTest, AsksForSpaceWhenItRunsShort) {
   int asked = 0;
   LogQueue::Options options;
