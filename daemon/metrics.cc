@@ -119,6 +119,20 @@ void AppendHttpMetrics(const HttpServerStats& stats, int64_t dropped_log_lines, 
       out);
 }
 
+void AppendFetchMetrics(const protocol::FetchMetrics& metrics, std::string* out) {
+  const auto number = [](int64_t value) { return static_cast<double>(value); };
+  AppendSamples(
+      {{"fetches_in_process_total", "counter", "Fetch requests answered without a subprocess or the cache.",
+        number(metrics.answered_in_process)},
+       {"pack_cache_hits_total", "counter", "Fetch requests that got a cached or shared response.",
+        number(metrics.cache_hits)},
+       {"pack_cache_misses_total", "counter", "Cacheable fetch requests for which Git ran.",
+        number(metrics.cache_misses)},
+       {"pack_cache_hit_bytes_total", "counter", "Bytes served by hits.", number(metrics.cache_hit_bytes)},
+       {"pack_cache_bytes", "gauge", "Disk space of the pack cache.", number(metrics.cache_bytes)}},
+      out);
+}
+
 void AppendConsumerMetrics(const std::vector<txn::ConsumerInfo>& consumers, std::string* out) {
   if (consumers.empty()) return;
   const auto append = [&](absl::string_view name, absl::string_view help, auto value_of) {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "protocol/result.h"
 #include "txn/replica.h"
 #include "txn/store.h"
 
@@ -49,6 +50,7 @@ class RequestMetrics {
 
 struct HttpServerStats;
 void AppendHttpMetrics(const HttpServerStats& stats, int64_t dropped_log_lines, std::string* out);
+void AppendFetchMetrics(const protocol::FetchMetrics& metrics, std::string* out);
 // Appends how far each consumer of committed entries lags.
 void AppendConsumerMetrics(const std::vector<txn::ConsumerInfo>& consumers, std::string* out);
 // Appends the text of a store's counters.

@@ -110,6 +110,16 @@ absl::Status SetScrubInterval(const std::string& value, OptionDraft& draft) {
   return absl::OkStatus();
 }
 
+absl::Status SetPackCache(const std::string& value, OptionDraft& draft) {
+  const bool is_off = !storage::ParseSwitch(value).value_or(true);
+  const absl::StatusOr<int64_t> bytes = is_off ? 0 : storage::ParseByteSize(value);
+  if (!bytes.ok()) {
+    return absl::InvalidArgumentError(absl::StrCat(bytes.status().message(), "; or 0 or off"));
+  }
+  draft.options.pack_cache_bytes_max = *bytes;
+  return absl::OkStatus();
+}
+
 absl::Status SetAccessLog(const std::string& value, OptionDraft& draft) {
   if (value.empty() || value.back() == '/') {
     return absl::InvalidArgumentError("expected a file, - for standard error, or off");
@@ -182,6 +192,9 @@ std::vector<ServeOption> MakeServeOptions() {
                      &O::hook_timeout),
       DurationOption({"pin-time", "TIME", "how long advertised refs stay fetchable (60s)", limits},
                      &O::pin_duration),
+      {{"pack-cache", "SIZE", "disk space for cached fetch responses; 0 is no cache (1 GiB)", limits},
+       OptionKind::kValue,
+       SetPackCache},
       DurationOption(
           {"stop-grace", "TIME", "time for running requests to finish at shutdown (30s)", limits},
           &O::stop_grace),

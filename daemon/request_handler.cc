@@ -57,6 +57,7 @@ ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
 UploadPackOptions UploadOptions(const ServerOptions& options) {
   UploadPackOptions upload;
   upload.pin_duration = options.pin_duration;
+  upload.cache_bytes_max = options.pack_cache_bytes_max;
   return upload;
 }
 
@@ -184,6 +185,7 @@ void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
   std::string text;
   requests_.AppendText(&text);
   append_metrics_(&text);
+  AppendFetchMetrics(upload_pack_.Metrics(), &text);
   AppendStoreMetrics(store_->Metrics(), &text);
   AppendScrubMetrics(store_->ScrubStatus(), &text);
   AppendConsumerMetrics(store_->ListConsumers(), &text);

@@ -64,6 +64,8 @@ struct ServerOptions {
   std::string git_program;
   // Hooks that run for every repository, before its own; empty: none.
   std::string hooks_directory;
+  // Disk space for cached fetch responses; 0: no cache.
+  int64_t pack_cache_bytes_max = int64_t{1} << 30;
 };
 
 struct CommandLine {

@@ -22,6 +22,7 @@ class UploadPack {
   // Answers POST git-upload-pack.
   void Serve(const txn::RepositoryPath& path, const HttpRequest& request, const BodyReader& body,
              ResponseWriter& out);
+  protocol::FetchMetrics Metrics() const { return server_.Metrics(); }
   // Lets go of all pinned snapshots; before the store closes.
   void DropPins() { server_.Shutdown(); }
 

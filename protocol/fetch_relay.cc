@@ -15,25 +15,29 @@ constexpr absl::Duration kChildExitWait = absl::Seconds(1);
 // How long to wait for room in the child's input before looking at its output again.
 constexpr absl::Duration kChildInputWait = absl::Milliseconds(10);
 
-absl::Status FetchTookTooLong() { return absl::DeadlineExceededError("the fetch timed out"); }
-
 // "ACK <id>" without a status word, which only a client without multi_ack gets while negotiating.
 bool IsPlainAck(absl::string_view line) {
   return absl::ConsumePrefix(&line, "ACK ") && !absl::StrContains(line, " ");
 }
 
-}  // namespace
-
+// Returns the next piece of the child's output; empty at its end.
 absl::StatusOr<std::string> ReadPiece(storage::ChildProcess& child, absl::Time deadline) {
-  const absl::Duration left = deadline - absl::Now();
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_readable,
-                           storage::WaitReadable(child.stdout_descriptor(), left));
-  if (!is_readable || left <= absl::ZeroDuration()) return FetchTookTooLong();
+  REPOTXN_RETURN_IF_ERROR(AwaitChild(child.stdout_descriptor(), deadline));
   std::string piece(kChildPieceBytes, '\0');
   REPOTXN_ASSIGN_OR_RETURN(
       const size_t size, storage::ReadDescriptor(child.stdout_descriptor(), absl::MakeSpan(piece)));
   piece.resize(size);
   return piece;
+}
+
+}  // namespace
+
+absl::Status FetchTookTooLong() { return absl::DeadlineExceededError("the fetch timed out"); }
+
+absl::Status AwaitChild(int descriptor, absl::Time deadline) {
+  const absl::Duration left = deadline - absl::Now();
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_readable, storage::WaitReadable(descriptor, left));
+  return is_readable && left > absl::ZeroDuration() ? absl::OkStatus() : FetchTookTooLong();
 }
 
 absl::Status CheckExit(storage::ChildProcess& child) {

@@ -16,8 +16,10 @@
 
 namespace repotxn::protocol {
 
-// Returns the next piece of the child's output; empty at its end.
-absl::StatusOr<std::string> ReadPiece(storage::ChildProcess& child, absl::Time deadline);
+absl::Status FetchTookTooLong();
+
+// Waits until a descriptor of a child is readable.
+absl::Status AwaitChild(int descriptor, absl::Time deadline);
 
 // Returns kUnknown if a child that has closed its output failed.
 absl::Status CheckExit(storage::ChildProcess& child);

@@ -69,6 +69,11 @@ struct UploadPackOptions {
   size_t pins_max = 256;
   // The most that a client may send in one request or one stateful negotiation.
   size_t request_bytes_max = 64 << 20;
+  // The disk space of the pack cache, in unnamed files on the store's file system. One response may
+  // use half of it. Zero: no cache.
+  int64_t cache_bytes_max = int64_t{1} << 30;
+  // How long a response is kept.
+  absl::Duration cache_duration = absl::Minutes(10);
 };
 
 struct ServerOptions {
@@ -76,7 +81,7 @@ struct ServerOptions {
   std::function<absl::Status(const Request&)> authorize = nullptr;
   ReceivePackOptions push = {};
   UploadPackOptions fetch = {};
-  // Measures pin_duration; null is the system's clock. Must outlive the server.
+  // Measures pin_duration and cache_duration; null is the system's clock. Must outlive the server.
   storage::Clock* clock = nullptr;
 };
 

@@ -3,6 +3,7 @@
 #define REPOTXN_PROTOCOL_RESULT_H_
 
 #include <algorithm>
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
@@ -53,6 +54,19 @@ struct Result {
     return commit.has_value() && commit->outcome == txn::CommitOutcome::kNotCommitted &&
            absl::IsAborted(commit->status);
   }
+};
+
+// Counts of a server's requests for packs since it was created.
+struct FetchMetrics {
+  // Small fetches, and rounds of their negotiation, that needed no subprocess.
+  int64_t answered_in_process = 0;
+  // Requests that got a cached response or joined one in progress, and the bytes that they read.
+  int64_t cache_hits = 0;
+  int64_t cache_hit_bytes = 0;
+  // Cacheable requests for which Git ran.
+  int64_t cache_misses = 0;
+  // The current size of the cache.
+  int64_t cache_bytes = 0;
 };
 
 }  // namespace repotxn::protocol

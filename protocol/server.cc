@@ -94,9 +94,11 @@ Result Server::ServeStateless(const Request& request, Stream& stream) {
                             : upload_pack_->ServeStateless(request, session));
 }
 
+FetchMetrics Server::Metrics() const { return upload_pack_->Metrics(); }
+
 void Server::Shutdown() {
   receive_pack_->Shutdown();
-  upload_pack_->DropPins();
+  upload_pack_->Shutdown();
 }
 
 }  // namespace repotxn::protocol

@@ -51,9 +51,11 @@ class Server {
   // the body does. A refused push may leave part of it unread.
   Result ServeStateless(const Request& request, Stream& stream);
 
-  // Releases the snapshots kept for stateless clients and, after up to 3 seconds, for background
-  // jobs of hooks. If the server still exists when the store is closed, call this first, after the
-  // last session.
+  FetchMetrics Metrics() const;
+
+  // Releases the pack cache, and the snapshots kept for stateless clients and, after up to 3
+  // seconds, for background jobs of hooks. If the server still exists when the store is closed,
+  // call this first, after the last session.
   void Shutdown();
 
  private:

@@ -1,7 +1,6 @@
 #include "protocol/upload_pack.h"
 
 #include <memory>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -12,7 +11,6 @@
 #include "protocol/pkt_line.h"
 #include "protocol/pkt_reader.h"
 #include "storage/child_process.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/repository_settings.h"
 
@@ -130,62 +128,78 @@ absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request
   return Source{id.ToHex(), *std::move(snapshot), policy};
 }
 
-UploadPack::ChildRun UploadPack::RunChild(const Request& request,
-                                          const txn::SnapshotDirectory& snapshot,
-                                          const FetchPolicy& policy, bool is_advertisement,
-                                          const std::string& input, absl::string_view prefix,
-                                          bool holds_refusal, Stream& out) {
-  const FetchStep mode = is_advertisement ? FetchStep::kAdvertise : FetchStep::kOneRequest;
-  auto started = StartChild(snapshot, policy, mode, request.version, store_->lock_descriptor());
-  if (!started.ok()) {
-    storage::LogWarning(absl::StrCat("upload-pack did not start: ", started.status().message()));
-    return {ChildEnd::kFailed, SilentChildError(is_advertisement)};
-  }
-  const std::unique_ptr<storage::ChildProcess> child = *std::move(started);
-  // The child may answer before it has read everything, so both directions run at once.
-  std::thread feeder([&child, &input] {
-    if (!input.empty()) {
-      IgnoreBecause(storage::WriteDescriptor(child->stdin_descriptor(), input),
-                    "a child that ended early says why on its output");
-    }
-    child->CloseStdin();
-  });
+std::unique_ptr<FetchOutput> UploadPack::ChildOutput(const Request& request,
+                                                     PinnedSnapshots::Snapshot snapshot,
+                                                     const FetchPolicy& policy,
+                                                     const std::string* command) {
+  const FetchStep mode = command == nullptr ? FetchStep::kAdvertise : FetchStep::kOneRequest;
+  // By value: through the cache, the child can outlive this request.
+  return std::make_unique<ChildFetchOutput>(
+      [place = std::move(snapshot), policy, mode, version = request.version,
+       lock = store_->lock_descriptor()] { return StartChild(*place, policy, mode, version, lock); },
+      command == nullptr ? "" : *command);
+}
 
+UploadPack::ChildRun UploadPack::Relay(const Request& request, FetchOutput& output,
+                                       const std::string* command, absl::string_view prefix,
+                                       bool holds_refusal, Stream& out) {
+  std::vector<char> buffer(kPackPieceBytes);
   ChildEnd end = ChildEnd::kFailed;
   absl::Status status;
   while (true) {
-    absl::StatusOr<std::string> piece = ReadPiece(*child, request.deadline);
-    status = piece.status();
-    if (piece.ok() && piece->empty()) {
-      status = CheckExit(*child);
-      if (!status.ok()) store_->SuspectDamage(request.path);
-    }
-    if (!piece.ok() || piece->empty()) break;
-    if (end == ChildEnd::kFailed) {
-      if (holds_refusal && IsWantRefusal(*piece)) {
-        end = ChildEnd::kNotOurRef;
-        break;
-      }
+    const absl::StatusOr<size_t> size = output.Read(absl::MakeSpan(buffer), request.deadline);
+    status = size.status();
+    if (absl::IsUnknown(status)) store_->SuspectDamage(request.path);
+    if (size.value_or(0) == 0) break;
+    const absl::string_view piece(buffer.data(), *size);
+    if (end == ChildEnd::kAnswered) {
+      status = out.Write(piece);
+    } else if (holds_refusal && IsWantRefusal(piece)) {
+      return {ChildEnd::kNotOurRef, status};
+    } else {
       end = ChildEnd::kAnswered;
       out.BeginResponse();
-      piece->insert(0, prefix.data(), prefix.size());
+      status = out.Write(absl::StrCat(prefix, piece));
     }
-    status = out.Write(*piece);
     if (!status.ok()) {
       store_->SuspectDamage(request.path);  // A client hangs up at the first corrupt object.
       break;
     }
   }
-  // Also when the client went away or took too long: what still runs is of no use to anyone.
-  child->KillGroup();
-  feeder.join();
   if (end == ChildEnd::kFailed && !absl::IsDeadlineExceeded(status)) {
-    status = SilentChildError(is_advertisement);
+    status = SilentChildError(/*is_advertisement=*/command == nullptr);
   }
-  if (end == ChildEnd::kAnswered && absl::StrContains(input, "want ")) {
+  if (end == ChildEnd::kAnswered && command != nullptr && absl::StrContains(*command, "want ")) {
     store_->NoteFetched(request.path);
   }
   return {end, status};
+}
+
+std::optional<absl::Status> UploadPack::TakeShortcut(const Request& request,
+                                                     const std::string& command,
+                                                     FetchShortcut* shortcut, Stream& out) {
+  if (!shortcut->response.empty()) {
+    store_->NoteFetched(request.path);
+    return out.Write(shortcut->response);
+  }
+  const std::unique_ptr<FetchOutput> cached = std::move(shortcut->cached);
+  if (cached == nullptr) return std::nullopt;
+  const ChildRun run = Relay(request, *cached, &command, "", /*holds_refusal=*/true, out);
+  if (run.end == ChildEnd::kAnswered) return run.status;
+  shortcut->key.reset();  // It would find the same response again.
+  return std::nullopt;
+}
+
+UploadPack::ChildRun UploadPack::RunCommand(const Request& request, const Source& source,
+                                            const std::string& command, Stream& out) {
+  FetchShortcut shortcut = shortcuts_.Find(request, command, &source.version);
+  if (const auto sent = TakeShortcut(request, command, &shortcut, out)) {
+    return {ChildEnd::kAnswered, *sent};
+  }
+  const std::string* const input = command.empty() ? nullptr : &command;
+  const auto output = shortcuts_.Share(request, shortcut, *source.snapshot,
+                                       ChildOutput(request, source.snapshot, source.policy, input));
+  return Relay(request, *output, input, "", /*holds_refusal=*/false, out);
 }
 
 absl::Status UploadPack::Negotiate(const Request& request, const Source& source, Stream& stream) {
@@ -213,9 +227,7 @@ absl::Status UploadPack::ServeCommands(const Request& request, const Source& sou
         &session, stream);
     const ChildRun run =
         listed ? ChildRun{ChildEnd::kAnswered, listed->status}
-               : RunChild(request, *source.snapshot, source.policy,
-                          /*is_advertisement=*/command->empty(), *command, "",
-                          /*holds_refusal=*/false, stream);
+               : RunCommand(request, source, *command, stream);
     if (run.end == ChildEnd::kFailed) return SendError(run.status, stream);
     REPOTXN_RETURN_IF_ERROR(run.status);
     command = ReadCommand(reader, options_.request_bytes_max);
@@ -225,8 +237,10 @@ absl::Status UploadPack::ServeCommands(const Request& request, const Source& sou
 }
 
 Result UploadPack::Serve(const Request& request, Stream& stream) {
-  const absl::StatusOr<Source> source = OpenSource(request);
+  std::string version = shortcuts_.CurrentVersion(request);
+  absl::StatusOr<Source> source = OpenSource(request);
   if (!source.ok()) return {SendError(source.status(), stream)};
+  source->version = std::move(version);
   return {.status = request.version == Version::kV2 ? ServeCommands(request, *source, stream)
                                                     : Negotiate(request, *source, stream),
           .snapshot_lsn = source->snapshot->lsn()};
@@ -246,8 +260,8 @@ Result UploadPack::Advertise(const Request& request, Stream& stream) {
     AppendPkt("# service=git-upload-pack\n", &prefix);
     AppendFlush(&prefix);
   }
-  const ChildRun run = RunChild(request, *source->snapshot, source->policy,
-                                /*is_advertisement=*/true, "", prefix, /*holds_refusal=*/false, stream);
+  const auto output = ChildOutput(request, source->snapshot, source->policy, nullptr);
+  const ChildRun run = Relay(request, *output, nullptr, prefix, /*holds_refusal=*/false, stream);
   return {.status = run.status, .snapshot_lsn = source->snapshot->lsn()};
 }
 
@@ -257,6 +271,10 @@ Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
   if (auto result = advertiser_.Answer(request, *input, nullptr, stream)) return *result;
   // What a listing showed must stay to the end of the transfer, which may outlast the pin.
   const std::shared_ptr<const wal::Lsn> listed_files = pins_.OldestFiles();
+  FetchShortcut shortcut = shortcuts_.Find(request, *input, /*session_version=*/nullptr);
+  if (const auto sent = TakeShortcut(request, *input, &shortcut, stream)) {
+    return {.status = *sent, .snapshot_lsn = shortcut.lsn};
+  }
   const absl::StatusOr<Source> source = OpenSource(request);
   if (!source.ok()) return {source.status()};
   if (const absl::Status status = source->policy.AdmitStateless(input->size()); !status.ok()) {
@@ -281,8 +299,9 @@ Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
   }
   for (size_t i = 0;; ++i) {
     const bool is_last = i + 1 == places.size();
-    const ChildRun run = RunChild(request, *places[i], source->policy, /*is_advertisement=*/false,
-                                  *input, "", /*holds_refusal=*/!is_last, stream);
+    auto output = ChildOutput(request, places[i], source->policy, &*input);
+    if (i == 0) output = shortcuts_.Share(request, shortcut, *places[i], std::move(output));
+    const ChildRun run = Relay(request, *output, &*input, "", /*holds_refusal=*/!is_last, stream);
     if (run.end != ChildEnd::kNotOurRef) {
       return {.status = run.status, .snapshot_lsn = places[i]->lsn()};
     }

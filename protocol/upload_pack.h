@@ -1,4 +1,5 @@
-// Serves `git fetch` and `git clone`: stock `git upload-pack` in a read snapshot.
+// Serves `git fetch` and `git clone`: stock `git upload-pack` in a read snapshot, unless there is
+// a shortcut (protocol/fetch_shortcuts.h).
 //
 // A stateful session uses one snapshot throughout.
 //
@@ -16,6 +17,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -23,6 +25,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "protocol/fetch_policy.h"
+#include "protocol/fetch_shortcuts.h"
 #include "protocol/options.h"
 #include "protocol/pinned_snapshots.h"
 #include "protocol/ref_advertiser.h"
@@ -39,7 +42,8 @@ class UploadPack {
  public:
   // `store` and `clock` must outlive it.
   UploadPack(txn::Store* store, storage::Clock* clock, const UploadPackOptions& options)
-      : store_(store),
+      : shortcuts_(store, clock, options),
+        store_(store),
         options_(options),
         pins_(clock, options.pin_duration, options.pins_max),
         advertiser_(store, clock, [this](auto files) { Pins().PinFiles(std::move(files)); }) {}
@@ -48,8 +52,12 @@ class UploadPack {
   Result Serve(const Request& request, Stream& stream);
   Result Advertise(const Request& request, Stream& stream);
   Result ServeStateless(const Request& request, Stream& stream);
-  // Lets go of all pinned snapshots; before the store closes.
-  void DropPins() { pins_.Clear(); }
+  FetchMetrics Metrics() const { return shortcuts_.Metrics(); }
+  // Lets go of all pinned snapshots and cached responses; before the store closes.
+  void Shutdown() {
+    pins_.Clear();
+    shortcuts_.Close();
+  }
 
  private:
   // What became of a child.
@@ -68,14 +76,24 @@ class UploadPack {
     std::string pin_key;
     PinnedSnapshots::Snapshot snapshot;
     FetchPolicy policy;
+    // In a stateful session, the version of the repository before the snapshot was taken.
+    std::string version = {};
   };
   absl::StatusOr<Source> OpenSource(const Request& request);
-  // Runs upload-pack in `snapshot`. `prefix` goes before its output. Refused wants are kept from the
-  // client only when `holds_refusal`. If the child fails, the repository is scrubbed soon.
-  ChildRun RunChild(const Request& request, const txn::SnapshotDirectory& snapshot,
-                    const FetchPolicy& policy, bool is_advertisement,
-                    const std::string& input, absl::string_view prefix, bool holds_refusal,
-                    Stream& out);
+  // The output of upload-pack in `snapshot`. Without a `command` it is the advertisement.
+  std::unique_ptr<FetchOutput> ChildOutput(const Request& request,
+                                           PinnedSnapshots::Snapshot snapshot,
+                                           const FetchPolicy& policy, const std::string* command);
+  // Sends `prefix` and `output`. Refused wants are kept from the client only when `holds_refusal`.
+  // If the child fails, the repository is scrubbed soon.
+  ChildRun Relay(const Request& request, FetchOutput& output, const std::string* command,
+                 absl::string_view prefix, bool holds_refusal, Stream& out);
+  // Sends the response that `shortcut` has. No value if nothing was sent, and Git has to answer.
+  std::optional<absl::Status> TakeShortcut(const Request& request, const std::string& command,
+                                           FetchShortcut* shortcut, Stream& out);
+  // One command of a stateful session; an empty one asks for the capabilities.
+  ChildRun RunCommand(const Request& request, const Source& source, const std::string& command,
+                      Stream& out);
   // A stateful session of version 0 or 1, and of version 2.
   absl::Status Negotiate(const Request& request, const Source& source, Stream& stream);
   absl::Status ServeCommands(const Request& request, const Source& source, Stream& stream);
@@ -83,6 +101,7 @@ class UploadPack {
   // For adding a pin: starts their expiry.
   PinnedSnapshots& Pins();
 
+  FetchShortcuts shortcuts_;
   txn::Store* const store_;
   const UploadPackOptions options_;
   PinnedSnapshots pins_;

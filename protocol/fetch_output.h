@@ -1,0 +1,52 @@
+// The response to one stateless upload-pack request, read piece by piece. Private to protocol/.
+// Thread-compatible.
+#ifndef REPOTXN_PROTOCOL_FETCH_OUTPUT_H_
+#define REPOTXN_PROTOCOL_FETCH_OUTPUT_H_
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <string>
+#include <thread>
+#include <utility>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "absl/types/span.h"
+#include "storage/child_process.h"
+
+namespace repotxn::protocol {
+
+class FetchOutput {
+ public:
+  virtual ~FetchOutput() = default;
+
+  // Waits for at least one byte, or returns 0 at the end of a successful response. kUnknown means
+  // that Git failed. Only after kDeadlineExceeded may the call be repeated.
+  virtual absl::StatusOr<size_t> Read(absl::Span<char> buffer, absl::Time deadline) = 0;
+};
+
+// The output of a child, which is started by the first Read() and killed by the destructor.
+class ChildFetchOutput final : public FetchOutput {
+ public:
+  using Starter = std::function<absl::StatusOr<std::unique_ptr<storage::ChildProcess>>()>;
+
+  // `start` is kept until the child is gone, so it can own what the child reads.
+  ChildFetchOutput(Starter start, std::string input)
+      : start_(std::move(start)), input_(std::move(input)) {}
+  ~ChildFetchOutput() override;
+
+  absl::StatusOr<size_t> Read(absl::Span<char> buffer, absl::Time deadline) override;
+
+ private:
+  absl::Status Start();
+
+  const Starter start_;
+  const std::string input_;
+  std::unique_ptr<storage::ChildProcess> child_;
+  std::thread feeder_;
+};
+
+}  // namespace repotxn::protocol
+
+#endif  // REPOTXN_PROTOCOL_FETCH_OUTPUT_H_
