@@ -53,7 +53,8 @@ size_t SpoolBuffer::Put(absl::string_view bytes, bool may_use_file) {
     const size_t limit =
         is_low ? std::min(memory_bytes_max_, kLowMemoryBufferBytes) : memory_bytes_max_;
     if (const size_t held = memory_.size() - taken_; held < limit) {
-      memory_.erase(0, std::exchange(taken_, 0));
+      // Not every time, or a buffer that stays full would move each byte many times.
+      if (taken_ >= held) memory_.erase(0, std::exchange(taken_, 0));
       bytes = bytes.substr(0, limit - held);
       memory_.append(bytes.data(), bytes.size());
       AccountMemory();
