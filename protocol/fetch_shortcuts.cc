@@ -96,8 +96,8 @@ absl::Status FetchShortcuts::Search(const Request& request, absl::string_view in
 FetchShortcut FetchShortcuts::Find(const Request& request, absl::string_view input,
                                    const std::string* session_version) {
   FetchShortcut shortcut;
-  IgnoreBecause(Search(request, input, session_version, &shortcut),
-                "the request then takes the ordinary path, which reports errors");
+  // The ordinary path meets the same error and reports it.
+  if (!Search(request, input, session_version, &shortcut).ok()) return {};
   return shortcut;
 }
 
