@@ -1,7 +1,9 @@
 #include "locks/derivation.h"
 
 #include <algorithm>
+#include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/check.h"
@@ -11,7 +13,7 @@ namespace {
 
 constexpr absl::string_view kAlternatesPath = "objects/info/alternates";
 // Room for those of a transaction that changes a ref or two.
-constexpr size_t kLocksOfSmall = 16;
+constexpr size_t kLocksOfSmall = 8;
 
 // Calls `visit` with "a/b", "a" and "" for "a/b/c"; with nothing for the root.
 template <typename Visit>
@@ -80,11 +82,21 @@ class Deriver {
   std::vector<Lock> Take() { return std::move(locks_); }
 
  private:
-  void Push(Lock lock) { locks_.push_back(std::move(lock)); }
+  void Push(Lock&& lock) { locks_.push_back(std::move(lock)); }
+  // Push(Lock::Shared(...)) without moving the key, for the locks that most transactions take.
+  Lock& PushShared(KeyKind kind, const RepositoryId& id, absl::string_view name) {
+    Lock& lock = locks_.emplace_back();
+    lock.key.kind = kind;
+    lock.key.id = id;
+    if (!name.empty()) lock.key.bytes.append(name.data(), name.size());
+    return lock;
+  }
   void TouchRoot(const RepositoryId& id) {
     if (touched_ == id) return;  // mostly the same again and again
     touched_ = id;
-    Push(Lock::Passed(LockKey::Root(id)));
+    root_at_ = locks_.size();
+    are_alternates_read_ = false;
+    PushShared(KeyKind::kEntry, id, "").meets = Meets::kAllButEnsures;
   }
   void PassParents(const RepositoryId& id, absl::string_view path) {
     if (REPOTXN_PLANT("derive.parent_directories")) return;
@@ -104,7 +116,8 @@ class Deriver {
   }
   void ReadAlternates(const RepositoryId& id) {
     TouchRoot(id);
-    if (!REPOTXN_PLANT("derive.alternates_read")) Push(Lock::Shared(LockKey::Entry(id, kAlternatesPath)));
+    if (REPOTXN_PLANT("derive.alternates_read") || std::exchange(are_alternates_read_, true)) return;
+    PushShared(KeyKind::kEntry, id, kAlternatesPath);
   }
   void WriteLink(const RepositoryId& member, const RepositoryId& pool, Effect effect) {
     if (effect == Effect::kCreate ? REPOTXN_PLANT("derive.member_add") : REPOTXN_PLANT("derive.member_remove")) return;
@@ -122,8 +135,10 @@ class Deriver {
   const RepositoryFacts& facts_;
   std::vector<Lock> locks_;
   std::optional<RepositoryId> touched_;  // the last whose root was
+  size_t root_at_ = 0;                   // index of the root lock of `touched_`
+  bool are_alternates_read_ = false;     // of `touched_`
   // Repositories whose chain was read; pushes of many refs name one repository again and again.
-  std::vector<RepositoryId> chains_read_;
+  absl::InlinedVector<RepositoryId, 2> chains_read_;
 };
 
 void Deriver::WriteEntry(const RepositoryId& id, absl::string_view path, Effect effect) {
@@ -156,6 +171,7 @@ void Deriver::ReadAlternatesOfChain(const RepositoryId& id) {
   if (REPOTXN_PLANT("derive.chain_of_new_objects")) return;
   if (std::find(chains_read_.begin(), chains_read_.end(), id) != chains_read_.end()) return;
   chains_read_.push_back(id);
+  if (facts_.alternates_of(id).empty()) return ReadAlternates(id);
   for (const RepositoryId& each : AlternatesChain(id, facts_)) ReadAlternates(each);
 }
 
@@ -256,15 +272,12 @@ void Deriver::Add(const wal::RefChange& change) {
   const bool was_live = change.old_value.kind != Kind::kAbsent;
   const bool is_live = change.new_value.kind != Kind::kAbsent;
   TouchRoot(change.id);
-  LockKey key = LockKey::Ref(change.id, change.name);
-  if (!was_live && !is_live) {
-    Push(Lock::Shared(std::move(key)));  // found to be absent, left absent
-    return;
-  }
-  Push(Lock::Exclusive(std::move(key), !was_live  ? Effect::kCreate
-                                       : !is_live ? Effect::kDelete
-                                                  : Effect::kChange));
+  // Before the ref, which is the order of a footprint and spares it the sorting.
   if (change.new_value.kind == Kind::kObject) ReadAlternatesOfChain(change.id);
+  Lock& lock = PushShared(KeyKind::kRef, change.id, change.name);
+  if (!was_live && !is_live) return;  // found to be absent, left absent
+  lock.mode = LockMode::kExclusive;
+  lock.effect = !was_live ? Effect::kCreate : !is_live ? Effect::kDelete : Effect::kChange;
 }
 
 void Deriver::Add(const wal::ObjectsRemoved& removed) {
@@ -280,8 +293,11 @@ void Deriver::AddReads(const DeclaredReads& reads) {
     }
     if (read.name.empty() ? REPOTXN_PLANT("derive.repository_read") : REPOTXN_PLANT("derive.file_read")) continue;
     TouchRoot(read.id);
-    if (IsRefStorage(read.name)) continue;
-    Push(Lock::Shared(LockKey::Entry(read.id, read.name)));
+    if (read.name.empty()) {
+      locks_[root_at_].meets = Meets::kAll;
+    } else if (!IsRefStorage(read.name)) {
+      Push(Lock::Shared(LockKey::Entry(read.id, read.name)));
+    }
   }
   for (const auto& read : reads.directories) {
     TouchRoot(read.id);
@@ -292,7 +308,10 @@ void Deriver::AddReads(const DeclaredReads& reads) {
   for (const auto& read : reads.refs) {
     if (REPOTXN_PLANT("derive.ref_read")) continue;
     TouchRoot(read.id);
-    Push(Lock::Shared(LockKey::Ref(read.id, read.name)));
+    // Every lock on a ref includes the read.
+    const LockKey& last = locks_.back().key;
+    if (last.kind == KeyKind::kRef && last.id == read.id && last.bytes == read.name) continue;
+    PushShared(KeyKind::kRef, read.id, read.name);
   }
   for (const auto& read : reads.ref_prefixes) {
     if (REPOTXN_PLANT("derive.ref_list")) continue;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -78,6 +79,8 @@ void Merge(const Lock& from, Lock* into) {
 }
 
 void SortAndMerge(std::vector<Lock>* locks) {
+  const auto is_out_of_order = [](const Lock& a, const Lock& b) { return !(a.key < b.key); };
+  if (std::adjacent_find(locks->begin(), locks->end(), is_out_of_order) == locks->end()) return;
   // Merge() gives the same in every order.
   std::sort(locks->begin(), locks->end(), [](const Lock& a, const Lock& b) { return a.key < b.key; });
   size_t kept = 0;
@@ -95,10 +98,14 @@ void SortAndMerge(std::vector<Lock>* locks) {
 // S entry(root) of every repository that is named.
 void AddRoots(std::vector<Lock>* locks) {
   std::vector<RepositoryId> ids;
+  const RepositoryId* last = nullptr;
   for (const Lock& lock : *locks) {
-    if (lock.key.IsOfRepository() && (ids.empty() || ids.back() != lock.key.id)) {
-      ids.push_back(lock.key.id);
-    }
+    const LockKey& key = lock.key;
+    if (!key.IsOfRepository() || (last != nullptr && *last == key.id)) continue;
+    last = &key.id;
+    const bool includes_root_lock = key.kind == KeyKind::kEntry && key.bytes.empty() && key.end.empty() &&
+                                    key.partition == wal::kNameSpacePartition && lock.meets != Meets::kNothing;
+    if (!includes_root_lock) ids.push_back(key.id);
   }
   std::sort(ids.begin(), ids.end());
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
@@ -234,6 +241,11 @@ void Footprint::Hash() {
     spans_[i].hash_count = static_cast<uint32_t>(hashes_.size()) - spans_[i].first_hash;
     if (locks_[i].mode == LockMode::kExclusive) ++exclusive_count_;
     if (key.kind != KeyKind::kRef || locks_[i].effect != Effect::kCreate) continue;
+    // Refs below it would follow it.
+    if (i + 1 == locks_.size()) {
+      spans_[i].below = Below{static_cast<uint32_t>(i + 1), static_cast<uint32_t>(i + 1)};
+      continue;
+    }
     LockKey bound = key;
     const auto less = [](const Lock& a, const LockKey& b) { return a.key < b; };
     bound.bytes.push_back('/');
@@ -248,25 +260,27 @@ void Footprint::Hash() {
 absl::btree_map<wal::PartitionId, Footprint> SplitByPartition(
     std::vector<Lock> locks,
     absl::FunctionRef<wal::PartitionId(const RepositoryId&)> partition_of) {
-  absl::btree_map<RepositoryId, wal::PartitionId> known;
-  absl::btree_map<wal::PartitionId, std::vector<Lock>> grouped;
-  for (Lock& lock : locks) {
-    wal::PartitionId partition = lock.key.partition;
-    if (lock.key.IsOfRepository()) {
-      const auto found = known.find(lock.key.id);
-      partition = found != known.end()
-                      ? found->second
-                      : known.emplace(lock.key.id, partition_of(lock.key.id)).first->second;
-    }
-    std::vector<Lock>& group = grouped[partition];
-    // Mostly all of them are of one partition; one more is the root that a footprint adds.
-    if (group.empty()) group.reserve(locks.size() + 1);
-    group.push_back(std::move(lock));
-  }
   absl::btree_map<wal::PartitionId, Footprint> footprints;
-  for (auto& [partition, group] : grouped) {
-    footprints.emplace(partition, Footprint(std::move(group)));
+  if (locks.empty()) return footprints;
+  // The first repository is usually the only one, and needs no map.
+  std::optional<std::pair<RepositoryId, wal::PartitionId>> first;
+  absl::btree_map<RepositoryId, wal::PartitionId> others;
+  const auto partition_of_key = [&](const LockKey& key) {
+    if (!key.IsOfRepository()) return key.partition;
+    if (!first) first.emplace(key.id, partition_of(key.id));
+    if (first->first == key.id) return first->second;
+    const auto [known, is_new] = others.try_emplace(key.id);
+    if (is_new) known->second = partition_of(key.id);
+    return known->second;
+  };
+  const wal::PartitionId front = partition_of_key(locks.front().key);
+  if (std::all_of(locks.begin() + 1, locks.end(), [&](const Lock& lock) { return partition_of_key(lock.key) == front; })) {
+    footprints.try_emplace(front, std::move(locks));
+    return footprints;
   }
+  absl::btree_map<wal::PartitionId, std::vector<Lock>> grouped;
+  for (Lock& lock : locks) grouped[partition_of_key(lock.key)].push_back(std::move(lock));
+  for (auto& [partition, group] : grouped) footprints.try_emplace(partition, std::move(group));
   return footprints;
 }
 

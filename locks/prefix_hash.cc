@@ -1,6 +1,10 @@
 #include "locks/prefix_hash.h"
 
+// The inputs are a few bytes long, so a call into the library would cost as much as the hash.
+#define XXH_INLINE_ALL
 #include <xxhash.h>
+
+#include <algorithm>
 
 #include "absl/random/random.h"
 
@@ -49,12 +53,12 @@ PrefixHash Start(NameSpace space, const RepositoryId& id) {
 void VisitComponents(PrefixHash hash, absl::string_view name,
                      absl::FunctionRef<void(const PrefixHash&)> visit) {
   visit(hash);
-  while (!name.empty()) {
-    const size_t slash = name.find('/');
-    const bool is_last = slash == absl::string_view::npos;
-    hash = Extend(hash, name.substr(0, is_last ? name.size() : slash));
+  const char* const end = name.data() + name.size();
+  for (const char* begin = name.data(); begin != end;) {
+    const char* const slash = std::find(begin, end, '/');
+    hash = Extend(hash, absl::string_view(begin, static_cast<size_t>(slash - begin)));
     visit(hash);
-    name.remove_prefix(is_last ? name.size() : slash + 1);
+    begin = slash == end ? end : slash + 1;
   }
 }
 
