@@ -1,7 +1,6 @@
 #include "objects/object_type.h"
 
 #include "absl/strings/str_cat.h"
-#include "storage/check.h"
 
 namespace repotxn::objects {
 
@@ -28,13 +27,11 @@ absl::StatusOr<ObjectType> ParseObjectType(absl::string_view name) {
 }
 
 ObjectId EmptyTree(ObjectFormat format) {
-  const absl::string_view hex =
-      format == ObjectFormat::kSha1
-          ? "4b825dc642cb6eb9a060e54bf8d69288fbee4904"
-          : "6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321";
-  const auto oid = ObjectId::FromHex(hex, format);
-  REPOTXN_DCHECK(oid.ok());
-  return oid.ok() ? *oid : ObjectId();
+  // Every object lookup asks for it.
+  static const ObjectId sha1 = *ObjectId::FromHex("4b825dc642cb6eb9a060e54bf8d69288fbee4904");
+  static const ObjectId sha256 =
+      *ObjectId::FromHex("6ef19b41225c5369f1c104d45d8d85efa9b057b53b14b4b9b939dd74decc5321");
+  return format == ObjectFormat::kSha1 ? sha1 : sha256;
 }
 
 }  // namespace repotxn::objects

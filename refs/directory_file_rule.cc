@@ -51,6 +51,13 @@ absl::StatusOr<std::optional<DirectoryFileConflict>> FindBelow(const RefName& na
 
 absl::StatusOr<std::optional<DirectoryFileConflict>> FindDirectoryFileConflict(
     absl::Span<const RefName> created, absl::Span<const RefName> deleted, ExistingRefs& existing) {
+  if (created.size() == 1 && deleted.empty()) {
+    if (created.front().IsHead()) return std::optional<DirectoryFileConflict>();
+    const NameSet none;
+    REPOTXN_ASSIGN_OR_RETURN(auto conflict, FindParent(created.front(), none, none, existing));
+    if (conflict) return conflict;
+    return FindBelow(created.front(), none, existing);
+  }
   NameSet created_names;
   NameSet deleted_names;
   std::set<const RefName*, decltype([](const RefName* a, const RefName* b) { return *a < *b; })>

@@ -1,5 +1,6 @@
 #include "refs/ref_name.h"
 
+#include <array>
 #include <cstdint>
 
 #include "absl/strings/match.h"
@@ -15,7 +16,7 @@ constexpr absl::string_view kTags = "refs/tags/";
 constexpr absl::string_view kLockSuffix = ".lock";
 
 // The bytes that Git keeps for its revision syntax and for patterns.
-bool IsReservedByte(uint8_t byte) {
+constexpr bool IsReservedByte(uint8_t byte) {
   switch (byte) {
     case ' ':
     case '~':
@@ -56,10 +57,31 @@ std::optional<RefNameFault> FindComponentFault(absl::string_view component, size
   return std::nullopt;
 }
 
+// Bytes that no rule is about.
+constexpr std::array<bool, 256> kIsPlainNameByte = [] {
+  std::array<bool, 256> is_plain{};
+  for (size_t byte = 0x21; byte < is_plain.size(); ++byte) {
+    is_plain[byte] = !IsReservedByte(static_cast<uint8_t>(byte));
+  }
+  is_plain['.'] = is_plain['@'] = is_plain['/'] = is_plain[0x7f] = false;
+  return is_plain;
+}();
+
+// Recognizes most valid names in one pass. False says nothing.
+bool IsPlainRefName(absl::string_view name) {
+  if (name.size() <= kBranches.size() || name.size() > kRefComponentBytesMax) return false;
+  if (!absl::StartsWith(name, kRefsDirectory)) return false;
+  const char* at = name.data() + kRefsDirectory.size();
+  for (const char* const end = name.data() + name.size(); at != end; ++at) {
+    if (!kIsPlainNameByte[static_cast<uint8_t>(*at)] && (*at != '/' || at[-1] == '/')) return false;
+  }
+  return name.back() != '/';
+}
+
 }  // namespace
 
 std::optional<RefNameFault> FindRefNameFault(absl::string_view name) {
-  if (name == kHeadText) return std::nullopt;
+  if (IsPlainRefName(name) || name == kHeadText) return std::nullopt;
   if (!absl::StartsWith(name, kRefsDirectory)) return RefNameFault{0, "neither HEAD nor below refs/"};
   if (name.size() > kRefNameBytesMax) {
     return RefNameFault{kRefNameBytesMax, "name longer than 1,024 bytes"};

@@ -1,7 +1,9 @@
 #include "refs/ref_operations.h"
 
 #include <algorithm>
-#include <iterator>
+#include <array>
+#include <cstring>
+#include <map>
 #include <optional>
 #include <set>
 #include <type_traits>
@@ -28,17 +30,39 @@ bool IsHeadName(const std::string& name) { return name == kHeadText; }
 
 // What one repository's part of a note says.
 struct NotePart {
+  RepositoryId id;
   absl::InlinedVector<const wal::RefChange*, 1> changes;
   std::vector<const wal::PackedRef*> packed;
+  // The repository's ref operations, while a manifest is verified.
+  absl::InlinedVector<const wal::Operation*, 2> operations;
 };
-using NoteParts = std::map<RepositoryId, NotePart>;
+using NoteParts = absl::InlinedVector<NotePart, 1>;  // sorted by id
+
+// The part of `id`, or the place for it.
+NoteParts::iterator PlaceOfPart(NoteParts* parts, const RepositoryId& id) {
+  return std::lower_bound(
+      parts->begin(), parts->end(), id,
+      [](const NotePart& part, const RepositoryId& other) { return part.id < other; });
+}
 
 NoteParts PartsOf(absl::Span<const wal::RefChange> ref_changes,
                   absl::Span<const wal::RefsPacked> refs_packed) {
+  absl::InlinedVector<RepositoryId, 2> ids;
+  for (const wal::RefChange& change : ref_changes) {
+    if (ids.empty() || ids.back() != change.id) ids.push_back(change.id);
+  }
+  for (const wal::RefsPacked& packing : refs_packed) ids.push_back(packing.id);
+  if (ids.size() > 1) {
+    std::sort(ids.begin(), ids.end());
+    ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+  }
   NoteParts parts;
-  for (const wal::RefChange& change : ref_changes) parts[change.id].changes.push_back(&change);
+  for (const RepositoryId& id : ids) parts.emplace_back().id = id;
+  for (const wal::RefChange& change : ref_changes) {
+    PlaceOfPart(&parts, change.id)->changes.push_back(&change);
+  }
   for (const wal::RefsPacked& packing : refs_packed) {
-    NotePart& part = parts[packing.id];
+    NotePart& part = *PlaceOfPart(&parts, packing.id);
     for (const wal::PackedRef& ref : packing.refs) part.packed.push_back(&ref);
   }
   return parts;
@@ -56,78 +80,150 @@ bool IsLargeBatch(const NotePart& part, size_t threshold) {
   return static_cast<size_t>(updates) > threshold;
 }
 
-std::string LooseContent(const wal::LoggedRefValue& logged) {
-  const auto value = RefValue::FromLogged(logged);
-  if (REPOTXN_NEVER(!value.ok())) return std::string();  // A requirement on the note.
-  return EncodeLooseRef(*value);
-}
+// The content of a loose ref's file, as EncodeLooseRef() gives it. The value is valid and present.
+class LooseContent {
+ public:
+  explicit LooseContent(const wal::LoggedRefValue& value) {
+    if (value.kind != Kind::kObject || REPOTXN_NEVER(2 * value.bytes.size() >= hex_.size())) {
+      const auto symbolic = RefValue::FromLogged(value);
+      if (!REPOTXN_NEVER(!symbolic.ok())) text_ = EncodeLooseRef(*symbolic);
+      view_ = text_;
+      return;
+    }
+    char* out = hex_.data();
+    for (const char byte : value.bytes) {
+      std::memcpy(out, kHexPairs[static_cast<uint8_t>(byte)].data(), 2);
+      out += 2;
+    }
+    *out++ = '\n';
+    view_ = absl::string_view(hex_.data(), static_cast<size_t>(out - hex_.data()));
+  }
+  LooseContent(const LooseContent&) = delete;
+  LooseContent& operator=(const LooseContent&) = delete;
 
-// Derives one repository's operations.
+  absl::string_view view() const { return view_; }
+
+ private:
+  static constexpr auto kHexPairs = [] {
+    constexpr char kDigits[] = "0123456789abcdef";
+    std::array<std::array<char, 2>, 256> pairs{};
+    for (size_t byte = 0; byte < pairs.size(); ++byte) pairs[byte] = {kDigits[byte >> 4], kDigits[byte & 15]};
+    return pairs;
+  }();
+
+  std::array<char, 2 * ObjectIdBytes(ObjectFormat::kSha256) + 1> hex_{};
+  std::string text_;
+  absl::string_view view_;
+};
+
+// One repository's operations as pointers into the note, so that they can be compared with those of
+// a manifest without building them: an edit of packed-refs, removed files, then written files.
 class PartDerivation {
  public:
-  PartDerivation(const RepositoryId& id, bool is_large_batch)
-      : id_(id), is_large_batch_(is_large_batch) {}
+  PartDerivation(const NotePart& part, bool is_large_batch) : id_(part.id) {
+    for (const wal::RefChange* change : part.changes) {
+      if (change->new_value.kind == Kind::kAbsent) {
+        removed_lines_.push_back(&change->name);
+        removed_files_.push_back(&change->name);
+      } else if (is_large_batch && IsPackable(*change)) {
+        PlacePacked({&change->name, &change->new_value.bytes, &change->new_value.peeled});
+      } else {
+        put_files_.push_back(change);
+      }
+    }
+    for (const wal::PackedRef* ref : part.packed) PlacePacked({&ref->name, &ref->oid, &ref->peeled});
+    const auto by_text = [](const std::string* a, const std::string* b) { return *a < *b; };
+    Sort(&lines_, [](const Line& a, const Line& b) { return *a.name < *b.name; });
+    Sort(&removed_lines_, by_text);
+    Sort(&removed_files_, by_text);
+    Sort(&put_files_, [](const wal::RefChange* a, const wal::RefChange* b) { return a->name < b->name; });
+  }
 
-  std::vector<wal::Operation> Derive(const NotePart& part) {
-    for (const wal::RefChange* change : part.changes) TakeChange(*change);
-    for (const wal::PackedRef* ref : part.packed) PlacePacked(*ref);
-    return Ordered();
+  size_t size() const { return (has_edit() ? 1 : 0) + removed_files_.size() + put_files_.size(); }
+
+  void AppendTo(std::vector<wal::Operation>* operations) const {
+    if (has_edit()) {
+      auto& edit = Append<wal::EditPackedRefs>(operations);
+      edit.set.reserve(lines_.size());
+      for (const Line& line : lines_) edit.set.push_back({*line.name, *line.oid, *line.peeled});
+      for (const std::string* name : removed_lines_) edit.remove.push_back(*name);
+    }
+    for (const std::string* name : removed_files_) Append<wal::RemoveFile>(operations).path = *name;
+    for (const wal::RefChange* change : put_files_) {
+      auto& put = Append<wal::PutFile>(operations);
+      put.path = change->name;
+      put.mode = kRefFileMode;
+      const LooseContent content(change->new_value);
+      put.content.inline_bytes.append(content.view().data(), content.view().size());
+    }
+  }
+
+  // Whether AppendTo() would append exactly these.
+  bool Equals(absl::Span<const wal::Operation* const> operations) const {
+    if (operations.size() != size()) return false;
+    const auto* next = operations.begin();
+    if (has_edit() && !IsEdit(std::get_if<wal::EditPackedRefs>(*next++))) return false;
+    for (const std::string* name : removed_files_) {
+      const auto* remove = std::get_if<wal::RemoveFile>(*next++);
+      if (remove == nullptr || remove->id != id_ || remove->path != *name) return false;
+    }
+    for (const wal::RefChange* change : put_files_) {
+      const auto* put = std::get_if<wal::PutFile>(*next++);
+      if (put == nullptr || put->id != id_ || put->path != change->name || put->mode != kRefFileMode ||
+          put->content.payload != wal::PayloadFile() ||
+          put->content.inline_bytes != LooseContent(change->new_value).view()) {
+        return false;
+      }
+    }
+    return true;
   }
 
  private:
-  void TakeChange(const wal::RefChange& change) {
-    if (change.new_value.kind == Kind::kAbsent) {
-      edit_.remove.push_back(change.name);
-      removed_files_.push_back(change.name);
-    } else if (is_large_batch_ && IsPackable(change)) {
-      PlacePacked({change.name, change.new_value.bytes, change.new_value.peeled});
-    } else {
-      wal::PutFile put{id_, change.name, kRefFileMode, {}};
-      put.content.inline_bytes = LooseContent(change.new_value);
-      put_files_.push_back(std::move(put));
-    }
-  }
+  struct Line {
+    const std::string* name;
+    const std::string* oid;
+    const std::string* peeled;
+  };
 
-  void PlacePacked(const wal::PackedRef& ref) {
-    edit_.set.push_back(ref);
-    removed_files_.push_back(ref.name);
+  template <typename List, typename Less>
+  static void Sort(List* list, Less less) {
+    if (!std::is_sorted(list->begin(), list->end(), less)) std::sort(list->begin(), list->end(), less);
   }
-
-  std::vector<wal::Operation> Ordered() {
-    std::sort(edit_.set.begin(), edit_.set.end(),
-              [](const wal::PackedRef& a, const wal::PackedRef& b) { return a.name < b.name; });
-    std::sort(edit_.remove.begin(), edit_.remove.end());
-    std::sort(removed_files_.begin(), removed_files_.end());
-    std::sort(put_files_.begin(), put_files_.end(),
-              [](const wal::PutFile& a, const wal::PutFile& b) { return a.path < b.path; });
-    std::vector<wal::Operation> operations;
-    operations.reserve(1 + removed_files_.size() + put_files_.size());
-    if (!edit_.set.empty() || !edit_.remove.empty()) {
-      edit_.id = id_;
-      operations.emplace_back(std::move(edit_));
-    }
-    for (std::string& path : removed_files_) {
-      operations.emplace_back(wal::RemoveFile{id_, std::move(path)});
-    }
-    for (wal::PutFile& put : put_files_) operations.emplace_back(std::move(put));
-    return operations;
+  template <typename Op>
+  Op& Append(std::vector<wal::Operation>* operations) const {
+    Op& op = std::get<Op>(operations->emplace_back(std::in_place_type<Op>));
+    op.id = id_;
+    return op;
+  }
+  void PlacePacked(const Line& line) {
+    lines_.push_back(line);
+    removed_files_.push_back(line.name);
+  }
+  bool has_edit() const { return !lines_.empty() || !removed_lines_.empty(); }
+  bool IsEdit(const wal::EditPackedRefs* edit) const {
+    const auto is_line = [](const Line& line, const wal::PackedRef& ref) {
+      return *line.name == ref.name && *line.oid == ref.oid && *line.peeled == ref.peeled;
+    };
+    const auto is_name = [](const std::string* a, const std::string& b) { return *a == b; };
+    return edit != nullptr && edit->id == id_ &&
+           std::equal(lines_.begin(), lines_.end(), edit->set.begin(), edit->set.end(), is_line) &&
+           std::equal(removed_lines_.begin(), removed_lines_.end(), edit->remove.begin(),
+                      edit->remove.end(), is_name);
   }
 
   const RepositoryId id_;
-  const bool is_large_batch_;
-  wal::EditPackedRefs edit_;
-  std::vector<std::string> removed_files_;
-  std::vector<wal::PutFile> put_files_;
+  absl::InlinedVector<Line, 1> lines_;
+  absl::InlinedVector<const std::string*, 1> removed_lines_, removed_files_;
+  absl::InlinedVector<const wal::RefChange*, 1> put_files_;
 };
 
 absl::Status Malformed(absl::string_view what) { return absl::DataLossError(what); }
 
 absl::Status CheckChange(const wal::RefChange& change) {
-  const auto name = RefName::Parse(change.name);
-  if (!name.ok()) return Malformed("malformed ref name in a ref change");
+  if (FindRefNameFault(change.name)) return Malformed("malformed ref name in a ref change");
   REPOTXN_RETURN_IF_ERROR(RefValue::FromLogged(change.old_value).status());
   REPOTXN_RETURN_IF_ERROR(RefValue::FromLogged(change.new_value).status());
-  if (name->IsHead() && change.new_value.kind == Kind::kAbsent) {
+  if (IsHeadName(change.name) && change.new_value.kind == Kind::kAbsent) {
     return Malformed("ref change deletes HEAD");
   }
   return absl::OkStatus();
@@ -159,7 +255,7 @@ absl::Status CheckNote(const wal::Note& note, const NoteParts& parts) {
       return Malformed("duplicate ref packing for a repository");
     }
   }
-  for (const auto& [id, part] : parts) {
+  for (const NotePart& part : parts) {
     if (part.changes.size() + part.packed.size() == 1) continue;  // nothing can be there twice
     absl::flat_hash_set<absl::string_view> names;
     for (const wal::RefChange* change : part.changes) {
@@ -194,15 +290,6 @@ std::optional<RepositoryId> RefRepositoryOf(const wal::Operation& operation) {
         return std::nullopt;
       },
       operation);
-}
-
-using OperationList = absl::InlinedVector<const wal::Operation*, 2>;
-
-bool IsDerivation(const OperationList& found, const RepositoryId& id, const NotePart& part,
-                  bool is_large_batch) {
-  const std::vector<wal::Operation> derived = PartDerivation(id, is_large_batch).Derive(part);
-  return std::equal(derived.begin(), derived.end(), found.begin(), found.end(),
-                    [](const wal::Operation& a, const wal::Operation* b) { return a == *b; });
 }
 
 using DroppedNames = std::map<RepositoryId, absl::flat_hash_set<std::string>>;
@@ -248,10 +335,10 @@ std::vector<wal::Operation> DeriveRefOperations(absl::Span<const wal::RefChange>
                                                 absl::Span<const wal::RefsPacked> refs_packed,
                                                 const RefOperationOptions& options) {
   std::vector<wal::Operation> operations;
-  for (const auto& [id, part] : PartsOf(ref_changes, refs_packed)) {
-    const bool is_large_batch = IsLargeBatch(part, options.packed_threshold);
-    std::vector<wal::Operation> of_part = PartDerivation(id, is_large_batch).Derive(part);
-    std::move(of_part.begin(), of_part.end(), std::back_inserter(operations));
+  for (const NotePart& part : PartsOf(ref_changes, refs_packed)) {
+    const PartDerivation derivation(part, IsLargeBatch(part, options.packed_threshold));
+    if (operations.empty()) operations.reserve(derivation.size());
+    derivation.AppendTo(&operations);
   }
   return operations;
 }
@@ -261,18 +348,18 @@ bool IsRefOperation(const wal::Operation& operation) {
 }
 
 absl::Status VerifyRefOperations(const wal::Manifest& manifest) {
-  const NoteParts parts = PartsOf(manifest.note.ref_changes, manifest.note.refs_packed);
+  NoteParts parts = PartsOf(manifest.note.ref_changes, manifest.note.refs_packed);
   REPOTXN_RETURN_IF_ERROR(CheckNote(manifest.note, parts));
-  std::map<RepositoryId, OperationList> found;
   for (const wal::Operation& operation : manifest.operations) {
-    if (const auto id = RefRepositoryOf(operation)) found[*id].push_back(&operation);
+    const auto id = RefRepositoryOf(operation);
+    if (!id) continue;
+    const auto part = PlaceOfPart(&parts, *id);
+    if (part == parts.end() || part->id != *id) return Malformed("ref operations without a ref change");
+    part->operations.push_back(&operation);
   }
-  for (const auto& [id, operations] : found) {
-    if (parts.count(id) == 0) return Malformed("ref operations without a ref change");
-  }
-  for (const auto& [id, part] : parts) {
-    const OperationList& operations = found[id];
-    if (!IsDerivation(operations, id, part, false) && !IsDerivation(operations, id, part, true)) {
+  for (const NotePart& part : parts) {
+    if (!PartDerivation(part, false).Equals(part.operations) &&
+        !PartDerivation(part, true).Equals(part.operations)) {
       return Malformed("ref operations differ from the ref changes");
     }
   }

@@ -45,7 +45,7 @@ absl::StatusOr<ResolvedRef> RefStaging::Target(const RefUpdate& update, RefLooku
 }
 
 absl::StatusOr<RefName> RefStaging::Stage(const RefUpdate& update, RefLookup lookup) {
-  REPOTXN_ASSIGN_OR_RETURN(const ResolvedRef target, Target(update, lookup));
+  REPOTXN_ASSIGN_OR_RETURN(ResolvedRef target, Target(update, lookup));
   REPOTXN_RETURN_IF_ERROR(CheckNewValue(target.name, update.value));
   const auto staged = staged_.find(target.name);
   if (staged == staged_.end()) {
@@ -63,7 +63,7 @@ absl::StatusOr<RefName> RefStaging::Stage(const RefUpdate& update, RefLookup loo
     REPOTXN_DCHECK(staged->second.after == target.value);
     staged->second.after = update.value;
   }
-  return target.name;
+  return std::move(target.name);
 }
 
 void RefStaging::RecordInitial(const RefName& name, const RefValue& value) {
@@ -86,10 +86,14 @@ std::vector<RefName> RefStaging::StagedNames() const {
 
 std::vector<wal::RefChange> RefStaging::Changes(const RepositoryId& id) const {
   std::vector<wal::RefChange> changes;
+  changes.reserve(staged_.size());
   for (const auto& [name, values] : staged_) {
     if (values.before.SameAs(values.after)) continue;
-    changes.push_back(
-        wal::RefChange{id, name.text(), values.before.ToLogged(), values.after.ToLogged()});
+    wal::RefChange& change = changes.emplace_back();
+    change.id = id;
+    change.name = name.text();
+    change.old_value = values.before.ToLogged();
+    change.new_value = values.after.ToLogged();
   }
   return changes;
 }

@@ -41,8 +41,8 @@ wal::LoggedRefValue RefValue::ToLogged() const {
   if (is_object()) {
     logged.kind = wal::LoggedRefValue::Kind::kObject;
     const Ids& ids = std::get<Ids>(value_);
-    logged.bytes = std::string(ids.oid.bytes());
-    logged.peeled = std::string(ids.peeled.bytes());
+    logged.bytes.append(ids.oid.bytes().data(), ids.oid.bytes().size());
+    if (!ids.peeled.empty()) logged.peeled = std::string(ids.peeled.bytes());
   } else if (is_symbolic()) {
     logged.kind = wal::LoggedRefValue::Kind::kSymbolic;
     logged.bytes = target().text();

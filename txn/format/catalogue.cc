@@ -1,5 +1,6 @@
 #include "txn/format/catalogue.h"
 
+#include <algorithm>
 #include <map>
 
 #include "absl/strings/numbers.h"
@@ -249,7 +250,15 @@ class CatalogueBuilder {
   }
 
   void Put(std::string key, std::string value) { changes_[std::move(key)] = std::move(value); }
-  KeyChanges Finish() { return KeyChanges(changes_.begin(), changes_.end()); }
+  // The changes and the outcome row, which for most entries is the only one, sorted by key.
+  KeyChanges Finish(std::string outcome_key, std::string outcome) {
+    KeyChanges all;
+    all.reserve(changes_.size() + 1);
+    for (auto& [key, value] : changes_) all.emplace_back(key, std::move(value));
+    const auto place = std::partition_point(all.begin(), all.end(), [&](const auto& row) { return row.first < outcome_key; });
+    all.emplace(place, std::move(outcome_key), std::move(outcome));
+    return all;
+  }
 
  private:
   void Erase(std::string key) { changes_[std::move(key)] = std::nullopt; }
@@ -290,9 +299,8 @@ KeyChanges CatalogueChanges(const wal::Manifest& manifest) {
     if (!manifest.note.fences_request) row.committed = manifest.transaction_id;
     builder.Put(RequestKey(manifest.request_id), Encode(row));
   }
-  builder.Put(TransactionKey(manifest.transaction_id),
-              Encode(OutcomeRow{manifest.created_at, manifest.transaction_id, manifest.request_id}));
-  return builder.Finish();
+  return builder.Finish(TransactionKey(manifest.transaction_id),
+                        Encode(OutcomeRow{manifest.created_at, manifest.transaction_id, manifest.request_id}));
 }
 
 }  // namespace repotxn::txn

@@ -82,6 +82,8 @@ absl::Status ValidateAdopted(const wal::CreateRepository& op) {
 
 // Judges one operation.
 struct OperationValidator {
+  const wal::Operation& operation;  // holds the argument of the call
+
   absl::Status operator()(const wal::CreateRepository& op) const {
     if (op.id.IsZero() || op.partition == wal::kNameSpacePartition) return Malformed("repository");
     if (!RepositoryPath::Parse(op.path).ok()) return Malformed("path of a repository");
@@ -127,11 +129,11 @@ struct OperationValidator {
   absl::Status operator()(const wal::PutFile& op) const {
     if (absl::Status s = ValidateMode(op.mode); !s.ok()) return s;
     if (op.content.is_payload() && !IsPayload(op.content.payload)) return Malformed("payload");
-    return refs::IsRefOperation(op) || CheckWritablePath(op.path).ok() ? absl::OkStatus()
+    return refs::IsRefOperation(operation) || CheckWritablePath(op.path).ok() ? absl::OkStatus()
                                                                       : Malformed("path of a file");
   }
   absl::Status operator()(const wal::RemoveFile& op) const {
-    return refs::IsRefOperation(op) || CheckWritablePath(op.path).ok() ? absl::OkStatus()
+    return refs::IsRefOperation(operation) || CheckWritablePath(op.path).ok() ? absl::OkStatus()
                                                                       : Malformed("path of a file");
   }
   absl::Status operator()(const wal::MakeDirectory& op) const {
@@ -163,9 +165,13 @@ struct OperationValidator {
 class EffectsBuilder {
  public:
   RepositoryEffects& Of(const RepositoryId& id) {
-    RepositoryEffects& effects = repositories_[id];
-    effects.id = id;
-    return effects;
+    auto place = std::lower_bound(repositories_.begin(), repositories_.end(), id,
+                                  [](const RepositoryEffects& effects, const RepositoryId& other) { return effects.id < other; });
+    if (place == repositories_.end() || place->id != id) {
+      place = repositories_.emplace(place);
+      place->id = id;
+    }
+    return *place;
   }
   // The directories that a path needs: made with it when they are missing, so they have versions like anything else.
   void AddParents(const RepositoryId& id, const std::string& path) {
@@ -174,18 +180,15 @@ class EffectsBuilder {
                                 FileState{FileState::Kind::kDirectory, 0755, nullptr});
     }
   }
-  std::vector<RepositoryEffects> Take() {
-    std::vector<RepositoryEffects> all;
-    for (auto& [id, effects] : repositories_) all.push_back(std::move(effects));
-    return all;
-  }
+  std::vector<RepositoryEffects> Take() { return std::move(repositories_); }
 
  private:
-  std::map<RepositoryId, RepositoryEffects> repositories_;
+  std::vector<RepositoryEffects> repositories_;  // sorted by id
 };
 
 // Parts before what names them, removals last.
 void SortDerived(std::vector<wal::ReplaceDerived>* derived) {
+  if (derived->empty()) return;
   if (REPOTXN_PLANT("txn.chain_before_its_layers")) {
     std::reverse(derived->begin(), derived->end());
     return;
@@ -278,7 +281,7 @@ absl::Status CheckAdoptable(absl::string_view source) {
 absl::Status ValidateManifest(const wal::Manifest& manifest) {
   if (manifest.transaction_id.IsZero()) return Malformed("transaction id");
   for (const wal::Operation& operation : manifest.operations) {
-    REPOTXN_RETURN_IF_ERROR(std::visit(OperationValidator{}, operation));
+    REPOTXN_RETURN_IF_ERROR(std::visit(OperationValidator{operation}, operation));
   }
   for (const wal::ObjectsRemoved& removed : manifest.note.objects_removed) {
     if (removed.id.IsZero() || removed.oids.empty()) return Malformed("removed objects");

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <string>
 
+#include "absl/base/attributes.h"
 #include "absl/strings/string_view.h"
 
 namespace repotxn::wal {
@@ -62,9 +63,17 @@ class MessageWriter {
  private:
   static constexpr uint64_t kDelimited = 2;
 
-  void Varint(uint64_t value) {
-    for (; value >= 0x80; value >>= 7) out_->push_back(static_cast<char>(value | 0x80));
-    out_->push_back(static_cast<char>(value));
+  // Tags and most lengths take one byte.
+  ABSL_ATTRIBUTE_ALWAYS_INLINE void Varint(uint64_t value) {
+    if (value < 0x80) return out_->push_back(static_cast<char>(value));
+    LongVarint(value);
+  }
+  ABSL_ATTRIBUTE_NOINLINE void LongVarint(uint64_t value) {
+    char bytes[10];
+    size_t size = 0;
+    for (; value >= 0x80; value >>= 7) bytes[size++] = static_cast<char>(value | 0x80);
+    bytes[size++] = static_cast<char>(value);
+    out_->append(bytes, size);
   }
 
   std::string* const out_;
