@@ -89,6 +89,63 @@ TEST_F(MaterializerTest, ShowsABatchedUpdateThroughAnOlderLooseFile) {
   EXPECT_EQ(World::Name(world_.Read(id_, Branch("x"))), "c6");
 }
 
+TEST_F(MaterializerTest, RefsOfACrowdedRepositoryGoStraightToPackedRefs) {
+  const auto set_many = [&](absl::string_view prefix, int count, int n) {
+    for (int i = 0; i < count; ++i) ASSERT_TRUE(Set(absl::StrCat(prefix, i), n).committed());
+  };
+  const int crowd = options_.loose_refs_max + 1;
+  set_many("first", crowd, 1);
+  ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  ASSERT_TRUE(Set("alone", 2).committed());
+  ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  EXPECT_EQ(Loose("alone"), Hex(2));
+
+  set_many("second", crowd, 3);
+  ASSERT_TRUE(Set("new", 4).committed());
+  ASSERT_TRUE(Set("alone", 5).committed());
+  // Unlike a background round, this packs nothing.
+  ASSERT_THAT(world_.store().Materialize(), IsOk());
+
+  EXPECT_EQ(Loose("second0"), Hex(3));
+  EXPECT_EQ(Loose("new") + Loose("alone"), "");
+  EXPECT_EQ(PackedValue("new"), Hex(4));
+  EXPECT_EQ(PackedValue("alone"), Hex(5));
+  ASSERT_TRUE(Set("alone", 6).committed());
+  ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  EXPECT_EQ(Shown("alone"), Hex(6));
+  EXPECT_EQ(Loose("second0"), "");
+}
+
+TEST_F(MaterializerTest, BackgroundRoundsPostponeRewritingALargePackedRefs) {
+  const std::string component(240, 'n');
+  std::vector<std::string> branches;
+  for (int i = 0; i < 1100; ++i) {
+    branches.push_back(absl::StrCat(component, "/", component, "/", component, "/", component, i));
+  }
+  ASSERT_TRUE(SetAll(branches, 1).committed());
+  ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  ASSERT_GT(Packed().size(), 1u << 20);
+
+  const CommitResult postponed = SetAll({"x", "y", "z"}, 2);
+  const RepositoryId other = world_.Create("other");
+  ASSERT_TRUE(world_.Set(other, Branch("x"), World::At(3)).committed());
+  ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  EXPECT_EQ(Shown("x"), "");
+  EXPECT_EQ(World::Name(world_.Read(id_, Branch("x"))), "c2");
+  EXPECT_LT(world_.store().Metrics().materialized_lsn, postponed.lsn.value());
+  EXPECT_THAT(storage::Exists(world_.fs(), txn::layout::RepositoryDirectory(other) / "refs/heads/x"), IsOkAndHolds(true));
+
+  world_.clock().Advance(absl::Seconds(1));
+  ASSERT_THAT(world_.store().RunBackgroundWork(), IsOk());
+  EXPECT_EQ(Shown("x"), Hex(2));
+  EXPECT_EQ(world_.store().Metrics().materialized_lsn, world_.store().Metrics().committed_lsn);
+
+  // A checkpoint postpones nothing.
+  ASSERT_TRUE(SetAll({"x", "y", "z"}, 4).committed());
+  ASSERT_THAT(world_.store().Checkpoint(), IsOk());
+  EXPECT_EQ(Shown("x"), Hex(4));
+}
+
 // A12, C022, C028
 TEST_F(MaterializerTest, DoesNotResurrectARefThatWasPackedAfterItsDeletionWasStaged) {
   options_.loose_refs_max = 0;

@@ -150,6 +150,10 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
     state_->repositories()->MarkKeeping(pack.id);
   }
   REPOTXN_RETURN_IF_ERROR(materializer_->LinkPack(pack, id, created_at));
+  if (pack.is_cruft()) {
+    // Looked up again: it may have been opened, and have listed its packs, in the meantime.
+    if (const auto open = state_->repositories()->Find(pack.id)) open->NoteCruftPackAdded();
+  }
   if (state == nullptr) return absl::OkStatus();
   on_pack_added_(*state);
   return absl::OkStatus();
@@ -216,9 +220,15 @@ absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFiles(const Reposito
 }
 
 Materializer::Round EntryApplier::MaterializeUpTo(wal::Lsn target, Materializer::Try which) {
+  // Batches are postponed only while there is plenty of memory for their changes.
+  if (which == Materializer::Try::kWhatIsWorthIt &&
+      state_->OverlayBytes() < root_->options().overlay_bytes_high / 4) {
+    which = Materializer::Try::kWhatIsDue;
+  }
   Materializer::Round round =
       materializer_->MaterializeAll(target, root_->clock()->Monotonic(), which);
   if (!round.status.ok()) return round;
+  target = std::min(target, round.postponed_at);
   uint64_t shown = materialized_lsn_.load();
   while (shown < target.value() &&
          !materialized_lsn_.compare_exchange_weak(shown, target.value())) {

@@ -63,10 +63,12 @@ struct RefPlan {
 
 RefPlan PlanRefs(const RepositoryState::Batch& batch) {
   RefPlan plan;
-  auto changes = batch.refs;
-  std::sort(changes.begin(), changes.end(),
-            [](const auto& a, const auto& b) { return a.first < b.first; });
-  for (const auto& [name, version] : changes) {
+  std::vector<const decltype(batch.refs)::value_type*> changes;
+  changes.reserve(batch.refs.size());
+  for (const auto& change : batch.refs) changes.push_back(&change);
+  std::sort(changes.begin(), changes.end(), [](const auto* a, const auto* b) { return a->first < b->first; });
+  for (const auto* change : changes) {
+    const auto& [name, version] = *change;
     const RefState& state = version.state;
     const bool is_loose = !state.value.is_absent() && !state.is_packed;
     if (is_loose) {
@@ -79,8 +81,8 @@ RefPlan PlanRefs(const RepositoryState::Batch& batch) {
     if (is_unpacked) {
       plan.unpack.push_back(name);
     } else if (is_packed) {
-      const wal::LoggedRefValue logged = (is_loose ? *state.packed_line : state.value).ToLogged();
-      plan.set.push_back(wal::PackedRef{name, logged.bytes, logged.peeled});
+      wal::LoggedRefValue logged = (is_loose ? *state.packed_line : state.value).ToLogged();
+      plan.set.push_back(wal::PackedRef{name, std::move(logged.bytes), std::move(logged.peeled)});
     }
   }
   return plan;
@@ -361,12 +363,21 @@ Materializer::Round Materializer::MaterializeAll(wal::Lsn target, absl::Duration
   for (const std::shared_ptr<RepositoryState>& repository : repositories_->TakeDirty()) {
     const storage::MutexLock latch(repository->latch());
     if (!repository->CheckNotPurged().ok()) continue;
-    if (which == Try::kWhatIsWorthIt && !repository->IsWorthATry(now)) {
+    if (which != Try::kAll && !repository->IsWorthATry(now)) {
       repositories_->MarkDirty(repository->id());
       round.behind.push_back(repository);
       continue;
     }
+    if (which == Try::kWhatIsDue && repository->ShouldPostponeBatch(now)) {
+      repositories_->MarkDirty(repository->id());
+      round.postponed_at = std::min(round.postponed_at, repository->materialized_lsn());
+      continue;
+    }
+    const std::shared_ptr<const DiskRefs> before = repository->disk_refs();
     const absl::Status status = MaterializeRepository(repository.get(), target);
+    if (const auto after = repository->disk_refs(); before != nullptr && after->packed != before->packed) {
+      repository->NotePackedRefsWritten(after->packed->content().size(), now);
+    }
     if (!status.ok() || repository->has_dirty()) repositories_->MarkDirty(repository->id());
     if (absl::IsResourceExhausted(status) || has_failed_sync()) {
       round.status.Update(status);

@@ -46,11 +46,14 @@ class Materializer {
     absl::Status status;
     // Repositories whose own directories could not be written. They stay marked as dirty.
     std::vector<std::shared_ptr<RepositoryState>> behind;
+    // The oldest LSN that a repository shows whose batch was postponed.
+    wal::Lsn postponed_at = wal::Lsn::Max();
   };
   // Brings every repository, symlink and row to `target`, a committed LSN. Afterwards all of them show at least it, but for
   // repositories that are behind, and are set aside, and for paths that could not be written, which reconciliation finds.
   // `now` is monotonic; those that failed before are tried when it is worth it, or all of them.
-  enum class Try : uint8_t { kWhatIsWorthIt, kAll };
+  // kWhatIsDue is kWhatIsWorthIt, and also leaves out repositories that postpone their batch.
+  enum class Try : uint8_t { kWhatIsWorthIt, kAll, kWhatIsDue };
   Round MaterializeAll(wal::Lsn target, absl::Duration now, Try which) ABSL_LOCKS_EXCLUDED(mutex_);
   // Brings one repository to `target` now.
   absl::Status MaterializeRepository(RepositoryState* repository, wal::Lsn target)

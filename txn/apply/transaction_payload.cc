@@ -8,9 +8,10 @@
 namespace repotxn::txn {
 
 TransactionPayload::~TransactionPayload() {
+  if (!is_created_.load()) return;
   {
     const storage::MutexLock lock(&mutex_);
-    if (staged_ == nullptr || belongs_to_log_.load()) return;
+    if (belongs_to_log_.load()) return;
     RemoveFiles();
   }
   (*discarded_)(id_);
@@ -21,6 +22,7 @@ absl::Status TransactionPayload::EnsureCreated() {
   auto created = store_->Create(id_);
   if (!created.ok()) return created.status();
   staged_ = *std::move(created);
+  is_created_.store(true);
   return absl::OkStatus();
 }
 
@@ -37,19 +39,21 @@ absl::StatusOr<wal::PayloadFile> TransactionPayload::AddLinked(const storage::St
 }
 
 absl::Status TransactionPayload::Seal() {
+  if (!is_created_.load() || REPOTXN_PLANT("txn.skip_payload_sync")) return absl::OkStatus();
   const storage::MutexLock lock(&mutex_);
-  if (staged_ == nullptr || REPOTXN_PLANT("txn.skip_payload_sync")) return absl::OkStatus();
   return staged_->Seal();
 }
 
 std::vector<wal::PayloadFile> TransactionPayload::files() {
+  if (!is_created_.load()) return {};
   const storage::MutexLock lock(&mutex_);
-  return staged_ == nullptr ? std::vector<wal::PayloadFile>() : staged_->files();
+  return staged_->files();
 }
 
 void TransactionPayload::RemoveLeftovers() {
+  if (!is_created_.load()) return;
   const storage::MutexLock lock(&mutex_);
-  if (staged_ != nullptr) RemoveFiles();
+  RemoveFiles();
 }
 
 void TransactionPayload::RemoveFiles() {
@@ -57,8 +61,8 @@ void TransactionPayload::RemoveFiles() {
 }
 
 bool TransactionPayload::is_beside_log() {
+  if (!is_created_.load()) return false;
   const storage::MutexLock lock(&mutex_);
-  if (staged_ == nullptr) return false;
   return !std::all_of(staged_->files().begin(), staged_->files().end(), [](const auto& file) { return file.is_inline(); });
 }
 

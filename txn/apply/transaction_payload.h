@@ -51,6 +51,8 @@ class TransactionPayload {
   const TransactionId id_;
   const std::function<void(const TransactionId&)>* const discarded_;
   std::atomic<bool> belongs_to_log_{false};
+  // Whether staged_ is set. Most transactions have no payload and never take the mutex.
+  std::atomic<bool> is_created_{false};
   // Held while files are copied and synced: those who add to one transaction wait for one another.
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::unique_ptr<wal::StagedPayload> staged_ ABSL_GUARDED_BY(mutex_);

@@ -1,5 +1,7 @@
 #include "txn/commit/commit_pipeline.h"
 
+#include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -60,7 +62,7 @@ CommitPipeline::CommitPipeline(StoreRoot* root, CommittedState* state, NodeRole*
 absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
                                             const locks::DeclaredReads& reads,
                                             PendingCommit* commit) {
-  absl::flat_hash_map<RepositoryId, wal::PartitionId> created;
+  std::map<RepositoryId, wal::PartitionId> created;
   for (const wal::Operation& operation : manifest.operations) {
     if (const auto* create = std::get_if<wal::CreateRepository>(&operation)) {
       created[create->id] = create->partition;
@@ -68,29 +70,36 @@ absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
   }
   absl::Status unknown_repository;
   const wal::Lsn at = commit->snapshot_lsn;
-  locks::RepositoryFacts facts;
-  facts.path_of = [&](const RepositoryId& id) -> std::optional<std::string> {
+  std::shared_ptr<RepositoryState> last;  // Most transactions ask about one repository only.
+  const auto state_of = [&](const RepositoryId& id) {
+    if (last == nullptr || last->id() != id) last = state_->repositories()->Find(id);
+    return last.get();
+  };
+  const auto path_of = [&](const RepositoryId& id) -> std::optional<std::string> {
     const auto row = state_->RowOf(id, at);
     unknown_repository.Update(row.status());
     if (!row.ok() || !*row || (*row)->is_removed()) return std::nullopt;
     return (*row)->path;
   };
-  facts.alternates_of = [&](const RepositoryId& id) {
+  const auto alternates_of = [&](const RepositoryId& id) {
     if (created.contains(id)) return std::vector<RepositoryId>();
-    auto alternates = state_->AlternatesOf(id, at);
+    RepositoryState* const state = state_of(id);
+    auto alternates = state != nullptr ? state_->AlternatesOf(state, at) : state_->AlternatesOf(id, at);
     unknown_repository.Update(alternates.status());
     return alternates.ok() ? *std::move(alternates) : std::vector<RepositoryId>();
   };
-  facts.is_group = [&](absl::string_view path) {
+  const auto is_group = [&](absl::string_view path) {
     const auto row = state_->LookUpPath(path, at);
     unknown_repository.Update(row.status());
     return row.ok() && *row && !(*row)->repository;
   };
+  // By reference, so that the functions allocate nothing.
+  const locks::RepositoryFacts facts{std::cref(path_of), std::cref(alternates_of), std::cref(is_group)};
   auto split = locks::SplitByPartition(
       locks::DeriveLocks(manifest, reads, facts), [&](const RepositoryId& id) {
         const auto it = created.find(id);
         if (it != created.end()) return it->second;
-        if (const auto state = state_->repositories()->Find(id)) return state->partition();
+        if (const RepositoryState* state = state_of(id)) return state->partition();
         const auto row = state_->RowOf(id, at);
         if (row.ok() && *row) return (*row)->partition;
         unknown_repository.Update(

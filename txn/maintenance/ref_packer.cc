@@ -13,6 +13,7 @@
 namespace repotxn::txn {
 
 absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, int loose_max) {
+  if (repository->loose_refs_bound() <= loose_max) return 0;
   // The snapshot first: whatever is written after it is dropped from the packing by the critical
   // section.
   const wal::Lsn snapshot = state_->registry()->Enter();
@@ -51,6 +52,7 @@ absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, in
 
   CommitResult result = pipeline_->CommitOwn(manifest, std::move(commit));
   if (!result.committed()) return result.status;
+  repository->NoteRefsPacked();
   ref_packings_.fetch_add(1, std::memory_order_relaxed);
   return count;
 }

@@ -53,9 +53,24 @@ absl::Status StageRenewal(CommittedState& committed, ObjectStager& stager,
   return StagePacked(*packed, std::move(staged), repository);
 }
 
+// False if neither the repository nor one that it borrows from has a cruft pack.
+bool MaySeeCruft(CommittedState& committed, RepositoryState* live, wal::Lsn at) {
+  if (live->MayHaveCruftPack()) return true;
+  const auto alternates = committed.AlternatesOf(live, at);
+  if (!alternates.ok()) return true;
+  if (alternates->empty()) return false;
+  absl::Status failure;
+  for (const RepositoryId& id : committed.ChainOf(live->id(), at, &failure)) {
+    const auto state = committed.StateOf(id, at);
+    if (!state.ok() || (*state)->MayHaveCruftPack()) return true;
+  }
+  return !failure.ok();
+}
+
 absl::Status RenewTipsOf(CommittedState& committed, ObjectStager& stager,
                          const StagedChanges& changes, StagedRepository* repository,
                          const absl::Status& room) {
+  if (!MaySeeCruft(committed, repository->live.get(), changes.snapshot_lsn)) return absl::OkStatus();
   auto& tips = repository->dropped_tips;
   std::sort(tips.begin(), tips.end());
   tips.erase(std::unique(tips.begin(), tips.end()), tips.end());

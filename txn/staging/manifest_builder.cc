@@ -1,5 +1,6 @@
 #include "txn/staging/manifest_builder.h"
 
+#include <iterator>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,6 +11,12 @@
 
 namespace repotxn::txn {
 namespace {
+
+template <typename T>
+void MoveToEnd(std::vector<T> from, std::vector<T>* to) {
+  if (to->empty()) return to->swap(from);
+  to->insert(to->end(), std::make_move_iterator(from.begin()), std::make_move_iterator(from.end()));
+}
 
 // Content above the inline bound becomes a payload file. Without `payload` it is left out.
 absl::StatusOr<wal::FileContent> ContentOf(const std::string& bytes, TransactionPayload* payload) {
@@ -71,7 +78,7 @@ absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedC
   wal::Manifest manifest;
   manifest.transaction_id = changes.id;
   manifest.request_id = changes.request_id;
-  manifest.created_at = changes.created_at.value_or(root.clock()->Now());
+  manifest.created_at = changes.created_at ? *changes.created_at : root.clock()->Now();
   manifest.note.actor = changes.actor;
   manifest.note.origin = changes.origin;
   manifest.note.push_options = changes.push_options;
@@ -82,10 +89,9 @@ absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedC
   for (const std::string& group : changes.groups) {
     manifest.operations.push_back(wal::EnsureGroup{group});
   }
-  // Refs of a fork go straight to packed-refs: they are many, and alike in many forks.
-  refs::RefOperationOptions options, fork_options;
+  refs::RefOperationOptions options, direct_options;
   options.packed_threshold = static_cast<size_t>(root.options().direct_pack_refs_min);
-  fork_options.packed_threshold = 0;
+  direct_options.packed_threshold = 0;
   std::vector<wal::Operation> of_refs;
   for (const auto& [id, repository] : changes.repositories) {
     if (repository.created) manifest.operations.push_back(*repository.created);
@@ -101,10 +107,12 @@ absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedC
       for (const ObjectId& oid : repository.removed_objects) removed.oids.emplace_back(oid.bytes());
     }
     std::vector<wal::RefChange> changed = repository.refs.Changes(id);
-    std::vector<wal::Operation> derived =
-        refs::DeriveRefOperations(changed, {}, repository.is_fork ? fork_options : options);
-    std::move(changed.begin(), changed.end(), std::back_inserter(manifest.note.ref_changes));
-    std::move(derived.begin(), derived.end(), std::back_inserter(of_refs));
+    // Refs of a fork go straight to packed-refs: they are many, and alike in many forks. So do those that the next
+    // background round would pack anyway.
+    const bool is_direct =
+        repository.is_fork || (repository.live != nullptr && repository.live->IsCrowded(root.options().loose_refs_max));
+    MoveToEnd(refs::DeriveRefOperations(changed, {}, is_direct ? direct_options : options), &of_refs);
+    MoveToEnd(std::move(changed), &manifest.note.ref_changes);
   }
   for (const auto& [key, value] : changes.keys) {
     if (value) {
@@ -113,7 +121,7 @@ absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedC
       manifest.operations.push_back(wal::DeleteKey{key.first, key.second});
     }
   }
-  std::move(of_refs.begin(), of_refs.end(), std::back_inserter(manifest.operations));
+  MoveToEnd(std::move(of_refs), &manifest.operations);
   return manifest;
 }
 

@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "objects/error_detail.h"
@@ -145,13 +146,21 @@ absl::Status ObjectLooks::TakeFirst() {
   const bool unlinks = std::any_of(changes_->repositories.begin(), changes_->repositories.end(), [](const auto& entry) {
     return entry.second.template has_operation<wal::UnlinkAlternate>();
   });
-  std::set<RepositoryId> used;
+  absl::InlinedVector<RepositoryId, 2> used;
   for (const auto& [id, repository] : changes_->repositories) {
     const std::vector<StagedObjects*> stagings = repository.stagings();
     const std::vector<ObjectId> tips = repository.refs.NewObjects();
     if (!UsesObjects(repository, stagings, tips)) continue;
+    if (stagings.empty() && !tips.empty() && repository.live != nullptr && !repository.alternates) {
+      // Setting a ref has locked the alternates file already, so the read needs no declaration.
+      REPOTXN_ASSIGN_OR_RETURN(const auto pools, state_->AlternatesOf(repository.live.get(), changes_->snapshot_lsn));
+      if (pools.empty()) {
+        used.push_back(id);
+        continue;
+      }
+    }
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, ChainOf(repository));
-    used.insert(chain.begin(), chain.end());
+    used.insert(used.end(), chain.begin(), chain.end());
     for (StagedObjects* staging : stagings) {
       commit_->objects_checked = std::min(commit_->objects_checked, staging->links_checked());
       if (REPOTXN_PLANT("check.pack_chain")) continue;
@@ -162,6 +171,8 @@ absl::Status ObjectLooks::TakeFirst() {
       if (staging == repository.objects.get() && (unlinks || staging->unlinks_seen() != state_->unlinks())) must_prove_ = true;
     }
   }
+  std::sort(used.begin(), used.end());
+  used.erase(std::unique(used.begin(), used.end()), used.end());
   for (const RepositoryId& id : used) {
     std::shared_ptr<RepositoryState> live;
     const auto staged = changes_->repositories.find(id);
@@ -172,7 +183,7 @@ absl::Status ObjectLooks::TakeFirst() {
       live = state_->OpenState(id, *row);
     }
     Partition* const partition = TakePartition(*pipeline_->partitions(), live->partition(), commit_);
-    commit_->object_uses.push_back({partition, locks::LockKey::Objects(id), live});
+    commit_->object_uses.push_back({partition, locks::LockKey::Objects(id), std::move(live)});
   }
   return absl::OkStatus();
 }

@@ -35,7 +35,7 @@ struct StagedRepository {
   std::shared_ptr<RepositoryState> live;
   std::optional<wal::CreateRepository> created;
   refs::RefStaging refs;
-  // Names whose staged value is present or absent, for the D/F rule over the transaction's own view.
+  // Names that the transaction created, and names that it deleted, for the D/F rule over the transaction's own view.
   std::set<std::string> present, absent;
   // Objects that refs pointed to at the snapshot, before this transaction changed them.
   absl::InlinedVector<ObjectId, 1> dropped_tips;

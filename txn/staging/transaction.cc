@@ -52,11 +52,10 @@ class TransactionView final : public refs::ExistingRefs {
   TransactionView(const StagedRepository* repository, wal::Lsn at) : repository_(repository), at_(at) {}
 
   absl::StatusOr<bool> Exists(absl::string_view name) override {
-    const std::string text(name.data(), name.size());
-    if (repository_->present.count(text) > 0) return true;
-    if (repository_->absent.count(text) > 0 || repository_->live == nullptr) return false;
     const auto parsed = refs::RefName::Parse(name);
     if (!parsed.ok()) return false;  // a prefix like "refs/heads" is no name and cannot exist
+    if (repository_->present.contains(parsed->text())) return true;
+    if (repository_->absent.contains(parsed->text()) || repository_->live == nullptr) return false;
     const auto value = repository_->live->ReadRef(*parsed, at_);
     if (absl::IsDataLoss(value.status())) return false;  // a file without a value is moved out of the way
     if (!value.ok()) return value.status();
@@ -67,10 +66,9 @@ class TransactionView final : public refs::ExistingRefs {
                                                        absl::string_view after) override {
     const std::string prefix = absl::StrCat(name, "/");
     std::optional<std::string> staged;
-    const auto it = repository_->present.upper_bound(
-        std::max(prefix, std::string(after.data(), after.size())));
-    if (it != repository_->present.end() && absl::StartsWith(*it, prefix)) staged = *it;
     std::string from(after.data(), after.size());
+    const auto it = repository_->present.upper_bound(std::max(prefix, from));
+    if (it != repository_->present.end() && absl::StartsWith(*it, prefix)) staged = *it;
     while (repository_->live != nullptr) {
       REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> found,
                                repository_->live->NextRefBelow(name, from, at_));
@@ -107,10 +105,13 @@ absl::StatusOr<refs::RefValue> CheckTip(CommittedState& committed, StagedChanges
     if (!peeled.ok()) return peeled.status();
     return refs::RefValue::Object(value.oid(), peeled->tags > 0 ? peeled->oid : ObjectId());
   }
-  const objects::Tip tip{name.text(), value.oid()};
-  REPOTXN_ASSIGN_OR_RETURN(const auto faults, objects::CheckTips(*objects, absl::MakeConstSpan(&tip, 1)));
-  if (!faults.empty()) {
-    return absl::FailedPreconditionError(objects::TipFaultReason(faults[0].kind));
+  const auto type = objects->Type(value.oid());
+  if (absl::IsNotFound(type.status())) {
+    return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kMissing));
+  }
+  if (!type.ok()) return type.status();
+  if (*type != objects::ObjectType::kCommit) {
+    return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kNotACommit));
   }
   return refs::RefValue::Object(value.oid());  // a commit: nothing to peel
 }
@@ -282,32 +283,47 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     return absl::InvalidArgumentError("object id does not match the repository's object format");
   }
   ObjectId old_tip;
-  const auto lookup = [&](const refs::RefName& name) {
+  std::optional<refs::RefValue> named;  // update.name in the snapshot, once it is read
+  const auto lookup = [&](const refs::RefName& name) -> absl::StatusOr<refs::RefValue> {
+    const bool is_named = name == update.name;
+    if (is_named && named) return *named;
     auto value = ReadSnapshotRef(changes_.get(), *repository, name);
-    if (value.ok() && value->is_object()) old_tip = value->oid();
     // A damaged file holds no value: writing the ref is what repairs it.
-    return absl::IsDataLoss(value.status()) ? refs::RefValue::Absent() : value;
+    if (absl::IsDataLoss(value.status())) value = refs::RefValue::Absent();
+    if (value.ok() && value->is_object()) old_tip = value->oid();
+    if (value.ok() && is_named) named = *value;
+    return value;
+  };
+  const auto current = [&](const refs::RefName& name) {
+    auto staged = repository->refs.Staged(name);
+    return staged ? absl::StatusOr<refs::RefValue>(*std::move(staged)) : lookup(name);
   };
   // The checks come first and staging last, so that an error stages nothing. They judge the name that is written.
-  refs::RefName target = update.name;
+  std::optional<refs::RefName> behind_symbolic;
+  std::optional<bool> exists;
   if (!update.no_deref && !update.value.is_symbolic()) {
-    REPOTXN_ASSIGN_OR_RETURN(refs::ResolvedRef resolved,
-                             refs::ResolveSymbolic(update.name, [&](const refs::RefName& name) {
-                               auto staged = repository->refs.Staged(name);
-                               return staged ? absl::StatusOr<refs::RefValue>(*std::move(staged))
-                                             : lookup(name);
-                             }));
-    target = std::move(resolved.name);
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value, current(update.name));
+    exists = !value.is_absent();
+    if (value.is_symbolic()) {
+      REPOTXN_ASSIGN_OR_RETURN(refs::ResolvedRef resolved, refs::ResolveSymbolic(update.name, current));
+      behind_symbolic = std::move(resolved.name);
+      exists = !resolved.value.is_absent();
+    }
   }
+  const refs::RefName& target = behind_symbolic ? *behind_symbolic : update.name;
   if (update.value.is_symbolic() && update.value.target() == target) {
     return absl::InvalidArgumentError("symbolic ref cannot point to itself");
   }
-  refs::RefUpdate checked = update;
-  REPOTXN_ASSIGN_OR_RETURN(checked.value, CheckTip(*state_, changes_.get(), *repository, target, update.value));
-  TransactionView view(repository, changes_->snapshot_lsn);
-  if (!update.value.is_absent() && !target.IsHead()) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool exists, view.Exists(target.view()));
+  REPOTXN_ASSIGN_OR_RETURN(refs::RefValue checked, CheckTip(*state_, changes_.get(), *repository, target, update.value));
+  const bool is_absent = update.value.is_absent();
+  bool is_created = false;
+  if (!is_absent && !target.IsHead()) {
+    TransactionView view(repository, changes_->snapshot_lsn);
     if (!exists) {
+      REPOTXN_ASSIGN_OR_RETURN(exists, view.Exists(target.view()));
+    }
+    is_created = !*exists;
+    if (is_created) {
       REPOTXN_ASSIGN_OR_RETURN(
           const auto conflict,
           refs::FindDirectoryFileConflict(absl::MakeConstSpan(&target, 1), {}, view));
@@ -318,16 +334,21 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
       }
     }
   }
-  REPOTXN_ASSIGN_OR_RETURN(const refs::RefName written, repository->refs.Stage(checked, lookup));
+  std::optional<refs::RefUpdate> peeled;
+  if (checked != update.value) peeled.emplace(update).value = std::move(checked);
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefName written, repository->refs.Stage(peeled ? *peeled : update, lookup));
   if (!old_tip.empty()) repository->dropped_tips.push_back(old_tip);
-  const bool is_absent = repository->refs.Staged(written)->is_absent();
-  if (repository->present.erase(written.text()) > 0 && is_absent) {
-    if (const auto before = lookup(written); before.ok() && before->is_absent()) {
-      DeclareBlockersRead(changes_.get(), id, written.text());
+  if (is_created) {
+    repository->absent.erase(written.text());
+    repository->present.insert(written.text());
+  } else if (is_absent) {
+    if (repository->present.erase(written.text()) > 0) {
+      if (const auto before = lookup(written); before.ok() && before->is_absent()) {
+        DeclareBlockersRead(changes_.get(), id, written.text());
+      }
     }
+    repository->absent.insert(written.text());
   }
-  repository->absent.erase(written.text());
-  (is_absent ? repository->absent : repository->present).insert(written.text());
   return absl::OkStatus();
 }
 

@@ -61,7 +61,7 @@ absl::Status ActiveCall::CheckWritable() const {
 
 void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool has_row) {
   if (has_row) {
-    changes->reads.files.push_back({id, ""});
+    changes->reads.files.emplace_back().id = id;
   } else {
     changes->reads.repository_paths.push_back(locks::PathOfId(id));
   }
@@ -73,11 +73,17 @@ absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges
     if (it->second.is_removed) return absl::NotFoundError("repository does not exist");
     return &it->second;
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
-                           committed.RowOf(id, changes->snapshot_lsn));
-  DeclareRepositoryRead(changes, id, row.has_value());
-  if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
-  auto live = committed.OpenState(id, *row);
+  std::shared_ptr<RepositoryState> live = committed.FindLiveState(id, changes->snapshot_lsn);
+  if (live != nullptr) {
+    DeclareRepositoryRead(changes, id, /*has_row=*/true);
+  } else {
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
+                             committed.RowOf(id, changes->snapshot_lsn));
+    DeclareRepositoryRead(changes, id, row.has_value());
+    if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
+    live = committed.OpenState(id, *row);
+    CommittedState::NoteLive(live.get(), changes->snapshot_lsn);
+  }
   REPOTXN_ASSIGN_OR_RETURN(const bool is_purged, committed.WasPurgedAfter(id, changes->snapshot_lsn));
   if (is_purged) return absl::AbortedError("repository left the store after the snapshot of the transaction");
   StagedRepository& repository = changes->repositories[id];

@@ -57,7 +57,14 @@ class CommittedState {
     return repositories_->Find(id);
   }
 
+  // The state of a repository that is known to be live at `at` without reading its row; else null.
+  std::shared_ptr<RepositoryState> FindLiveState(const RepositoryId& id, wal::Lsn at);
+  // The caller has read the row at `at`, and the repository is not deleted.
+  static void NoteLive(RepositoryState* state, wal::Lsn at) { state->live_at().store(at.value()); }
+
   absl::StatusOr<std::vector<RepositoryId>> AlternatesOf(const RepositoryId& id, wal::Lsn at);
+  // The same, and usually reads no row if there are none.
+  absl::StatusOr<std::vector<RepositoryId>> AlternatesOf(RepositoryState* state, wal::Lsn at);
   // The repository and all that it borrows from. A read error leaves some out and sets `*failure`.
   std::vector<RepositoryId> ChainOf(const RepositoryId& id, wal::Lsn at, absl::Status* failure);
   absl::StatusOr<std::vector<LinkRow>> LinksTo(const RepositoryId& pool, wal::Lsn at);
@@ -94,6 +101,10 @@ class CommittedState {
   const std::shared_ptr<SnapshotRegistry>& shared_registry() { return registry_; }
 
  private:
+  // Whether the rows and alternates of all repositories are the same at two snapshots. Both are
+  // published, so a change between them would be counted already. False if `seen` is zero.
+  bool IsCatalogueSame(uint64_t seen, wal::Lsn at) const;
+
   StoreRoot* const root_;
   const std::function<void()> wake_background_;
   const std::function<void(const RepositoryId&)> on_purged_;

@@ -18,6 +18,12 @@ namespace {
 constexpr absl::Duration kFirstPatience = absl::Milliseconds(200);
 constexpr absl::Duration kLastPatience = absl::Minutes(1);
 
+// Background rounds rewrite a packed-refs of at least this size at a bounded rate,
+constexpr size_t kLargePackedRefsBytes = 1 << 20;
+constexpr double kPackedRefsBytesPerSecond = 16 << 20;
+// unless there is a changed ref for every so many of its lines.
+constexpr size_t kLinesPerChangedRef = 8;
+
 // Walks the image's refs whose names begin with `prefix` and are not below `from`, in order, loose over packed.
 // `visit` returns false to stop.
 void WalkImage(const DiskRefs& disk, absl::string_view prefix, absl::string_view from,
@@ -25,7 +31,8 @@ void WalkImage(const DiskRefs& disk, absl::string_view prefix, absl::string_view
   const absl::string_view start = std::max(prefix, from);
   auto loose = disk.loose.lower_bound(std::string(start.data(), start.size()));
   size_t packed = disk.packed->LowerBound(start);
-  const size_t packed_end = disk.packed->PrefixRange(prefix).end;
+  const bool is_any_packed = packed < disk.packed->size() && absl::StartsWith(disk.packed->At(packed).name, prefix);
+  const size_t packed_end = is_any_packed ? disk.packed->PrefixRange(prefix).end : packed;
   while (true) {
     const bool has_loose =
         loose != disk.loose.end() && absl::StartsWith(loose->first, prefix);
@@ -152,12 +159,21 @@ absl::Status RepositoryState::ReloadImage() {
   }
   const storage::MutexLock lock(&mutex_);
   disk_ = std::move(disk);
+  loose_refs_bound_ = kLooseRefsUnknown;
   return absl::OkStatus();
 }
 
 absl::StatusOr<refs::RefValue> RepositoryState::ReadRef(const refs::RefName& name, wal::Lsn at) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (disk_ != nullptr) return ReadLoadedRef(name, at);
+  }
   REPOTXN_RETURN_IF_ERROR(EnsureImage());
   const storage::MutexLock lock(&mutex_);
+  return ReadLoadedRef(name, at);
+}
+
+absl::StatusOr<refs::RefValue> RepositoryState::ReadLoadedRef(const refs::RefName& name, wal::Lsn at) const {
   if (const auto* version = refs_.FindAt(name.view(), at)) return version->state.value;
   const auto loose = disk_->loose.find(name.text());
   if (loose != disk_->loose.end()) return loose->second;
@@ -380,6 +396,36 @@ void RepositoryState::DropObjectLookup() {
   const storage::MutexLock lock(&mutex_);
   dropped.swap(objects_);
   ++lookups_dropped_;
+  SetCruft(Cruft::kUnknown);
+}
+
+void RepositoryState::SetCruft(Cruft cruft) {
+  cruft_.store(cruft);
+  ++cruft_changes_;
+}
+
+bool RepositoryState::MayHaveCruftPack() {
+  if (const Cruft known = cruft_.load(); known != Cruft::kUnknown) return known == Cruft::kSome;
+  uint64_t changes = 0;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (owes_directory_work_) return true;
+    changes = cruft_changes_;
+  }
+  const auto entries = fs_->List(directory_ / "objects/pack");
+  if (!entries.ok()) return true;
+  const bool has_cruft = std::any_of(entries->begin(), entries->end(), [](const storage::DirectoryEntry& entry) {
+    return absl::EndsWith(entry.name, ".mtimes");
+  });
+  const storage::MutexLock lock(&mutex_);
+  if (changes != cruft_changes_) return true;
+  cruft_.store(has_cruft ? Cruft::kSome : Cruft::kNone);
+  return has_cruft;
+}
+
+void RepositoryState::NoteCruftPackAdded() {
+  const storage::MutexLock lock(&mutex_);
+  SetCruft(Cruft::kSome);
 }
 
 absl::Status RepositoryState::NoteAlternatesChanged(const storage::StorePath& /*objects*/) {
@@ -436,6 +482,7 @@ void RepositoryState::NotePackRemoved(absl::string_view name) {
   {
     const storage::MutexLock lock(&mutex_);
     young_packs_.erase(std::string(name));
+    if (cruft_.load() == Cruft::kSome) SetCruft(Cruft::kUnknown);
     objects = objects_;
   }
   if (objects != nullptr) objects->NotePackRemoved(name);
@@ -445,15 +492,10 @@ int64_t RepositoryState::Publish(const RepositoryEffects& effects, wal::Lsn lsn)
   const storage::MutexLock lock(&mutex_);
   const int64_t before = refs_.bytes() + files_.bytes();
   for (const auto& [name, state] : effects.refs) {
-    const auto* const newest = refs_.FindAt(name, lsn);
-    if (newest == nullptr) {
-      refs_.Publish(name, lsn, state);
-      continue;
-    }
-    RefState next = state;
-    KeepLine(newest->state, &next);
-    refs_.Publish(name, lsn, std::move(next));
+    refs_.Publish(name, lsn, state, KeepLine);
+    if (!state.is_packed) ++loose_refs_bound_;
   }
+  dirty_refs_.store(std::ssize(refs_.dirty()), std::memory_order_relaxed);
   for (const auto& [path, state] : effects.files) {
     const auto* const newest = files_.FindAt(path, lsn);
     files_.Publish(path, lsn, newest == nullptr ? state : state.After(newest->state));
@@ -501,7 +543,7 @@ void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const Disk
                                   wal::Lsn oldest) {
   const storage::MutexLock lock(&mutex_);
   for (const auto& [name, version] : batch.refs) {
-    if (refs_.NeedsBase(name, oldest)) {
+    if (version.lsn > oldest && refs_.NeedsBase(name, oldest)) {
       RefState base;
       const auto loose = disk_->loose.find(name);
       if (loose != disk_->loose.end()) {
@@ -515,6 +557,7 @@ void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const Disk
   disk_ = std::move(disk);
   for (const auto& [name, version] : batch.refs) refs_.Materialized(name, batch.target, oldest);
   for (const auto& [path, version] : batch.files) files_.Materialized(path, batch.target, oldest);
+  dirty_refs_.store(std::ssize(refs_.dirty()), std::memory_order_relaxed);
   materialized_lsn_ = batch.target;
   unfinished_target_ = wal::Lsn::Zero();
   SetFault(absl::OkStatus());
@@ -527,14 +570,16 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::NewestLooseRefs() {
   {
     const storage::MutexLock lock(&mutex_);
     loose = disk_->loose;
-    for (const std::string& name : refs_.dirty_names()) {
-      const RefState& newest = refs_.chains().at(name).back().state;
+    for (const auto& dirty : refs_.dirty()) {
+      const std::string& name = dirty->first;
+      const RefState& newest = dirty->second.back().state;
       if (newest.is_packed || newest.value.is_absent()) {
         loose.erase(name);
       } else {
         loose.insert_or_assign(name, newest.value);
       }
     }
+    loose_refs_bound_ = std::ssize(loose);
   }
   std::vector<refs::NamedRef> refs;
   for (auto& [name, value] : loose) {
@@ -544,6 +589,28 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::NewestLooseRefs() {
     refs.push_back(refs::NamedRef{*std::move(parsed), value});
   }
   return refs;
+}
+
+int64_t RepositoryState::loose_refs_bound() const {
+  const storage::MutexLock lock(&mutex_);
+  return loose_refs_bound_;
+}
+
+bool RepositoryState::ShouldPostponeBatch(absl::Duration now) const {
+  const storage::MutexLock lock(&mutex_);
+  return now < next_batch_ && fault_.ok() && unfinished_target_ == wal::Lsn::Zero() && !files_.has_dirty() &&
+         refs_.has_dirty() && refs_.dirty().size() * kLinesPerChangedRef < disk_->packed->size();
+}
+
+void RepositoryState::NotePackedRefsWritten(size_t bytes, absl::Duration now) {
+  if (bytes < kLargePackedRefsBytes) return;
+  const storage::MutexLock lock(&mutex_);
+  next_batch_ = now + absl::Seconds(static_cast<double>(bytes) / kPackedRefsBytesPerSecond);
+}
+
+std::shared_ptr<const DiskRefs> RepositoryState::disk_refs() const {
+  const storage::MutexLock lock(&mutex_);
+  return disk_;
 }
 
 void RepositoryState::Trim(wal::Lsn oldest) {
@@ -575,6 +642,7 @@ bool RepositoryState::SetAside(const absl::Status& fault, absl::Duration now) {
 void RepositoryState::SetOwesDirectoryWork(bool owes) {
   const storage::MutexLock lock(&mutex_);
   owes_directory_work_ = owes;
+  SetCruft(Cruft::kUnknown);
   if (owes) return;
   // What it could not show before comes with its next batch; without one there is nothing amiss any more.
   if (!refs_.has_dirty() && !files_.has_dirty()) SetFault(absl::OkStatus());

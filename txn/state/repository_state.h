@@ -110,6 +110,16 @@ class RepositoryState {
   // A pack was unlinked there.
   void NotePackRemoved(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // False if the pack directory holds no cruft pack. Lists the directory only when that is not known.
+  bool MayHaveCruftPack() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Called after the files are linked and before the entry is published.
+  void NoteCruftPackAdded() ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // A snapshot at which the catalogue showed the repository as live, and one at which it showed no alternates. Zero if
+  // none is known. Kept by CommittedState.
+  std::atomic<uint64_t>& live_at() { return live_at_; }
+  std::atomic<uint64_t>& without_alternates_at() { return without_alternates_at_; }
+
   // Newest published entry that removed objects, since the store was opened; zero: none.
   wal::Lsn objects_removed() const { return wal::Lsn(objects_removed_.load(std::memory_order_relaxed)); }
   void NoteObjectsRemoved(wal::Lsn lsn) { objects_removed_.store(lsn.value(), std::memory_order_relaxed); }
@@ -152,6 +162,22 @@ class RepositoryState {
   void SetOwesDirectoryWork(bool owes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
   bool IsWorthATry(absl::Duration now) const ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // Whether a background round should leave the changes in memory for now. A batch may rewrite all of packed-refs, so a
+  // large file is rewritten only after a delay in proportion to its size, or once many of its refs have changed.
+  bool ShouldPostponeBatch(absl::Duration now) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // A background round has rewritten packed-refs, which now has `bytes`.
+  void NotePackedRefsWritten(size_t bytes, absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The refs on disk; null until they are read.
+  std::shared_ptr<const DiskRefs> disk_refs() const ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // Whether refs are being packed here, and more than `loose_max` changed refs await the next batch. That batch then
+  // rewrites packed-refs anyway, so further refs can go straight there.
+  bool IsCrowded(int loose_max) const {
+    return were_refs_packed_.load(std::memory_order_relaxed) && dirty_refs_.load(std::memory_order_relaxed) > loose_max;
+  }
+  void NoteRefsPacked() { were_refs_packed_.store(true, std::memory_order_relaxed); }
+  // An upper bound on the size of NewestLooseRefs().
+  int64_t loose_refs_bound() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Loose object refs of the newest state (HEAD and symbolic refs do not count), and their values.
   absl::StatusOr<std::vector<refs::NamedRef>> NewestLooseRefs() ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -170,11 +196,16 @@ class RepositoryState {
   wal::Lsn materialized_lsn() const ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
+  enum class Cruft : uint8_t { kUnknown, kNone, kSome };
+
   // Fails while the creation of the directory is deferred: it would read as empty.
   absl::Status CheckCreated() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Makes sure that the image is there; takes the latch when it is not.
   absl::Status EnsureImage() ABSL_LOCKS_EXCLUDED(mutex_, latch_);
   absl::Status LoadImage() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<refs::RefValue> ReadLoadedRef(const refs::RefName& name, wal::Lsn at) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void SetCruft(Cruft cruft) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<FileState> ReadFileOnDisk(absl::string_view path);
   void SetFault(absl::Status fault) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -192,6 +223,10 @@ class RepositoryState {
   std::atomic<bool> were_packs_counted_{false};
   std::atomic<bool> is_purged_{false};
   std::atomic<uint64_t> objects_removed_{0};
+  std::atomic<uint64_t> live_at_{0};
+  std::atomic<uint64_t> without_alternates_at_{0};
+  std::atomic<bool> were_refs_packed_{false};
+  std::atomic<int64_t> dirty_refs_{0};  // written under mutex_
 
   storage::Mutex latch_{storage::MutexRank::kMaterializer};
 
@@ -209,6 +244,12 @@ class RepositoryState {
   absl::Duration next_try_ ABSL_GUARDED_BY(mutex_), patience_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<objects::ObjectLookup> objects_ ABSL_GUARDED_BY(mutex_);
   uint64_t lookups_dropped_ ABSL_GUARDED_BY(mutex_) = 0;
+  static constexpr int64_t kLooseRefsUnknown = INT32_MAX;
+  int64_t loose_refs_bound_ ABSL_GUARDED_BY(mutex_) = kLooseRefsUnknown;
+  absl::Duration next_batch_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();
+  std::atomic<Cruft> cruft_{Cruft::kUnknown};  // written under mutex_
+  // Counts the events after which a listing that began earlier may be out of date.
+  uint64_t cruft_changes_ ABSL_GUARDED_BY(mutex_) = 0;
   // Packs added after the oldest snapshot in use.
   struct YoungPack {
     wal::Lsn lsn;

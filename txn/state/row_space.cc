@@ -159,6 +159,7 @@ int64_t RowSpace::Publish(const KeyChanges& changes, wal::Lsn lsn) {
   const int64_t before = rows_.bytes();
   for (const auto& [key, value] : changes) {
     rows_.Publish(key, lsn, RowState{value});
+    if (absl::StartsWith(key, "r/") || absl::StartsWith(key, "a/")) repositories_changed_.store(lsn.value());
     if (!value || !absl::StartsWith(key, "d/")) continue;
     removed_from_ = std::min(removed_from_, key);
     last_removal_ = lsn;
@@ -173,7 +174,7 @@ absl::Status RowSpace::Materialize(wal::Lsn target, wal::Lsn oldest, const RowVi
     const storage::MutexLock lock(&mutex_);
     dirty = rows_.DirtyAt(target);
     for (const auto& [key, version] : dirty) {
-      if (rows_.NeedsBase(key, oldest)) without_base.push_back(key);
+      if (version.lsn > oldest && rows_.NeedsBase(key, oldest)) without_base.push_back(key);
     }
   }
   for (const std::string& key : without_base) {

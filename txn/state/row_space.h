@@ -60,6 +60,8 @@ class RowSpace {
   absl::StatusOr<std::optional<Row>> Get(absl::string_view key, wal::Lsn at) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether an entry after `at`, a snapshot in use, has written or removed the row.
   bool ChangedSince(absl::string_view key, wal::Lsn at) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // The newest entry, published or being published, that changed a repository's row or its alternates.
+  wal::Lsn repositories_changed() const { return wal::Lsn(repositories_changed_.load()); }
   // At most `limit` rows whose keys begin with `prefix` and are greater than `after`, in order. Fewer only at the end.
   absl::StatusOr<std::vector<Row>> Scan(absl::string_view prefix, absl::string_view after, wal::Lsn at,
                                         int limit) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -106,6 +108,7 @@ class RowSpace {
   std::string removed_from_ ABSL_GUARDED_BY(mutex_) = "d/";
   wal::Lsn last_removal_ ABSL_GUARDED_BY(mutex_);
   std::atomic<int64_t> stored_reads_{0};
+  std::atomic<uint64_t> repositories_changed_{0};
 };
 
 }  // namespace repotxn::txn

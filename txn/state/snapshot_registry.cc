@@ -7,16 +7,34 @@
 
 namespace repotxn::txn {
 
+namespace {
+
+constexpr size_t kSpareNodesMax = 1024;
+
+}  // namespace
+
+SnapshotRegistry::Counts::iterator SnapshotRegistry::PlaceOf(wal::Lsn lsn, Counts* counts) {
+  return std::lower_bound(counts->begin(), counts->end(), lsn,
+                          [](const auto& count, wal::Lsn other) { return count.first < other; });
+}
+
+void SnapshotRegistry::Add(wal::Lsn lsn, Counts* counts) {
+  auto it = PlaceOf(lsn, counts);
+  if (it == counts->end() || it->first != lsn) it = counts->emplace(it, lsn, 0);
+  ++it->second;
+}
+
 wal::Lsn SnapshotRegistry::Take(Counts* counts) {
   const wal::Lsn lsn(committed_->load(std::memory_order_acquire));
-  ++(*counts)[lsn];
+  Add(lsn, counts);
   return lsn;
 }
 
 void SnapshotRegistry::Drop(wal::Lsn lsn, Counts* counts) {
-  const auto it = counts->find(lsn);
-  REPOTXN_DCHECK(it != counts->end());
-  if (it != counts->end() && --it->second == 0) counts->erase(it);
+  const auto it = PlaceOf(lsn, counts);
+  const bool is_counted = it != counts->end() && it->first == lsn;
+  REPOTXN_DCHECK(is_counted);
+  if (is_counted && --it->second == 0) counts->erase(it);
 }
 
 wal::Lsn SnapshotRegistry::Enter() {
@@ -44,12 +62,16 @@ wal::Lsn SnapshotRegistry::Open(TransactionLife* life) {
   REPOTXN_DCHECK(!life->is_registered_);
   life->registered_lsn_ = Take(&readers_);
   life->is_registered_ = true;
-  life->place_ = open_.insert(open_.end(), life);
+  if (spare_.empty()) spare_.emplace_back();
+  life->place_ = spare_.begin();
+  *life->place_ = life;
+  open_.splice(open_.end(), spare_, life->place_);
   return life->registered_lsn_;
 }
 
 void SnapshotRegistry::Unlink(TransactionLife* life) {
-  open_.erase(life->place_);
+  spare_.splice(spare_.begin(), open_, life->place_);
+  if (spare_.size() > kSpareNodesMax) spare_.pop_back();
   life->is_registered_ = false;
   Drop(life->registered_lsn_, &readers_);
   if (life->files_lsn_) Drop(*life->files_lsn_, &directories_);
@@ -78,7 +100,7 @@ void SnapshotRegistry::KeepFiles(TransactionLife* life) {
   REPOTXN_DCHECK(life->is_registered_);
   if (life->files_lsn_) return;
   life->files_lsn_ = life->registered_lsn_;
-  ++directories_[life->registered_lsn_];
+  Add(life->registered_lsn_, &directories_);
 }
 
 void SnapshotRegistry::AddMovable(std::shared_ptr<MovableSnapshot> snapshot) {

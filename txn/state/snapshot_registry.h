@@ -21,6 +21,7 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -85,7 +86,10 @@ class SnapshotRegistry {
   wal::Lsn OldestInUse() const ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
-  using Counts = std::map<wal::Lsn, int64_t>;
+  // Sorted by LSN. Snapshots are taken at the end, so a vector allocates and moves little.
+  using Counts = std::vector<std::pair<wal::Lsn, int64_t>>;
+  static Counts::iterator PlaceOf(wal::Lsn lsn, Counts* counts);
+  static void Add(wal::Lsn lsn, Counts* counts);
   wal::Lsn Take(Counts* counts) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   static void Drop(wal::Lsn lsn, Counts* counts);
   void Unlink(TransactionLife* life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -95,6 +99,7 @@ class SnapshotRegistry {
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   Counts readers_ ABSL_GUARDED_BY(mutex_), directories_ ABSL_GUARDED_BY(mutex_);
   std::list<TransactionLife*> open_ ABSL_GUARDED_BY(mutex_);  // I1
+  std::list<TransactionLife*> spare_ ABSL_GUARDED_BY(mutex_);  // nodes for open_
   absl::flat_hash_map<TransactionId, int> children_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::shared_ptr<MovableSnapshot>> movable_ ABSL_GUARDED_BY(mutex_);
 };

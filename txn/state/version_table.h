@@ -14,12 +14,13 @@
 #ifndef REPOTXN_TXN_VERSION_TABLE_H_
 #define REPOTXN_TXN_VERSION_TABLE_H_
 
+#include <cstddef>
 #include <cstdint>
+#include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/container/inlined_vector.h"
@@ -36,12 +37,31 @@ class VersionTable {
     wal::Lsn lsn;
     State state;
   };
-  using Chain = absl::InlinedVector<Version, 1>;
-  using Map = absl::btree_map<std::string, Chain>;
+  class Chain : public absl::InlinedVector<Version, 1> {
+    friend class VersionTable;
+    size_t dirty_at_ = kClean;  // index in dirty_
+  };
+  struct NameLess {
+    using is_transparent = void;
+    bool operator()(absl::string_view a, absl::string_view b) const { return a < b; }
+  };
+  // Its nodes do not move, so dirty_ can point to them.
+  using Map = std::map<std::string, Chain, NameLess>;
+
+  VersionTable() = default;
+  VersionTable(const VersionTable&) = delete;
+  VersionTable& operator=(const VersionTable&) = delete;
 
   // Adds a committed version. LSNs arrive in order (I1).
   void Publish(const std::string& name, wal::Lsn lsn, State state) {
-    Chain& chain = chains_[name];
+    Publish(name, lsn, std::move(state), [](const State&, State*) {});
+  }
+  // The same, but first calls `follow(newest, &state)` if the name has a version already.
+  template <typename Follow>
+  void Publish(const std::string& name, wal::Lsn lsn, State state, const Follow& follow) {
+    const auto it = chains_.try_emplace(name).first;
+    Chain& chain = it->second;
+    if (!chain.empty()) follow(chain.back().state, &state);
     if (!chain.empty() && chain.back().lsn == lsn) {
       // An entry that names a thing twice: its last word counts.
       bytes_ += StateBytes(state) - StateBytes(chain.back().state);
@@ -51,7 +71,9 @@ class VersionTable {
       bytes_ += Cost(name, state);
       chain.push_back(Version{lsn, std::move(state)});
     }
-    dirty_.insert(name);
+    if (chain.dirty_at_ != kClean) return;
+    chain.dirty_at_ = dirty_.size();
+    dirty_.push_back(it);
   }
 
   // The newest version at or below `at`, or nullptr: the disk answers.
@@ -81,10 +103,10 @@ class VersionTable {
   // Names whose newest version at or below `target` is to be written, with it.
   std::vector<std::pair<std::string, Version>> DirtyAt(wal::Lsn target) const {
     std::vector<std::pair<std::string, Version>> found;
-    for (const std::string& name : dirty_) {
-      const auto it = chains_.find(name);
+    found.reserve(dirty_.size());
+    for (const auto& it : dirty_) {
       const Version* version = NewestAt(it->second, target);
-      if (version != nullptr) found.emplace_back(name, *version);
+      if (version != nullptr) found.emplace_back(it->first, *version);
     }
     return found;
   }
@@ -93,7 +115,7 @@ class VersionTable {
   void Materialized(const std::string& name, wal::Lsn target, wal::Lsn oldest) {
     const auto it = chains_.find(name);
     if (it == chains_.end()) return;
-    if (it->second.back().lsn <= target) dirty_.erase(name);  // I2
+    if (it->second.back().lsn <= target) MarkClean(&it->second);  // I2
     Trim(it, oldest);
   }
   // Drops what snapshots kept and no longer need. Visits only the chains that have such a version.
@@ -103,13 +125,18 @@ class VersionTable {
       trim_at_.erase(trim_at_.begin());
       if (it != chains_.end()) Trim(it, oldest);
     }
-    // Iterating over a hash set costs its capacity, which a burst may have left large.
-    if (dirty_.capacity() > 4096 + 16 * dirty_.size()) dirty_.rehash(0);
+    if (dirty_.capacity() > 4096 + 16 * dirty_.size()) dirty_.shrink_to_fit();
   }
   // TrimClean() has nothing to do for an `oldest` below this.
   wal::Lsn next_trim() const { return trim_at_.empty() ? wal::Lsn::Max() : trim_at_.begin()->first; }
 
-  const absl::flat_hash_set<std::string>& dirty_names() const { return dirty_; }
+  // The entries of chains() that are dirty.
+  const std::vector<typename Map::iterator>& dirty() const { return dirty_; }
+  absl::flat_hash_set<std::string> dirty_names() const {
+    absl::flat_hash_set<std::string> names;
+    for (const auto& it : dirty_) names.insert(it->first);
+    return names;
+  }
   const Map& chains() const { return chains_; }
   bool has_dirty() const { return !dirty_.empty(); }
   bool empty() const { return chains_.empty(); }
@@ -117,14 +144,20 @@ class VersionTable {
   // Of them, the newest versions that are not on disk yet: kept whoever reads. A walk over what is dirty.
   int64_t dirty_bytes() const {
     int64_t bytes = 0;
-    for (const std::string& name : dirty_) {
-      const auto it = chains_.find(name);
-      if (it != chains_.end()) bytes += Cost(name, it->second.back().state);
-    }
+    for (const auto& it : dirty_) bytes += Cost(it->first, it->second.back().state);
     return bytes;
   }
 
  private:
+  static constexpr size_t kClean = SIZE_MAX;
+
+  void MarkClean(Chain* chain) {
+    if (chain->dirty_at_ == kClean) return;
+    dirty_[chain->dirty_at_] = dirty_.back();
+    dirty_.back()->second.dirty_at_ = chain->dirty_at_;
+    dirty_.pop_back();
+    chain->dirty_at_ = kClean;
+  }
   // Bytes held for one version; StateBytes() of the state's type is found beside it.
   static int64_t Cost(const std::string& name, const State& state) {
     return static_cast<int64_t>(name.size() + sizeof(Version) + 64) + StateBytes(state);
@@ -135,7 +168,7 @@ class VersionTable {
     while (first + 1 < chain.size() && chain[first + 1].lsn <= oldest) ++first;
     for (size_t i = 0; i < first; ++i) bytes_ -= Cost(it->first, chain[i].state);
     chain.erase(chain.begin(), chain.begin() + static_cast<std::ptrdiff_t>(first));
-    if (chain.size() == 1 && chain.front().lsn <= oldest && !dirty_.contains(it->first)) {
+    if (chain.size() == 1 && chain.front().lsn <= oldest && chain.dirty_at_ == kClean) {
       bytes_ -= Cost(it->first, chain.front().state);  // the disk shows it to everyone (I3)
       chains_.erase(it);
       return;
@@ -146,7 +179,7 @@ class VersionTable {
   }
 
   Map chains_;
-  absl::flat_hash_set<std::string> dirty_;  // I2
+  std::vector<typename Map::iterator> dirty_;  // I2
   // Chains kept for older snapshots, by the oldest snapshot that lets their first version go.
   absl::btree_set<std::pair<wal::Lsn, std::string>> trim_at_;
   int64_t bytes_ = 0;
