@@ -70,6 +70,12 @@ class CommitBench final : public Program {
     const std::string many = absl::StrCat(one, "/partitions:", kPartitions);
     AddStore(one, {.committers = committers});
     AddStore(many, {.committers = committers, .partitions = kPartitions});
+    const std::string async = "AsyncSingleRefCommit" + n;
+    AddStore(async, {.committers = committers, .is_async = true});
+    const std::string text = absl::StrCat("asynchronous commits, ", committers, " in flight");
+    questions_.push_back({text, "/s", async,
+                          "RocksDB, OptimisticTransactionDB, synced, a thread for each",
+                          "RocksTransaction" + n});
     questions_.push_back(
         {absl::StrCat("durable single-ref commits, ", who, ", ", kPartitions, " partitions"), "/s",
          many, "the same in one partition", one});
@@ -78,7 +84,9 @@ class CommitBench final : public Program {
   }
   void AddStore(const std::string& name, const StoreCommitters::Shape& shape) {
     auto store = std::make_shared<StoreCommitters>(
-        &history_, Directory(absl::StrCat("store-", shape.committers, "-", shape.partitions)),
+        &history_,
+        Directory(absl::StrCat(shape.is_async ? "async-" : "store-", shape.committers, "-",
+                               shape.partitions)),
         shape);
     Register(name, [=, this](auto& state) { return store->Measure(Length(2, 0.35), state); });
   }

@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "absl/strings/str_cat.h"
+#include "bench/async_load.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {
@@ -41,28 +42,43 @@ absl::Status StoreCommitters::Open() {
 
 LoadResult StoreCommitters::Measure(absl::Duration duration, benchmark::State& state) {
   if (absl::Status opened = Open(); !opened.ok()) return {.status = opened};
-  const auto commit = [&](int thread, int64_t number) { return CommitOne(thread, number); };
   // Who makes new refs would make the same ones twice.
   if (!shape_.is_new_ref_each_time) {
-    if (absl::Status warm = WarmUp(shape_.committers, commit); !warm.ok()) return {.status = warm};
+    if (absl::Status warm = Run(absl::Milliseconds(100)).status; !warm.ok()) return {.status = warm};
   }
   const txn::StoreMetrics before = store_->store().Metrics();
-  LoadResult result = RunLoad(shape_.committers, duration, commit);
+  LoadResult result = Run(duration);
   Count(before, store_->store().Metrics(), state);
   AddTo(&result, [&] { return store_->store().Checkpoint(); });
   if (result.status.ok()) result.status = Close(result.done);
   return result;
 }
 
-absl::Status StoreCommitters::CommitOne(int thread, int64_t number) {
-  const std::string name = shape_.is_new_ref_each_time
-                               ? absl::StrCat("refs/heads/c", thread, "/", number)
-                               : absl::StrCat("refs/heads/c", thread);
-  const ObjectId& value = CommitAt(*history_, number);
-  const int64_t repository = (thread + number * shape_.committers) % shape_.partitions;
-  REPOTXN_RETURN_IF_ERROR(store_->SetRef(repository, name, value));
-  last_[static_cast<size_t>(thread)] = {repository, absl::StrCat(value.ToHex(), " ", name, ";")};
-  return absl::OkStatus();
+LoadResult StoreCommitters::Run(absl::Duration duration) {
+  txn::Store& store = store_->store();
+  if (shape_.is_async) {
+    return RunAsyncLoad(shape_.committers, duration, [&](int lane, int64_t number, Done done) {
+      const auto [id, update] = NextUpdate(lane, number);
+      UpdateRefAsync(store, id, update, std::move(done));
+    });
+  }
+  return RunLoad(shape_.committers, duration, [&](int thread, int64_t number) {
+    const auto next = NextUpdate(thread, number);
+    return store
+        .Run({}, [&](txn::Transaction& txn) { return txn.UpdateRef(next.first, next.second); })
+        .status;
+  });
+}
+
+std::pair<RepositoryId, refs::RefUpdate> StoreCommitters::NextUpdate(int committer,
+                                                                     int64_t number) {
+  Committed& last = last_[static_cast<size_t>(committer)];
+  last.repository = (committer + number * shape_.committers) % shape_.partitions;
+  last.name = shape_.is_new_ref_each_time ? absl::StrCat("refs/heads/c", committer, "/", number)
+                                          : absl::StrCat("refs/heads/c", committer);
+  last.value = &CommitAt(*history_, number);
+  return {store_->id(last.repository),
+          {.name = refs::RefName::Literal(last.name), .value = refs::RefValue::Object(*last.value)}};
 }
 
 absl::Status StoreCommitters::Close(int64_t done) {
@@ -82,9 +98,10 @@ absl::Status StoreCommitters::CheckRefs(int64_t done) const {
                                      "--format=%(objectname) %(refname);"}));
     found += std::count(listed.begin(), listed.end(), ';');
     for (const Committed& last : last_) {
-      if (last.repository != repository || last.line.empty()) continue;
-      if (listed.find(last.line) == std::string::npos) {
-        return absl::DataLossError("a committed ref is missing: " + last.line);
+      if (last.repository != repository || last.value == nullptr) continue;
+      const std::string line = absl::StrCat(last.value->ToHex(), " ", last.name, ";");
+      if (listed.find(line) == std::string::npos) {
+        return absl::DataLossError("a committed ref is missing: " + line);
       }
     }
   }
@@ -103,6 +120,17 @@ LoadResult RawCommitters::Measure(absl::Duration duration, benchmark::State& sta
   });
   state.counters["commits_a_sync"] =
       static_cast<double>(result.done) / static_cast<double>(log_->syncs() - syncs);
+  return result;
+}
+
+LoadResult RawBatches::Measure(absl::Duration duration) {
+  if (log_ == nullptr) log_ = RawLog::Create(path_);
+  if (log_ == nullptr) return {.status = absl::UnknownError("cannot make the raw log's file")};
+  const std::string records(static_cast<size_t>(in_flight_) * kRecordBytes, 'x');
+  LoadResult result = RunLoad(1, duration, [&](int, int64_t) {
+    return log_->Append(records) ? absl::OkStatus() : absl::UnavailableError("raw append failed");
+  });
+  result.done *= in_flight_;
   return result;
 }
 

@@ -39,6 +39,8 @@ class StoreCommitters {
     int partitions = 1;  // a repository each; committers go round in them
     // A branch that is new each time, in a store that is new each round.
     bool is_new_ref_each_time = false;
+    // The committers are not threads but chains of Transaction::CommitAsync() (async_load.h).
+    bool is_async = false;
   };
   StoreCommitters(const History* history, std::string root, const Shape& shape)
       : history_(history), root_(std::move(root)), shape_(shape) {}
@@ -47,7 +49,9 @@ class StoreCommitters {
 
  private:
   absl::Status Open();
-  absl::Status CommitOne(int thread, int64_t number);
+  LoadResult Run(absl::Duration duration);
+  // The repository of a committer's next update, and that update. Remembered as its last.
+  std::pair<RepositoryId, refs::RefUpdate> NextUpdate(int committer, int64_t number);
   absl::Status Close(int64_t done);
   // The last value of each committer is there, or all the new refs are.
   absl::Status CheckRefs(int64_t done) const;
@@ -58,7 +62,8 @@ class StoreCommitters {
   std::unique_ptr<BenchStore> store_;
   struct Committed {
     int64_t repository = 0;
-    std::string line = {};  // "<oid> <ref>;"
+    std::string name = {};
+    const ObjectId* value = nullptr;
   };
   std::vector<Committed> last_;  // of each committer
 };
@@ -77,6 +82,20 @@ class RawCommitters {
   const std::string path_;
   const int committers_;
   const std::string record_;
+  std::unique_ptr<RawLog> log_;
+};
+
+// The ceiling for `in_flight` asynchronous commits: one thread writes all their raw records with
+// each sync.
+class RawBatches {
+ public:
+  RawBatches(std::string path, int in_flight) : path_(std::move(path)), in_flight_(in_flight) {}
+
+  LoadResult Measure(absl::Duration duration);
+
+ private:
+  const std::string path_;
+  const int in_flight_;
   std::unique_ptr<RawLog> log_;
 };
 
