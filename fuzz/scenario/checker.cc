@@ -47,6 +47,8 @@ void Checker::Report(std::string kind, int line, std::string detail) {
 }
 
 std::optional<Finding> Checker::Check(const History& history, const Restart& restart) {
+  if (history.callbacks_owed != 0)
+    Report("callback count", restart.line, "a commit's callback did not run exactly once");
   const uint64_t first_lsn = entries_.size();
   std::map<uint64_t, const TransactionRecord*> by_lsn;
   for (const TransactionRecord& record : history.transactions) {

@@ -159,7 +159,7 @@ class Generator {
 
   Verb PickAny(VerbKind first, VerbKind last) {
     while (true) {
-      const VerbInfo& info = AllVerbs()[Below(AllVerbs().size())];
+      const VerbInfo& info = AllVerbs()[Below(static_cast<size_t>(Verb::kCrash) + 1)];
       if (info.kind >= first && info.kind <= last && (with_git_ || !info.needs_git))
         return info.verb;
     }
@@ -372,7 +372,17 @@ class Generator {
 Scenario Generate(uint64_t seed, bool with_git) { return Generator(seed, with_git).Generate(); }
 
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git) {
-  return Generator(seed, with_git).Mutate(std::move(scenario));
+  Scenario mutated = Generator(seed, with_git).Mutate(std::move(scenario));
+  return seed % 3 == 0 ? WithAsyncCommits(std::move(mutated), seed) : mutated;
+}
+
+Scenario WithAsyncCommits(Scenario scenario, uint64_t seed) {
+  std::mt19937_64 random(~seed);
+  for (Step& step : scenario) {
+    if (step.verb != Verb::kCommit && step.verb != Verb::kCommitAsync) continue;
+    step.verb = random() % 3 == 0 ? Verb::kCommit : Verb::kCommitAsync;
+  }
+  return scenario;
 }
 
 }  // namespace repotxn::scenario

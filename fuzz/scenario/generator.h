@@ -11,6 +11,8 @@ namespace repotxn::scenario {
 // Without `with_git`, these add no operation that needs a Git process.
 Scenario Generate(uint64_t seed, bool with_git);
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git);
+// Makes about two thirds of the commits asynchronous and the others blocking.
+Scenario WithAsyncCommits(Scenario scenario, uint64_t seed);
 
 }  // namespace repotxn::scenario
 

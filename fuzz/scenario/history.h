@@ -104,6 +104,7 @@ struct History {
   std::vector<Observation> observations;
   std::vector<Answer> answers;
   uint64_t last_lsn = 0;
+  int callbacks_owed = 0;  // of asynchronous commits
 };
 
 struct Finding {

@@ -279,6 +279,7 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kCheck, "check", kDriver, {}},
       {kReopen, "reopen", kDriver, {}},
       {kCrash, "crash", kDriver, {kCrashKind}},
+      {kCommitAsync, "commit-async", kControl, {}},
   };
   return *all;
 }

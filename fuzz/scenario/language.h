@@ -78,6 +78,8 @@ enum class Verb : uint8_t {
   kCheck,
   kReopen,
   kCrash,
+  // The generator does not draw the following, so that seeds keep their scenarios.
+  kCommitAsync,
 };
 
 enum class VerbKind : uint8_t {

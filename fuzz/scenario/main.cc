@@ -24,6 +24,7 @@ constexpr const char* kUsage = R"(usage: repotxn-scenario COMMAND
 
 SEED and COUNT are numbers. FILE may be - for standard input.
 --git includes the operations that need a Git process.
+--async makes most commits of a random scenario asynchronous.
 REPOTXN_PLANT=NAME turns a planted bug on. Exit status: 0 success, 1 finding, 2 bad input.
 )";
 
@@ -74,10 +75,14 @@ int MinimizeCommand(const Scenario& scenario) {
   return 0;
 }
 
-int ExploreCommand(uint64_t first, uint64_t count, bool with_git) {
+Scenario Draw(uint64_t seed, bool with_git, bool is_async) {
+  return is_async ? WithAsyncCommits(Generate(seed, with_git), seed) : Generate(seed, with_git);
+}
+
+int ExploreCommand(uint64_t first, uint64_t count, bool with_git, bool is_async) {
   uint64_t failed = 0;
   for (uint64_t i = 0; i < count; ++i) {
-    if (const auto finding = RunScenario(Generate(first + i, with_git)).finding) {
+    if (const auto finding = RunScenario(Draw(first + i, with_git, is_async)).finding) {
       std::cout << "seed " << first + i << ": " << Format(*finding) << std::endl;
       ++failed;
     }
@@ -89,6 +94,7 @@ int ExploreCommand(uint64_t first, uint64_t count, bool with_git) {
 int Main(std::vector<std::string> words) {
   InitializeProcess();
   const bool with_git = std::erase(words, "--git") > 0;
+  const bool is_async = std::erase(words, "--async") > 0;
   const auto is = [&](const char* command, size_t arguments) {
     return words.size() == arguments + 1 && words[0] == command;
   };
@@ -101,10 +107,10 @@ int Main(std::vector<std::string> words) {
     if (!scenario.ok()) return Fail(absl::StrCat(words[1], ": ", scenario.status().message()));
     return words[0] == "run" ? RunCommand(*scenario) : MinimizeCommand(*scenario);
   } else if (is("generate", 1) && absl::SimpleAtoi(words[1], &seed)) {
-    std::cout << Format(Generate(seed, with_git));
+    std::cout << Format(Draw(seed, with_git, is_async));
   } else if (is("explore", 2) && absl::SimpleAtoi(words[1], &seed) &&
              absl::SimpleAtoi(words[2], &count)) {
-    return ExploreCommand(seed, count, with_git);
+    return ExploreCommand(seed, count, with_git, is_async);
   } else if (is("operations", 0)) {
     for (const VerbInfo& info : AllVerbs())
       std::cout << info.Usage() << (info.needs_git ? "  (needs Git)\n" : "\n");

@@ -34,7 +34,8 @@ std::string Session::PerformInSlot(int number, const Call& call) {
     if (slot.txn == nullptr && Begin(number, call) != "ok") return kSkipped;
     return RecordCall(slot, *slot.txn, call);
   }
-  const bool is_end = call.verb == Verb::kCommit || call.verb == Verb::kAbort;
+  const bool is_end =
+      call.verb == Verb::kCommit || call.verb == Verb::kCommitAsync || call.verb == Verb::kAbort;
   if (is_end == (slot.txn == nullptr)) {
     recorder_.Explain(is_end ? "no transaction is open" : "a transaction is open already");
     return kSkipped;
@@ -42,7 +43,15 @@ std::string Session::PerformInSlot(int number, const Call& call) {
   if (!is_end) return Begin(number, call);
   std::string result = "ok";
   if (call.verb == Verb::kCommit) {
-    result = RecordCommit(slot.record, slot.txn->Commit(), call);
+    result = RecordCommit(recorder_, slot.record, slot.txn->Commit(), call);
+  } else if (call.verb == Verb::kCommitAsync) {
+    ++recorder_.history().callbacks_owed;
+    // The callback may run when the store closes, after this object is gone.
+    slot.txn->CommitAsync([recorder = &recorder_, record = slot.record, call](const auto& outcome) {
+      --recorder->history().callbacks_owed;
+      const std::string word = RecordCommit(*recorder, record, outcome, call);
+      recorder->Explain(absl::StrCat("callback of line ", call.line, ": ", word));
+    });
   } else {
     slot.txn->Abort();
   }
@@ -106,7 +115,7 @@ std::string Session::PerformAlone(const Call& call) {
     recorder_.Require(committed.status, "begin", call.line);
     return WordOf(committed.status);
   }
-  const std::string verdict = RecordCommit(attempt, committed, call);
+  const std::string verdict = RecordCommit(recorder_, attempt, committed, call);
   return committed.committed() ? result : verdict;
 }
 
@@ -141,24 +150,24 @@ std::string Session::RecordCall(Slot& slot, txn::Transaction& txn, Call call) {
   return slot.record->calls.emplace_back(std::move(call)).result;
 }
 
-std::string Session::RecordCommit(TransactionRecord* record, const txn::CommitResult& result,
-                                  Call call) {
+std::string Session::RecordCommit(Recorder& recorder, TransactionRecord* record,
+                                  const txn::CommitResult& result, Call call) {
   const bool is_own = result.committed() && result.transaction_id.ToHex() == record->id;
   const bool is_duplicate = result.committed() && !record->request.empty();
   call.result = is_own ? "committed" : is_duplicate ? "duplicate" : WordOf(result.status);
-  call.ended = recorder_.Tick();
-  recorder_.Explain(result.status);
+  call.ended = recorder.Tick();
+  recorder.Explain(result.status);
   Answer answer{record->id,         false,      is_own,     result.committed(),
                 result.lsn.value(), call.begun, call.ended, call.line};
   if (is_own) {
     record->lsn = result.lsn.value();
-    recorder_.history().answers.push_back(answer);
-    if (record->lsn != 0) recorder_.Explain(absl::StrCat("LSN ", record->lsn));
+    recorder.history().answers.push_back(answer);
+    if (record->lsn != 0) recorder.Explain(absl::StrCat("LSN ", record->lsn));
   }
   if (is_duplicate || call.result == "fenced") {
     answer.id = record->request;
     answer.is_request = true;
-    recorder_.history().answers.push_back(answer);
+    recorder.history().answers.push_back(answer);
   }
   record->commit = std::move(call);
   return record->commit.result;

@@ -48,7 +48,8 @@ class Session {
 
   TransactionRecord* RecordBegin(const txn::Transaction& txn, const Moment& begun);
   std::string RecordCall(Slot& slot, txn::Transaction& txn, Call call);
-  std::string RecordCommit(TransactionRecord* record, const txn::CommitResult& result, Call call);
+  static std::string RecordCommit(Recorder& recorder, TransactionRecord* record,
+                                  const txn::CommitResult& result, Call call);
   TransactionId NamedId(const std::string& name);
   // Where the repository is now; none if it is deleted or not committed yet.
   std::optional<std::string> CurrentPath(const std::string& repository);

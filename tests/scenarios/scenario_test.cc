@@ -101,6 +101,11 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithGit) {
   for (uint64_t seed = 0; seed < 300 && !HasFailure(); ++seed) ExpectPasses(Generate(seed, true));
 }
 
+TEST_F(ConflictScenarioTest, SeededScenariosPassWithAsyncCommits) {
+  for (uint64_t seed = 0; seed < 300 && !HasFailure(); ++seed)
+    ExpectPasses(WithAsyncCommits(Generate(seed, /*with_git=*/seed % 10 == 0), seed));
+}
+
 TEST_F(ConflictScenarioTest, RunsAreReproducible) {
   for (uint64_t seed = 0; seed < 50; ++seed) {
     std::ostringstream first;
