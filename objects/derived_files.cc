@@ -12,7 +12,9 @@
 #include "objects/derived_path.h"
 #include "objects/error_detail.h"
 #include "objects/git_child.h"
+#include "objects/index_coverage.h"
 #include "objects/multi_pack_index.h"
+#include "objects/pack_bitmap.h"
 #include "objects/pack_list.h"
 #include "objects/trailing_checksum.h"
 #include "storage/status_macros.h"
@@ -206,7 +208,11 @@ class Writer {
     const auto names = ReadPackNames(*file, path.text(), request_.format);
     std::vector<std::string> packs = request_.packs;
     std::sort(packs.begin(), packs.end());
-    if (!names.ok() || *names != packs) return false;
+    if (!names.ok()) return false;
+    if (*names != packs) {
+      if (!request_.is_incremental) return false;
+      if (PacksOfCurrentIndex(fs_, request_.live, packs, request_.format).empty()) return false;
+    }
     const std::string bitmap = BesidePackIndex(*checksum, ".bitmap");
     if (request_.has_bitmap) {
       REPOTXN_ASSIGN_OR_RETURN(const auto sound, SoundChecksum(fs_, request_.live / bitmap, request_.format));
@@ -241,6 +247,10 @@ class Writer {
     if (is_kept) return absl::OkStatus();
     std::vector<std::string> arguments = {"multi-pack-index", "write", "--no-progress"};
     if (request_.has_bitmap) {
+      const auto built = BuildBitmappedIndex(fs_, request_.snapshot / kPackDirectory, request_.packs, request_.tips,
+                                             request_.format, request_.cancellation);
+      if (built.ok()) return WriteBuiltPackIndex(*built);
+      if (absl::IsCancelled(built.status())) return built.status();
       const std::string name = "tips-of-bitmap";
       REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, request_.snapshot / name, TipLines()));
       std::vector<std::string> with_bitmap = arguments;
@@ -256,6 +266,13 @@ class Writer {
     }
     REPOTXN_ASSIGN_OR_RETURN(const GitResult written, Run(std::move(arguments), ""));
     if (written.exit_code != 0) return Failed(written, "cannot write the multi-pack-index");
+    return NotePackIndex();
+  }
+
+  absl::Status WriteBuiltPackIndex(const BitmappedIndex& built) {
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, request_.snapshot / kMultiPackIndex, built.index));
+    REPOTXN_RETURN_IF_ERROR(
+        storage::WriteFile(fs_, request_.snapshot / BesidePackIndex(built.checksum, ".bitmap"), built.bitmap, 0444));
     return NotePackIndex();
   }
 

@@ -8,7 +8,8 @@
 //   commit-graph      A chain of layers. The layers that are there, when all of them are sound, are linked in first, so that Git
 //                     adds one, merged with those that are not much larger. Otherwise it is written from nothing.
 //   multi-pack-index  Kept when it is sound, names exactly these packs, and has the bitmap that is wanted; else written from
-//                     nothing. There is none for a single pack, but to give it a bitmap.
+//                     nothing. There is none for a single pack, but to give it a bitmap. One with a bitmap is built in this
+//                     process (objects/pack_bitmap.h), and by Git only if that fails.
 //
 // Sound: the file ends in its checksum, and has the name and the header that it should have. What Git wrote is compared
 // with what is there, by name and bytes; files that are there and belong to nothing any more are to be removed.
@@ -55,6 +56,8 @@ struct DerivedFilesRequest {
   int lock_fd = -1;
   storage::CancellationToken cancellation{};
   std::string program = "git";
+  // Keeps a multi-pack-index that leaves out few objects (objects/index_coverage.h).
+  bool is_incremental = false;
 };
 
 struct DerivedChange {

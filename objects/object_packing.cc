@@ -1,14 +1,18 @@
 #include "objects/object_packing.h"
 
+#include <algorithm>
 #include <memory>
 #include <set>
+#include <thread>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/error_detail.h"
 #include "objects/git_stream.h"
 #include "objects/pack_index.h"
 #include "objects/pack_indexer.h"
+#include "objects/rewrite_check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -87,7 +91,53 @@ absl::Status VerifyPack(storage::FileSystem& fs, const StorePath& snapshot,
   return absl::InternalError("pack does not contain exactly the requested objects");
 }
 
+// Only a large pack is worth taking several cores from pushes and fetches for its delta search.
+unsigned DeltaThreads(int64_t objects) {
+  return objects < 50'000 ? 1 : std::clamp(std::thread::hardware_concurrency(), 1u, 4u);
+}
+
+GitCommand PackCommand(const std::string& snapshot, const std::string& destination, int64_t objects,
+                       const ObjectPackingOptions& options) {
+  GitCommand command = Command(snapshot, {"pack-objects", "-q", "--delta-base-offset", destination}, options);
+  command.settings = {absl::StrCat("pack.threads=", DeltaThreads(objects)), "pack.windowMemory=256m",
+                      "pack.writeReverseIndex=true"};
+  return command;
+}
+
+absl::StatusOr<PackedObjects> PackAndCompare(storage::FileSystem& fs, const StorePath& snapshot, const IdFile& ids,
+                                             const PacksInDirectory& sources, const ObjectPackingOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs.AbsolutePath(snapshot));
+  REPOTXN_ASSIGN_OR_RETURN(const auto guard, PackDirectoryGuard::Watch(&fs, snapshot));
+  REPOTXN_ASSIGN_OR_RETURN(InputSource lines, ids.Lines());
+  RunLimits limits;
+  limits.timeout = options.timeout;
+  const GitCommand command = PackCommand(absolute, absolute + "/objects/pack/pack", ids.count(), options);
+  REPOTXN_ASSIGN_OR_RETURN(const GitResult result, RunGit(command, std::move(lines), limits));
+  if (result.exit_code != 0) return Failed(result, "objects cannot be packed", absolute);
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId checksum,
+                           ObjectId::FromHex(absl::StripAsciiWhitespace(result.output), options.format));
+  const std::string name = "pack-" + checksum.ToHex();
+  REPOTXN_RETURN_IF_ERROR(
+      CheckRewrittenPacks(fs, sources, {snapshot / "objects/pack", {name}}, options.format, options.cancellation));
+  REPOTXN_RETURN_IF_ERROR(VerifyPack(fs, snapshot, name, ids, options.format));
+  guard->Keep();
+  return PackedObjects{name, ids.count()};
+}
+
 }  // namespace
+
+absl::StatusOr<PackedObjects> RewritePacks(storage::FileSystem& fs, const StorePath& snapshot, const IdFile& ids,
+                                           const StorePath& directory, const std::vector<std::string>& sources,
+                                           const ObjectPackingOptions& options) {
+  if (ids.count() == 0) return PackedObjects();
+  auto packed = PackAndCompare(fs, snapshot, ids, {directory, sources}, options);
+  const absl::Status& status = packed.status();
+  if (status.ok() || absl::IsCancelled(status) || absl::IsDeadlineExceeded(status) || absl::IsUnavailable(status)) {
+    return packed;
+  }
+  // index-pack handles objects of any size, and gives the verdict on damage.
+  return PackIdFile(fs, snapshot, ids, options);
+}
 
 absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const StorePath& snapshot,
                                          const IdFile& ids, const ObjectPackingOptions& options) {
@@ -96,9 +146,7 @@ absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const StorePat
   REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs.AbsolutePath(snapshot));
   REPOTXN_ASSIGN_OR_RETURN(const auto guard, PackDirectoryGuard::Watch(&fs, snapshot));
   REPOTXN_ASSIGN_OR_RETURN(InputSource lines, ids.Lines());
-  GitCommand command =
-      Command(absolute, {"pack-objects", "-q", "--stdout", "--delta-base-offset"}, options);
-  command.settings = {"pack.threads=1", "pack.windowMemory=256m"};
+  const GitCommand command = PackCommand(absolute, "--stdout", ids.count(), options);
   REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<GitStream> packer,
                            GitStream::Start(command, std::move(lines), options.timeout));
   // The packer's failure is told apart from a bad pack: it is asked how it ended before the indexer

@@ -57,7 +57,12 @@ struct PackedObjects {
 // After an error nothing is left in objects/pack that was not there before.
 absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const storage::StorePath& snapshot, const IdFile& ids,
                                          const ObjectPackingOptions& options);
-// The same for ids in memory.
+// The same for objects that mostly come from the packs `sources` in `directory`. Instead of hashing every object again, it
+// compares the new pack with them (objects/rewrite_check.h).
+absl::StatusOr<PackedObjects> RewritePacks(storage::FileSystem& fs, const storage::StorePath& snapshot, const IdFile& ids,
+                                           const storage::StorePath& directory, const std::vector<std::string>& sources,
+                                           const ObjectPackingOptions& options);
+// PackIdFile() for ids in memory.
 absl::StatusOr<PackedObjects> PackObjects(storage::FileSystem& fs,
                                           const storage::StorePath& snapshot,
                                           const std::vector<ObjectId>& ids,

@@ -14,9 +14,12 @@
 #include "objects/error_detail.h"
 #include "objects/file_check.h"
 #include "objects/id_file.h"
+#include "objects/index_coverage.h"
 #include "objects/object_links.h"
 #include "objects/object_set.h"
 #include "objects/pack_index.h"
+#include "objects/pack_table.h"
+#include "objects/reachability.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -26,6 +29,14 @@ using storage::StorePath;
 
 // Of a pack's times, which are its index's in size.
 constexpr int64_t kTimesBytesMax = int64_t{4} << 30;
+
+// An incremental repack keeps a pack of this size, if it is also kKeptPackGrowth times as large as all smaller ones
+// together and at most one part in kKeptGarbageDivisor of it is unreachable.
+constexpr int64_t kKeptPackBytesMin = 4 << 20;
+constexpr int64_t kKeptPackGrowth = 2;
+constexpr int64_t kKeptGarbageDivisor = 8;
+// pack-objects uses only the end of a path.
+constexpr size_t kPathSuffixBytes = 32;
 
 enum class Fate : uint8_t { kUnreachable, kReachable, kBorrowed, kExpired };
 
@@ -38,6 +49,8 @@ struct OldPack {
   std::string name;
   std::unique_ptr<PackIndex> index;
   uint32_t time = 0;
+  int64_t bytes = 0;
+  bool is_kept = false;
   std::optional<std::vector<uint32_t>> times;  // of a cruft pack, by row
 
   uint32_t TimeOf(int64_t row) const { return times ? (*times)[static_cast<size_t>(row)] : time; }
@@ -50,6 +63,7 @@ absl::StatusOr<OldPack> OpenOldPack(storage::FileSystem& fs, const StorePath& pa
   pack.name = name;
   REPOTXN_ASSIGN_OR_RETURN(pack.index, PackIndex::Open(fs, packs / absl::StrCat(name, ".idx"), format));
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(packs / absl::StrCat(name, ".pack")));
+  pack.bytes = info.size;
   pack.time = SecondsOf(now.value_or(info.modified));
   const auto times = storage::ReadFile(fs, packs / absl::StrCat(name, ".mtimes"), kTimesBytesMax);
   if (absl::IsNotFound(times.status())) return pack;
@@ -66,6 +80,7 @@ struct OwnObjects {
   std::vector<Fate> fates;
   std::vector<uint32_t> times;
   std::vector<bool> is_met;  // by the walk from the tips
+  std::vector<bool> is_in_kept_pack;
 
   std::optional<size_t> Find(const ObjectId& oid) const {
     const auto at = std::lower_bound(ids.begin(), ids.end(), oid);
@@ -94,6 +109,7 @@ absl::StatusOr<OwnObjects> CollectOwn(const std::vector<OldPack>& packs) {
   own.fates.assign(own.ids.size(), Fate::kUnreachable);
   own.times.assign(own.ids.size(), 0);
   own.is_met.assign(own.ids.size(), false);
+  own.is_in_kept_pack.assign(own.ids.size(), false);
   for (const OldPack& pack : packs) {
     REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) {
       uint32_t& time = own.times[*own.Find(oid)];
@@ -128,6 +144,11 @@ class Repacking {
     RepackedObjects result;
     result.borrowed = own_.With(Fate::kBorrowed);
     result.expired = own_.With(Fate::kExpired);
+    if (request_.is_incremental) {
+      REPOTXN_RETURN_IF_ERROR(KeepIndexedPacks());
+      REPOTXN_RETURN_IF_ERROR(KeepLargePacks());
+    }
+    for (const OldPack& pack : packs_) (pack.is_kept ? result.kept_packs : sources_).push_back(pack.name);
     REPOTXN_RETURN_IF_ERROR(PackReachable(&result));
     REPOTXN_RETURN_IF_ERROR(PackCruft(&result));
     REPOTXN_RETURN_IF_ERROR(ProveClosure(result));
@@ -184,7 +205,6 @@ class Repacking {
 
   // Step 1; the names go with the ids to the packer.
   absl::Status MarkReachable() {
-    REPOTXN_ASSIGN_OR_RETURN(reachable_, IdFile::Create(&fs_, request_.snapshot / "reachable-objects"));
     std::string lines;
     const bool walks_all = request_.is_chain_shallow || has_young_borrowed_;
     for (const ObjectId& tip : request_.tips) {
@@ -199,17 +219,109 @@ class Repacking {
       AddRevision(tip, /*is_excluded=*/false, &lines);
       roots_.push_back(tip);
     }
-    if (lines.empty()) return reachable_->Finish();
-    REPOTXN_RETURN_IF_ERROR(WalkObjects(snapshot_, TextSource(std::move(lines)), options_,
-                                        [&](const ObjectId& oid, absl::string_view name) -> absl::Status {
-                                          const auto at = own_.Find(oid);
-                                          if (!at) return absl::OkStatus();
-                                          own_.is_met[*at] = true;
-                                          if (own_.fates[*at] != Fate::kUnreachable) return absl::OkStatus();
-                                          own_.fates[*at] = Fate::kReachable;
-                                          return reachable_->Append(oid, name);
-                                        }));
-    return reachable_->Finish();
+    if (lines.empty()) return absl::OkStatus();
+    if (request_.alternates.empty() && !request_.is_chain_shallow) {
+      absl::Status walked = WalkInProcess();
+      if (walked.ok() || absl::IsCancelled(walked)) return walked;
+      // What was marked so far is reachable, so Git only adds to it.
+    }
+    return WalkObjects(snapshot_, TextSource(std::move(lines)), options_, [&](const ObjectId& oid, absl::string_view path) {
+      if (const auto at = own_.Find(oid)) Meet(*at, path);
+      return absl::OkStatus();
+    });
+  }
+
+  absl::Status WalkInProcess() {
+    REPOTXN_ASSIGN_OR_RETURN(const auto table, PackTable::Open(fs_, request_.objects / "pack", request_.packs,
+                                                               options_.format, options_.cancellation));
+    if (table->count() != own_.ids.size()) return absl::DataLossError("a pack index changed while it was read");
+    // Both list the same ids in the same order.
+    std::vector<uint32_t> places(table->count());
+    for (uint32_t at = 0; at < table->count(); ++at) places[table->by_id()[at]] = at;
+    return ReachabilityWalk(table.get(), [&](uint32_t object, absl::string_view path) { Meet(places[object], path); })
+        .VisitAll(roots_);
+  }
+
+  void Meet(size_t at, absl::string_view path) {
+    own_.is_met[at] = true;
+    if (own_.fates[at] != Fate::kUnreachable) return;
+    own_.fates[at] = Fate::kReachable;
+    reachable_.push_back(at);
+    path = path.substr(0, path.find('\n'));
+    absl::StrAppend(&paths_, path.substr(path.size() - std::min(path.size(), kPathSuffixBytes)), "\n");
+  }
+
+  // The bytes of the unreachable objects in an ordinary pack. Nothing if the pack has to be rewritten: it holds an object
+  // that must go, or it is a cruft pack whose objects or times have changed.
+  absl::StatusOr<std::optional<int64_t>> GarbageIn(const OldPack& pack) const {
+    bool can_stay = true;
+    std::vector<std::pair<int64_t, bool>> entries;  // The offset, and whether it is garbage.
+    REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) -> absl::Status {
+      const size_t at = *own_.Find(oid);
+      const bool is_unreachable = own_.fates[at] == Fate::kUnreachable;
+      if (pack.times) {
+        can_stay = can_stay && is_unreachable && pack.TimeOf(row) == own_.times[at];
+        return absl::OkStatus();
+      }
+      can_stay = can_stay && (own_.fates[at] == Fate::kReachable || (is_unreachable && !request_.collects_all_garbage));
+      REPOTXN_ASSIGN_OR_RETURN(const int64_t offset, pack.index->OffsetAt(row));
+      entries.emplace_back(offset, is_unreachable);
+      return absl::OkStatus();
+    }));
+    if (!can_stay) return std::nullopt;
+    std::sort(entries.rbegin(), entries.rend());
+    int64_t garbage = 0, end = pack.bytes;
+    for (const auto& [offset, is_garbage] : entries) {
+      if (is_garbage) garbage += end - offset;
+      end = offset;
+    }
+    return garbage;
+  }
+
+  // Keeps all of `packs` or none.
+  absl::Status KeepIfWorthIt(const std::vector<OldPack*>& packs) {
+    int64_t bytes = 0, garbage = 0;
+    for (const OldPack* pack : packs) bytes += pack->bytes;
+    if (bytes < kKeptPackBytesMin) return absl::OkStatus();
+    for (const OldPack* pack : packs) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> more, GarbageIn(*pack));
+      if (!more) return absl::OkStatus();
+      garbage += *more;
+    }
+    if (garbage > bytes / kKeptGarbageDivisor) return absl::OkStatus();
+    for (OldPack* pack : packs) {
+      pack->is_kept = true;
+      REPOTXN_RETURN_IF_ERROR(pack->index->ForEach([&](const ObjectId& oid, int64_t) {
+        own_.is_in_kept_pack[*own_.Find(oid)] = true;
+        return absl::OkStatus();
+      }));
+    }
+    return absl::OkStatus();
+  }
+
+  // Removing any one of them would remove the multi-pack-index and its bitmap.
+  absl::Status KeepIndexedPacks() {
+    const std::vector<std::string> names = PacksOfCurrentIndex(fs_, request_.objects.Parent(), request_.packs, options_.format);
+    std::vector<OldPack*> indexed;
+    for (OldPack& pack : packs_) {
+      if (std::binary_search(names.begin(), names.end(), pack.name)) indexed.push_back(&pack);
+    }
+    return KeepIfWorthIt(indexed);
+  }
+
+  absl::Status KeepLargePacks() {
+    std::vector<OldPack*> others;
+    for (OldPack& pack : packs_) {
+      if (!pack.is_kept) others.push_back(&pack);
+    }
+    std::stable_sort(others.begin(), others.end(), [](const OldPack* a, const OldPack* b) { return a->bytes < b->bytes; });
+    int64_t smaller_ordinary = 0, smaller_cruft = 0;
+    for (OldPack* pack : others) {
+      int64_t& smaller = pack->times ? smaller_cruft : smaller_ordinary;
+      if (pack->bytes >= kKeptPackGrowth * smaller) REPOTXN_RETURN_IF_ERROR(KeepIfWorthIt({pack}));
+      smaller += pack->bytes;
+    }
+    return absl::OkStatus();
   }
 
   // Nobody needs it here, so nothing would keep it there: its grace is counted here.
@@ -253,7 +365,8 @@ class Repacking {
       bool is_same = true;
       REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) {
         const size_t at = *own_.Find(oid);
-        is_same = is_same && own_.fates[at] == fate && (!pack.times || pack.TimeOf(row) == own_.times[at]);
+        is_same = is_same && own_.fates[at] == fate && !own_.is_in_kept_pack[at] &&
+                  (!pack.times || pack.TimeOf(row) == own_.times[at]);
         return absl::OkStatus();
       }));
       if (is_same) return &pack;
@@ -262,23 +375,33 @@ class Repacking {
   }
 
   absl::Status PackReachable(RepackedObjects* result) {
-    result->reachable = reachable_->count();
-    if (result->reachable == 0) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(Fate::kReachable, result->reachable));
+    result->reachable = std::ssize(reachable_);
+    REPOTXN_ASSIGN_OR_RETURN(const auto list, IdFile::Create(&fs_, request_.snapshot / "reachable-objects"));
+    absl::string_view paths = paths_;
+    for (const size_t at : reachable_) {
+      const absl::string_view path = paths.substr(0, paths.find('\n'));
+      paths.remove_prefix(path.size() + 1);
+      if (!own_.is_in_kept_pack[at]) REPOTXN_RETURN_IF_ERROR(list->Append(own_.ids[at], path));
+    }
+    REPOTXN_RETURN_IF_ERROR(list->Finish());
+    if (list->count() == 0) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(Fate::kReachable, list->count()));
     if (same != nullptr) {
       result->kept_packs.push_back(same->name);
       return absl::OkStatus();
     }
-    REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed, PackIdFile(fs_, request_.snapshot, *reachable_, options_));
+    REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed,
+                             RewritePacks(fs_, request_.snapshot, *list, request_.objects / "pack", sources_, options_));
     result->reachable_pack = packed.pack_name;
     return absl::OkStatus();
   }
 
   absl::Status PackCruft(RepackedObjects* result) {
-    const std::vector<ObjectId> ids = own_.With(Fate::kUnreachable);
+    std::vector<ObjectId> ids = own_.With(Fate::kUnreachable);
     result->cruft = static_cast<int64_t>(ids.size());
+    std::erase_if(ids, [this](const ObjectId& oid) -> bool { return own_.is_in_kept_pack[*own_.Find(oid)]; });
     if (ids.empty()) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(Fate::kUnreachable, result->cruft));
+    REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(Fate::kUnreachable, std::ssize(ids)));
     if (same != nullptr) {
       result->kept_packs.push_back(same->name);
       return absl::OkStatus();
@@ -339,7 +462,9 @@ class Repacking {
   std::unique_ptr<ObjectSet> borrowed_;  // null: nothing is
   bool has_young_borrowed_ = false;
   std::vector<ObjectId> roots_;          // tips that were walked from
-  std::unique_ptr<IdFile> reachable_;
+  std::vector<size_t> reachable_;        // places in own_, in the order of the walk
+  std::string paths_;                    // one line for each of them
+  std::vector<std::string> sources_;     // packs that an incremental repack does not keep
 };
 
 }  // namespace

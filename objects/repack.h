@@ -2,7 +2,8 @@
 // says what goes.
 //
 // Steps
-//   1  `git rev-list --objects` walks from the tips. What it meets among the repository's own objects, and is in no alternate,
+//   1  A walk from the tips, in this process (objects/reachability.h) or else by `git rev-list --objects`.
+//      What it meets among the repository's own objects, and is in no alternate,
 //      is *reachable*. A tip that an alternate has needs no walk: closure holds there, unless history is cut in it.
 //   2  The other own objects are *unreachable*; what an alternate has too is given up (*borrowed*). Each has a time: that of
 //      the youngest pack that holds it, by RepackRequest::now, or of a cruft
@@ -11,11 +12,12 @@
 //      only as cruft is not given up.
 //   3  Those with a time before the cut-off *expire*, unless one that does not names them, directly or not: a second walk, from all
 //      that are young enough.
-//   4  `git pack-objects | git index-pack` writes both packs, hashed anew; the cruft pack gets its times.
+//   4  `git pack-objects` writes both packs, which are verified (objects/object_packing.h); the cruft pack gets its times.
+//      Objects of packs that stay are left out.
 //   5  Proof, when anything goes: every object in the two packs is read once more, and none names what goes. Walks are trusted for
 //      speed, this for safety.
 //
-// The commit-graph is off: it hides holes. Memory: 44 bytes an own object, and what rev-list needs.
+// The commit-graph is off: it hides holes. Memory: about 200 bytes per own object, and what the walk needs.
 //
 // Durability: nothing is synced; the caller stages the packs as payload. If we die here, what was made lies in staging/, which
 // is wiped at open.
@@ -57,12 +59,17 @@ struct RepackRequest {
   std::optional<absl::Time> now = std::nullopt;
   // Objects that are not given up even if an alternate has them. Sorted. Only with `is_chain_shallow`.
   std::vector<ObjectId> never_borrowed = {};
+  // Leaves large packs in place unless they hold an expired or borrowed object, or too much that is unreachable. The
+  // unreachable objects of such a pack do not age.
+  bool is_incremental = false;
+  // With `is_incremental`: one unreachable object is too much.
+  bool collects_all_garbage = false;
 };
 
 struct RepackedObjects {
   // Stems of new packs in <snapshot>/objects/pack; empty: there is none of this kind, or the old one serves.
   std::string reachable_pack, cruft_pack;
-  // Packs of the request that stay, since they hold just what a new one would.
+  // Packs of the request that stay: they hold just what a new one would, or the repack is incremental.
   std::vector<std::string> kept_packs;
   int64_t reachable = 0, cruft = 0;
   std::vector<ObjectId> borrowed;  // sorted

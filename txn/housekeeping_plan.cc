@@ -25,14 +25,16 @@ std::string MergePacksReason(const RepositorySizes& sizes, const HousekeepingRul
 
 std::string RepackReason(const RepositorySizes& sizes, const HousekeepingRules& rules, absl::Time now) {
   if (sizes.packs == 0) return "";
-  // No pack is older than the last repack, which wrote them all anew.
+  // Without a record, the oldest pack bounds the time of the last repack.
   const absl::Time last = std::max(sizes.repacked_at, sizes.oldest_pack);
   if (now - last < rules.repack_interval) return "";
   // Nothing is ever removed from a shallow repository.
   if (!sizes.is_shallow && sizes.oldest_cruft < now - rules.unreachable_grace) {
     return "unreachable objects are older than the grace";
   }
-  if (sizes.packs - sizes.cruft_packs > 1) {
+  // A repack may leave several packs.
+  const bool may_have_new_packs = sizes.repacked_at == absl::InfinitePast() || sizes.packs_added > 0;
+  if (may_have_new_packs && sizes.packs - sizes.cruft_packs > 1) {
     return absl::StrCat(sizes.packs - sizes.cruft_packs, " packs, none of them new");
   }
   if (sizes.refs_changed_since_repack) return "refs changed since the last repack";

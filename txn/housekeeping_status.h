@@ -46,9 +46,11 @@ struct TaskResult {
 struct HousekeepingRun {
   // What is done, in the order of the tasks; empty: what is needed.
   std::vector<HousekeepingTask> tasks{};
-  // Every task, needed or not, and wholly: all refs are packed, all packs are merged. `tasks` is empty then.
+  // Every task, needed or not, and wholly: all refs are packed, all packs are rewritten. `tasks` is empty then.
+  // Otherwise large packs and their indexes stay where possible (docs/housekeeping.md).
   bool all = false;
   // Age from which unreachable objects are removed by a repack; zero: all of them. Without: StoreOptions::unreachable_grace.
+  // With it, a repack also rewrites every large pack that holds an unreachable object.
   std::optional<absl::Duration> grace{};
   // As in BeginOptions.
   absl::Time deadline = absl::InfiniteFuture();

@@ -7,12 +7,15 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "objects/index_coverage.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/format/layout.h"
 #include "txn/maintenance/loose_objects.h"
 #include "txn/maintenance/ref_packer.h"
 #include "txn/maintenance/repository_sizes.h"
 #include "txn/staging/live_objects.h"
+#include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_manager.h"
 
 namespace repotxn::txn {
@@ -22,6 +25,8 @@ constexpr int kListedAtOnce = 1000;
 // A slice has at least so many repositories, and so many of the 256 first bytes of an id: 24 rounds cover any store.
 constexpr size_t kSliceRepositoriesMin = 4096;
 constexpr int kSliceBytesMin = 11;
+// While the multi-pack-index is kept, the commit-graph gets a layer after about this many merges.
+constexpr int64_t kMergesPerIndexUpdate = 16;
 
 size_t IndexOf(HousekeepingTask task) { return static_cast<size_t>(task); }
 
@@ -38,7 +43,6 @@ HousekeepingRules RulesOf(const StoreOptions& options) {
 // The tasks that a run asks for by name, each once, in their order; none: what is needed.
 std::vector<HousekeepingTask> NamedTasks(const HousekeepingRun& run) {
   std::vector<HousekeepingTask> tasks = run.tasks;
-  if (run.all) tasks.assign(std::begin(kAllHousekeeping), std::end(kAllHousekeeping));
   std::sort(tasks.begin(), tasks.end());
   tasks.erase(std::unique(tasks.begin(), tasks.end()), tasks.end());
   return tasks;
@@ -342,6 +346,21 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   return sizes;
 }
 
+bool Housekeeper::CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) {
+  if (root_->clock()->Now() - sizes.indexed_at >= rules_.indexes_interval) return false;
+  {
+    const storage::MutexLock lock(&mutex_);
+    const auto found = histories_.find(id);
+    const History history = found == histories_.end() ? History{} : found->second;
+    const int64_t packs = history.packs_merged_since_indexes + sizes.packs_since_indexes;
+    if (history.are_indexes_urgent || packs >= kMergesPerIndexUpdate * rules_.packs_added_max) return false;
+  }
+  const auto state = Open(id);
+  const auto packs = ListPacks(*state_, id);
+  if (!state.ok() || !packs.ok()) return false;
+  return !objects::PacksOfCurrentIndex(*root_->file_system(), layout::RepositoryDirectory(id), *packs, (*state)->format()).empty();
+}
+
 absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
   absl::StatusOr<RepositorySizes> sizes = Measure(id);
   if (absl::IsNotFound(sizes.status())) Forget(id);
@@ -350,6 +369,9 @@ absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
   plan.sizes = *std::move(sizes);
   const absl::Time now = root_->clock()->Now();
   plan.needs = WhatIsNeeded(plan.sizes, rules_, now);
+  std::erase_if(plan.needs, [&](const TaskNeed& need) {
+    return need.task == HousekeepingTask::kIndexes && CanIndexesWait(id, plan.sizes);
+  });
   const storage::MutexLock lock(&mutex_);
   if (plan.needs.empty() && !records_.contains(id)) return plan;
   std::array<TaskStatus, kHousekeepingTasks>& tasks = UseRecord(id).tasks;
@@ -370,6 +392,7 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
   if (run.grace && *run.grace < absl::ZeroDuration()) {
     return absl::InvalidArgumentError("invalid grace period: expected zero or more");
   }
+  if (run.all) return RunAll(id, run);
   std::vector<TaskResult> results;
   const std::vector<HousekeepingTask> named = NamedTasks(run);
   for (const HousekeepingTask task : named) results.push_back(RunTask(id, task, run));
@@ -386,6 +409,28 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
     }
   }
   return results;
+}
+
+std::vector<TaskResult> Housekeeper::RunAll(const RepositoryId& id, const HousekeepingRun& run) {
+  TaskResult refs = RunTask(id, HousekeepingTask::kPackRefs, run);
+  // The repack combines all packs, so a merge before it only has to pack loose objects.
+  TaskResult merge;
+  const absl::StatusOr<RepositorySizes> sizes = Measure(id);
+  if (sizes.ok() && sizes->loose_objects == 0) {
+    merge.task = HousekeepingTask::kMergePacks;
+    merge.started_at = root_->clock()->Now();
+    merge.merge.packs_before = sizes->packs;
+  } else {
+    HousekeepingRun routine = run;
+    routine.all = false;
+    merge = RunTask(id, HousekeepingTask::kMergePacks, routine);
+  }
+  TaskResult repack = RunTask(id, HousekeepingTask::kRepack, run);
+  if (!repack.is_success() && merge.is_success()) {
+    TaskResult instead = RunTask(id, HousekeepingTask::kMergePacks, run);
+    if (!merge.did_work || instead.outcome() != TaskOutcome::kNothingToDo) merge = std::move(instead);
+  }
+  return {std::move(refs), std::move(merge), std::move(repack), RunTask(id, HousekeepingTask::kIndexes, run)};
 }
 
 TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run) {
@@ -440,6 +485,9 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   options.begin.deadline = run.deadline;
   options.begin.cancellation = run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token();
   const CommitResult committed = transactions_->Run(options, [&](Transaction& transaction) -> absl::Status {
+    StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
+    changes->is_incremental = !run.all;
+    changes->collects_all_garbage = run.grace.has_value();
     switch (result->task) {
       case HousekeepingTask::kPackRefs: break;
       case HousekeepingTask::kMergePacks: {
@@ -488,13 +536,18 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
       [[fallthrough]];
     case HousekeepingTask::kMergePacks:
       record.packs_owed = result.is_success() ? 0 : record.packs_owed + packs_seen;
-      if (result.did_work) record.packs_rewritten_since_indexes = true;
+      if (!result.did_work) break;
+      record.packs_rewritten_since_indexes = true;
+      record.packs_merged_since_indexes += result.merge.packs_merged;
+      record.are_indexes_urgent |= result.task == HousekeepingTask::kRepack || result.merge.loose_objects > 0;
       break;
     case HousekeepingTask::kIndexes:
       record.indexes_rest_until = root_->clock()->Monotonic() + kIndexesPause;
       if (!result.is_success()) break;
       record.indexed_at = result.started_at;
       record.packs_rewritten_since_indexes = false;
+      record.packs_merged_since_indexes = 0;
+      record.are_indexes_urgent = false;
       break;
   }
 }

@@ -10,8 +10,9 @@
 //
 // A task without success stays needed, with its age; it is tried again in the next round, or when packs come.
 //
-// Indexes, which Git writes anew each time, follow every merge, but in the background no sooner than kIndexesPause after the
-// last ones: in a flood of pushes the next merge is due by then, and whoever pushes would wait for it.
+// Indexes follow a merge that removed or outgrew the multi-pack-index, and otherwise only every so many merges. In the
+// background they come no sooner than kIndexesPause after the last ones, because in a flood of pushes the next merge is due by
+// then and pushes would wait for it.
 //
 // Thread-safe. Mutex: rank kLeaf, never held while something is measured or done.
 #ifndef REPOTXN_TXN_HOUSEKEEPING_H_
@@ -97,6 +98,9 @@ class Housekeeper {
     int64_t packs_owed = 0;
     bool has_lent = false;
     bool packs_rewritten_since_indexes = false;
+    int64_t packs_merged_since_indexes = 0;
+    // Set by work that may have removed the commit-graph or made a bitmap possible.
+    bool are_indexes_urgent = false;
     absl::Time repacked_at = absl::InfinitePast(), indexed_at = absl::InfinitePast();
     wal::Lsn repacked_lsn;  // newest change that the last repack has seen
     absl::Duration indexes_rest_until = -absl::InfiniteDuration();  // monotonic
@@ -125,6 +129,9 @@ class Housekeeper {
   absl::Status Tend(const RepositoryId& id, const Work& work) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<std::shared_ptr<RepositoryState>> Open(const RepositoryId& id);
   absl::StatusOr<RepositorySizes> Measure(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether the indexes are recent and leave out so little that a merge is no reason to update them.
+  bool CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
+  std::vector<TaskResult> RunAll(const RepositoryId& id, const HousekeepingRun& run) ABSL_LOCKS_EXCLUDED(mutex_);
   TaskResult RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run)
       ABSL_LOCKS_EXCLUDED(mutex_);
   void DoTask(RepositoryState* repository, const HousekeepingRun& run, TaskResult* result) ABSL_LOCKS_EXCLUDED(mutex_);

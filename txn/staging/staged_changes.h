@@ -114,6 +114,11 @@ struct StagedChanges {
   // Set for an entry that only fences its request id.
   bool fences_request = false;
 
+  // Set by routine housekeeping: merges, repacks and indexes write in proportion to what changed.
+  bool is_incremental = false;
+  // An incremental repack still rewrites every pack that holds an unreachable object.
+  bool collects_all_garbage = false;
+
   // Set when objects are removed (txn/staging/object_looks.h).
   std::unique_ptr<ObjectRemoval> removal;
 

@@ -69,6 +69,7 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
   objects::DerivedFilesRequest request;
   REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(*state_, *live, changes_->snapshot_lsn));
   request.format = live->format();
+  request.is_incremental = changes_->is_incremental;
   request.snapshot = staged->directory();
   request.live = live->directory();
   request.lock_fd = state_->root().lock_descriptor();

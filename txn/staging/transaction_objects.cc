@@ -14,8 +14,11 @@
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
 #include "objects/file_check.h"
+#include "objects/id_file.h"
+#include "objects/index_coverage.h"
 #include "objects/object_set.h"
 #include "objects/pack_copy.h"
+#include "objects/pack_file.h"
 #include "objects/pack_index.h"
 #include "objects/pack_list.h"
 #include "objects/pack_merge.h"
@@ -41,7 +44,7 @@ namespace {
 // A pack that stays holds so many times as many objects as all smaller ones together.
 constexpr int64_t kPackGrowth = 2;
 // Packs that hold no more than so many of the largest small ones together are copied in this process.
-constexpr int64_t kCopiedSmallPacks = 8;
+constexpr int64_t kCopiedSmallPacks = 16;
 
 // Leaves out packs that somebody wants kept where they are, and those of unreachable objects, which stay apart with their times.
 absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& directory, std::vector<std::string>* packs) {
@@ -58,6 +61,33 @@ absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& dir
   }
   std::erase_if(*packs, [&kept](const std::string& name) { return kept.contains(name); });
   return absl::OkStatus();
+}
+
+// The packs that a merge has to combine. A routine merge weighs them by bytes, which is what they cost to rewrite and to
+// replicate, and leaves out those of a multi-pack-index that is worth keeping.
+absl::StatusOr<std::vector<std::string>> ChoosePacks(storage::FileSystem& fs, const RepositoryState& live,
+                                                     std::vector<std::string> names, bool all, bool is_incremental) {
+  std::vector<std::string> indexed;
+  if (is_incremental) indexed = objects::PacksOfCurrentIndex(fs, live.directory(), names, live.format());
+  REPOTXN_RETURN_IF_ERROR(LeaveOutKept(fs, live.directory() / objects::kPackDirectory, &names));
+  if (all) return names;
+  std::vector<objects::PackSize> sizes;
+  for (const std::string& name : names) {
+    if (std::binary_search(indexed.begin(), indexed.end(), name)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto pack, objects::PackFile::Open(fs, layout::PackFile(live.id(), name, ".pack"), live.format()));
+    sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
+  }
+  return objects::PacksToMerge(sizes, kPackGrowth);
+}
+
+absl::StatusOr<objects::PackedObjects> MergeWithGit(storage::FileSystem& fs, const RepositoryState& live,
+                                                    const StagedObjects& staged, const std::vector<ObjectId>& ids,
+                                                    const std::vector<std::string>& packs,
+                                                    const objects::ObjectPackingOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto list, objects::IdFile::Create(&fs, staged.directory() / "merged-objects"));
+  for (const ObjectId& oid : ids) REPOTXN_RETURN_IF_ERROR(list->Append(oid));
+  REPOTXN_RETURN_IF_ERROR(list->Finish());
+  return objects::RewritePacks(fs, staged.directory(), *list, live.directory() / objects::kPackDirectory, packs, options);
 }
 
 // All objects of the packs, and `loose`, each once.
@@ -163,16 +193,14 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
   // case A7].
   REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(*state_, *live, changes_->snapshot_lsn));
   const int64_t packs_before = static_cast<int64_t>(names.size());
-  REPOTXN_RETURN_IF_ERROR(LeaveOutKept(*fs, live->directory() / objects::kPackDirectory, &names));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> chosen,
+                           ChoosePacks(*fs, *live, std::move(names), options.all, changes_->is_incremental));
   std::map<std::string, std::unique_ptr<objects::PackIndex>> indexes;
-  std::vector<objects::PackSize> sizes;
-  for (const std::string& name : names) {
+  for (const std::string& name : chosen) {
     REPOTXN_ASSIGN_OR_RETURN(indexes[name], objects::PackIndex::Open(*fs, layout::PackFile(id, name, ".idx"), live->format()));
-    sizes.push_back({name, indexes[name]->count()});
   }
   PackMerge merge;
   merge.packs_before = packs_before;
-  const std::vector<std::string> chosen = options.all ? names : objects::PacksToMerge(sizes, kPackGrowth);
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose,
                            objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
   merge.loose_objects = static_cast<int64_t>(loose.size());
@@ -196,7 +224,10 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
     REPOTXN_RETURN_IF_ERROR(staged->StageIndexedPack(copied->name, copied->pack, copied->index, copied->reverse_index));
   } else {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, IdsOf(indexes, chosen, loose));
-    REPOTXN_ASSIGN_OR_RETURN(packed, PackInLongStep(*state_, *validator_, changes_.get(), *staged, ids));
+    const auto rewrite = [&] {
+      return MergeWithGit(*fs, *live, *staged, ids, chosen, PackingOptions(*state_, live->format(), changes_->limit));
+    };
+    REPOTXN_ASSIGN_OR_RETURN(packed, validator_->RunLongStep(changes_.get(), rewrite));
   }
   REPOTXN_RETURN_IF_ERROR(
       validator_->RunLongStep(changes_.get(), [&] { return StagePacked(packed, std::move(staged), repository); }));

@@ -119,6 +119,8 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).Chain(id).status());
   REPOTXN_ASSIGN_OR_RETURN(request.alternates, CommittedPoolDirectories(*state_, *changes_, id));
   request.objects = objects;
+  request.is_incremental = changes_->is_incremental;
+  request.collects_all_garbage = changes_->collects_all_garbage;
   REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsOf(changes_->id, live, live->format()));
   request.snapshot = staged->directory();
   // Where history is cut Git does not know what is reachable.
@@ -152,7 +154,8 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   }
   Repack result;
   result.packs_before = static_cast<int64_t>(request.packs.size());
-  result.packs_after = (packed.reachable > 0 ? 1 : 0) + (packed.cruft > 0 ? 1 : 0);
+  result.packs_after =
+      std::ssize(packed.kept_packs) + (packed.reachable_pack.empty() ? 0 : 1) + (packed.cruft_pack.empty() ? 0 : 1);
   result.reachable = packed.reachable;
   result.cruft = packed.cruft;
   result.borrowers = std::ssize(borrowers);
