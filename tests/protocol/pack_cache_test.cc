@@ -96,7 +96,7 @@ TEST_F(PackCacheTest, ConcurrentReadersGetTheSameBytes) {
     for (auto& reader : readers) reader = Add(a_);
     std::vector<std::jthread> threads;
     for (size_t i = 0; i < readers.size(); ++i) {
-      threads.emplace_back([&, i] { EXPECT_TRUE(Read(*readers[i], 9'000 << i) == text_); });
+      threads.emplace_back([&, i] { EXPECT_TRUE(Read(*readers[i], 9'000U << i) == text_); });
     }
   }
 }
