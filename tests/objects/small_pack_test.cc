@@ -79,7 +79,9 @@ class SmallPackTest : public ::testing::TestWithParam<ObjectFormat> {
     options.format = GetParam();
     options.live_repository = StorePath::Literal("live.git");
     EXPECT_THAT(MakeObjectSnapshot(git_.fs(), snapshot, options), IsOk());
-    return PackIndexer({.refuses_malformed_trees = true}).Index(git_.path() + "/" + snapshot.text(), GetParam(), TextSource(pack)).ok();
+    PackIndexer::Options indexer;
+    indexer.refuses_malformed_trees = true;
+    return PackIndexer(indexer).Index(git_.path() + "/" + snapshot.text(), GetParam(), TextSource(pack)).ok();
   }
   // The files that came out are those that Git makes of that pack.
   void ExpectFilesOfGit(const IndexedPack& indexed) {
