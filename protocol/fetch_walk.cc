@@ -20,10 +20,14 @@ using objects::ObjectType;
 // Beyond these, Git's bitmaps and delta search are worth the cost of starting it.
 constexpr int64_t kFetchObjectBytesMax = 4 << 20;
 constexpr int64_t kFetchReadBytesMax = 16 << 20;
-constexpr size_t kFetchCommitsReadMax = 2048;
+constexpr size_t kFetchCommitsWalkedMax = 16384;
 constexpr size_t kFetchNewCommitsMax = 256;
 constexpr size_t kFetchObjectsMax = 2048;
 constexpr int kFetchTreeDepthMax = 128;
+
+// About 10 MiB.
+constexpr size_t kMemoizedCommitsMax = 56'000;
+constexpr size_t kMemoizedParentsMax = 16;
 
 // With skewed clocks a commit that seems new may yet turn out to be common, so the walk goes on for
 // a few commits that are older than all new ones, and for a bounded number in all.
@@ -60,14 +64,33 @@ absl::StatusOr<ObjectId> PlanTags(FetchObjectReader& reader, ObjectId oid, PackP
   return FetchIsLarge();
 }
 
+std::optional<CommitMemo::Entry> CommitMemo::Find(const ObjectId& oid) {
+  const storage::MutexLock lock(&mutex_);
+  const auto it = entries_.find(oid);
+  if (it == entries_.end()) return std::nullopt;
+  return it->second;
+}
+
+void CommitMemo::Add(const ObjectId& oid, const Entry& entry) {
+  if (entry.parents.size() > kMemoizedParentsMax) return;
+  const storage::MutexLock lock(&mutex_);
+  if (entries_.size() >= kMemoizedCommitsMax) entries_.clear();
+  entries_.emplace(oid, entry);
+}
+
 absl::StatusOr<FetchWalk::Commit*> FetchWalk::Load(const ObjectId& oid) {
   if (const auto it = commits_.find(oid); it != commits_.end()) return &it->second;
-  if (commits_.size() >= kFetchCommitsReadMax) return FetchIsLarge();
-  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, reader_->Read(oid));
-  if (object.type != ObjectType::kCommit) return absl::UnimplementedError("expected a commit");
-  REPOTXN_ASSIGN_OR_RETURN(objects::Commit parsed,
-                           objects::ParseCommit(object.content, oid.format()));
-  return &(commits_[oid] = {oid, parsed.tree, std::move(parsed.parents), parsed.committer.time});
+  if (commits_.size() >= kFetchCommitsWalkedMax) return FetchIsLarge();
+  std::optional<CommitMemo::Entry> entry = memo_->Find(oid);
+  if (!entry) {
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, reader_->Read(oid));
+    if (object.type != ObjectType::kCommit) return absl::UnimplementedError("expected a commit");
+    REPOTXN_ASSIGN_OR_RETURN(const objects::Commit parsed,
+                             objects::ParseCommit(object.content, oid.format()));
+    entry = {parsed.tree, {parsed.parents.begin(), parsed.parents.end()}, parsed.committer.time};
+    memo_->Add(oid, *entry);
+  }
+  return &commits_.emplace(oid, Commit{*std::move(entry), oid}).first->second;
 }
 
 absl::Status FetchWalk::AddWant(const ObjectId& oid) {
@@ -80,7 +103,10 @@ absl::Status FetchWalk::AddWant(const ObjectId& oid) {
 
 absl::StatusOr<bool> FetchWalk::AddHave(const ObjectId& oid) {
   objects::ObjectLookup& lookup = reader_->lookup();
-  if (absl::IsNotFound(lookup.Locate(oid).status())) {
+  const absl::Status located = lookup.Locate(oid).status();
+  if (!absl::IsNotFound(located)) {
+    REPOTXN_RETURN_IF_ERROR(located);
+  } else {
     // A pool may have packs that the lookup has not seen. Listing them once is enough.
     if (std::exchange(has_listed_packs_, true)) return false;
     REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(oid));
@@ -122,6 +148,11 @@ absl::StatusOr<bool> FetchWalk::IsReady() {
 }
 
 int FetchWalk::MarkCommon(Commit* commit) {
+  if (commit->is_common) return 0;
+  if (!commit->is_expanded) {
+    commit->is_common = true;
+    return commit->is_queued ? 1 : 0;
+  }
   int queued = 0;
   for (std::vector<Commit*> stack = {commit}; !stack.empty();) {
     Commit* const next = stack.back();
@@ -173,14 +204,15 @@ absl::StatusOr<std::vector<FetchWalk::Commit*>> FetchWalk::FindNewCommits() {
   return found;
 }
 
-absl::StatusOr<std::vector<ObjectId>> FetchWalk::PlanVersions(const PathVersions& path) {
-  std::vector<ObjectId> added;
+absl::StatusOr<std::vector<PackPlan::Object>> FetchWalk::PlanVersions(const PathVersions& path) {
+  std::vector<PackPlan::Object> added;
   ObjectId previous = path.known.empty() ? ObjectId() : path.known.front();
-  for (const ObjectId& oid : path.wanted) {
-    if (plan_.known_to_client.contains(oid) || plan_.planned.contains(oid)) continue;
+  for (PackPlan::Object object : path.wanted) {
+    if (plan_.known_to_client.contains(object.oid) || plan_.planned.contains(object.oid)) continue;
     if (plan_.objects.size() >= kFetchObjectsMax) return FetchIsLarge();
-    plan_.Add({oid, std::exchange(previous, oid)});
-    added.push_back(oid);
+    object.previous = std::exchange(previous, object.oid);
+    plan_.Add(object);
+    added.push_back(object);
   }
   return added;
 }
@@ -196,12 +228,12 @@ absl::StatusOr<std::vector<objects::TreeEntry>> FetchWalk::ReadTree(const Object
 absl::Status FetchWalk::CompareTrees(const PathVersions& directory,
                                      std::vector<PathVersions>* directories,
                                      std::vector<PathVersions>* files) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> added, PlanVersions(directory));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<PackPlan::Object> added, PlanVersions(directory));
   if (added.empty()) return absl::OkStatus();
-  std::vector<std::vector<objects::TreeEntry>> known_trees;
+  std::map<ObjectId, std::vector<objects::TreeEntry>> trees;
   for (const ObjectId& tree : directory.known) {
-    REPOTXN_ASSIGN_OR_RETURN(known_trees.emplace_back(), ReadTree(tree));
-    for (const auto& entry : known_trees.back()) plan_.known_to_client.insert(entry.oid);
+    REPOTXN_ASSIGN_OR_RETURN(trees[tree], ReadTree(tree));
+    for (const auto& entry : trees[tree]) plan_.known_to_client.insert(entry.oid);
   }
 
   // The positions of changed entries in `files` and `directories`, by name.
@@ -210,25 +242,29 @@ absl::Status FetchWalk::CompareTrees(const PathVersions& directory,
   const auto kind_of = [](const auto& entry) {
     return entry.mode == EntryMode::kDirectory ? 1 : 0;
   };
-  const auto note = [](const ObjectId& oid, std::vector<ObjectId>* versions) {
-    if (!absl::c_linear_search(*versions, oid)) versions->push_back(oid);
-  };
-  for (const ObjectId& tree : added) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ReadTree(tree));
-    for (const objects::TreeEntry& entry : entries) {
-      if (plan_.known_to_client.contains(entry.oid)) continue;
+  absl::flat_hash_set<ObjectId> noted;
+  for (const PackPlan::Object& tree : added) {
+    REPOTXN_ASSIGN_OR_RETURN(trees[tree.oid], ReadTree(tree.oid));
+    for (const objects::TreeEntry& entry : trees[tree.oid]) {
+      if (plan_.known_to_client.contains(entry.oid) || !noted.insert(entry.oid).second) continue;
       std::vector<PathVersions>& list = *lists[kind_of(entry)];
       const auto [it, is_new] = positions[kind_of(entry)].try_emplace(entry.name, list.size());
       if (is_new) list.emplace_back();
-      if (list.size() > kFetchObjectsMax) return FetchIsLarge();
-      note(entry.oid, &list[it->second].wanted);
+      if (std::max(list.size(), noted.size()) > kFetchObjectsMax) return FetchIsLarge();
+      const std::vector<objects::TreeEntry>& before = trees[tree.in_parent];
+      const auto old =
+          absl::c_find_if(before, [&](const auto& each) { return each.name == entry.name; });
+      list[it->second].wanted.push_back(
+          {.oid = entry.oid, .in_parent = old == before.end() ? ObjectId() : old->oid});
     }
   }
-  for (const auto& entries : known_trees) {
-    for (const objects::TreeEntry& entry : entries) {
+  for (const ObjectId& tree : directory.known) {
+    for (const objects::TreeEntry& entry : trees[tree]) {
       const auto& changed = positions[kind_of(entry)];
       const auto it = changed.find(entry.name);
-      if (it != changed.end()) note(entry.oid, &(*lists[kind_of(entry)])[it->second].known);
+      if (it == changed.end()) continue;
+      std::vector<ObjectId>& known = (*lists[kind_of(entry)])[it->second].known;
+      if (!absl::c_linear_search(known, entry.oid)) known.push_back(entry.oid);
     }
   }
   return absl::OkStatus();
@@ -239,7 +275,10 @@ absl::StatusOr<PackPlan> FetchWalk::Plan() {
   for (const Commit* commit : commits) plan_.Add({commit->oid});
   std::vector<PathVersions> level(1);
   for (auto it = commits.rbegin(); it != commits.rend(); ++it) {
-    level[0].wanted.push_back((*it)->tree);
+    level[0].wanted.push_back({(*it)->tree});
+    if (!(*it)->parents.empty()) {
+      level[0].wanted.back().in_parent = commits_.at((*it)->parents.front()).tree;
+    }
     for (const ObjectId& oid : (*it)->parents) {
       const Commit& parent = commits_.at(oid);
       if (parent.is_common && plan_.known_to_client.insert(parent.tree).second) {

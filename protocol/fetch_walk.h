@@ -12,14 +12,19 @@
 #define REPOTXN_PROTOCOL_FETCH_WALK_H_
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
+#include "absl/container/inlined_vector.h"
 #include "absl/container/node_hash_map.h"
 #include "absl/status/statusor.h"
 #include "objects/git_objects.h"
 #include "objects/object_lookup.h"
 #include "storage/object_id.h"
+#include "storage/sync.h"
 
 namespace repotxn::protocol {
 
@@ -39,11 +44,32 @@ class FetchObjectReader {
   int64_t bytes_ = 0;
 };
 
+// Remembers the links and times of commits between fetches: a merged branch that began long ago
+// makes every walk pass the same old commits. They depend only on the id, so nothing gets stale,
+// but an entry does not mean that a given repository has the commit. Thread-safe.
+class CommitMemo {
+ public:
+  struct Entry {
+    ObjectId tree;
+    absl::InlinedVector<ObjectId, 2> parents;
+    int64_t time = 0;
+  };
+
+  std::optional<Entry> Find(const ObjectId& oid) ABSL_LOCKS_EXCLUDED(mutex_);
+  void Add(const ObjectId& oid, const Entry& entry) ABSL_LOCKS_EXCLUDED(mutex_);
+
+ private:
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  absl::flat_hash_map<ObjectId, Entry> entries_ ABSL_GUARDED_BY(mutex_);
+};
+
 struct PackPlan {
   struct Object {
     ObjectId oid;
     // The previous version at the same path, which is in the plan or known to the client; or empty.
     ObjectId previous = {};
+    // The version in the first parent of the commit that introduced it; or empty.
+    ObjectId in_parent = {};
   };
 
   // Does nothing if the object is in the plan already.
@@ -59,8 +85,8 @@ struct PackPlan {
 
 class FetchWalk {
  public:
-  // `reader` must outlive the walk.
-  explicit FetchWalk(FetchObjectReader* reader) : reader_(reader) {}
+  // The arguments must outlive the walk.
+  FetchWalk(FetchObjectReader* reader, CommitMemo* memo) : reader_(reader), memo_(memo) {}
 
   // A commit, or a tag of one.
   absl::Status AddWant(const ObjectId& oid);
@@ -72,11 +98,8 @@ class FetchWalk {
   absl::StatusOr<PackPlan> Plan();
 
  private:
-  struct Commit {
+  struct Commit : CommitMemo::Entry {
     ObjectId oid;
-    ObjectId tree;
-    std::vector<ObjectId> parents;
-    int64_t time = 0;
     bool is_common = false;  // a have reaches it
     bool is_queued = false;  // now or earlier
     bool is_expanded = false;
@@ -84,7 +107,7 @@ class FetchWalk {
   // The versions of one path: the client's, and the wanted ones from old to new.
   struct PathVersions {
     std::vector<ObjectId> known;
-    std::vector<ObjectId> wanted;
+    std::vector<PackPlan::Object> wanted;
   };
 
   absl::StatusOr<Commit*> Load(const ObjectId& oid);
@@ -93,13 +116,14 @@ class FetchWalk {
   // From new to old.
   absl::StatusOr<std::vector<Commit*>> FindNewCommits();
   // Returns the versions that it added to the plan.
-  absl::StatusOr<std::vector<ObjectId>> PlanVersions(const PathVersions& path);
+  absl::StatusOr<std::vector<PackPlan::Object>> PlanVersions(const PathVersions& path);
   absl::StatusOr<std::vector<objects::TreeEntry>> ReadTree(const ObjectId& oid);
   // Plans the versions of a directory and appends its changed entries to the two lists.
   absl::Status CompareTrees(const PathVersions& directory, std::vector<PathVersions>* directories,
                             std::vector<PathVersions>* files);
 
   FetchObjectReader* const reader_;
+  CommitMemo* const memo_;
   absl::node_hash_map<ObjectId, Commit> commits_;
   std::vector<Commit*> wants_;
   std::vector<Commit*> haves_;

@@ -29,7 +29,7 @@ class FetchPackWriter {
   FetchPackWriter(FetchObjectReader* reader, const PackPlan* plan, const FetchRequest* request)
       : reader_(*reader), plan_(*plan), request_(*request) {
     for (const PackPlan::Object& object : plan_.objects) {
-      progress_[object.oid].previous = object.previous;
+      progress_[object.oid].object = &object;
     }
   }
 
@@ -47,7 +47,7 @@ class FetchPackWriter {
  private:
   using PackPointer = std::shared_ptr<const objects::Pack>;
   struct Progress {
-    ObjectId previous;
+    const PackPlan::Object* object = nullptr;
     bool is_begun = false;
     size_t offset = 0;  // 0 until it is written
     int depth = 0;
@@ -73,7 +73,8 @@ class FetchPackWriter {
   absl::StatusOr<ObjectId> CandidateAt(const PackPointer& pack, int64_t offset) {
     const auto [it, is_new] = candidates_.try_emplace(pack);
     for (size_t i = 0; is_new && i < plan_.objects.size(); ++i) {
-      for (const ObjectId& oid : {plan_.objects[i].oid, plan_.objects[i].previous}) {
+      const PackPlan::Object& object = plan_.objects[i];
+      for (const ObjectId& oid : {object.oid, object.previous, object.in_parent}) {
         REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> found, pack->index().Find(oid));
         if (found) it->second[*found] = oid;
       }
@@ -132,22 +133,31 @@ class FetchPackWriter {
     return Entry{PackEntryKind::kIdDelta, delta.size(), std::move(compressed), base};
   }
 
-  absl::StatusOr<Entry> ChooseEntry(const ObjectId& oid, int nesting) {
-    REPOTXN_ASSIGN_OR_RETURN(std::optional<Entry> stored, ReuseEntry(oid, nesting));
-    ObjectId base = progress_.at(oid).previous;
-    while (!IsUsableBase(base) && progress_.contains(base)) base = progress_.at(base).previous;
-    if (stored && (!stored->base.empty() || !IsUsableBase(base) ||
-                   stored->compressed.size() <= kUndeltifiedEntryBytes)) {
-      return *std::move(stored);
+  // Empty if there is none.
+  ObjectId BaseFor(const PackPlan::Object& object) const {
+    if (IsUsableBase(object.in_parent)) return object.in_parent;
+    ObjectId previous = object.previous;
+    while (!IsUsableBase(previous) && progress_.contains(previous)) {
+      previous = progress_.at(previous).object->previous;
     }
+    return IsUsableBase(previous) ? previous : ObjectId();
+  }
+
+  absl::StatusOr<Entry> ChooseEntry(const ObjectId& oid, int nesting) {
+    REPOTXN_ASSIGN_OR_RETURN(std::optional<Entry> best, ReuseEntry(oid, nesting));
+    if (best && (!best->base.empty() || best->compressed.size() <= kUndeltifiedEntryBytes)) {
+      return *std::move(best);
+    }
+    const ObjectId base = BaseFor(*progress_.at(oid).object);
+    if (best && base.empty()) return *std::move(best);
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, reader_.Read(oid));
-    if (IsUsableBase(base)) {
+    if (!base.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(std::optional<Entry> delta, Deltify(object, base));
-      if (delta && (!stored || delta->compressed.size() < stored->compressed.size())) {
-        return *std::move(delta);
+      if (delta && (!best || delta->compressed.size() < best->compressed.size())) {
+        best = std::move(delta);
       }
     }
-    if (stored) return *std::move(stored);
+    if (best) return *std::move(best);
     REPOTXN_ASSIGN_OR_RETURN(std::string compressed, objects::Deflate(object.content));
     return Entry{static_cast<PackEntryKind>(object.type), object.content.size(),
                  std::move(compressed)};

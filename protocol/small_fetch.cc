@@ -67,7 +67,7 @@ absl::StatusOr<std::string> SmallFetch::Answer(txn::Transaction& transaction,
   REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects * stored, txn::StoredObjects::Of(transaction, id));
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, stored->Lookup());
   FetchObjectReader reader(lookup.get());
-  FetchWalk walk(&reader);
+  FetchWalk walk(&reader, &commits_);
   for (const ObjectId& want : request.wants) REPOTXN_RETURN_IF_ERROR(walk.AddWant(want));
   std::string acks;
   for (const ObjectId& have : request.haves) {

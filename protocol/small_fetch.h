@@ -11,14 +11,12 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "protocol/fetch_request.h"
+#include "protocol/fetch_walk.h"
 #include "storage/object_id.h"
 #include "storage/sync.h"
 #include "txn/transaction.h"
 
 namespace repotxn::protocol {
-
-class FetchObjectReader;
-struct PackPlan;
 
 class SmallFetch {
  public:
@@ -32,6 +30,7 @@ class SmallFetch {
   absl::Status IncludeTags(txn::Transaction& transaction, const RepositoryId& id,
                            FetchObjectReader& reader, PackPlan* plan) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  CommitMemo commits_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   // What the values of tag refs peel to. That depends only on their ids, so it is never stale.
   absl::flat_hash_map<ObjectId, ObjectId> peeled_ ABSL_GUARDED_BY(mutex_);
