@@ -22,7 +22,7 @@ MAIN = "refs/heads/main"
 # Each is durable. Which is faster depends on the disk and the history, so both are measured.
 GIT_SETTINGS = ("core.fsyncMethod=batch", "receive.unpackLimit=1")
 # Commits that are pushed for each row after the first.
-STEPS = {"fetch": 40, "clone": 3, "many push": 10, "many fetch": 10, "hook": 20}
+STEPS = {"fetch": 40, "clone": 3, "shallow clone": 3, "many push": 10, "many fetch": 10, "hook": 20}
 
 
 @dataclass(frozen=True)
@@ -99,6 +99,8 @@ class Round:
                       objects=count(tip))
         self._compare("uncached full clone", self._history.steps["clone"],
                       lambda server, step: server.fetch(step.new, "done"), before=push, objects=count(tip))
+        self._compare("uncached clone of depth 1", self._history.steps["shallow clone"],
+                      lambda server, step: server.fetch(step.new, "deepen 1", "done"), before=push)
 
     def _many_refs(self, refs: int) -> None:
         history, steps = self._history, self._history.steps
