@@ -57,8 +57,8 @@ std::optional<AppendOutcome> LogQueue::AwaitDurable(Ticket* ticket, const storag
                                                     absl::Status* status) {
   REPOTXN_DCHECK(ticket->lsn_ > Lsn::Zero());
   const absl::Duration came_at = options_.clock->Monotonic();
-  *status = Await(ticket->lsn_, &decided_lsn_, limit);
-  if (!status->ok()) return std::nullopt;
+  Await(ticket->lsn_, &decided_lsn_, limit, status);
+  if (!IsDecided(*ticket)) return std::nullopt;
   return TakeOutcome(ticket, came_at, status);
 }
 
@@ -72,15 +72,15 @@ AppendOutcome LogQueue::TakeOutcome(Ticket* ticket, absl::Duration waiting_since
 }
 
 void LogQueue::AwaitDecided(Lsn lsn, const storage::WaitLimit& limit) {
-  IgnoreBecause(Await(lsn, &decided_lsn_, limit), "the caller sees which tickets are decided");
+  Await(lsn, &decided_lsn_, limit, nullptr);
 }
 
 void LogQueue::WriteNextGroup() {
-  IgnoreBecause(Await(taken_lsn().Next(), &taken_lsn_, storage::WaitLimit()), "there is no limit");
+  Await(taken_lsn().Next(), &taken_lsn_, storage::WaitLimit(), nullptr);
 }
 
-absl::Status LogQueue::Await(Lsn lsn, const std::atomic<uint64_t>* mark,
-                             const storage::WaitLimit& limit) {
+void LogQueue::Await(Lsn lsn, const std::atomic<uint64_t>* mark, const storage::WaitLimit& limit,
+                     absl::Status* over) {
   const std::stop_callback wake_if_cancelled(limit.cancellation, [this] {
     const MutexLock lock(&mutex_);
     for (storage::EventCount& event : events_) event.NotifyAll();
@@ -98,9 +98,10 @@ absl::Status LogQueue::Await(Lsn lsn, const std::atomic<uint64_t>* mark,
       LeadGroupAndUnlock();
       continue;
     }
-    if (absl::Status over = limit.Check(); !over.ok()) {
+    if (absl::Status checked = limit.Check(); !checked.ok()) {
       mutex_.Unlock();
-      return over;
+      if (over != nullptr) *over = std::move(checked);
+      return;
     }
     uint64_t group = groups_taken_;
     if (is_queued) {
@@ -110,7 +111,6 @@ absl::Status LogQueue::Await(Lsn lsn, const std::atomic<uint64_t>* mark,
     }
     EventOf(group).UnlockAndWait(&mutex_, storage::MutexRank::kLog, storage::NextCheckIn(limit));
   }
-  return absl::OkStatus();
 }
 
 LogQueue::Group LogQueue::TakeGroup() {

@@ -173,10 +173,10 @@ class LogQueue {
     int entries = 0;
     Lsn last;  // the newest LSN taken so far, also if the group is empty
   };
-  // Waits until `*mark`, which is taken_lsn_ or decided_lsn_, reaches `lsn`. Returns the limit's
-  // error if that comes first.
-  absl::Status Await(Lsn lsn, const std::atomic<uint64_t>* mark, const storage::WaitLimit& limit)
-      ABSL_LOCKS_EXCLUDED(mutex_);
+  // Waits until `*mark`, which is taken_lsn_ or decided_lsn_, reaches `lsn`. If the limit comes
+  // first, sets `*over` to its error, unless `over` is null.
+  void Await(Lsn lsn, const std::atomic<uint64_t>* mark, const storage::WaitLimit& limit,
+             absl::Status* over) ABSL_LOCKS_EXCLUDED(mutex_);
   storage::EventCount& EventOf(uint64_t group) { return events_[group % events_.size()]; }
   Group TakeGroup() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Writes and finishes one group. There must be no leader.
