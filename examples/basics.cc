@@ -1,8 +1,10 @@
-// Creates the repository team/demo, configures it with Git and forks it. With COMMIT, it also reads
-// a pack from standard input and points the main branch at that commit.
+// Creates the repository team/demo, configures it with Git, forks it and sets a key asynchronously.
+// With COMMIT, it also reads a pack from standard input and points the main branch at that commit.
 //
 // usage: example_basics STORE [COMMIT]
 #include <filesystem>
+#include <functional>
+#include <future>
 #include <iostream>
 
 #include "storage/lock_order.h"
@@ -64,6 +66,17 @@ absl::Status ImportPack(txn::Store& store, const txn::RepositoryPath& path,
   return result.status;
 }
 
+void SetOwner(txn::Store& store, const std::string& owner,
+              std::function<void(const absl::Status&)> reply) {
+  const auto transaction = store.Begin({});
+  if (!transaction.ok()) return reply(transaction.status());
+  const absl::Status staged = (*transaction)->PutKey(txn::KeySpace::OfStore(), "owner", owner);
+  if (!staged.ok()) return reply(staged);
+  (*transaction)->CommitAsync([reply = std::move(reply)](const txn::CommitResult& result) {
+    reply(result.status);  // OK once the change is durable and visible.
+  });
+}
+
 absl::StatusOr<size_t> ReadStandardInput(absl::Span<char> buffer) {
   std::cin.read(buffer.data(), static_cast<std::streamsize>(buffer.size()));
   if (std::cin.bad()) return absl::UnavailableError("cannot read standard input");
@@ -86,7 +99,12 @@ absl::Status Run(const std::string& directory, absl::string_view commit) {
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto fork, txn::RepositoryPath::Parse("team/fork"));
   REPOTXN_RETURN_IF_ERROR(Fork(*store, path, fork).status);
-  return store->Close();
+
+  std::promise<absl::Status> reply;
+  SetOwner(*store, "team", [&reply](const absl::Status& status) { reply.set_value(status); });
+  // Close() waits for the callback.
+  REPOTXN_RETURN_IF_ERROR(store->Close());
+  return reply.get_future().get();
 }
 
 }  // namespace
