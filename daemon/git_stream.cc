@@ -36,7 +36,9 @@ absl::StatusOr<size_t> HttpGitStream::Read(absl::Span<char> buffer) {
 }
 
 void HttpGitStream::BeginResponse() {
-  out_.Start(200, response_type_, {{"Cache-Control", "no-cache"}});
+  HeaderList headers = {{"Cache-Control", "no-cache"}};
+  if (length_) headers.emplace_back("Content-Length", absl::StrCat(*length_));
+  out_.Start(200, response_type_, headers);
 }
 
 bool HttpGitStream::SetKeepAlive(absl::string_view packet, absl::Duration interval) {

@@ -2,6 +2,8 @@
 #ifndef REPOTXN_DAEMON_GIT_STREAM_H_
 #define REPOTXN_DAEMON_GIT_STREAM_H_
 
+#include <optional>
+
 #include "daemon/http_message.h"
 #include "protocol/result.h"
 #include "protocol/stream.h"
@@ -17,6 +19,7 @@ class HttpGitStream final : public protocol::Stream {
   absl::StatusOr<size_t> Read(absl::Span<char> buffer) override;
   absl::Status Write(absl::string_view bytes) override { return out_.Write(bytes); }
   void BeginResponse() override;
+  void SetResponseLength(size_t bytes) override { length_ = bytes; }
   bool SetKeepAlive(absl::string_view packet, absl::Duration interval) override;
 
   // Sends the response if the server has not begun one.
@@ -26,6 +29,7 @@ class HttpGitStream final : public protocol::Stream {
   const BodyReader* const body_;
   ResponseWriter& out_;
   const absl::string_view response_type_;
+  std::optional<size_t> length_;
 };
 
 }  // namespace repotxn::daemon

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "daemon/gzip_body.h"
 #include "storage/check.h"
@@ -36,6 +37,9 @@ void HttpExchange::Run(const HttpHandler& handler, int64_t body_bytes_max) {
   }
   if (!is_started()) Reply(500, "text/plain", "internal server error\n", {});
   body_.Break(absl::CancelledError("the handler has already responded"));
+  if (head_.length && !head_.body && *head_.length != bytes_written_) {
+    response_.Break(absl::InternalError("the response does not have its declared length"));
+  }
   response_.Close();
   is_running_.store(false);
   if (head_.body) wake_();
@@ -44,13 +48,20 @@ void HttpExchange::Run(const HttpHandler& handler, int64_t body_bytes_max) {
 void HttpExchange::Start(int status, absl::string_view content_type, const HeaderList& headers) {
   REPOTXN_DCHECK(!is_started());
   head_.status = status;
-  head_.headers = headers;
+  for (const auto& header : headers) {
+    if (size_t length = 0; header.first == "Content-Length" && absl::SimpleAtoi(header.second, &length)) {
+      if (!head_.length) head_.length = length;
+    } else {
+      head_.headers.push_back(header);
+    }
+  }
   if (!content_type.empty()) head_.headers.emplace_back("Content-Type", content_type);
   is_started_.store(true);
   if (head() != nullptr) wake_();
 }
 
 absl::Status HttpExchange::Write(absl::string_view bytes) {
+  bytes_written_ += bytes.size();
   absl::Status status = response_.Write(bytes, request_.deadline);
   // Otherwise the client could take what was written for the whole response.
   if (!status.ok()) response_.Break(status);

@@ -60,6 +60,7 @@ class HttpExchange final : public ResponseWriter {
 
   // The handler's side. Runs it, and answers 500 if it does not answer.
   void Run(const HttpHandler& handler, int64_t body_bytes_max);
+  // With a Content-Length among `headers`, the body is not chunked.
   void Start(int status, absl::string_view content_type, const HeaderList& headers) override;
   absl::Status Write(absl::string_view bytes) override;
   void Reply(int status, absl::string_view content_type, absl::string_view body,
@@ -73,6 +74,7 @@ class HttpExchange final : public ResponseWriter {
   BytePipe body_;
   BytePipe response_;
   TransferRecord record_;
+  size_t bytes_written_ = 0;
   // Written before is_started_ is set, and constant afterwards.
   Head head_;
   std::atomic<bool> is_started_{false};

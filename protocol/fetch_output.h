@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
@@ -24,6 +25,8 @@ class FetchOutput {
   // Waits for at least one byte, or returns 0 at the end of a successful response. kUnknown means
   // that Git failed. Only after kDeadlineExceeded may the call be repeated.
   virtual absl::StatusOr<size_t> Read(absl::Span<char> buffer, absl::Time deadline) = 0;
+  // The length of the whole response, if it is known already.
+  virtual std::optional<size_t> Length() { return std::nullopt; }
 };
 
 // The output of a child, which is started by the first Read() and killed by the destructor.

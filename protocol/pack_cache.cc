@@ -90,6 +90,12 @@ class PackCache::Reader final : public FetchOutput {
     return stored > 0 ? ReadFile(buffer.subspan(0, stored)) : Produce(buffer, deadline);
   }
 
+  std::optional<size_t> Length() override {
+    const storage::MutexLock lock(&cache_->mutex_);
+    if (!response_->end || !response_->end->ok()) return std::nullopt;
+    return static_cast<size_t>(response_->size);
+  }
+
  private:
   bool MayProduce() const {
     const auto& window = response_->window;

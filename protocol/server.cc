@@ -36,6 +36,7 @@ class SessionStream final : public Stream {
   bool SetKeepAlive(absl::string_view packet, absl::Duration interval) override {
     return stream_.SetKeepAlive(packet, interval);
   }
+  void SetResponseLength(size_t bytes) override { stream_.SetResponseLength(bytes); }
 
   Result Finish(Result result) const {
     result.responded = responded_;

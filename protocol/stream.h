@@ -38,6 +38,10 @@ class Stream {
   virtual bool SetKeepAlive(absl::string_view /*packet*/, absl::Duration /*interval*/) {
     return false;
   }
+
+  // Called before BeginResponse() if the length of a stateless response is known. An HTTP server
+  // that sends it as Content-Length must close the connection if fewer bytes follow.
+  virtual void SetResponseLength(size_t /*bytes*/) {}
 };
 
 // A stream over a socket (pass it twice) or two pipes, blocking or not. It does not close the

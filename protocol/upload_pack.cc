@@ -142,7 +142,8 @@ std::unique_ptr<FetchOutput> UploadPack::ChildOutput(const Request& request,
 
 UploadPack::ChildRun UploadPack::Relay(const Request& request, FetchOutput& output,
                                        const std::string* command, absl::string_view prefix,
-                                       bool holds_refusal, Stream& out) {
+                                       bool holds_refusal, Stream& out,
+                                       std::optional<size_t> length) {
   std::vector<char> buffer(kPackPieceBytes);
   ChildEnd end = ChildEnd::kFailed;
   absl::Status status;
@@ -158,6 +159,7 @@ UploadPack::ChildRun UploadPack::Relay(const Request& request, FetchOutput& outp
       return {ChildEnd::kNotOurRef, status};
     } else {
       end = ChildEnd::kAnswered;
+      if (length) out.SetResponseLength(*length);
       out.BeginResponse();
       status = out.Write(absl::StrCat(prefix, piece));
     }
@@ -177,14 +179,16 @@ UploadPack::ChildRun UploadPack::Relay(const Request& request, FetchOutput& outp
 
 std::optional<absl::Status> UploadPack::TakeShortcut(const Request& request,
                                                      const std::string& command,
-                                                     FetchShortcut* shortcut, Stream& out) {
+                                                     FetchShortcut* shortcut, bool is_stateless,
+                                                     Stream& out) {
   if (!shortcut->response.empty()) {
     store_->NoteFetched(request.path);
     return out.Write(shortcut->response);
   }
   const std::unique_ptr<FetchOutput> cached = std::move(shortcut->cached);
   if (cached == nullptr) return std::nullopt;
-  const ChildRun run = Relay(request, *cached, &command, "", /*holds_refusal=*/true, out);
+  const ChildRun run = Relay(request, *cached, &command, "", /*holds_refusal=*/true, out,
+                             is_stateless ? cached->Length() : std::nullopt);
   if (run.end == ChildEnd::kAnswered) return run.status;
   shortcut->key.reset();  // It would find the same response again.
   return std::nullopt;
@@ -193,7 +197,7 @@ std::optional<absl::Status> UploadPack::TakeShortcut(const Request& request,
 UploadPack::ChildRun UploadPack::RunCommand(const Request& request, const Source& source,
                                             const std::string& command, Stream& out) {
   FetchShortcut shortcut = shortcuts_.Find(request, command, &source.version);
-  if (const auto sent = TakeShortcut(request, command, &shortcut, out)) {
+  if (const auto sent = TakeShortcut(request, command, &shortcut, /*is_stateless=*/false, out)) {
     return {ChildEnd::kAnswered, *sent};
   }
   const std::string* const input = command.empty() ? nullptr : &command;
@@ -272,7 +276,7 @@ Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
   // What a listing showed must stay to the end of the transfer, which may outlast the pin.
   const std::shared_ptr<const wal::Lsn> listed_files = pins_.OldestFiles();
   FetchShortcut shortcut = shortcuts_.Find(request, *input, /*session_version=*/nullptr);
-  if (const auto sent = TakeShortcut(request, *input, &shortcut, stream)) {
+  if (const auto sent = TakeShortcut(request, *input, &shortcut, /*is_stateless=*/true, stream)) {
     return {.status = *sent, .snapshot_lsn = shortcut.lsn};
   }
   const absl::StatusOr<Source> source = OpenSource(request);

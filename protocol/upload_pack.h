@@ -87,10 +87,11 @@ class UploadPack {
   // Sends `prefix` and `output`. Refused wants are kept from the client only when `holds_refusal`.
   // If the child fails, the repository is scrubbed soon.
   ChildRun Relay(const Request& request, FetchOutput& output, const std::string* command,
-                 absl::string_view prefix, bool holds_refusal, Stream& out);
+                 absl::string_view prefix, bool holds_refusal, Stream& out,
+                 std::optional<size_t> length = std::nullopt);
   // Sends the response that `shortcut` has. No value if nothing was sent, and Git has to answer.
   std::optional<absl::Status> TakeShortcut(const Request& request, const std::string& command,
-                                           FetchShortcut* shortcut, Stream& out);
+                                           FetchShortcut* shortcut, bool is_stateless, Stream& out);
   // One command of a stateful session; an empty one asks for the capabilities.
   ChildRun RunCommand(const Request& request, const Source& source, const std::string& command,
                       Stream& out);
