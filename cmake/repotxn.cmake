@@ -33,6 +33,8 @@ if(NOT TARGET libgit2::libgit2)
 endif()
 
 add_library(repotxn_flags INTERFACE)
+# With -fPIC, GCC otherwise inlines no exported function, not even within its own file.
+target_compile_options(repotxn_flags INTERFACE $<$<CXX_COMPILER_ID:GNU>:-fno-semantic-interposition>)
 if(PROJECT_IS_TOP_LEVEL)
   include(${CMAKE_CURRENT_LIST_DIR}/development.cmake)
 else()
