@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "bench/async_load.h"
 #include "bench/committers.h"
 #include "bench/git_peer.h"
 #include "bench/load.h"
@@ -120,19 +121,17 @@ class ClusterBench final : public Program {
   void AddCommits(int committers, const std::string& who) {
     const std::string n = absl::StrCat("/committers:", committers);
     Register("ReplicatedCommit" + n, [=, this](auto&) {
-      LoadResult result = RunLoad(committers, Length(4, 0.7), [this](int thread, int64_t number) {
-        const ObjectId& commit =
-            history_.commits[static_cast<size_t>(number) % history_.commits.size()];
-        const refs::RefUpdate update{
-            .name = refs::RefName::Literal(absl::StrCat("refs/heads/c", thread)),
-            .value = refs::RefValue::Object(commit)};
+      return Settled(RunLoad(committers, Length(4, 0.7), [this](int thread, int64_t number) {
+        const refs::RefUpdate update = UpdateOf(thread, number);
         return store()
             .Run({}, [&](txn::Transaction& txn) { return txn.UpdateRef(id_, update); })
             .status;
-      });
-      AddTo(&result, [this] { return store().Checkpoint(); });
-      AddTo(&result, [this] { return nodes_->AwaitAlike(); });
-      return result;
+      }));
+    });
+    Register("ReplicatedAsyncCommit" + n, [=, this](auto&) {
+      return Settled(RunAsyncLoad(committers, Length(4, 0.7), [this](int lane, int64_t number, Done done) {
+        UpdateRefAsync(store(), id_, UpdateOf(lane, number), std::move(done));
+      }));
     });
     Register("EtcdTransaction" + n, [=, this](auto&) {
       LoadResult result = RunLoad(1, Length(4, 0.7), [=, this](int, int64_t) {
@@ -141,11 +140,22 @@ class ClusterBench final : public Program {
       result.done *= committers;
       return result;
     });
-    questions_.push_back({absl::StrCat("commits on three nodes, ", who), "/s",
-                          "ReplicatedCommit" + n,
-                          absl::StrCat("etcd, transactions of ", committers,
-                                       committers == 1 ? " entry" : " entries"),
+    const std::string peer =
+        absl::StrCat("etcd, transactions of ", committers, committers == 1 ? " entry" : " entries");
+    questions_.push_back({absl::StrCat("commits on three nodes, ", who), "/s", "ReplicatedCommit" + n, peer,
                           "EtcdTransaction" + n});
+    questions_.push_back({absl::StrCat("asynchronous commits on three nodes, ", committers, " in flight"), "/s",
+                          "ReplicatedAsyncCommit" + n, peer, "EtcdTransaction" + n});
+  }
+  refs::RefUpdate UpdateOf(int committer, int64_t number) const {
+    return {.name = refs::RefName::Literal(absl::StrCat("refs/heads/c", committer)),
+            .value = refs::RefValue::Object(history_.commits[static_cast<size_t>(number) % history_.commits.size()])};
+  }
+  // Adds the time until the owner has a checkpoint and the followers have every entry.
+  LoadResult Settled(LoadResult result) {
+    AddTo(&result, [this] { return store().Checkpoint(); });
+    AddTo(&result, [this] { return nodes_->AwaitAlike(); });
+    return result;
   }
   void AddFiles() {
     Register("ReplicatedFile", [this](auto&) {
