@@ -15,7 +15,7 @@
 #include "absl/strings/strip.h"
 #include "objects/alternates.h"
 #include "objects/error_detail.h"
-#include "objects/git_stream.h"
+#include "objects/git_child.h"
 #include "objects/object_lookup.h"
 #include "objects/object_reader.h"
 #include "objects/pack_index.h"
@@ -34,6 +34,7 @@ using storage::StorePath;
 
 constexpr int64_t kSmallFileBytesMax = 1 << 20;
 constexpr int kDepthMax = 64;  // of directories below a repository
+constexpr int64_t kFsckOutputBytesMax = int64_t{1} << 30;
 constexpr int kFsckLinesMax = 5;
 constexpr int kFsckDamagedPack = 4;  // bit of git fsck's exit code
 
@@ -256,21 +257,25 @@ class Surveyor {
     command.settings = {"core.multiPackIndex=false"};
     command.is_check = true;
     command.lock_fd = lock_descriptor_;
-    REPOTXN_ASSIGN_OR_RETURN(const auto fsck, objects::GitStream::Start(command, nullptr, options_.timeout));
-    // What is missing is the walk's to find; it may be much.
-    std::string line;
-    for (bool has_line = true; has_line;) {
-      REPOTXN_ASSIGN_OR_RETURN(has_line, fsck->ReadLine(&line));
+    // The exit code does not tell damage from bad style, so no message may be lost.
+    const objects::RunLimits limits{
+        .timeout = options_.timeout, .output_bytes_max = kFsckOutputBytesMax, .error_bytes_max = kFsckOutputBytesMax};
+    REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, objects::RunGit(command, nullptr, limits));
+    if (std::ssize(result.errors) >= kFsckOutputBytesMax) {
+      return absl::ResourceExhaustedError("git fsck reports too many problems");
     }
-    REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, fsck->Finish());
     if (result.exit_code > 128) return absl::UnavailableError("git fsck was killed by a signal");
     bool is_damaged = result.exit_code == 128 || (result.exit_code & kFsckDamagedPack) != 0;
+    std::string damage;
     for (const absl::string_view error : absl::StrSplit(result.errors, '\n')) {
       // "error in commit …" is about style, in which old histories are free.
+      if (error.empty() || absl::StartsWith(error, "error in ") || absl::StartsWith(error, "warning in ")) continue;
+      absl::StrAppend(&damage, error, "\n");
+      // What is missing is the walk's to find.
       is_damaged = is_damaged || (absl::StartsWith(error, "error: ") && !absl::StrContains(error, "Could not read"));
     }
     if (is_damaged) {
-      Refuse("", absl::StrCat("git fsck: ", objects::SanitisedErrors(result.errors, kFsckLinesMax, *absolute)));
+      Refuse("", absl::StrCat("git fsck: ", objects::SanitisedErrors(damage, kFsckLinesMax, *absolute)));
     }
     return absl::OkStatus();
   }
