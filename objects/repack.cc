@@ -1,18 +1,21 @@
 #include "objects/repack.h"
 
 #include <algorithm>
+#include <functional>
 #include <limits>
 #include <memory>
 #include <optional>
 #include <utility>
 
 #include "absl/container/flat_hash_set.h"
+#include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/cruft_times.h"
 #include "objects/error_detail.h"
 #include "objects/file_check.h"
+#include "objects/fresh_deltas.h"
 #include "objects/id_file.h"
 #include "objects/index_coverage.h"
 #include "objects/object_links.h"
@@ -20,6 +23,7 @@
 #include "objects/pack_index.h"
 #include "objects/pack_table.h"
 #include "objects/reachability.h"
+#include "storage/checksum.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -81,6 +85,7 @@ struct OwnObjects {
   std::vector<uint32_t> times;
   std::vector<bool> is_met;  // by the walk from the tips
   std::vector<bool> is_in_kept_pack;
+  std::vector<bool> is_newest;  // the first object that the walk met at its path
 
   std::optional<size_t> Find(const ObjectId& oid) const {
     const auto at = std::lower_bound(ids.begin(), ids.end(), oid);
@@ -110,6 +115,7 @@ absl::StatusOr<OwnObjects> CollectOwn(const std::vector<OldPack>& packs) {
   own.times.assign(own.ids.size(), 0);
   own.is_met.assign(own.ids.size(), false);
   own.is_in_kept_pack.assign(own.ids.size(), false);
+  own.is_newest.assign(own.ids.size(), false);
   for (const OldPack& pack : packs) {
     REPOTXN_RETURN_IF_ERROR(pack.index->ForEach([&](const ObjectId& oid, int64_t row) {
       uint32_t& time = own.times[*own.Find(oid)];
@@ -247,6 +253,7 @@ class Repacking {
     if (own_.fates[at] != Fate::kUnreachable) return;
     own_.fates[at] = Fate::kReachable;
     reachable_.push_back(at);
+    own_.is_newest[at] = met_paths_.insert(storage::Xxh3Seeded(path, 0)).second;
     path = path.substr(0, path.find('\n'));
     absl::StrAppend(&paths_, path.substr(path.size() - std::min(path.size(), kPathSuffixBytes)), "\n");
   }
@@ -374,24 +381,57 @@ class Repacking {
     return nullptr;
   }
 
-  absl::Status PackReachable(RepackedObjects* result) {
-    result->reachable = std::ssize(reachable_);
-    REPOTXN_ASSIGN_OR_RETURN(const auto list, IdFile::Create(&fs_, request_.snapshot / "reachable-objects"));
+  // The largest pack is left out, so that the work follows what was pushed since it was written.
+  absl::StatusOr<absl::flat_hash_set<ObjectId>> FindPushedDeltas() const {
+    const auto largest = std::max_element(packs_.begin(), packs_.end(), [](const OldPack& a, const OldPack& b) {
+      return (a.times ? 0 : a.bytes) < (b.times ? 0 : b.bytes);
+    });
+    std::vector<std::string> recent = sources_;
+    std::erase(recent, largest->name);
+    const auto is_newest = [this](const ObjectId& oid) {
+      const auto at = own_.Find(oid);
+      return at && own_.is_newest[*at] && !own_.is_in_kept_pack[*at];
+    };
+    auto found = FindBackwardDeltas(fs_, request_.objects / "pack", recent, is_newest, options_);
+    // Git gives the verdict on a damaged pack, whose objects may have other copies.
+    if (absl::IsDataLoss(found.status())) return absl::flat_hash_set<ObjectId>();
+    return found;
+  }
+
+  // Appends the reachable objects that are in no kept pack and pass `filter`, in the order of the walk.
+  absl::Status ListReachable(absl::FunctionRef<bool(const ObjectId&)> filter, IdFile* list) const {
     absl::string_view paths = paths_;
     for (const size_t at : reachable_) {
       const absl::string_view path = paths.substr(0, paths.find('\n'));
       paths.remove_prefix(path.size() + 1);
-      if (!own_.is_in_kept_pack[at]) REPOTXN_RETURN_IF_ERROR(list->Append(own_.ids[at], path));
+      if (!own_.is_in_kept_pack[at] && filter(own_.ids[at])) REPOTXN_RETURN_IF_ERROR(list->Append(own_.ids[at], path));
     }
-    REPOTXN_RETURN_IF_ERROR(list->Finish());
-    if (list->count() == 0) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(Fate::kReachable, list->count()));
+    return absl::OkStatus();
+  }
+
+  absl::Status PackReachable(RepackedObjects* result) {
+    result->reachable = std::ssize(reachable_);
+    REPOTXN_ASSIGN_OR_RETURN(const auto list, IdFile::Create(&fs_, request_.snapshot / "reachable-objects"));
+    const int64_t count =
+        std::count_if(reachable_.begin(), reachable_.end(), [this](size_t at) { return !own_.is_in_kept_pack[at]; });
+    if (count == 0) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const OldPack* const same, FindSame(Fate::kReachable, count));
     if (same != nullptr) {
       result->kept_packs.push_back(same->name);
       return absl::OkStatus();
     }
-    REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed,
-                             RewritePacks(fs_, request_.snapshot, *list, request_.objects / "pack", sources_, options_));
+    REPOTXN_ASSIGN_OR_RETURN(const auto pushed, FindPushedDeltas());
+    const auto is_pushed = [&pushed](const ObjectId& oid) { return pushed.contains(oid); };
+    REPOTXN_ASSIGN_OR_RETURN(const auto fresh, IdFile::Create(&fs_, request_.snapshot / "fresh-objects"));
+    REPOTXN_RETURN_IF_ERROR(ListReachable(is_pushed, fresh.get()));
+    REPOTXN_RETURN_IF_ERROR(fresh->Finish());
+    REPOTXN_RETURN_IF_ERROR(ListReachable(is_pushed, list.get()));
+    REPOTXN_RETURN_IF_ERROR(ListReachable(std::not_fn(is_pushed), list.get()));
+    REPOTXN_RETURN_IF_ERROR(list->Finish());
+    const auto rewrite = [&] {
+      return RewritePacks(fs_, request_.snapshot, *list, request_.objects / "pack", sources_, options_);
+    };
+    REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed, WithFreshDeltas(fs_, request_.snapshot, *fresh, options_, rewrite));
     result->reachable_pack = packed.pack_name;
     return absl::OkStatus();
   }
@@ -464,6 +504,7 @@ class Repacking {
   std::vector<ObjectId> roots_;          // tips that were walked from
   std::vector<size_t> reachable_;        // places in own_, in the order of the walk
   std::string paths_;                    // one line for each of them
+  absl::flat_hash_set<uint64_t> met_paths_;  // hashed
   std::vector<std::string> sources_;     // packs that an incremental repack does not keep
 };
 

@@ -128,6 +128,54 @@ TEST_P(IncrementalHousekeepingTest, RewritesALargePackWithMuchGarbageAndKeepsThe
   EXPECT_TRUE(Stores(dropped));
 }
 
+TEST_P(IncrementalHousekeepingTest, AStoreWithoutAGracePeriodPrunesGarbageInALargePack) {
+  const ObjectId secret = LeaveGarbageInALargePack(100);
+  world_.Close();
+  StoreOptions options = GitStore::Options();
+  options.unreachable_grace = absl::ZeroDuration();
+  world_.Open(options);
+  EXPECT_EQ(Housekeep().removed, 3);
+  EXPECT_FALSE(Stores(secret));
+}
+
+TEST_P(IncrementalHousekeepingTest, MakesTheNewestVersionOfAPushedFileTheDeltaBase) {
+  CommitFile(20'000);
+  PushHead("refs/heads/main", "");
+  for (int push = 0; push < 3; ++push) {
+    git().Run("cd work && seq 100 >> new1 && git commit -qam longer");
+    PushHead("refs/heads/main", "^HEAD~");
+  }
+  const std::string base_of_newest =
+      "git rev-parse main:new1 | git cat-file --batch-check='%(deltabase)' | tr -d '0\\n'";
+  ASSERT_THAT(world_.store().Materialize(), IsOk());
+  ASSERT_NE(InRepository(base_of_newest), "");
+  Housekeep(/*all=*/true);
+  EXPECT_EQ(InRepository(base_of_newest), "");
+  EXPECT_EQ(InRepository("ls objects/pack/*.pack | wc -l"), "1\n");
+}
+
+// A push does not look at the unchanged entries of a stored tree, so adoption has to.
+TEST(AdoptedTreeTest, AnEntryOfTheWrongTypeIsRefusedAmongManyStyleWarnings) {
+  GitStore world;
+  world.git().Write("objects.py", R"py(import hashlib, os, zlib
+def write(kind, content, is_last):
+    data = b'%s %d\0' % (kind, len(content)) + content
+    name = hashlib.sha1(data).hexdigest()
+    if is_last is None or is_last == name.startswith('f'):
+        os.makedirs('objects/' + name[:2], exist_ok=True)
+        open('objects/' + name[:2] + '/' + name[2:], 'wb').write(zlib.compress(data))
+    return bytes.fromhex(name)
+blob = write(b'blob', b'text', None)
+for n in range(400):
+    write(b'tree', b'0100644 %d\0' % n + blob, False)
+for n in range(50):
+    write(b'tree', b'40000 %d\0' % n + blob, True)
+)py");
+  world.git().Run("git init -q --bare store/old.git; cd store/old.git; python3 ../../objects.py");
+  EXPECT_THAT(world.store().Adopt("old.git", GitStore::Path("r"), {}).status().ToString(),
+              ::testing::HasSubstr(", not a "));
+}
+
 TEST_P(IncrementalHousekeepingTest, WalksAndBuildsBitmapsAsGitDoes) {
   // Overlapping packs, nested tags, tags of a tree and a blob, a submodule, a link, a moved
   // directory, and a directory that sorts after a file whose name it prefixes.
