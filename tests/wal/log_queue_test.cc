@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "storage/check.h"
+#include "tests/support/scripted_clock.h"
 #include "tests/wal/wal_fixtures.h"
 #include "wal/format/segment.h"
 
@@ -132,6 +133,57 @@ TEST_F(LogQueueTest, WhoArrivesWhileAGroupIsOnItsWayFormsTheNextOne) {
   for (LogQueue::Ticket& ticket : tickets) EXPECT_EQ(Await(&ticket), AppendOutcome::kCommitted);
 
   EXPECT_EQ(GroupSizes(), (std::vector<size_t>{1, 5}));
+}
+
+// Runs `on_wait` in place of each wait.
+class LogWaitHook final : public storage::SchedulingHook {
+ public:
+  LogWaitHook() { storage::SetSchedulingHook(this); }
+  ~LogWaitHook() override { storage::SetSchedulingHook(nullptr); }
+  void OnSchedulingPoint() override {}
+  bool Wait(storage::Mutex* mutex, storage::MutexRank) override ABSL_NO_THREAD_SAFETY_ANALYSIS {
+    ++waits;
+    mutex->Unlock();
+    if (on_wait) on_wait();
+    mutex->Lock();
+    return true;
+  }
+
+  int waits = 0;
+  std::function<void()> on_wait;
+};
+
+TEST_F(LogQueueTest, DelayedGroupIsWrittenWhetherOrNotTheOthersComeBack) {
+  testing::ScriptedClock clock;
+  LogQueue::Options options;
+  options.clock = &clock;
+  Queue(options);
+  replicator_.on_the_way = [&] { clock.Advance(absl::Milliseconds(1)); };
+  LogWaitHook hook;
+  std::deque<LogQueue::Ticket> tickets(8);
+  for (size_t i = 0; i < 4; i += 2) {
+    ASSERT_OK(Reserve(&tickets[i]));
+    ASSERT_OK(Reserve(&tickets[i + 1]));
+    ASSERT_EQ(Await(&tickets[i]), AppendOutcome::kCommitted);
+  }
+  ASSERT_EQ(hook.waits, 0);
+
+  // The second committer comes back, completes the group and leads it.
+  hook.on_wait = [&] {
+    EXPECT_OK(Reserve(&tickets[5]));
+    EXPECT_EQ(Await(&tickets[5]), AppendOutcome::kCommitted);
+  };
+  ASSERT_OK(Reserve(&tickets[4]));
+  EXPECT_EQ(Await(&tickets[4]), AppendOutcome::kCommitted);
+  // It stays away. The first one waits once more, and then no longer.
+  hook.on_wait = nullptr;
+  for (size_t i = 6; i < 8; ++i) {
+    ASSERT_OK(Reserve(&tickets[i]));
+    EXPECT_EQ(Await(&tickets[i]), AppendOutcome::kCommitted);
+  }
+
+  EXPECT_EQ(hook.waits, 2);
+  EXPECT_EQ(GroupSizes(), (std::vector<size_t>{2, 2, 2, 1, 1}));
 }
 
 TEST_F(LogQueueTest, GroupsStayWithinTheirLimits) {

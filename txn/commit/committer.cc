@@ -297,6 +297,7 @@ void Committer::Detach(std::unique_ptr<PendingCommit> commit) {
     // gave up may also have led earlier groups.
     may_proceed = queue_->IsDecided(detached_.front()->ticket);
   }
+  queue_->WakeLeaderIfGathered();
   if (may_proceed) SettleDetached();
   WakeDrain();
 }

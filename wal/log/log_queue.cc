@@ -8,6 +8,7 @@
 #include "storage/check.h"
 #include "storage/status_macros.h"
 #include "wal/format/segment.h"
+#include "wal/log/group_pacer.h"
 
 namespace repotxn::wal {
 
@@ -17,6 +18,7 @@ LogQueue::LogQueue(Replicator* replicator, const LogTail& tail, Options options)
     : replicator_(replicator),
       options_(std::move(options)),
       next_lsn_(tail.last.Next()),
+      pacer_(std::make_unique<GroupPacer>(options_.clock, options_.group_entries_max)),
       chain_(tail.chain),
       epoch_(tail.epoch),
       durable_lsn_(tail.last.value()),
@@ -26,6 +28,8 @@ LogQueue::LogQueue(Replicator* replicator, const LogTail& tail, Options options)
   REPOTXN_DCHECK(options_.group_entries_max >= 1 && options_.group_bytes_max >= 1);
   if (options_.is_shared) suspension_ = absl::UnavailableError("this node does not own the store");
 }
+
+LogQueue::~LogQueue() = default;
 
 absl::StatusOr<Lsn> LogQueue::Reserve(PreparedEntry* entry, std::string* dropped, Ticket* ticket) {
   const int64_t bytes = EntryRecordBytes(static_cast<int64_t>(entry->body.size()),
@@ -46,6 +50,7 @@ absl::StatusOr<Lsn> LogQueue::Reserve(PreparedEntry* entry, std::string* dropped
   reserved_lsn_.store(next_lsn_.value(), std::memory_order_release);
   next_lsn_ = next_lsn_.Next();
   newest_is_provable_ = false;
+  if (pacer_->NoteQueued()) pacer_has_news_.store(true);
   return ticket->lsn_;
 }
 
@@ -79,12 +84,24 @@ void LogQueue::WriteNextGroup() {
   Await(taken_lsn().Next(), &taken_lsn_, storage::WaitLimit(), nullptr);
 }
 
+void LogQueue::WakeLeaderIfGathered() {
+  if (!pacer_has_news_.load()) return;
+  mutex_.Lock();
+  pacer_has_news_.store(false);
+  pacer_->FinishProbe();
+  const bool must_wake = is_delayed_ && pacer_->is_gathered();
+  storage::EventCount& event = EventOf(groups_taken_ + 1);
+  mutex_.Unlock();
+  if (must_wake) event.NotifyOne();
+}
+
 void LogQueue::Await(Lsn lsn, const std::atomic<uint64_t>* mark, const storage::WaitLimit& limit,
                      absl::Status* over) {
   const std::stop_callback wake_if_cancelled(limit.cancellation, [this] {
     const MutexLock lock(&mutex_);
     for (storage::EventCount& event : events_) event.NotifyAll();
   });
+  uint64_t delayed_group = 0;  // the last one that this thread delayed
   while (mark->load() < lsn.value()) {
     mutex_.Lock();
     // An LSN that was never reserved, or was reserved before Resume(), has no ticket.
@@ -92,11 +109,24 @@ void LogQueue::Await(Lsn lsn, const std::atomic<uint64_t>* mark, const storage::
       mutex_.Unlock();
       break;
     }
+    pacer_->FinishProbe();
     const bool is_queued = lsn > taken_lsn();
     // Leading comes before leaving: whoever was woken to lead must not go unnoticed.
     if (is_queued && !leader_active_) {
-      LeadGroupAndUnlock();
-      continue;
+      const uint64_t next = groups_taken_ + 1;
+      // Any wake-up ends the delay, so it does not depend on the clock advancing.
+      const absl::Duration delay = delayed_group == next ? absl::ZeroDuration() : pacer_->Delay();
+      if (delay == absl::ZeroDuration() || !limit.Check().ok()) {
+        LeadGroupAndUnlock();
+        continue;
+      }
+      if (!is_delayed_) {
+        is_delayed_ = true;
+        delayed_group = next;
+        EventOf(next).UnlockAndWait(&mutex_, storage::MutexRank::kLog,
+                                    std::min(delay, storage::NextCheckIn(limit)));
+        continue;
+      }
     }
     if (absl::Status checked = limit.Check(); !checked.ok()) {
       mutex_.Unlock();
@@ -137,6 +167,7 @@ LogQueue::Group LogQueue::TakeGroup() {
 void LogQueue::LeadGroupAndUnlock() {
   REPOTXN_DCHECK(!leader_active_);
   leader_active_ = true;
+  is_delayed_ = false;
   const uint64_t number = ++groups_taken_;
   const Group group = TakeGroup();
   mutex_.Unlock();
@@ -147,7 +178,8 @@ void LogQueue::LeadGroupAndUnlock() {
     EventOf(number).NotifyAll();
   }
   absl::Status status;
-  const AppendOutcome outcome = SendGroup(std::move(sealed), &status);
+  absl::Duration append_time;
+  const AppendOutcome outcome = SendGroup(std::move(sealed), &append_time, &status);
 
   mutex_.Lock();
   while (finishing_) group_finished_.Wait(&mutex_);  // I5
@@ -160,6 +192,8 @@ void LogQueue::LeadGroupAndUnlock() {
   } else {
     newest_is_provable_ = group.entries == 0 && head_ == nullptr;
     finishing_ = group.last;
+    pacer_->NoteDurable(group.entries, append_time,
+                        static_cast<int64_t>(reserved_lsn().value() - group.last.value()));
     const bool needs_leader = head_ != nullptr;
     mutex_.Unlock();
     // Any waiter of the queue can lead. If none waits yet, the first to come does.
@@ -191,14 +225,16 @@ std::vector<SealedEntry> LogQueue::SealGroup(const Group& group) {
   return sealed;
 }
 
-AppendOutcome LogQueue::SendGroup(std::vector<SealedEntry> sealed, absl::Status* status) {
+AppendOutcome LogQueue::SendGroup(std::vector<SealedEntry> sealed, absl::Duration* elapsed,
+                                  absl::Status* status) {
   const bool is_empty = sealed.empty();
   const Lsn newest = is_empty ? durable_lsn() : sealed.back().lsn;
   REPOTXN_DCHECK(is_empty || sealed.front().lsn == durable_lsn().Next());  // I1
   const std::unique_ptr<PendingAppend> pending = replicator_->Append(std::move(sealed));
   const absl::Duration begun = options_.clock->Monotonic();
   const AppendOutcome outcome = pending->Wait(status);
-  if (!is_empty) append_times_.Add(options_.clock->Monotonic() - begun);
+  *elapsed = options_.clock->Monotonic() - begun;
+  if (!is_empty) append_times_.Add(*elapsed);
   if (outcome == AppendOutcome::kCommitted) {
     REPOTXN_DCHECK(newest >= durable_lsn());  // I2
     durable_lsn_.store(newest.value(), std::memory_order_release);

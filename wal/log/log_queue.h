@@ -10,6 +10,9 @@
 // one is being written: it runs the observer and wakes the group's committers with one system call.
 // Groups finish one at a time, in order.
 //
+// Under load a group may be delayed until more entries have arrived (wal/log/group_pacer.h). One
+// waiter then sleeps with a timeout, and the committer that completes the group leads it.
+//
 //   LogQueue::Ticket ticket;
 //   // inside the critical section:
 //   auto lsn = queue.Reserve(&prepared, &dropped, &ticket);
@@ -37,6 +40,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -54,6 +58,8 @@
 #include "wal/lsn.h"
 
 namespace repotxn::wal {
+
+class GroupPacer;
 
 class LogQueue {
  public:
@@ -105,6 +111,7 @@ class LogQueue {
 
   // `tail` is what Replicator::Acquire() returned.
   LogQueue(Replicator* replicator, const LogTail& tail, Options options);
+  ~LogQueue();
   LogQueue(const LogQueue&) = delete;
   LogQueue& operator=(const LogQueue&) = delete;
 
@@ -135,6 +142,9 @@ class LogQueue {
   void AwaitDecided(Lsn lsn, const storage::WaitLimit& limit) ABSL_LOCKS_EXCLUDED(mutex_);
   // Leads one group. Returns without doing so if the queue is empty or another leader takes it.
   void WriteNextGroup() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Call after reserving such a ticket. If a delayed group is now complete, wakes a waiter to lead
+  // it.
+  void WakeLeaderIfGathered() ABSL_LOCKS_EXCLUDED(mutex_);
   // Entries above this LSN are still queued.
   Lsn taken_lsn() const { return Lsn(taken_lsn_.load()); }
 
@@ -182,7 +192,7 @@ class LogQueue {
   // Writes and finishes one group. There must be no leader.
   void LeadGroupAndUnlock() ABSL_UNLOCK_FUNCTION(mutex_);
   std::vector<SealedEntry> SealGroup(const Group& group);
-  AppendOutcome SendGroup(std::vector<SealedEntry> sealed, absl::Status* status);
+  AppendOutcome SendGroup(std::vector<SealedEntry> sealed, absl::Duration* elapsed, absl::Status* status);
   // Fails a group that did not commit, and everything queued behind it (I3).
   void FailGroup(const Group& group, AppendOutcome outcome, const absl::Status& status)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -204,6 +214,11 @@ class LogQueue {
   Ticket* tail_ ABSL_GUARDED_BY(mutex_) = nullptr;
   Lsn next_lsn_ ABSL_GUARDED_BY(mutex_);
   bool leader_active_ ABSL_GUARDED_BY(mutex_) = false;
+  const std::unique_ptr<GroupPacer> pacer_ ABSL_PT_GUARDED_BY(mutex_);
+  // The next group is delayed, and one of its waiters will lead it when the delay is over.
+  bool is_delayed_ ABSL_GUARDED_BY(mutex_) = false;
+  // GroupPacer::NoteQueued() returned true, and nobody has acted on it. Written under the mutex.
+  std::atomic<bool> pacer_has_news_{false};
   // Nothing was queued since the log was opened or the last empty group: damage to any entry would
   // be noticed.
   bool newest_is_provable_ ABSL_GUARDED_BY(mutex_) = true;
