@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "daemon/error_reply.h"
+#include "daemon/http_exchange.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -35,7 +36,23 @@ absl::StatusOr<size_t> HttpGitStream::Read(absl::Span<char> buffer) {
   return (*body_)(buffer);
 }
 
+absl::Status HttpGitStream::Write(absl::string_view bytes) {
+  if (!out_.is_started()) {
+    if (bytes.size() == length_ && bytes.size() <= kTransferBytes) {
+      out_.Reply(200, response_type_, bytes, {{"Cache-Control", "no-cache"}});
+      return absl::OkStatus();
+    }
+    Start();
+  }
+  return out_.Write(bytes);
+}
+
 void HttpGitStream::BeginResponse() {
+  // A known length means that the body is ready, so the head can wait and go out with it.
+  if (!length_) Start();
+}
+
+void HttpGitStream::Start() {
   HeaderList headers = {{"Cache-Control", "no-cache"}};
   if (length_) headers.emplace_back("Content-Length", absl::StrCat(*length_));
   out_.Start(200, response_type_, headers);
@@ -48,7 +65,7 @@ bool HttpGitStream::SetKeepAlive(absl::string_view packet, absl::Duration interv
 
 void HttpGitStream::Finish(const protocol::Result& result) {
   NoteResult(result, &out_.notes());
-  if (result.responded) return;
+  if (out_.is_started()) return;
   if (!result.status.ok()) return ReplyTextError(result.status, out_);
   out_.Reply(200, response_type_, "", {{"Cache-Control", "no-cache"}});
 }

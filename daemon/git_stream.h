@@ -17,7 +17,7 @@ class HttpGitStream final : public protocol::Stream {
       : body_(body), out_(out), response_type_(response_type) {}
 
   absl::StatusOr<size_t> Read(absl::Span<char> buffer) override;
-  absl::Status Write(absl::string_view bytes) override { return out_.Write(bytes); }
+  absl::Status Write(absl::string_view bytes) override;
   void BeginResponse() override;
   void SetResponseLength(size_t bytes) override { length_ = bytes; }
   bool SetKeepAlive(absl::string_view packet, absl::Duration interval) override;
@@ -26,6 +26,8 @@ class HttpGitStream final : public protocol::Stream {
   void Finish(const protocol::Result& result);
 
  private:
+  void Start();
+
   const BodyReader* const body_;
   ResponseWriter& out_;
   const absl::string_view response_type_;

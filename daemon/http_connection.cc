@@ -308,8 +308,9 @@ bool HttpConnection::WriteResponse() {
     CompleteResponse();
     return true;
   }
-  TransferBuffer buffer;
-  const auto piece = request_->exchange->response().TryRead(absl::MakeSpan(buffer));
+  std::array<char, kBulkTransferBytes> buffer;
+  HttpExchange& exchange = *request_->exchange;
+  const auto piece = exchange.response().TryRead({buffer.data(), exchange.ResponsePieceBytes()});
   const absl::Duration now = MonotonicNow();
   if (!piece.ok() || (!piece->is_last && now >= request_->deadline)) {
     Close();  // The client sees a response that is cut off.
@@ -322,11 +323,14 @@ bool HttpConnection::WriteResponse() {
   last_progress_ = now;
   request_->has_more_response = !piece->is_last;
   if (parser_->head().method == "HEAD") return true;
+  const size_t size = output_.size() + piece->size + kChunkFramingBytes;
+  // Growing in place would double the capacity.
+  if (output_.empty() && output_.capacity() < size) std::string().swap(output_);
+  output_.reserve(size);
   if (!request_->is_chunked) {
     output_.append(buffer.data(), piece->size);
     return true;
   }
-  output_.reserve(output_.size() + piece->size + kChunkFramingBytes);
   if (piece->size > 0) http::AppendChunk(absl::string_view(buffer.data(), piece->size), &output_);
   if (piece->is_last) http::AppendChunk("", &output_);
   return true;

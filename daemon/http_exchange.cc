@@ -14,14 +14,29 @@ namespace repotxn::daemon {
 namespace {
 
 constexpr size_t kPipeBytes = 256 << 10;
+// More than the socket buffers take from a client that does not read.
+constexpr int64_t kBulkAfterBytes = 4 << 20;
 
 }  // namespace
 
 HttpExchange::HttpExchange(HttpRequest request, Spool* spool, const std::function<void()>& wake)
     : request_(std::move(request)),
       wake_(wake),
+      spool_(spool),
       body_(kPipeBytes, spool, wake),
       response_(kPipeBytes, spool, wake) {}
+
+HttpExchange::~HttpExchange() {
+  if (is_bulk_) spool_->AddMemory(-int64_t{kBulkTransferBytes});
+}
+
+size_t HttpExchange::ResponsePieceBytes() {
+  if (!is_bulk_ && record_.bytes_sent >= kBulkAfterBytes && !spool_->IsMemoryLow()) {
+    is_bulk_ = true;
+    spool_->AddMemory(kBulkTransferBytes);
+  }
+  return is_bulk_ ? kBulkTransferBytes : kTransferBytes;
+}
 
 void HttpExchange::Run(const HttpHandler& handler, int64_t body_bytes_max) {
   is_running_.store(true);

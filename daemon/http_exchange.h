@@ -23,6 +23,8 @@ namespace repotxn::daemon {
 
 // The most that the loop reads or writes at once, and so holds for a slow client.
 inline constexpr size_t kTransferBytes = 32 << 10;
+// The same for a long response, while the spool has memory to spare.
+inline constexpr size_t kBulkTransferBytes = 256 << 10;
 
 // What the event loop has seen of a request.
 struct TransferRecord {
@@ -45,6 +47,7 @@ class HttpExchange final : public ResponseWriter {
 
   // `spool` must outlive it. `wake` is called, on any thread, when the loop can make progress.
   HttpExchange(HttpRequest request, Spool* spool, const std::function<void()>& wake);
+  ~HttpExchange() override;
 
   const HttpRequest& request() const { return request_; }
 
@@ -55,6 +58,8 @@ class HttpExchange final : public ResponseWriter {
   // the client's next request sees everything that the handler did, such as counting it.
   const Head* head() const { return is_started() && !(head_.body && is_running_) ? &head_ : nullptr; }
   TransferRecord& record() { return record_; }
+  // How much of the response to take at once. More than kTransferBytes is charged to the spool.
+  size_t ResponsePieceBytes();
   // Makes the handler's next call on the body or the response fail with `reason`.
   void Break(const absl::Status& reason);
 
@@ -71,6 +76,8 @@ class HttpExchange final : public ResponseWriter {
  private:
   const HttpRequest request_;
   const std::function<void()> wake_;
+  Spool* const spool_;
+  bool is_bulk_ = false;
   BytePipe body_;
   BytePipe response_;
   TransferRecord record_;

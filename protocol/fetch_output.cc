@@ -15,7 +15,10 @@ namespace {
 // Any empty pipe takes this much without blocking.
 constexpr size_t kUnblockedInputBytes = 4096;
 // Git writes packets of 64 KiB, each of which would fill a pipe of the default size.
-constexpr int kOutputPipeBytes = 256 << 10;
+constexpr int kOutputPipeBytes = 512 << 10;
+// Git relays a pack in writes of a few KiB. Reading each at once would cost several thread
+// wake-ups, so a long response is left to collect in the pipe. Below 1 GB/s that does not fill it.
+constexpr absl::Duration kBulkCollectTime = absl::Microseconds(500);
 
 }  // namespace
 
@@ -50,9 +53,12 @@ absl::Status ChildFetchOutput::Start() {
 
 absl::StatusOr<size_t> ChildFetchOutput::Read(absl::Span<char> buffer, absl::Time deadline) {
   if (child_ == nullptr) REPOTXN_RETURN_IF_ERROR(Start());
+  if (is_drained_ && bytes_read_ >= kBulkResponseBytes) absl::SleepFor(kBulkCollectTime);
   REPOTXN_RETURN_IF_ERROR(AwaitChild(child_->stdout_descriptor(), deadline));
   REPOTXN_ASSIGN_OR_RETURN(const size_t size,
                            storage::ReadDescriptor(child_->stdout_descriptor(), buffer));
+  bytes_read_ += size;
+  is_drained_ = size < buffer.size();
   if (size > 0) return size;
   // Only the exit status tells a complete response from a partial one.
   REPOTXN_RETURN_IF_ERROR(AwaitChild(child_->exit_descriptor(), deadline));

@@ -18,6 +18,10 @@
 
 namespace repotxn::protocol {
 
+// A response that has reached kBulkResponseBytes is moved in pieces of up to kBulkPieceBytes.
+inline constexpr size_t kBulkResponseBytes = 1 << 20;
+inline constexpr size_t kBulkPieceBytes = 256 << 10;
+
 class FetchOutput {
  public:
   virtual ~FetchOutput() = default;
@@ -48,6 +52,8 @@ class ChildFetchOutput final : public FetchOutput {
   const std::string input_;
   std::unique_ptr<storage::ChildProcess> child_;
   std::thread feeder_;
+  size_t bytes_read_ = 0;
+  bool is_drained_ = false;  // The last read emptied the pipe.
 };
 
 }  // namespace repotxn::protocol

@@ -251,6 +251,12 @@ std::unique_ptr<FetchOutput> PackCache::Add(const Key& key, const std::string& d
                (other.repository == key.repository && other.version != key.version);
       },
       &dropped);
+  for (std::shared_ptr<Response>& response : dropped) {
+    if (response == nullptr || !response->readers.empty()) continue;
+    bytes_ -= std::exchange(response->reserved, 0);
+    retired_.push_back(std::move(response));
+    sweep_due_.Signal();
+  }
   const auto it = slots_.find(key);
   if (it != slots_.end() && it->second.response != nullptr) return Join(it->second, true);
   if (it != slots_.end() || !file.ok() || is_closed_ ||
@@ -273,7 +279,10 @@ void PackCache::Sweep() {
     Dropped dropped;
     {
       const storage::MutexLock lock(&mutex_);
-      if (!has_evicted && !is_closed_) closed_.WaitFor(&mutex_, kCacheSweepPeriod);
+      if (!has_evicted && !is_closed_ && retired_.empty()) {
+        sweep_due_.WaitFor(&mutex_, kCacheSweepPeriod);
+      }
+      dropped.swap(retired_);
       if (is_closed_) return;
       const absl::Duration now = clock_->Monotonic();
       DropIf([now](const Key&, const Slot& slot) { return slot.expires_at <= now; }, &dropped);
@@ -281,6 +290,7 @@ void PackCache::Sweep() {
         any = it->second.response;
       }
     }
+    dropped.clear();  // Their space counts as free.
     const bool is_short = any != nullptr && any->file.FreeBytes().value_or(0) < FreeBytesNeeded();
     const storage::MutexLock lock(&mutex_);
     has_evicted = is_short && Evict(&dropped);
@@ -295,7 +305,7 @@ void PackCache::Close() {
     is_closed_ = true;
     DropIf([](const Key&, const Slot&) { return true; }, &dropped);
     sweeper.swap(sweeper_);
-    closed_.Signal();
+    sweep_due_.Signal();
   }
   if (sweeper.joinable()) sweeper.join();
 }

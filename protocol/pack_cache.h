@@ -111,7 +111,9 @@ class PackCache {
   uint64_t uses_ ABSL_GUARDED_BY(mutex_) = 0;
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
   std::thread sweeper_ ABSL_GUARDED_BY(mutex_);
-  storage::CondVar closed_;
+  // Outdated responses, which the sweeper destroys so that no request waits for that.
+  Dropped retired_ ABSL_GUARDED_BY(mutex_);
+  storage::CondVar sweep_due_;
 };
 
 }  // namespace repotxn::protocol

@@ -29,6 +29,15 @@ class PktBatch {
   }
   void AddFlush() { Put(Reserve(kPktHeaderBytes), "0000"); }
 
+  // Like Finish(), for a batch that is a whole stateless response. If nothing has been sent yet,
+  // the stream is told the length.
+  absl::Status FinishResponse() {
+    AddFlush();
+    if (!has_sent_) out_.SetResponseLength(used_);
+    Send();
+    return status_;
+  }
+
   // Adds a flush packet and sends the rest. Returns the first error of the stream.
   absl::Status Finish() {
     AddFlush();
@@ -62,11 +71,13 @@ class PktBatch {
   void Send() {
     if (status_.ok()) status_ = out_.Write(absl::string_view(buffer_.get(), used_));
     used_ = 0;
+    has_sent_ = true;
   }
 
   Stream& out_;
   const std::unique_ptr<char[]> buffer_;
   size_t used_ = 0;
+  bool has_sent_ = false;
   absl::Status status_;
 };
 

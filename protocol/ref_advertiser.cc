@@ -96,10 +96,10 @@ class RefsAnswer {
       return lines.Add(ref.hex, " ", ref.name, "\n") &&
              (ref.peeled_hex.empty() || lines.Add(ref.peeled_hex, " ", ref.name, "^{}\n"));
     });
-    return lines.Finish();
+    return lines.FinishResponse();
   }
 
-  absl::Status SendLsRefs(Stream& out) const {
+  absl::Status SendLsRefs(bool is_stateless, Stream& out) const {
     PktBatch lines(out);
     const auto add = [&](const RefList::Ref& ref) {
       if (IsHidden(ref.name)) return true;
@@ -118,7 +118,7 @@ class RefsAnswer {
       add({head_.name, "unborn", "", head_.target});
     }
     list_.ForEach(add);
-    return lines.Finish();
+    return is_stateless ? lines.FinishResponse() : lines.Finish();
   }
 
  private:
@@ -234,11 +234,13 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   }
   reading->txn.reset();
   if (files != nullptr) pin_(std::move(files));
-  out.BeginResponse();
-  if (is_v2) {
-    result.status = answer ? answer->SendLsRefs(out) : out.Write(reading->capabilities);
-  } else {
+  if (!is_v2) {
     result.status = answer->SendAdvertisement(request.version, reading->capabilities, out);
+  } else if (answer) {
+    result.status = answer->SendLsRefs(/*is_stateless=*/session == nullptr, out);
+  } else {
+    if (session == nullptr) out.SetResponseLength(reading->capabilities.size());
+    result.status = out.Write(reading->capabilities);
   }
   return result;
 }

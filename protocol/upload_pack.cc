@@ -1,5 +1,6 @@
 #include "protocol/upload_pack.h"
 
+#include <array>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -17,11 +18,12 @@
 namespace repotxn::protocol {
 namespace {
 
+constexpr size_t kRequestPieceBytes = 16 << 10;
 constexpr size_t kPackPieceBytes = 64 << 10;
 
 absl::StatusOr<std::string> ReadAll(Stream& stream, size_t bytes_max) {
   std::string all;
-  std::vector<char> buffer(kPackPieceBytes);
+  std::array<char, kRequestPieceBytes> buffer;
   while (true) {
     REPOTXN_ASSIGN_OR_RETURN(const size_t size, stream.Read(absl::MakeSpan(buffer)));
     if (size == 0) return all;
@@ -147,12 +149,15 @@ UploadPack::ChildRun UploadPack::Relay(const Request& request, FetchOutput& outp
   std::vector<char> buffer(kPackPieceBytes);
   ChildEnd end = ChildEnd::kFailed;
   absl::Status status;
+  size_t sent = 0;
   while (true) {
+    if (sent >= kBulkResponseBytes) buffer.resize(kBulkPieceBytes);
     const absl::StatusOr<size_t> size = output.Read(absl::MakeSpan(buffer), request.deadline);
     status = size.status();
     if (absl::IsUnknown(status)) store_->SuspectDamage(request.path);
     if (size.value_or(0) == 0) break;
     const absl::string_view piece(buffer.data(), *size);
+    sent += piece.size();
     if (end == ChildEnd::kAnswered) {
       status = out.Write(piece);
     } else if (holds_refusal && IsWantRefusal(piece)) {
@@ -183,6 +188,7 @@ std::optional<absl::Status> UploadPack::TakeShortcut(const Request& request,
                                                      Stream& out) {
   if (!shortcut->response.empty()) {
     store_->NoteFetched(request.path);
+    if (is_stateless) out.SetResponseLength(shortcut->response.size());
     return out.Write(shortcut->response);
   }
   const std::unique_ptr<FetchOutput> cached = std::move(shortcut->cached);
