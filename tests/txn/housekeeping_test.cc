@@ -354,6 +354,19 @@ TEST_F(HousekeepingOnDiskTest, ManyPacksFromBeforeTheOpeningAreMergedWhenSomebod
   EXPECT_EQ(world_.Fsck(id_), "");
 }
 
+TEST_F(HousekeepingOnDiskTest, ManyPacksFromBeforeTheOpeningAreMergedAfterAFetchWithoutASnapshot) {
+  Push(1, 17);
+  world_.Close();
+  StoreOptions options = GitStore::Options();
+  options.background_thread = true;
+  options.packs_added_max = 8;
+  world_.Open(options);
+  store().NoteFetched(GitStore::Path("r"));
+  while (store().Metrics().pack_merges == 0) std::this_thread::yield();
+  world_.Close();
+  EXPECT_EQ(world_.Fsck(id_), "");
+}
+
 // An old cruft pack of Git's own, as an adopted repository may have one.
 TEST_F(HousekeepingOnDiskTest, FindsUnreachableObjectsThatAreOlderThanTheGrace) {
   world_.git().Run(

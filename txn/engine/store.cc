@@ -208,7 +208,15 @@ void Store::SuspectDamage(const RepositoryPath& path) {
 }
 
 void Store::NoteFetched(const RepositoryPath& path) {
-  if (const auto id = impl_->state().IdOf(path); id.ok()) impl_->scrub().Offer(*id);
+  if (!impl_->root().CheckNotClosed().ok()) return;
+  const auto id = impl_->state().IdOf(path);
+  if (!id.ok()) return;
+  impl_->scrub().Offer(*id);
+  // A fetch that was answered in process or from a cache has taken no snapshot directory.
+  const wal::Lsn at = impl_->state().registry()->Enter();
+  const auto live = impl_->state().StateOf(*id, at);
+  if (live.ok()) impl_->maintenance().housekeeper.NoteRead(live->get());
+  impl_->state().registry()->Leave(at);
 }
 
 absl::StatusOr<ReconcileReport> Store::Reconcile(const ReconcileOptions& options) {
