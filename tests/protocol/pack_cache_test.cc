@@ -1,5 +1,8 @@
 #include "protocol/pack_cache.h"
 
+#include <sys/resource.h>
+
+#include <csignal>
 #include <limits>
 #include <thread>
 
@@ -33,6 +36,24 @@ class CannedOutput final : public FetchOutput {
  private:
   absl::string_view text_;
   const absl::Status end_;
+};
+
+// While it exists, writes beyond `bytes` of any file are short or fail, as on a full disk.
+class ScopedFileSizeLimit {
+ public:
+  explicit ScopedFileSizeLimit(rlim_t bytes) {
+    EXPECT_EQ(getrlimit(RLIMIT_FSIZE, &old_limit_), 0);
+    const rlimit limit = {bytes, old_limit_.rlim_max};
+    EXPECT_EQ(setrlimit(RLIMIT_FSIZE, &limit), 0);
+  }
+  ~ScopedFileSizeLimit() {
+    setrlimit(RLIMIT_FSIZE, &old_limit_);
+    static_cast<void>(std::signal(SIGXFSZ, old_handler_));
+  }
+
+ private:
+  rlimit old_limit_ = {};
+  const sighandler_t old_handler_ = std::signal(SIGXFSZ, SIG_IGN);
 };
 
 class PackCacheTest : public ::testing::Test {
@@ -125,6 +146,34 @@ TEST_F(PackCacheTest, DropsTheLeastRecentlyUsedTheOutdatedAndTheExpired) {
 TEST_F(PackCacheTest, StoresNothingWhenSpaceIsShort) {
   Open(100'000, std::numeric_limits<int64_t>::max() / 2);
   EXPECT_EQ(Read(*Add(a_)), text_);
+  EXPECT_FALSE(Has(a_));
+}
+
+TEST_F(PackCacheTest, EveryReaderGetsAResponseThatCannotBeWritten) {
+  Open(100'000);
+  // The first write fails, a later one fails, a write is short, the last write is short.
+  for (const rlim_t limit : {0U, 1'400U, 1'500U, 9'999U}) {
+    std::string leading, following;
+    {
+      const ScopedFileSizeLimit full(limit);
+      const auto leader = Add(a_);
+      const auto follower = Add(a_);
+      leading = Read(*leader);
+      following = Read(*follower, 333);
+    }
+    EXPECT_EQ(leading, text_) << limit;
+    EXPECT_EQ(following, text_) << limit;
+    EXPECT_FALSE(Has(a_)) << limit;
+    EXPECT_EQ(Metrics().cache_bytes, 0) << limit;
+  }
+  EXPECT_EQ(Read(*Add(a_)), text_);
+  EXPECT_TRUE(Has(a_));
+}
+
+TEST_F(PackCacheTest, PassesAResponseOnIfNoFileCanBeCreated) {
+  Open(100'000);
+  auto source = std::make_unique<CannedOutput>(text_, absl::OkStatus());
+  EXPECT_EQ(Read(*cache_->Add(a_, directory_.path() + "/absent", std::move(source))), text_);
   EXPECT_FALSE(Has(a_));
 }
 
