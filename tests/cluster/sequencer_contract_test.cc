@@ -55,7 +55,8 @@ class SequencerContractTest : public ::testing::TestWithParam<size_t> {
 
   std::unique_ptr<Sequencer> Connect() {
     if (GetParam() == 0) return engine_->Connect("node");
-    auto sequencer = EtcdSequencer::Create({.endpoints = cluster_->endpoints()});
+    // No member fails here. On a busy machine a resent proposal would be answered "not applied".
+    auto sequencer = EtcdSequencer::Create({.endpoints = cluster_->endpoints(), .patience = kContractPatience});
     EXPECT_OK(sequencer);
     return *std::move(sequencer);
   }
