@@ -1,5 +1,6 @@
 #include "wal/log/log_queue.h"
 
+#include <atomic>
 #include <deque>
 #include <functional>
 #include <string>
@@ -184,6 +185,41 @@ TEST_F(LogQueueTest, DelayedGroupIsWrittenWhetherOrNotTheOthersComeBack) {
 
   EXPECT_EQ(hook.waits, 2);
   EXPECT_EQ(GroupSizes(), (std::vector<size_t>{2, 2, 2, 1, 1}));
+}
+
+// The delay is an hour, so the writer returns only if it is woken.
+TEST_F(LogQueueTest, EntryWithoutWaiterWakesTheThreadThatDelaysItsGroup) {
+  struct WaitObserver final : storage::SchedulingHook {
+    void OnSchedulingPoint() override {}
+    bool Wait(storage::Mutex*, storage::MutexRank) override {
+      is_waiting = true;
+      return false;
+    }
+    std::atomic<bool> is_waiting{false};
+  } observer;
+  testing::ScriptedClock clock;
+  LogQueue::Options options;
+  options.clock = &clock;
+  LogQueue& queue = Queue(options);
+  replicator_.on_the_way = [&] { clock.Advance(absl::Hours(1)); };
+  std::deque<LogQueue::Ticket> tickets(6);
+  const auto submit = [&](size_t i) {
+    EXPECT_OK(Reserve(&tickets[i]));
+    queue.WakeLeaderIfGathered();
+  };
+  for (size_t i = 0; i < 5; ++i) {
+    submit(i);
+    if (i % 2 == 1) queue.WriteNextGroup();
+  }
+  storage::SetSchedulingHook(&observer);
+  std::thread writer([&] { queue.WriteNextGroup(); });
+  while (!observer.is_waiting) std::this_thread::yield();
+
+  submit(5);
+
+  writer.join();
+  storage::SetSchedulingHook(nullptr);
+  EXPECT_EQ(GroupSizes(), (std::vector<size_t>{2, 2, 2}));
 }
 
 TEST_F(LogQueueTest, GroupsStayWithinTheirLimits) {
