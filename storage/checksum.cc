@@ -28,25 +28,24 @@ Xxh128 Xxh3Wide(absl::string_view data) {
   return result;
 }
 
-std::string Sha256(absl::string_view data) {
-  // The one-shot call of the library looks the algorithm up each time, which costs more than
-  // hashing 200 bytes. A context for each thread, initialised with the algorithm once, does not.
-  struct Cached {
-    EVP_MD* algorithm = EVP_MD_fetch(nullptr, "SHA256", nullptr);
-    EVP_MD_CTX* context = EVP_MD_CTX_new();
-    ~Cached() {
-      EVP_MD_CTX_free(context);
-      EVP_MD_free(algorithm);
-    }
-  };
-  static thread_local Cached cached;
-  std::string digest(kSha256Bytes, '\0');
-  auto* const out = reinterpret_cast<unsigned char*>(digest.data());
-  const bool done = EVP_DigestInit_ex(cached.context, cached.algorithm, nullptr) == 1 &&
-                    EVP_DigestUpdate(cached.context, data.data(), data.size()) == 1 &&
-                    EVP_DigestFinal_ex(cached.context, out, nullptr) == 1;
-  if (!done) std::abort();  // Only exhausted memory fails here; a wrong digest must not travel.
+std::array<uint8_t, kSha256Bytes> Sha256Bytes(absl::string_view data) {
+  // OpenSSL 3 deprecates these calls, but its EVP interface frees and allocates a context for each
+  // digest, which costs about as much as hashing a small log entry.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+  std::array<uint8_t, kSha256Bytes> digest{};
+  SHA256_CTX context;
+  const bool done = SHA256_Init(&context) == 1 &&
+                    SHA256_Update(&context, data.data(), data.size()) == 1 &&
+                    SHA256_Final(digest.data(), &context) == 1;
+#pragma GCC diagnostic pop
+  if (!done) std::abort();  // A wrong digest must not be stored.
   return digest;
+}
+
+std::string Sha256(absl::string_view data) {
+  const auto digest = Sha256Bytes(data);
+  return std::string(reinterpret_cast<const char*>(digest.data()), digest.size());
 }
 
 std::string Sha1(absl::string_view data) {

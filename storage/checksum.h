@@ -40,6 +40,7 @@ inline constexpr size_t kSha256Bytes = 32;
 
 // The 32 raw bytes.
 std::string Sha256(absl::string_view data);
+std::array<uint8_t, kSha256Bytes> Sha256Bytes(absl::string_view data);
 
 // The 20 raw bytes, for files whose format asks for it; never a proof of anything.
 std::string Sha1(absl::string_view data);

@@ -170,6 +170,18 @@ TEST_P(FileSystemContract, ReadsPastTheCacheGiveTheSameBytesAtEveryOffset) {
   }
 }
 
+TEST_P(FileSystemContract, ALogNeverRepeatsEarlierBytesAfterItsEnd) {
+  ASSERT_OK(WriteFileSynced(fs_, P("log"), std::string(32 << 10, '\0')));
+  ASSERT_OK_AND_ASSIGN(const auto log, fs_.OpenLog(P("log")));
+  std::string written;
+  for (const int length : {3000, 500, 596, 10, 20, 4000, 100, 5, 9000, 5, 3300, 1}) {
+    const std::string record(static_cast<size_t>(length), static_cast<char>('a' + length % 23));
+    ASSERT_OK(log->WriteAt(std::ssize(written), record));
+    written += record;
+    ASSERT_TRUE(Read("log") == written + std::string((32 << 10) - written.size(), '\0')) << length;
+  }
+}
+
 TEST_P(FileSystemContract, ALogHoldsItsRecordsWhateverTheirLengths) {
   ASSERT_OK(WriteFileSynced(fs_, P("log"), std::string(4 << 20, 'o')));
   std::string written;

@@ -4,8 +4,10 @@
 #ifndef REPOTXN_WAL_BYTE_ORDER_H_
 #define REPOTXN_WAL_BYTE_ORDER_H_
 
+#include <bit>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <string>
 
 #include "absl/strings/string_view.h"
@@ -15,7 +17,11 @@ namespace repotxn::wal {
 
 // Writes the low `bytes` bytes of `value` at `out`.
 inline void StoreLittle(uint64_t value, size_t bytes, char* out) {
-  for (size_t i = 0; i < bytes; ++i) out[i] = static_cast<char>(value >> (8 * i) & 0xff);
+  if constexpr (std::endian::native == std::endian::little) {
+    std::memcpy(out, &value, bytes);
+  } else {
+    for (size_t i = 0; i < bytes; ++i) out[i] = static_cast<char>(value >> (8 * i) & 0xff);
+  }
 }
 inline uint64_t LoadLittle(absl::string_view in, size_t offset, size_t bytes) {
   REPOTXN_DCHECK(bytes <= 8 && offset + bytes <= in.size());

@@ -60,7 +60,7 @@ absl::StatusOr<PreparedEntry> PrepareEncodedEntry(const TransactionId& id,
   prepared.transaction_id = id;
   prepared.body = std::move(encoded_manifest);
   prepared.body_xxh3 = storage::Xxh3(prepared.body);
-  const std::string digest = storage::Sha256(prepared.body);
+  const auto digest = storage::Sha256Bytes(prepared.body);
   std::memcpy(prepared.body_sha256.data(), digest.data(), prepared.body_sha256.size());
   return prepared;
 }

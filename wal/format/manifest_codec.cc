@@ -190,7 +190,7 @@ struct OperationEncoder {
 
 void Encode(int field, const LoggedRefValue& value, MessageWriter* out) {
   using M = pb::RefValue;
-  if (value == LoggedRefValue{}) return;
+  if (value.kind == LoggedRefValue::Kind::kAbsent && value.bytes.empty() && value.peeled.empty()) return;
   out->Message(field, [&] {
     out->Number(M::kKindFieldNumber, static_cast<uint32_t>(value.kind));
     out->Bytes(M::kBytesFieldNumber, value.bytes);
@@ -482,9 +482,7 @@ absl::Status NewerManifest() {
 
 std::string EncodeManifest(const Manifest& manifest) {
   using M = pb::Manifest;
-  std::string bytes;
-  bytes.reserve(kSmallManifestBytes);
-  MessageWriter out(&bytes);
+  MessageWriter out(kSmallManifestBytes);
   out.Number(M::kFormatLevelFieldNumber, FormatLevelOf(manifest));
   out.Bytes(M::kTransactionIdFieldNumber, manifest.transaction_id.bytes());
   out.Bytes(M::kRequestIdFieldNumber, manifest.request_id);
@@ -493,7 +491,7 @@ std::string EncodeManifest(const Manifest& manifest) {
     out.Message(M::kOperationsFieldNumber, [&] { std::visit(OperationEncoder{&out}, operation); });
   }
   if (manifest.note != Note{}) out.Message(M::kNoteFieldNumber, [&] { Encode(manifest.note, &out); });
-  return bytes;
+  return out.Finish();
 }
 
 absl::StatusOr<Manifest> DecodeManifest(absl::string_view bytes) {
@@ -516,9 +514,8 @@ absl::StatusOr<Manifest> DecodeManifest(absl::string_view bytes) {
 
 std::string EncodeDropped(const std::vector<DroppedRef>& dropped) {
   using M = pb::DroppedList;
-  std::string bytes;
-  if (dropped.empty()) return bytes;
-  MessageWriter out(&bytes);
+  if (dropped.empty()) return std::string();
+  MessageWriter out(kSmallManifestBytes);
   out.Number(M::kFormatLevelFieldNumber, kManifestFormatLevel);
   for (const DroppedRef& ref : dropped) {
     out.Message(M::kRefsFieldNumber, [&] {
@@ -526,7 +523,7 @@ std::string EncodeDropped(const std::vector<DroppedRef>& dropped) {
       out.Bytes(pb::DroppedRef::kNameFieldNumber, ref.name);
     });
   }
-  return bytes;
+  return out.Finish();
 }
 
 absl::StatusOr<std::vector<DroppedRef>> DecodeDropped(absl::string_view bytes) {

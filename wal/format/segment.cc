@@ -41,13 +41,14 @@ uint64_t FrameChecksum(absl::string_view frame, absl::string_view first_part, ui
 
 void AppendFrame(uint8_t type, uint64_t salt, int64_t payload_bytes, absl::string_view first_part,
                  std::string* out) {
-  const size_t start = out->size();
-  Append32(kRecordMagic, out);
-  AppendLittle(type, 4, out);
-  Append64(salt, out);
-  Append64(static_cast<uint64_t>(payload_bytes), out);
-  const absl::string_view frame(out->data() + start, kFrameChecksumAt);
-  Append64(FrameChecksum(frame, first_part, salt), out);
+  char frame[kFrameBytes];
+  StoreLittle(kRecordMagic, 4, frame);
+  StoreLittle(type, 4, frame + 4);
+  StoreLittle(salt, 8, frame + 8);
+  StoreLittle(static_cast<uint64_t>(payload_bytes), 8, frame + 16);
+  StoreLittle(FrameChecksum(absl::string_view(frame, kFrameChecksumAt), first_part, salt), 8,
+              frame + kFrameChecksumAt);
+  out->append(frame, kFrameBytes);
 }
 
 void Pad(std::string* out) { out->resize((out->size() + 7) / 8 * 8, '\0'); }
@@ -267,18 +268,16 @@ absl::StatusOr<SegmentHeader> DecodeSegmentHeader(absl::string_view bytes, uint6
 
 void AppendGroupRecord(uint64_t salt, const GroupHeader& group, std::string* out) {
   REPOTXN_DCHECK(group.durable_before < group.first_lsn);
-  std::string payload;
-  payload.reserve(kGroupBytes);
-  Append64(group.segment_number, &payload);
-  Append64(group.first_lsn.value(), &payload);
-  Append32(group.entries, &payload);
-  Append32(0, &payload);
-  Append64(group.durable_before.value(), &payload);
-  Append64(group.known_committed.value(), &payload);
-  Append64(group.ordinal, &payload);
-  REPOTXN_DCHECK(payload.size() == kGroupBytes);
-  AppendFrame(kGroupType, salt, kGroupHeaderBytes, payload, out);
-  out->append(payload);
+  char bytes[kGroupBytes] = {};
+  StoreLittle(group.segment_number, 8, bytes);
+  StoreLittle(group.first_lsn.value(), 8, bytes + 8);
+  StoreLittle(group.entries, 4, bytes + 16);
+  StoreLittle(group.durable_before.value(), 8, bytes + 24);
+  StoreLittle(group.known_committed.value(), 8, bytes + 32);
+  StoreLittle(group.ordinal, 8, bytes + 40);
+  static_assert(kGroupBytes == 48);
+  AppendFrame(kGroupType, salt, kGroupHeaderBytes, absl::string_view(bytes, kGroupBytes), out);
+  out->append(bytes, kGroupBytes);
 }
 
 void AppendEntryRecord(uint64_t salt, const SealedEntry& entry, std::string* out) {
