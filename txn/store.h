@@ -65,7 +65,7 @@ struct StoreOptions {
   // Log bytes and time after which a checkpoint is taken.
   int64_t checkpoint_log_bytes = 256 << 20;
   absl::Duration checkpoint_interval = absl::Minutes(5);
-  // Period of the background materializer.
+  // Pause between rounds of the background materializer. After a long round it is up to four times as long.
   absl::Duration materialize_interval = absl::Milliseconds(50);
   // A repository with more loose refs than this in its newest state is packed.
   int loose_refs_max = 16;

@@ -1,5 +1,6 @@
 #include "txn/engine/background_worker.h"
 
+#include <algorithm>
 #include <functional>
 #include <thread>
 #include <utility>
@@ -11,6 +12,10 @@ namespace repotxn::txn {
 namespace {
 
 constexpr absl::Duration kFailureLogInterval = absl::Seconds(10);
+// A round costs about the same however often the same refs changed before it, so a busy store saves
+// work by running fewer. The pause is this multiple of the last round's duration, between one
+// interval and this many.
+constexpr int kBusyPauseFactor = 4;
 
 }  // namespace
 
@@ -35,10 +40,11 @@ void BackgroundWorker::Wake() {
 
 void BackgroundWorker::Loop(const std::function<absl::Status()>& round) {
   absl::Duration log_at;
+  absl::Duration pause = interval_;
   while (true) {
     {
       const storage::MutexLock lock(&mutex_);
-      const absl::Duration until = clock_->Monotonic() + interval_;
+      const absl::Duration until = clock_->Monotonic() + pause;
       while (!stop_ && !is_wanted_) {
         const absl::Duration left = until - clock_->Monotonic();
         if (left <= absl::ZeroDuration() || wake_.WaitFor(&mutex_, left)) break;
@@ -46,7 +52,10 @@ void BackgroundWorker::Loop(const std::function<absl::Status()>& round) {
       is_wanted_ = false;
       if (stop_) return;
     }
-    if (absl::Status status = round(); !status.ok() && clock_->Monotonic() >= log_at) {
+    const absl::Duration begun = clock_->Monotonic();
+    const absl::Status status = round();
+    pause = std::max(interval_, kBusyPauseFactor * std::min(clock_->Monotonic() - begun, interval_));
+    if (!status.ok() && clock_->Monotonic() >= log_at) {
       log_at = clock_->Monotonic() + kFailureLogInterval;
       storage::LogError(absl::StrCat("background work failed: ", status.message()));
     }
