@@ -261,7 +261,15 @@ absl::btree_map<wal::PartitionId, Footprint> SplitByPartition(
     std::vector<Lock> locks,
     absl::FunctionRef<wal::PartitionId(const RepositoryId&)> partition_of) {
   absl::btree_map<wal::PartitionId, Footprint> footprints;
-  if (locks.empty()) return footprints;
+  GroupByPartition(std::move(locks), partition_of, [&footprints](wal::PartitionId id, std::vector<Lock> group) {
+    footprints.try_emplace(id, std::move(group));
+  });
+  return footprints;
+}
+
+void GroupByPartition(std::vector<Lock> locks, absl::FunctionRef<wal::PartitionId(const RepositoryId&)> partition_of,
+                      absl::FunctionRef<void(wal::PartitionId, std::vector<Lock>)> visit) {
+  if (locks.empty()) return;
   // The first repository is usually the only one, and needs no map.
   std::optional<std::pair<RepositoryId, wal::PartitionId>> first;
   absl::btree_map<RepositoryId, wal::PartitionId> others;
@@ -275,13 +283,11 @@ absl::btree_map<wal::PartitionId, Footprint> SplitByPartition(
   };
   const wal::PartitionId front = partition_of_key(locks.front().key);
   if (std::all_of(locks.begin() + 1, locks.end(), [&](const Lock& lock) { return partition_of_key(lock.key) == front; })) {
-    footprints.try_emplace(front, std::move(locks));
-    return footprints;
+    return visit(front, std::move(locks));
   }
   absl::btree_map<wal::PartitionId, std::vector<Lock>> grouped;
   for (Lock& lock : locks) grouped[partition_of_key(lock.key)].push_back(std::move(lock));
-  for (auto& [partition, group] : grouped) footprints.try_emplace(partition, std::move(group));
-  return footprints;
+  for (auto& [partition, group] : grouped) visit(partition, std::move(group));
 }
 
 }  // namespace repotxn::locks

@@ -111,6 +111,9 @@ class Footprint {
 absl::btree_map<wal::PartitionId, Footprint> SplitByPartition(
     std::vector<Lock> locks,
     absl::FunctionRef<wal::PartitionId(const RepositoryId&)> partition_of);
+// The same without a map: hands the locks of each partition to `visit`, in the order of the partition ids.
+void GroupByPartition(std::vector<Lock> locks, absl::FunctionRef<wal::PartitionId(const RepositoryId&)> partition_of,
+                      absl::FunctionRef<void(wal::PartitionId, std::vector<Lock>)> visit);
 
 }  // namespace repotxn::locks
 

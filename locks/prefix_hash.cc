@@ -42,7 +42,8 @@ PrefixHash Extend(const PrefixHash& hash, absl::string_view bytes) {
                     XXH3_64bits_withSeed(bytes.data(), bytes.size(), hash.high)};
 }
 
-PrefixHash Start(NameSpace space, const RepositoryId& id) {
+// Flattened, so that XXH3 is specialized for the length of an id.
+[[gnu::flatten]] PrefixHash Start(NameSpace space, const RepositoryId& id) {
   const Seed& seed = ProcessSeed();
   // The odd factors keep the starts of two name spaces apart in both halves.
   const PrefixHash start{seed.low + static_cast<uint64_t>(space) * 0x9E3779B97F4A7C15u,

@@ -111,19 +111,14 @@ absl::StatusOr<std::vector<Pack::Link>> Pack::Chain(int64_t offset) const {
 }
 
 absl::StatusOr<ObjectInfo> Pack::Info(int64_t offset) const {
+  // Most commits and tags are stored whole and need no chain.
+  REPOTXN_ASSIGN_OR_RETURN(const PackEntryHeader wanted, file_->ReadHeader(offset));
+  if (!wanted.IsDelta()) return ObjectInfo{static_cast<ObjectType>(wanted.kind), wanted.size};
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<Link> chain, Chain(offset));
-  ObjectInfo info;
-  info.type = static_cast<ObjectType>(chain.back().header.kind);
-  const PackEntryHeader& wanted = chain.front().header;
-  info.size = wanted.size;
-  if (wanted.IsDelta()) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string prefix,
-                             file_->Inflate(offset, wanted, kDeltaPrefixBytes));
-    const auto size = DeltaResultSize(prefix);
-    if (!size.ok()) return Damaged(size.status().message(), file_->name(), offset);
-    info.size = *size;
-  }
-  return info;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string prefix, file_->Inflate(offset, wanted, kDeltaPrefixBytes));
+  const auto size = DeltaResultSize(prefix);
+  if (!size.ok()) return Damaged(size.status().message(), file_->name(), offset);
+  return ObjectInfo{static_cast<ObjectType>(chain.back().header.kind), *size};
 }
 
 absl::StatusOr<ObjectContent> Pack::Read(int64_t offset, int64_t bytes_max) const {

@@ -219,10 +219,20 @@ class PartDerivation {
 
 absl::Status Malformed(absl::string_view what) { return absl::DataLossError(what); }
 
+// The status of RefValue::FromLogged(), without building the value of a plain object id.
+absl::Status CheckValue(const wal::LoggedRefValue& value) {
+  const size_t size = value.bytes.size();
+  const bool is_plain_id =
+      value.kind == Kind::kObject && value.peeled.empty() &&
+      (size == ObjectIdBytes(ObjectFormat::kSha1) || size == ObjectIdBytes(ObjectFormat::kSha256)) &&
+      value.bytes.find_first_not_of('\0') != std::string::npos;
+  return is_plain_id ? absl::OkStatus() : RefValue::FromLogged(value).status();
+}
+
 absl::Status CheckChange(const wal::RefChange& change) {
   if (FindRefNameFault(change.name)) return Malformed("malformed ref name in a ref change");
-  REPOTXN_RETURN_IF_ERROR(RefValue::FromLogged(change.old_value).status());
-  REPOTXN_RETURN_IF_ERROR(RefValue::FromLogged(change.new_value).status());
+  REPOTXN_RETURN_IF_ERROR(CheckValue(change.old_value));
+  REPOTXN_RETURN_IF_ERROR(CheckValue(change.new_value));
   if (IsHeadName(change.name) && change.new_value.kind == Kind::kAbsent) {
     return Malformed("ref change deletes HEAD");
   }

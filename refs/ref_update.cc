@@ -89,11 +89,7 @@ std::vector<wal::RefChange> RefStaging::Changes(const RepositoryId& id) const {
   changes.reserve(staged_.size());
   for (const auto& [name, values] : staged_) {
     if (values.before.SameAs(values.after)) continue;
-    wal::RefChange& change = changes.emplace_back();
-    change.id = id;
-    change.name = name.text();
-    change.old_value = values.before.ToLogged();
-    change.new_value = values.after.ToLogged();
+    changes.push_back({id, name.text(), values.before.ToLogged(), values.after.ToLogged()});
   }
   return changes;
 }
@@ -104,6 +100,12 @@ std::vector<ObjectId> RefStaging::NewObjects() const {
     if (values.after.is_object() && !values.before.SameAs(values.after)) objects.push_back(values.after.oid());
   }
   return objects;
+}
+
+bool RefStaging::has_new_objects() const {
+  return std::any_of(staged_.begin(), staged_.end(), [](const auto& staged) {
+    return staged.second.after.is_object() && !staged.second.before.SameAs(staged.second.after);
+  });
 }
 
 bool RefStaging::has_changes() const {

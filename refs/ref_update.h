@@ -72,6 +72,7 @@ class RefStaging {
   bool has_changes() const;
   // The objects that they set refs to, in the same order.
   std::vector<ObjectId> NewObjects() const;
+  bool has_new_objects() const;
   // Names that did not exist in the snapshot and do afterwards, and the reverse; for the D/F rule.
   // Sorted.
   std::vector<RefName> Created() const;

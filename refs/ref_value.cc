@@ -37,17 +37,13 @@ std::string RefValue::ToString() const {
 }
 
 wal::LoggedRefValue RefValue::ToLogged() const {
-  wal::LoggedRefValue logged;
-  if (is_object()) {
-    logged.kind = wal::LoggedRefValue::Kind::kObject;
-    const Ids& ids = std::get<Ids>(value_);
-    logged.bytes.append(ids.oid.bytes().data(), ids.oid.bytes().size());
-    if (!ids.peeled.empty()) logged.peeled = std::string(ids.peeled.bytes());
-  } else if (is_symbolic()) {
-    logged.kind = wal::LoggedRefValue::Kind::kSymbolic;
-    logged.bytes = target().text();
+  using LoggedKind = wal::LoggedRefValue::Kind;
+  if (const Ids* ids = std::get_if<Ids>(&value_)) {
+    return {LoggedKind::kObject, std::string(ids->oid.bytes()),
+            ids->peeled.empty() ? std::string() : std::string(ids->peeled.bytes())};
   }
-  return logged;
+  if (is_symbolic()) return {LoggedKind::kSymbolic, target().text(), std::string()};
+  return {};
 }
 
 absl::StatusOr<RefValue> RefValue::FromLogged(const wal::LoggedRefValue& logged) {

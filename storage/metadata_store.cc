@@ -33,6 +33,7 @@ namespace {
 constexpr size_t kMemtableBytes = 8 << 20;
 constexpr size_t kBlockCacheBytes = 16 << 20;
 constexpr size_t kManifestBytesMax = 1 << 20;
+constexpr size_t kEditOverheadBytes = 8;  // in a WriteBatch; an estimate
 constexpr int kBackgroundJobs = 2;
 constexpr int kOpenFilesMax = 256;
 constexpr double kFilterBitsPerKey = 10;
@@ -357,7 +358,9 @@ absl::Status RocksdbMetadataStore::Write(const MetadataBatch& batch, MetadataSyn
   // One writer at a time: the store above has one, and RocksDB's own grouping of writers would gain it nothing.
   const MutexLock write(&write_mutex_);
   REPOTXN_RETURN_IF_ERROR(Health());
-  rocksdb::WriteBatch edits;
+  size_t bytes = 0;
+  for (const MetadataBatch::Edit& edit : batch.edits()) bytes += edit.key.size() + edit.value.size() + kEditOverheadBytes;
+  rocksdb::WriteBatch edits(bytes);
   for (const MetadataBatch::Edit& edit : batch.edits()) {
     rocksdb::Status status;
     switch (edit.kind) {

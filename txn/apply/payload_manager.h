@@ -27,6 +27,8 @@ class PayloadManager {
 
   std::shared_ptr<TransactionPayload> Of(const TransactionId& id) { return transactions_.Of(id); }
   bool IsNeeded(const TransactionId& id) { return retention_.Has(id) || transactions_.IsHeld(id); }
+  // Whether a result of Of() is still in use.
+  bool IsHeld(const TransactionId& id) { return transactions_.IsHeld(id); }
 
   // Keeps the payload of a local commit that is, or may be, in the log.
   void KeepPayload(const CommitResult& result, TransactionPayload* payload, const TransactionId& id,

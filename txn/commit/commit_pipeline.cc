@@ -95,7 +95,7 @@ absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
   };
   // By reference, so that the functions allocate nothing.
   const locks::RepositoryFacts facts{std::cref(path_of), std::cref(alternates_of), std::cref(is_group)};
-  auto split = locks::SplitByPartition(
+  locks::GroupByPartition(
       locks::DeriveLocks(manifest, reads, facts), [&](const RepositoryId& id) {
         const auto it = created.find(id);
         if (it != created.end()) return it->second;
@@ -106,17 +106,18 @@ absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
             row.ok() ? absl::InternalError("footprint refers to an unknown repository")
                      : row.status());
         return wal::kNameSpacePartition;
+      },
+      [&](wal::PartitionId id, std::vector<locks::Lock> group) {
+        std::shared_ptr<Partition> pin = partitions_->Pin(id);
+        commit->parts.push_back({pin.get(), locks::Footprint(std::move(group)), std::move(pin)});
       });
-  for (auto& [id, footprint] : split) {
-    std::shared_ptr<Partition> pin = partitions_->Pin(id);
-    commit->parts.push_back(PendingCommit::Part{pin.get(), std::move(footprint), std::move(pin)});
-  }
   return unknown_repository;
 }
 
 absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
                                              const locks::DeclaredReads& reads,
-                                             TransactionPayload* payload, PendingCommit* commit) {
+                                             std::shared_ptr<TransactionPayload>* payload,
+                                             PendingCommit* commit) {
   if (absl::Status valid = ValidateManifest(manifest); !valid.ok()) {
     return absl::InternalError(absl::StrCat("staged a malformed manifest: ", valid.message()));
   }
@@ -129,16 +130,18 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
   auto prepared = wal::PrepareEntry(manifest);
   if (absl::IsResourceExhausted(prepared.status())) {
     // Too large to stand in the record: the manifest itself travels as a payload file.
+    if (*payload == nullptr) *payload = payloads_->Of(manifest.transaction_id);
     REPOTXN_ASSIGN_OR_RETURN(const wal::PayloadFile body,
-                             payload->AddBytes(wal::EncodeManifest(manifest)));
+                             (*payload)->AddBytes(wal::EncodeManifest(manifest)));
     prepared = wal::PreparePayloadEntry(manifest.transaction_id, body);
   }
   if (!prepared.ok()) return prepared.status();
   commit->id = manifest.transaction_id;
   commit->prepared = *std::move(prepared);
   REPOTXN_RETURN_IF_ERROR(SplitFootprint(manifest, reads, commit));
-  REPOTXN_RETURN_IF_ERROR(payload->Seal());
-  std::vector<wal::PayloadFile> files = payload->files();
+  if (*payload == nullptr) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR((*payload)->Seal());
+  std::vector<wal::PayloadFile> files = (*payload)->files();
   if (files.empty()) return absl::OkStatus();
   const absl::Duration begun = root_->clock()->Monotonic();
   absl::Status staged = replicator_->StagePayload(manifest.transaction_id, files);
@@ -156,10 +159,10 @@ wal::Manifest CommitPipeline::NewOwnManifest() {
 
 CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
                                        std::unique_ptr<PendingCommit> commit) {
-  const auto payload = payloads_->Of(manifest.transaction_id);
+  auto payload = payloads_->Of(manifest.transaction_id);
   const auto prepare = [&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(
-        PrepareManifest(manifest, locks::DeclaredReads(), payload.get(), commit.get()));
+        PrepareManifest(manifest, locks::DeclaredReads(), &payload, commit.get()));
     REPOTXN_ASSIGN_OR_RETURN(commit->effects, MakeEffects(manifest, nullptr));
     return absl::OkStatus();
   };

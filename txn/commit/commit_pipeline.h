@@ -35,9 +35,9 @@ class CommitPipeline {
   absl::Status SplitFootprint(const wal::Manifest& manifest, const locks::DeclaredReads& reads,
                               PendingCommit* commit);
   // The same; also raises the store to the entry's format level, encodes the entry and makes its
-  // payload durable.
+  // payload durable. A null `*payload` means none; it is created if the manifest needs it.
   absl::Status PrepareManifest(const wal::Manifest& manifest, const locks::DeclaredReads& reads,
-                               TransactionPayload* payload, PendingCommit* commit);
+                               std::shared_ptr<TransactionPayload>* payload, PendingCommit* commit);
   // Both return kAborted with the conflict if a locked key was written after the snapshot.
   absl::Status CheckFootprint(const PendingCommit& check);
   absl::Status CheckReadsSince(const locks::DeclaredReads& reads, wal::Lsn since);

@@ -142,10 +142,11 @@ absl::StatusOr<OutcomeRow> DecodeOutcomeRow(absl::string_view value) {
 }
 
 std::string WithVersion(wal::Lsn lsn, absl::string_view value) {
-  std::string stored(8, '\0');
+  std::string stored(8 + value.size(), '\0');
   uint64_t rest = lsn.value();
   for (size_t i = 0; i < 8; ++i, rest >>= 8) stored[i] = static_cast<char>(rest);
-  return absl::StrCat(stored, value);
+  value.copy(stored.data() + 8, value.size());
+  return stored;
 }
 
 absl::StatusOr<std::pair<wal::Lsn, std::string>> SplitVersion(absl::string_view stored) {

@@ -29,7 +29,7 @@ absl::Status MovableSnapshot::Finish(wal::Lsn* lsn) {
 
 absl::Status GuardPacks(CommittedState& committed, StagedChanges* changes, const RepositoryId& id,
                         const std::vector<std::string>& packs) {
-  auto& files = changes->long_step_guards.files;
+  auto& files = changes->long_step_guards;
   for (const std::string& pack : packs)
     files.push_back({id, absl::StrCat("objects/pack/", pack, ".pack")});
   absl::Status failure;

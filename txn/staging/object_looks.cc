@@ -35,9 +35,8 @@ bool IsAdoptedBorrower(const StagedRepository& repository) {
   return repository.created && repository.created->is_adopted() && repository.alternates;
 }
 
-bool UsesObjects(const StagedRepository& repository, const std::vector<StagedObjects*>& stagings,
-                 const std::vector<ObjectId>& tips) {
-  return IsAdoptedBorrower(repository) || !stagings.empty() || !tips.empty() || !repository.needed_objects.empty() ||
+bool UsesObjects(const StagedRepository& repository, const std::vector<StagedObjects*>& stagings, bool has_tips) {
+  return IsAdoptedBorrower(repository) || !stagings.empty() || has_tips || !repository.needed_objects.empty() ||
          !repository.given_up_objects.empty();
 }
 
@@ -149,9 +148,9 @@ absl::Status ObjectLooks::TakeFirst() {
   absl::InlinedVector<RepositoryId, 2> used;
   for (const auto& [id, repository] : changes_->repositories) {
     const std::vector<StagedObjects*> stagings = repository.stagings();
-    const std::vector<ObjectId> tips = repository.refs.NewObjects();
-    if (!UsesObjects(repository, stagings, tips)) continue;
-    if (stagings.empty() && !tips.empty() && repository.live != nullptr && !repository.alternates) {
+    const bool has_tips = repository.refs.has_new_objects();
+    if (!UsesObjects(repository, stagings, has_tips)) continue;
+    if (stagings.empty() && has_tips && repository.live != nullptr && !repository.alternates) {
       // Setting a ref has locked the alternates file already, so the read needs no declaration.
       REPOTXN_ASSIGN_OR_RETURN(const auto pools, state_->AlternatesOf(repository.live.get(), changes_->snapshot_lsn));
       if (pools.empty()) {
@@ -208,7 +207,7 @@ absl::Status ObjectLooks::ProveUses(wal::Lsn at) {
 absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   const std::vector<StagedObjects*> stagings = repository->stagings();
   const std::vector<ObjectId> tips = repository->refs.NewObjects();
-  if (!UsesObjects(*repository, stagings, tips)) return absl::OkStatus();
+  if (!UsesObjects(*repository, stagings, !tips.empty())) return absl::OkStatus();
   // Too much to prove again here; who adopts looks again.
   if (IsAdoptedBorrower(*repository)) return absl::AbortedError("borrowed objects were removed concurrently");
   REPOTXN_PROBE("txn.objects_proved_again");

@@ -12,6 +12,7 @@
 #include <variant>
 #include <vector>
 
+#include "absl/container/btree_set.h"
 #include "absl/container/inlined_vector.h"
 #include "locks/derivation.h"
 #include "locks/intent_queue.h"
@@ -81,6 +82,7 @@ struct RunMemo {
   std::map<std::string, std::any> results;
 };
 
+// Kept within 1,032 bytes, the most that glibc's malloc serves from its per-thread cache.
 struct StagedChanges {
   StagedChanges();
   ~StagedChanges();
@@ -96,7 +98,7 @@ struct StagedChanges {
   wal::Lsn first_snapshot_lsn;
   uint64_t deferred_generation = 0;  // of DeferredWork, at begin
   // Of txn/staging/long_step.h: what it validates besides the footprint, and the first snapshot that it moved away from.
-  locks::DeclaredReads long_step_guards;
+  std::vector<locks::DeclaredReads::OfRepository> long_step_guards;  // files
   wal::Lsn advanced_from = wal::Lsn::Max();
   Access access = Access::kReadWrite;
   storage::WaitLimit limit;
@@ -126,14 +128,14 @@ struct StagedChanges {
   std::shared_ptr<TransactionPayload> payload;
 
   locks::DeclaredReads reads;
-  std::set<RepositoryId> alternates_read;  // among `reads` already
+  absl::btree_set<RepositoryId> alternates_read;  // among `reads` already
   std::map<RepositoryId, StagedRepository> repositories;
   // The name space as this transaction leaves it: what it took, and (nullopt) gave up.
   std::map<std::string, std::optional<PathRow>> paths;
   std::set<std::string> groups;          // to be ensured
   std::set<std::string> removed_groups;
   // Directories that the entry moves away, so their places count as free.
-  std::set<storage::StorePath> adopted_directories;
+  absl::btree_set<storage::StorePath> adopted_directories;
   // The time of the entry, if an operation has to name it; otherwise it is taken at commit.
   std::optional<absl::Time> created_at;
   // Key space: partition and key; nullopt: deleted.

@@ -8,6 +8,7 @@
 
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
+#include "storage/check.h"
 #include "storage/status_macros.h"
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
@@ -31,17 +32,36 @@ bool OnlyDeletes(const wal::Manifest& manifest) {
                      });
 }
 
+bool ChangesFiles(const StagedChanges& changes) {
+  return std::any_of(changes.repositories.begin(), changes.repositories.end(),
+                     [](const auto& entry) { return !entry.second.files.empty(); });
+}
+
 }  // namespace
 
 CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
-  auto commit = std::make_unique<PendingCommit>();
   Cleanup cleanup;
-  if (auto ended = Reserve(changes, commit.get(), &cleanup)) return *std::move(ended);
   CommitResult result;
-  if (pipeline_->committer()->Await(commit.get(), &result)) {
+  // Returns false if the commit has to be detached.
+  const auto run = [&](PendingCommit* pending) {
+    if (auto ended = Reserve(changes, pending, &cleanup)) {
+      result = *std::move(ended);
+      return true;
+    }
+    if (!pipeline_->committer()->Await(pending, &result)) return false;
     CleanUp(cleanup, result);
+    return true;
+  };
+  // Without a limit the commit never outlives this call, and needs no allocation.
+  if (changes->limit.deadline == absl::InfiniteFuture() &&
+      !changes->limit.cancellation.stop_possible()) {
+    PendingCommit local;
+    [[maybe_unused]] const bool is_settled = run(&local);
+    REPOTXN_DCHECK(is_settled);
     return result;
   }
+  auto commit = std::make_unique<PendingCommit>();
+  if (run(commit.get())) return result;
   PrepareToDetach(changes, std::move(cleanup), commit.get());
   pipeline_->committer()->Detach(std::move(commit));
   // Nobody may come by: then the background carries it on.
@@ -80,6 +100,7 @@ void TransactionCommitter::CleanUp(const Cleanup& cleanup, const CommitResult& r
       applier_->materializer()->DiscardSkeleton(repository);
     return;
   }
+  if (cleanup.payload == nullptr) return;
   payloads_->KeepPayload(result, cleanup.payload.get(), cleanup.id, cleanup.manifest_bytes,
                          cleanup.file_bytes);
 }
@@ -116,11 +137,12 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
       !renewed.ok())
     return NotCommitted(changes->id, std::move(renewed));
   cleanup->id = changes->id;
-  cleanup->payload = payloads_->Of(changes->id);
+  if (ChangesFiles(*changes) || payloads_->IsHeld(changes->id))
+    cleanup->payload = payloads_->Of(changes->id);
   auto manifest = BuildManifest(*root_, *changes, cleanup->payload.get());
   if (!manifest.ok()) return NotCommitted(changes->id, manifest.status());
   cleanup->file_bytes = LargeFileBytes(*manifest);
-  const absl::Status prepared = Prepare(*changes, *manifest, cleanup->payload.get(), commit);
+  const absl::Status prepared = Prepare(*changes, *manifest, &cleanup->payload, commit);
   *manifest = {};  // It can be large, and the commit may have to wait.
   for (const wal::CreateRepository& operation : commit->effects.created)
     cleanup->created.push_back(operation.id);
@@ -172,7 +194,8 @@ void TransactionCommitter::End(StagedChanges* changes, bool outcome_unknown) {
 
 absl::Status TransactionCommitter::Prepare(const StagedChanges& changes,
                                            const wal::Manifest& manifest,
-                                           TransactionPayload* payload, PendingCommit* commit) {
+                                           std::shared_ptr<TransactionPayload>* payload,
+                                           PendingCommit* commit) {
   commit->snapshot_lsn = changes.snapshot_lsn;
   commit->limit = changes.limit;
   REPOTXN_RETURN_IF_ERROR(pipeline_->PrepareManifest(manifest, changes.reads, payload, commit));

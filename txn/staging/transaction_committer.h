@@ -51,7 +51,7 @@ class TransactionCommitter {
   // What remains to be done once the outcome of a commit is known.
   struct Cleanup {
     TransactionId id;
-    std::shared_ptr<TransactionPayload> payload;
+    std::shared_ptr<TransactionPayload> payload;  // null if there is none
     std::vector<RepositoryId> created;
     int64_t manifest_bytes = 0;
     int64_t file_bytes = 0;
@@ -65,7 +65,7 @@ class TransactionCommitter {
   // Lets a reserved commit outlive its transaction.
   void PrepareToDetach(StagedChanges* changes, Cleanup cleanup, PendingCommit* commit);
   absl::Status Prepare(const StagedChanges& changes, const wal::Manifest& manifest,
-                       TransactionPayload* payload, PendingCommit* commit);
+                       std::shared_ptr<TransactionPayload>* payload, PendingCommit* commit);
   // kUnavailable if the entry changes a repository whose directory cannot be written.
   absl::Status CheckNotSetAside(const EntryEffects& effects) const;
   // Refuses a commit that may depend on a directory whose work is, or was, deferred.

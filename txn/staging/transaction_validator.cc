@@ -70,8 +70,9 @@ absl::Status TransactionValidator::RunWithMovableSnapshot(StagedChanges* changes
   PendingCommit staged, guarded;
   REPOTXN_RETURN_IF_ERROR(DeriveFootprint(*changes, &staged));
   guarded.snapshot_lsn = before;
-  REPOTXN_RETURN_IF_ERROR(
-      pipeline_->SplitFootprint(wal::Manifest(), changes->long_step_guards, &guarded));
+  locks::DeclaredReads guards;
+  guards.files = changes->long_step_guards;
+  REPOTXN_RETURN_IF_ERROR(pipeline_->SplitFootprint(wal::Manifest(), guards, &guarded));
   const auto validate = [&](wal::Lsn since) -> absl::Status {
     staged.snapshot_lsn = guarded.snapshot_lsn = since;
     REPOTXN_RETURN_IF_ERROR(pipeline_->CheckFootprint(staged));

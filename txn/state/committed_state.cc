@@ -39,7 +39,7 @@ void CommittedState::Start(const wal::LogTail& tail) {
   repositories_ = std::make_unique<RepositoryTable>(root_->file_system(), &condemned_);
   publisher_ = std::make_unique<Publisher>(
       wal::LogPosition{tail.last, tail.chain},
-      [this](const PendingCommit& commit) { PublishEntry(commit.effects, commit.ticket.lsn()); },
+      [this](PendingCommit& commit) { PublishEntry(commit.effects, commit.ticket.lsn()); },
       std::bit_ceil(static_cast<uint64_t>(root_->options().commits_in_flight_max) +
                     kOwnCommitsMax));
   registry_ = std::make_shared<SnapshotRegistry>(publisher_->committed_lsn_cell());
@@ -233,10 +233,10 @@ absl::Status CommittedState::LoadCondemned() {
   return damage;
 }
 
-void CommittedState::PublishEntry(const EntryEffects& effects, wal::Lsn lsn) {
+void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
   // Before the rows go, so that WasPurgedAfter() looks at them.
   if (!effects.purged.empty()) purged_lsn_.store(lsn.value());
-  int64_t bytes = rows_->Publish(effects.keys, lsn);
+  int64_t bytes = rows_->Publish(std::move(effects.keys), lsn);
   for (const wal::CreateRepository& created : effects.created) {
     repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});
   }

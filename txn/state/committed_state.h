@@ -82,8 +82,8 @@ class CommittedState {
   // fail or wait for the disk.
   absl::StatusOr<std::vector<std::shared_ptr<RepositoryState>>> OpenStatesOf(
       const EntryEffects& effects, wal::Lsn at);
-  // Adds the versions of a durable entry. Called in LSN order.
-  void PublishEntry(const EntryEffects& effects, wal::Lsn lsn);
+  // Adds the versions of a durable entry. Called in LSN order. Moves from `effects.keys`.
+  void PublishEntry(EntryEffects& effects, wal::Lsn lsn);
   // Drops versions that no snapshot from `oldest` on needs. Returns OverlayBytes().
   int64_t TrimVersions(wal::Lsn oldest);
   int64_t OverlayBytes() const { return overlay_bytes_.load(std::memory_order_relaxed); }

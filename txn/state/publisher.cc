@@ -7,7 +7,7 @@ namespace repotxn::txn {
 static_assert((Publisher::kInFlightMax & (Publisher::kInFlightMax - 1)) == 0);
 
 Publisher::Publisher(const wal::LogPosition& committed,
-                     std::function<void(const PendingCommit&)> publish, uint64_t capacity)
+                     std::function<void(PendingCommit&)> publish, uint64_t capacity)
     : publish_(std::move(publish)),
       capacity_(capacity),
       slots_(std::make_unique<std::atomic<PendingCommit*>[]>(capacity)),

@@ -103,7 +103,7 @@ class Publisher {
 
   // `publish` puts the versions of an entry into the overlay; it is called under the mutex, in LSN order.
   // `capacity` is a power of two above the number of commits that can be in flight.
-  Publisher(const wal::LogPosition& committed, std::function<void(const PendingCommit&)> publish,
+  Publisher(const wal::LogPosition& committed, std::function<void(PendingCommit&)> publish,
             uint64_t capacity = kInFlightMax);
 
   // Makes a reserved entry known. In the critical section: one store, nothing else.
@@ -144,7 +144,7 @@ class Publisher {
   void Pump() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::atomic<PendingCommit*>& SlotOf(uint64_t lsn) { return slots_[lsn & (capacity_ - 1)]; }
 
-  const std::function<void(const PendingCommit&)> publish_;
+  const std::function<void(PendingCommit&)> publish_;
   const uint64_t capacity_;
   const std::unique_ptr<std::atomic<PendingCommit*>[]> slots_;
   std::atomic<uint64_t> durable_lsn_;

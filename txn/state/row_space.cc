@@ -154,15 +154,16 @@ absl::Status RowSpace::DeleteOutcomes(storage::MetadataBatch batch, const RowVer
   return metadata_->Write(batch, storage::MetadataSync::kUnsynced);
 }
 
-int64_t RowSpace::Publish(const KeyChanges& changes, wal::Lsn lsn) {
+int64_t RowSpace::Publish(KeyChanges changes, wal::Lsn lsn) {
   const storage::MutexLock lock(&mutex_);
   const int64_t before = rows_.bytes();
-  for (const auto& [key, value] : changes) {
-    rows_.Publish(key, lsn, RowState{value});
+  for (auto& [key, value] : changes) {
     if (absl::StartsWith(key, "r/") || absl::StartsWith(key, "a/")) repositories_changed_.store(lsn.value());
-    if (!value || !absl::StartsWith(key, "d/")) continue;
-    removed_from_ = std::min(removed_from_, key);
-    last_removal_ = lsn;
+    if (value && absl::StartsWith(key, "d/")) {
+      removed_from_ = std::min(removed_from_, key);
+      last_removal_ = lsn;
+    }
+    rows_.Publish(std::move(key), lsn, RowState{std::move(value)});
   }
   return rows_.bytes() - before;
 }
@@ -191,7 +192,8 @@ absl::Status RowSpace::Materialize(wal::Lsn target, wal::Lsn oldest, const RowVi
             [](const auto& a, const auto& b) { return a.first < b.first; });
   for (const auto& [key, version] : dirty) REPOTXN_RETURN_IF_ERROR(on_row(key, version.state.value));
   storage::MetadataBatch batch;
-  std::vector<std::pair<std::string, std::string>> outcomes;
+  std::vector<std::pair<wal::Lsn, std::string>> outcomes;
+  outcomes.reserve(dirty.size());
   for (const auto& [key, version] : dirty) {
     if (!version.state.value) {
       batch.Delete(key);
@@ -199,11 +201,11 @@ absl::Status RowSpace::Materialize(wal::Lsn target, wal::Lsn oldest, const RowVi
     }
     std::string value = WithVersion(version.lsn, *version.state.value);
     batch.Put(key, value);
-    if (absl::StartsWith(key, "t/")) outcomes.emplace_back(OutcomeKey(version.lsn), std::move(value));
+    if (absl::StartsWith(key, "t/")) outcomes.emplace_back(version.lsn, std::move(value));
   }
   // In the order of their keys each row is inserted beside the one before, without a search from the top.
-  std::sort(outcomes.begin(), outcomes.end());
-  for (const auto& [key, value] : outcomes) batch.Put(key, value);
+  std::sort(outcomes.begin(), outcomes.end(), [](const auto& a, const auto& b) { return a.first < b.first; });
+  for (const auto& [lsn, value] : outcomes) batch.Put(OutcomeKey(lsn), value);
   if (!batch.empty()) {
     const storage::MutexLock write(&write_mutex_);
     REPOTXN_RETURN_IF_ERROR(metadata_->Write(batch, storage::MetadataSync::kUnsynced));
@@ -211,7 +213,7 @@ absl::Status RowSpace::Materialize(wal::Lsn target, wal::Lsn oldest, const RowVi
   const storage::MutexLock lock(&mutex_);
   for (const auto& [key, version] : dirty) {
     rows_.Materialized(key, target, oldest);
-    stored_.Erase(key);
+    if (!absl::StartsWith(key, "t/")) stored_.Erase(key);  // outcomes are never cached
   }
   if (!dirty.empty()) ++rounds_;
   rows_.TrimClean(oldest);

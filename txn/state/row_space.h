@@ -75,7 +75,7 @@ class RowSpace {
   using RowVersions = std::vector<std::pair<std::string, wal::Lsn>>;
   absl::Status DeleteOutcomes(storage::MetadataBatch batch, const RowVersions& if_unchanged);
 
-  int64_t Publish(const KeyChanges& changes, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
+  int64_t Publish(KeyChanges changes, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Writes every row as of `target` into the metadata store, not synced, after calling `on_row` for each with its value
   // (nullopt: removed). One caller at a time (the materializer).

@@ -53,13 +53,14 @@ class VersionTable {
   VersionTable& operator=(const VersionTable&) = delete;
 
   // Adds a committed version. LSNs arrive in order (I1).
-  void Publish(const std::string& name, wal::Lsn lsn, State state) {
-    Publish(name, lsn, std::move(state), [](const State&, State*) {});
+  template <typename Name>
+  void Publish(Name&& name, wal::Lsn lsn, State state) {
+    Publish(std::forward<Name>(name), lsn, std::move(state), [](const State&, State*) {});
   }
   // The same, but first calls `follow(newest, &state)` if the name has a version already.
-  template <typename Follow>
-  void Publish(const std::string& name, wal::Lsn lsn, State state, const Follow& follow) {
-    const auto it = chains_.try_emplace(name).first;
+  template <typename Name, typename Follow>
+  void Publish(Name&& name, wal::Lsn lsn, State state, const Follow& follow) {
+    const auto it = chains_.try_emplace(std::forward<Name>(name)).first;
     Chain& chain = it->second;
     if (!chain.empty()) follow(chain.back().state, &state);
     if (!chain.empty() && chain.back().lsn == lsn) {
@@ -68,7 +69,7 @@ class VersionTable {
       chain.back().state = std::move(state);
     } else {
       REPOTXN_DCHECK(chain.empty() || chain.back().lsn < lsn);
-      bytes_ += Cost(name, state);
+      bytes_ += Cost(it->first, state);
       chain.push_back(Version{lsn, std::move(state)});
     }
     if (chain.dirty_at_ != kClean) return;
