@@ -37,7 +37,8 @@ void GroupPacer::FinishProbe() {
 
 void GroupPacer::NoteDurable(int entries, absl::Duration append_time, int64_t queued) {
   missing_ = 0;
-  if (entries == 0) return;
+  // A lone committer has nobody to wait for, and its pace says nothing about a busy store.
+  if (entries == 0 || (entries == 1 && queued == 0 && probe_.entries == 0)) return;
   const absl::Duration now = clock_->Monotonic();
   // One stalled append must not cause long delays afterwards.
   const bool has_average = append_time_ > absl::ZeroDuration();
