@@ -58,6 +58,12 @@ repotxn_library(locks DEPS wal)
 repotxn_library(refs DEPS locks)
 repotxn_library(objects DEPS locks LINK ZLIB::ZLIB PkgConfig::libdeflate libgit2::libgit2)
 repotxn_library(txn DEPS refs objects)
+# The commit path. In a unity build GCC uses up its default inlining budget before it reaches calls
+# as small as a string move or Mutex::Lock.
+foreach(folder storage wal locks refs txn)
+  target_compile_options(repotxn_${folder} PRIVATE
+    $<$<CXX_COMPILER_ID:GNU>:-fno-plt --param=inline-unit-growth=100>)
+endforeach()
 repotxn_library(protocol DEPS txn LINK ZLIB::ZLIB)
 if(REPOTXN_CLUSTER)
   repotxn_library(cluster DEPS txn LINK repotxn_cluster_grpc $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>)
