@@ -42,12 +42,17 @@ class History:
         if git(source, "rev-parse", "--is-shallow-repository").strip() == b"true":
             raise BenchmarkError(f"{source} is shallow: expected a full history (git fetch --unshallow)")
         self.object_format = git(source, "rev-parse", "--show-object-format").decode().strip()
+        try:
+            git(source, "rev-parse", "--verify", "--end-of-options", f"{revision}^{{commit}}")
+        except BenchmarkError:
+            raise BenchmarkError(f"{source} has no commit {revision}: expected a history to replay") from None
         reserved = sum(STEPS.values())
         self.commits = git(source, "rev-list", "--first-parent", "--reverse", f"--max-count={pushes + reserved + 1}",
                            "--end-of-options", f"{revision}^{{commit}}", "--").decode().split()
         if len(self.commits) < reserved + 2:
             raise BenchmarkError(f"{revision} has {len(self.commits)} first-parent commits: expected at least "
                                  f"{reserved + 2}")
+        print(f"replaying {len(self.commits) - 1} commits", flush=True)
         self.zero = "0" * len(self.commits[0])
         self.first = Step(self.zero, self.commits[0], self.pack(self.commits[0]))
         rest = [Step(old, new, self.pack(new, f"^{old}")) for old, new in zip(self.commits, self.commits[1:])]
@@ -191,6 +196,10 @@ def main() -> int:
     parser.add_argument("--rounds", type=positive, help="replays, of which the median is reported (3)")
     parser.add_argument("--quick", action="store_true", help="one round, and a tenth of the pushes and refs")
     options = parser.parse_args()
+    if not options.dir.is_dir():
+        parser.error(f"--dir {options.dir}: expected an existing directory")
+    if not (options.binaries / "repotxnd").is_file():
+        parser.error(f"--binaries {options.binaries}: expected a directory with repotxnd and repotxn")
     # Unwinds, so that the server is stopped.
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     try:

@@ -50,6 +50,7 @@ struct HousekeepingRun {
   // Otherwise large packs and their indexes stay where possible (docs/housekeeping.md).
   bool all = false;
   // Age from which unreachable objects are removed by a repack; zero: all of them. Without: StoreOptions::unreachable_grace.
+  // With it, an empty `tasks` includes a repack.
   // With it, a repack also rewrites every large pack that holds an unreachable object.
   std::optional<absl::Duration> grace{};
   // As in BeginOptions.

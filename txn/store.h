@@ -73,7 +73,7 @@ struct StoreOptions {
   // 0: never. With it a repository has about twice as many packs at most, however many pushes it gets.
   int packs_added_max = 16;
   // Packs of at most so many bytes are indexed in this process, without a Git child, when they are plain (objects/small_pack.h).
-  // Each push under way may take some twenty times as much memory. Small packs that hold 16 times as much together are merged
+  // Each push under way may take about 40 MiB of memory. Small packs that hold 16 times as much together are merged
   // without a child as well (objects/pack_copy.h). [0, 2^24]; 0: children do all of it.
   int64_t small_pack_bytes_max = 1 << 20;
   // What the background keeps in order, and when; rules in txn/housekeeping_plan.h. Period of the rounds over all

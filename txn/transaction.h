@@ -335,7 +335,8 @@ class Transaction {
   //
   // The calling thread does everything up to the conflict check, including the sync of a large pack. Commits of one
   // thread therefore get their LSNs in call order. The transaction has ended when the call returns, and may be destroyed
-  // then or by `done`. Later transactions may not see the change until `done` runs.
+  // then or by `done`. Later transactions may not see the change until `done` runs. The store must outlive this
+  // call, even if `done` has run.
   //
   // Thread: callbacks run one at a time, in no fixed order, on a thread of the store that holds no lock, possibly before
   // this call returns. A callback may call any function of the store, including Commit(), CommitAsync() and Close(). It

@@ -147,6 +147,20 @@ TEST_F(AsyncCommitTest, ReportsEachRefusalThroughTheCallback) {
             "refs/heads/unobserved c1\n");
 }
 
+TEST_F(AsyncCommitTest, BlockingCallsWriteWhatTheyWaitForWithoutThreads) {
+  Open(false, /*in_flight_max=*/2);
+  Start("a");
+  Start("b");
+  const CommitResult blocking = StageBranch(world_, id_, "c")->Commit();
+  ASSERT_TRUE(blocking.committed());
+
+  Start("d");
+  txn::BeginOptions after_it;
+  after_it.at_least = blocking.lsn.Next();
+  EXPECT_OK(store().Begin(after_it));
+  EXPECT_TRUE(Has("a") && Has("b") && Has("d"));
+}
+
 TEST_F(AsyncCommitTest, MakesItsOwnRoomWithoutThreads) {
   Open(false, /*in_flight_max=*/2);
   for (int i = 0; i < 7; ++i) Start(absl::StrCat("b", i));

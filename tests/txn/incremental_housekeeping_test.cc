@@ -128,6 +128,15 @@ TEST_P(IncrementalHousekeepingTest, RewritesALargePackWithMuchGarbageAndKeepsThe
   EXPECT_TRUE(Stores(dropped));
 }
 
+TEST_P(IncrementalHousekeepingTest, AGracePeriodAloneAsksForARepack) {
+  const ObjectId secret = LeaveGarbageInALargePack(100);
+  Housekeep();
+  ASSERT_TRUE(Stores(secret));
+  EXPECT_THAT(world_.store().RunHousekeeping(GitStore::Path("r"), {.grace = absl::ZeroDuration()}),
+              IsOk());
+  EXPECT_FALSE(Stores(secret));
+}
+
 TEST_P(IncrementalHousekeepingTest, AStoreWithoutAGracePeriodPrunesGarbageInALargePack) {
   const ObjectId secret = LeaveGarbageInALargePack(100);
   world_.Close();

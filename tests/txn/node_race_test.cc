@@ -135,10 +135,18 @@ class TwoNodes {
 };
 
 // What changed something is refused with `code`, for good; what changed nothing ran at its snapshot.
-void ExpectOver(const TwoNodes::Open& open, const Operation& operation, absl::StatusCode code) {
+// With `async_in`, the store of the transaction, it commits asynchronously.
+void ExpectOver(const TwoNodes::Open& open, const Operation& operation, absl::StatusCode code,
+                txn::Store* async_in = nullptr) {
   const Alone alone = RunAlone(operation);
   EXPECT_EQ(open.told, alone.told);
-  const CommitResult result = open.txn->Commit();
+  CommitResult result;
+  if (async_in == nullptr) {
+    result = open.txn->Commit();
+  } else {
+    open.txn->CommitAsync([&result](const CommitResult& reported) { result = reported; });
+    EXPECT_THAT(async_in->RunBackgroundWork(), IsOk());
+  }
   if (!alone.changes) {
     EXPECT_TRUE(result.committed() && result.lsn == wal::Lsn::Zero()) << result.status;
     return;
@@ -166,7 +174,7 @@ void RaceWithTheNextOwner(const Operation& first, const Operation& second, Move 
   two.ExpectEverywhere(serial.after_both, "after the replay");
   // The log comes back to where the other one still waits.
   two.MoveLog(1, 0, move);
-  ExpectOver(later, second, absl::StatusCode::kAborted);
+  ExpectOver(later, second, absl::StatusCode::kAborted, &two.world(0).store());
   two.ExpectEverywhere(serial.after_both, "at the end");
 }
 

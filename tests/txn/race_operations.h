@@ -20,6 +20,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "tests/txn/crash_sweep.h"
+#include "txn/ref_selection.h"
 
 namespace repotxn::testing {
 
@@ -151,6 +152,17 @@ inline std::vector<Operation> RefOperations() {
         std::string told = Text(refs.status());
         if (refs.ok()) {
           for (const auto& [name, value] : *refs) absl::StrAppend(&told, " ", name.text(), "=", World::Name(value));
+        }
+        return told;
+      }),
+      Reader("SelectRefs", [](const Cast& s, Transaction& t) {
+        const auto selection = t.SelectRefs(s.m, {"refs/heads/m", "refs/heads/n"});
+        std::string told = Text(selection.status());
+        if (selection.ok()) {
+          selection->refs.ForEach([&](const refs::RefList::Ref& ref) {
+            absl::StrAppend(&told, " ", ref.name, "=", ref.hex);
+            return true;
+          });
         }
         return told;
       }),

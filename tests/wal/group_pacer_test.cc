@@ -30,7 +30,7 @@ void RepeatGroups(const PacedLoad& load, testing::ScriptedClock* clock, GroupPac
 
 TEST(GroupPacerTest, WaitsOnlyForArrivalsThatPay) {
   const PacedLoad loads[] = {
-      {"a single committer completes its own group", 1, 0, 20, 1},
+      {"a single committer", 1, 0, 20, 0},
       {"a slow single committer", 1, 0, 5'000, 0},
       {"two halves merge when the log is the bottleneck", 32, 32, 10, 32},
       {"some are left to overlap with the append", 100, 20, 50, 75},

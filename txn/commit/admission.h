@@ -59,7 +59,6 @@ class Admission {
   void Close() ABSL_LOCKS_EXCLUDED(mutex_);
 
   int in_flight() const { return in_flight_.load(); }
-  bool has_room() const { return in_flight_.load() < room_.load(); }
   int waiting() const { return waiting_.load(); }
 
  private:

@@ -32,12 +32,7 @@ void AsyncCommits::StartThreads() {
 
 void AsyncCommits::Enter(const storage::WaitLimit& limit) {
   outstanding_.fetch_add(1);
-  if (!options_.has_threads) {
-    // Nobody else would make room.
-    if (!committer_->admission()->has_room())
-      committer_->AdvanceDetached(committer_->newest_detached(), limit);
-    return;
-  }
+  if (!options_.has_threads) return committer_->NoteUnattendedCommits();
   if (!is_started_.load()) StartThreads();
   if (due_count_.load() < options_.due_max || IsInCallback()) return;
   const storage::CancellationWaker waker(limit, &mutex_, &changed_);

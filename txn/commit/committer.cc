@@ -111,6 +111,7 @@ void DropWrittenRefs(PendingCommit* commit) {
 absl::Status Committer::Admit(const PendingCommit& commit) {
   REPOTXN_RETURN_IF_ERROR(queue_->refusal());
   if (!commit.is_of_store && commit.limit.Check().ok() && admission_.TryEnter()) return absl::OkStatus();
+  if (!commit.is_of_store) AdvanceUnattended(newest_detached(), commit.limit);
   std::vector<wal::PartitionId> partitions;
   partitions.reserve(commit.parts.size());
   for (const PendingCommit::Part& part : commit.parts) partitions.push_back(part.partition->id);
@@ -247,6 +248,14 @@ CommitResult Committer::Commit(PendingCommit* commit) {
   return result;
 }
 
+CommitResult Committer::Commit(std::unique_ptr<PendingCommit>* commit) {
+  CommitResult result;
+  result.transaction_id = (*commit)->id;
+  result.status = Reserve(commit->get());
+  if (result.status.ok() && !Await(commit->get(), &result)) Detach(std::move(*commit));
+  return result;
+}
+
 void Committer::DoDirectoryWork(PendingCommit* commit) {
   if (commit->effects.has_directory_work()) {
     // I2: the entry is durable.
@@ -302,7 +311,7 @@ void Committer::Detach(std::unique_ptr<PendingCommit> commit) {
   WakeDrain();
 }
 
-PendingCommit* Committer::TakeDetached(std::vector<std::unique_ptr<PendingCommit>>* ended) {
+PendingCommit* Committer::TakeDetached(wal::Lsn last, std::vector<std::unique_ptr<PendingCommit>>* ended) {
   const storage::MutexLock lock(&detached_mutex_);
   PendingCommit* needs_work = nullptr;
   bool is_held_back = false;  // by an unpublished entry, as are then all later ones
@@ -311,7 +320,7 @@ PendingCommit* Committer::TakeDetached(std::vector<std::unique_ptr<PendingCommit
     PendingCommit& commit = **next;
     if (commit.ticket.outcome() == wal::AppendOutcome::kCommitted) {
       if (!commit.is_ready.load()) {
-        if (!std::exchange(commit.is_being_advanced, true)) needs_work = &commit;
+        if (commit.ticket.lsn() <= last && !std::exchange(commit.is_being_advanced, true)) needs_work = &commit;
         continue;
       }
       is_held_back = is_held_back || !publisher_->TryPublish(commit);
@@ -328,8 +337,10 @@ PendingCommit* Committer::TakeDetached(std::vector<std::unique_ptr<PendingCommit
 
 void Committer::SettleDetached() {
   std::vector<std::unique_ptr<PendingCommit>> ended;
+  // The leaders of later groups do their directory work; otherwise a steady load would keep this caller here.
+  const wal::Lsn last = queue_->durable_lsn();
   while (detached_count_.load() > 0) {
-    PendingCommit* const needs_work = TakeDetached(&ended);
+    PendingCommit* const needs_work = TakeDetached(last, &ended);
     for (std::unique_ptr<PendingCommit>& commit : ended) Settle(std::move(commit));
     ended.clear();
     if (needs_work == nullptr) return;

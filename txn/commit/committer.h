@@ -83,10 +83,18 @@ class Committer {
   void Detach(std::unique_ptr<PendingCommit> commit) ABSL_LOCKS_EXCLUDED(detached_mutex_, drain_mutex_);
   // Reserve() and Await() for a commit without a limit.
   CommitResult Commit(PendingCommit* commit);
+  // All steps. If the commit's limit comes during step 3, the commit is detached and `*commit` becomes null.
+  CommitResult Commit(std::unique_ptr<PendingCommit>* commit);
 
   // Writes the detached commits up to `wait_for` to the log, waiting within `limit`, and settles those that can be settled.
   void AdvanceDetached(wal::Lsn wait_for, const storage::WaitLimit& limit = {}) ABSL_LOCKS_EXCLUDED(detached_mutex_);
-  // The same for one group of queued entries.
+  // Says that asynchronous commits exist although no thread writes them. From then on, a caller that would wait for
+  // one writes it first: in admission, and through AdvanceUnattended().
+  void NoteUnattendedCommits() { has_unattended_.store(true); }
+  void AdvanceUnattended(wal::Lsn wait_for, const storage::WaitLimit& limit) {
+    if (has_unattended_.load()) AdvanceDetached(wait_for, limit);
+  }
+  // Like AdvanceDetached(), for one group of queued entries.
   void WriteNextGroup() ABSL_LOCKS_EXCLUDED(detached_mutex_);
   // Zero if no commit is detached.
   wal::Lsn newest_detached() const { return wal::Lsn(newest_detached_.load()); }
@@ -132,8 +140,9 @@ class Committer {
   CommitResult NotDurable(const PendingCommit& commit, wal::AppendOutcome appended, absl::Status why);
   // Does steps 4 and 5 for detached commits as far as that needs no waiting.
   void SettleDetached() ABSL_LOCKS_EXCLUDED(detached_mutex_);
-  // Moves the detached commits that have an outcome to `ended`. Returns one that needs step 4, or null.
-  PendingCommit* TakeDetached(std::vector<std::unique_ptr<PendingCommit>>* ended) ABSL_LOCKS_EXCLUDED(detached_mutex_);
+  // Moves the detached commits that have an outcome to `ended`. Returns one up to `last` that needs step 4, or null.
+  PendingCommit* TakeDetached(wal::Lsn last, std::vector<std::unique_ptr<PendingCommit>>* ended)
+      ABSL_LOCKS_EXCLUDED(detached_mutex_);
   void Settle(std::unique_ptr<PendingCommit> commit);
 
   wal::LogQueue* const queue_;
@@ -144,6 +153,7 @@ class Committer {
   storage::Clock* const clock_;
   Admission admission_;
   std::atomic<bool> is_draining_{false};
+  std::atomic<bool> has_unattended_{false};
   std::atomic<int> drain_waiters_{0};
   storage::Mutex drain_mutex_{storage::MutexRank::kLeaf};
   storage::CondVar drained_;

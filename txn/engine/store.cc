@@ -3,6 +3,7 @@
 
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "storage/host_checks.h"
 #include "storage/log.h"
 #include "storage/posix_file_system.h"
@@ -39,7 +40,12 @@ absl::Status CheckOptions(const StoreOptions& options) {
 }  // namespace
 
 Store::Store(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-Store::~Store() = default;
+Store::~Store() {
+  // While `impl_` is intact, because the last callbacks may use the store.
+  if (absl::Status closed = impl_->Close(); !closed.ok()) {
+    storage::LogError(absl::StrCat("store was not closed cleanly: ", closed.message()));
+  }
+}
 
 absl::StatusOr<std::unique_ptr<Store>> Store::Open(const std::string& root, const StoreOptions& options,
                                                    const Replication* replication) {

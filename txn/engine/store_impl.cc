@@ -44,6 +44,7 @@ Store::Impl::Impl(const Environment& environment, std::shared_ptr<storage::FileS
       background_(environment.clock, options.materialize_interval) {}
 
 Store::Impl::~Impl() {
+  if (root_.is_closed()) return;  // by ~Store(), unless the open failed
   if (absl::Status closed = Close(); !closed.ok()) {
     storage::LogError(absl::StrCat("store was not closed cleanly: ", closed.message()));
   }

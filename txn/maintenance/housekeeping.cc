@@ -400,7 +400,13 @@ absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id,
   std::array<bool, kHousekeepingTasks> was_run{};
   for (bool is_changed = true; is_changed;) {
     is_changed = false;
-    REPOTXN_ASSIGN_OR_RETURN(const HousekeepingPlan plan, Plan(id));
+    REPOTXN_ASSIGN_OR_RETURN(HousekeepingPlan plan, Plan(id));
+    if (run.grace) {
+      // Whoever gives a grace period wants objects pruned, whether or not a repack is due.
+      const auto place = std::find_if(plan.needs.begin(), plan.needs.end(),
+                                      [](const TaskNeed& need) { return need.task >= HousekeepingTask::kRepack; });
+      plan.needs.insert(place, {HousekeepingTask::kRepack, "a grace period was given"});
+    }
     for (const TaskNeed& need : plan.needs) {
       if (was_run[IndexOf(need.task)]) continue;
       was_run[IndexOf(need.task)] = true;

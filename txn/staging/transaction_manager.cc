@@ -48,6 +48,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Begin(const Beg
   REPOTXN_RETURN_IF_ERROR(OutcomeTable::CheckRequestId(options.request_id));
   if (options.at_least > state_->committed_lsn()) {
     const storage::WaitLimit limit = LimitOf(options);
+    pipeline_->committer()->AdvanceUnattended(options.at_least, limit);
     if (!state_->publisher()->AwaitCommitted(options.at_least, limit)) {
       REPOTXN_RETURN_IF_ERROR(limit.Check());
       return absl::UnavailableError(

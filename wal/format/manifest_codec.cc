@@ -9,7 +9,7 @@
 #include "storage/status_macros.h"
 #include "wal/format/format_level.h"
 #include "wal/format/manifest.pb.h"
-#include "wal/format/message_writer.h"
+#include "wal/format/message_buffer.h"
 
 namespace repotxn::wal {
 namespace {
@@ -23,7 +23,7 @@ absl::Status Malformed() { return absl::DataLossError("encoded manifest is malfo
 
 // --- Encoding. What equals its default is left out, so that one value has one encoding. ---
 
-void Encode(const PayloadFile& file, MessageWriter* out) {
+void Encode(const PayloadFile& file, MessageBuffer* out) {
   using M = pb::PayloadFile;
   out->Number(M::kIndexFieldNumber, file.index);
   out->Number(M::kSizeFieldNumber, static_cast<uint64_t>(file.size));
@@ -32,7 +32,7 @@ void Encode(const PayloadFile& file, MessageWriter* out) {
 }
 
 template <typename Message>
-void EncodeContent(const FileContent& content, MessageWriter* out) {
+void EncodeContent(const FileContent& content, MessageBuffer* out) {
   using M = pb::FileContent;
   if (!content.is_payload() && content.inline_bytes.empty()) return;
   out->Message(Message::kContentFieldNumber, [&] {
@@ -44,14 +44,14 @@ void EncodeContent(const FileContent& content, MessageWriter* out) {
   });
 }
 
-void Encode(const PackedRef& ref, MessageWriter* out) {
+void Encode(const PackedRef& ref, MessageBuffer* out) {
   using M = pb::PackedRef;
   out->Bytes(M::kNameFieldNumber, ref.name);
   out->Bytes(M::kOidFieldNumber, ref.oid);
   out->Bytes(M::kPeeledFieldNumber, ref.peeled);
 }
 
-void Encode(const RowFacts& facts, MessageWriter* out) {
+void Encode(const RowFacts& facts, MessageBuffer* out) {
   using M = pb::RowFacts;
   out->Number(M::kPartitionFieldNumber, facts.partition);
   out->Number(M::kFormatFieldNumber, static_cast<uint32_t>(facts.format));
@@ -61,7 +61,7 @@ void Encode(const RowFacts& facts, MessageWriter* out) {
 
 // Writes one operation as the member of Operation.kind that it is.
 struct OperationEncoder {
-  MessageWriter* out;
+  MessageBuffer* out;
 
   void operator()(const CreateRepository& op) const {
     using M = pb::CreateRepository;
@@ -188,7 +188,7 @@ struct OperationEncoder {
   }
 };
 
-void Encode(int field, const LoggedRefValue& value, MessageWriter* out) {
+void Encode(int field, const LoggedRefValue& value, MessageBuffer* out) {
   using M = pb::RefValue;
   if (value.kind == LoggedRefValue::Kind::kAbsent && value.bytes.empty() && value.peeled.empty()) return;
   out->Message(field, [&] {
@@ -198,7 +198,7 @@ void Encode(int field, const LoggedRefValue& value, MessageWriter* out) {
   });
 }
 
-void Encode(const Note& note, MessageWriter* out) {
+void Encode(const Note& note, MessageBuffer* out) {
   using M = pb::Note;
   for (const RefChange& change : note.ref_changes) {
     out->Message(M::kRefChangesFieldNumber, [&] {
@@ -482,7 +482,7 @@ absl::Status NewerManifest() {
 
 std::string EncodeManifest(const Manifest& manifest) {
   using M = pb::Manifest;
-  MessageWriter out(kSmallManifestBytes);
+  MessageBuffer out(kSmallManifestBytes);
   out.Number(M::kFormatLevelFieldNumber, FormatLevelOf(manifest));
   out.Bytes(M::kTransactionIdFieldNumber, manifest.transaction_id.bytes());
   out.Bytes(M::kRequestIdFieldNumber, manifest.request_id);
@@ -515,7 +515,7 @@ absl::StatusOr<Manifest> DecodeManifest(absl::string_view bytes) {
 std::string EncodeDropped(const std::vector<DroppedRef>& dropped) {
   using M = pb::DroppedList;
   if (dropped.empty()) return std::string();
-  MessageWriter out(kSmallManifestBytes);
+  MessageBuffer out(kSmallManifestBytes);
   out.Number(M::kFormatLevelFieldNumber, kManifestFormatLevel);
   for (const DroppedRef& ref : dropped) {
     out.Message(M::kRefsFieldNumber, [&] {

@@ -3,37 +3,28 @@
 // Fields are written in the ascending order of their numbers, which the caller keeps. A field that equals its default is left
 // out, an element of a repeated one never is. Wire format: protobuf.dev, "Encoding".
 //
-// Thread-compatible.
+// Kept because it was released; the library uses the faster MessageBuffer. Thread-compatible.
 #ifndef REPOTXN_WAL_MESSAGE_WRITER_H_
 #define REPOTXN_WAL_MESSAGE_WRITER_H_
 
-#include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <cstring>
 #include <string>
-#include <utility>
 
-#include "absl/base/attributes.h"
 #include "absl/strings/string_view.h"
 
 namespace repotxn::wal {
 
 class MessageWriter {
  public:
-  // `capacity` is the expected size of the message.
-  explicit MessageWriter(size_t capacity) : bytes_(capacity, '\0') {}
-
-  // The message. Nothing may be written afterwards.
-  std::string Finish() {
-    bytes_.erase(size_);
-    return std::move(bytes_);
-  }
+  // Appends to `out`, which must outlive the writer.
+  explicit MessageWriter(std::string* out) : out_(out) {}
 
   // uint32, uint64, bool.
   void Number(int field, uint64_t value) {
     if (value == 0) return;
-    EndAt(PutVarint(value, PutVarint(static_cast<uint64_t>(field) << 3, Room(0))));
+    Varint(static_cast<uint64_t>(field) << 3);
+    Varint(value);
   }
   // sint64.
   void Signed(int field, int64_t value) {
@@ -45,52 +36,38 @@ class MessageWriter {
   }
   // Of a repeated field.
   void Element(int field, absl::string_view value) {
-    char* const at = PutVarint(value.size(), PutVarint(DelimitedTag(field), Room(value.size())));
-    EndAt(std::copy(value.begin(), value.end(), at));
+    Varint(static_cast<uint64_t>(field) << 3 | kDelimited);
+    Varint(value.size());
+    out_->append(value.data(), value.size());
   }
   // A message, whose fields `write` writes with this writer; it is there even when there are none.
   template <typename Write>
   void Message(int field, const Write& write) {
-    EndAt(PutVarint(DelimitedTag(field), Room(0)) + 1);  // one byte for the length, which is known only afterwards
-    const size_t begin = size_;
+    Varint(static_cast<uint64_t>(field) << 3 | kDelimited);
+    const size_t begin = out_->size();
+    out_->push_back('\0');  // of the length, which is known only afterwards
     write();
-    const size_t length = size_ - begin;
-    if (length >= 0x80) return InsertLongLength(begin);
-    bytes_[begin - 1] = static_cast<char>(length);
+    uint64_t rest = out_->size() - begin - 1;
+    if (rest < 0x80) {
+      (*out_)[begin] = static_cast<char>(rest);
+      return;
+    }
+    char length[10];
+    size_t bytes = 0;
+    for (; rest >= 0x80; rest >>= 7) length[bytes++] = static_cast<char>(rest | 0x80);
+    length[bytes++] = static_cast<char>(rest);
+    out_->replace(begin, 1, length, bytes);
   }
 
  private:
-  static constexpr size_t kVarintBytesMax = 10;
+  static constexpr uint64_t kDelimited = 2;
 
-  static uint64_t DelimitedTag(int field) { return static_cast<uint64_t>(field) << 3 | 2; }
-  // Returns the end of what it wrote.
-  static char* PutVarint(uint64_t value, char* at) {
-    for (; value >= 0x80; value >>= 7) *at++ = static_cast<char>(value | 0x80);
-    *at++ = static_cast<char>(value);
-    return at;
-  }
-  // The end of the message, with room after it for two varints and `bytes` more.
-  ABSL_ATTRIBUTE_ALWAYS_INLINE char* Room(size_t bytes) {
-    const size_t needed = size_ + 2 * kVarintBytesMax + bytes;
-    if (needed > bytes_.size()) Grow(needed);
-    return bytes_.data() + size_;
-  }
-  // The string doubles its capacity by itself; only the part about to be used is zeroed.
-  ABSL_ATTRIBUTE_NOINLINE void Grow(size_t needed) { bytes_.resize(needed + 256); }
-  void EndAt(const char* end) { size_ = static_cast<size_t>(end - bytes_.data()); }
-  // Moves the fields from `begin` on to make room for a length of several bytes.
-  ABSL_ATTRIBUTE_NOINLINE void InsertLongLength(size_t begin) {
-    const size_t length = size_ - begin;
-    char varint[kVarintBytesMax];
-    const auto added = static_cast<size_t>(PutVarint(length, varint) - varint) - 1;
-    char* const fields = Room(0) - length;
-    std::memmove(fields + added, fields, length);
-    std::memcpy(fields - 1, varint, added + 1);
-    size_ += added;
+  void Varint(uint64_t value) {
+    for (; value >= 0x80; value >>= 7) out_->push_back(static_cast<char>(value | 0x80));
+    out_->push_back(static_cast<char>(value));
   }
 
-  std::string bytes_;  // the message, then scratch space
-  size_t size_ = 0;    // of the message
+  std::string* const out_;
 };
 
 }  // namespace repotxn::wal
