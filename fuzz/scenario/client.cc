@@ -7,6 +7,7 @@
 #include "fuzz/scenario/sample_objects.h"
 #include "storage/status_macros.h"
 #include "txn/capture.h"
+#include "txn/ref_selection.h"
 #include "txn/write_snapshot.h"
 
 namespace repotxn::scenario {
@@ -43,6 +44,27 @@ absl::StatusOr<ObjectId> WriteSample(txn::RepositoryObjects& git, const SampleOb
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree,
                            git.EditTree({}, {objects::TreeEdit::Put("f", sample.name)}));
   return git.WriteCommit({tree, parents, who, who, sample.name + "\n"});
+}
+
+// The model checks the result of ListRefs(), and SelectRefs() must agree with that.
+std::string ListRefsBothWays(txn::Transaction& txn, const RepositoryId& id,
+                             const std::string& prefix) {
+  return Shown(txn.ListRefs(id, prefix), [&](const auto& refs) {
+    std::string result = "ok";
+    std::string expected;
+    for (const auto& [name, value] : refs) {
+      absl::StrAppend(&result, " ", name.text(), "=", WordOf(value));
+      absl::StrAppend(&expected, " ", name.text(), "=", value.oid().ToHex());
+    }
+    const auto selection = txn.SelectRefs(id, {prefix});
+    if (!selection.ok()) return Done(selection.status());
+    std::string selected;
+    selection->refs.ForEach([&](const refs::RefList::Ref& ref) {
+      absl::StrAppend(&selected, " ", ref.name, "=", ref.hex);
+      return true;
+    });
+    return selected == expected ? result : "SelectRefs differs:" + selected;
+  });
 }
 
 }  // namespace
@@ -188,12 +210,7 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     case kReadRef:
       return Shown(txn.ReadRef(id, RefOf(a[1])), word);
     case kListRefs:
-      return Shown(txn.ListRefs(id, OrEmpty(a[1])), [](const auto& refs) {
-        std::string result = "ok";
-        for (const auto& [name, value] : refs)
-          absl::StrAppend(&result, " ", name.text(), "=", WordOf(value));
-        return result;
-      });
+      return ListRefsBothWays(txn, id, OrEmpty(a[1]));
     case kSetRef:
       return Done(txn.UpdateRef(id, {.name = RefOf(a[1]), .value = RefValueOf(a[2])}));
     case kSwapRef:
