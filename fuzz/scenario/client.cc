@@ -47,8 +47,8 @@ absl::StatusOr<ObjectId> WriteSample(txn::RepositoryObjects& git, const SampleOb
 }
 
 // The model checks the result of ListRefs(), and SelectRefs() must agree with that.
-std::string ListRefsBothWays(txn::Transaction& txn, const RepositoryId& id,
-                             const std::string& prefix) {
+absl::StatusOr<std::string> ListRefsBothWays(txn::Transaction& txn, const RepositoryId& id,
+                                             const std::string& prefix) {
   return Shown(txn.ListRefs(id, prefix), [&](const auto& refs) {
     std::string result = "ok";
     std::string expected;
@@ -57,7 +57,7 @@ std::string ListRefsBothWays(txn::Transaction& txn, const RepositoryId& id,
       absl::StrAppend(&expected, " ", name.text(), "=", value.oid().ToHex());
     }
     const auto selection = txn.SelectRefs(id, {prefix});
-    if (!selection.ok()) return Done(selection.status());
+    if (!selection.ok()) return "SelectRefs failed: " + selection.status().ToString();
     std::string selected;
     selection->refs.ForEach([&](const refs::RefList::Ref& ref) {
       absl::StrAppend(&selected, " ", ref.name, "=", ref.hex);
