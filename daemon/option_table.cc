@@ -192,7 +192,8 @@ std::vector<ServeOption> MakeServeOptions() {
                      &O::hook_timeout),
       DurationOption({"pin-time", "TIME", "how long advertised refs stay fetchable (60s)", limits},
                      &O::pin_duration),
-      {{"pack-cache", "SIZE", "disk space for cached fetch responses; 0 is no cache (1 GiB)", limits},
+      {{"pack-cache", "SIZE", "disk space for cached fetch responses; 0 is no cache (1 GiB)",
+        limits},
        OptionKind::kValue,
        SetPackCache},
       DurationOption(

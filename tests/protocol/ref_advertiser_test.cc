@@ -179,6 +179,7 @@ class RefAdvertiserTest : public ::testing::Test {
 };
 
 // Whether to use the current Git, and the object format.
+// NOLINTNEXTLINE(cert-msc32-c,cert-msc51-cpp): each test seeds the generator.
 class RandomListingTest : public RefAdvertiserTest,
                           public ::testing::WithParamInterface<std::tuple<bool, std::string>> {
  protected:

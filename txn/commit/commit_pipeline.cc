@@ -84,7 +84,8 @@ absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
   const auto alternates_of = [&](const RepositoryId& id) {
     if (created.contains(id)) return std::vector<RepositoryId>();
     RepositoryState* const state = state_of(id);
-    auto alternates = state != nullptr ? state_->AlternatesOf(state, at) : state_->AlternatesOf(id, at);
+    auto alternates =
+        state != nullptr ? state_->AlternatesOf(state, at) : state_->AlternatesOf(id, at);
     unknown_repository.Update(alternates.status());
     return alternates.ok() ? *std::move(alternates) : std::vector<RepositoryId>();
   };
@@ -94,9 +95,11 @@ absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
     return row.ok() && *row && !(*row)->repository;
   };
   // By reference, so that the functions allocate nothing.
-  const locks::RepositoryFacts facts{std::cref(path_of), std::cref(alternates_of), std::cref(is_group)};
+  const locks::RepositoryFacts facts{std::cref(path_of), std::cref(alternates_of),
+                                     std::cref(is_group)};
   locks::GroupByPartition(
-      locks::DeriveLocks(manifest, reads, facts), [&](const RepositoryId& id) {
+      locks::DeriveLocks(manifest, reads, facts),
+      [&](const RepositoryId& id) {
         const auto it = created.find(id);
         if (it != created.end()) return it->second;
         if (const RepositoryState* state = state_of(id)) return state->partition();

@@ -54,7 +54,8 @@ void BackgroundWorker::Loop(const std::function<absl::Status()>& round) {
     }
     const absl::Duration begun = clock_->Monotonic();
     const absl::Status status = round();
-    pause = std::max(interval_, kBusyPauseFactor * std::min(clock_->Monotonic() - begun, interval_));
+    pause =
+        std::max(interval_, kBusyPauseFactor * std::min(clock_->Monotonic() - begun, interval_));
     if (!status.ok() && clock_->Monotonic() >= log_at) {
       log_at = clock_->Monotonic() + kFailureLogInterval;
       storage::LogError(absl::StrCat("background work failed: ", status.message()));

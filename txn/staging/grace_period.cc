@@ -70,7 +70,8 @@ bool MaySeeCruft(CommittedState& committed, RepositoryState* live, wal::Lsn at) 
 absl::Status RenewTipsOf(CommittedState& committed, ObjectStager& stager,
                          const StagedChanges& changes, StagedRepository* repository,
                          const absl::Status& room) {
-  if (!MaySeeCruft(committed, repository->live.get(), changes.snapshot_lsn)) return absl::OkStatus();
+  if (!MaySeeCruft(committed, repository->live.get(), changes.snapshot_lsn))
+    return absl::OkStatus();
   auto& tips = repository->dropped_tips;
   std::sort(tips.begin(), tips.end());
   tips.erase(std::unique(tips.begin(), tips.end()), tips.end());

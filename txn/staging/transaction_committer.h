@@ -40,8 +40,8 @@ class TransactionCommitter {
 
   // See Transaction::Commit(). The caller then calls End().
   CommitResult CommitChanges(StagedChanges* changes);
-  // The first half of Transaction::CommitAsync(). Returns the commit if it got an LSN, and otherwise
-  // null and `*result`. The caller then calls End().
+  // The first half of Transaction::CommitAsync(). Returns the commit if it got an LSN, and
+  // otherwise null and `*result`. The caller then calls End().
   std::unique_ptr<PendingCommit> StartCommit(StagedChanges* changes, CommitResult* result);
   AsyncCommits* async() { return pipeline_->async(); }
   // Releases the snapshot, directories and id of a transaction.

@@ -99,7 +99,8 @@ bool CommittedState::IsCatalogueSame(uint64_t seen, wal::Lsn at) const {
   return seen != 0 && rows_->repositories_changed() <= std::min(wal::Lsn(seen), at);
 }
 
-std::shared_ptr<RepositoryState> CommittedState::FindLiveState(const RepositoryId& id, wal::Lsn at) {
+std::shared_ptr<RepositoryState> CommittedState::FindLiveState(const RepositoryId& id,
+                                                               wal::Lsn at) {
   std::shared_ptr<RepositoryState> state = repositories_->Find(id);
   if (state != nullptr && !IsCatalogueSame(state->live_at().load(), at)) state.reset();
   return state;
@@ -107,7 +108,8 @@ std::shared_ptr<RepositoryState> CommittedState::FindLiveState(const RepositoryI
 
 absl::StatusOr<std::vector<RepositoryId>> CommittedState::AlternatesOf(RepositoryState* state,
                                                                        wal::Lsn at) {
-  if (IsCatalogueSame(state->without_alternates_at().load(), at)) return std::vector<RepositoryId>();
+  if (IsCatalogueSame(state->without_alternates_at().load(), at))
+    return std::vector<RepositoryId>();
   auto alternates = AlternatesOf(state->id(), at);
   if (alternates.ok() && alternates->empty() && at <= committed_lsn())
     state->without_alternates_at().store(at.value());
