@@ -26,7 +26,7 @@ absl::StatusOr<std::unique_ptr<RocksPeer>> RocksPeer::Open(const std::string& di
   rocksdb::Options options;
   options.create_if_missing = true;
   // With synced writes of one small row, a leader that inserts for its whole group beats waking each writer twice.
-  // Together these give half as much throughput again as the defaults at 64 threads and more.
+  // At 64 threads these settings are about 1.5 times as fast as the defaults.
   options.allow_concurrent_memtable_write = false;
   options.enable_write_thread_adaptive_yield = false;
   rocksdb::OptimisticTransactionDB* db = nullptr;
