@@ -6,10 +6,10 @@
 #include <queue>
 #include <tuple>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/object_links.h"
 #include "objects/object_reader.h"
+#include "objects/reference_cursor.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -30,32 +30,6 @@ int64_t CommitterTime(absl::string_view commit) {
   int64_t time = 0;
   if (end != absl::string_view::npos) std::from_chars(commit.data() + end + 2, commit.end(), time);
   return time;
-}
-
-// The first entry of a tree, "<mode> <name>\0<id>", or nothing if it is truncated.
-absl::string_view FirstTreeEntry(absl::string_view tree, size_t id_bytes) {
-  const size_t nul = tree.find('\0');
-  if (nul == absl::string_view::npos || tree.size() - nul <= id_bytes) return {};
-  return tree.substr(0, nul + 1 + id_bytes);
-}
-
-absl::string_view NameInTreeEntry(absl::string_view entry, size_t id_bytes) {
-  entry.remove_suffix(id_bytes + 1);
-  return entry.substr(entry.find(' ') + 1);
-}
-
-// Advances `known` past the name of `entry` and tells whether it had the same entry. Names are
-// compared as plain strings; where Git's order differs, a match may be missed.
-bool SkipKnownEntry(absl::string_view entry, size_t id_bytes, absl::string_view* known) {
-  while (!absl::StartsWith(*known, entry)) {
-    const absl::string_view other = FirstTreeEntry(*known, id_bytes);
-    if (other.empty()) return false;
-    const int order = NameInTreeEntry(other, id_bytes).compare(NameInTreeEntry(entry, id_bytes));
-    if (order <= 0) known->remove_prefix(other.size());
-    if (order >= 0) return false;
-  }
-  known->remove_prefix(entry.size());
-  return true;
 }
 
 }  // namespace
@@ -129,24 +103,20 @@ absl::Status ReachabilityWalk::AddAtPath(uint32_t object, int depth, ObjectBits*
 
 absl::Status ReachabilityWalk::AddChangedEntries(absl::string_view tree, absl::string_view known,
                                                  int depth, ObjectBits* bits) {
-  const size_t id_bytes = ObjectIdBytes(table_->format());
+  const ObjectFormat format = table_->format();
   const size_t path_bytes = path_.size();
-  while (!tree.empty()) {
-    const absl::string_view entry = FirstTreeEntry(tree, id_bytes);
-    if (entry.empty()) return IrregularHistory();
-    tree.remove_prefix(entry.size());
-    if (SkipKnownEntry(entry, id_bytes, &known)) continue;
-    uint32_t mode = 0;
-    const auto parsed = std::from_chars(entry.data(), entry.end(), mode, 8);
-    if (parsed.ec != std::errc() || *parsed.ptr != ' ') return IrregularHistory();
-    const uint32_t kind = mode >> 12;
-    if (kind == 016) continue;  // A submodule's commit is stored elsewhere.
+  ReferenceCursor unchanged(known, format);
+  for (RawTreeEntry entry; !tree.empty(); tree.remove_prefix(entry.bytes.size())) {
+    if (!ParseRawTreeEntry(tree, format, &entry)) return IrregularHistory();
+    // A submodule's commit is stored elsewhere.
+    if (unchanged.Consume(entry) || entry.is_gitlink()) continue;
+    const uint32_t kind = entry.mode >> 12;
     if (kind != 004 && kind != 010 && kind != 012) return IrregularHistory();
-    REPOTXN_ASSIGN_OR_RETURN(const uint32_t child,
-                             Resolve(entry.substr(entry.size() - id_bytes),
-                                     kind == 004 ? ObjectType::kTree : ObjectType::kBlob));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const uint32_t child,
+        Resolve(entry.id, kind == 004 ? ObjectType::kTree : ObjectType::kBlob));
     if (bits->Has(child)) continue;
-    absl::StrAppend(&path_, depth == 0 ? "" : "/", NameInTreeEntry(entry, id_bytes));
+    absl::StrAppend(&path_, depth == 0 ? "" : "/", entry.name);
     REPOTXN_RETURN_IF_ERROR(AddAtPath(child, depth + 1, bits));
     path_.resize(path_bytes);
   }
