@@ -3,15 +3,18 @@
     links = Links()
     LocalCluster(..., route=links.route)
     links.cut("a", "b")        # nothing that a sends reaches b
+    links.delay("a", "etcd", 0.3)   # seconds added to each round trip
     links.heal()
 
 A cut link is silent, as a cable that was pulled: what is sent waits and arrives after heal(), new connections get no answer.
 Both ways of a conversation may be cut apart: with a->b cut, b's requests still reach a, whose answers do not come back.
 """
+import collections
 import contextlib
 import select
 import socket
 import threading
+import time
 
 QUEUE = 64
 PIECE = 1 << 16
@@ -24,6 +27,7 @@ class Way:
     def __init__(self):
         self.is_open = threading.Event()
         self.is_open.set()
+        self.delay = 0.0
 
 
 class Links:
@@ -49,8 +53,12 @@ class Links:
         self.cut(one, other)
         self.cut(other, one)
 
+    def delay(self, one, other, round_trip):
+        self.way(one, other).delay = self.way(other, one).delay = round_trip / 2
+
     def heal(self):
         for way in self.ways.values():
+            way.delay = 0.0
             way.is_open.set()
         for door in self.doors:
             door.look()
@@ -112,10 +120,27 @@ class Door:
         pump(callee, caller, self.back)
 
 
+def pieces(source, way):
+    """Yields each piece `way.delay` after its arrival. It reads ahead, so that the delays do not add up."""
+    held, poll = collections.deque(), select.poll()
+    poll.register(source, select.POLLIN)
+    while True:
+        wait = held[0][0] - time.monotonic() if held else None
+        if held and wait <= 0:
+            yield held.popleft()[1]
+        elif poll.poll(wait and wait * 1000):
+            if not (piece := source.recv(PIECE)):
+                break
+            held.append((time.monotonic() + way.delay, piece))
+    for due, piece in held:
+        time.sleep(max(0.0, due - time.monotonic()))
+        yield piece
+
+
 def pump(source, sink, way):
     """Passes on what comes until an end closes, which is passed on too."""
     with contextlib.suppress(OSError):
-        while piece := source.recv(PIECE):
+        for piece in pieces(source, way):
             way.is_open.wait()
             sink.sendall(piece)
     way.is_open.wait()

@@ -1,0 +1,222 @@
+"""The faults of cluster_chaos. Each is a context manager that takes the node at which it is aimed."""
+import contextlib
+import dataclasses
+import errno
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import threading
+
+import e2e
+from cluster_workload import MAIN
+
+DISK_BYTES = 2 << 30
+CLONE_NEWNS = 0x20000
+
+
+@dataclasses.dataclass
+class Effect:
+    """What a fault tells the test about itself."""
+    detail: str = ""
+    cause: str = ""                    # if pushes cannot work, a pattern that a risk in `cluster status` must match
+    allows_local_reads: bool = False
+    is_over: object = None             # of a fault that the cluster itself must end, a function
+
+
+def mount(*words):
+    """Returns the error message, which is empty on success."""
+    return subprocess.run(["mount", *words], capture_output=True, text=True, check=False).stderr.strip()
+
+
+@contextlib.contextmanager
+def own_disks(directories):
+    """Mounts a tmpfs on each directory, visible only to this process and its children. Call it before any thread
+    starts. Yields why that is not possible, or "". After a failure the files stay in the directories."""
+    problem = "cannot create a mount namespace" if e2e.LIBC.unshare(CLONE_NEWNS) else mount("--make-rprivate", "/")
+    mounted, keep = [], True
+    for directory in directories:
+        os.makedirs(directory)
+        problem = problem or mount("-t", "tmpfs", "-o", f"size={DISK_BYTES},mode=755", "repotxn-test", directory)
+        if not problem:
+            mounted.append(directory)
+    try:
+        yield problem
+        keep = False
+    finally:
+        for directory in mounted:
+            if keep:
+                subprocess.run(["cp", "-a", directory, f"{directory}.kept"], check=False)
+            subprocess.run(["umount", "--lazy", directory], check=False)
+            if keep:
+                os.rename(f"{directory}.kept", directory)
+
+
+def take_free_space(file):
+    try:
+        while True:
+            file.write(bytes(1 << 16))
+    except OSError as error:
+        if error.errno != errno.ENOSPC:
+            raise
+
+
+class Faults:
+    def __init__(self, cluster, links, workload, lease, rng):
+        self.cluster, self.links, self.workload, self.lease, self.random = cluster, links, workload, lease, rng
+        self.down = set()      # nodes that are meant not to run
+
+    def peers(self, node):
+        return [other.name for other in self.cluster.nodes if other is not node]
+
+    @contextlib.contextmanager
+    def killed(self, processes):
+        self.down = set(processes)
+        for process in processes:
+            process.kill()
+        try:
+            yield
+        finally:
+            for process in processes:
+                process.start()
+            self.down = set()
+
+    @contextlib.contextmanager
+    def paused(self, processes):
+        for process in processes:
+            process.signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            for process in processes:
+                process.signal(signal.SIGCONT)
+
+    @contextlib.contextmanager
+    def links_changed(self, change, pairs, effect):
+        for pair in pairs:
+            change(*pair)
+        try:
+            yield effect
+        finally:
+            self.links.heal()
+
+    def cut(self, node, others, effect):
+        return self.links_changed(self.links.cut_both, [(node.name, other) for other in others], effect)
+
+    @contextlib.contextmanager
+    def kill(self, node):
+        with self.killed([node]):
+            yield Effect()
+
+    @contextlib.contextmanager
+    def pause(self, node):
+        with self.paused([node]):
+            yield Effect()
+
+    def cut_from_peers(self, node):
+        return self.cut(node, self.peers(node), Effect())
+
+    def cut_from_etcd(self, node):
+        return self.cut(node, ["etcd"], Effect())
+
+    def cut_from_all(self, node):
+        return self.cut(node, [*self.peers(node), "etcd"], Effect(allows_local_reads=True))
+
+    def cut_one_way(self, node):
+        others = self.random.choice((self.peers(node), ["etcd"]))
+        is_outward = self.random.random() < 0.5
+        pairs = [(node.name, other) if is_outward else (other, node.name) for other in others]
+        return self.links_changed(self.links.cut, pairs, Effect(" ".join(map(">".join, pairs))))
+
+    def slow_links(self, pairs, round_trip):
+        return self.links_changed(self.links.delay, [(*pair, round_trip) for pair in pairs],
+                                  Effect(f"{round_trip * 1000:.0f} ms round trip"))
+
+    def slow_etcd(self, _):
+        round_trip = self.lease / 3 * min(1, self.random.uniform(0.2, 1.5))
+        return self.slow_links([(node.name, "etcd") for node in self.cluster.nodes], round_trip)
+
+    def slow_peers(self, node):
+        return self.slow_links([(node.name, other) for other in self.peers(node)], self.random.uniform(0.05, 0.3))
+
+    @contextlib.contextmanager
+    def kill_with_slow_etcd(self, node):
+        with self.slow_etcd(node) as effect, self.killed([node]):
+            yield effect
+
+    @contextlib.contextmanager
+    def etcd_away(self, _):
+        stopped = self.random.choice((self.killed, self.paused))
+        with stopped(self.cluster.etcd):
+            yield Effect(stopped.__name__, cause="etcd", allows_local_reads=True)
+
+    @contextlib.contextmanager
+    def kill_majority(self, node):
+        nodes = [node, self.random.choice([other for other in self.cluster.nodes if other is not node])]
+        with self.killed(nodes):
+            yield Effect(f"and {nodes[1].name}", cause="majority")
+
+    @contextlib.contextmanager
+    def full_disk(self, node):
+        """Shrinks the disk and fills the rest. The filler may also take what the node frees, such as its reserve."""
+        keeps_filling, stop = self.random.random() < 0.5, threading.Event()
+        # The size cannot be set below the current use, which grows meanwhile.
+        for _ in range(10):
+            size = shutil.disk_usage(node.store).used + (1 << 20)
+            if not (problem := mount("-o", f"remount,size={size}", node.store)):
+                break
+        else:
+            e2e.fail(f"cannot shrink the disk of node {node.name}: {problem}")
+
+        def fill():
+            while keeps_filling and not stop.wait(0.05):
+                take_free_space(filler)
+
+        # A file without a name, which the store cannot find.
+        with open(os.open(node.store, os.O_TMPFILE | os.O_WRONLY), "wb", buffering=0) as filler:
+            take_free_space(filler)
+            thread = threading.Thread(target=fill)
+            thread.start()
+            try:
+                yield Effect("the reserve too" if keeps_filling else "")
+            finally:
+                stop.set()
+                thread.join()
+                if problem := mount("-o", f"remount,size={DISK_BYTES}", node.store):
+                    e2e.fail(f"cannot restore the disk of node {node.name}: {problem}")
+
+    @contextlib.contextmanager
+    def damaged_pack(self, node):
+        """Flips a bit in the largest pack of the busiest repository."""
+        # A requested repack would replace the pack before the node had to repair it.
+        self.workload.may_housekeep = False
+        path = None
+        while not path:
+            with contextlib.suppress(FileNotFoundError):
+                path, damaged = damage_largest(pathlib.Path(node.store, "repositories", f"{MAIN}.git/objects/pack"))
+
+        def is_over():
+            try:
+                return path.read_bytes() != damaged
+            except FileNotFoundError:
+                return True
+
+        try:
+            yield Effect(path.name[:13], is_over=is_over)
+        finally:
+            self.workload.may_housekeep = True
+
+
+def damage_largest(directory):
+    """Returns the pack and its new content. It is changed in place, so that a concurrent deletion stays in effect."""
+    path = max(directory.glob("pack-*.pack"), key=lambda path: path.stat().st_size)
+    mode = path.stat().st_mode
+    path.chmod(0o644)
+    with open(path, "r+b") as file:
+        os.fchmod(file.fileno(), mode)
+        content = bytearray(file.read())
+        middle = len(content) // 2
+        content[middle] ^= 1
+        os.pwrite(file.fileno(), content[middle:middle + 1], middle)
+    return path, content
