@@ -163,12 +163,19 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(RepositoriesLiveAndDieByCurlAndCommand repository_life)
   repotxn_e2e(NobodyFailsBesideHousekeeping housekeeping_soak --seconds 20)
   repotxn_e2e(KillsInsideHousekeepingLoseNothing housekeeping_kill --kills 8)
-  repotxn_e2e(OwnersThatDieLoseNothingAcknowledged cluster_kill --kills 3 --clients 2 --acknowledged-min 10
-    --in-time-percent 0)
   repotxn_e2e(AcceptedLossIsWhatWasTold cluster_loss)
   repotxn_e2e(DamagedNodeRepairsItself cluster_damage --only "clean.(delete.meta/CURRENT|flip.NODE|delete.*packed-refs)")
   repotxn_e2e(ReadsOnOtherNodesAreAsNewAsAsked cluster_reads --rounds 30)
+  set(member_faults replace_node,members_race,drain_owner)
   repotxn_e2e(ClusterOutlivesFaults cluster_faults
-    --only pause_owner,restart_holder,trimmed_away,stop_owner,kill_etcd_leader,restore_etcd,repair_node)
-  repotxn_e2e(MembersComeAndGoUnderPushes cluster_faults --only replace_node,members_race,drain_owner)
+    --only restart_holder,trimmed_away,stop_owner,kill_etcd_leader,restore_etcd,repair_node,${member_faults})
+  repotxn_e2e(ClusterRecoversWithoutAnOperator cluster_chaos --seed 1 --seconds 0 --lease 2)
+  set_tests_properties(EndToEnd.ClusterRecoversWithoutAnOperator PROPERTIES TIMEOUT 600)
+  # These mostly wait for timeouts, so two of them can run at once.
+  set_tests_properties(EndToEnd.ClusterRecoversWithoutAnOperator EndToEnd.ReadsOnOtherNodesAreAsNewAsAsked
+    EndToEnd.AcceptedLossIsWhatWasTold EndToEnd.DamagedNodeRepairsItself PROPERTIES PROCESSORS 1)
+  add_test(NAME EndToEnd.HistoryCheckerFindsPlantedViolations
+    COMMAND ${CMAKE_SOURCE_DIR}/tests/e2e/cluster_history_test)
+  set_tests_properties(EndToEnd.HistoryCheckerFindsPlantedViolations PROPERTIES LABELS e2e
+    ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endif()
