@@ -76,7 +76,7 @@ class Sequencer {
 
   // Errors
   //   kUnavailable        unknown, Q2. The engine could not be reached, or did not answer within `timeout`.
-  //   kResourceExhausted  the engine has no space left; not applied, and Read() goes on.
+  //   kResourceExhausted  the engine has no space left; not applied. Read() goes on, and so do proposals without a put.
   //   kInvalidArgument    the proposal is too large; not applied.
   virtual absl::StatusOr<Decision> Propose(const Proposal& proposal, absl::Duration timeout) = 0;
 

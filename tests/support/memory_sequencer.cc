@@ -185,7 +185,9 @@ absl::StatusOr<wal::Decision> MemoryEngine::Propose(const std::string& node_name
 }
 
 absl::StatusOr<wal::Decision> MemoryEngine::Apply(const wal::Proposal& proposal) {
-  if (is_full_) return absl::ResourceExhaustedError("the engine has no space left");
+  const auto is_put = [](const wal::SequencerChange& change) { return change.value.has_value(); };
+  const bool has_put = std::any_of(proposal.changes.begin(), proposal.changes.end(), is_put);
+  if (is_full_ && has_put) return absl::ResourceExhaustedError("the engine has no space left");
   wal::Decision decision;
   decision.is_applied =
       std::all_of(proposal.expectations.begin(), proposal.expectations.end(), [this](const wal::Expectation& expected) {

@@ -77,7 +77,7 @@ class MemoryEngine {
   void Reconnect(const std::string& node) ABSL_LOCKS_EXCLUDED(mutex_);
   // Read() of the node tells what was there this many changes ago (at most 64).
   void SetReadAge(const std::string& node, size_t changes) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Without space nothing is applied.
+  // Without space no proposal with a put is applied.
   void SetFull(bool is_full) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Proposals that are late: how many, and the arrival of one of them, counted from the oldest.

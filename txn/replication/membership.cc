@@ -30,6 +30,12 @@ constexpr int kMemberRowsAtOnce = 64;
 
 }  // namespace
 
+absl::Status AskForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, const wal::LogPosition& position) {
+  // A node catches up to the head, and checkpoints what is said to be trimmed.
+  const std::string both = wal::EncodeReplicaPosition(position) + wal::EncodeReplicaPosition(position);
+  return link->Call(node, kCatchUpMethod, both, {}, {}, kCatchUpTimeout).status();
+}
+
 Membership::Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
                        Replica* replica, LevelAgreement* levels, wal::PeerLink* link)
     : root_(root),

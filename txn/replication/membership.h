@@ -39,6 +39,10 @@ class PayloadManager;
 class Replica;
 class StoreRoot;
 
+// Has another node apply the log up to `position` and take a checkpoint, unless it has one that new. Every release answers this.
+// kUnavailable: it is unreachable or still behind. Else the errors of its checkpoint.
+absl::Status AskForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, const wal::LogPosition& position);
+
 class Membership {
  public:
   // Answers other nodes that ask whether this one counts.

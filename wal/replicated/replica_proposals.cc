@@ -74,8 +74,17 @@ Proposal TrimProposal(const ReplicaKeys& keys, const ReplicaRecord& own, const L
   Proposal proposal;
   proposal.expectations = {{keys.record(), EncodeRecord(own)}, {keys.trim(), EncodeReplicaPosition(from)}};
   proposal.changes = {{keys.trim(), EncodeReplicaPosition(to), ""},
-                      {keys.log(from.lsn.Next()), std::nullopt, keys.log(to.lsn.Next())}};
+                      // A trim in a full sequencer leaves the row of `from`.
+                      {keys.log(from.lsn), std::nullopt, keys.log(to.lsn.Next())}};
   ReadRecordAndHead(keys, &proposal);
+  return proposal;
+}
+
+Proposal DeleteRowsProposal(const ReplicaKeys& keys, const ReplicaRecord& record, const LogPosition& trim, Lsn kept) {
+  REPOTXN_DCHECK(trim.lsn < kept);
+  Proposal proposal;
+  proposal.expectations = {{keys.record(), EncodeRecord(record)}, {keys.trim(), EncodeReplicaPosition(trim)}};
+  proposal.changes = {{keys.log(trim.lsn), std::nullopt, keys.log(kept)}};
   return proposal;
 }
 

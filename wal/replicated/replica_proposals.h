@@ -7,7 +7,7 @@
 //   Change      the owner changes the replicas, or which of them are drained, if `record`, `head` and `trim` are exactly what it
 //               knows: what it found out about the new members still holds then [hard case A21]
 //   HandOver    the owner names another one, under the next epoch, when everything of its own is in the log
-//   Trim        the owner removes rows of entries that enough replicas hold outside the log
+//   Trim        a replica removes rows of entries that enough replicas hold outside the log
 //
 // Every one of them may be sent again as it is: when it was applied before, the second answer shows our own values.
 //
@@ -45,6 +45,8 @@ Proposal ChangeProposal(const ReplicaKeys& keys, const ReplicaRecord& own, const
                         const ReplicaRecord& next);
 // `from`: the old value of `trim`, at or below `to`.
 Proposal TrimProposal(const ReplicaKeys& keys, const ReplicaRecord& own, const LogPosition& from, const LogPosition& to);
+// The part of a trim that a full sequencer accepts: deletes the rows before `kept`, and puts nothing.
+Proposal DeleteRowsProposal(const ReplicaKeys& keys, const ReplicaRecord& record, const LogPosition& trim, Lsn kept);
 
 // An entry of a group with the nodes that hold its payload.
 struct HeldEntry {

@@ -23,7 +23,7 @@ bool SequencedReplicator::Adopt(const std::optional<ReplicaRecord>& shown) {
 absl::Status SequencedReplicator::ChangeRecord(const RecordChange& change) {
   const Turn turn(this);
   REPOTXN_ASSIGN_OR_RETURN(const auto own, Ownership());
-  REPOTXN_ASSIGN_OR_RETURN(const LogPosition trim, ReadTrim());
+  REPOTXN_ASSIGN_OR_RETURN(const LogPosition trim, FinishTrim());
   REPOTXN_ASSIGN_OR_RETURN(ReplicaRecord next, change(own.first, own.second, trim));
   next.configuration = own.first.configuration + 1;
   next.owner = own.first.owner;

@@ -80,7 +80,8 @@ absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringBehind(LogPo
   const bool has_next = !rows.empty() && rows.front().key == keys_.log(behind.lsn.Next());
   if (!has_next) {
     REPOTXN_RETURN_IF_ERROR(CheckNotTrimmed(behind));
-    // A gap without a trim: an answer that was older than our own knowledge. It will come.
+    // Rows are written in order, so the missing ones were removed while the sequencer was too full to record the trim.
+    if (!rows.empty()) return absl::OutOfRangeError("entries that this node needs have been removed from the log");
     return std::vector<DecodedEntry>();
   }
   return BringRows(rows, behind, take);

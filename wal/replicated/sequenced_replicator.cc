@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "storage/check.h"
-#include "storage/metadata_store.h"
 #include "storage/status_macros.h"
 #include "wal/format/segment.h"
 #include "wal/replicated/sequenced_turn.h"
@@ -44,6 +43,7 @@ SequencedReplicator::~SequencedReplicator() = default;
 absl::StatusOr<LogTail> SequencedReplicator::Acquire() {
   REPOTXN_ASSIGN_OR_RETURN(LogTail tail, local_->Acquire());
   tail.epoch = 0;
+  sizes_.Reset(tail.last);
   const MutexLock lock(&mutex_);
   head_ = LogHead{{tail.last, tail.chain}, 0};
   lost_ = absl::UnavailableError("this node does not own the store");
@@ -173,25 +173,22 @@ absl::Status SequencedReplicator::HandOver(const NodeName& to) {
 absl::StatusOr<LogPosition> SequencedReplicator::ReadTrim() {
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.trim(), "", 0}, options_.answer_timeout));
   if (rows.empty()) return LogPosition();
-  return DecodeReplicaPosition(rows.front().value);
+  REPOTXN_ASSIGN_OR_RETURN(const LogPosition trim, DecodeReplicaPosition(rows.front().value));
+  sizes_.DropUpTo(trim.lsn);
+  return trim;
 }
 
 absl::StatusOr<Lsn> SequencedReplicator::TrimRows(bool force) {
   REPOTXN_ASSIGN_OR_RETURN(const auto own, Ownership());
-  REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.positions(), storage::PrefixEnd(keys_.positions()), 0},
-                                                             options_.answer_timeout));
-  std::vector<ReplicaPosition> positions;
-  for (const SequencerRow& row : rows) {
-    auto node = NodeName::Parse(absl::string_view(row.key).substr(keys_.positions().size()));
-    auto position = DecodeReplicaPosition(row.value);
-    if (node.ok() && position.ok()) positions.push_back({*std::move(node), *position});
-  }
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<ReplicaPosition> positions, ReadPositions());
   const LogPosition target = TrimTarget(own.first, std::move(positions), force);
   REPOTXN_ASSIGN_OR_RETURN(const LogPosition from, ReadTrim());
   if (target.lsn <= from.lsn) return from.lsn;
   // Not applied: somebody else trims, or owns. Nothing is lost but this round.
   REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(TrimProposal(keys_, own.first, from, target)));
-  return decision.is_applied ? target.lsn : from.lsn;
+  if (!decision.is_applied) return from.lsn;
+  sizes_.DropUpTo(target.lsn);
+  return target.lsn;
 }
 
 absl::Status SequencedReplicator::ReportPosition(const LogPosition& applied) {
@@ -241,6 +238,7 @@ absl::Status SequencedReplicator::Release() {
 // The node's own log.
 
 void SequencedReplicator::TakeCommitted(std::vector<SealedEntry> entries, uint64_t epoch) {
+  for (const SealedEntry& entry : entries) sizes_.Append({entry.lsn, entry.chain}, entry.size());
   const MutexLock lock(&mutex_);
   for (SealedEntry& entry : entries) {
     REPOTXN_DCHECK(entry.lsn == head_.position.lsn.Next());  // S1

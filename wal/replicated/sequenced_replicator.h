@@ -45,6 +45,7 @@
 #include "wal/log/payload_store.h"
 #include "wal/log/replicator.h"
 #include "wal/replicated/log_comparison.h"
+#include "wal/replicated/log_sizes.h"
 #include "wal/replicated/replica_proposals.h"
 #include "wal/replicated/replica_rows.h"
 #include "wal/replicated/replica_view.h"
@@ -154,6 +155,21 @@ class SequencedReplicator : public Replicator {
   std::optional<ReplicaRecord> record() const ABSL_LOCKS_EXCLUDED(mutex_);
   LogHead head() const ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // --- Trimming by size, on any replica (wal/replicated/sequenced_trim.cc). All calls can return kUnavailable.
+
+  // The size of the rows that this node has committed, pulled or measured, and does not know to be trimmed.
+  const LogSizes& sizes() const { return sizes_; }
+  // Adds one batch of rows from before this node started to sizes(). Returns true if none is left above `trimmed`.
+  absl::StatusOr<bool> MeasureRowsAbove(Lsn trimmed);
+  // What each node has reported with ReportPosition(). A hint.
+  absl::StatusOr<std::vector<ReplicaPosition>> ReadPositions();
+  // Removes the rows up to `to`, which a majority of `record` must hold durably. Also works if the sequencer is full; FinishTrim()
+  // must then follow, on any node. kAborted: the record or the trim (`from`) has changed, or the log does not contain `to`.
+  absl::Status TrimTo(const ReplicaRecord& record, const LogPosition& from, const LogPosition& to);
+  // Like ReadTrim(), but first advances the trim over rows that were removed from a full sequencer.
+  // kResourceExhausted: that is needed, and the sequencer is still full.
+  absl::StatusOr<LogPosition> FinishTrim();
+
   // --- After a restore of the sequencer from a backup (wal/replicated/restore_plan.h).
 
   // What this node knows; `applied` is the caller's to add.
@@ -204,6 +220,7 @@ class SequencedReplicator : public Replicator {
   absl::StatusOr<std::vector<DecodedEntry>> BringRows(absl::Span<const SequencerRow> rows, LogPosition behind, const Take& take);
   void TakePulled(SealedEntry entry) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status CheckNotTrimmed(const LogPosition& behind);
+  absl::StatusOr<std::optional<LogPosition>> FirstRowAbove(Lsn lsn);
   // The replicas as they are now, not as they were known last.
   absl::Status AskForRecord() ABSL_LOCKS_EXCLUDED(mutex_);
   // Those that acknowledged it first, then every other replica: it may have got it since.
@@ -233,6 +250,7 @@ class SequencedReplicator : public Replicator {
   const std::unique_ptr<LocalReplicator> local_;
   const Options options_;
   const ReplicaKeys keys_;
+  LogSizes sizes_;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::optional<ReplicaRecord> record_ ABSL_GUARDED_BY(mutex_);

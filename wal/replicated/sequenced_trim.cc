@@ -1,0 +1,110 @@
+// SequencedReplicator: measures the log's rows and removes them.
+//
+// A trim normally deletes rows and advances `trim` in one proposal. A full sequencer refuses that,
+// because it contains a put, but still accepts deletions. So the trim is split:
+//
+//   1  Delete the rows before the target, but keep the target's own row.
+//   2  Once there is space, any node that sees the gap advances `trim` to the row after the gap.
+//
+// The row that is kept makes the gap visible and supplies the chain for `trim`, so step 2 needs no
+// state from the node that did step 1. Between the steps, a node that is behind the gap applies
+// nothing, because entries must be consecutive. A release that knows only `trim` waits until step 2
+// tells it to copy the store.
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "storage/metadata_store.h"
+#include "storage/status_macros.h"
+#include "wal/replicated/sequenced_replicator.h"
+
+namespace repotxn::wal {
+namespace {
+
+constexpr uint64_t kRowsMeasuredAtOnce = 128;
+
+absl::StatusOr<LogPosition> PositionOfRow(const LogRow& row) {
+  REPOTXN_ASSIGN_OR_RETURN(const EntryHeader header, HeaderOfRow(row));
+  return LogPosition{header.lsn, header.chain};
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<ReplicaPosition>> SequencedReplicator::ReadPositions() {
+  const std::string prefix = keys_.positions();
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto rows,
+      sequencer_->Read({prefix, storage::PrefixEnd(prefix), 0}, options_.answer_timeout));
+  std::vector<ReplicaPosition> positions;
+  for (const SequencerRow& row : rows) {
+    auto node = NodeName::Parse(absl::string_view(row.key).substr(prefix.size()));
+    const auto position = DecodeReplicaPosition(row.value);
+    if (node.ok() && position.ok()) positions.push_back({*std::move(node), *position});
+  }
+  return positions;
+}
+
+absl::StatusOr<std::optional<LogPosition>> SequencedReplicator::FirstRowAbove(Lsn lsn) {
+  // The sequencer's cost for a range grows with its length, whatever the limit.
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto rows, sequencer_->Read({keys_.log(lsn.Next()), "", 0}, options_.answer_timeout));
+  if (rows.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(rows,
+                             sequencer_->Read({keys_.log(lsn.Next()), keys_.log(Lsn::Max()), 1},
+                                              options_.answer_timeout));
+  }
+  if (rows.empty()) return std::nullopt;
+  REPOTXN_ASSIGN_OR_RETURN(const LogRow row, DecodeLogRow(rows.front().value));
+  REPOTXN_ASSIGN_OR_RETURN(const LogPosition position, PositionOfRow(row));
+  return position;
+}
+
+absl::StatusOr<LogPosition> SequencedReplicator::FinishTrim() {
+  REPOTXN_ASSIGN_OR_RETURN(const LogPosition trim, ReadTrim());
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<LogPosition> first, FirstRowAbove(trim.lsn));
+  if (!first || first->lsn == trim.lsn.Next()) return trim;
+  sizes_.DropUpTo(first->lsn);
+  // The comparison fails if the gap is only that of a complete trim since the first read.
+  Proposal proposal;
+  proposal.expectations = {{keys_.trim(), EncodeReplicaPosition(trim)}};
+  proposal.changes = {{keys_.trim(), EncodeReplicaPosition(*first), ""}};
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(proposal));
+  if (decision.is_applied) return *first;
+  return ReadTrim();
+}
+
+absl::StatusOr<bool> SequencedReplicator::MeasureRowsAbove(Lsn trimmed) {
+  const Lsn last = sizes_.measured_above();
+  if (last <= trimmed) return true;
+  const Lsn first(last.value() - std::min(last.value() - trimmed.value(), kRowsMeasuredAtOnce) + 1);
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto rows,
+      sequencer_->Read({keys_.log(first), keys_.log(last.Next()), 0}, options_.answer_timeout));
+  for (auto found = rows.rbegin(); found != rows.rend(); ++found) {
+    REPOTXN_ASSIGN_OR_RETURN(const LogRow row, DecodeLogRow(found->value));
+    REPOTXN_ASSIGN_OR_RETURN(const LogPosition position, PositionOfRow(row));
+    sizes_.Prepend(position, static_cast<int64_t>(row.entry.size()));
+  }
+  // If rows were missing, the older ones are gone too.
+  return sizes_.measured_above() >= first || first == trimmed.Next();
+}
+
+absl::Status SequencedReplicator::TrimTo(const ReplicaRecord& record, const LogPosition& from,
+                                         const LogPosition& to) {
+  if (to.lsn <= from.lsn) return absl::OkStatus();
+  // Positions come from other nodes, and may belong to a log that the sequencer no longer has.
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, FirstRowAbove(Lsn(to.lsn.value() - 1)));
+  if (row != to) return absl::AbortedError("the sequencer does not have the entry to trim to");
+  absl::StatusOr<Decision> decision = Ask(TrimProposal(keys_, record, from, to));
+  if (absl::IsResourceExhausted(decision.status())) {
+    decision = Ask(DeleteRowsProposal(keys_, record, from, to.lsn));
+  }
+  REPOTXN_RETURN_IF_ERROR(decision.status());
+  if (!decision->is_applied) {
+    return absl::AbortedError("the log was trimmed or its record changed concurrently");
+  }
+  sizes_.DropUpTo(to.lsn);
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::wal
