@@ -291,4 +291,54 @@ std::vector<etcdserverpb::StatusResponse> EtcdClient::AskMembers() {
   return answers;
 }
 
+absl::StatusOr<std::optional<std::string>> EtcdClient::FirstKeyFrom(const std::string& from, absl::Duration timeout) {
+  etcdserverpb::RangeRequest request;
+  request.set_key(from);
+  request.set_range_end(std::string(1, '\0'));  // No upper bound.
+  request.set_limit(1);
+  request.set_keys_only(true);
+  etcdserverpb::RangeResponse response;
+  REPOTXN_RETURN_IF_ERROR(members_->CallOnce(timeout, [&](auto* member, grpc::ClientContext* context) {
+    return member->rows.Range(context, request, &response);
+  }));
+  if (response.kvs_size() == 0) return std::nullopt;
+  return response.kvs(0).key();
+}
+
+absl::Status EtcdClient::CompactAndDefragment(int64_t revision, absl::Duration timeout) {
+  etcdserverpb::CompactionRequest request;
+  request.set_revision(revision);
+  request.set_physical(true);  // Waits until the member has freed the pages.
+  const auto is_up = [](auto* member, grpc::ClientContext* context) {
+    etcdserverpb::StatusResponse response;
+    return member->maintenance.Status(context, {}, &response);
+  };
+  const auto compact = [&](auto* member, grpc::ClientContext* context) {
+    etcdserverpb::CompactionResponse response;
+    return member->rows.Compact(context, request, &response);
+  };
+  const auto defragment = [](auto* member, grpc::ClientContext* context) {
+    etcdserverpb::DefragmentResponse response;
+    return member->maintenance.Defragment(context, {}, &response);
+  };
+  for (size_t member = 0; member < members_->size(); ++member) {
+    if (!members_->CallMember(member, std::min(timeout, absl::Seconds(2)), is_up).ok()) continue;
+    const absl::Status compacted = members_->CallMember(member, timeout, compact);
+    if (!absl::IsOutOfRange(compacted)) REPOTXN_RETURN_IF_ERROR(compacted);
+    REPOTXN_RETURN_IF_ERROR(members_->CallMember(member, timeout, defragment));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status EtcdClient::DisarmNoSpace(uint64_t member_id, absl::Duration timeout) {
+  etcdserverpb::AlarmRequest request;
+  request.set_action(etcdserverpb::AlarmRequest::DEACTIVATE);
+  request.set_memberid(member_id);
+  request.set_alarm(etcdserverpb::AlarmRequest::NOSPACE);
+  return members_->CallOnce(timeout, [&](auto* member, grpc::ClientContext* context) {
+    etcdserverpb::AlarmResponse response;
+    return member->maintenance.Alarm(context, request, &response);
+  });
+}
+
 }  // namespace repotxn::cluster

@@ -15,6 +15,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -67,6 +68,14 @@ class EtcdClient {
 
   // What each member that answers says of itself.
   std::vector<etcdserverpb::StatusResponse> AskMembers();
+
+  // The first key at or after `from` in all of etcd, whatever the prefix. Sent once.
+  absl::StatusOr<std::optional<std::string>> FirstKeyFrom(const std::string& from, absl::Duration timeout);
+  // Compacts up to `revision` and defragments one member after the other, each within `timeout`. A member does not answer
+  // meanwhile. Members that are down are skipped.
+  absl::Status CompactAndDefragment(int64_t revision, absl::Duration timeout);
+  // Disarms the NOSPACE alarm of one member, if it has one. Sent once.
+  absl::Status DisarmNoSpace(uint64_t member_id, absl::Duration timeout);
 
  private:
   class Members;

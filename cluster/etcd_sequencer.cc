@@ -140,16 +140,25 @@ absl::StatusOr<SpaceUse> EtcdSequencer::Space() {
   for (const etcdserverpb::StatusResponse& member : members) {
     use.file_bytes = std::max(use.file_bytes, member.dbsize());
     use.used_bytes = std::max(use.used_bytes, member.dbsizeinuse());
-    for (const std::string& alarm : member.errors()) use.is_full |= absl::StrContains(alarm, "NOSPACE");
+    use.revision = std::max(use.revision, member.header().revision());
+    if (member.dbsizequota() > 0 && (use.quota_bytes == 0 || member.dbsizequota() < use.quota_bytes)) {
+      use.quota_bytes = member.dbsizequota();
+    }
   }
+  for (const char* const alarm : {"CORRUPT", "NOSPACE"}) {
+    const auto has_alarm = [alarm](const etcdserverpb::StatusResponse& member) {
+      return std::any_of(member.errors().begin(), member.errors().end(),
+                         [alarm](const std::string& error) { return absl::StrContains(error, alarm); });
+    };
+    if (std::any_of(members.begin(), members.end(), has_alarm)) use.alarms.emplace_back(alarm);
+  }
+  use.is_full = !use.alarms.empty() && use.alarms.back() == "NOSPACE";
   return use;
 }
 
 absl::Status EtcdSequencer::CompactBehind(int64_t revisions) {
-  // Any read tells the revision.
-  REPOTXN_ASSIGN_OR_RETURN(const auto response,
-                           client_->Range(EncodeRange({std::string(1, '\0'), "", 0}), kDefaultTimeout));
-  const int64_t revision = response.header().revision() - revisions;
+  REPOTXN_ASSIGN_OR_RETURN(const SpaceUse use, Space());
+  const int64_t revision = use.revision - revisions;
   if (revision <= 0) return absl::OkStatus();
   const absl::Status status = client_->Compact(revision, kDefaultTimeout);
   // Out of range: somebody else was here, and went further.

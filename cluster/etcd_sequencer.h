@@ -35,6 +35,9 @@ struct SpaceUse {
   int64_t used_bytes = 0;  // of them; the rest is used again before the file grows
   // The quota was passed: nothing is put any more until an operator has made space and disarmed the alarm.
   bool is_full = false;
+  std::vector<std::string> alarms = {};  // their names, sorted
+  int64_t quota_bytes = 0;               // the smallest; 0 before etcd 3.6
+  int64_t revision = 0;
 };
 
 class EtcdSequencer final : public wal::Sequencer {
@@ -59,10 +62,12 @@ class EtcdSequencer final : public wal::Sequencer {
   // kUnavailable: no member answers. Those that do not are left out.
   absl::StatusOr<SpaceUse> Space();
 
-  // Lets go of the values that were replaced more than `revisions` changes of the whole cluster ago. Thousands, never a
-  // few: who follows the newest state must not find it gone, and etcd has had errors with compactions right behind a
-  // deletion. kUnavailable: perhaps not done; call it again some time.
+  // Lets go of the values that were replaced more than `revisions` changes of the whole cluster ago. Watches that lag
+  // further are cancelled. Needs no permission for any key. kUnavailable: perhaps not done; call it again some time.
   absl::Status CompactBehind(int64_t revisions);
+
+  // For maintenance of etcd as a whole.
+  EtcdClient* client() { return client_.get(); }
 
  private:
   explicit EtcdSequencer(const EtcdOptions& options);

@@ -66,9 +66,9 @@ class JsonFileBuilder final : public nlohmann::json::json_sax_t {
   }
 
   bool null() override { return AddOther(); }
-  bool boolean(bool) override { return AddOther(); }
+  bool boolean(bool value) override { return AddOther(value ? "true" : "false"); }
   bool number_integer(number_integer_t) override { return AddOther(); }
-  bool number_unsigned(number_unsigned_t) override { return AddOther(); }
+  bool number_unsigned(number_unsigned_t value) override { return AddOther(absl::StrCat(value)); }
   bool number_float(number_float_t, const string_t&) override { return AddOther(); }
   bool binary(binary_t&) override { return AddOther(); }
   bool start_object(size_t) override { return Enter(Kind::kObject); }
@@ -135,8 +135,8 @@ class JsonFileBuilder final : public nlohmann::json::json_sax_t {
     return value;
   }
 
-  bool AddOther() {
-    Add(Kind::kOther);
+  bool AddOther(std::string literal = "") {
+    Add(Kind::kOther).literal = std::move(literal);
     return true;
   }
 

@@ -27,6 +27,7 @@ struct JsonFileValue {
   int line = 1;                      // Of its name, if it has one.
   std::string name;                  // Within an object.
   std::string text;                  // Of a string.
+  std::string literal;               // Of true, false or an integer that is not negative.
   std::vector<JsonFileValue> items;  // Of an object or array, in order. Names are unique.
 
   // Returns the field with this name in any letter case, or null. It lives as long as this value.

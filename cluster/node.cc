@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "cluster/disk_name.h"
 #include "cluster/etcd_sequencer.h"
+#include "cluster/etcd_upkeep.h"
 #include "cluster/fault_watch.h"
 #include "cluster/grpc_peer_link.h"
 #include "cluster/log_subscription.h"
@@ -38,13 +39,9 @@ constexpr absl::Duration kLookAgain = absl::Milliseconds(20);
 // Who is to own the log next is waited for until it has all but so many entries: writes are held back while it gets the rest.
 constexpr uint64_t kBehindMax = 100;
 constexpr absl::Duration kCatchUpPatience = absl::Seconds(5);
-// Rounds between two looks at payload that nobody may want any more, and at how far the log can go.
+// Rounds between two looks at payload that nobody may want any more, and at the other members.
 constexpr int kPayloadRounds = 200;
-constexpr int kTrimRounds = 20;
-// A replica that lags is not waited for beyond so many entries in the sequencer [hard case A20].
-constexpr uint64_t kUntrimmedMax = 200'000;
-// Changes of the sequencer whose old values it keeps: nobody here reads them, but a watch goes on behind them.
-constexpr int64_t kOldRevisions = 10'000;
+constexpr int kMemberRounds = 20;
 // How long a node with a damaged store waits for another one, which may be starting at the same time.
 constexpr absl::Duration kSourcePatience = absl::Seconds(15);
 constexpr absl::Duration kMetadataLookPeriod = absl::Seconds(1);
@@ -122,6 +119,7 @@ class Node::Impl {
     subscription_ = std::make_unique<LogSubscription>(store_->replica(), storage::Clock::System(), [this](const wal::KeyRange& range) {
       return sequencer_->Watch(range, kAnswerTimeout);
     });
+    upkeep_ = std::make_unique<EtcdUpkeep>(store_.get(), sequencer_.get(), link_.get(), options_.etcd_space, options_.lease);
     thread_ = std::thread([this] { Work(); });
     watcher_ = std::thread([this] { WatchOwner(); });
     return absl::OkStatus();
@@ -134,6 +132,7 @@ class Node::Impl {
       is_stopped_ = true;
       wake_.SignalAll();
     }
+    upkeep_->Stop();
     for (std::thread* const thread : {&thread_, &watcher_}) {
       if (thread->joinable()) thread->join();
     }
@@ -159,6 +158,7 @@ class Node::Impl {
   Recovery* recovery() { return recovery_.get(); }
   FaultWatch* faults() { return faults_.get(); }
   Members* members() { return members_.get(); }
+  const EtcdUpkeep* upkeep() const { return upkeep_.get(); }
   std::vector<NodeDamage> CollectDamage(DamageReports::Depth depth) {
     const auto record = store_->replica()->log()->record();
     return damage_->Collect(record ? record->replicas : options_.names(), depth);
@@ -337,7 +337,7 @@ class Node::Impl {
       is_named_owner = record.owner == self_;
     }
     // The log is kept for who is seen to come. An owner stays unannounced, so that it is replaced while it copies.
-    if (!is_named_owner) REPOTXN_RETURN_IF_ERROR(members_->Announce());
+    if (!is_named_owner) IgnoreBecause(members_->Announce(), "a full etcd refuses it, and it is tried again in the background");
     std::erase(others, self_);
     REPOTXN_ASSIGN_OR_RETURN(others, CopySources(file_system_.get(), link_.get(), others));
     for (const wal::NodeName& name : others) {
@@ -490,14 +490,11 @@ class Node::Impl {
       if (applied == 0) break;
     }
     REPOTXN_RETURN_IF_ERROR(replica->log()->is_owner() ? KeepOnlyWithMajority() : ClaimWhatNobodyHas());
-    if (round % kTrimRounds == 0) {
-      REPOTXN_RETURN_IF_ERROR(replica->ReportAndTrim(kUntrimmedMax));
+    if (round % kMemberRounds == 0) {
       REPOTXN_RETURN_IF_ERROR(replica->log()->is_owner() ? members_->TidyUp() : members_->Learn());
     }
     if (round % kPayloadRounds == kPayloadRounds - 1) {
       REPOTXN_RETURN_IF_ERROR(replica->RemoveDeadPayload());
-      // Else its disk fills up, whatever is trimmed.
-      if (replica->log()->is_owner()) REPOTXN_RETURN_IF_ERROR(sequencer_->CompactBehind(kOldRevisions));
     }
     return subscription_->FollowFor(RoundTime());
   }
@@ -578,6 +575,7 @@ class Node::Impl {
   std::unique_ptr<Recovery> recovery_;
   std::unique_ptr<DamageReports> damage_;
   std::unique_ptr<FaultWatch> faults_;
+  std::unique_ptr<EtcdUpkeep> upkeep_;
   std::unique_ptr<LogSubscription> subscription_;  // of the first thread
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
@@ -624,6 +622,8 @@ Recovery* Node::recovery() { return impl_->recovery(); }
 std::vector<NodeDamage> Node::CollectDamage(DamageReports::Depth depth) { return impl_->CollectDamage(depth); }
 absl::StatusOr<wal::NodeName> Node::AwaitSuccessor(const wal::NodeName& wanted) { return impl_->AwaitSuccessor(wanted); }
 std::vector<std::string> Node::CollectFaults() { return impl_->faults()->Risks(); }
+EtcdUsage Node::CurrentEtcdUsage() const { return impl_->upkeep()->CurrentUsage(); }
+EtcdUsage Node::LastEtcdUsage() const { return impl_->upkeep()->LastUsage(); }
 absl::Status Node::Stop() { return impl_->Stop(); }
 
 }  // namespace repotxn::cluster

@@ -10,7 +10,7 @@
 //   * gives the log up when it reaches no majority of the replicas for a lease, and takes it only when it does: who can talk to the
 //     sequencer alone could commit nothing that has payload;
 //   * hands the log over when a local fault makes it refuse writes (cluster/fault_watch.h);
-//   * reports how far it can do without the log, trims as the owner, removes payload that nobody will commit;
+//   * bounds its use of etcd (cluster/etcd_upkeep.h), and removes payload that nobody will commit;
 //   * begins with a copy of another node's store when it has none, its own is too damaged to open, or it was away for longer
 //     than the log is kept;
 //   * follows also when it is no member of the store, or not yet; it says so, and takes no writes.
@@ -96,6 +96,10 @@ class Node {
   std::vector<NodeDamage> CollectDamage(DamageReports::Depth depth);
   // One printable line for each replica that answers and has a local fault, such as a full disk.
   std::vector<std::string> CollectFaults();
+
+  // etcd's size and alarms, and this store's share; see RisksOfEtcdUsage(). The first asks etcd, the second is a few seconds old.
+  EtcdUsage CurrentEtcdUsage() const;
+  EtcdUsage LastEtcdUsage() const;
 
   // Hands over when it can, takes the announcement away, closes the store.
   absl::Status Stop();

@@ -122,10 +122,34 @@ absl::Status ReadNodes(const JsonFileValue& file, NodeOptions* options) {
   return absl::OkStatus();
 }
 
+// Keeps `*bytes` if the field is absent.
+absl::Status ReadByteSize(const JsonFileValue& object, const char* field, int64_t min, int64_t* bytes) {
+  const JsonFileValue* const value = object.Find(field);
+  if (value == nullptr) return absl::OkStatus();
+  const auto size = storage::ParseByteSize(value->text + value->literal);
+  if (!size.ok() || *size < min) {
+    return FieldError(object, field, absl::StrCat("expected a size of at least ", min >> 10, " KiB, such as \"256MiB\""));
+  }
+  *bytes = *size;
+  return absl::OkStatus();
+}
+
+absl::Status ReadEtcdSpace(const JsonFileValue& etcd, EtcdSpaceOptions* space) {
+  const JsonFileValue* const compact = etcd.Find("compact");
+  if (compact != nullptr && !absl::EqualsIgnoreCase(storage::StripSpaces(compact->text), "auto")) {
+    const auto is_on = storage::ParseSwitch(compact->text + compact->literal);
+    if (!is_on.ok()) return FieldError(etcd, "compact", "expected auto, on or off");
+    space->compact = *is_on ? EtcdCompaction::kOn : EtcdCompaction::kOff;
+  }
+  REPOTXN_RETURN_IF_ERROR(ReadByteSize(etcd, "retention", EtcdSpaceOptions::kRetentionMin, &space->retention_bytes));
+  return ReadByteSize(etcd, "quota", EtcdSpaceOptions::kQuotaMin, &space->quota_bytes);
+}
+
 absl::Status ReadEtcd(const JsonFileValue& file, NodeOptions* options) {
   const JsonFileValue* const etcd = file.Find("etcd");
   if (etcd == nullptr) return FieldError(file, "etcd", "expected an object with endpoints");
-  REPOTXN_RETURN_IF_ERROR(CheckFields(*etcd, "etcd", {"endpoints", "ca", "certificate", "key"}));
+  REPOTXN_RETURN_IF_ERROR(CheckFields(*etcd, "etcd", {"endpoints", "ca", "certificate", "key", "compact", "retention", "quota"}));
+  REPOTXN_RETURN_IF_ERROR(ReadEtcdSpace(*etcd, &options->etcd_space));
   REPOTXN_ASSIGN_OR_RETURN(options->etcd_certificates, CertificatesOf(*etcd, "etcd"));
   const JsonFileValue* const endpoints = etcd->Find("endpoints");
   if (endpoints == nullptr || endpoints->kind != JsonKind::kArray || endpoints->items.empty()) {
@@ -201,6 +225,9 @@ absl::Status CheckNodeOptions(const NodeOptions& options) {
       return Wrong("expected all of ca, certificate and key, or none");
     }
   }
+  const EtcdSpaceOptions& space = options.etcd_space;
+  if (space.retention_bytes < EtcdSpaceOptions::kRetentionMin) return Wrong("etcd retention must be at least 64 KiB");
+  if (space.quota_bytes != 0 && space.quota_bytes < EtcdSpaceOptions::kQuotaMin) return Wrong("etcd quota must be at least 1 MiB");
   if (options.lease < kNodeLeaseMin || options.lease > kNodeLeaseMax) return Wrong("lease must be between 1s and 5m");
   return absl::OkStatus();
 }

@@ -26,6 +26,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "cluster/etcd_usage.h"
 #include "storage/id128.h"
 #include "wal/node_name.h"
 
@@ -49,6 +50,7 @@ struct NodeOptions {
   CertificateFiles etcd_certificates;
   CertificateFiles certificates;
   absl::Duration lease = absl::Seconds(3);
+  EtcdSpaceOptions etcd_space = {};  // "compact", "retention" and "quota" under "etcd"
 
   std::vector<wal::NodeName> names() const;
 };

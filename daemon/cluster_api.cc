@@ -10,6 +10,7 @@
 #include "admin/call.h"
 #include "admin/json_fields.h"
 #include "daemon/error_reply.h"
+#include "daemon/etcd_space.h"
 #include "daemon/metrics.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -117,6 +118,7 @@ void ClusterApi::ShowStatus(bool asks_others, ResponseWriter& out) {
   Json json = StatusJson(*status);
   if (asks_others) {
     if (const absl::Status added = recovery_.AddRisks(json); !added.ok()) return ReplyJsonError(added, out);
+    AddEtcdUsage(node_->CurrentEtcdUsage(), json);
   }
   json["node"] = node_->options().self.text();
   json["member"] = node_->is_member();
@@ -227,6 +229,7 @@ void ClusterApi::AppendMetrics(std::string* out) const {
   metrics.forwarded_writes = forwarded_.load(std::memory_order_relaxed);
   metrics.replica = node_->store()->replica()->Metrics();
   AppendClusterMetrics(metrics, out);
+  AppendEtcdMetrics(node_->LastEtcdUsage(), out);
 }
 
 }  // namespace repotxn::daemon

@@ -284,6 +284,19 @@ void AppendScrubMetrics(const txn::ScrubOverview& scrub, std::string* out) {
   AppendSamples(samples, out);
 }
 
+void AppendEtcdMetrics(const cluster::EtcdUsage& usage, std::string* out) {
+  const auto number = [](int64_t value) { return static_cast<double>(value); };
+  const Sample samples[] = {
+      {"etcd_size_bytes", "gauge", "Size of the largest etcd database file; 0 if unknown.", number(usage.file_bytes)},
+      {"etcd_in_use_bytes", "gauge", "Bytes in use in that file.", number(usage.used_bytes)},
+      {"etcd_quota_bytes", "gauge", "Known or assumed quota of etcd.", number(usage.quota_bytes)},
+      {"etcd_full", "gauge", "1 while etcd has the alarm NOSPACE.", usage.is_full ? 1.0 : 0.0},
+      {"etcd_retained_bytes", "gauge", "Size of this store's log in etcd.", number(usage.retained_bytes)},
+      {"etcd_retention_bytes", "gauge", "Limit on that size.", number(usage.retention_bytes)},
+  };
+  AppendSamples(samples, out);
+}
+
 void AppendClusterMetrics(const ClusterMetrics& metrics, std::string* out) {
   const txn::ReplicaMetrics& replica = metrics.replica;
   const auto number = [](auto value) { return static_cast<double>(value); };

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "cluster/etcd_usage.h"
 #include "protocol/result.h"
 #include "txn/replica.h"
 #include "txn/store.h"
@@ -66,6 +67,7 @@ struct ClusterMetrics {
   txn::ReplicaMetrics replica;
 };
 void AppendClusterMetrics(const ClusterMetrics& metrics, std::string* out);
+void AppendEtcdMetrics(const cluster::EtcdUsage& usage, std::string* out);
 
 }  // namespace repotxn::daemon
 

@@ -15,6 +15,7 @@
 #include "daemon/access_log.h"
 #include "daemon/authorizer.h"
 #include "daemon/cluster_api.h"
+#include "daemon/etcd_space.h"
 #include "daemon/event_delivery.h"
 #include "daemon/event_file.h"
 #include "daemon/http_server.h"
@@ -246,7 +247,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
     REPOTXN_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(options.cluster_file));
     REPOTXN_ASSIGN_OR_RETURN(const cluster::NodeOptions node_options,
                              cluster::ParseNodeOptionsFile(options.cluster_file, text));
-    REPOTXN_ASSIGN_OR_RETURN(node, cluster::Node::Open(root, store_options, node_options, std::move(restart)));
+    REPOTXN_ASSIGN_OR_RETURN(node, cluster::Node::Open(root, store_options, WithEtcdQuotaReader(node_options), std::move(restart)));
   }
   http::TlsContext::Shared tls = std::move(prerequisites.server_tls);
   auto impl = std::make_unique<Impl>(resolved, std::move(prerequisites), std::move(store), std::move(node));

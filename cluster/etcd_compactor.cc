@@ -1,0 +1,167 @@
+#include "cluster/etcd_compactor.h"
+
+#include <algorithm>
+#include <optional>
+#include <vector>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "cluster/etcd_client.h"
+#include "storage/log.h"
+#include "storage/metadata_store.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::cluster {
+namespace {
+
+constexpr absl::Duration kKeyListTimeout = absl::Seconds(5);
+constexpr absl::Duration kReclaimTimeout = absl::Minutes(1);
+constexpr absl::Duration kReclaimDelayMin = absl::Seconds(1);
+constexpr absl::Duration kReclaimDelayMax = absl::Minutes(2);
+constexpr absl::Duration kHistoryMin = absl::Seconds(1);
+constexpr absl::Duration kCompactionRetryDelay = absl::Seconds(5);
+// Without pressure from bytes, compaction runs this often and keeps this many revisions.
+constexpr absl::Duration kRoutineCompactionPeriod = absl::Seconds(25);
+constexpr int64_t kRoutineRevisionsKept = 10'000;
+// What a revision leaves behind apart from log entries, mostly the old value of `head`.
+constexpr int64_t kBytesPerRevision = 256;
+constexpr size_t kStoreIdDigits = 32;
+
+// The start of `key` up to the last "<store id>/" in it, or empty if there is none.
+absl::string_view StoreDirectoryOf(absl::string_view key) {
+  absl::string_view directory;
+  size_t digits = 0;
+  for (size_t i = 0; i < key.size(); ++i) {
+    if (key[i] == '/' && digits >= kStoreIdDigits) directory = key.substr(0, i + 1);
+    digits = absl::ascii_isxdigit(static_cast<unsigned char>(key[i])) ? digits + 1 : 0;
+  }
+  return directory;
+}
+
+}  // namespace
+
+absl::StatusOr<bool> EtcdCompactor::FindOtherKeys() {
+  EtcdClient* const client = etcd_->client();
+  int64_t stores = 0;
+  std::string from(1, '\0');
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> key,
+                             client->FirstKeyFrom(from, kKeyListTimeout));
+    if (!key) break;
+    const absl::string_view directory = StoreDirectoryOf(*key);
+    if (directory.empty()) return true;
+    // Under another prefix, a store is recognized by its record or, before that, by its nodes.
+    if (!absl::StartsWith(directory, "/repotxn/") &&
+        !absl::StartsWith(*key, absl::StrCat(directory, "node/"))) {
+      const std::string record = absl::StrCat(directory, "record");
+      REPOTXN_ASSIGN_OR_RETURN(const auto found, client->FirstKeyFrom(record, kKeyListTimeout));
+      if (found != record) return true;
+    }
+    stores_ = std::max(stores_, ++stores);
+    from = storage::PrefixEnd(directory);
+  }
+  stores_ = std::max<int64_t>(stores, 1);
+  return false;
+}
+
+void EtcdCompactor::Survey(absl::Duration age_max) {
+  const absl::Duration start = clock_->Monotonic();
+  if (start - surveyed_at_ < age_max) return;
+  const bool is_first = surveyed_at_ == -absl::InfiniteDuration();
+  const bool was_allowed = has_other_keys_.ok() && !*has_other_keys_;
+  has_other_keys_ = FindOtherKeys();
+  surveyed_at_ = clock_->Monotonic();
+  survey_took_ = surveyed_at_ - start;
+  if (setting_ == EtcdCompaction::kAuto && (is_first || was_allowed) &&
+      has_other_keys_.value_or(true)) {
+    storage::LogInfo(absl::StrCat("this node does not compact etcd because ", obstacle()));
+  }
+}
+
+std::string EtcdCompactor::obstacle() const {
+  if (setting_ == EtcdCompaction::kOff) return "etcd.compact is off";
+  if (setting_ == EtcdCompaction::kAuto) {
+    if (!has_other_keys_.ok()) {
+      return absl::StrCat("it cannot list all keys (", has_other_keys_.status().message(), ")");
+    }
+    if (*has_other_keys_) return "other programs have keys there";
+  }
+  return failure_.ok() ? "" : absl::StrCat("compaction failed (", failure_.message(), ")");
+}
+
+bool EtcdCompactor::MayCompactNow() {
+  if (setting_ != EtcdCompaction::kAuto) return setting_ == EtcdCompaction::kOn;
+  // A survey costs a request for each store, so it takes at most a small share of the time.
+  Survey(has_other_keys_.value_or(true) ? kCompactionRetryDelay : 10 * survey_took_);
+  return !has_other_keys_.value_or(true);
+}
+
+void EtcdCompactor::CompactIfDue(const EtcdUsage& usage, int64_t revision, int64_t bytes_trimmed) {
+  const absl::Duration now = clock_->Monotonic();
+  // The revision falls when etcd is restored from a backup.
+  if (!samples_.empty() && revision < samples_.back().revision) samples_.clear();
+  if (samples_.empty()) compacted_ = {now, 0, bytes_trimmed};
+  samples_.push_back({now, revision, bytes_trimmed + revision * kBytesPerRevision});
+  while (samples_.size() > 1 && now - samples_[1].time >= kHistoryMin) samples_.pop_front();
+  if (!failure_.ok() && now - compacted_.time < kCompactionRetryDelay) return;
+
+  const bool is_short = usage.used_bytes > usage.quota_bytes / 4;
+  const bool is_waited = now - compacted_.time >= kRoutineCompactionPeriod;
+  Sample target = is_short ? samples_.back() : samples_.front();
+  const int64_t budget = usage.retention_bytes / (is_short ? 8 : 2);
+  // Other stores' deletions are not counted here, so a shortage is a reason by itself.
+  const bool is_due = (is_short && is_waited) || (target.garbage - compacted_.garbage > budget &&
+                                                  (is_short || now - target.time >= kHistoryMin));
+  if (!is_due) {
+    if (!is_waited) return;
+    target = {now, revision - kRoutineRevisionsKept, compacted_.garbage};
+  }
+  if (target.revision <= compacted_.revision || !MayCompactNow()) return;
+
+  const absl::Status status = etcd_->CompactBehind(revision - target.revision);
+  if (!status.ok() && failure_.ok()) {
+    storage::LogWarning(absl::StrCat("cannot compact etcd: ", status.message()));
+  }
+  failure_ = status;
+  if (status.ok()) compacted_ = target;
+  compacted_.time = clock_->Monotonic();
+}
+
+void EtcdCompactor::ClearAlarm(int64_t quota_bytes) {
+  const absl::Duration since = clock_->Monotonic() - reclaimed_at_;
+  if (since < reclaim_delay_ || !MayCompactNow()) return;
+  const bool is_first = since > 2 * reclaim_delay_ + kRoutineCompactionPeriod;
+  const absl::Status status = Reclaim(quota_bytes);
+  reclaimed_at_ = clock_->Monotonic();
+  reclaim_delay_ =
+      is_first || status.ok() ? kReclaimDelayMin : std::min(2 * reclaim_delay_, kReclaimDelayMax);
+  if (status.ok()) {
+    storage::LogWarning("etcd was full: compacted and defragmented it, and disarmed the alarm");
+  } else if (is_first) {
+    storage::LogWarning(absl::StrCat("cannot make room in etcd: ", status.message()));
+  }
+}
+
+absl::Status EtcdCompactor::Reclaim(int64_t quota_bytes) {
+  EtcdClient* const client = etcd_->client();
+  // Defragmentation blocks a member, so it must not follow another node's success.
+  REPOTXN_ASSIGN_OR_RETURN(const SpaceUse before, etcd_->Space());
+  if (!before.is_full) return absl::AbortedError("the alarm is already disarmed");
+  REPOTXN_RETURN_IF_ERROR(client->CompactAndDefragment(before.revision, kReclaimTimeout));
+  const std::vector<etcdserverpb::StatusResponse> members = client->AskMembers();
+  if (members.empty()) return absl::UnavailableError("no etcd member is reachable");
+  for (const etcdserverpb::StatusResponse& member : members) {
+    if (member.dbsize() <= quota_bytes / 4 * 3) continue;
+    return absl::ResourceExhaustedError(
+        absl::StrCat("a member still has ", member.dbsize(), " bytes after defragmentation"));
+  }
+  for (const etcdserverpb::StatusResponse& member : members) {
+    REPOTXN_RETURN_IF_ERROR(client->DisarmNoSpace(member.header().member_id(), kKeyListTimeout));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const SpaceUse after, etcd_->Space());
+  if (after.is_full) return absl::UnavailableError("an unreachable member has raised the alarm");
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::cluster

@@ -1,0 +1,104 @@
+#include "cluster/log_retention.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "cluster/recovery.h"
+#include "storage/check.h"
+#include "storage/status_macros.h"
+#include "txn/replication/membership.h"
+
+namespace repotxn::cluster {
+namespace {
+
+constexpr int kMeasuredBatchesPerRound = 32;
+// A later round picks up slower answers.
+constexpr std::chrono::milliseconds kCheckpointWait(100);
+
+}  // namespace
+
+absl::StatusOr<bool> LogRetention::Enforce(int64_t limit, bool is_full) {
+  absl::StatusOr<wal::LogPosition> trim = log_->FinishTrim();
+  if (absl::IsResourceExhausted(trim.status())) {
+    is_full = true;
+    trim = log_->ReadTrim();
+  }
+  REPOTXN_RETURN_IF_ERROR(trim.status());
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_measured, Measure(trim->lsn));
+
+  const auto record = log_->record();
+  // A follower stands in for an owner that is absent, or of a release without a limit in bytes.
+  const int64_t threshold = log_->is_owner() || is_full ? limit / 2 : limit + limit / 2;
+  if (!record || !record->HasReplica(log_->self()) || log_->sizes().bytes() <= threshold) {
+    return is_measured && !is_full;
+  }
+  CollectCheckpoints(*record, limit / 4);
+  REPOTXN_RETURN_IF_ERROR(Trim(limit));
+  return is_measured && !is_full && log_->sizes().bytes() <= limit;
+}
+
+absl::StatusOr<bool> LogRetention::Measure(wal::Lsn trimmed) {
+  for (int i = 0; i < kMeasuredBatchesPerRound; ++i) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_complete, log_->MeasureRowsAbove(trimmed));
+    if (is_complete) return true;
+  }
+  return false;
+}
+
+std::optional<wal::ReplicaView> LogRetention::CheckpointOn(const wal::NodeName& node,
+                                                           int64_t bytes_max) const {
+  const bool is_self = node == log_->self();
+  const auto look = [&] { return is_self ? store_->replica()->View() : AskForView(link_, node); };
+  std::optional<wal::ReplicaView> view = look();
+  if (!view || log_->sizes().BytesAbove(view->applied.lsn) <= bytes_max) return view;
+  IgnoreBecause(
+      is_self ? store_->Checkpoint() : txn::AskForCheckpoint(link_, node, log_->head().position),
+      "only the position that the node reports afterwards counts");
+  return look();
+}
+
+void LogRetention::CollectCheckpoints(const wal::ReplicaRecord& record, int64_t bytes_max) {
+  for (const wal::NodeName& node : record.replicas) {
+    if (running_.contains(node)) continue;
+    running_[node] =
+        std::async(calls_, [this, node, bytes_max] { return CheckpointOn(node, bytes_max); });
+  }
+  const auto deadline = std::chrono::steady_clock::now() + kCheckpointWait;
+  for (auto call = running_.begin(); call != running_.end();) {
+    if (call->second.wait_until(deadline) == std::future_status::timeout) {
+      ++call;
+      continue;
+    }
+    views_.erase(call->first);
+    if (auto view = call->second.get()) views_.emplace(call->first, *std::move(view));
+    call = running_.erase(call);
+  }
+}
+
+absl::Status LogRetention::Trim(int64_t limit) {
+  // Read after the views, so that a node that is ahead of the rows proves a restore from a backup.
+  REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, log_->ReadRows());
+  if (!rows.record || !rows.trim) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<wal::ReplicaPosition> positions, log_->ReadPositions());
+  std::erase_if(views_, [&](const auto& view) { return !rows.record->HasReplica(view.first); });
+  for (const auto& [node, view] : views_) {
+    if (wal::IsAheadOf(rows, view)) return absl::OkStatus();
+    std::erase_if(positions, [&name = node](const auto& told) { return told.node == name; });
+    positions.push_back({node, view.applied});
+  }
+
+  const wal::LogSizes& sizes = log_->sizes();
+  wal::LogPosition target = wal::TrimTarget(*rows.record, positions, /*force=*/false);
+  if (sizes.BytesAbove(target.lsn) > limit) {
+    // The newest rows stay, so that a node that lags a little does not have to copy the store.
+    wal::LogPosition forced = sizes.OldestWithin(limit - limit / 4);
+    const wal::LogPosition majority = wal::TrimTarget(*rows.record, positions, /*force=*/true);
+    if (majority.lsn < forced.lsn) forced = majority;
+    if (forced.lsn > target.lsn) target = forced;
+  }
+  const absl::Status trimmed = log_->TrimTo(*rows.record, *rows.trim, target);
+  return absl::IsAborted(trimmed) ? absl::OkStatus() : trimmed;
+}
+
+}  // namespace repotxn::cluster
