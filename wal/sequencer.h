@@ -82,6 +82,9 @@ class Sequencer {
 
   // A hint: what the range held at some time. kUnavailable.
   virtual absl::StatusOr<std::vector<SequencerRow>> Read(const KeyRange& range, absl::Duration timeout) = 0;
+  // Read() of each range, in order. An engine may answer them all in one round trip.
+  virtual absl::StatusOr<std::vector<std::vector<SequencerRow>>> ReadMany(const std::vector<KeyRange>& ranges,
+                                                                          absl::Duration timeout);
 
   // Returns when `key` holds something else than `known`, when `timeout` has passed, or for nothing: look again. A
   // hint. kUnavailable at once, or after a moment, when the engine cannot be reached.

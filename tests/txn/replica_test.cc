@@ -185,6 +185,32 @@ TEST_F(ReplicaTest, GoesOnAfterASingleLostAnswerAsIfNothingHadBeen) {
   ExpectEverywhere("HEAD ref: refs/heads/main\nrefs/heads/main c2\n");
 }
 
+TEST_F(ReplicaTest, RecognizesItsOwnClaimWhenItWasSentTwice) {
+  size_t node = 0;
+  for (const ProposalFault fault : {ProposalFault::kRepeated, ProposalFault::kAnswerLost}) {
+    const wal::ReplicaRecord before = nodes_.record();
+    nodes_.engine().MeetNext(Node(++node).text(), fault);
+
+    ASSERT_THAT(nodes_.replica(node).TakeOver(before), IsOk());
+
+    EXPECT_EQ(nodes_.record().epoch, before.epoch + 1);
+    EXPECT_TRUE(Set(node, "main", static_cast<int>(node)).committed());
+  }
+}
+
+// The record is what the new claim would have written, but a group of the earlier process may still be on its way.
+TEST_F(ReplicaTest, DoesNotAdoptTheClaimOfItsEarlierProcess) {
+  const wal::ReplicaRecord before = nodes_.record();
+  ASSERT_THAT(nodes_.replica(1).TakeOver(before), IsOk());
+  nodes_.Crash(1);
+  ASSERT_THAT(nodes_.Open(1), IsOk());
+
+  ASSERT_THAT(nodes_.replica(1).TakeOver(before), IsOk());
+
+  EXPECT_EQ(nodes_.record().epoch, before.epoch + 2);
+  EXPECT_THAT(nodes_.replica(2).TakeOver(before), StatusIs(absl::StatusCode::kAborted));
+}
+
 // A19: an owner dies with entries that were never committed, another goes on, the first comes back.
 TEST_F(ReplicaTest, BringsBackNothingThatWasNeverCommitted) {
   ASSERT_TRUE(Set(0, "main", 1).committed());

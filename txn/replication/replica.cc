@@ -142,18 +142,22 @@ absl::Status Replica::Apply(const wal::DecodedEntry& entry) {
 }
 
 absl::StatusOr<wal::LogHead> Replica::Claim(const std::optional<wal::ReplicaRecord>& judged) {
+  // The claim compares the record, so reading it again would only cost a round trip.
+  std::optional<wal::ReplicaRecord> record = judged;
+  if (!record) {
+    REPOTXN_ASSIGN_OR_RETURN(record, log_->ReadRecord());
+  }
   for (int i = 0; i < kClaimsMax; ++i) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto record, log_->ReadRecord());
     if (!record) return absl::FailedPreconditionError("store has no replicas yet");
-    if (judged && record != judged && record->owner != log_->self()) {
+    auto head = log_->Claim(*record);
+    if (!absl::IsAborted(head.status())) return head;
+    // Our own name in the record may be that of an earlier claim whose answer was lost, or of this node's life before: the next
+    // epoch tells them apart.
+    const auto now = log_->record();
+    if (now && now->owner != log_->self() && (judged || now->owner != record->owner)) {
       return absl::AbortedError("another node took ownership first");
     }
-    const auto head = log_->Claim(*record);
-    if (!absl::IsAborted(head.status())) return head;
-    // Our own name in the record may be that of a claim whose answer was lost, or of this node's life before: the next epoch tells
-    // them apart. Another node's name: it was faster.
-    const auto now = log_->record();
-    if (now && now->owner != record->owner && now->owner != log_->self()) return head;
+    record = now;
   }
   return absl::AbortedError("cannot take over: ownership keeps changing");
 }

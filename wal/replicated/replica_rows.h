@@ -10,6 +10,7 @@
 //   position/<node>  what the node holds durably outside the log: LSN, chain [A20]
 //   node/<node>      its addresses, while it lives; a hint
 //   format-level     the format level that every replica was raised to, in decimal; absent: unknown
+//   claim            random bytes of the newest claim that wrote any, by which its sender recognizes it
 //   barrier          written for nothing but to be told whether one may write
 //
 // Values are compared as bytes, so each has one encoding: fields of fixed width, little-endian, unused bytes zero, replicas in
@@ -81,6 +82,7 @@ class ReplicaKeys {
   std::string record() const { return prefix_ + "record"; }
   std::string head() const { return prefix_ + "head"; }
   std::string trim() const { return prefix_ + "trim"; }
+  std::string claim() const { return prefix_ + "claim"; }
   std::string barrier() const { return prefix_ + "barrier"; }
   std::string format_level() const { return prefix_ + "format-level"; }
   std::string log(Lsn lsn) const;

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "storage/check.h"
+#include "storage/random.h"
 #include "storage/status_macros.h"
 #include "wal/format/segment.h"
 #include "wal/replicated/sequenced_turn.h"
@@ -61,6 +62,10 @@ absl::StatusOr<Decision> SequencedReplicator::Ask(const Proposal& proposal) {
 
 absl::StatusOr<std::optional<ReplicaRecord>> SequencedReplicator::ReadRecord() {
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.record(), "", 0}, options_.answer_timeout));
+  return NoteRecord(rows);
+}
+
+absl::StatusOr<std::optional<ReplicaRecord>> SequencedReplicator::NoteRecord(const std::vector<SequencerRow>& rows) {
   if (rows.empty()) return std::nullopt;
   REPOTXN_ASSIGN_OR_RETURN(ReplicaRecord record, DecodeRecord(rows.front().value));
   // An owner's record is what it compares: only its own ownership goes on there.
@@ -96,12 +101,21 @@ absl::StatusOr<LogHead> SequencedReplicator::Claim(const ReplicaRecord& seen) {
     return absl::FailedPreconditionError("this node is not a replica of the store");
   }
   if (seen.IsDrained(options_.self)) return absl::FailedPreconditionError("this node is drained");
-  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ClaimProposal(keys_, seen, options_.self)));
+  const SequencerRow mark{keys_.claim(), storage::NewId<TransactionId>(*storage::SystemRandom()).ToHex()};
+  Proposal proposal = ClaimProposal(keys_, seen, options_.self);
+  proposal.changes.push_back({mark.key, mark.value, ""});
+  proposal.reads.push_back({mark.key, "", 0});
+  REPOTXN_ASSIGN_OR_RETURN(Decision decision, Ask(proposal));
+  if (decision.reads.size() != proposal.reads.size()) return absl::DataLossError("incomplete response from the sequencer");
+  const bool is_marked = decision.reads.back() == std::vector{mark};
+  decision.reads.pop_back();
   REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
   const MutexLock lock(&mutex_);
   record_ = shown.record;
   if (record_) Remember(*record_);
-  if (!decision.is_applied) return absl::AbortedError("log ownership changed concurrently");
+  // Hand-overs, restores and the claims of older versions leave the mark as it is, so the record must match too.
+  const bool was_applied = is_marked && shown.record && EncodeRecord(*shown.record) == proposal.changes.front().value;
+  if (!decision.is_applied && !was_applied) return absl::AbortedError("log ownership changed concurrently");
   if (!shown.record || !shown.head) return absl::DataLossError("sequencer has no log head");
   claimed_ = shown;
   return *shown.head;

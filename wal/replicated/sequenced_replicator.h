@@ -60,6 +60,7 @@ class SequencedReplicator : public Replicator {
   struct Options {
     StoreId store;
     NodeName self;
+    // The timeouts allow for round trips of a second; sequencer and transport extend them where more is normal.
     // How long one answer of the sequencer is waited for, and how often a group is sent before it is *unknown*.
     absl::Duration answer_timeout = absl::Seconds(2);
     int attempts_max = 2;
@@ -117,8 +118,9 @@ class SequencedReplicator : public Replicator {
 
   // --- Ownership.
 
-  // Makes this node the owner, if the record is still `seen`. Returns the head, which stays where it is until Own(). Only an
-  // answer that says so counts: this node's name in the record may be that of its life before, whose last group is on its way.
+  // Makes this node the owner, if the record is still `seen`. Returns the head, which stays where it is until Own(). This
+  // node's name in the record proves nothing, since it may be that of its life before, whose last group is on its way. So each
+  // call marks its claim with random bytes, and recognizes by them that an earlier sending was applied.
   // kAborted: the record is another one by now. kUnavailable: unknown. In both cases read the record, and claim the next epoch.
   absl::StatusOr<LogHead> Claim(const ReplicaRecord& seen);
   // After Claim(), once everything up to the head has been pulled. What LogQueue goes on from.
@@ -233,6 +235,8 @@ class SequencedReplicator : public Replicator {
   // Brings the payload to a majority of the replicas; returns who has it. Nothing to do when they do.
   absl::StatusOr<std::vector<NodeName>> StageTo(const ReplicaRecord& own, const TransactionId& id)
       ABSL_LOCKS_EXCLUDED(mutex_);
+  // Decodes and remembers the result of a read of the record.
+  absl::StatusOr<std::optional<ReplicaRecord>> NoteRecord(const std::vector<SequencerRow>& rows) ABSL_LOCKS_EXCLUDED(mutex_);
   void Remember(const ReplicaRecord& record) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Takes a newer configuration of this node's own ownership over; false: the record is of another one.
   bool Adopt(const std::optional<ReplicaRecord>& shown) ABSL_LOCKS_EXCLUDED(mutex_);

@@ -56,12 +56,14 @@ class Groups {
 
 absl::StatusOr<DecidingRows> SequencedReplicator::ReadRows() {
   DecidingRows rows;
-  REPOTXN_ASSIGN_OR_RETURN(rows.record, ReadRecord());
-  REPOTXN_ASSIGN_OR_RETURN(const auto head, sequencer_->Read({keys_.head(), "", 0}, options_.answer_timeout));
+  const std::vector<KeyRange> ranges = {{keys_.record(), "", 0}, {keys_.head(), "", 0}, {keys_.trim(), "", 0}};
+  REPOTXN_ASSIGN_OR_RETURN(const auto reads, sequencer_->ReadMany(ranges, options_.answer_timeout));
+  REPOTXN_ASSIGN_OR_RETURN(rows.record, NoteRecord(reads[0]));
+  const std::vector<SequencerRow>& head = reads[1];
   if (!head.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(rows.head, DecodeHead(head.front().value));
   }
-  REPOTXN_ASSIGN_OR_RETURN(const auto trim, sequencer_->Read({keys_.trim(), "", 0}, options_.answer_timeout));
+  const std::vector<SequencerRow>& trim = reads[2];
   if (!trim.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(rows.trim, DecodeReplicaPosition(trim.front().value));
   }

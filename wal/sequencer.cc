@@ -1,0 +1,16 @@
+#include "wal/sequencer.h"
+
+#include "storage/status_macros.h"
+
+namespace repotxn::wal {
+
+absl::StatusOr<std::vector<std::vector<SequencerRow>>> Sequencer::ReadMany(
+    const std::vector<KeyRange>& ranges, absl::Duration timeout) {
+  std::vector<std::vector<SequencerRow>> reads;
+  for (const KeyRange& range : ranges) {
+    REPOTXN_ASSIGN_OR_RETURN(reads.emplace_back(), Read(range, timeout));
+  }
+  return reads;
+}
+
+}  // namespace repotxn::wal
