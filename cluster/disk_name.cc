@@ -3,9 +3,12 @@
 #include <optional>
 #include <string>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "cluster/etcd_options.h"
+#include "storage/clean_text.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
@@ -83,6 +86,22 @@ absl::Status CheckDiskIsOfStore(storage::FileSystem* file_system, const StoreId&
   const auto repositories = file_system->List(txn::layout::RepositoryDirectories());
   if (is_node || !repositories.ok() || repositories->empty()) return absl::OkStatus();
   return absl::FailedPreconditionError("this directory has repositories but no readable STORE or NODE; a new node needs an empty one");
+}
+
+absl::Status BindDiskToEtcdPrefix(storage::FileSystem* file_system, const std::string& prefix) {
+  const storage::StorePath path = txn::layout::EtcdPrefixFile();
+  const absl::StatusOr<std::string> content = storage::ReadFile(*file_system, path);
+  if (!content.ok() && !absl::IsNotFound(content.status())) return content.status();
+  const absl::string_view recorded = content.ok() ? absl::StripAsciiWhitespace(*content) : kDefaultEtcdPrefix;
+  if (recorded == prefix) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_node, storage::Exists(*file_system, txn::layout::NodeFile()));
+  if (is_node || !ReadDiskName(*file_system, SavedNameFile()).IsNone()) {
+    return absl::FailedPreconditionError(storage::CleanLine(
+        absl::StrCat("this directory belongs to a cluster with the etcd prefix ", recorded, ", but the cluster file has ", prefix,
+                     "; correct the file, or empty the directory if the node has never joined its cluster")));
+  }
+  REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*file_system, path, absl::StrCat(prefix, "\n")));
+  return file_system->SyncDirectory(storage::StorePath());
 }
 
 }  // namespace repotxn::cluster

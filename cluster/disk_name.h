@@ -9,6 +9,8 @@
 #ifndef REPOTXN_CLUSTER_DISK_NAME_H_
 #define REPOTXN_CLUSTER_DISK_NAME_H_
 
+#include <string>
+
 #include "absl/status/statusor.h"
 #include "storage/file_system.h"
 #include "storage/random.h"
@@ -32,6 +34,10 @@ absl::Status SaveDiskName(storage::FileSystem* file_system, const wal::NodeName&
 // kFailedPrecondition if the root may hold another store than `store`. Such a directory must neither be marked as a node's nor
 // be replaced by a copy. Changes nothing.
 absl::Status CheckDiskIsOfStore(storage::FileSystem* file_system, const StoreId& store);
+
+// Call before NameOfDisk(). A new directory records `prefix`, synced. For a node's directory, returns kFailedPrecondition if it
+// has recorded another one: there etcd would look empty, and the node could found a second cluster.
+absl::Status BindDiskToEtcdPrefix(storage::FileSystem* file_system, const std::string& prefix);
 
 }  // namespace repotxn::cluster
 

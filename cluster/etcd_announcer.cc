@@ -11,7 +11,9 @@
 namespace repotxn::cluster {
 namespace {
 
-constexpr absl::Duration kCallTimeout = absl::Seconds(1);
+constexpr absl::Duration kCallTimeout = absl::Seconds(2);
+// Below a second, so that the client does not stretch it.
+constexpr absl::Duration kClosingTimeout = absl::Milliseconds(900);
 constexpr absl::Duration kRetryDelay = absl::Milliseconds(200);
 
 // etcd counts in whole seconds.
@@ -53,14 +55,16 @@ absl::Status EtcdAnnouncer::Ask(Request* request) {
 
 void EtcdAnnouncer::Run() {
   absl::Duration look_at = absl::InfiniteDuration();
-  for (Request* request = nullptr; Next(look_at, &request);) {
+  bool has_just_renewed = false;
+  for (Request* request = nullptr; Next(look_at, has_just_renewed, &request);) {
+    has_just_renewed = request == nullptr;
     if (request == nullptr) {
       look_at = LookAfterAll();
       continue;
     }
-    absl::Status result = Serve(*request);
     // Soon, for what could not be done or has a shorter life than all before it.
     look_at = std::min(look_at, storage::Clock::System()->Monotonic() + kRetryDelay);
+    absl::Status result = Serve(*request);
     const storage::MutexLock lock(&mutex_);
     request->result = std::move(result);
     request->is_done = true;
@@ -69,12 +73,13 @@ void EtcdAnnouncer::Run() {
   WithdrawAll();
 }
 
-bool EtcdAnnouncer::Next(absl::Duration look_at, Request** request) {
+bool EtcdAnnouncer::Next(absl::Duration look_at, bool has_just_renewed, Request** request) {
   *request = nullptr;
   const storage::MutexLock lock(&mutex_);
   while (!is_closing_) {
     const absl::Duration rest = look_at - storage::Clock::System()->Monotonic();
-    if (rest <= absl::ZeroDuration()) return true;
+    // With a slow etcd a renewal is always due, so requests take turns with it.
+    if (rest <= absl::ZeroDuration() && (requests_.empty() || !has_just_renewed)) return true;
     if (!requests_.empty()) {
       *request = requests_.front();
       requests_.pop_front();
@@ -130,6 +135,8 @@ absl::Status EtcdAnnouncer::Revoke(Row* row) {
 }
 
 absl::Duration EtcdAnnouncer::LookAfterAll() {
+  // A lease runs from the moment etcd gets the request, however late its answer is.
+  const absl::Duration began = storage::Clock::System()->Monotonic();
   absl::Status status = DropLostLeases();
   int64_t seconds_min = INT64_MAX;
   for (auto next = rows_.begin(); status.ok() && next != rows_.end();) {
@@ -142,9 +149,8 @@ absl::Duration EtcdAnnouncer::LookAfterAll() {
     }
   }
   is_reachable_ = status.ok();
-  const absl::Duration now = storage::Clock::System()->Monotonic();
-  if (!status.ok()) return now + kRetryDelay;
-  return rows_.empty() ? absl::InfiniteDuration() : now + absl::Seconds(seconds_min) / 3;
+  if (!status.ok()) return storage::Clock::System()->Monotonic() + kRetryDelay;
+  return rows_.empty() ? absl::InfiniteDuration() : began + absl::Seconds(seconds_min) / 3;
 }
 
 absl::Status EtcdAnnouncer::DropLostLeases() {
@@ -164,7 +170,7 @@ absl::Status EtcdAnnouncer::DropLostLeases() {
 }
 
 void EtcdAnnouncer::WithdrawAll() {
-  const absl::Duration deadline = storage::Clock::System()->Monotonic() + kCallTimeout;
+  const absl::Duration deadline = storage::Clock::System()->Monotonic() + kClosingTimeout;
   for (auto& [key, row] : rows_) {
     const absl::Duration rest = deadline - storage::Clock::System()->Monotonic();
     if (row.lease != 0 && !client_->RevokeLease(row.lease, rest).ok()) return;

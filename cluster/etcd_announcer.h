@@ -60,7 +60,7 @@ class EtcdAnnouncer {
   // What the thread does.
   void Run() ABSL_LOCKS_EXCLUDED(mutex_);
   // Waits for a request, or until it is time to renew: nullptr. False when closing.
-  bool Next(absl::Duration look_at, Request** request) ABSL_LOCKS_EXCLUDED(mutex_);
+  bool Next(absl::Duration look_at, bool has_just_renewed, Request** request) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Serve(const Request& request);
   // Renews all leases and puts right what is not as it should be; returns when to do so again.
   absl::Duration LookAfterAll();

@@ -1,4 +1,4 @@
-// Calls to an etcd cluster: each goes to the member that answered last, and to the next one when that fails.
+// Calls to an etcd cluster: each goes to the member that answered last, and also to the next one when that is slow or fails.
 //
 // Everything of gRPC is behind this header. What is sent and what an answer means is the caller's.
 //
@@ -7,6 +7,7 @@
 //   kResourceExhausted  etcd says that it has no space left. A transaction may have been applied all the same: see
 //                       EtcdSequencer::Propose.
 //   kInvalidArgument, kNotFound, kOutOfRange  etcd refused, and did nothing: no such request, lease or revision.
+//   kPermissionDenied   the password is wrong or missing, or the user lacks the right. An earlier sending may have been done.
 //
 // Thread-safe. Every call blocks its thread.
 #ifndef REPOTXN_CLUSTER_ETCD_CLIENT_H_
@@ -29,9 +30,11 @@
 
 namespace repotxn::cluster {
 
+class EtcdMembers;
+
 class EtcdClient {
  public:
-  // `options` were checked: there is an endpoint. Connects when first called.
+  // `options` have passed CheckEtcdOptions(). Keys are used as they are, whatever the prefix. Connects when first called.
   explicit EtcdClient(const EtcdOptions& options);
   ~EtcdClient();
 
@@ -77,9 +80,11 @@ class EtcdClient {
   // Disarms the NOSPACE alarm of one member, if it has one. Sent once.
   absl::Status DisarmNoSpace(uint64_t member_id, absl::Duration timeout);
 
+  // A moving average of the time that answers take.
+  absl::Duration latency() const;
+
  private:
-  class Members;
-  const std::unique_ptr<Members> members_;
+  const std::unique_ptr<EtcdMembers> members_;
 };
 
 }  // namespace repotxn::cluster

@@ -5,24 +5,48 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "cluster/timeouts.h"
 
 namespace repotxn::cluster {
 
+// The prefix under which wal::ReplicaKeys names a store's keys.
+inline constexpr absl::string_view kDefaultEtcdPrefix = "/repotxn/";
+
 struct EtcdOptions {
-  // "host:port" of the members' client addresses, all of them: the next one is tried when one fails.
+  // The client addresses of all members (cluster/etcd_endpoint.h). The next one is tried when one fails.
   std::vector<std::string> endpoints;
 
-  // PEM texts, not paths: whom we trust, who we are. All three, or none: then nothing is encrypted or proved.
+  // PEM texts, not paths. Any of them turns TLS on, as does an https:// endpoint. Without a CA the system's are trusted.
   std::string ca_certificates{};
   std::string certificate{};
   std::string private_key{};
 
-  // After so long without an answer the next member is asked; each time half as long again, so that a slow cluster gets
-  // its answers through. A request that was on its way through a leader that died is never answered: about the election
-  // time-out of the cluster is right, and no less than what a write takes on a busy day.
+  // The least time without an answer after which a request also goes to the next member. It grows with the measured latency.
+  // A request that went through a leader that died is never answered, so about etcd's election timeout is right.
   absl::Duration patience = absl::Milliseconds(250);
+
+  // The lease of the cluster that uses this etcd (cluster/timeouts.h).
+  absl::Duration lease = kDefaultLease;
+
+  // With a user, exactly one of the other two. The file is read for each authentication, so it can be replaced at any time.
+  std::string user{};
+  std::string password{};
+  std::string password_file{};
+
+  // Takes the place of kDefaultEtcdPrefix in every key (cluster/etcd_prefix.h).
+  std::string prefix{kDefaultEtcdPrefix};
+
+  bool has_tls_files() const { return !ca_certificates.empty() || !certificate.empty(); }
 };
+
+// kInvalidArgument with the cause, which never holds the password. A password is refused for a remote endpoint without TLS,
+// unless that endpoint starts with http://.
+absl::Status CheckEtcdOptions(const EtcdOptions& options);
+// kInvalidArgument unless it is short, printable and ends with a slash.
+absl::Status CheckEtcdPrefix(absl::string_view prefix);
 
 }  // namespace repotxn::cluster
 

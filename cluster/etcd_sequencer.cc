@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "cluster/etcd_announcer.h"
 #include "cluster/etcd_client.h"
 #include "cluster/etcd_messages.h"
@@ -72,30 +73,11 @@ absl::StatusOr<wal::Decision> JudgeRefusal(const wal::Proposal& proposal, const 
   return refusal;
 }
 
-}  // namespace
-
-absl::StatusOr<std::unique_ptr<EtcdSequencer>> EtcdSequencer::Create(const EtcdOptions& options) {
-  if (options.endpoints.empty()) {
-    return absl::InvalidArgumentError("invalid etcd options: expected at least one endpoint");
-  }
-  const bool has_ca = !options.ca_certificates.empty();
-  if (has_ca == options.certificate.empty() || has_ca == options.private_key.empty()) {
-    return absl::InvalidArgumentError(
-        "invalid etcd options: expected a CA, a certificate and a key, or none of them");
-  }
-  return std::unique_ptr<EtcdSequencer>(new EtcdSequencer(options));
-}
-
-EtcdSequencer::EtcdSequencer(const EtcdOptions& options)
-    : client_(std::make_unique<EtcdClient>(options)), announcer_(std::make_unique<EtcdAnnouncer>(client_.get())) {}
-EtcdSequencer::~EtcdSequencer() = default;
-
-absl::StatusOr<wal::Decision> EtcdSequencer::Propose(const wal::Proposal& proposal, absl::Duration timeout) {
-  REPOTXN_RETURN_IF_ERROR(wal::CheckProposal(proposal));
+absl::StatusOr<wal::Decision> Decide(const wal::Proposal& proposal, absl::Duration timeout, EtcdClient* client) {
   EtcdClient::Route route;
-  absl::StatusOr<etcdserverpb::TxnResponse> response = client_->Txn(EncodeProposal(proposal), timeout, &route);
+  absl::StatusOr<etcdserverpb::TxnResponse> response = client->Txn(EncodeProposal(proposal), timeout, &route);
   if (absl::IsResourceExhausted(response.status())) {
-    absl::StatusOr<wal::Decision> judged = JudgeRefusal(proposal, response.status(), route, client_.get());
+    absl::StatusOr<wal::Decision> judged = JudgeRefusal(proposal, response.status(), route, client);
     if (judged.ok() || absl::IsResourceExhausted(judged.status())) return judged;
     return absl::UnavailableError("etcd has no space left, and may have applied the proposal");
   }
@@ -103,35 +85,98 @@ absl::StatusOr<wal::Decision> EtcdSequencer::Propose(const wal::Proposal& propos
   return DecodeDecision(proposal, *std::move(response));
 }
 
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<EtcdSequencer>> EtcdSequencer::Create(const EtcdOptions& options) {
+  REPOTXN_RETURN_IF_ERROR(CheckEtcdOptions(options));
+  return std::unique_ptr<EtcdSequencer>(new EtcdSequencer(options));
+}
+
+EtcdSequencer::EtcdSequencer(const EtcdOptions& options)
+    : prefix_(options.prefix),
+      client_(std::make_unique<EtcdClient>(options)),
+      announcer_(std::make_unique<EtcdAnnouncer>(client_.get())) {}
+EtcdSequencer::~EtcdSequencer() = default;
+
+absl::StatusOr<wal::Decision> EtcdSequencer::Propose(const wal::Proposal& proposal, absl::Duration timeout) {
+  REPOTXN_RETURN_IF_ERROR(wal::CheckProposal(proposal));
+  absl::StatusOr<wal::Decision> decision = Decide(prefix_.Apply(proposal), timeout, client_.get());
+  if (!decision.ok()) return Explain(decision.status());
+  for (size_t i = 0; i < proposal.reads.size(); ++i) prefix_.Remove(proposal.reads[i], &decision->reads[i]);
+  return decision;
+}
+
 absl::StatusOr<std::vector<wal::SequencerRow>> EtcdSequencer::Read(const wal::KeyRange& range, absl::Duration timeout) {
-  REPOTXN_ASSIGN_OR_RETURN(auto response, client_->Range(EncodeRange(range), timeout));
-  return DecodeRows(std::move(response));
+  auto response = client_->Range(EncodeRange(prefix_.Apply(range)), timeout);
+  if (!response.ok()) return Explain(response.status());
+  std::vector<wal::SequencerRow> rows = DecodeRows(*std::move(response));
+  prefix_.Remove(range, &rows);
+  return rows;
+}
+
+absl::StatusOr<std::vector<std::vector<wal::SequencerRow>>> EtcdSequencer::ReadMany(const std::vector<wal::KeyRange>& ranges,
+                                                                                    absl::Duration timeout) {
+  etcdserverpb::TxnRequest request;
+  for (const wal::KeyRange& range : ranges) {
+    *request.add_success()->mutable_request_range() = EncodeRange(prefix_.Apply(range));
+  }
+  auto response = client_->Txn(request, timeout, nullptr);
+  // Above its quota, etcd 3.4 refuses even a transaction that only reads.
+  if (absl::IsResourceExhausted(response.status())) return Sequencer::ReadMany(ranges, timeout);
+  if (!response.ok()) return Explain(response.status());
+  if (response->responses_size() != request.success_size()) {
+    return absl::UnavailableError("etcd response does not match the request");
+  }
+  std::vector<std::vector<wal::SequencerRow>> reads;
+  for (etcdserverpb::ResponseOp& read : *response->mutable_responses()) {
+    reads.push_back(DecodeRows(std::move(*read.mutable_response_range())));
+    prefix_.Remove(ranges[reads.size() - 1], &reads.back());
+  }
+  return reads;
+}
+
+absl::Status EtcdSequencer::CheckAccess(const std::string& key, absl::Duration timeout) {
+  const absl::Status status = client_->Range(EncodeRange({prefix_.Apply(key), "", 0}), timeout).status();
+  return {status.code(), Explain(status).message()};
+}
+
+absl::Duration EtcdSequencer::latency() const { return client_->latency(); }
+
+absl::Status EtcdSequencer::Explain(const absl::Status& status) const {
+  if (!absl::IsPermissionDenied(status)) return status;
+  if (!absl::StrContains(status.message(), "permission denied")) return absl::UnavailableError(status.message());
+  return absl::UnavailableError(absl::StrCat(status.message(), ": it needs readwrite on the key prefix ", prefix_.text()));
 }
 
 absl::Status EtcdSequencer::AwaitChange(const std::string& key, const std::optional<std::string>& known,
                                         absl::Duration timeout) {
   storage::Clock* const clock = storage::Clock::System();
   const absl::Duration deadline = clock->Monotonic() + timeout;
-  REPOTXN_ASSIGN_OR_RETURN(auto response, client_->Range(EncodeRange({key, "", 0}), timeout));
+  auto response = client_->Range(EncodeRange({prefix_.Apply(key), "", 0}), timeout);
+  if (!response.ok()) return Explain(response.status());
   // Every change behind what was read, so that none between the read and the watch is lost.
-  const int64_t next_revision = response.header().revision() + 1;
-  const std::vector<wal::SequencerRow> rows = DecodeRows(std::move(response));
+  const int64_t next_revision = response->header().revision() + 1;
+  const std::vector<wal::SequencerRow> rows = DecodeRows(*std::move(response));
   if (rows.empty() ? known.has_value() : rows.front().value != known) return absl::OkStatus();
   const absl::Duration rest = deadline - clock->Monotonic();
-  return rest <= absl::ZeroDuration() ? absl::OkStatus() : client_->AwaitEvent(key, next_revision, rest);
+  if (rest <= absl::ZeroDuration()) return absl::OkStatus();
+  return Explain(client_->AwaitEvent(prefix_.Apply(key), next_revision, rest));
 }
 
 absl::StatusOr<std::unique_ptr<RowWatch>> EtcdSequencer::Watch(const wal::KeyRange& range, absl::Duration timeout) {
-  return client_->WatchPuts(range.begin, range.end, timeout);
+  const wal::KeyRange moved = prefix_.Apply(range);
+  auto watch = client_->WatchPuts(moved.begin, moved.end, timeout);
+  if (!watch.ok()) return Explain(watch.status());
+  return prefix_.Remove(range, *std::move(watch));
 }
 
 absl::Status EtcdSequencer::Announce(const std::string& key, const std::string& value, absl::Duration time_to_live) {
   // What etcd would refuse for ever must not stand in the way of the other rows.
   REPOTXN_RETURN_IF_ERROR(wal::CheckProposal({{}, {{key, value, ""}}, {}}));
-  return announcer_->Announce(key, value, time_to_live);
+  return announcer_->Announce(prefix_.Apply(key), value, time_to_live);
 }
 
-absl::Status EtcdSequencer::Withdraw(const std::string& key) { return announcer_->Withdraw(key); }
+absl::Status EtcdSequencer::Withdraw(const std::string& key) { return Explain(announcer_->Withdraw(prefix_.Apply(key))); }
 
 absl::StatusOr<SpaceUse> EtcdSequencer::Space() {
   const std::vector<etcdserverpb::StatusResponse> members = client_->AskMembers();

@@ -1,13 +1,13 @@
 // The sequencer of a replicated store (wal/sequencer.h) on an etcd cluster, version 3.4 or later.
 //
-// A call goes to one member and, when that does not answer, to the next one, until its time is over. So a proposal may
-// be sent several times inside one Propose(): Q2 allows it.
+// A call goes to one member and, when that does not answer, also to the next one, until its time is over. So a proposal
+// may be sent several times inside one Propose(): Q2 allows it. Timeouts are stretched for the lease (cluster/timeouts.h).
+// A wrong password or a missing permission is kUnavailable with that cause, unless a method says otherwise.
 //
 // What the cluster needs: `--pre-vote`, a quota that is watched (Space()), compaction (CompactBehind(); etcd keeps
 // every old value until then), and certificates for clients where the network is not closed.
 //
-// Thread-safe. Calls block their thread; none may be running when the object is destroyed. Objects with the same
-// endpoints and certificates share their connections.
+// Thread-safe. Calls block their thread; none may be running when the object is destroyed.
 #ifndef REPOTXN_CLUSTER_ETCD_SEQUENCER_H_
 #define REPOTXN_CLUSTER_ETCD_SEQUENCER_H_
 
@@ -21,6 +21,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "cluster/etcd_options.h"
+#include "cluster/etcd_prefix.h"
 #include "cluster/row_watch.h"
 #include "wal/sequencer.h"
 
@@ -42,7 +43,7 @@ struct SpaceUse {
 
 class EtcdSequencer final : public wal::Sequencer {
  public:
-  // Does not connect yet. kInvalidArgument: no endpoint, or some but not all of the certificates.
+  // Does not connect yet. Errors: those of CheckEtcdOptions().
   static absl::StatusOr<std::unique_ptr<EtcdSequencer>> Create(const EtcdOptions& options);
   // Takes the announcements away; up to a second when the cluster does not answer.
   ~EtcdSequencer() override;
@@ -50,10 +51,17 @@ class EtcdSequencer final : public wal::Sequencer {
   absl::StatusOr<wal::Decision> Propose(const wal::Proposal& proposal, absl::Duration timeout) override;
   // The newest that is there, though only a hint by contract.
   absl::StatusOr<std::vector<wal::SequencerRow>> Read(const wal::KeyRange& range, absl::Duration timeout) override;
+  absl::StatusOr<std::vector<std::vector<wal::SequencerRow>>> ReadMany(const std::vector<wal::KeyRange>& ranges,
+                                                                       absl::Duration timeout) override;
   absl::Status AwaitChange(const std::string& key, const std::optional<std::string>& known,
                            absl::Duration timeout) override;
   absl::Status Announce(const std::string& key, const std::string& value, absl::Duration time_to_live) override;
   absl::Status Withdraw(const std::string& key) override;
+
+  // Reads `key`. kPermissionDenied: the password is wrong, or the user may not read it. kUnavailable: no answer.
+  absl::Status CheckAccess(const std::string& key, absl::Duration timeout);
+  // A moving average of the time that etcd's answers take.
+  absl::Duration latency() const;
 
   // Delivers the rows that are put in `range` after this call. The watch must not outlive this object.
   // kUnavailable: it could not be created within `timeout`.
@@ -72,6 +80,10 @@ class EtcdSequencer final : public wal::Sequencer {
  private:
   explicit EtcdSequencer(const EtcdOptions& options);
 
+  // Turns kPermissionDenied into the contract's kUnavailable.
+  absl::Status Explain(const absl::Status& status) const;
+
+  const EtcdPrefix prefix_;
   const std::unique_ptr<EtcdClient> client_;
   const std::unique_ptr<EtcdAnnouncer> announcer_;  // uses the client
 };

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "storage/check.h"
 
 namespace repotxn::cluster {
@@ -9,6 +10,11 @@ namespace repotxn::cluster {
 gpr_timespec DeadlineIn(absl::Duration timeout) {
   const gpr_timespec span = gpr_time_from_nanos(absl::ToInt64Nanoseconds(timeout), GPR_TIMESPAN);
   return gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), span);
+}
+
+void AddEtcdMetadata(const std::string& token, bool needs_leader, grpc::ClientContext* context) {
+  if (!token.empty()) context->AddMetadata("token", token);
+  if (needs_leader) context->AddMetadata("hasleader", "true");
 }
 
 EtcdWatch::~EtcdWatch() {
@@ -20,12 +26,12 @@ EtcdWatch::~EtcdWatch() {
   }
 }
 
-absl::Status EtcdWatch::Start(etcdserverpb::Watch::Stub* stub, const std::string& begin,
-                              const std::string& end, absl::Duration timeout) {
+absl::Status EtcdWatch::Start(etcdserverpb::Watch::Stub* stub, const std::string& token,
+                              const std::string& begin, const std::string& end,
+                              absl::Duration timeout) {
   REPOTXN_DCHECK(stream_ == nullptr);
   const gpr_timespec deadline = DeadlineIn(timeout);
-  // A member that loses its leader then ends the stream instead of falling silent.
-  context_.AddMetadata("hasleader", "true");
+  AddEtcdMetadata(token, /*needs_leader=*/true, &context_);
   stream_ = stub->AsyncWatch(&context_, &queue_, this);
   if (Await(deadline) == Progress::kDone) {
     etcdserverpb::WatchRequest request;
@@ -40,6 +46,10 @@ absl::Status EtcdWatch::Start(etcdserverpb::Watch::Stub* stub, const std::string
     }
   }
   has_ended_ = true;
+  if (response_.created() && response_.canceled()) {
+    return absl::UnauthenticatedError(
+        absl::StrCat("etcd refused the watch: ", response_.cancel_reason()));
+  }
   return absl::UnavailableError("etcd did not create the watch");
 }
 

@@ -19,9 +19,10 @@ class EtcdWatch final : public RowWatch {
  public:
   ~EtcdWatch() override;
 
-  // Call once. Returns when etcd has confirmed the watch; kUnavailable otherwise.
-  absl::Status Start(etcdserverpb::Watch::Stub* stub, const std::string& begin,
-                     const std::string& end, absl::Duration timeout);
+  // Call once. Returns when etcd has confirmed the watch. kUnauthenticated: etcd refused it, and
+  // does not tell an expired token from a missing permission. kUnavailable otherwise.
+  absl::Status Start(etcdserverpb::Watch::Stub* stub, const std::string& token,
+                     const std::string& begin, const std::string& end, absl::Duration timeout);
   absl::StatusOr<std::vector<wal::SequencerRow>> Next(absl::Duration timeout) override;
 
  private:
@@ -44,6 +45,10 @@ class EtcdWatch final : public RowWatch {
 
 // The moment `timeout` from now, on the monotonic clock because the wall clock may jump.
 gpr_timespec DeadlineIn(absl::Duration timeout);
+
+// Adds the token, if any. With `needs_leader`, a member that has no leader fails the call, or ends
+// the stream, instead of falling silent.
+void AddEtcdMetadata(const std::string& token, bool needs_leader, grpc::ClientContext* context);
 
 }  // namespace repotxn::cluster
 

@@ -3,6 +3,7 @@
 #include <grpcpp/grpcpp.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <optional>
 #include <set>
@@ -30,10 +31,9 @@ constexpr int kPartBytesMax = static_cast<int>(wal::kPeerHeaderBytesMax + wal::k
 // What one stream may have under way before its reader takes it: enough for 1 GB/s at 2 ms, little enough for many
 // streams.
 constexpr int kWindowBytes = 2 << 20;
-// Between two attempts to connect, and how long one may take. A node that starts again is found within a moment.
+// Between two attempts to connect. A node that starts again is found within a moment.
 constexpr int kReconnectMsMin = 50;
 constexpr int kReconnectMsMax = 250;
-constexpr int kConnectMsMax = 1000;
 
 bool IsLoopback(absl::string_view address) {
   return absl::StartsWith(address, "127.0.0.1:") || absl::StartsWith(address, "[::1]:");
@@ -46,7 +46,8 @@ class OutgoingCall {
   OutgoingCall(const ByteSource& body, const ByteSink& reply, absl::Duration timeout)
       : body_(body), reply_(reply), timeout_(timeout) {}
 
-  absl::StatusOr<std::string> Run(pb::Peer::Stub* stub, pb::CallHead head) {
+  absl::StatusOr<std::string> Run(pb::Peer::Stub* stub, pb::CallHead head, const Timeouts& timeouts) {
+    timeout_ = timeouts.Stretch(timeout_);
     // The first part takes the beginning of the call along.
     context_.set_initial_metadata_corked(true);
     stream_ = stub->PrepareAsyncCall(&context_, &queue_);
@@ -61,6 +62,11 @@ class OutgoingCall {
 
   // From any thread.
   void CallOff() { context_.TryCancel(); }
+
+  // After Run().
+  bool was_answered() const { return answer_.has_value(); }
+  // How long it had waited in vain when it gave up; zero if it did not time out.
+  absl::Duration silence() const { return has_timed_out_ ? timeout_ : absl::ZeroDuration(); }
 
  private:
   enum Event : intptr_t { kWrite = 1, kRead, kFinish };
@@ -77,6 +83,7 @@ class OutgoingCall {
     const gpr_timespec deadline = gpr_time_add(
         gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_micros(absl::ToInt64Microseconds(timeout_), GPR_TIMESPAN));
     if (queue_.AsyncNext(&tag, &ok, deadline) == grpc::CompletionQueue::TIMEOUT) {
+      has_timed_out_ = true;
       Abort(absl::UnavailableError("timed out waiting for the node"));
       queue_.Next(&tag, &ok);
     }
@@ -128,7 +135,8 @@ class OutgoingCall {
 
   const ByteSource& body_;
   const ByteSink& reply_;
-  const absl::Duration timeout_;
+  absl::Duration timeout_;
+  bool has_timed_out_ = false;
   grpc::ClientContext context_;
   grpc::CompletionQueue queue_;
   std::unique_ptr<grpc::ClientAsyncReaderWriter<pb::CallPart, pb::CallPart>> stream_;
@@ -145,7 +153,10 @@ class OutgoingCall {
 class Answering final : public pb::Peer::Service {
  public:
   // `is_proved`: callers have certificates.
-  Answering(NodeName name, bool is_proved) : name_(std::move(name)), is_proved_(is_proved) {}
+  Answering(NodeName name, bool is_proved, std::string etcd_prefix)
+      : name_(std::move(name)), is_proved_(is_proved), etcd_prefix_(std::move(etcd_prefix)) {}
+
+  const std::string& etcd_prefix() const { return etcd_prefix_; }
 
   wal::PeerHandlers& handlers() { return handlers_; }
 
@@ -174,6 +185,9 @@ class Answering final : public pb::Peer::Service {
     REPOTXN_ASSIGN_OR_RETURN(request.from, CallerOf(*context, part->head().from()));
     if (part->head().to() != name_.text()) {
       return absl::UnavailableError("the node's disk has been replaced");
+    }
+    if (part->head().etcd_prefix() != etcd_prefix_) {
+      return absl::UnavailableError("the two nodes have different etcd prefixes in their cluster files");
     }
     request.method = std::move(*part->mutable_head()->mutable_method());
     request.header = std::move(*part->mutable_head()->mutable_header());
@@ -210,6 +224,7 @@ class Answering final : public pb::Peer::Service {
 
   const NodeName name_;
   const bool is_proved_;
+  const std::string etcd_prefix_;
   wal::PeerHandlers handlers_;
 };
 
@@ -218,14 +233,17 @@ class Answering final : public pb::Peer::Service {
 class GrpcPeerLink::Impl {
  public:
   explicit Impl(const Options& options)
-      : name_(options.name), is_proved_(!options.certificates.is_empty()), answering_(name_, is_proved_) {}
+      : name_(options.name),
+        is_proved_(!options.certificates.is_empty()),
+        timeouts_(options.lease),
+        answering_(name_, is_proved_, options.etcd_prefix) {}
 
   absl::Status Listen(const Options& options, const Certificates& pem) {
     if (storage::ProbePort(options.listen_address) == storage::PortState::kInUse) {
       return absl::UnavailableError(
           absl::StrCat("cannot listen on ", options.listen_address, ": the address is already in use"));
     }
-    const int silence_ms = static_cast<int>(absl::ToInt64Milliseconds(options.silence_max));
+    const int silence_ms = static_cast<int>(absl::ToInt64Milliseconds(std::max(options.silence_max, options.lease)));
     grpc::ServerBuilder builder;
     builder.AddListeningPort(options.listen_address, ServerCredentials(pem), &port_);
     builder.RegisterService(&answering_);
@@ -287,9 +305,17 @@ class GrpcPeerLink::Impl {
     }
     head.set_from(name_.text());
     head.set_to(to.text());
-    absl::StatusOr<std::string> answer = call->Run(node->stub.get(), std::move(head));
+    head.set_etcd_prefix(answering_.etcd_prefix());
+    const bool was_connected = node->channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY;
+    const uint64_t answers_before = node->answers;
+    absl::StatusOr<std::string> answer = call->Run(node->stub.get(), std::move(head), timeouts_);
+    if (call->was_answered()) ++node->answers;
+    const bool is_silent = was_connected && node->answers == answers_before && call->silence() >= timeouts_.round_trip();
     const storage::MutexLock lock(&mutex_);
     calls_.erase(call);
+    if (const auto known = nodes_.find(to.plain()); is_silent && known != nodes_.end() && known->second == node) {
+      known->second = Connect(known->first, node->address);
+    }
     return answer;
   }
 
@@ -301,7 +327,7 @@ class GrpcPeerLink::Impl {
       if (known == nodes_.end()) return false;
       address = known->second->address;
     }
-    return storage::ProbeAddress(address, timeout) == storage::Presence::kRefused;
+    return storage::ProbeAddress(address, timeouts_.Stretch(timeout)) == storage::Presence::kRefused;
   }
 
   void Stop() ABSL_LOCKS_EXCLUDED(mutex_) {
@@ -317,7 +343,9 @@ class GrpcPeerLink::Impl {
  private:
   struct Node {
     std::string address;
+    std::shared_ptr<grpc::Channel> channel;
     std::unique_ptr<pb::Peer::Stub> stub;
+    std::atomic<uint64_t> answers = 0;
   };
 
   // A window of a fixed size: one that grows with the line would have no bound.
@@ -348,18 +376,21 @@ class GrpcPeerLink::Impl {
     arguments.SetInt(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
     arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
     arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kReconnectMsMin);
-    arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kConnectMsMax);
+    // Despite its name, this limits an attempt to connect.
+    arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, static_cast<int>(absl::ToInt64Milliseconds(timeouts_.connect())));
     arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kReconnectMsMax);
     // The name that the server's certificate must have, whatever the address is.
     if (is_proved_) arguments.SetSslTargetNameOverride(name.text());
     auto node = std::make_shared<Node>();
     node->address = address;
-    node->stub = pb::Peer::NewStub(grpc::CreateCustomChannel(address, credentials_, arguments));
+    node->channel = grpc::CreateCustomChannel(address, credentials_, arguments);
+    node->stub = pb::Peer::NewStub(node->channel);
     return node;
   }
 
   const NodeName name_;
   const bool is_proved_;
+  const Timeouts timeouts_;
   std::shared_ptr<grpc::ChannelCredentials> credentials_;
   Answering answering_;
   int port_ = 0;

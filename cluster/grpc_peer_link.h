@@ -10,6 +10,9 @@
 // Bounded: a call keeps the thread of its caller, or one of at most `calls_max` here; a stream has at most a few MiB
 // under way, then it waits. What is above is refused, and the caller gets kUnavailable.
 //
+// Timeouts are stretched for the lease (cluster/timeouts.h). A connection that stays silent for a round trip is not used for new
+// calls, because after a partition TCP can take many seconds to recover.
+//
 // Thread-safe. Lifetime: must outlive the calls to others that are made with it.
 #ifndef REPOTXN_CLUSTER_GRPC_PEER_LINK_H_
 #define REPOTXN_CLUSTER_GRPC_PEER_LINK_H_
@@ -21,6 +24,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "cluster/timeouts.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
 
@@ -51,6 +55,9 @@ class GrpcPeerLink final : public wal::PeerLink {
     // A caller whose machine says nothing at all for this long is gone. At least 8 s: one that is busy with what it got
     // answers within 5 s that it is alive.
     absl::Duration silence_max = absl::Seconds(10);
+    absl::Duration lease = kDefaultLease;
+    // Empty for the default. A caller with another one does not share this node's log, and gets kUnavailable.
+    std::string etcd_prefix = {};
   };
 
   // Listens. kInvalidArgument: an option is out of range, or needs certificates; kNotFound: a certificate's file cannot

@@ -14,7 +14,9 @@
 #include "cluster/grpc_peer_link.h"
 #include "cluster/log_subscription.h"
 #include "cluster/owner_watch.h"
+#include "cluster/peer_probe.h"
 #include "cluster/pem.h"
+#include "cluster/timeouts.h"
 #include "storage/log.h"
 #include "storage/metadata_store.h"
 #include "storage/posix_file_system.h"
@@ -32,6 +34,8 @@ namespace {
 constexpr absl::string_view kTakeOverMethod = "node.take_over";
 constexpr absl::string_view kBarrierMethod = "node.read_barrier";
 constexpr absl::Duration kAnswerTimeout = absl::Seconds(2);
+// For a call that may have to connect first.
+constexpr absl::Duration kLongAnswerTimeout = absl::Seconds(5);
 constexpr absl::Duration kBarrierPause = absl::Milliseconds(100);
 // Between two looks at the owner; at one that did not answer.
 constexpr absl::Duration kLookPeriod = absl::Milliseconds(50);
@@ -47,12 +51,10 @@ constexpr absl::Duration kSourcePatience = absl::Seconds(15);
 constexpr absl::Duration kMetadataLookPeriod = absl::Seconds(1);
 
 absl::StatusOr<std::unique_ptr<EtcdSequencer>> MakeSequencer(const NodeOptions& options) {
-  EtcdOptions etcd;
-  etcd.endpoints = options.endpoints;
-  if (const CertificateFiles& files = options.etcd_certificates; !files.ca.empty()) {  // all three or none
-    REPOTXN_ASSIGN_OR_RETURN(etcd.ca_certificates, LoadPem(files.ca));
-    REPOTXN_ASSIGN_OR_RETURN(etcd.certificate, LoadPem(files.certificate));
-    REPOTXN_ASSIGN_OR_RETURN(etcd.private_key, LoadPem(files.key));
+  EtcdOptions etcd = EtcdOptionsOf(options);
+  for (std::string* const pem : {&etcd.ca_certificates, &etcd.certificate, &etcd.private_key}) {
+    if (pem->empty()) continue;
+    REPOTXN_ASSIGN_OR_RETURN(*pem, LoadPem(*pem));
   }
   return EtcdSequencer::Create(etcd);
 }
@@ -63,6 +65,8 @@ absl::StatusOr<std::unique_ptr<GrpcPeerLink>> MakeLink(const NodeOptions& option
   link.listen_address = options.nodes.at(options.self).peer;
   for (const auto& [name, addresses] : options.nodes) link.peers[name] = addresses.peer;
   link.certificates = {options.certificates.ca, options.certificates.certificate, options.certificates.key};
+  link.lease = options.lease;
+  if (options.etcd_prefix != kDefaultEtcdPrefix) link.etcd_prefix = options.etcd_prefix;
   return GrpcPeerLink::Create(std::move(link));
 }
 
@@ -75,12 +79,19 @@ class Node::Impl {
 
   absl::Status Open(const std::string& root, const txn::StoreOptions& store_options) {
     REPOTXN_ASSIGN_OR_RETURN(sequencer_, MakeSequencer(options_));
+    if (!options_.etcd_user.empty()) {
+      // A node starts without etcd, but waiting does not correct a password.
+      absl::Status access = sequencer_->CheckAccess(keys_.record(), kAnswerTimeout);
+      if (absl::IsPermissionDenied(access)) return access;
+    }
     REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(root));
     REPOTXN_ASSIGN_OR_RETURN(file_system_, storage::OpenPosixFileSystem(root));
     REPOTXN_RETURN_IF_ERROR(CheckDiskIsOfStore(file_system_.get(), options_.store));
+    REPOTXN_RETURN_IF_ERROR(BindDiskToEtcdPrefix(file_system_.get(), options_.etcd_prefix));
     REPOTXN_ASSIGN_OR_RETURN(
         self_, NameOfDisk(file_system_.get(), sequencer_.get(), keys_, options_.self, storage::SystemRandom()));
     REPOTXN_ASSIGN_OR_RETURN(link_, MakeLink(options_, self_));
+    probe_ = std::make_unique<PeerProbe>(link_.get());
     members_ = std::make_unique<Members>(options_, self_, sequencer_.get(), link_.get());
     replication_ = {options_.store, self_, sequencer_.get(), link_.get()};
     REPOTXN_ASSIGN_OR_RETURN(wal::Lsn complete_at, CopyWhenNeeded());
@@ -189,6 +200,8 @@ class Node::Impl {
     }
   }
 
+  absl::Duration FailOverTime() const { return options_.lease + TakeOverTime(); }
+
   void AwaitOtherOwner(const wal::NodeName& known, absl::Duration timeout) {
     storage::Clock* const clock = storage::Clock::System();
     const absl::Duration until = clock->Monotonic() + timeout;
@@ -242,7 +255,7 @@ class Node::Impl {
     if (to == self_ && is_owner()) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(store_->replica()->HandOver(to));
     // Asked at once, not found out by looking: nobody can write until then.
-    const absl::Status taken = link_->Call(to, kTakeOverMethod, "", {}, {}, options_.lease).status();
+    const absl::Status taken = link_->Call(to, kTakeOverMethod, "", {}, {}, std::max(options_.lease, TakeOverTime())).status();
     Wake();
     if (taken.ok()) return taken;
     return absl::UnavailableError(absl::StrCat("node ", to.plain().text(), " did not take over the log (", taken.message(),
@@ -281,7 +294,9 @@ class Node::Impl {
 
  private:
   absl::StatusOr<wal::Lsn> AskForBarrier(const wal::NodeName& owner) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string answer, link_->Call(owner, kBarrierMethod, "", {}, {}, kAnswerTimeout));
+    // The owner may have to finish one write to etcd before it starts this one.
+    const absl::Duration timeout = kAnswerTimeout + 2 * sequencer_->latency();
+    REPOTXN_ASSIGN_OR_RETURN(const std::string answer, link_->Call(owner, kBarrierMethod, "", {}, {}, timeout));
     uint64_t newest = 0;
     if (!absl::SimpleAtoi(answer, &newest)) {
       return absl::DataLossError("invalid response from a node: expected an LSN");
@@ -296,7 +311,7 @@ class Node::Impl {
     if (!is_needed && has_store) return wal::Lsn::Zero();
     if (!is_needed) {
       // A new directory: is the log still there from its first entry on?
-      REPOTXN_ASSIGN_OR_RETURN(const auto trim, sequencer_->Read({keys_.trim(), "", 0}, options_.lease));
+      REPOTXN_ASSIGN_OR_RETURN(const auto trim, sequencer_->Read({keys_.trim(), "", 0}, kLongAnswerTimeout));
       if (trim.empty()) return wal::Lsn::Zero();
       REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, wal::DecodeReplicaPosition(trim.front().value));
       is_needed = position.lsn > wal::Lsn::Zero();
@@ -325,8 +340,8 @@ class Node::Impl {
   }
 
   absl::StatusOr<wal::Lsn> CopyFromAnyNode() {
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.record(), "", 0}, kLongAnswerTimeout));
     REPOTXN_RETURN_IF_ERROR(members_->Learn());
-    REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.record(), "", 0}, options_.lease));
     absl::Status last = absl::UnavailableError("there is no other node to copy the store from");
     // A sequencer that has lost its rows is given them again by nodes that run.
     std::vector<wal::NodeName> others = options_.names();
@@ -361,6 +376,8 @@ class Node::Impl {
   // How often a node looks when nothing wakes it.
   absl::Duration RoundTime() const { return std::min(options_.lease / 8, absl::Milliseconds(250)); }
 
+  absl::Duration TakeOverTime() const { return Timeouts(options_.lease).TakeOver(sequencer_->latency()); }
+
   void Wake() {
     const storage::MutexLock lock(&mutex_);
     wake_.SignalAll();
@@ -380,10 +397,11 @@ class Node::Impl {
     const bool has_stranger = std::any_of(record.replicas.begin(), record.replicas.end(),
                                           [this](const wal::NodeName& name) { return !members_->AddressesOf(name); });
     if (has_stranger) REPOTXN_RETURN_IF_ERROR(members_->Learn());
-    if (!ReachesMajority(record)) {
+    const auto reached = ReachMajority(record, Timeouts(options_.lease).round_trip());
+    if (!reached) {
       return absl::UnavailableError("node cannot reach a majority of the cluster");
     }
-    REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayOwn(record));
+    REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayOwn(record, *reached));
     const absl::Status taken = TakeOver(record);
     return absl::IsAborted(taken) ? absl::OkStatus() : taken;
   }
@@ -392,13 +410,15 @@ class Node::Impl {
   void WatchOwner() {
     OwnerWatch watch(self_, link_.get(), storage::Clock::System());
     wal::SequencedReplicator* const log = store_->replica()->log();
+    bool was_silent = false;
     while (!IsStopped()) {
       const auto record = log->record();
       const bool has_other = record && !record->owner.IsNone() && record->owner != self_;
       const auto found = has_other ? watch.Look(*record) : OwnerWatch::Finding::kAnswers;
       const bool may_own = record && record->HasReplica(self_) && !record->IsDrained(self_) && store_->Health().ok();
       const bool is_replaced = found == OwnerWatch::Finding::kReplace && may_own && Replace(*record).ok();
-      if (found != OwnerWatch::Finding::kAnswers && !is_replaced) {
+      // Not after the first miss: the read would delay the look that confirms it.
+      if (std::exchange(was_silent, found != OwnerWatch::Finding::kAnswers) && was_silent && !is_replaced) {
         // Who forwards writes waits for the next owner.
         const auto shown = log->ReadRecord();
         if (shown.ok() && *shown != record) Wake();
@@ -499,27 +519,30 @@ class Node::Impl {
     return subscription_->FollowFor(RoundTime());
   }
 
-  bool ReachesMajority(const wal::ReplicaRecord& record) {
-    size_t reached = 1;
-    // An owner that may be gone is asked last.
-    std::vector<wal::NodeName> names = record.replicas;
-    std::stable_partition(names.begin(), names.end(), [&](const wal::NodeName& name) { return name != record.owner; });
-    for (const wal::NodeName& name : names) {
-      if (reached >= record.majority()) return true;
-      if (name != self_ && link_->Call(name, kPingMethod, "", {}, {}, kPingTimeout).ok()) ++reached;
-    }
-    return reached >= record.majority();
+  // Other replicas that answer and make a majority with this one; nothing if there are too few.
+  std::optional<std::vector<wal::NodeName>> ReachMajority(const wal::ReplicaRecord& record, absl::Duration timeout) {
+    std::vector<wal::NodeName> others = record.replicas;
+    std::erase(others, self_);
+    std::vector<wal::NodeName> reached = probe_->Reach(others, record.majority() - 1, timeout);
+    return reached.size() + 1 >= record.majority() ? std::optional(std::move(reached)) : std::nullopt;
   }
 
   absl::Status KeepOnlyWithMajority() {
     storage::Clock* const clock = storage::Clock::System();
     const absl::Duration now = clock->Monotonic();
     if (now < next_look_) return absl::OkStatus();
-    next_look_ = now + options_.lease / 4;
+    absl::Duration timeout = Timeouts(options_.lease).round_trip();
+    {
+      // Once a whole look has failed, the next ones end with the lease.
+      const storage::MutexLock lock(&mutex_);
+      if (missed_at_ > reached_at_) timeout = std::min(timeout, reached_at_ + options_.lease - now);
+    }
     const auto record = store_->replica()->log()->record();
-    const bool is_reached = !record || ReachesMajority(*record);
+    const bool is_reached = !record || ReachMajority(*record, std::max(timeout, kLookPeriod));
+    if (is_reached) next_look_ = now + options_.lease / 4;
     {
       const storage::MutexLock lock(&mutex_);
+      if (!is_reached) missed_at_ = clock->Monotonic();
       if (is_reached) reached_at_ = clock->Monotonic();
       if (!is_reached && clock->Monotonic() - reached_at_ < options_.lease) return absl::OkStatus();
     }
@@ -534,9 +557,11 @@ class Node::Impl {
       return absl::UnavailableError("cluster is not initialized yet");
     }
     for (const auto& [name, addresses] : options_.nodes) {
-      if (name == self_ || link_->Call(name, kPingMethod, "", {}, {}, kPingTimeout).ok()) continue;
+      if (name == self_) continue;
+      const absl::Status answer = link_->Call(name, kPingMethod, "", {}, {}, kPingTimeout).status();
+      if (answer.ok()) continue;
       return absl::UnavailableError(absl::StrCat("cluster is not initialized yet: node ",
-                                                 name.text(), " has not been started"));
+                                                 name.text(), " has not been started (", answer.message(), ")"));
     }
     REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayFound());
     const absl::Status founded = store_->replica()->Found(options_.names());
@@ -568,6 +593,7 @@ class Node::Impl {
   std::unique_ptr<storage::FileSystem> file_system_;  // for what is done while the store is not open
   std::unique_ptr<EtcdSequencer> sequencer_;
   std::unique_ptr<GrpcPeerLink> link_;
+  std::unique_ptr<PeerProbe> probe_;
   wal::NodeName self_;  // with its disk
   std::unique_ptr<Members> members_;
   txn::Replication replication_;
@@ -584,6 +610,7 @@ class Node::Impl {
   bool begins_again_ ABSL_GUARDED_BY(mutex_) = false;  // with a copy that an operator wants
   absl::Status health_ ABSL_GUARDED_BY(mutex_) = absl::UnavailableError("node has just started");
   absl::Duration reached_at_ ABSL_GUARDED_BY(mutex_);  // when a majority was reached last
+  absl::Duration missed_at_ ABSL_GUARDED_BY(mutex_);   // when it was last not reached
   std::thread thread_, watcher_;
   absl::Duration next_look_;  // of the first thread: for a majority
   absl::Duration next_metadata_look_;  // of the first thread
@@ -613,6 +640,7 @@ bool Node::is_member() const { return impl_->is_member(); }
 bool Node::is_owner() const { return impl_->is_owner(); }
 wal::NodeName Node::owner() const { return impl_->owner(); }
 wal::NodeName Node::AwaitOwner(absl::Duration timeout) { return impl_->AwaitOwner(timeout); }
+absl::Duration Node::FailOverTime() const { return impl_->FailOverTime(); }
 void Node::AwaitOtherOwner(const wal::NodeName& known, absl::Duration timeout) { impl_->AwaitOtherOwner(known, timeout); }
 absl::Status Node::Health() const { return impl_->Health(); }
 absl::StatusOr<wal::Lsn> Node::ReadBarrier(absl::Duration timeout) { return impl_->ReadBarrier(timeout); }

@@ -71,6 +71,8 @@ class Node {
   wal::NodeName owner() const;
   // Waits until some node owns the log; returns it, or none after `timeout`.
   wal::NodeName AwaitOwner(absl::Duration timeout);
+  // How long it may take to replace a silent owner: the lease and two seconds, and more while etcd is slow.
+  absl::Duration FailOverTime() const;
   // Waits until another node than `known` is believed to own it, or nobody, or `timeout` has passed.
   void AwaitOtherOwner(const wal::NodeName& known, absl::Duration timeout);
   // OK: it follows, or owns. Else why reads may be old here, or why it has stopped. kFailedPrecondition: it is no member.

@@ -8,6 +8,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "cluster/etcd_endpoint.h"
+#include "cluster/etcd_options.h"
 #include "cluster/json_file.h"
 #include "storage/clean_text.h"
 #include "storage/setting_value.h"
@@ -68,19 +70,19 @@ bool IsOneWord(absl::string_view text) {
          text.find_first_of(" \t\r\n") == absl::string_view::npos;
 }
 
-absl::StatusOr<CertificateFiles> CertificatesOf(const JsonFileValue& object, absl::string_view where) {
+absl::StatusOr<CertificateFiles> CertificatesOf(const JsonFileValue& object) {
   CertificateFiles files;
   REPOTXN_ASSIGN_OR_RETURN(files.ca, TextOf(object, "ca"));
   REPOTXN_ASSIGN_OR_RETURN(files.certificate, TextOf(object, "certificate"));
   REPOTXN_ASSIGN_OR_RETURN(files.key, TextOf(object, "key"));
-  const int given = !files.ca.empty() + !files.certificate.empty() + !files.key.empty();
-  if (given != 0 && given != 3) {
-    return object.Error(absl::StrCat(where, " needs ca, certificate and key, or none of them"));
-  }
   for (std::string* path : {&files.ca, &files.certificate, &files.key}) {
     *path = storage::ExpandHomeUnlessPresent(*path);
   }
   return files;
+}
+
+bool HasAllOrNone(const CertificateFiles& files) {
+  return files.ca.empty() == files.certificate.empty() && files.ca.empty() == files.key.empty();
 }
 
 absl::StatusOr<NodeAddresses> AddressesOf(const JsonFileValue& node) {
@@ -145,12 +147,37 @@ absl::Status ReadEtcdSpace(const JsonFileValue& etcd, EtcdSpaceOptions* space) {
   return ReadByteSize(etcd, "quota", EtcdSpaceOptions::kQuotaMin, &space->quota_bytes);
 }
 
+absl::Status ReadEtcdUser(const JsonFileValue& etcd, NodeOptions* options) {
+  REPOTXN_ASSIGN_OR_RETURN(options->etcd_user, TextOf(etcd, "user"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string path, TextOf(etcd, "password_file"));
+  options->etcd_password_file = storage::ExpandHomeUnlessPresent(path);
+  if (const JsonFileValue* const password = etcd.Find("password")) {
+    if (password->kind != JsonKind::kString) return password->Error("password is not a string");
+    options->etcd_password = password->text;  // Its spaces count.
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ReadEtcdPrefix(const JsonFileValue& etcd, NodeOptions* options) {
+  REPOTXN_ASSIGN_OR_RETURN(std::string prefix, TextOf(etcd, "prefix"));
+  if (prefix.empty()) return absl::OkStatus();
+  if (prefix.back() != '/') prefix += '/';
+  if (const absl::Status checked = CheckEtcdPrefix(prefix); !checked.ok()) {
+    return etcd.Find("prefix")->Error(checked.message());
+  }
+  options->etcd_prefix = std::move(prefix);
+  return absl::OkStatus();
+}
+
 absl::Status ReadEtcd(const JsonFileValue& file, NodeOptions* options) {
   const JsonFileValue* const etcd = file.Find("etcd");
   if (etcd == nullptr) return FieldError(file, "etcd", "expected an object with endpoints");
-  REPOTXN_RETURN_IF_ERROR(CheckFields(*etcd, "etcd", {"endpoints", "ca", "certificate", "key", "compact", "retention", "quota"}));
+  REPOTXN_RETURN_IF_ERROR(CheckFields(*etcd, "etcd", {"endpoints", "ca", "certificate", "key", "user", "password",
+                                                      "password_file", "prefix", "compact", "retention", "quota"}));
   REPOTXN_RETURN_IF_ERROR(ReadEtcdSpace(*etcd, &options->etcd_space));
-  REPOTXN_ASSIGN_OR_RETURN(options->etcd_certificates, CertificatesOf(*etcd, "etcd"));
+  REPOTXN_ASSIGN_OR_RETURN(options->etcd_certificates, CertificatesOf(*etcd));
+  REPOTXN_RETURN_IF_ERROR(ReadEtcdUser(*etcd, options));
+  REPOTXN_RETURN_IF_ERROR(ReadEtcdPrefix(*etcd, options));
   const JsonFileValue* const endpoints = etcd->Find("endpoints");
   if (endpoints == nullptr || endpoints->kind != JsonKind::kArray || endpoints->items.empty()) {
     return FieldError(*etcd, "endpoints", "expected a list of HOST:PORT");
@@ -162,12 +189,11 @@ absl::Status ReadEtcd(const JsonFileValue& file, NodeOptions* options) {
         (absl::StrContains(address, ',') && !absl::StartsWith(address, "ipv"))) {
       return endpoint.Error("invalid etcd endpoint: expected a string with one HOST:PORT");
     }
+    if (const auto parsed = ParseEtcdEndpoint(address); !parsed.ok()) return endpoint.Error(parsed.status().message());
     options->endpoints.emplace_back(address);
   }
-  if (std::all_of(options->endpoints.begin(), options->endpoints.end(), IsHttpUrl)) {
-    return endpoints->Error("invalid etcd endpoint: expected HOST:PORT without http:// or https://");
-  }
-  return absl::OkStatus();
+  const absl::Status checked = CheckEtcdOptions(EtcdOptionsOf(*options));
+  return checked.ok() ? checked : etcd->Error(checked.message());
 }
 
 absl::Status ReadLease(const JsonFileValue& file, NodeOptions* options) {
@@ -193,7 +219,10 @@ absl::StatusOr<NodeOptions> ReadNodeFile(absl::string_view text) {
   REPOTXN_RETURN_IF_ERROR(ReadEtcd(file, &options));
   if (const JsonFileValue* const certificates = file.Find("certificates")) {
     REPOTXN_RETURN_IF_ERROR(CheckFields(*certificates, "certificates", {"ca", "certificate", "key"}));
-    REPOTXN_ASSIGN_OR_RETURN(options.certificates, CertificatesOf(*certificates, "certificates"));
+    REPOTXN_ASSIGN_OR_RETURN(options.certificates, CertificatesOf(*certificates));
+    if (!HasAllOrNone(options.certificates)) {
+      return certificates->Error("certificates needs ca, certificate and key, or none of them");
+    }
   }
   REPOTXN_RETURN_IF_ERROR(ReadLease(file, &options));
   REPOTXN_RETURN_IF_ERROR(CheckNodeOptions(options));
@@ -208,6 +237,20 @@ std::vector<wal::NodeName> NodeOptions::names() const {
   return all;
 }
 
+EtcdOptions EtcdOptionsOf(const NodeOptions& options) {
+  EtcdOptions etcd;
+  etcd.endpoints = options.endpoints;
+  etcd.ca_certificates = options.etcd_certificates.ca;
+  etcd.certificate = options.etcd_certificates.certificate;
+  etcd.private_key = options.etcd_certificates.key;
+  etcd.lease = options.lease;
+  etcd.user = options.etcd_user;
+  etcd.password = options.etcd_password;
+  etcd.password_file = options.etcd_password_file;
+  etcd.prefix = options.etcd_prefix;
+  return etcd;
+}
+
 absl::Status CheckNodeOptions(const NodeOptions& options) {
   if (!options.nodes.contains(options.self)) return Wrong("self must be one of nodes");
   if (options.nodes.size() > wal::kReplicasMax) return Wrong(absl::StrCat("expected at most ", wal::kReplicasMax, " nodes"));
@@ -215,16 +258,8 @@ absl::Status CheckNodeOptions(const NodeOptions& options) {
     if (name.IsNone() || name != name.plain()) return Wrong("a node name must have 1 to 23 characters of [a-z0-9-]");
     if (addresses.peer.empty()) return Wrong(absl::StrCat("node ", name.text(), " needs a peer address (HOST:PORT)"));
   }
-  if (options.endpoints.empty()) return Wrong("expected at least one etcd endpoint (HOST:PORT)");
-  // gRPC cannot reach a URL, so without another endpoint every call would time out.
-  if (std::all_of(options.endpoints.begin(), options.endpoints.end(), IsHttpUrl)) {
-    return Wrong("invalid etcd endpoint: expected HOST:PORT without http:// or https://");
-  }
-  for (const CertificateFiles* files : {&options.certificates, &options.etcd_certificates}) {
-    if (files->ca.empty() != files->certificate.empty() || files->ca.empty() != files->key.empty()) {
-      return Wrong("expected all of ca, certificate and key, or none");
-    }
-  }
+  if (const absl::Status etcd = CheckEtcdOptions(EtcdOptionsOf(options)); !etcd.ok()) return Wrong(etcd.message());
+  if (!HasAllOrNone(options.certificates)) return Wrong("expected all of ca, certificate and key, or none");
   const EtcdSpaceOptions& space = options.etcd_space;
   if (space.retention_bytes < EtcdSpaceOptions::kRetentionMin) return Wrong("etcd retention must be at least 64 KiB");
   if (space.quota_bytes != 0 && space.quota_bytes < EtcdSpaceOptions::kQuotaMin) return Wrong("etcd quota must be at least 1 MiB");

@@ -4,7 +4,8 @@
 //     "store": "5f0c…",                        32 hex digits, the same on every node, chosen once (`openssl rand -hex 16`)
 //     "node": "a",                             which of `nodes` this one is
 //     "nodes": {"a": {"peer": "10.0.0.1:7400", "url": "http://10.0.0.1:8470"}, …},     1 to 7, this one too
-//     "etcd": {"endpoints": ["10.0.0.1:2379", …], "ca": "FILE", "certificate": "FILE", "key": "FILE"},
+//     "etcd": {"endpoints": ["10.0.0.1:2379", …], "ca": "FILE", "certificate": "FILE", "key": "FILE",
+//              "user": "NAME", "password_file": "FILE", "prefix": "/repotxn/"},        or "password"; only endpoints are required
 //     "certificates": {"ca": "FILE", "certificate": "FILE", "key": "FILE"},            of the nodes among themselves
 //     "lease": "3s"                            an owner that is not heard of for so long is replaced; [1s, 5min]
 //   }
@@ -32,7 +33,9 @@
 
 namespace repotxn::cluster {
 
-// Paths of PEM files; all three or none.
+struct EtcdOptions;
+
+// Paths of PEM files. Between nodes, all three or none. For etcd, `ca` and the other two are independent.
 struct CertificateFiles {
   std::string ca, certificate, key;
 };
@@ -51,6 +54,10 @@ struct NodeOptions {
   CertificateFiles certificates;
   absl::Duration lease = absl::Seconds(3);
   EtcdSpaceOptions etcd_space = {};  // "compact", "retention" and "quota" under "etcd"
+  // With a user, exactly one of the other two.
+  std::string etcd_user{}, etcd_password{}, etcd_password_file{};
+  // The store's keys are PREFIX<store>/... Ends with a slash. The same on every node, for the life of its directory.
+  std::string etcd_prefix = "/repotxn/";
 
   std::vector<wal::NodeName> names() const;
 };
@@ -59,6 +66,9 @@ struct NodeOptions {
 absl::StatusOr<NodeOptions> ParseNodeOptions(absl::string_view text);
 // The same for the content of the file `name`, which errors mention.
 absl::StatusOr<NodeOptions> ParseNodeOptionsFile(absl::string_view name, absl::string_view text);
+
+// The settings for the etcd client, with the paths of the certificates in place of their text.
+EtcdOptions EtcdOptionsOf(const NodeOptions& options);
 
 // Checks options that were set in code. Unlike the file, they may have any text as a URL. kInvalidArgument.
 absl::Status CheckNodeOptions(const NodeOptions& options);

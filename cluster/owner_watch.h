@@ -15,6 +15,7 @@
 #include <cstdint>
 
 #include "absl/time/time.h"
+#include "cluster/timeouts.h"
 #include "storage/clock.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
@@ -24,7 +25,7 @@ namespace repotxn::cluster {
 
 // Answered with nothing by every node whose store is open.
 inline constexpr absl::string_view kPingMethod = "node.ping";
-inline constexpr absl::Duration kPingTimeout = absl::Milliseconds(500);
+inline constexpr absl::Duration kPingTimeout = kRoundTripTimeout;
 
 class OwnerWatch {
  public:
@@ -39,8 +40,8 @@ class OwnerWatch {
   OwnerWatch(wal::NodeName self, wal::PeerLink* link, storage::Clock* clock)
       : self_(std::move(self)), link_(link), clock_(clock) {}
 
-  // One look at the owner that `record` names, another node than this one. Several times a second; each takes up to a second when
-  // the owner is silent.
+  // One look at the owner that `record` names, another node than this one. Several times a second; each takes up to twice
+  // kPingTimeout when the owner is silent.
   Finding Look(const wal::ReplicaRecord& record);
 
  private:

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "cluster/timeouts.h"
 #include "storage/status_macros.h"
 #include "txn/store_copy.h"
 #include "wal/replicated/replica_view.h"
@@ -12,7 +13,6 @@ namespace repotxn::cluster {
 namespace {
 
 constexpr absl::string_view kCopyMethod = "node.copy";
-constexpr absl::Duration kViewTimeout = absl::Milliseconds(500);
 constexpr absl::Duration kRecoveryTimeout = absl::Seconds(10);
 // Newest entries whose payload is looked for.
 constexpr uint64_t kShownEntries = 20;
@@ -20,7 +20,7 @@ constexpr uint64_t kShownEntries = 20;
 }  // namespace
 
 std::optional<wal::ReplicaView> AskForView(wal::PeerLink* link, const wal::NodeName& node) {
-  const auto told = link->Call(node, txn::kLogViewMethod, "", {}, {}, kViewTimeout);
+  const auto told = link->Call(node, txn::kLogViewMethod, "", {}, {}, kRoundTripTimeout);
   if (!told.ok()) return std::nullopt;
   auto view = wal::DecodeReplicaView(*told);
   return view.ok() ? std::optional(*std::move(view)) : std::nullopt;
@@ -88,14 +88,16 @@ wal::ReplicaViews Recovery::Views(std::vector<wal::NodeName> nodes, size_t wante
   wal::ReplicaViews views = {{self, replica_->View()}};
   for (const wal::NodeName& node : nodes) {
     if (views.size() >= wanted) break;
-    if (node == self) continue;
+    if (views.contains(node)) continue;
     if (auto view = AskForView(link_, node)) views.emplace(node, *std::move(view));
   }
   return views;
 }
 
-absl::Status Recovery::CheckMayOwn(const wal::ReplicaRecord& record) {
-  const wal::ReplicaViews views = Views(record.replicas, record.majority(), record.owner);
+absl::Status Recovery::CheckMayOwn(const wal::ReplicaRecord& record, const std::vector<wal::NodeName>& responsive) {
+  std::vector<wal::NodeName> nodes = responsive;
+  nodes.insert(nodes.end(), record.replicas.begin(), record.replicas.end());
+  const wal::ReplicaViews views = Views(std::move(nodes), record.majority(), record.owner);
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, replica_->log()->ReadRows());
   return wal::CheckMayOwn(rows, views);
 }

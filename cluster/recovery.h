@@ -42,8 +42,8 @@ class Recovery {
   ~Recovery();
 
   // Before this node takes the log over: whether a majority of the replicas, as it finds them now, agrees that the sequencer knows
-  // everything. kFailedPrecondition, kUnavailable: wal::CheckMayOwn().
-  absl::Status CheckMayOwn(const wal::ReplicaRecord& record);
+  // everything. kFailedPrecondition, kUnavailable: wal::CheckMayOwn(). The replicas in `responsive` are asked first.
+  absl::Status CheckMayOwn(const wal::ReplicaRecord& record, const std::vector<wal::NodeName>& responsive = {});
   // The same for founding a store that the sequencer does not know: wal::CheckMayFound().
   absl::Status CheckMayFound();
   // Of the owner, now and then: it need not wait for its next group to hear that the sequencer was restored. kFailedPrecondition: it

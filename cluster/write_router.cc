@@ -11,8 +11,6 @@
 namespace repotxn::cluster {
 namespace {
 
-// A silent owner is replaced after its lease. This allows for the takeover itself.
-constexpr absl::Duration kTakeoverAllowance = absl::Seconds(2);
 constexpr absl::Duration kReconnectPause = absl::Milliseconds(100);
 
 std::optional<NodeAddresses> LookUpAddresses(Members& members, const wal::NodeName& node) {
@@ -36,7 +34,7 @@ absl::Status WriteRouter::Write(Serve serve, Forward forward) {
 
 absl::Status WriteRouter::RunOnOwner(Serve serve, Forward forward) {
   storage::Clock* const clock = storage::Clock::System();
-  const absl::Duration deadline = clock->Monotonic() + node_->options().lease + kTakeoverAllowance;
+  const absl::Duration deadline = clock->Monotonic() + node_->FailOverTime();
   while (true) {
     const absl::Duration left = deadline - clock->Monotonic();
     const wal::NodeName owner = node_->AwaitOwner(left);

@@ -2,6 +2,7 @@
 
 #include <memory>
 #include <string>
+#include <tuple>
 
 #include "gtest/gtest.h"
 #include "tests/support/memory_file_system.h"
@@ -41,6 +42,19 @@ class DiskNameTest : public ::testing::Test {
   testing::SeededRandom random_{1};
   MemoryFileSystem disk_, next_disk_;
 };
+
+TEST_F(DiskNameTest, KeepsTheEtcdPrefixThatItWasNamedUnder) {
+  ASSERT_THAT(BindDiskToEtcdPrefix(&disk_, "/typo/"), IsOk());
+  for (const auto& [disk, prefix, other] : {std::tuple(&disk_, "/team/", "/repotxn/"), std::tuple(&next_disk_, "/repotxn/", "/team/")}) {
+    ASSERT_THAT(BindDiskToEtcdPrefix(disk, prefix), IsOk());
+    ASSERT_THAT(NameOf(disk), IsOk());
+
+    EXPECT_THAT(BindDiskToEtcdPrefix(disk, other), StatusIs(absl::StatusCode::kFailedPrecondition));
+    EXPECT_THAT(BindDiskToEtcdPrefix(disk, prefix), IsOk());
+  }
+  // Older versions can still use a directory with the default prefix.
+  EXPECT_FALSE(*storage::Exists(next_disk_, txn::layout::EtcdPrefixFile()));
+}
 
 TEST_F(DiskNameTest, IsTheOperatorsUntilTheStoreIsFounded) {
   ASSERT_OK_AND_ASSIGN(const NodeName first, NameOf(&disk_));

@@ -149,6 +149,26 @@ TEST_F(EtcdSequencerTest, AWatchDeliversLaterPutsInItsRangeInOrder) {
   EXPECT_THAT((*watch)->Next(absl::Milliseconds(1)), IsOkAndHolds(IsEmpty()));
 }
 
+TEST_F(EtcdSequencerTest, APrefixMovesEveryKeyAndHidesItsNeighbours) {
+  const std::unique_ptr<EtcdSequencer> plain = Connect(cluster_->endpoints());
+  ASSERT_OK_AND_ASSIGN(const auto moved, EtcdSequencer::Create({.endpoints = cluster_->endpoints(), .prefix = "/p/"}));
+  const wal::KeyRange all = {"/repotxn/", "/repotxn0", 0};
+  const SequencerRow row = {"/repotxn/s/a", "1"};
+  ASSERT_OK(plain->Propose({{}, {{row.key, "other", ""}, {"/p0", "other", ""}}, {}}, kPatience));
+  ASSERT_OK_AND_ASSIGN(const auto watch, moved->Watch(all, kPatience));
+
+  ASSERT_OK_AND_ASSIGN(const Decision put, moved->Propose({{{row.key, std::nullopt}}, {{row.key, row.value, ""}}, {all}}, kPatience));
+
+  EXPECT_THAT(put.reads, ElementsAre(ElementsAre(row)));
+  EXPECT_THAT(watch->Next(kPatience), IsOkAndHolds(ElementsAre(row)));
+  EXPECT_THAT(moved->ReadMany({{"/repotxn/s/b", "", 0}, all}, kPatience), IsOkAndHolds(ElementsAre(IsEmpty(), ElementsAre(row))));
+  ASSERT_OK(moved->Announce("/repotxn/s/b", "2", kPatience));
+  ASSERT_OK(moved->Propose({{}, {{row.key, std::nullopt, "/repotxn/s/b"}}, {}}, kPatience));
+  EXPECT_THAT(plain->Read({"/p/", "/p1", 0}, kPatience),
+              IsOkAndHolds(ElementsAre(SequencerRow{"/p/s/b", "2"}, SequencerRow{"/p0", "other"})));
+  EXPECT_THAT(plain->Read(all, kPatience), IsOkAndHolds(ElementsAre(SequencerRow{row.key, "other"})));
+}
+
 TEST_F(EtcdSequencerTest, ADenseLogSurvivesTheDeathOfTheLeader) {
   const size_t leader = cluster_->Leader();
 
@@ -267,6 +287,7 @@ TEST(EtcdSpace, WhoIsToldThatThereIsNoSpaceHasNothingInTheLog) {
   EXPECT_THAT(sequencer->Propose({{}, {{"/new", "1", ""}}, {}}, kPatience),
               StatusIs(absl::StatusCode::kResourceExhausted));
   EXPECT_OK(sequencer->Read({"/new", "", 0}, kPatience));
+  EXPECT_OK(sequencer->ReadMany({{"/new", "", 0}}, kPatience));
   ASSERT_OK_AND_ASSIGN(const SpaceUse after, sequencer->Space());
   EXPECT_TRUE(after.is_full);
   EXPECT_GT(after.file_bytes, before.file_bytes);

@@ -65,6 +65,14 @@ TEST_F(GrpcPeerLinkTest, OnlyNodesOfTheAuthorityAreHeard) {
   EXPECT_THAT(Ask(*nobody, "b", *server), StatusIs(absl::StatusCode::kUnavailable));
 }
 
+TEST_F(GrpcPeerLinkTest, NodesWithDifferentEtcdPrefixesRefuseEachOther) {
+  const auto server = Listen("b");
+  ASSERT_OK_AND_ASSIGN(const auto caller, GrpcPeerLink::Create({.name = *NodeName::Parse("a"), .etcd_prefix = "/team/"}));
+
+  EXPECT_THAT(Ask(*caller, "b", *server).status().ToString(), ::testing::HasSubstr("different etcd prefixes"));
+  EXPECT_THAT(Ask(*server, "a", *caller).status().ToString(), ::testing::HasSubstr("different etcd prefixes"));
+}
+
 TEST_F(GrpcPeerLinkTest, NobodySpeaksInAnothersName) {
   const TestAuthority authority;
   const auto server = Listen("b", authority.Issue("b"));

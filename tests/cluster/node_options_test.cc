@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -43,7 +44,7 @@ TEST(NodeOptionsTest, RefusesWhatItDoesNotUnderstand) {
       {"0123456789abcdef01", "xyz"},              {"\"a\":", "\"A\":"},     {"http://10.0.0.1", "ftp://10.0.0.1"},
       {"\"peer\"", "\"pear\""},                   {"[\"10.0.0.1:2379\"]", "[]"}, {"[\"10.0.0.1:2379\"]", "[1]"},
       {", \"key\": \"b.key\"", ""},               {"{", ""},                {"\"a\":", "\"a.01234567\":"},
-      {"10.0.0.1:2379", "http://10.0.0.1:2379"},
+      {"10.0.0.1:2379", "http://10.0.0.1"},
   };
   for (const auto& [from, to] : changes) {
     const std::string text = absl::StrReplaceAll(kValid, {{from, to}});
@@ -95,6 +96,49 @@ TEST(NodeOptionsTest, NamesFileLineAndCause) {
     EXPECT_THAT(std::string(options.status().message()),
                 ::testing::StartsWith(std::string("node configuration b.json, ") + message));
   }
+}
+
+TEST(NodeOptionsTest, ChecksTheEtcdSettingsTogether) {
+  const struct {
+    const char *endpoint, *fields, *error;  // No error: accepted.
+  } cases[] = {
+      {"https://etcd:2379/", "", ""},
+      {"HTTP://[::1]:2379", "", ""},
+      {"etcd:2379", R"(, "ca": "c")", ""},
+      {"https://etcd:2379", R"(, "certificate": "c", "key": "k")", ""},
+      {"etcd:2379", R"(, "ca": "c", "user": "u", "password": "s3cret")", ""},
+      {"https://etcd:2379", R"(, "user": "u", "password_file": "p")", ""},
+      {"http://etcd:2379", R"(, "user": "u", "password": "s3cret")", ""},
+      {"127.0.0.2:2379", R"(, "user": "u", "password": "s3cret")", ""},
+      {"127.example.org:2379", R"(, "user": "u", "password": "s3cret")", "in clear text"},
+      {"https://u:s3cret@etcd:2379", "", "without a user or a path"},
+      {"https://etcd:2379/v3", "", "without a user or a path"},
+      {"http://etcd:2379", R"(, "ca": "c")", "expected https://"},
+      {"etcd:2379", R"(, "ca": "c", "key": "k")", "both certificate and key"},
+      {"localhost:2379", R"(, "user": "u:s3cret")", "either password or password_file"},
+      {"localhost:2379", R"(, "user": "u", "password": "s3cret", "password_file": "p")", "either password"},
+      {"localhost:2379", R"(, "password": "s3cret")", "needs a user"},
+      {"localhost:2379", R"(, "user": "u", "password": 1234)", "not a string"},
+      {"localhost:2379", R"(, "user": "u", "password": "s3cret\q")", "invalid JSON"},
+      {"etcd:2379", R"(, "prefix": "/a b/")", "invalid etcd prefix"},
+  };
+  for (const auto& [endpoint, fields, error] : cases) {
+    const std::string etcd = absl::StrCat(endpoint, "\"]", fields);
+    const absl::Status status = ParseNodeOptions(absl::StrReplaceAll(kValid, {{"10.0.0.1:2379\"]", etcd}})).status();
+    EXPECT_EQ(status.ok(), *error == '\0') << etcd << status;
+    EXPECT_THAT(status.ToString(), ::testing::HasSubstr(error)) << etcd;
+    EXPECT_THAT(status.ToString(), ::testing::Not(::testing::HasSubstr("s3cret")));
+  }
+}
+
+TEST(NodeOptionsTest, KeepsAPasswordAsItIsAndCompletesAPrefix) {
+  const auto options = ParseNodeOptions(
+      absl::StrReplaceAll(kValid, {{"]}", R"(], "ca": "c", "user": "u", "password": " a#//b ", "prefix": "/team"})"}}));
+
+  ASSERT_THAT(options, IsOk());
+  EXPECT_EQ(options->etcd_password, " a#//b ");
+  EXPECT_EQ(options->etcd_prefix, "/team/");
+  EXPECT_EQ(ParseNodeOptions(kValid)->etcd_prefix, "/repotxn/");
 }
 
 TEST(NodeOptionsTest, RefusesDeepNesting) {

@@ -17,6 +17,8 @@ namespace repotxn::txn::layout {
 inline storage::StorePath StoreFile() { return storage::StorePath::Literal("STORE"); }
 // Whose disk it is, of a store on several nodes (cluster/disk_name.h).
 inline storage::StorePath NodeFile() { return storage::StorePath::Literal("NODE"); }
+// The etcd prefix of the node's cluster, unless that is the default.
+inline storage::StorePath EtcdPrefixFile() { return storage::StorePath::Literal("ETCD_PREFIX"); }
 inline storage::StorePath CleanMarker() { return storage::StorePath::Literal("CLEAN"); }
 // While a copy of another node's store is being made here, and when one is wanted.
 inline storage::StorePath CopyMarker() { return storage::StorePath::Literal("COPY"); }

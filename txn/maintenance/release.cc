@@ -17,7 +17,7 @@ namespace {
 absl::Status CheckReleaseTarget(storage::FileSystem& fs, const TransactionId& id,
                                 const storage::StorePath& target) {
   for (const storage::StorePath& marker :
-       {layout::CleanMarker(), layout::CopyMarker(), layout::NodeFile()}) {
+       {layout::CleanMarker(), layout::CopyMarker(), layout::NodeFile(), layout::EtcdPrefixFile()}) {
     if (target.IsWithin(marker))
       return absl::InvalidArgumentError("target name is reserved by the store");
   }

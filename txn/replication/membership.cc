@@ -23,8 +23,8 @@ constexpr absl::string_view kCatchUpMethod = "member.catch_up";
 // A node that needs longer is told so, and asked again by whoever wants the change.
 constexpr absl::Duration kCatchUpPatience = absl::Seconds(5);
 constexpr absl::Duration kCatchUpTimeout = absl::Seconds(15);
-// While pushes wait.
-constexpr absl::Duration kFinalTimeout = absl::Seconds(2);
+// While pushes wait. The node may need three round trips to the sequencer.
+constexpr absl::Duration kFinalTimeout = absl::Seconds(5);
 constexpr int kAttemptsMax = 5;
 constexpr int kMemberRowsAtOnce = 64;
 
