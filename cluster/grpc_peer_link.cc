@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <set>
+#include <stop_token>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -432,11 +433,19 @@ void GrpcPeerLink::Stop() { impl_->Stop(); }
 absl::StatusOr<std::string> GrpcPeerLink::Call(const NodeName& node, absl::string_view method, absl::string_view header,
                                                const ByteSource& body, const ByteSink& reply,
                                                absl::Duration timeout) {
+  return CallUnlessCancelled(node, method, header, body, reply, timeout, {});
+}
+
+absl::StatusOr<std::string> GrpcPeerLink::CallUnlessCancelled(const NodeName& node, absl::string_view method,
+                                                              absl::string_view header, const ByteSource& body,
+                                                              const ByteSink& reply, absl::Duration timeout,
+                                                              const storage::CancellationToken& cancellation) {
   if (header.size() > wal::kPeerHeaderBytesMax) return absl::InvalidArgumentError("header is too long");
   pb::CallHead head;
   head.set_method(std::string(method));
   head.set_header(std::string(header));
   OutgoingCall call(body, reply, timeout);
+  const std::stop_callback cancel(cancellation, [&call] { call.CallOff(); });
   return impl_->Call(node, std::move(head), &call);
 }
 

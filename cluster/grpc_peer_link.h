@@ -25,6 +25,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "cluster/timeouts.h"
+#include "storage/wait_limit.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
 
@@ -78,6 +79,11 @@ class GrpcPeerLink final : public wal::PeerLink {
   absl::StatusOr<std::string> Call(const wal::NodeName& node, absl::string_view method, absl::string_view header,
                                    const wal::ByteSource& body, const wal::ByteSink& reply,
                                    absl::Duration timeout) override;
+  // Like Call(). A stop request ends it with kUnavailable, as soon as neither `body` nor `reply` is running.
+  absl::StatusOr<std::string> CallUnlessCancelled(const wal::NodeName& node, absl::string_view method,
+                                                  absl::string_view header, const wal::ByteSource& body,
+                                                  const wal::ByteSink& reply, absl::Duration timeout,
+                                                  const storage::CancellationToken& cancellation);
   bool IsGone(const wal::NodeName& node, absl::Duration timeout) override;
   void Serve(absl::string_view method, Handler handler) override;
 
