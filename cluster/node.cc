@@ -62,6 +62,7 @@ absl::StatusOr<std::unique_ptr<EtcdSequencer>> MakeSequencer(const NodeOptions& 
 absl::StatusOr<std::unique_ptr<GrpcPeerLink>> MakeLink(const NodeOptions& options, const wal::NodeName& self) {
   GrpcPeerLink::Options link;
   link.name = self;
+  link.calls_max += Node::kEmbedderCallsMax;
   link.listen_address = options.nodes.at(options.self).peer;
   for (const auto& [name, addresses] : options.nodes) link.peers[name] = addresses.peer;
   link.certificates = {options.certificates.ca, options.certificates.certificate, options.certificates.key};
@@ -131,6 +132,7 @@ class Node::Impl {
       return sequencer_->Watch(range, kAnswerTimeout);
     });
     upkeep_ = std::make_unique<EtcdUpkeep>(store_.get(), sequencer_.get(), link_.get(), options_.etcd_space, options_.lease);
+    reads_ = std::make_unique<ReadIndex>(store_.get(), sequencer_.get(), link_.get(), options_.names(), options_.lease);
     thread_ = std::thread([this] { Work(); });
     watcher_ = std::thread([this] { WatchOwner(); });
     return absl::OkStatus();
@@ -157,6 +159,7 @@ class Node::Impl {
     }
     // Not before: who does not answer is replaced.
     link_->Serve(kPingMethod, nullptr);
+    reads_->Stop();
     recovery_.reset();
     IgnoreBecause(members_->Withdraw(), "it lapses by itself");
     const absl::Status closed = store_->Close();
@@ -170,6 +173,8 @@ class Node::Impl {
   FaultWatch* faults() { return faults_.get(); }
   Members* members() { return members_.get(); }
   const EtcdUpkeep* upkeep() const { return upkeep_.get(); }
+  ReadIndex* reads() { return reads_.get(); }
+  GrpcPeerLink* link() { return link_.get(); }
   std::vector<NodeDamage> CollectDamage(DamageReports::Depth depth) {
     const auto record = store_->replica()->log()->record();
     return damage_->Collect(record ? record->replicas : options_.names(), depth);
@@ -598,6 +603,7 @@ class Node::Impl {
   std::unique_ptr<Members> members_;
   txn::Replication replication_;
   std::unique_ptr<txn::Store> store_;
+  std::unique_ptr<ReadIndex> reads_;
   std::unique_ptr<Recovery> recovery_;
   std::unique_ptr<DamageReports> damage_;
   std::unique_ptr<FaultWatch> faults_;
@@ -636,6 +642,8 @@ absl::StatusOr<std::unique_ptr<Node>> Node::Open(const std::string& root, const 
 txn::Store* Node::store() { return impl_->store(); }
 const NodeOptions& Node::options() const { return impl_->options(); }
 Members* Node::members() { return impl_->members(); }
+ReadIndex* Node::reads() { return impl_->reads(); }
+GrpcPeerLink* Node::link() { return impl_->link(); }
 bool Node::is_member() const { return impl_->is_member(); }
 bool Node::is_owner() const { return impl_->is_owner(); }
 wal::NodeName Node::owner() const { return impl_->owner(); }

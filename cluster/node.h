@@ -33,6 +33,7 @@
 #include "cluster/damage_reports.h"
 #include "cluster/members.h"
 #include "cluster/node_options.h"
+#include "cluster/read_index.h"
 #include "cluster/recovery.h"
 #include "txn/replica.h"
 #include "txn/store.h"
@@ -63,6 +64,12 @@ class Node {
   const NodeOptions& options() const;
   // Who there is, and how that changes.
   Members* members();
+  // For reads that must include every acknowledged write.
+  ReadIndex* reads();
+  // The authenticated link to the other nodes, for methods of the embedder. At most kEmbedderCallsMax of their handlers may run at
+  // once, so that replication always finds a thread. Remove the handlers before the node is destroyed.
+  GrpcPeerLink* link();
+  static constexpr int kEmbedderCallsMax = 1024;
 
   // Whether it is one of the replicas, as far as it knows.
   bool is_member() const;

@@ -1,0 +1,74 @@
+// Finds the log position that a read must show to include every acknowledged write.
+//
+// A write is acknowledged only after etcd has it, so a linearizable read of the log's head that
+// starts after a request arrived is such a position. That needs neither an owner nor a write.
+// Concurrent callers share one read, but never one that started before their call.
+//
+// If etcd is slow or does not answer this node, the other nodes are asked to read the head. If it
+// answers none of them, the result is the highest position that a reachable node has committed.
+// That still includes every write that a reachable node acknowledged, so reads are fresh from the
+// moment etcd returns, even before this node has reconnected.
+//
+// Thread-safe.
+#ifndef REPOTXN_CLUSTER_READ_INDEX_H_
+#define REPOTXN_CLUSTER_READ_INDEX_H_
+
+#include <memory>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "txn/store.h"
+#include "wal/lsn.h"
+#include "wal/node_name.h"
+#include "wal/peer_link.h"
+#include "wal/sequencer.h"
+
+namespace repotxn::cluster {
+
+struct ReadPoint {
+  wal::Lsn lsn;
+  // Whether etcd confirmed it. If not, an unreachable node may have acknowledged a later write.
+  bool is_confirmed = false;
+  // Neither etcd nor any other node answered.
+  bool is_isolated = false;
+  // The other node that supplied `lsn`, or none.
+  wal::NodeName source = {};
+};
+
+class ReadIndex {
+ public:
+  // Use Node::reads(). `store` must be a replica, and Read() of `sequencer` linearizable. `nodes`
+  // are asked while the members are unknown. The pointers must outlive this object.
+  ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
+            std::vector<wal::NodeName> nodes, absl::Duration lease);
+  // Waits for its calls to etcd and other nodes, which take at most about a lease.
+  ~ReadIndex();
+
+  // The first calls of an outage wait for half a lease, or about a lease if nodes are silent too.
+  // Later calls do not wait for a source that is known to be down.
+  //
+  // Errors: kUnavailable `timeout` passed, or Stop() was called.
+  absl::StatusOr<ReadPoint> Locate(absl::Duration timeout);
+  // Like Locate(), but waits for a confirmed position.
+  absl::StatusOr<ReadPoint> Confirm(absl::Duration timeout);
+
+  // Waits until transactions that begin on this node see `lsn`. Returns false after `timeout`.
+  bool AwaitApplied(wal::Lsn lsn, absl::Duration timeout);
+  // False if a local fault or the loss of etcd is known to keep this node from applying entries.
+  bool CanCatchUp() const;
+
+  // The other members, the owner first.
+  std::vector<wal::NodeName> Peers() const;
+
+  // Call it before the store closes. Idempotent.
+  void Stop();
+
+ private:
+  class Impl;
+  const std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace repotxn::cluster
+
+#endif  // REPOTXN_CLUSTER_READ_INDEX_H_
