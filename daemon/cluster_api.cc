@@ -20,7 +20,6 @@ namespace {
 
 using admin::Json;
 
-constexpr absl::Duration kWatchPeriod = absl::Milliseconds(250);
 constexpr absl::Duration kForwardingLogPeriod = absl::Minutes(1);
 
 Json MemberJson(const cluster::MemberStatus& member, uint64_t head) {
@@ -71,33 +70,9 @@ void ReplyJsonText(const Json& json, ResponseWriter& out) {
 
 ClusterApi::ClusterApi(cluster::Node* node, absl::Duration idle_timeout, http::TlsContext::Shared tls)
     : node_(node),
-      idle_timeout_(idle_timeout),
-      tls_(std::move(tls)),
+      forwarder_(node, idle_timeout, std::move(tls)),
       recovery_(node),
-      router_(node),
-      watcher_([this] { WatchOwner(); }) {}
-
-ClusterApi::~ClusterApi() {
-  is_stopping_.store(true);
-  watcher_.join();
-}
-
-void ClusterApi::WatchOwner() {
-  while (!is_stopping_.load()) {
-    const wal::NodeName owner = node_->owner();
-    {
-      const storage::MutexLock lock(&mutex_);
-      const absl::Duration now = storage::Clock::System()->Monotonic();
-      for (auto& [call, target] : calls_) {
-        if (owner.IsNone() || target.node == owner) continue;
-        // After a hand-over it still answers what it has done.
-        target.lost_at = std::min(target.lost_at, now);
-        if (now - target.lost_at > node_->options().lease) call->Stop();
-      }
-    }
-    node_->AwaitOtherOwner(owner, kWatchPeriod);
-  }
-}
+      router_(node) {}
 
 void ClusterApi::Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
   const bool is_get = request.method == "GET" || request.method == "HEAD";
@@ -155,41 +130,26 @@ void ClusterApi::Transfer(const HttpRequest& request, const BodyReader& body, Re
 }
 
 void ClusterApi::GiveLogAway(absl::Duration patience) {
+  // Writes that old nodes have forwarded must be recognized while the server stops.
+  if (node_->is_owner()) forwarder_.ProbeMembers();
   const absl::Status moved = router_.HandOverToStop(patience);
   if (!moved.ok()) storage::LogWarning(absl::StrCat("handover before shutdown failed: ", moved.message()));
 }
 
 cluster::ForwardResult ClusterApi::Forward(const cluster::OwnerAddress& owner, const HttpRequest& request,
-                                           const BodyReader& body, ResponseWriter& out) {
-  if (owner.url.empty() || IsForwardedInCircles(request)) {
-    out.notes().detail = absl::StrCat(
-        kForwardingFailed, owner.url.empty() ? "the node has no url" : "the request has passed through too many nodes");
-    return cluster::ForwardResult::kGiveUp;
-  }
-  ForwardedCall call(owner.url, node_->members()->self().text(), idle_timeout_, tls_);
-  {
-    const storage::MutexLock lock(&mutex_);
-    calls_.emplace(&call, Target{.node = owner.node});
-  }
-  const bool is_answered = call.Run(request, body, out);
-  {
-    const storage::MutexLock lock(&mutex_);
-    calls_.erase(&call);
-  }
-  if (!is_answered) return cluster::ForwardResult::kUnreachable;
+                                           const BodyReader& body, ResponseWriter& out, absl::Status* failure) {
+  *failure = forwarder_.SendToOwner(owner.node, request, body, out);
+  if (absl::IsFailedPrecondition(*failure)) return cluster::ForwardResult::kGiveUp;
+  if (!failure->ok()) return cluster::ForwardResult::kUnreachable;
   forwarded_.fetch_add(1, std::memory_order_relaxed);
   return cluster::ForwardResult::kSent;
 }
 
-absl::Status ClusterApi::ExplainUnrouted(ResponseWriter& out) {
+absl::Status ClusterApi::ExplainUnrouted(const absl::Status& failure) {
   const wal::NodeName owner = node_->owner();
-  absl::string_view cause = out.notes().detail;
-  if (owner.IsNone() || !absl::ConsumePrefix(&cause, kForwardingFailed)) {
-    return absl::UnavailableError("no node owns the store now");
-  }
-  const std::string message = absl::StrCat(
-      "cannot forward the write to the owner, node ", owner.plain().text(), ": ", cause,
-      absl::StrContains(cause, "certificate verify failed") ? " (check the forwarding node's --tls-ca)" : "");
+  if (owner.IsNone() || failure.ok()) return absl::UnavailableError("no node owns the store now");
+  const std::string message =
+      absl::StrCat("cannot forward the write to the owner, node ", owner.plain().text(), ": ", failure.message());
   bool is_due = false;
   {
     const storage::MutexLock lock(&mutex_);
@@ -203,13 +163,15 @@ absl::Status ClusterApi::ExplainUnrouted(ResponseWriter& out) {
 
 absl::Status ClusterApi::ForwardToOwner(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
                                         const std::function<void()>& serve) {
-  const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out); };
-  return router_.RunOnOwner(serve, forward).ok() ? absl::OkStatus() : ExplainUnrouted(out);
+  absl::Status failure;
+  const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out, &failure); };
+  return router_.RunOnOwner(serve, forward).ok() ? absl::OkStatus() : ExplainUnrouted(failure);
 }
 
 void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
                        const std::function<void()>& serve) {
-  const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out); };
+  absl::Status failure;
+  const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out, &failure); };
   const absl::Status routed = router_.Write(serve, forward);
   if (routed.ok()) return;
   if (absl::IsFailedPrecondition(routed)) {
@@ -217,7 +179,8 @@ void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, Respo
                      "this node is not a member of the cluster; use another node\n",
                      {{"Retry-After", "5"}});
   }
-  out.Reply(503, "text/plain", absl::StrCat(ExplainUnrouted(out).message(), ", try again\n"), {{"Retry-After", "1"}});
+  if (!failure.ok()) out.notes().detail = absl::StrCat("forwarding failed: ", failure.message());
+  out.Reply(503, "text/plain", absl::StrCat(ExplainUnrouted(failure).message(), ", try again\n"), {{"Retry-After", "1"}});
 }
 
 void ClusterApi::AppendMetrics(std::string* out) const {

@@ -21,9 +21,7 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <string>
-#include <thread>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -43,7 +41,8 @@ class ClusterApi {
  public:
   // `tls`: the authorities to trust when a node has an https URL; null for those of the system.
   ClusterApi(cluster::Node* node, absl::Duration idle_timeout, http::TlsContext::Shared tls = nullptr);
-  ~ClusterApi();
+
+  Forwarder* forwarder() { return &forwarder_; }
 
   // Answers a request at or below kClusterPrefix.
   void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
@@ -63,35 +62,25 @@ class ClusterApi {
   // Of a request whose body nobody has read yet. kUnavailable: no owner could be reached in time.
   absl::Status ForwardToOwner(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
                               const std::function<void()>& serve);
-  // Why a request reached no owner. Logs a failure to forward, at most once a minute.
-  absl::Status ExplainUnrouted(ResponseWriter& out) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Calls off what was forwarded to a node that has lost the log: it may be stopped, and would never answer.
-  void WatchOwner() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Why a request reached no owner, given the `failure` of the last Forward(), if any. Logs that at most once a minute.
+  absl::Status ExplainUnrouted(const absl::Status& failure) ABSL_LOCKS_EXCLUDED(mutex_);
   void ShowStatus(bool asks_others, ResponseWriter& out);
   void Transfer(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
   cluster::ForwardResult Forward(const cluster::OwnerAddress& owner, const HttpRequest& request, const BodyReader& body,
-                                 ResponseWriter& out) ABSL_LOCKS_EXCLUDED(mutex_);
+                                 ResponseWriter& out, absl::Status* failure);
 
   // Of members (daemon/cluster_members.cc).
   static bool IsMemberVerb(absl::string_view verb);
   void ChangeMembers(absl::string_view verb, const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
 
   cluster::Node* const node_;
-  const absl::Duration idle_timeout_;
-  const http::TlsContext::Shared tls_;
+  Forwarder forwarder_;
   ClusterRecovery recovery_;
   cluster::WriteRouter router_;
   std::atomic<int64_t> forwarded_{0};
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  struct Target {
-    wal::NodeName node;
-    absl::Duration lost_at = absl::InfiniteDuration();  // when it was seen first that the log is another node's
-  };
-  std::map<ForwardedCall*, Target> calls_ ABSL_GUARDED_BY(mutex_);
   absl::Duration failure_logged_at_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();
-  std::atomic<bool> is_stopping_{false};
-  std::thread watcher_;
 };
 
 }  // namespace repotxn::daemon

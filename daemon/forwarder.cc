@@ -1,103 +1,211 @@
 #include "daemon/forwarder.h"
 
 #include <algorithm>
-#include <array>
-#include <cstddef>
+#include <cstdint>
 #include <utility>
 
-#include "absl/strings/ascii.h"
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "absl/types/span.h"
-#include "http/client.h"
+#include "cluster/timeouts.h"
+#include "daemon/routing.h"
+#include "daemon/tunnel.h"
+#include "daemon/url_forwarding.h"
+#include "storage/clock.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::daemon {
 namespace {
 
-constexpr absl::string_view kForwardedHeader = "repotxn-forwarded";
-constexpr std::ptrdiff_t kHopsMax = 3;
-// A node that lives answers at once.
-constexpr absl::Duration kConnectTimeout = absl::Seconds(1);
+// Lists the nodes that a request has passed, separated by commas.
+constexpr const char* kForwardedHeader = "repotxn-forwarded";
+// A request may meet a handover on its way, but must not circle.
+constexpr int kHopsMax = 3;
+constexpr absl::Duration kWatchPeriod = absl::Milliseconds(100);
+// Several heartbeats of the tunnel.
+constexpr absl::Duration kFormerOwnerSilenceMin = absl::Seconds(1);
+// Added to the lease: by then a silent owner has been replaced, if that is possible.
+constexpr absl::Duration kSilenceBeyondLease = absl::Seconds(2);
 
-// What a write needs of its headers; the rest is between the client and this node.
-constexpr std::array<const char*, 6> kPassedHeaders = {"authorization", "accept",     "git-protocol",
-                                                       "content-type",  "user-agent", "idempotency-key"};
+std::string LastForwarder(const HttpRequest& request) {
+  const absl::string_view nodes = request.Header(kForwardedHeader);
+  return std::string(nodes.substr(nodes.rfind(',') + 1));
+}
 
-HeaderList HeadersFor(const HttpRequest& request, const std::string& from) {
-  HeaderList headers;
-  for (const char* const name : kPassedHeaders) {
-    const absl::string_view value = request.Header(name);
-    if (!value.empty()) headers.emplace_back(name, value);
-  }
-  const absl::string_view before = request.Header(kForwardedHeader);
-  headers.emplace_back(kForwardedHeader, absl::StrCat(before, before.empty() ? "" : ",", from));
-  return headers;
+bool IsSafeToRepeat(const HttpRequest& request) {
+  return request.is_delegated || request.method == "GET" || request.method == "HEAD";
 }
 
 }  // namespace
 
-bool IsForwarded(const HttpRequest& request) { return !request.Header(kForwardedHeader).empty(); }
-
-bool IsForwardedInCircles(const HttpRequest& request) {
-  const absl::string_view nodes = request.Header(kForwardedHeader);
-  return !nodes.empty() && std::count(nodes.begin(), nodes.end(), ',') + 1 >= kHopsMax;
+absl::Duration ForwardProbeTimeout(absl::Duration lease) {
+  // The link extends timeouts for a lease above the default.
+  return cluster::Timeouts(std::min(lease, cluster::kDefaultLease)).round_trip();
 }
 
-ForwardedCall::ForwardedCall(const std::string& url, const std::string& from, absl::Duration idle_timeout,
-                             http::TlsContext::Shared tls)
-    : from_(from) {
-  if (absl::StatusOr<http::Url> server = http::ParseUrl(url); server.ok()) {
-    client_ = std::make_unique<http::Client>(*std::move(server),
-                                             http::ClientOptions{.connect_timeout = kConnectTimeout,
-                                                                 .write_timeout = idle_timeout,
-                                                                 .read_timeout = absl::InfiniteDuration(),
-                                                                 .tls = std::move(tls)});
-  }
-}
-ForwardedCall::~ForwardedCall() = default;
+struct Forwarder::Call {
+  enum class Phase : uint8_t { kProbe, kTunnel, kUrl };
 
-void ForwardedCall::Stop() {
-  if (client_ != nullptr) client_->Cancel();
+  TunnelCall tunnel;
+  wal::NodeName node = {};
+  bool is_to_owner = false;
+  ResponseWriter* out = nullptr;
+  // A cluster command may wait for long, and stops waiting when its client closes the connection.
+  bool ends_with_client = false;
+  std::atomic<Phase> phase{Phase::kProbe};
+  bool may_have_sent = false;
+  // Of the watcher: when it first saw another owner.
+  absl::Duration replaced_at = absl::InfiniteDuration();
+};
+
+Forwarder::Forwarder(cluster::Node* node, absl::Duration write_timeout,
+                     http::TlsContext::Shared tls)
+    : node_(node),
+      write_timeout_(write_timeout),
+      tls_(std::move(tls)),
+      watcher_([this] { Watch(); }) {}
+
+Forwarder::~Forwarder() {
+  is_stopping_.store(true);
+  watcher_.join();
 }
 
-bool ForwardedCall::Run(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
-  if (client_ == nullptr) {
-    out.notes().detail = absl::StrCat(kForwardingFailed, "the node has no valid url");
-    return false;
-  }
-  http::ClientRequest forwarded = {.method = request.method == "HEAD" ? "GET" : request.method,
-                                   .target = request.raw_target,
-                                   .headers = HeadersFor(request, from_),
-                                   .deadline = request.deadline};
-  bool is_body_broken = false;
-  if (request.has_body) {
-    forwarded.body_source = [&](absl::Span<char> buffer) {
-      absl::StatusOr<size_t> size = body(buffer);
-      is_body_broken = !size.ok();
-      return size;
-    };
-  }
-  absl::StatusOr<http::ClientResponse> response = client_->Send(forwarded);
-  if (!response.ok()) {
-    out.notes().detail = absl::StrCat(kForwardingFailed, response.status().message());
-    if (!client_->may_have_sent()) return false;
-    if (is_body_broken) {
-      out.Reply(400, "text/plain", "the request is truncated\n");
-    } else {
-      out.notes().result = kResultUnknown;
-      out.Reply(503, "text/plain", "the node that owns the store did not respond; the outcome is not known\n",
-                {{"Retry-After", "1"}});
+void Forwarder::Watch() {
+  const absl::Duration lease = node_->options().lease;
+  while (!is_stopping_.load()) {
+    const wal::NodeName owner = node_->owner();
+    const absl::Duration now = storage::Clock::System()->Monotonic();
+    {
+      const storage::MutexLock lock(&mutex_);
+      for (Call* const call : calls_) {
+        const ClientState client = call->out->client_state();
+        if (client == ClientState::kGone ||
+            (client == ClientState::kClosed && call->ends_with_client)) {
+          call->tunnel.Cancel();
+        }
+        if (!call->is_to_owner || owner.IsNone() || call->node == owner) continue;
+        // After a handover the former owner still finishes its requests, or passes them on.
+        call->replaced_at = std::min(call->replaced_at, now);
+        const Call::Phase phase = call->phase.load();
+        if ((phase == Call::Phase::kProbe && now - call->replaced_at >= kWatchPeriod) ||
+            (phase == Call::Phase::kTunnel &&
+             call->tunnel.silence() > std::max(kFormerOwnerSilenceMin, lease / 2)) ||
+            (phase == Call::Phase::kUrl && now - call->replaced_at > lease)) {
+          call->tunnel.Cancel();
+        }
+      }
     }
-    return true;
+    node_->AwaitOtherOwner(owner, kWatchPeriod);
   }
-  HeaderList passed;
-  for (const char* const name : {"Cache-Control", "Retry-After", "WWW-Authenticate"}) {
-    const std::string& value = response->headers[absl::AsciiStrToLower(name)];
-    if (!value.empty()) passed.emplace_back(name, value);
+}
+
+bool Forwarder::IsForwarded(const HttpRequest& request) const {
+  if (request.hops > 0) return true;
+  const storage::MutexLock lock(&mutex_);
+  return old_nodes_.contains(LastForwarder(request));
+}
+
+void Forwarder::ProbeMembers() {
+  for (const wal::NodeName& member : node_->reads()->Peers()) {
+    Call call{TunnelCall(node_->link())};
+    IgnoreBecause(Probe(call, member), "an unreachable node forwards nothing");
   }
-  out.notes().result = kResultForwarded;
-  out.notes().detail.clear();  // of an earlier attempt
-  out.Reply(response->status, response->headers["content-type"], response->body, passed);
-  return true;
+}
+
+absl::Status Forwarder::Probe(Call& call, const wal::NodeName& node) {
+  absl::Status status = call.tunnel.Probe(node, {}, ForwardProbeTimeout(node_->options().lease));
+  const storage::MutexLock lock(&mutex_);
+  if (absl::IsUnimplemented(status)) old_nodes_.emplace(node.text());
+  if (status.ok()) old_nodes_.erase(std::string(node.text()));
+  return status;
+}
+
+HttpRequest Forwarder::NextHop(const HttpRequest& request) {
+  if (const auto last = wal::NodeName::Parse(LastForwarder(request));
+      request.hops == 0 && last.ok()) {
+    Call call{TunnelCall(node_->link())};
+    IgnoreBecause(Probe(call, *last), "it only tells whether the header is genuine");
+  }
+  HttpRequest next = request;
+  std::string& nodes = next.headers[kForwardedHeader];
+  nodes = absl::StrCat(IsForwarded(request) ? nodes + "," : "", node_->members()->self().text());
+  next.hops = static_cast<int>(std::count(nodes.begin(), nodes.end(), ',')) + 1;
+  // A BodyReader has already decompressed the body.
+  next.headers.erase("content-encoding");
+  return next;
+}
+
+absl::Status Forwarder::Send(const wal::NodeName& node, const HttpRequest& request,
+                             const BodyReader& body, ResponseWriter& out) {
+  return Run(node, /*is_owner=*/false, request, body, out);
+}
+
+absl::Status Forwarder::SendToOwner(const wal::NodeName& owner, const HttpRequest& request,
+                                    const BodyReader& body, ResponseWriter& out) {
+  return Run(owner, /*is_owner=*/true, request, body, out);
+}
+
+absl::Status Forwarder::Run(const wal::NodeName& node, bool is_owner, const HttpRequest& request,
+                            const BodyReader& body, ResponseWriter& out) {
+  const HttpRequest next = NextHop(request);
+  if (next.hops > kHopsMax)
+    return absl::FailedPreconditionError("the request has passed through too many nodes");
+  if (out.client_state() == ClientState::kGone)
+    return absl::FailedPreconditionError("the request was abandoned");
+  Call call{TunnelCall(node_->link()), node, is_owner, &out, RouteOf(request).is_cluster};
+  {
+    const storage::MutexLock lock(&mutex_);
+    calls_.insert(&call);
+  }
+  const auto leave = absl::MakeCleanup([&] {
+    const storage::MutexLock lock(&mutex_);
+    calls_.erase(&call);
+  });
+  absl::Status status = Transmit(call, next, body);
+  if (!status.ok() && !out.is_started() && (!call.may_have_sent || IsSafeToRepeat(request)))
+    return status;
+  out.notes().result = status.ok() || IsSafeToRepeat(request) ? kResultForwarded : kResultUnknown;
+  out.notes().detail = status.ok() ? "" : absl::StrCat("forwarding failed: ", status.message());
+  if (status.ok()) return status;
+  if (out.is_started()) {
+    out.Abort();
+  } else {
+    out.Reply(503, "text/plain",
+              "the node that owns the store did not respond; the outcome is not known\n",
+              {{"Retry-After", "1"}});
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Forwarder::Transmit(Call& call, const HttpRequest& request, const BodyReader& body) {
+  const absl::Duration lease = node_->options().lease;
+  const absl::Status probed = Probe(call, call.node);
+  if (absl::IsUnimplemented(probed)) {
+    call.phase.store(Call::Phase::kUrl);
+    const UrlTarget target = {
+        node_->members()->AddressesOf(call.node).value_or(cluster::NodeAddresses()).url,
+        write_timeout_, tls_};
+    const ForwardOutcome outcome =
+        ForwardToUrl(target, request, body, *call.out, call.tunnel.cancellation());
+    call.may_have_sent = outcome.may_have_sent;
+    return outcome.status;
+  }
+  wal::NodeName next = probed.ok() ? call.node : wal::NodeName();
+  if (next.IsNone() && call.is_to_owner && request.hops == 1) {
+    for (const wal::NodeName& member : node_->reads()->Peers()) {
+      if (member == call.node ||
+          !call.tunnel.Probe(member, call.node, 2 * ForwardProbeTimeout(lease)).ok())
+        continue;
+      next = member;
+      break;
+    }
+  }
+  if (next.IsNone()) return probed;
+  call.phase.store(Call::Phase::kTunnel);
+  if (call.tunnel.cancellation().stop_requested())
+    return absl::UnavailableError("ownership has just changed");
+  call.may_have_sent = true;
+  return call.tunnel.Send(next, request, body, *call.out,
+                          std::min(lease, cluster::kDefaultLease) + kSilenceBeyondLease);
 }
 
 }  // namespace repotxn::daemon

@@ -1,51 +1,78 @@
-// Sends a client's write on to the node that owns the log, and its answer back: any node of a cluster takes pushes.
+// Passes a client's request to another node, and the response back as it arrives.
 //
-// Forwarded, not redirected: Git follows no redirection of a push once its first request was answered, and a hand-over may come
-// just between the two. The body is streamed; the answer, which for writes is short, is kept until it is complete.
-//
-// The header `Repotxn-Forwarded` names the nodes that a request has come through: it may meet a hand-over on its way, and is refused
-// after three.
+// Requests are forwarded and not redirected, because Git follows no redirect after the first
+// request of a push. They go through the tunnel (daemon/tunnel.h), or to the `url` of a node that
+// is too old to have one. A probe comes first, so that the body stays unread until the node is
+// known to answer.
 //
 // Thread-safe.
 #ifndef REPOTXN_DAEMON_FORWARDER_H_
 #define REPOTXN_DAEMON_FORWARDER_H_
 
-#include <memory>
+#include <atomic>
+#include <set>
 #include <string>
+#include <thread>
 
-#include "absl/strings/string_view.h"
+#include "absl/base/thread_annotations.h"
+#include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "cluster/node.h"
 #include "daemon/http_message.h"
-#include "http/client.h"
+#include "http/tls_context.h"
+#include "storage/sync.h"
+#include "wal/node_name.h"
 
 namespace repotxn::daemon {
 
-// How the `detail` of a response's notes starts when the request could not be forwarded.
-inline constexpr absl::string_view kForwardingFailed = "forwarding failed: ";
+// How long a probe waits. A round trip of a third of the lease is not a failure.
+absl::Duration ForwardProbeTimeout(absl::Duration lease);
 
-// Whether another node has sent it.
-bool IsForwarded(const HttpRequest& request);
-// Whether it has come through too many nodes.
-bool IsForwardedInCircles(const HttpRequest& request);
-
-// One request on its way.
-class ForwardedCall {
+class Forwarder {
  public:
-  // `url`: of the node that gets it. `from`: this node's name. `idle_timeout`: how long that node may read nothing.
-  // `tls`: the authorities to trust for https; null for those of the system.
-  ForwardedCall(const std::string& url, const std::string& from, absl::Duration idle_timeout,
-                http::TlsContext::Shared tls = nullptr);
-  ~ForwardedCall();
+  // `node` must outlive it. `write_timeout` and `tls` are as in UrlTarget.
+  Forwarder(cluster::Node* node, absl::Duration write_timeout, http::TlsContext::Shared tls);
+  ~Forwarder();
 
-  // When the other node goes away under way, or Stop() is called, the client gets 503: what became of the write is not known then.
-  // False: it could not be reached at all, nothing was answered, and the body is untouched.
-  bool Run(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
-  // From any thread: the other node does not own the log any more, and may never answer.
-  void Stop();
+  // Returns OK once the client has a response. If the node fails under way, that response is cut
+  // off, or is a 503 that reports an unknown outcome. After an error `out` is untouched and the
+  // request may be sent elsewhere; only the body of a delegated read may have been consumed.
+  //
+  // Errors: kFailedPrecondition a retry cannot help; any other, the node was not reached.
+  absl::Status Send(const wal::NodeName& node, const HttpRequest& request, const BodyReader& body,
+                    ResponseWriter& out);
+  // Like Send(). If only another member reaches the owner, the request goes through that one. The
+  // call ends soon after a silent owner has been replaced.
+  absl::Status SendToOwner(const wal::NodeName& owner, const HttpRequest& request,
+                           const BodyReader& body, ResponseWriter& out);
+
+  // Whether another node has sent the request. Old nodes say so in the header Repotxn-Forwarded,
+  // which counts only if it names a node that is known to be old. Does not block.
+  bool IsForwarded(const HttpRequest& request) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Finds out which members are old.
+  void ProbeMembers();
 
  private:
-  const std::string from_;
-  std::unique_ptr<http::Client> client_;  // null if the URL is invalid
+  struct Call;
+
+  absl::Status Run(const wal::NodeName& node, bool is_owner, const HttpRequest& request,
+                   const BodyReader& body, ResponseWriter& out) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status Transmit(Call& call, const HttpRequest& request, const BodyReader& body);
+  absl::Status Probe(Call& call, const wal::NodeName& node) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The request as the next node is to get it.
+  HttpRequest NextHop(const HttpRequest& request);
+  // Cancels calls whose client has left, or whose node is silent and no longer the owner.
+  void Watch() ABSL_LOCKS_EXCLUDED(mutex_);
+
+  cluster::Node* const node_;
+  const absl::Duration write_timeout_;
+  const http::TlsContext::Shared tls_;
+
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  std::set<Call*> calls_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::string> old_nodes_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<bool> is_stopping_{false};
+  std::thread watcher_;
 };
 
 }  // namespace repotxn::daemon

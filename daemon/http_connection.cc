@@ -40,10 +40,6 @@ HttpRequest ToRequest(const http::Head& head, const std::string& peer, absl::Dur
   return request;
 }
 
-std::string BodyTooLarge(int64_t bytes_max) {
-  return absl::StrCat("the body is too large: expected at most ", bytes_max, " bytes");
-}
-
 // Why a well-formed request is refused before any handler sees it.
 std::optional<http::ParseError> CheckHead(const HttpRequest& request, const http::Head& head,
                                           int64_t body_bytes_max) {
@@ -270,8 +266,11 @@ bool HttpConnection::AwaitResponse() {
   } else if (IsQueued() || MonotonicNow() < request_->deadline) {
     socket_->WakeAt(limit);
     // A push must not commit minutes after its client has given up.
-    if (!IsQueued() || !parser_->is_complete() || parser_->buffered_bytes() > 0) return false;
-    if (Receive(absl::InfiniteDuration()) == Input::kEnded) Close();
+    const bool watches = IsQueued() || request_->admission.watches_client;
+    if (!watches || !parser_->is_complete() || parser_->buffered_bytes() > 0) return false;
+    if (Receive(absl::InfiniteDuration()) != Input::kEnded) return false;
+    request_->exchange->NoteClientClosed();
+    if (IsQueued()) Close();
     return false;
   } else {
     const std::string text = "the request timed out\n";

@@ -32,6 +32,10 @@ SpoolOptions WithinDescriptorLimit(SpoolOptions options) {
 
 }  // namespace
 
+std::string BodyTooLarge(int64_t bytes_max) {
+  return absl::StrCat("the body is too large: expected at most ", bytes_max, " bytes");
+}
+
 void Refuse(HttpExchange& exchange, int status, absl::string_view reason) {
   exchange.notes().detail = std::string(reason);
   exchange.body().Break(absl::CancelledError("the request was refused"));

@@ -9,6 +9,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/time/time.h"
@@ -70,6 +71,8 @@ class HttpDispatcher {
   ElasticPool pool_;
 };
 
+// The message for a body above the limit.
+std::string BodyTooLarge(int64_t bytes_max);
 // Answers a request whose handler will not run.
 void Refuse(HttpExchange& exchange, int status, absl::string_view reason);
 

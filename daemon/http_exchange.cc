@@ -91,7 +91,13 @@ void HttpExchange::Reply(int status, absl::string_view content_type, absl::strin
   Start(status, content_type, headers);
 }
 
+ClientState HttpExchange::client_state() {
+  if (is_broken_.load()) return ClientState::kGone;
+  return has_client_closed_.load() ? ClientState::kClosed : ClientState::kWaiting;
+}
+
 void HttpExchange::Break(const absl::Status& reason) {
+  is_broken_.store(true);
   body_.Break(reason);
   response_.Break(reason);
 }

@@ -62,6 +62,7 @@ class HttpExchange final : public ResponseWriter {
   size_t ResponsePieceBytes();
   // Makes the handler's next call on the body or the response fail with `reason`.
   void Break(const absl::Status& reason);
+  void NoteClientClosed() { has_client_closed_.store(true); }
 
   // The handler's side. Runs it, and answers 500 if it does not answer.
   void Run(const HttpHandler& handler, int64_t body_bytes_max);
@@ -72,6 +73,8 @@ class HttpExchange final : public ResponseWriter {
              const HeaderList& headers) override;
   bool is_started() const override { return is_started_.load(); }
   void FillSilence(absl::string_view filler, absl::Duration silence) override { response_.FillSilence(filler, silence); }
+  void Abort() override { response_.Break(absl::AbortedError("the response was cut off")); }
+  ClientState client_state() override;
 
  private:
   const HttpRequest request_;
@@ -86,6 +89,8 @@ class HttpExchange final : public ResponseWriter {
   Head head_;
   std::atomic<bool> is_started_{false};
   std::atomic<bool> is_running_{false};
+  std::atomic<bool> has_client_closed_{false};
+  std::atomic<bool> is_broken_{false};
 };
 
 }  // namespace repotxn::daemon

@@ -31,6 +31,10 @@ struct HttpRequest {
   std::string peer;                            // address of the client, for the log
   bool has_body = false;
   absl::Time deadline;  // the whole exchange ends by then
+  // How many nodes have passed it on over the authenticated peer link. No client can set these two.
+  int hops = 0;
+  // Another node has established what this read must show, and asks for it to be answered here or refused.
+  bool is_delegated = false;
 
   // Empty when absent. `name` in lower case.
   absl::string_view Header(absl::string_view name) const;
@@ -61,6 +65,14 @@ inline constexpr const char* kResultRefused = "refused";
 inline constexpr const char* kResultUnknown = "unknown";
 inline constexpr const char* kResultForwarded = "forwarded";
 
+enum class ClientState : uint8_t {
+  kWaiting,
+  // It has closed its sending side, and has probably left. Noticed only with Admission::watches_client.
+  kClosed,
+  // No response can reach it any more, or the server is stopping.
+  kGone,
+};
+
 class ResponseWriter {
  public:
   virtual ~ResponseWriter() = default;
@@ -72,6 +84,9 @@ class ResponseWriter {
   virtual bool is_started() const = 0;
   // Whenever the client has got nothing for `silence`, it is sent `filler`, between two writes. Empty: no more of it.
   virtual void FillSilence(absl::string_view /*filler*/, absl::Duration /*silence*/) {}
+  // Cuts off a response that has begun, so that the client cannot take it for a complete one.
+  virtual void Abort() {}
+  virtual ClientState client_state() { return ClientState::kWaiting; }
 
   // A whole answer at once, with its length.
   virtual void Reply(int status, absl::string_view content_type, absl::string_view body,
@@ -84,6 +99,28 @@ class ResponseWriter {
 
  private:
   RequestNotes notes_;
+};
+
+// Passes every call on to another writer, which must outlive it. A base for writers that change some of them.
+class ResponseFilter : public ResponseWriter {
+ public:
+  explicit ResponseFilter(ResponseWriter* out) : out_(out) {}
+  void Start(int status, absl::string_view content_type, const HeaderList& headers) override {
+    out_->Start(status, content_type, headers);
+  }
+  absl::Status Write(absl::string_view bytes) override { return out_->Write(bytes); }
+  void Reply(int status, absl::string_view content_type, absl::string_view body, const HeaderList& headers) override {
+    out_->Reply(status, content_type, body, headers);
+  }
+  using ResponseWriter::Reply;
+  bool is_started() const override { return out_->is_started(); }
+  void FillSilence(absl::string_view filler, absl::Duration silence) override { out_->FillSilence(filler, silence); }
+  void Abort() override { out_->Abort(); }
+  ClientState client_state() override { return out_->client_state(); }
+  RequestNotes& notes() override { return out_->notes(); }
+
+ private:
+  ResponseWriter* const out_;
 };
 
 using HttpHandler =

@@ -8,6 +8,7 @@
 #include "daemon/event_loop.h"
 #include "daemon/http_connection.h"
 #include "daemon/http_dispatcher.h"
+#include "daemon/injected_request.h"
 #include "storage/descriptor.h"
 #include "storage/status_macros.h"
 
@@ -43,11 +44,17 @@ class HttpServer::Impl {
     if (is_stopped_.exchange(true)) return true;
     // New requests get 503 while the running ones end.
     const bool was_graceful = dispatcher_.Stop(grace);
+    if (options_.end_injected) options_.end_injected();
     loop_.Stop([this] { connections_.CloseAll(); });
     return was_graceful;
   }
 
   int port() const { return port_; }
+
+  absl::Status Inject(HttpRequest request, const BodyReader& body, ResponseWriter& out, Heartbeat heartbeat) {
+    const auto post = [this](std::function<void()> task) { loop_.Post(std::move(task)); };
+    return InjectedRequest(&options_, &dispatcher_, post, std::move(heartbeat)).Run(std::move(request), body, out);
+  }
 
   HttpServerStats Stats() const {
     HttpServerStats stats = {.open_connections = connections_.size(), .dropped_connections = connections_.dropped()};
@@ -98,6 +105,9 @@ absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(const HttpServerOp
 
 int HttpServer::port() const { return impl_->port(); }
 HttpServerStats HttpServer::Stats() const { return impl_->Stats(); }
+absl::Status HttpServer::Inject(HttpRequest request, const BodyReader& body, ResponseWriter& out, Heartbeat heartbeat) {
+  return impl_->Inject(std::move(request), body, out, std::move(heartbeat));
+}
 void HttpServer::SetTls(http::TlsContext::Shared tls) { impl_->SetTls(std::move(tls)); }
 bool HttpServer::Stop(absl::Duration grace) { return impl_->Stop(grace); }
 

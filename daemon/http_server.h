@@ -34,6 +34,8 @@ struct Admission {
   bool drops_body = false;
   // It is served, not refused, while Stop() waits for other requests.
   bool runs_while_stopping = false;
+  // ResponseWriter::client_state() tells the running handler when the client closes its connection.
+  bool watches_client = false;
 };
 
 // A request that has been answered or abandoned. The references are valid during the call.
@@ -80,6 +82,8 @@ struct HttpServerOptions {
   // Optional. Both run on the event loop, so they must not block or throw.
   std::function<Admission(const HttpRequest&)> admit = nullptr;
   std::function<void(const FinishedRequest&)> on_finish = nullptr;
+  // Called by Stop() after the last handler. Once it returns, no call of Inject() may run or begin.
+  std::function<void()> end_injected = nullptr;
 };
 
 class HttpServer {
@@ -92,6 +96,14 @@ class HttpServer {
 
   int port() const;
   HttpServerStats Stats() const;
+
+  // Tells the sender that its request is alive. An error abandons the request.
+  using Heartbeat = std::function<absl::Status(bool is_queued)>;
+  // Serves a request that did not arrive on this server's port, and blocks until the response has been written to `out`. `body`
+  // is already decoded. While there is nothing to write, `heartbeat` is called five times a second. After an error the response is
+  // incomplete. See HttpServerOptions::end_injected.
+  absl::Status Inject(HttpRequest request, const BodyReader& body, ResponseWriter& out, Heartbeat heartbeat);
+
   // New connections use `tls`; open ones keep their certificate.
   void SetTls(http::TlsContext::Shared tls);
   // Accepts nothing more, waits up to `grace` for the requests that run, then breaks their

@@ -297,6 +297,16 @@ void AppendEtcdMetrics(const cluster::EtcdUsage& usage, std::string* out) {
   AppendSamples(samples, out);
 }
 
+void AppendReadMetrics(int64_t forwarded, int64_t unconfirmed, std::string* out) {
+  const Sample samples[] = {
+      {"forwarded_reads_total", "counter", "Reads that another node answered for this one.",
+       static_cast<double>(forwarded)},
+      {"unconfirmed_reads_total", "counter", "Reads that arrived while no reachable node had etcd.",
+       static_cast<double>(unconfirmed)},
+  };
+  AppendSamples(samples, out);
+}
+
 void AppendClusterMetrics(const ClusterMetrics& metrics, std::string* out) {
   const txn::ReplicaMetrics& replica = metrics.replica;
   const auto number = [](auto value) { return static_cast<double>(value); };

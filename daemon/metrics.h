@@ -57,6 +57,8 @@ void AppendConsumerMetrics(const std::vector<txn::ConsumerInfo>& consumers, std:
 // Appends the text of a store's counters.
 void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out);
 
+void AppendReadMetrics(int64_t forwarded, int64_t unconfirmed, std::string* out);
+
 void AppendScrubMetrics(const txn::ScrubOverview& scrub, std::string* out);
 
 // Of a node of a cluster.

@@ -91,6 +91,11 @@ absl::Status SetCreateOnPush(const std::string& value, OptionDraft& draft) {
   return absl::OkStatus();
 }
 
+absl::Status SetLocalReads(const std::string& value, OptionDraft& draft) {
+  REPOTXN_ASSIGN_OR_RETURN(draft.options.local_reads, storage::ParseSwitch(value));
+  return absl::OkStatus();
+}
+
 absl::Status SetWebhook(const std::string& value, OptionDraft& draft) {
   std::string& url = draft.options.webhook;
   url = value;
@@ -144,6 +149,10 @@ std::vector<ServeOption> MakeServeOptions() {
        SetListen},
       PathOption({"cluster", "FILE", "run as a cluster node; see docs/cluster.md"},
                  &O::cluster_file),
+      {{"local-reads", "", "in a cluster, answer reads without asking etcd; they may be stale",
+        "options", true},
+       OptionKind::kValue,
+       SetLocalReads},
       {{"create-on-push", "", "create a repository on the first push to it", "options", true},
        OptionKind::kValue,
        SetCreateOnPush},

@@ -15,34 +15,26 @@
 namespace repotxn::daemon {
 namespace {
 
-enum Lane : uint8_t { kGeneralLane, kPushLane, kFetchLane, kForwardLane, kProbeLane, kDenialLane };
+enum Lane : uint8_t { kGeneralLane, kPushLane, kFetchLane, kForwardLane, kProbeLane, kDenialLane, kDelegatedLane };
 constexpr int kProbesMax = 8;
 constexpr int kDenialsMax = 2;
 
 // Passes a handler's answer on and remembers its status for the metrics.
-class WatchedWriter final : public ResponseWriter {
+class WatchedWriter final : public ResponseFilter {
  public:
-  explicit WatchedWriter(ResponseWriter& out) : out_(out) {}
+  using ResponseFilter::ResponseFilter;
   void Start(int status, absl::string_view content_type, const HeaderList& headers) override {
     status_ = status;
-    out_.Start(status, content_type, headers);
+    ResponseFilter::Start(status, content_type, headers);
   }
-  absl::Status Write(absl::string_view bytes) override { return out_.Write(bytes); }
   void Reply(int status, absl::string_view content_type, absl::string_view body,
              const HeaderList& headers) override {
     status_ = status;
-    out_.Reply(status, content_type, body, headers);
+    ResponseFilter::Reply(status, content_type, body, headers);
   }
-  bool is_started() const override { return out_.is_started(); }
-  void FillSilence(absl::string_view filler, absl::Duration silence) override {
-    out_.FillSilence(filler, silence);
-  }
-  RequestNotes& notes() override { return out_.notes(); }
-  using ResponseWriter::Reply;
   int status() const { return status_; }
 
  private:
-  ResponseWriter& out_;
   int status_ = 500;
 };
 
@@ -83,7 +75,7 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
       node_(node),
       cluster_(cluster),
       append_metrics_(std::move(append_metrics)),
-      freshness_(store, node),
+      reads_(store, node, cluster != nullptr ? cluster->forwarder() : nullptr, options.local_reads),
       rest_(store),
       receive_pack_(store, ReceiveOptions(options)),
       upload_pack_(store, storage::Clock::System(), UploadOptions(options)) {}
@@ -94,7 +86,9 @@ std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
           // After a handover forwarded writes can come back, and must then find a free thread.
           {.running_max = std::max(1, options.connections_max / 2)},
           {.running_max = kProbesMax, .is_reserved = true},
-          {.running_max = kDenialsMax, .is_reserved = true}};
+          {.running_max = kDenialsMax, .is_reserved = true},
+          // Two nodes whose own reads wait for each other must still be able to answer.
+          {.running_max = options.fetches_max, .is_reserved = true}};
 }
 
 Admission RequestHandler::Admit(const HttpRequest& request) const {
@@ -110,9 +104,12 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
   } else if (route.is_git()) {
     admission = {kPushLane, std::numeric_limits<int64_t>::max()};
   }
-  if (route.runs_on_owner && node_ != nullptr && !node_->is_owner()) admission.lane = kForwardLane;
+  if (node_ == nullptr) return admission;
+  if (request.is_delegated) admission.lane = kDelegatedLane;
+  if (route.runs_on_owner && !node_->is_owner()) admission.lane = kForwardLane;
+  admission.watches_client = admission.lane == kForwardLane || route.is_cluster;
   // The sender has not heard of the handover yet, and can no longer send the body elsewhere.
-  admission.runs_while_stopping = node_ != nullptr && IsForwarded(request);
+  admission.runs_while_stopping = !request.is_delegated && cluster_->forwarder()->IsForwarded(request);
   return admission;
 }
 
@@ -120,7 +117,7 @@ void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,
                             ResponseWriter& response) {
   const absl::Time begun = absl::Now();
   const Route route = RouteOf(request);
-  WatchedWriter out(response);
+  WatchedWriter out(&response);
   requests_.Begin();
   const Authorization authorization = authorizer_->Authorize(request, route);
   const Caller& caller = authorization.caller;
@@ -132,20 +129,24 @@ void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,
   } else if (cluster_ != nullptr && route.is_cluster) {
     cluster_->Handle(request, body, out);
   } else if (cluster_ != nullptr && route.runs_on_owner) {
-    cluster_->Write(request, body, out, [&] { Dispatch(route, caller, request, body, out); });
-  } else if (const absl::Status fresh = Freshness(route, request); !fresh.ok()) {
-    route.kind == RequestKind::kRest ? ReplyJsonError(fresh, out) : ReplyTextError(fresh, out);
+    cluster_->Write(request, body, out, [&] { Serve(route, caller, request, body, out); });
   } else {
-    Dispatch(route, caller, request, body, out);
+    Serve(route, caller, request, body, out);
   }
   if (route.kind == RequestKind::kPush && IsRefusal(out.notes(), out.status()))
     requests_.CountRefusedPush();
   requests_.End(route.kind, out.status(), absl::Now() - begun);
 }
 
-// A write sees everything: it is done where the log is.
-absl::Status RequestHandler::Freshness(const Route& route, const HttpRequest& request) {
-  return route.needs == Right::kRead ? freshness_.Await(request) : absl::OkStatus();
+void RequestHandler::Serve(const Route& route, const Caller& caller, const HttpRequest& request,
+                           const BodyReader& body, ResponseWriter& out) {
+  const auto dispatch = [&](const BodyReader& input, ResponseWriter& output) {
+    Dispatch(route, caller, request, input, output);
+  };
+  if (!route.is_read) return dispatch(body, out);
+  if (const absl::Status read = reads_.Serve(route, request, body, out, dispatch); !read.ok()) {
+    route.kind == RequestKind::kRest ? ReplyJsonError(read, out) : ReplyTextError(read, out);
+  }
 }
 
 void RequestHandler::Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
@@ -161,6 +162,10 @@ void RequestHandler::Dispatch(const Route& route, const Caller& caller, const Ht
 
 void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
   if (request.path == "/healthz") return out.Reply(200, "text/plain", "alive\n");
+  if (request.path == "/readyz/read") {
+    const absl::Status ready = reads_.Readiness();
+    return ready.ok() ? out.Reply(200, "text/plain", "ready\n") : ReplyTextError(ready, out);
+  }
   if (request.path == "/readyz") {
     if (const absl::Status ready = store_->Readiness(); !ready.ok()) {
       // The probe needs no token, so it does not show messages, which may name repositories.
@@ -189,6 +194,7 @@ void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
   AppendStoreMetrics(store_->Metrics(), &text);
   AppendScrubMetrics(store_->ScrubStatus(), &text);
   AppendConsumerMetrics(store_->ListConsumers(), &text);
+  reads_.AppendMetrics(&text);
   if (cluster_ != nullptr) cluster_->AppendMetrics(&text);
   out.Reply(200, "text/plain; version=0.0.4", text);
 }

@@ -12,7 +12,7 @@
 #include "daemon/cluster_api.h"
 #include "daemon/http_server.h"
 #include "daemon/metrics.h"
-#include "daemon/read_freshness.h"
+#include "daemon/read_router.h"
 #include "daemon/receive_pack.h"
 #include "daemon/rest.h"
 #include "daemon/routing.h"
@@ -43,7 +43,9 @@ class RequestHandler {
   }
 
  private:
-  absl::Status Freshness(const Route& route, const HttpRequest& request);
+  // Answers a request that need not go to the owner, or has reached it.
+  void Serve(const Route& route, const Caller& caller, const HttpRequest& request,
+             const BodyReader& body, ResponseWriter& out);
   void Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
                 const BodyReader& body, ResponseWriter& out);
   void Probe(const HttpRequest& request, ResponseWriter& out);
@@ -55,7 +57,7 @@ class RequestHandler {
   cluster::Node* const node_;
   ClusterApi* const cluster_;
   const std::function<void(std::string*)> append_metrics_;
-  ReadFreshness freshness_;
+  ReadRouter reads_;
   RestApi rest_;
   ReceivePack receive_pack_;
   UploadPack upload_pack_;

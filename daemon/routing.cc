@@ -23,8 +23,12 @@ struct ProbeRule {
   Right needs;
 };
 
-constexpr std::array<ProbeRule, 3> kProbeRules = {
-    {{"/healthz", Right::kNone}, {"/readyz", Right::kNone}, {"/metrics", Right::kRead}}};
+constexpr std::array<ProbeRule, 4> kProbeRules = {{
+    {"/healthz", Right::kNone},
+    {"/readyz", Right::kNone},
+    {"/readyz/read", Right::kNone},
+    {"/metrics", Right::kRead},
+}};
 
 struct GitRule {
   absl::string_view method;
@@ -51,6 +55,8 @@ Route RestRouteOf(absl::string_view method, absl::string_view path) {
   route.is_store_wide = facts.is_store_wide;
   route.is_cluster = facts.is_cluster;
   route.runs_on_owner = facts.runs_on_owner;
+  route.is_read = !facts.is_cluster && (method == "GET" || method == "HEAD");
+  route.is_node_local = absl::StripSuffix(path, "/") == "scrub";
   route.repository = std::move(facts.repository);
   return route;
 }
@@ -78,6 +84,7 @@ Route RouteOf(const HttpRequest& request) {
     route.is_store_wide = false;
     route.is_upload = rule.needs == Right::kRead;
     route.runs_on_owner = !route.is_upload;
+    route.is_read = rule.kind != RequestKind::kPush;
     route.repository = std::string(path);
     return route;
   }

@@ -2,7 +2,7 @@
 //
 //   /<path>.git/info/refs?service=git-upload-pack|git-receive-pack
 //   /<path>.git/git-upload-pack, /<path>.git/git-receive-pack      the suffix .git is optional
-//   /healthz, /readyz, /metrics
+//   /healthz, /readyz, /readyz/read, /metrics
 //   /api/...                                                       the table in admin/admin_api.cc
 //
 // Pure and thread-safe.
@@ -31,6 +31,10 @@ struct Route {
   bool is_cluster = false;
   // In a cluster, it is forwarded to the node that owns the log.
   bool runs_on_owner = false;
+  // It reads the store, and its handler changes nothing.
+  bool is_read = false;
+  // It describes the node that is asked, so no other node can answer it.
+  bool is_node_local = false;
   // The repository that the URL names, or empty. Not validated. For a Git route it is as in the
   // URL, with the leading slash and any ".git".
   std::string repository;

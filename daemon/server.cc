@@ -21,6 +21,7 @@
 #include "daemon/http_server.h"
 #include "daemon/metrics.h"
 #include "daemon/request_handler.h"
+#include "daemon/tunnel.h"
 #include "daemon/webhook.h"
 #include "objects/git_child.h"
 #include "storage/clock.h"
@@ -102,6 +103,9 @@ class Server::Impl {
         cluster_(node_ != nullptr ? std::make_unique<ClusterApi>(
                                         node_.get(), options.idle_timeout + options.queue_timeout, client_tls_)
                                   : nullptr),
+        tunnel_(node_ != nullptr ? std::make_unique<TunnelServer>(node_->link(), cluster::Node::kEmbedderCallsMax,
+                                                                  ForwardProbeTimeout(node_->options().lease))
+                                 : nullptr),
         handler_(options, authorizer_.get(), store_, node_.get(), cluster_.get(),
                  [this](std::string* out) { AppendOwnMetrics(out); }) {}
 
@@ -134,6 +138,7 @@ class Server::Impl {
     http.queue_timeout = options_.queue_timeout;
     http.spool.directory = root;
     http.admit = [this](const HttpRequest& request) { return handler_.Admit(request); };
+    if (tunnel_ != nullptr) http.end_injected = [this] { tunnel_->Close(); };
     if (access_log_ != nullptr) {
       http.on_finish = [this](const FinishedRequest& finished) { access_log_->Write(finished); };
     }
@@ -143,6 +148,7 @@ class Server::Impl {
           handler_.Handle(request, body, out);
         }));
     is_listening_.store(true);
+    if (tunnel_ != nullptr) tunnel_->Open(http_.get());
     return absl::OkStatus();
   }
 
@@ -208,6 +214,7 @@ class Server::Impl {
   const std::unique_ptr<cluster::Node> node_;
   txn::Store* const store_;
   const std::unique_ptr<ClusterApi> cluster_;
+  const std::unique_ptr<TunnelServer> tunnel_;
   RequestHandler handler_;
   std::atomic<bool> is_listening_{false};
   std::atomic<bool> is_stopped_{false};

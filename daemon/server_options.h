@@ -66,6 +66,8 @@ struct ServerOptions {
   std::string hooks_directory;
   // Disk space for cached fetch responses; 0: no cache.
   int64_t pack_cache_bytes_max = int64_t{1} << 30;
+  // In a cluster, answer reads from this node's state unless the request asks for more.
+  bool local_reads = false;
 };
 
 struct CommandLine {

@@ -75,10 +75,10 @@ class Client::Impl {
       sent = WriteAll(chunk);
       has_more = size > 0;
     }
-    if (sent.ok()) return ReadResponse();
+    if (sent.ok()) return ReadResponse(request);
     // A server may refuse a request and close the connection before it has read the body.
     if (may_have_sent_ && absl::IsUnavailable(sent)) {
-      absl::StatusOr<ClientResponse> refusal = ReadResponse();
+      absl::StatusOr<ClientResponse> refusal = ReadResponse(request);
       Disconnect();
       if (refusal.ok()) return refusal;
     }
@@ -133,13 +133,13 @@ class Client::Impl {
     return absl::OkStatus();
   }
 
-  absl::StatusOr<ClientResponse> ReadResponse() {
+  absl::StatusOr<ClientResponse> ReadResponse(const ClientRequest& request) {
     std::string rest;
     while (true) {
       MessageParser parser(MessageParser::Kind::kResponse);
       ClientResponse response;
       parser.Feed(rest, &response.body);
-      REPOTXN_RETURN_IF_ERROR(ReadMessage(parser, &response.body));
+      REPOTXN_RETURN_IF_ERROR(ReadMessage(request, parser, &response.body));
       rest = parser.TakeRest();
       if (parser.head().status / 100 == 1) continue;  // An interim response.
       if (!options_.keeps_alive || !parser.head().keeps_alive || !parser.is_complete() ||
@@ -152,8 +152,13 @@ class Client::Impl {
     }
   }
 
-  absl::Status ReadMessage(MessageParser& parser, std::string* body) {
-    while (!parser.is_complete() && body->size() < options_.response_bytes_max) {
+  absl::Status ReadMessage(const ClientRequest& request, MessageParser& parser, std::string* body) {
+    while (true) {
+      if (request.response_sink && parser.has_head() && parser.head().status / 100 != 1) {
+        REPOTXN_RETURN_IF_ERROR(request.response_sink(parser.head(), *body));
+        body->clear();
+      }
+      if (parser.is_complete() || body->size() >= options_.response_bytes_max) break;
       if (parser.error()) return absl::UnavailableError(parser.error()->message);
       ClientBuffer buffer;
       REPOTXN_ASSIGN_OR_RETURN(const Transfer read, channel_->Read(absl::MakeSpan(buffer)));

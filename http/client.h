@@ -42,6 +42,9 @@ struct ClientRequest {
   std::function<absl::StatusOr<size_t>(absl::Span<char>)> body_source = nullptr;
   // Bounds every wait, in addition to the timeouts.
   absl::Time deadline = absl::InfiniteFuture();
+  // If set, it gets the response body in pieces as they arrive, in place of ClientResponse::body.
+  // It is called at least once, possibly with no bytes. Its error ends the request.
+  std::function<absl::Status(const Head&, absl::string_view)> response_sink = nullptr;
 };
 
 struct ClientResponse {

@@ -140,6 +140,7 @@ std::vector<RouteCase> RouteCases() {
   std::vector<RouteCase> cases = {
       {"/healthz", kNone, kAllowed, "GET /healthz"},
       {"/readyz", kNone, kAllowed, "GET /readyz"},
+      {"/readyz/read", kNone, kAllowed, "GET /readyz/read"},
       {"/metrics", kRead, kRefused, "GET /metrics"},
       {"/*/info/refs?service=git-upload-pack", kRead, kInside,
        "GET /$/a.git/info/refs?service=git-upload-pack"},

@@ -1,0 +1,215 @@
+#include "daemon/read_router.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "absl/time/clock.h"
+#include "admin/position.h"
+#include "daemon/metrics.h"
+#include "protocol/options.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::daemon {
+namespace {
+
+constexpr absl::Duration kReadPatience = absl::Seconds(10);
+// After this long, asking another node is likely to be faster than waiting.
+constexpr absl::Duration kCatchUpWait = absl::Milliseconds(500);
+
+// Marks a response whose freshness etcd has not confirmed.
+class UnconfirmedResponse final : public ResponseFilter {
+ public:
+  using ResponseFilter::ResponseFilter;
+
+  void Start(int status, absl::string_view content_type, const HeaderList& headers) override {
+    ResponseFilter::Start(status, content_type, Marked(headers));
+  }
+  void Reply(int status, absl::string_view content_type, absl::string_view body,
+             const HeaderList& headers) override {
+    ResponseFilter::Reply(status, content_type, body, Marked(headers));
+  }
+
+ private:
+  static HeaderList Marked(HeaderList headers) {
+    headers.emplace_back("Repotxn-Stale", "possible");
+    return headers;
+  }
+};
+
+}  // namespace
+
+absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
+                               const BodyReader& body, ResponseWriter& out, Local local) {
+  wal::Lsn at_least;
+  if (const absl::string_view position = request.Header("repotxn-at-least"); !position.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(at_least, admin::ParsePosition(position, store_->incarnation()));
+  }
+  const absl::string_view strict = request.Header("repotxn-strict");
+  if (!strict.empty() && strict != "true" && strict != "false") {
+    return absl::InvalidArgumentError("invalid Repotxn-Strict header: expected true or false");
+  }
+  const absl::Duration lease = node_ != nullptr ? node_->options().lease : absl::ZeroDuration();
+  const absl::Time deadline =
+      std::min(request.deadline, absl::Now() + std::max(kReadPatience, 2 * lease));
+  if (node_ == nullptr || route.is_node_local) {
+    if (at_least > store_->committed_lsn()) {
+      txn::BeginOptions begin;
+      begin.access = txn::Access::kReadOnly;
+      begin.deadline = deadline;
+      begin.at_least = at_least;
+      REPOTXN_RETURN_IF_ERROR(store_->Begin(begin).status());
+    }
+    local(body, out);
+    return absl::OkStatus();
+  }
+
+  cluster::ReadPoint point = {.lsn = wal::Lsn::Zero(), .is_confirmed = true};
+  if (strict == "true") {
+    REPOTXN_ASSIGN_OR_RETURN(point, node_->reads()->Confirm(deadline - absl::Now()));
+  } else if (strict.empty() && !reads_locally_ && !request.is_delegated) {
+    REPOTXN_ASSIGN_OR_RETURN(point, node_->reads()->Locate(deadline - absl::Now()));
+  }
+  if (!point.is_confirmed) ++unconfirmed_;
+  UnconfirmedResponse marked(&out);
+  Read read = {.route = route,
+               .request = request,
+               .body = ReplayableBody(&body, protocol::UploadPackOptions().request_bytes_max),
+               .out = point.is_confirmed ? out : marked,
+               .at_least = at_least,
+               .point = point,
+               .deadline = deadline};
+  return ServeInCluster(read, local);
+}
+
+absl::Status ReadRouter::ServeInCluster(Read& read, Local local) {
+  cluster::ReadIndex* const index = node_->reads();
+  const wal::Lsn needed = std::max(read.at_least, read.point.lsn);
+  const auto behind = [] {
+    return absl::UnavailableError("this node is behind, and no other node can answer; try again");
+  };
+  if (read.request.is_delegated) {
+    if (!index->AwaitApplied(needed, index->CanCatchUp() ? kCatchUpWait : absl::ZeroDuration())) {
+      return behind();
+    }
+    if (HasDamage(read.route)) return absl::UnavailableError("this node's copy is damaged");
+    local(read.body.NewReader(), read.out);
+    return absl::OkStatus();
+  }
+
+  bool is_current = CatchUp(read.point.lsn) && index->AwaitApplied(needed, kCatchUpWait);
+  if (is_current && HasDamage(read.route) && Delegate(read, /*takes_refusal=*/false)) {
+    return absl::OkStatus();
+  }
+  while (!is_current) {
+    if (Delegate(read, /*takes_refusal=*/true)) return absl::OkStatus();
+    if (absl::Now() >= read.deadline || read.out.client_state() == ClientState::kGone ||
+        !store_->Health().ok()) {
+      return behind();
+    }
+    // Without etcd this node cannot catch up, and the response is marked.
+    is_current =
+        index->AwaitApplied(read.point.is_confirmed ? needed : read.at_least, kCatchUpWait);
+  }
+  if (read.route.kind == RequestKind::kFetch) {
+    ServeFetch(read, local);
+  } else {
+    local(read.body.NewReader(), read.out);
+  }
+  return absl::OkStatus();
+}
+
+void ReadRouter::ServeFetch(Read& read, Local local) {
+  HeldResponse held(&read.out);
+  local(read.body.NewReader(), held);
+  if (held.failure() != HeldResponse::Failure::kNone) {
+    // A node that lags must not serve a ref that is gone here and that it never advertised.
+    read.at_least = std::max(read.at_least, store_->committed_lsn());
+    if (Delegate(read, /*takes_refusal=*/false)) return;
+  }
+  held.Release();
+}
+
+bool ReadRouter::Delegate(Read& read, bool takes_refusal) {
+  HttpRequest request = read.request;
+  request.is_delegated = true;
+  // Older nodes understand this form too.
+  request.headers.erase("repotxn-strict");
+  request.headers["repotxn-at-least"] =
+      admin::PositionText(store_->incarnation(), std::max(read.at_least, read.point.lsn));
+  std::vector<wal::NodeName> peers = node_->reads()->Peers();
+  std::stable_partition(peers.begin(), peers.end(),
+                        [&](const wal::NodeName& peer) { return peer == read.point.source; });
+  const RequestNotes notes = read.out.notes();
+  std::unique_ptr<HeldResponse> answer;
+  for (const wal::NodeName& peer : peers) {
+    auto held = std::make_unique<HeldResponse>(&read.out);
+    if (!forwarder_->Send(peer, request, read.body.NewReader(), *held).ok()) continue;
+    const HeldResponse::Failure failure = held->failure();
+    const bool is_refusal = failure == HeldResponse::Failure::kUnknownWant ||
+                            failure == HeldResponse::Failure::kBadRequest;
+    if (failure == HeldResponse::Failure::kNone || (is_refusal && takes_refusal)) {
+      answer = std::move(held);
+    }
+    if (failure == HeldResponse::Failure::kNone) break;
+  }
+  if (answer == nullptr) {
+    read.out.notes() = notes;
+    return false;
+  }
+  ++delegated_;
+  answer->Release();
+  return true;
+}
+
+bool ReadRouter::CatchUp(wal::Lsn confirmed) {
+  const wal::Lsn committed = store_->committed_lsn();
+  if (committed >= confirmed) return true;
+  if (committed.value() < missed_lsn_.load() || !node_->reads()->CanCatchUp()) return false;
+  if (node_->reads()->AwaitApplied(confirmed, kCatchUpWait)) return true;
+  missed_lsn_.store(confirmed.value());
+  return false;
+}
+
+bool ReadRouter::HasDamage(const Route& route) {
+  if (!route.is_git() || !route.is_upload) return false;
+  const txn::ScrubOverview scrub = store_->ScrubStatus();
+  if (scrub.damaged.empty()) return false;
+  const auto path = txn::RepositoryPath::ParseUrl(route.repository);
+  txn::BeginOptions begin;
+  begin.access = txn::Access::kReadOnly;
+  const auto transaction = store_->Begin(begin);
+  if (!path.ok() || !transaction.ok()) return false;
+  const auto id = (*transaction)->OpenRepository(*path);
+  if (!id.ok()) return false;
+  const auto info = (*transaction)->Describe(*id);
+  // A repository shares its partition with the pools that it borrows objects from.
+  return info.ok() && std::any_of(scrub.damaged.begin(), scrub.damaged.end(),
+                                  [&](const txn::RepositoryScrub& damaged) {
+                                    const auto other = (*transaction)->Describe(damaged.id);
+                                    return other.ok() && other->partition == info->partition;
+                                  });
+}
+
+absl::Status ReadRouter::Readiness() {
+  if (node_ == nullptr) return absl::OkStatus();
+  if (!node_->is_member()) return absl::UnavailableError("the node is not a member of the cluster");
+  const absl::StatusOr<cluster::ReadPoint> point = node_->reads()->Locate(kCatchUpWait);
+  // etcd is slow, or an outage has just begun. Reads wait for the outcome.
+  if (!point.ok()) return absl::OkStatus();
+  if (point->is_isolated) {
+    return absl::UnavailableError("the node reaches neither etcd nor another node");
+  }
+  // A node that lags still serves its reads through the node that has just answered.
+  if (!point->source.IsNone() || CatchUp(point->lsn) || node_->reads()->CanCatchUp()) {
+    return absl::OkStatus();
+  }
+  return absl::UnavailableError("the node cannot apply new entries");
+}
+
+void ReadRouter::AppendMetrics(std::string* out) const {
+  if (node_ != nullptr) AppendReadMetrics(delegated_.load(), unconfirmed_.load(), out);
+}
+
+}  // namespace repotxn::daemon

@@ -1,0 +1,36 @@
+// Forwards a request to the `url` of a node whose version has no tunnel (daemon/tunnel.h).
+#ifndef REPOTXN_DAEMON_URL_FORWARDING_H_
+#define REPOTXN_DAEMON_URL_FORWARDING_H_
+
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "daemon/http_message.h"
+#include "http/tls_context.h"
+#include "storage/wait_limit.h"
+
+namespace repotxn::daemon {
+
+struct UrlTarget {
+  std::string url;
+  // How long the node may read nothing of the body.
+  absl::Duration write_timeout;
+  // The authorities to trust for https; null for those of the system.
+  http::TlsContext::Shared tls;
+};
+
+struct ForwardOutcome {
+  absl::Status status;  // OK if the whole response was passed on.
+  // After an error: false if the node got nothing, and the body is unread.
+  bool may_have_sent = false;
+};
+
+// Streams the request to the node, and its response to `out`. Thread-safe.
+ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
+                            const BodyReader& body, ResponseWriter& out,
+                            const storage::CancellationToken& cancellation);
+
+}  // namespace repotxn::daemon
+
+#endif  // REPOTXN_DAEMON_URL_FORWARDING_H_
