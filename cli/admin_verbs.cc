@@ -426,7 +426,7 @@ const std::vector<AdminVerb>& AdminVerbs() {
         {"PATH"}, 0, {}}, ScrubStatus, "", {}, "", "summary"},
       {{{"cluster", "status"}, "show current risks and the state of each node and of the log",
         {}, 0, {}},
-       ClusterStatus, "", {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries"}, ""},
+       ClusterStatus, "", {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries", "format_level"}, ""},
       {{{"cluster", "members"}, "list the nodes, their liveness and progress, and the log owner",
         {}, 0, {}},
        ClusterMembers, "members", {"name", "role", "alive", "applied_lsn", "lag", "url"}, ""},

@@ -1,46 +1,72 @@
-// Finds local faults that leave a store running but make it refuse writes, such as a full disk or a
-// repository that is set aside, and decides when an owner should hand the log over because of one.
+// Keeps the log on a node that can commit: decides when an owner with a local problem hands over,
+// and when such a node leaves a vacant log to the others.
 //
-// Risks() is thread-safe. The other methods belong to one thread. The arguments must outlive it.
+// Successors() belongs to one thread; the rest is thread-safe. The arguments must outlive it.
 #ifndef REPOTXN_CLUSTER_FAULT_WATCH_H_
 #define REPOTXN_CLUSTER_FAULT_WATCH_H_
 
+#include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "absl/base/thread_annotations.h"
+#include "absl/status/statusor.h"
+#include "cluster/local_condition.h"
+#include "cluster/node_report.h"
 #include "storage/clock.h"
-#include "txn/store.h"
+#include "storage/sync.h"
 #include "wal/peer_link.h"
+#include "wal/replicated/sequenced_replicator.h"
 
 namespace repotxn::cluster {
 
 class FaultWatch {
  public:
   // Answers other nodes until it is destroyed.
-  FaultWatch(txn::Store* store, wal::PeerLink* link, storage::Clock* clock, absl::Duration lease);
+  FaultWatch(LocalCondition* local, const wal::SequencedReplicator* log, wal::PeerLink* link,
+             storage::Clock* clock, absl::Duration lease);
   ~FaultWatch();
 
-  // Call regularly. Once this node has owned the log with a fault for a lease, returns the replicas
-  // that may own it and report no fault. Otherwise returns none.
+  // Call regularly. If this node owns the log and has a problem that lasts, returns the replicas
+  // that would be better owners, the best first. Otherwise returns none.
   std::vector<wal::NodeName> Successors();
-  // Delays the next hand-over, since a fault that load causes would follow the log around.
-  void NoteHandOver();
+  // Call before claiming the log of `record`. kUnavailable: a healthier node should claim it. If
+  // none has done so after two leases, returns OK.
+  absl::Status CheckMayClaim(const wal::ReplicaRecord& record) ABSL_LOCKS_EXCLUDED(mutex_);
+  // kUnavailable: this node has a fault or weakness, and another one would be a better owner.
+  absl::Status CheckFit();
+  // For a planned hand-over: those of `nodes` that answer, the healthiest first. Nodes with a fault
+  // are left out unless this one has a fault too; kUnavailable if that leaves none.
+  absl::StatusOr<std::vector<wal::NodeName>> FittestFirst(std::vector<wal::NodeName> nodes);
 
+  // The report of any node. One of an earlier release counts as healthy. kUnavailable.
+  absl::StatusOr<NodeReport> ReportOf(const wal::NodeName& node, absl::Duration timeout);
+  // Asks `nodes` concurrently, and leaves out those that do not answer.
+  NodeReports ReportsOf(const std::vector<wal::NodeName>& nodes, absl::Duration timeout);
   // One printable line for each replica that reports a fault.
   std::vector<std::string> Risks();
 
  private:
-  // Empty if there is no fault.
-  std::string LocalFault();
-  absl::StatusOr<std::string> FaultOf(const wal::NodeName& node);
+  // Never the owner that `record` names.
+  std::vector<wal::NodeName> BetterOwners(const wal::ReplicaRecord& record, const NodeReport& own,
+                                          absl::Duration timeout);
+  // How long a problem has to last before the owner hands over.
+  absl::Duration Grace(const NodeReport& own) const;
 
-  txn::Store* const store_;
+  LocalCondition* const local_;
+  const wal::SequencedReplicator* const log_;
   wal::PeerLink* const link_;
   storage::Clock* const clock_;
   const absl::Duration lease_;
-  // Monotonic times.
+  // Of Successors(). Times are monotonic.
   absl::Duration next_check_;
-  absl::Duration faulty_since_ = absl::InfiniteDuration();
+  absl::Duration problem_since_ = absl::InfiniteDuration();
+  int64_t last_free_bytes_ = 0;
+
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  std::optional<wal::ReplicaRecord> vacant_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration vacant_since_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::cluster

@@ -1,10 +1,13 @@
 #include "cluster/members.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "storage/log.h"
 #include "storage/metadata_store.h"
 #include "storage/status_macros.h"
@@ -21,7 +24,20 @@ absl::Status Refused(const wal::NodeName& node, absl::string_view why) {
   return absl::FailedPreconditionError(absl::StrCat("node ", node.text(), " ", why));
 }
 
+absl::StatusOr<wal::NodeName> FindIn(const wal::ReplicaRecord& record, const wal::NodeName& node) {
+  for (const wal::NodeName& replica : record.replicas) {
+    if (replica == node || replica.plain() == node) return replica;
+  }
+  return absl::NotFoundError(absl::StrCat("no member is named ", node.text(), "; the members are ", PlainNames(record.replicas)));
+}
+
 }  // namespace
+
+std::string PlainNames(const std::vector<wal::NodeName>& nodes) {
+  std::set<std::string> names;
+  for (const wal::NodeName& node : nodes) names.insert(node.plain().text());
+  return absl::StrJoin(names, ", ");
+}
 
 Members::Members(const NodeOptions& options, wal::NodeName self, wal::Sequencer* sequencer, GrpcPeerLink* link)
     : options_(options), self_(std::move(self)), keys_(options.store), sequencer_(sequencer), link_(link) {}
@@ -33,15 +49,17 @@ absl::Status Members::Announce() {
 
 absl::Status Members::Withdraw() { return sequencer_->Withdraw(keys_.node(self_)); }
 
-absl::StatusOr<std::map<std::string, std::string>> Members::RowsBelow(const std::string& prefix) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({prefix, storage::PrefixEnd(prefix), 0}, kMemberTimeout));
+absl::StatusOr<std::map<std::string, std::string>> Members::RowsBelow(const std::string& prefix, absl::Duration timeout) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({prefix, storage::PrefixEnd(prefix), 0}, timeout));
   std::map<std::string, std::string> named;
   for (const wal::SequencerRow& row : rows) named[row.key.substr(prefix.size())] = row.value;
   return named;
 }
 
-absl::Status Members::Learn() {
-  REPOTXN_ASSIGN_OR_RETURN(const auto rows, RowsBelow(keys_.nodes()));
+absl::Status Members::Learn() { return Learn(kMemberTimeout); }
+
+absl::Status Members::Learn(absl::Duration timeout) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, RowsBelow(keys_.nodes(), timeout));
   std::map<wal::NodeName, NodeAddresses> announced;
   GrpcPeerLink::Addresses peers;
   for (const auto& [text, value] : rows) {
@@ -82,7 +100,21 @@ bool Members::IsAlive(const wal::NodeName& node) const {
 
 absl::StatusOr<std::vector<MemberStatus>> Members::List(const std::optional<wal::ReplicaRecord>& record) {
   REPOTXN_RETURN_IF_ERROR(Learn());
-  REPOTXN_ASSIGN_OR_RETURN(const auto positions, RowsBelow(keys_.positions()));
+  REPOTXN_ASSIGN_OR_RETURN(const Positions positions, ReadPositions(kMemberTimeout));
+  return Describe(record, positions);
+}
+
+absl::StatusOr<Members::Positions> Members::ReadPositions(absl::Duration timeout) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, RowsBelow(keys_.positions(), timeout));
+  Positions positions;
+  for (const auto& [name, value] : rows) {
+    REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, wal::DecodeReplicaPosition(value));
+    positions[name] = position.lsn;
+  }
+  return positions;
+}
+
+std::vector<MemberStatus> Members::Describe(const std::optional<wal::ReplicaRecord>& record, const Positions& positions) const {
   std::vector<wal::NodeName> names;
   if (record) names = record->replicas;
   {
@@ -102,10 +134,7 @@ absl::StatusOr<std::vector<MemberStatus>> Members::List(const std::optional<wal:
     member.is_replica = record && record->HasReplica(name);
     member.is_owner = record && record->owner == name;
     member.is_drained = record && record->IsDrained(name);
-    if (const auto told = positions.find(name.text()); told != positions.end()) {
-      REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, wal::DecodeReplicaPosition(told->second));
-      member.applied_lsn = position.lsn;
-    }
+    if (const auto told = positions.find(name.text()); told != positions.end()) member.applied_lsn = told->second;
     members.push_back(std::move(member));
   }
   return members;
@@ -120,10 +149,7 @@ absl::StatusOr<wal::ReplicaRecord> Members::Record() {
 
 absl::StatusOr<wal::NodeName> Members::Find(const wal::NodeName& node) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
-  for (const wal::NodeName& replica : record.replicas) {
-    if (replica == node || replica.plain() == node) return replica;
-  }
-  return absl::NotFoundError(absl::StrCat("no member is named ", node.text()));
+  return FindIn(record, node);
 }
 
 std::optional<wal::NodeName> Members::FindJoining(const wal::ReplicaRecord& record, const wal::NodeName& node) const {
@@ -137,13 +163,12 @@ std::optional<wal::NodeName> Members::FindJoining(const wal::ReplicaRecord& reco
 absl::Status Members::Add(const wal::NodeName& node, const NodeAddresses& expected) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
   const auto joining = FindJoining(record, node);
-  const auto member = Find(node);
+  const auto member = FindIn(record, node);
   if (member.ok() && joining) {
     return Refused(node, "is already a member with a different disk: use `cluster replace`");
   }
   if (!member.ok() && !joining) {
-    return Refused(
-        node, "is not running: start it first, with a configuration that names it and this store");
+    return NotRunning(record, node, "is not running: start it first, with a configuration that names it and this store");
   }
   const NodeAddresses told = AddressesOf(joining ? *joining : *member).value_or(NodeAddresses());
   if (!expected.peer.empty() && expected.peer != told.peer) {
@@ -155,29 +180,68 @@ absl::Status Members::Add(const wal::NodeName& node, const NodeAddresses& expect
   return member.ok() ? absl::OkStatus() : DoneOr(replica_->ChangeMembers({*joining, {}}));
 }
 
-absl::Status Members::Remove(const wal::NodeName& node) {
-  REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName member, Find(node));
-  return replica_->ChangeMembers({{}, member});
+absl::Status Members::NotRunning(const wal::ReplicaRecord& record, const wal::NodeName& node, absl::string_view why) const {
+  std::vector<wal::NodeName> joining = Announced();
+  std::erase_if(joining, [&record](const wal::NodeName& name) { return record.HasReplica(name); });
+  return Refused(node, absl::StrCat(why, "; the members are ", PlainNames(record.replicas),
+                                    joining.empty() ? "" : "; waiting to join: ", PlainNames(joining)));
 }
 
-absl::Status Members::Replace(const wal::NodeName& node, const wal::NodeName& by) {
+std::string Members::FormerKey(const wal::NodeName& node) const {
+  return absl::StrCat(absl::StripSuffix(keys_.nodes(), "node/"), "former/", node.plain().text());
+}
+
+absl::StatusOr<std::optional<std::string>> Members::SuccessorOf(const wal::NodeName& node) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({FormerKey(node), "", 0}, kMemberTimeout));
+  if (rows.empty()) return std::optional<std::string>();
+  return std::optional(rows.front().value);
+}
+
+absl::Status Members::Dismiss(const wal::MemberChange& change) {
+  // The row is ignored while the node is a member, so it may stay if the change fails.
+  wal::Proposal note;
+  note.changes = {{FormerKey(change.leaves), change.joins.plain().text(), ""}};
+  REPOTXN_RETURN_IF_ERROR(sequencer_->Propose(note, kMemberTimeout).status());
+  return DoneOr(replica_->ChangeMembers(change));
+}
+
+absl::Status Members::Remove(const wal::NodeName& node) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
+  const auto member = FindIn(record, node);
+  if (member.ok()) return Dismiss({{}, *member});
+  if (FindIn(record, node.plain()).ok()) return member.status();  // With another disk.
+  REPOTXN_ASSIGN_OR_RETURN(const auto successor, SuccessorOf(node));
+  return successor ? absl::OkStatus() : member.status();
+}
+
+absl::StatusOr<std::optional<wal::MemberChange>> Members::PlanReplace(const wal::NodeName& node, const wal::NodeName& by) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
+  const std::optional<wal::MemberChange> done;
   const auto joining = FindJoining(record, by);
-  const auto member = Find(node);
-  const auto successor = node == by ? member : Find(by);
-  if (!joining) {
-    const bool is_done = successor.ok() && (node == by ? IsAlive(*successor) : absl::IsNotFound(member.status()));
-    return is_done ? absl::OkStatus()
-                   : Refused(by,
-                             "is not running or is already a member: start a node with an empty "
-                             "disk first");
+  const auto member = FindIn(record, node);
+  const auto successor = FindIn(record, by);
+  if (!member.ok()) {
+    if (joining || !successor.ok()) return member.status();
+    REPOTXN_ASSIGN_OR_RETURN(const auto replaced_by, SuccessorOf(node));
+    // An earlier release, or the owner by itself, replaces a node without leaving a row.
+    const bool is_done = replaced_by ? *replaced_by == by.plain().text() : options_.nodes.contains(node.plain());
+    if (is_done) return done;
+    return member.status();
   }
-  if (!member.ok()) return member.status();
+  if (!joining) {
+    if (node == by && IsAlive(*member)) return done;
+    return NotRunning(record, by, "is not running or is already a member: start a node with an empty disk first");
+  }
   if (node != by && successor.ok()) {
     return Refused(
         by, "is already a member with a different disk: run `cluster replace` on it alone first");
   }
-  return DoneOr(replica_->ChangeMembers({*joining, *member}));
+  return std::optional(wal::MemberChange{*joining, *member});
+}
+
+absl::Status Members::Replace(const wal::NodeName& node, const wal::NodeName& by) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto change, PlanReplace(node, by));
+  return change ? Dismiss(*change) : absl::OkStatus();
 }
 
 absl::Status Members::SetDrained(const wal::NodeName& node, bool is_drained) {
@@ -201,7 +265,7 @@ absl::Status Members::TidyUp() {
                      replaced.ok() ? "has rejoined"
                                    : absl::StrCat("has not rejoined yet: ", replaced.message())));
   }
-  REPOTXN_ASSIGN_OR_RETURN(const auto positions, RowsBelow(keys_.positions()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto positions, RowsBelow(keys_.positions(), kMemberTimeout));
   for (const auto& [text, position] : positions) {
     const auto name = wal::NodeName::Parse(text);
     if (!name.ok() || record.HasReplica(*name) || IsAlive(*name)) continue;

@@ -41,8 +41,13 @@ struct MemberStatus {
   std::optional<wal::Lsn> applied_lsn;  // durable there without the log, as it told last
 };
 
+// The names that an operator uses, sorted and without duplicates: "a, b, c".
+std::string PlainNames(const std::vector<wal::NodeName>& nodes);
+
 class Members {
  public:
+  using Positions = std::map<std::string, wal::Lsn>;  // By node name.
+
   // `self`: this node with its disk. All pointers must outlive it.
   Members(const NodeOptions& options, wal::NodeName self, wal::Sequencer* sequencer, GrpcPeerLink* link);
   // Before anything below Status() is called.
@@ -54,23 +59,31 @@ class Members {
   absl::Status Withdraw();
   // Looks who lives, and where. kUnavailable.
   absl::Status Learn() ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status Learn(absl::Duration timeout) ABSL_LOCKS_EXCLUDED(mutex_);
   std::optional<NodeAddresses> AddressesOf(const wal::NodeName& node) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Nodes that have announced themselves, members or not, as far as was learned.
   std::vector<wal::NodeName> Announced() const;
   // Members, then those that live and are none, then those that stand in the configuration alone.
   absl::StatusOr<std::vector<MemberStatus>> List(const std::optional<wal::ReplicaRecord>& record) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same in steps. Describe() uses what was learned last, and asks nobody.
+  absl::StatusOr<Positions> ReadPositions(absl::Duration timeout);
+  std::vector<MemberStatus> Describe(const std::optional<wal::ReplicaRecord>& record, const Positions& positions) const
+      ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Operands are names as the operator gave them.
   //
-  // The member of this name. kNotFound.
+  // The member of this name. kNotFound, with the names of the members.
   absl::StatusOr<wal::NodeName> Find(const wal::NodeName& node);
   // Makes a node that was started a member. `expected`: where it ought to be, as far as it is given. kFailedPrecondition: it was not
   // started, is somewhere else, or has the name of a member. Else as txn::Membership::Change(), also below.
   absl::Status Add(const wal::NodeName& node, const NodeAddresses& expected);
+  // OK for a former member. The sequencer keeps a row for each, which tells it from a mistyped name (kNotFound).
   absl::Status Remove(const wal::NodeName& node);
   // `by` may be the same name, when that has another disk now.
   absl::Status Replace(const wal::NodeName& node, const wal::NodeName& by);
+  // The change that Replace() would make now, or its refusal. Nothing if it is done already.
+  absl::StatusOr<std::optional<wal::MemberChange>> PlanReplace(const wal::NodeName& node, const wal::NodeName& by);
   absl::Status SetDrained(const wal::NodeName& node, bool is_drained);
   // OK: it may be stopped, and the store goes on with everything.
   absl::Status CheckMayStop(const wal::NodeName& node);
@@ -85,7 +98,13 @@ class Members {
       ABSL_LOCKS_EXCLUDED(mutex_);
   bool IsAlive(const wal::NodeName& node) const ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<wal::ReplicaRecord> Record();
-  absl::StatusOr<std::map<std::string, std::string>> RowsBelow(const std::string& prefix);
+  absl::StatusOr<std::map<std::string, std::string>> RowsBelow(const std::string& prefix, absl::Duration timeout);
+  // Records the leaving member as a former one, then makes the change.
+  absl::Status Dismiss(const wal::MemberChange& change);
+  // For a former member, the name of the node that replaced it, or an empty text if it was removed. Otherwise nothing.
+  absl::StatusOr<std::optional<std::string>> SuccessorOf(const wal::NodeName& node);
+  absl::Status NotRunning(const wal::ReplicaRecord& record, const wal::NodeName& node, absl::string_view why) const;
+  std::string FormerKey(const wal::NodeName& node) const;
 
   const NodeOptions options_;
   const wal::NodeName self_;

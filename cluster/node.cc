@@ -1,6 +1,7 @@
 #include "cluster/node.h"
 
 #include <algorithm>
+#include <atomic>
 #include <map>
 #include <thread>
 #include <utility>
@@ -12,10 +13,12 @@
 #include "cluster/etcd_upkeep.h"
 #include "cluster/fault_watch.h"
 #include "cluster/grpc_peer_link.h"
+#include "cluster/local_condition.h"
 #include "cluster/log_subscription.h"
 #include "cluster/owner_watch.h"
 #include "cluster/peer_probe.h"
 #include "cluster/pem.h"
+#include "cluster/surveyor.h"
 #include "cluster/timeouts.h"
 #include "storage/log.h"
 #include "storage/metadata_store.h"
@@ -107,6 +110,8 @@ class Node::Impl {
     }
     damage_ = std::make_unique<DamageReports>(store_.get(), link_.get());
     members_->Attach(store_->replica());
+    condition_ = std::make_unique<LocalCondition>(store_.get(), file_system_.get(), storage::Clock::System(), options_.lease);
+    faults_ = std::make_unique<FaultWatch>(condition_.get(), store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease);
     // What was copied is of several moments until then.
     while (store_->committed_lsn() < complete_at) REPOTXN_RETURN_IF_ERROR(store_->replica()->Follow().status());
     link_->Serve(kTakeOverMethod, [this](const wal::PeerRequest&, const wal::ByteSource&,
@@ -127,7 +132,8 @@ class Node::Impl {
       begins_again_ = true;
       wake_.SignalAll();
     });
-    faults_ = std::make_unique<FaultWatch>(store_.get(), link_.get(), storage::Clock::System(), options_.lease);
+    surveyor_ = std::make_unique<Surveyor>(store_->replica(), members_.get(), recovery_.get(), faults_.get(), sequencer_.get(),
+                                           link_.get(), options_.lease);
     subscription_ = std::make_unique<LogSubscription>(store_->replica(), storage::Clock::System(), [this](const wal::KeyRange& range) {
       return sequencer_->Watch(range, kAnswerTimeout);
     });
@@ -157,6 +163,7 @@ class Node::Impl {
         storage::LogWarning(absl::StrCat("cannot transfer log ownership: ", moved.message()));
       }
     }
+    surveyor_->StopServing();
     // Not before: who does not answer is replaced.
     link_->Serve(kPingMethod, nullptr);
     reads_->Stop();
@@ -171,6 +178,8 @@ class Node::Impl {
   const NodeOptions& options() const { return options_; }
   Recovery* recovery() { return recovery_.get(); }
   FaultWatch* faults() { return faults_.get(); }
+  LocalCondition* condition() { return condition_.get(); }
+  Surveyor* surveyor() { return surveyor_.get(); }
   Members* members() { return members_.get(); }
   const EtcdUpkeep* upkeep() const { return upkeep_.get(); }
   ReadIndex* reads() { return reads_.get(); }
@@ -228,21 +237,6 @@ class Node::Impl {
                : absl::FailedPreconditionError("node is not currently a member of the cluster");
   }
 
-  absl::StatusOr<ClusterStatus> Status() {
-    ClusterStatus status;
-    REPOTXN_ASSIGN_OR_RETURN(status.record, store_->replica()->log()->ReadRecord());
-    REPOTXN_ASSIGN_OR_RETURN(const auto head, sequencer_->Read({keys_.head(), "", 0}, kAnswerTimeout));
-    if (!head.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(status.head, wal::DecodeHead(head.front().value));
-    }
-    REPOTXN_ASSIGN_OR_RETURN(const auto trim, sequencer_->Read({keys_.trim(), "", 0}, kAnswerTimeout));
-    if (!trim.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(status.trim, wal::DecodeReplicaPosition(trim.front().value));
-    }
-    REPOTXN_ASSIGN_OR_RETURN(status.members, members_->List(status.record));
-    return status;
-  }
-
   absl::StatusOr<wal::Lsn> ReadBarrier(absl::Duration timeout) {
     storage::Clock* const clock = storage::Clock::System();
     const absl::Duration until = clock->Monotonic() + timeout;
@@ -275,6 +269,12 @@ class Node::Impl {
       others = record ? record->replicas : std::vector<wal::NodeName>();
       std::erase_if(others, [&](const wal::NodeName& name) { return name == self_ || record->IsDrained(name); });
     }
+    REPOTXN_ASSIGN_OR_RETURN(others, faults_->FittestFirst(std::move(others)));
+    return AwaitCaughtUp(wanted, others);
+  }
+
+ private:
+  absl::StatusOr<wal::NodeName> AwaitCaughtUp(const wal::NodeName& wanted, const std::vector<wal::NodeName>& others) {
     storage::Clock* const clock = storage::Clock::System();
     const absl::Duration until = clock->Monotonic() + kCatchUpPatience;
     while (true) {
@@ -297,7 +297,6 @@ class Node::Impl {
     }
   }
 
- private:
   absl::StatusOr<wal::Lsn> AskForBarrier(const wal::NodeName& owner) {
     // The owner may have to finish one write to etcd before it starts this one.
     const absl::Duration timeout = kAnswerTimeout + 2 * sequencer_->latency();
@@ -406,6 +405,7 @@ class Node::Impl {
     if (!reached) {
       return absl::UnavailableError("node cannot reach a majority of the cluster");
     }
+    REPOTXN_RETURN_IF_ERROR(faults_->CheckMayClaim(record));
     REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayOwn(record, *reached));
     const absl::Status taken = TakeOver(record);
     return absl::IsAborted(taken) ? absl::OkStatus() : taken;
@@ -417,6 +417,8 @@ class Node::Impl {
     wal::SequencedReplicator* const log = store_->replica()->log();
     bool was_silent = false;
     while (!IsStopped()) {
+      // The other thread is blocked then, and cannot hand over.
+      if (condition_->IsDiskHung() && is_announced_.exchange(false)) IgnoreBecause(members_->Withdraw(), "it lapses by itself");
       const auto record = log->record();
       const bool has_other = record && !record->owner.IsNone() && record->owner != self_;
       const auto found = has_other ? watch.Look(*record) : OwnerWatch::Finding::kAnswers;
@@ -440,11 +442,12 @@ class Node::Impl {
 
   void Work() {
     for (int round = 0; !IsStopped(); ++round) {
-      if (BeginsAgain() || RequestCopyForMetadata()) {
+      if (BeginsAgain() || RequestCopyForMetadata() || condition_->ShouldReopen()) {
         restart_();
         return FollowUntilStopped();
       }
       const absl::Status done = WorkOnce(round);
+      condition_->NoteRound(done);
       if (absl::IsOutOfRange(done) && txn::AskForCopy(file_system_.get()).ok()) {
         storage::LogWarning(
             "node is behind the retained log; restarting with a copy of another node's store");
@@ -462,8 +465,8 @@ class Node::Impl {
 
   absl::Status HandOverIfFaulty() {
     for (const wal::NodeName& node : faults_->Successors()) {
-      if (!AwaitSuccessor(node).ok()) continue;
-      faults_->NoteHandOver();
+      if (!AwaitCaughtUp(node, {node}).ok()) continue;
+      condition_->NoteHandOver();
       return Transfer(node);
     }
     return absl::OkStatus();
@@ -496,23 +499,28 @@ class Node::Impl {
     if (absl::Status fault = store_->Health(); !fault.ok()) {
       // It takes nothing more until it is opened again: another node is to go on.
       IgnoreBecause(members_->Withdraw(), "it lapses when this node ends");
+      // Writes are still forwarded, to whichever node owns the log now.
+      IgnoreBecause(replica->log()->CheckOwnership(), "the next round asks again");
+      IgnoreBecause(replica->log()->ReadRecord().status(), "the next round asks again");
       return fault;
     }
     // The others wait for an announced node that has claimed the log, even if it cannot catch up.
-    if (replica->is_stalled() && is_announced_) {
+    const bool is_stuck = !is_owner() && condition_->IsStuck();
+    if (is_stuck) {
       const auto record = replica->log()->ReadRecord();
-      if (record.ok() && *record && (*record)->owner == self_) {
-        is_announced_ = false;
+      if (record.ok() && *record && (*record)->owner == self_ && is_announced_.exchange(false)) {
         REPOTXN_RETURN_IF_ERROR(members_->Withdraw());
       }
     }
-    if (!replica->is_stalled() && !std::exchange(is_announced_, true)) {
+    if (!is_stuck && !condition_->IsDiskHung() && !is_announced_.exchange(true)) {
       IgnoreBecause(members_->Announce(), "it is tried again in the background");
     }
     REPOTXN_RETURN_IF_ERROR(HandOverIfFaulty());
     while (true) {
-      REPOTXN_ASSIGN_OR_RETURN(const int applied, replica->Follow());
-      if (applied == 0) break;
+      const absl::StatusOr<int> applied = replica->Follow();
+      condition_->NoteApplied(applied.status());
+      REPOTXN_RETURN_IF_ERROR(applied.status());
+      if (*applied == 0) break;
     }
     REPOTXN_RETURN_IF_ERROR(replica->log()->is_owner() ? KeepOnlyWithMajority() : ClaimWhatNobodyHas());
     if (round % kMemberRounds == 0) {
@@ -606,8 +614,10 @@ class Node::Impl {
   std::unique_ptr<ReadIndex> reads_;
   std::unique_ptr<Recovery> recovery_;
   std::unique_ptr<DamageReports> damage_;
+  std::unique_ptr<LocalCondition> condition_;
   std::unique_ptr<FaultWatch> faults_;
   std::unique_ptr<EtcdUpkeep> upkeep_;
+  std::unique_ptr<Surveyor> surveyor_;
   std::unique_ptr<LogSubscription> subscription_;  // of the first thread
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
@@ -620,7 +630,7 @@ class Node::Impl {
   std::thread thread_, watcher_;
   absl::Duration next_look_;  // of the first thread: for a majority
   absl::Duration next_metadata_look_;  // of the first thread
-  bool is_announced_ = false;          // of the first thread
+  std::atomic<bool> is_announced_{false};
 };
 
 Node::Node(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -652,7 +662,8 @@ absl::Duration Node::FailOverTime() const { return impl_->FailOverTime(); }
 void Node::AwaitOtherOwner(const wal::NodeName& known, absl::Duration timeout) { impl_->AwaitOtherOwner(known, timeout); }
 absl::Status Node::Health() const { return impl_->Health(); }
 absl::StatusOr<wal::Lsn> Node::ReadBarrier(absl::Duration timeout) { return impl_->ReadBarrier(timeout); }
-absl::StatusOr<ClusterStatus> Node::Status() { return impl_->Status(); }
+absl::StatusOr<ClusterStatus> Node::Status() { return impl_->surveyor()->ReadStatus(); }
+Survey Node::TakeSurvey() { return impl_->surveyor()->Run(); }
 absl::Status Node::Transfer(const wal::NodeName& to) { return impl_->Transfer(to); }
 Recovery* Node::recovery() { return impl_->recovery(); }
 std::vector<NodeDamage> Node::CollectDamage(DamageReports::Depth depth) { return impl_->CollectDamage(depth); }
@@ -660,6 +671,8 @@ absl::StatusOr<wal::NodeName> Node::AwaitSuccessor(const wal::NodeName& wanted) 
 std::vector<std::string> Node::CollectFaults() { return impl_->faults()->Risks(); }
 EtcdUsage Node::CurrentEtcdUsage() const { return impl_->upkeep()->CurrentUsage(); }
 EtcdUsage Node::LastEtcdUsage() const { return impl_->upkeep()->LastUsage(); }
+absl::Status Node::CheckFit() { return impl_->faults()->CheckFit(); }
+void Node::NoteWriteFailure(const absl::Status& failure, int64_t bytes) { impl_->condition()->NoteWriteFailure(failure, bytes); }
 absl::Status Node::Stop() { return impl_->Stop(); }
 
 }  // namespace repotxn::cluster

@@ -9,7 +9,8 @@
 //   * founds the store's rows when there are none: the first of `nodes` by name does, once all are there;
 //   * gives the log up when it reaches no majority of the replicas for a lease, and takes it only when it does: who can talk to the
 //     sequencer alone could commit nothing that has payload;
-//   * hands the log over when a local fault makes it refuse writes (cluster/fault_watch.h);
+//   * hands the log over when a local fault makes it refuse writes, and leaves it to healthier nodes (cluster/fault_watch.h);
+//   * asks to be restarted when its store has stopped after an I/O error and the disk works again;
 //   * bounds its use of etcd (cluster/etcd_upkeep.h), and removes payload that nobody will commit;
 //   * begins with a copy of another node's store when it has none, its own is too damaged to open, or it was away for longer
 //     than the log is kept;
@@ -21,6 +22,7 @@
 #ifndef REPOTXN_CLUSTER_NODE_H_
 #define REPOTXN_CLUSTER_NODE_H_
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -51,7 +53,8 @@ class Node {
  public:
   // Opens the store at `root`, made when it is absent, and starts the node's work. A node that has a store need not reach the
   // others yet. `restart` is called, once and from a thread of the node, when it can go on only if it is stopped and opened again:
-  // it needs a copy then. It must not be empty, and must not call Stop() itself, which joins that thread.
+  // it needs a copy, or recovery after an I/O error.
+  // It must not be empty, and must not call Stop() itself, which joins that thread.
   //
   // Errors: those of CheckNodeOptions(), txn::Store::Open() and txn::CopyStore(), of the certificates and of the address
   // for the other nodes.
@@ -91,8 +94,11 @@ class Node {
 
   // Everything that can be asked about the whole cluster. kUnavailable: the sequencer does not answer.
   absl::StatusOr<ClusterStatus> Status();
+  // What etcd and the nodes say, for RisksOf() and IsWritable(). Returns within about a lease, with whatever has answered.
+  Survey TakeSurvey();
   // Before Transfer(): a replica that answers and has the newest entries but for a few, for which it waits a little: `wanted`, or some
-  // other than this node when that is none. kUnavailable: there is none.
+  // other than this node when that is none. A node with a fault is chosen only if this one has a fault too.
+  // kUnavailable: there is none.
   absl::StatusOr<wal::NodeName> AwaitSuccessor(const wal::NodeName& wanted);
   // Planned: `to` owns the log when this returns OK. The caller holds back new commits meanwhile, or they are refused.
   // WriteRouter::HandOver() does both.
@@ -105,6 +111,10 @@ class Node {
   std::vector<NodeDamage> CollectDamage(DamageReports::Depth depth);
   // One printable line for each replica that answers and has a local fault, such as a full disk.
   std::vector<std::string> CollectFaults();
+  // kUnavailable: this node has a fault or little disk space, and another one is healthier. Asks the others only in that case.
+  absl::Status CheckFit();
+  // Reports a write of about `bytes` that has failed here. If this machine caused that, the owner hands over to a healthier node.
+  void NoteWriteFailure(const absl::Status& failure, int64_t bytes);
 
   // etcd's size and alarms, and this store's share; see RisksOfEtcdUsage(). The first asks etcd, the second is a few seconds old.
   EtcdUsage CurrentEtcdUsage() const;

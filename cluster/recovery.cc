@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "cluster/timeouts.h"
 #include "storage/status_macros.h"
 #include "txn/store_copy.h"
@@ -14,8 +15,6 @@ namespace {
 
 constexpr absl::string_view kCopyMethod = "node.copy";
 constexpr absl::Duration kRecoveryTimeout = absl::Seconds(10);
-// Newest entries whose payload is looked for.
-constexpr uint64_t kShownEntries = 20;
 
 }  // namespace
 
@@ -79,7 +78,7 @@ absl::StatusOr<wal::NodeName> Recovery::Find(absl::string_view name) const {
   for (const wal::NodeName& node : NodesAndOthers()) {
     if (node.text() == name || node.plain().text() == name) return node;
   }
-  return absl::NotFoundError("no such node");
+  return absl::NotFoundError(absl::StrCat("no such node; the nodes are ", PlainNames(NodesAndOthers())));
 }
 
 wal::ReplicaViews Recovery::Views(std::vector<wal::NodeName> nodes, size_t wanted, const wal::NodeName& last) {
@@ -116,24 +115,6 @@ absl::Status Recovery::CheckStillOwns() {
   if (!wal::IsAheadOf(rows, known)) return absl::OkStatus();
   replica_->Hold();
   return wal::CheckMayOwn(rows, {{replica_->log()->self(), known}});
-}
-
-absl::StatusOr<Survey> Recovery::Look() {
-  Survey survey;
-  const std::vector<wal::NodeName> nodes = NodesAndOthers();
-  survey.views = Views(nodes, nodes.size() + 1, wal::NodeName());
-  REPOTXN_ASSIGN_OR_RETURN(survey.rows, replica_->log()->ReadRows());
-  if (!survey.rows.record) return survey;
-  const uint64_t newest = replica_->View().committed.lsn.value();
-  const wal::Lsn first(newest - std::min(newest, kShownEntries) + 1);
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::LogRow> entries, replica_->log()->ReadEntries(first, 0));
-  std::vector<PayloadRow> rows;
-  for (const wal::LogRow& entry : entries) {
-    REPOTXN_ASSIGN_OR_RETURN(const wal::EntryHeader header, wal::HeaderOfRow(entry));
-    if (!entry.holders.empty()) rows.push_back({header.lsn, entry.holders});
-  }
-  survey.payload_copies_min = LeastPayloadCopies(*survey.rows.record, survey.views, rows);
-  return survey;
 }
 
 absl::Status Recovery::Repair(const wal::NodeName& node, const wal::NodeName& from) {

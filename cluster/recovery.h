@@ -50,9 +50,6 @@ class Recovery {
   // was, and this node owns the log no more.
   absl::Status CheckStillOwns();
 
-  // Everything that tells whether something is at risk. Takes half a second for each node that is silent. kUnavailable.
-  absl::StatusOr<Survey> Look();
-
   // What an operator does; the contracts are those of txn/.
   absl::StatusOr<txn::RestoredLog> Restore(const std::vector<wal::NodeName>& without) { return restore_.Run(Nodes(), without); }
   absl::StatusOr<txn::AcceptedLoss> AcceptLoss(const std::vector<wal::NodeName>& gone, absl::string_view confirmed) {
@@ -63,14 +60,14 @@ class Recovery {
   // when it knows of that. kFailedPrecondition: it owns the log. kUnavailable: it does not answer.
   absl::Status Repair(const wal::NodeName& node, const wal::NodeName& from);
 
-  // The node that an operator means. kNotFound.
+  // The newest replicas that this node remembers, and the nodes that run and are no members.
+  std::vector<wal::NodeName> NodesAndOthers() const;
+  // The node that an operator means. kNotFound, with the known names.
   absl::StatusOr<wal::NodeName> Find(absl::string_view name) const;
 
  private:
   // Of the newest replicas that this node remembers.
   std::vector<wal::NodeName> Nodes() const;
-  // Those as well that run and are no members.
-  std::vector<wal::NodeName> NodesAndOthers() const;
   // Those that answer, this node among them, until there are `wanted`; `last` is asked last.
   wal::ReplicaViews Views(std::vector<wal::NodeName> nodes, size_t wanted, const wal::NodeName& last);
 

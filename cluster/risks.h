@@ -9,7 +9,10 @@
 #include <string>
 #include <vector>
 
+#include "absl/time/time.h"
 #include "absl/types/span.h"
+#include "cluster/members.h"
+#include "cluster/node_report.h"
 #include "wal/lsn.h"
 #include "wal/node_name.h"
 #include "wal/replicated/restore_plan.h"
@@ -21,6 +24,13 @@ struct Survey {
   wal::DecidingRows rows;   // read after they were asked
   // Of the newest payload that the log names, the one that is on the fewest replicas that answer: on how many. None: no payload.
   std::optional<size_t> payload_copies_min;
+
+  wal::NodeName self;  // The node that made the survey.
+  absl::Duration lease;
+  // The sequencer did not answer. `rows` are the newest that the nodes remember, and a member is alive if it answers.
+  bool are_rows_remembered = false;
+  std::vector<MemberStatus> members;
+  NodeReports reports;  // Of the nodes that answer.
 };
 
 // A committed entry whose payload others may still have to get.
@@ -33,7 +43,11 @@ std::optional<size_t> LeastPayloadCopies(const wal::ReplicaRecord& record, const
                                          absl::Span<const PayloadRow> rows);
 
 // What is at risk, a sentence each, the worst first; none: every committed entry would outlive the loss of any minority of the nodes.
+// Includes whatever keeps writes from working. The sentences are printable.
 std::vector<std::string> RisksOf(const Survey& survey);
+
+// Whether a push would succeed: an owner commits, and it reaches the sequencer and a majority that can store payload.
+bool IsWritable(const Survey& survey);
 
 }  // namespace repotxn::cluster
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "storage/clock.h"
@@ -12,6 +13,23 @@ namespace repotxn::cluster {
 namespace {
 
 constexpr absl::Duration kReconnectPause = absl::Milliseconds(100);
+// How long the gate is tried at a time: short writes drain within it.
+constexpr absl::Duration kGatePatience = absl::Milliseconds(1250);
+
+absl::Status NotTheOwner() {
+  return absl::UnavailableError("cannot hand over: this node is not the owner");
+}
+
+// A KeepWaiting that gives up after `timeout`.
+auto WaitAtMost(absl::Duration timeout) {
+  storage::Clock* const clock = storage::Clock::System();
+  return [clock, deadline = clock->Monotonic() + timeout] {
+    if (clock->Monotonic() < deadline) return absl::OkStatus();
+    return absl::UnavailableError(
+        "cannot hand over: a write, such as a large upload, or another handover is still under "
+        "way; try again later");
+  };
+}
 
 std::optional<NodeAddresses> LookUpAddresses(Members& members, const wal::NodeName& node) {
   std::optional<NodeAddresses> known = members.AddressesOf(node);
@@ -21,14 +39,20 @@ std::optional<NodeAddresses> LookUpAddresses(Members& members, const wal::NodeNa
 
 }  // namespace
 
-absl::Status WriteRouter::Write(Serve serve, Forward forward) {
+absl::Status WriteRouter::Write(Serve serve, Forward forward) { return Write("", serve, forward); }
+
+absl::Status WriteRouter::Write(absl::string_view key, Serve serve, Forward forward) {
   if (!node_->is_member()) {
     return absl::FailedPreconditionError("this node is not a cluster member; use another node");
   }
+  const uint64_t ticket = drain_.Enter(key);
   gate_.Enter();
   storage::Clock* const clock = storage::Clock::System();
   const absl::Duration entered = clock->Monotonic();
-  const auto leave = absl::MakeCleanup([&] { gate_.Leave(clock->Monotonic() - entered); });
+  const auto leave = absl::MakeCleanup([&] {
+    drain_.Leave(ticket);
+    gate_.Leave(clock->Monotonic() - entered);
+  });
   return RunOnOwner(serve, forward);
 }
 
@@ -54,41 +78,83 @@ absl::Status WriteRouter::RunOnOwner(Serve serve, Forward forward) {
   return absl::UnavailableError("the cluster has no reachable owner; try again");
 }
 
-absl::StatusOr<Handover> WriteRouter::HandOver(const wal::NodeName& to,
-                                               absl::Duration drain_timeout) {
-  if (!node_->is_owner()) {
-    return absl::UnavailableError("cannot hand over: this node is not the owner");
+absl::StatusOr<wal::NodeName> WriteRouter::ChooseSuccessor(const wal::NodeName& to) {
+  if (to.IsNone()) return node_->AwaitSuccessor(to);
+  REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName member, node_->members()->Find(to));
+  const auto record = node_->store()->replica()->log()->record();
+  if (record && record->IsDrained(member)) {
+    return absl::FailedPreconditionError("target replica is drained");
   }
-  wal::NodeName member;
-  if (!to.IsNone()) {
-    REPOTXN_ASSIGN_OR_RETURN(member, node_->members()->Find(to));
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName successor, node_->AwaitSuccessor(member));
-  if (!gate_.Close(drain_timeout)) {
-    return absl::UnavailableError(
-        "cannot hand over: a write, such as a large upload, or another handover is still under "
-        "way; try again later");
-  }
-  const absl::Status transferred = node_->Transfer(successor);
-  const absl::Duration pause = gate_.Open();
+  return node_->AwaitSuccessor(member);
+}
+
+absl::StatusOr<Handover> WriteRouter::Drain(
+    absl::FunctionRef<absl::StatusOr<wal::NodeName>()> choose, KeepWaiting keep_waiting,
+    absl::Duration patience) {
+  if (!node_->is_owner()) return NotTheOwner();
+  REPOTXN_ASSIGN_OR_RETURN(wal::NodeName successor, choose());
+  if (successor == node_->members()->self()) return Handover{successor, absl::ZeroDuration()};
+
+  bool has_waited = false;
+  const auto may_go_on = [&]() -> absl::Status {
+    has_waited = true;
+    if (is_stopping_.load()) return absl::UnavailableError("cannot hand over: the node is stopping");
+    return node_->is_owner() ? keep_waiting() : NotTheOwner();
+  };
+  absl::Status transferred;
+  absl::Duration pause;
+  const auto attempt = [&]() {
+    if (std::exchange(has_waited, false)) {
+      const absl::StatusOr<wal::NodeName> chosen = node_->is_owner() ? choose() : NotTheOwner();
+      transferred = chosen.status();
+      if (!chosen.ok()) return true;
+      successor = *chosen;
+    }
+    if (!gate_.Close(patience)) return false;
+    transferred = node_->is_owner() ? node_->Transfer(successor) : NotTheOwner();
+    pause = drain_.longest_hold();
+    pause += gate_.Open();
+    return true;
+  };
+  REPOTXN_RETURN_IF_ERROR(drain_.Run(may_go_on, attempt));
   REPOTXN_RETURN_IF_ERROR(transferred);
   return Handover{successor, pause};
 }
 
+absl::StatusOr<Handover> WriteRouter::HandOver(const wal::NodeName& to,
+                                               absl::Duration drain_timeout) {
+  return Drain([&] { return ChooseSuccessor(to); }, WaitAtMost(drain_timeout), drain_timeout);
+}
+
+absl::StatusOr<Handover> WriteRouter::HandOverWhenIdle(const wal::NodeName& to,
+                                                       KeepWaiting keep_waiting) {
+  return Drain([&] { return ChooseSuccessor(to); }, keep_waiting, kGatePatience);
+}
+
 absl::Status WriteRouter::HandOverToDepart(Departure departure) {
-  std::optional<wal::ReplicaRecord> record = node_->store()->replica()->log()->record();
-  if (!record) return absl::UnavailableError("ownership has just changed");
-  // Check the change as the next owner will see it.
-  record->owner = {};
-  const wal::NodeName& self = node_->members()->self();
-  absl::Status allowed = departure == Departure::kDrain
-                             ? wal::DrainedRecord(*record, self, true).status()
-                             : wal::ChangedRecord(*record, {{}, self}).status();
-  if (!allowed.ok() && !absl::IsAlreadyExists(allowed)) return allowed;
-  return HandOver().status();
+  return HandOverToDepart(departure, WaitAtMost(kDrainTimeout));
+}
+
+absl::Status WriteRouter::HandOverToDepart(Departure departure, KeepWaiting keep_waiting) {
+  const auto choose = [&]() -> absl::StatusOr<wal::NodeName> {
+    std::optional<wal::ReplicaRecord> record = node_->store()->replica()->log()->record();
+    if (!record) return absl::UnavailableError("ownership has just changed");
+    // Check the change as the next owner will see it.
+    record->owner = {};
+    const wal::NodeName& self = node_->members()->self();
+    absl::Status allowed = departure == Departure::kDrain
+                               ? wal::DrainedRecord(*record, self, true).status()
+                               : wal::ChangedRecord(*record, {{}, self}).status();
+    if (!allowed.ok() && !absl::IsAlreadyExists(allowed)) return allowed;
+    return ChooseSuccessor({});
+  };
+  return Drain(choose, keep_waiting, kGatePatience).status();
 }
 
 absl::Status WriteRouter::HandOverToStop(absl::Duration drain_timeout) {
+  is_stopping_.store(true);
+  const auto end = absl::MakeCleanup([this] { is_stopping_.store(false); });
+  drain_.Interrupt();
   if (!node_->is_owner()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName successor, node_->AwaitSuccessor(wal::NodeName()));
   const bool is_closed = gate_.Close(drain_timeout);

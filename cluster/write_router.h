@@ -10,14 +10,17 @@
 #ifndef REPOTXN_CLUSTER_WRITE_ROUTER_H_
 #define REPOTXN_CLUSTER_WRITE_ROUTER_H_
 
+#include <atomic>
 #include <cstdint>
 #include <string>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "cluster/node.h"
+#include "cluster/write_drain.h"
 #include "cluster/write_gate.h"
 #include "wal/node_name.h"
 
@@ -45,6 +48,7 @@ class WriteRouter {
  public:
   using Serve = absl::FunctionRef<void()>;
   using Forward = absl::FunctionRef<ForwardResult(const OwnerAddress&)>;
+  using KeepWaiting = WriteDrain::KeepWaiting;
 
   static constexpr absl::Duration kDrainTimeout = absl::Seconds(10);
 
@@ -58,6 +62,12 @@ class WriteRouter {
   //   kFailedPrecondition  this node is not a member.
   //   kUnavailable         no owner was reached.
   absl::Status Write(Serve serve, Forward forward);
+  // The same with a key, such as the repository. If overlapping slow writes keep a handover
+  // waiting, new writes with their keys are held back before any others are.
+  absl::Status Write(absl::string_view key, Serve serve, Forward forward);
+  // Whether a handover is waiting for writes. An upload that is received completely before Write()
+  // is called does not delay it.
+  bool is_handing_over() const { return drain_.is_running(); }
 
   // Like Write(), for requests that commit nothing, such as membership changes. It also works on a
   // node that is not a member, and `serve` may hand the log over.
@@ -70,17 +80,23 @@ class WriteRouter {
   // Errors
   //   kNotFound            `to` is not a member.
   //   kFailedPrecondition  `to` is drained.
-  //   kUnavailable         this node is not the owner, the successor lags or is unreachable, or a
-  //                        write or another handover is still in progress.
+  //   kUnavailable         this node is not the owner, the successor lags, is unreachable or has a
+  //                        fault, or a write or another handover is still in progress.
   //   kAborted             another node took the log first.
   // If etcd or the successor fails during the transfer itself, some node takes the log within a
   // lease of etcd being available.
   absl::StatusOr<Handover> HandOver(const wal::NodeName& to = {},
                                     absl::Duration drain_timeout = kDrainTimeout);
+  // The same without a time limit. It waits for other handovers and for slow writes
+  // (cluster/write_drain.h) until `keep_waiting` returns an error, and then returns that. The wait
+  // also ends, with kUnavailable, when this node loses the log or HandOverToStop() is called.
+  absl::StatusOr<Handover> HandOverWhenIdle(const wal::NodeName& to, KeepWaiting keep_waiting);
 
   // The owner cannot drain or remove itself. This checks that the change would be allowed, then
   // calls HandOver(). Ask the new owner for the change afterwards.
   absl::Status HandOverToDepart(Departure departure);
+  // The same with HandOverWhenIdle().
+  absl::Status HandOverToDepart(Departure departure, KeepWaiting keep_waiting);
 
   // Call this before shutdown, while still serving requests. It hands over even if writes outlast
   // `drain_timeout`; those then fail to commit. Does nothing on a follower. Errors are those of
@@ -88,8 +104,16 @@ class WriteRouter {
   absl::Status HandOverToStop(absl::Duration drain_timeout = kDrainTimeout);
 
  private:
+  // `choose` names the successor. It is called before the wait and again after it. The gate is
+  // tried for `patience` at a time.
+  absl::StatusOr<Handover> Drain(absl::FunctionRef<absl::StatusOr<wal::NodeName>()> choose,
+                                 KeepWaiting keep_waiting, absl::Duration patience);
+  absl::StatusOr<wal::NodeName> ChooseSuccessor(const wal::NodeName& to);
+
   Node* const node_;
+  WriteDrain drain_;
   WriteGate gate_;
+  std::atomic<bool> is_stopping_{false};
 };
 
 }  // namespace repotxn::cluster

@@ -6,11 +6,9 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "admin/bounded_json.h"
 #include "admin/call.h"
-#include "admin/json_fields.h"
+#include "daemon/cluster_status.h"
 #include "daemon/error_reply.h"
-#include "daemon/etcd_space.h"
 #include "daemon/metrics.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -21,46 +19,6 @@ namespace {
 using admin::Json;
 
 constexpr absl::Duration kForwardingLogPeriod = absl::Minutes(1);
-
-Json MemberJson(const cluster::MemberStatus& member, uint64_t head) {
-  const char* const role = member.is_owner     ? "owner"
-                           : member.is_drained ? "drained"
-                           : member.is_replica ? "member"
-                           : member.is_alive   ? "joining"
-                                               : "absent";
-  // `id` tells one disk of a node from the next.
-  Json json = {{"name", member.name.plain().text()}, {"id", member.name.text()},     {"url", member.addresses.url},
-               {"alive", member.is_alive},           {"replica", member.is_replica}, {"owner", member.is_owner},
-               {"role", role}};
-  if (member.applied_lsn) {
-    const uint64_t applied = member.applied_lsn->value();
-    json["applied_lsn"] = applied;
-    json["lag"] = head > applied ? head - applied : 0;
-  }
-  return json;
-}
-
-Json StatusJson(const cluster::ClusterStatus& status) {
-  Json json = {{"members", Json::array()}};
-  const uint64_t head = status.head ? status.head->position.lsn.value() : 0;
-  size_t alive = 0;
-  for (const cluster::MemberStatus& member : status.members) {
-    json["members"].push_back(MemberJson(member, head));
-    alive += member.is_alive && member.is_replica ? 1 : 0;
-  }
-  if (status.record) {
-    json["epoch"] = status.record->epoch;
-    json["configuration"] = status.record->configuration;
-    json["owner"] = status.record->owner.plain().text();
-    json["replicas"] = status.record->replicas.size();
-    json["writable"] = alive >= status.record->majority();
-    // Whether a node is missing that should have a copy of every committed entry.
-    json["at_risk"] = alive < status.record->replicas.size();
-  }
-  json["head_lsn"] = head;
-  if (status.trim) json["trimmed_lsn"] = status.trim->lsn.value();
-  return json;
-}
 
 void ReplyJsonText(const Json& json, ResponseWriter& out) {
   out.Reply(200, "application/json", admin::JsonText(json));
@@ -88,45 +46,8 @@ void ClusterApi::Handle(const HttpRequest& request, const BodyReader& body, Resp
 }
 
 void ClusterApi::ShowStatus(bool asks_others, ResponseWriter& out) {
-  const auto status = node_->Status();
-  if (!status.ok()) return ReplyJsonError(status.status(), out);
-  Json json = StatusJson(*status);
-  if (asks_others) {
-    if (const absl::Status added = recovery_.AddRisks(json); !added.ok()) return ReplyJsonError(added, out);
-    AddEtcdUsage(node_->CurrentEtcdUsage(), json);
-  }
-  json["node"] = node_->options().self.text();
-  json["member"] = node_->is_member();
-  json["writes_here"] = node_->is_owner();
-  json["committed_lsn"] = node_->store()->committed_lsn().value();
-  const absl::Status health = node_->Health();
-  json["follows"] = health.ok();
-  if (!health.ok()) json["reason"] = std::string(health.message().data(), health.message().size());
-  ReplyJsonText(json, out);
-}
-
-void ClusterApi::Transfer(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
-  const absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);
-  if (!text.ok()) return ReplyJsonError(text.status(), out);
-  const absl::StatusOr<Json> parsed = admin::ParseBoundedJson(*text, admin::JsonFields::kDepthMax);
-  if (!parsed.ok()) return ReplyJsonError(parsed.status(), out);
-  const Json& json = *parsed;
-  if (!json.is_object() || !json.contains("to") || !json["to"].is_string()) {
-    return ReplyJsonError(absl::InvalidArgumentError("invalid body: expected {\"to\": NODE}"), out);
-  }
-  const auto name = wal::NodeName::Parse(json["to"].get<std::string>());
-  if (!name.ok()) return ReplyJsonError(name.status(), out);
-  const auto to = node_->members()->Find(*name);
-  if (!to.ok()) return ReplyJsonError(to.status(), out);
-  if (!node_->is_owner()) {
-    const auto nobody = [&out] { ReplyJsonError(absl::UnavailableError("ownership has just changed"), out); };
-    const absl::Status routed = ForwardToOwner(request, TextBody(*text), out, nobody);
-    if (!routed.ok()) ReplyJsonError(routed, out);
-    return;
-  }
-  const auto handover = router_.HandOver(*to);
-  if (!handover.ok()) return ReplyJsonError(handover.status(), out);
-  ReplyJsonText({{"owner", to->plain().text()}, {"writes_held_back_ms", absl::ToDoubleMilliseconds(handover->pause)}}, out);
+  const absl::StatusOr<Json> json = asks_others ? ClusterStatusJson(node_) : ClusterMembersJson(node_);
+  json.ok() ? ReplyJsonText(*json, out) : ReplyJsonError(json.status(), out);
 }
 
 void ClusterApi::GiveLogAway(absl::Duration patience) {
@@ -172,7 +93,7 @@ void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, Respo
                        const std::function<void()>& serve) {
   absl::Status failure;
   const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out, &failure); };
-  const absl::Status routed = router_.Write(serve, forward);
+  const absl::Status routed = router_.Write(request.path, serve, forward);
   if (routed.ok()) return;
   if (absl::IsFailedPrecondition(routed)) {
     return out.Reply(503, "text/plain",

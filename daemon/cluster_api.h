@@ -1,8 +1,7 @@
 // A node's part in a cluster over HTTP.
 //
 //   GET  /api/cluster            who is there, who owns the log, how far each is; at once
-//   GET  /api/cluster/status     the same beside what each node says itself: "is anything at risk?" Takes half a second for
-//                                each node that is silent, and one second more if any is
+//   GET  /api/cluster/status     the same beside what each node says itself: "is anything at risk?" (cluster_status.h)
 //   POST /api/cluster/transfer   {"to": NODE}: hands the log over without a failed write; any node takes it
 //   POST /api/cluster/add        {"node": NODE, "peer": ADDRESS, "url": URL}: a node that was started becomes a member; the addresses
 //                                may be left out, else they must be those that it tells
@@ -52,6 +51,9 @@ class ClusterApi {
   void Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
              const std::function<void()>& serve);
 
+  // Whether a planned hand-over is waiting for running writes.
+  bool is_handing_over() const { return router_.is_handing_over(); }
+
   void AppendMetrics(std::string* out) const;
 
   // Before the server stops, while it still answers: another node goes on, so that only what is sent here meets the stop. Writes under
@@ -65,12 +67,15 @@ class ClusterApi {
   // Why a request reached no owner, given the `failure` of the last Forward(), if any. Logs that at most once a minute.
   absl::Status ExplainUnrouted(const absl::Status& failure) ABSL_LOCKS_EXCLUDED(mutex_);
   void ShowStatus(bool asks_others, ResponseWriter& out);
-  void Transfer(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
   cluster::ForwardResult Forward(const cluster::OwnerAddress& owner, const HttpRequest& request, const BodyReader& body,
                                  ResponseWriter& out, absl::Status* failure);
 
   // Of members (daemon/cluster_members.cc).
   static bool IsMemberVerb(absl::string_view verb);
+  void Transfer(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
+  // Calls `serve` on the owner, and forwards the request with the body `text` otherwise. If `serve` returns false, this node
+  // no longer owns the log, and the request is routed again.
+  void ServeOnOwner(const HttpRequest& request, const std::string& text, ResponseWriter& out, const std::function<bool()>& serve);
   void ChangeMembers(absl::string_view verb, const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
 
   cluster::Node* const node_;

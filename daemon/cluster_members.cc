@@ -1,7 +1,9 @@
-// ClusterApi: nodes come and go.
+// ClusterApi: nodes come and go, and the log changes hands.
 #include <string>
 #include <utility>
 
+#include "absl/time/clock.h"
+#include "admin/bounded_json.h"
 #include "admin/json_fields.h"
 #include "daemon/cluster_api.h"
 #include "daemon/error_reply.h"
@@ -11,6 +13,8 @@ namespace repotxn::daemon {
 namespace {
 
 using admin::Json;
+
+constexpr int kRoutingsMax = 3;
 
 struct MemberRequest {
   wal::NodeName node;
@@ -58,6 +62,39 @@ absl::StatusOr<Json> Change(absl::string_view verb, const MemberRequest& request
   return done;
 }
 
+absl::StatusOr<wal::NodeName> ReadTransferTarget(absl::string_view text) {
+  REPOTXN_ASSIGN_OR_RETURN(const Json json, admin::ParseBoundedJson(text, admin::JsonFields::kDepthMax));
+  if (!json.is_object() || !json.contains("to") || !json["to"].is_string()) {
+    return absl::InvalidArgumentError("invalid body: expected {\"to\": NODE}");
+  }
+  return wal::NodeName::Parse(json["to"].get<std::string>());
+}
+
+// Whether the change takes this node out of service. Refuses unknown names before anything changes.
+absl::StatusOr<bool> MakesOwnerLeave(absl::string_view verb, const MemberRequest& request, cluster::Members* members) {
+  if (verb == "add" || verb == "undrain" || request.node.plain() != members->self().plain()) return false;
+  if (verb != "replace") {
+    REPOTXN_RETURN_IF_ERROR(members->Find(request.node).status());
+    return true;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto change, members->PlanReplace(request.node, request.by));
+  return change.has_value();
+}
+
+// Whether a hand-over should go on waiting for slow writes.
+absl::Status CheckStillWanted(const HttpRequest& request, ResponseWriter& out) {
+  (void)out;
+  if (absl::Now() < request.deadline) return absl::OkStatus();
+  return absl::UnavailableError("cannot hand over: writes were still running when the request timed out");
+}
+
+// Returns false, without a reply, if the request failed because the log went to another node meanwhile.
+bool ReplyUnlessMoved(const absl::StatusOr<Json>& answer, const cluster::Node& node, ResponseWriter& out) {
+  if (absl::IsUnavailable(answer.status()) && !node.is_owner()) return false;
+  answer.ok() ? out.Reply(200, "application/json", admin::JsonText(*answer)) : ReplyJsonError(answer.status(), out);
+  return true;
+}
+
 }  // namespace
 
 bool ClusterApi::IsMemberVerb(absl::string_view verb) {
@@ -70,24 +107,42 @@ void ClusterApi::ChangeMembers(absl::string_view verb, const HttpRequest& reques
   if (!text.ok()) return ReplyJsonError(text.status(), out);
   const auto wanted = ReadMemberRequest(verb, *text);
   if (!wanted.ok()) return ReplyJsonError(wanted.status(), out);
-  const auto nobody = [&out] { ReplyJsonError(absl::UnavailableError("no node owns the store now"), out); };
-  const auto change = [&] {
-    const bool leaves = verb != "add" && verb != "undrain" && wanted->node.plain() == node_->members()->self().plain();
-    if (leaves) {
-      // Who is to go hands the log over first, unless it is in vain; the next owner does the rest.
-      const absl::Status moved =
-          router_.HandOverToDepart(verb == "drain" ? cluster::Departure::kDrain : cluster::Departure::kRemove);
-      if (!moved.ok()) return ReplyJsonError(moved, out);
-      const absl::Status routed = ForwardToOwner(request, TextBody(*text), out, nobody);
-      if (!routed.ok()) ReplyJsonError(routed, out);
-      return;
-    }
-    const auto done = Change(verb, *wanted, node_->members());
-    if (!done.ok()) return ReplyJsonError(done.status(), out);
-    out.Reply(200, "application/json", admin::JsonText(*done));
-  };
-  const absl::Status routed = ForwardToOwner(request, TextBody(*text), out, change);
-  if (!routed.ok()) ReplyJsonError(routed, out);
+  ServeOnOwner(request, *text, out, [&] {
+    const absl::StatusOr<bool> leaves = MakesOwnerLeave(verb, *wanted, node_->members());
+    if (!leaves.ok()) return ReplyUnlessMoved(leaves.status(), *node_, out);
+    if (!*leaves) return ReplyUnlessMoved(Change(verb, *wanted, node_->members()), *node_, out);
+    // Who is to go hands the log over first, unless it is in vain; the next owner does the rest.
+    const absl::Status moved = router_.HandOverToDepart(verb == "drain" ? cluster::Departure::kDrain : cluster::Departure::kRemove,
+                                                        [&] { return CheckStillWanted(request, out); });
+    return !moved.ok() && ReplyUnlessMoved(moved, *node_, out);
+  });
+}
+
+void ClusterApi::Transfer(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
+  const absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);
+  if (!text.ok()) return ReplyJsonError(text.status(), out);
+  const auto name = ReadTransferTarget(*text);
+  if (!name.ok()) return ReplyJsonError(name.status(), out);
+  // Here too, so that an unknown name is refused even while there is no owner.
+  const auto to = node_->members()->Find(*name);
+  if (!to.ok()) return ReplyJsonError(to.status(), out);
+  ServeOnOwner(request, *text, out, [&] {
+    const auto handover = router_.HandOverWhenIdle(*to, [&] { return CheckStillWanted(request, out); });
+    if (!handover.ok()) return ReplyUnlessMoved(handover.status(), *node_, out);
+    const Json done = {{"owner", to->plain().text()}, {"writes_held_back_ms", absl::ToDoubleMilliseconds(handover->pause)}};
+    return ReplyUnlessMoved(done, *node_, out);
+  });
+}
+
+void ClusterApi::ServeOnOwner(const HttpRequest& request, const std::string& text, ResponseWriter& out,
+                              const std::function<bool()>& serve) {
+  for (int i = 0; i < kRoutingsMax; ++i) {
+    bool is_answered = true;
+    const absl::Status routed = ForwardToOwner(request, TextBody(text), out, [&] { is_answered = serve(); });
+    if (!routed.ok()) return ReplyJsonError(routed, out);
+    if (is_answered) return;
+  }
+  ReplyJsonError(absl::UnavailableError("ownership keeps changing; try again"), out);
 }
 
 }  // namespace repotxn::daemon

@@ -92,14 +92,6 @@ std::string Summary(const txn::ComparedReplicas& compared, bool is_damaged) {
   return text;
 }
 
-std::vector<std::string> DamageLines(const std::vector<cluster::NodeDamage>& nodes) {
-  std::vector<std::string> lines;
-  for (const cluster::NodeDamage& node : nodes) {
-    for (const std::string& finding : node.findings) lines.push_back(absl::StrCat("damaged on node ", node.node.text(), ": ", finding));
-  }
-  return lines;
-}
-
 absl::StatusOr<Json> Verify(cluster::Node* node, JsonFields fields) {
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   const absl::StatusOr<txn::ComparedReplicas> comparison = node->recovery()->Compare();
@@ -186,27 +178,12 @@ absl::StatusOr<Json> AcceptLoss(cluster::Node* node, JsonFields fields) {
 
 }  // namespace
 
-absl::Status ClusterRecovery::AddRisks(Json& status) {
-  REPOTXN_ASSIGN_OR_RETURN(const cluster::Survey survey, node_->recovery()->Look());
-  const uint64_t head = survey.rows.head ? survey.rows.head->position.lsn.value() : 0;
-  for (Json& member : status["members"]) {
-    const auto name = wal::NodeName::Parse(member.value("id", ""));
-    const auto view = name.ok() ? survey.views.find(*name) : survey.views.end();
-    member["answers"] = view != survey.views.end();
-    if (view == survey.views.end()) continue;
-    const uint64_t committed = view->second.committed.lsn.value();
-    member["committed_lsn"] = committed;
-    member["missing_entries"] = head > committed ? head - committed : 0;
-    member["epoch"] = view->second.epoch;
+std::vector<std::string> DamageLines(const std::vector<cluster::NodeDamage>& nodes) {
+  std::vector<std::string> lines;
+  for (const cluster::NodeDamage& node : nodes) {
+    for (const std::string& finding : node.findings) lines.push_back(absl::StrCat("damaged on node ", node.node.text(), ": ", finding));
   }
-  std::vector<std::string> risks = cluster::RisksOf(survey);
-  const std::vector<std::string> damage = DamageLines(node_->CollectDamage(cluster::DamageReports::Depth::kKnown));
-  risks.insert(risks.end(), damage.begin(), damage.end());
-  for (std::string& fault : node_->CollectFaults()) risks.push_back(std::move(fault));
-  status["at_risk"] = !risks.empty();
-  status["risks"] = risks;
-  if (survey.payload_copies_min) status["payload_copies_min"] = *survey.payload_copies_min;
-  return absl::OkStatus();
+  return lines;
 }
 
 bool ClusterRecovery::Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {

@@ -13,20 +13,22 @@
 #ifndef REPOTXN_DAEMON_CLUSTER_RECOVERY_H_
 #define REPOTXN_DAEMON_CLUSTER_RECOVERY_H_
 
-#include "absl/status/status.h"
-#include "admin/call.h"
+#include <string>
+#include <vector>
+
 #include "cluster/node.h"
 #include "daemon/http_message.h"
 
 namespace repotxn::daemon {
+
+// One printable line for each damaged file.
+std::vector<std::string> DamageLines(const std::vector<cluster::NodeDamage>& nodes);
 
 class ClusterRecovery {
  public:
   // `node` must outlive it.
   explicit ClusterRecovery(cluster::Node* node) : node_(node) {}
 
-  // Adds to a status what the nodes say themselves, and what is at risk. kUnavailable.
-  absl::Status AddRisks(admin::Json& status);
   // Answers a request to one of the addresses above; false: it is to another one.
   bool Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
 

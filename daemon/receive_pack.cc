@@ -21,7 +21,9 @@ protocol::Request PushOf(const txn::RepositoryPath& path, absl::string_view acto
 void ReceivePack::Advertise(const txn::RepositoryPath& path, const HttpRequest& request,
                             ResponseWriter& out) {
   HttpGitStream stream(nullptr, out, "application/x-git-receive-pack-advertisement");
-  stream.Finish(server_.Advertise(PushOf(path, "", request), stream));
+  const protocol::Result result = server_.Advertise(PushOf(path, "", request), stream);
+  NoteFailure(path, result.status, 0);
+  stream.Finish(result);
 }
 
 void ReceivePack::Push(const txn::RepositoryPath& path, absl::string_view actor,
@@ -30,8 +32,25 @@ void ReceivePack::Push(const txn::RepositoryPath& path, absl::string_view actor,
     return out.Reply(415, "text/plain",
                      "invalid Content-Type: expected application/x-git-receive-pack-request\n");
   }
-  HttpGitStream stream(&body, out, "application/x-git-receive-pack-result");
-  stream.Finish(server_.ServeStateless(PushOf(path, actor, request), stream));
+  int64_t bytes = 0;
+  bool is_body_broken = false;
+  const BodyReader counted = [&](absl::Span<char> buffer) {
+    absl::StatusOr<size_t> size = body(buffer);
+    bytes += static_cast<int64_t>(size.value_or(0));
+    is_body_broken = !size.ok();
+    return size;
+  };
+  HttpGitStream stream(&counted, out, "application/x-git-receive-pack-result");
+  const protocol::Result result = server_.ServeStateless(PushOf(path, actor, request), stream);
+  if (!is_body_broken && !result.committed()) NoteFailure(path, result.status, bytes);
+  stream.Finish(result);
+}
+
+void ReceivePack::NoteFailure(const txn::RepositoryPath& path, const absl::Status& failure, int64_t bytes) {
+  if (failure.ok() || on_failure_ == nullptr) return;
+  // A damaged base object makes a valid pack look invalid or incomplete. The scrubber tells which it is.
+  if (absl::IsDataLoss(failure) || absl::IsInvalidArgument(failure) || absl::IsFailedPrecondition(failure)) store_->SuspectDamage(path);
+  on_failure_(failure, bytes);
 }
 
 }  // namespace repotxn::daemon

@@ -2,6 +2,10 @@
 #ifndef REPOTXN_DAEMON_RECEIVE_PACK_H_
 #define REPOTXN_DAEMON_RECEIVE_PACK_H_
 
+#include <cstdint>
+#include <functional>
+#include <utility>
+
 #include "daemon/http_message.h"
 #include "protocol/server.h"
 
@@ -11,9 +15,12 @@ using protocol::ReceivePackOptions;
 
 class ReceivePack {
  public:
-  // `store` must outlive it.
-  ReceivePack(txn::Store* store, const ReceivePackOptions& options)
-      : server_(store, {.push = options}) {}
+  // Gets the error of a failed request, and how many bytes of its body were read.
+  using FailureObserver = std::function<void(const absl::Status&, int64_t)>;
+
+  // `store` must outlive it. With `on_failure`, a failure that damage may have caused also starts a scrub.
+  ReceivePack(txn::Store* store, const ReceivePackOptions& options, FailureObserver on_failure = nullptr)
+      : store_(store), on_failure_(std::move(on_failure)), server_(store, {.push = options}) {}
 
   // Answers GET info/refs. 404 when the repository is absent and not created by pushes.
   void Advertise(const txn::RepositoryPath& path, const HttpRequest& request, ResponseWriter& out);
@@ -24,6 +31,10 @@ class ReceivePack {
   void Shutdown() { server_.Shutdown(); }
 
  private:
+  void NoteFailure(const txn::RepositoryPath& path, const absl::Status& failure, int64_t bytes);
+
+  txn::Store* const store_;
+  const FailureObserver on_failure_;
   protocol::Server server_;
 };
 

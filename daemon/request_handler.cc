@@ -9,6 +9,7 @@
 #include "absl/time/clock.h"
 #include "daemon/error_reply.h"
 #include "daemon/forwarder.h"
+#include "daemon/read_ahead.h"
 #include "storage/clock.h"
 #include "storage/errno_status.h"
 
@@ -46,6 +47,10 @@ ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
   receive.hooks_directory = options.hooks_directory;
   return receive;
 }
+ReceivePack::FailureObserver FailureObserverOf(cluster::Node* node) {
+  if (node == nullptr) return nullptr;
+  return [node](const absl::Status& failure, int64_t bytes) { node->NoteWriteFailure(failure, bytes); };
+}
 UploadPackOptions UploadOptions(const ServerOptions& options) {
   UploadPackOptions upload;
   upload.pin_duration = options.pin_duration;
@@ -74,10 +79,11 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
       store_(store),
       node_(node),
       cluster_(cluster),
+      store_directory_(options.store),
       append_metrics_(std::move(append_metrics)),
       reads_(store, node, cluster != nullptr ? cluster->forwarder() : nullptr, options.local_reads),
       rest_(store),
-      receive_pack_(store, ReceiveOptions(options)),
+      receive_pack_(store, ReceiveOptions(options), FailureObserverOf(node)),
       upload_pack_(store, storage::Clock::System(), UploadOptions(options)) {}
 
 std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
@@ -129,7 +135,9 @@ void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,
   } else if (cluster_ != nullptr && route.is_cluster) {
     cluster_->Handle(request, body, out);
   } else if (cluster_ != nullptr && route.runs_on_owner) {
-    cluster_->Write(request, body, out, [&] { Serve(route, caller, request, body, out); });
+    // New slow uploads would keep a planned hand-over waiting for ever.
+    const BodyReader whole = ReadAhead(body, store_directory_, [this] { return cluster_->is_handing_over(); });
+    cluster_->Write(request, whole, out, [&] { Serve(route, caller, request, whole, out); });
   } else {
     Serve(route, caller, request, body, out);
   }
@@ -184,6 +192,9 @@ void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
     if (node_ != nullptr && !node_->Health().ok()) {
       return out.Reply(503, "text/plain", "the node is not following the log\n",
                        {{"Retry-After", "1"}});
+    }
+    if (node_ != nullptr && !node_->CheckFit().ok()) {
+      return out.Reply(503, "text/plain", "the node has a local fault or too little disk space\n", {{"Retry-After", "5"}});
     }
     return out.Reply(200, "text/plain", "ready\n");
   }

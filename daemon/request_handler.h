@@ -56,6 +56,7 @@ class RequestHandler {
   txn::Store* const store_;
   cluster::Node* const node_;
   ClusterApi* const cluster_;
+  const std::string store_directory_;
   const std::function<void(std::string*)> append_metrics_;
   ReadRouter reads_;
   RestApi rest_;

@@ -10,6 +10,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "cluster/local_condition.h"
 #include "cluster/node.h"
 #include "daemon/access.h"
 #include "daemon/access_log.h"
@@ -294,12 +295,17 @@ int RunDaemon(int argc, char** argv) {
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
 
   int signal = kRestartSignal;
-  while (signal == kRestartSignal) {
+  for (bool is_restart = false; signal == kRestartSignal; is_restart = true) {
     const absl::StatusOr<std::unique_ptr<Server>> server =
         Server::Start(line->options, [] { kill(storage::CurrentProcessId(), kRestartSignal); });
     if (!server.ok()) {
       complain(server.status());
-      return 1;
+      // A node that reopens its store after an I/O error waits for the disk to work.
+      if (!is_restart || cluster::LocalErrnoOf(server.status()) == 0) return 1;
+      const timespec pause = {.tv_sec = 2, .tv_nsec = 0};
+      const int received = sigtimedwait(&signals, nullptr, &pause);
+      if (received == SIGTERM || received == SIGINT) return 1;
+      continue;
     }
     std::printf("listening on %s\n", (*server)->url().c_str());
     std::fflush(stdout);
