@@ -27,6 +27,7 @@ constexpr int64_t kRoutineRevisionsKept = 10'000;
 // What a revision leaves behind apart from log entries, mostly the old value of `head`.
 constexpr int64_t kBytesPerRevision = 256;
 constexpr size_t kStoreIdDigits = 32;
+constexpr const char* kUsualStoreRoot = "/repotxn/";
 
 // The start of `key` up to the last "<store id>/" in it, or empty if there is none.
 absl::string_view StoreDirectoryOf(absl::string_view key) {
@@ -41,28 +42,40 @@ absl::string_view StoreDirectoryOf(absl::string_view key) {
 
 }  // namespace
 
+absl::StatusOr<std::string> EtcdCompactor::FindStoreOf(const std::string& key) {
+  const std::string directory(StoreDirectoryOf(key));
+  // Under another prefix, a store is recognized by its record or, before it has one, by its nodes.
+  if (directory.empty() || absl::StartsWith(directory, kUsualStoreRoot) ||
+      absl::StartsWith(key, directory + "node/")) {
+    return directory;
+  }
+  const std::string record = directory + "record";
+  REPOTXN_ASSIGN_OR_RETURN(const auto found,
+                           etcd_->client()->FirstKeyFrom(record, kKeyListTimeout));
+  return found == record ? directory : "";
+}
+
 absl::StatusOr<bool> EtcdCompactor::FindOtherKeys() {
-  EtcdClient* const client = etcd_->client();
   int64_t stores = 0;
+  bool has_other_keys = false;
   std::string from(1, '\0');
   while (true) {
     REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> key,
-                             client->FirstKeyFrom(from, kKeyListTimeout));
+                             etcd_->client()->FirstKeyFrom(from, kKeyListTimeout));
     if (!key) break;
-    const absl::string_view directory = StoreDirectoryOf(*key);
-    if (directory.empty()) return true;
-    // Under another prefix, a store is recognized by its record or, before that, by its nodes.
-    if (!absl::StartsWith(directory, "/repotxn/") &&
-        !absl::StartsWith(*key, absl::StrCat(directory, "node/"))) {
-      const std::string record = absl::StrCat(directory, "record");
-      REPOTXN_ASSIGN_OR_RETURN(const auto found, client->FirstKeyFrom(record, kKeyListTimeout));
-      if (found != record) return true;
+    REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FindStoreOf(*key));
+    if (!directory.empty()) {
+      ++stores;
+      from = storage::PrefixEnd(directory);
+      continue;
     }
-    stores_ = std::max(stores_, ++stores);
-    from = storage::PrefixEnd(directory);
+    // Other keys may be too many to walk through, so only the usual place is still searched.
+    has_other_keys = true;
+    if (*key >= kUsualStoreRoot) break;
+    from = kUsualStoreRoot;
   }
   stores_ = std::max<int64_t>(stores, 1);
-  return false;
+  return has_other_keys;
 }
 
 void EtcdCompactor::Survey(absl::Duration age_max) {

@@ -47,6 +47,8 @@ class EtcdCompactor {
     int64_t garbage = 0;  // A running total of the bytes that compaction can free.
   };
 
+  // The prefix of all keys of the store that has `key`, or empty if it belongs to none.
+  absl::StatusOr<std::string> FindStoreOf(const std::string& key);
   // Counts the stores. Returns whether there is any other key.
   absl::StatusOr<bool> FindOtherKeys();
   bool MayCompactNow();

@@ -1,7 +1,8 @@
 // Keeps the rows of one store's log in the sequencer below a number of bytes.
 //
-//   above half the limit   Asks the replicas for early checkpoints, and trims what all of them hold.
-//   above the limit        Trims to three quarters of it without waiting for a minority. A node
+//   above half the limit   Asks the replicas for early checkpoints, and trims what all of them
+//   hold. above the limit        Trims to three quarters of it without waiting for a minority. A
+//   node
 //                          that needed those rows has to copy the store.
 //
 // It never trims an entry that is not in the checkpoints of a majority, so the limit is exceeded

@@ -51,6 +51,7 @@ constexpr int kPayloadRounds = 200;
 constexpr int kMemberRounds = 20;
 // How long a node with a damaged store waits for another one, which may be starting at the same time.
 constexpr absl::Duration kSourcePatience = absl::Seconds(15);
+constexpr int kOvertakenCopiesMax = 10;
 constexpr absl::Duration kMetadataLookPeriod = absl::Seconds(1);
 
 absl::StatusOr<std::unique_ptr<EtcdSequencer>> MakeSequencer(const NodeOptions& options) {
@@ -113,7 +114,11 @@ class Node::Impl {
     condition_ = std::make_unique<LocalCondition>(store_.get(), file_system_.get(), storage::Clock::System(), options_.lease);
     faults_ = std::make_unique<FaultWatch>(condition_.get(), store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease);
     // What was copied is of several moments until then.
-    while (store_->committed_lsn() < complete_at) REPOTXN_RETURN_IF_ERROR(store_->replica()->Follow().status());
+    while (store_->committed_lsn() < complete_at) {
+      const absl::Status followed = store_->replica()->Follow().status();
+      if (absl::IsOutOfRange(followed)) REPOTXN_RETURN_IF_ERROR(txn::AskForCopy(file_system_.get()));
+      REPOTXN_RETURN_IF_ERROR(followed);
+    }
     link_->Serve(kTakeOverMethod, [this](const wal::PeerRequest&, const wal::ByteSource&,
                                          const wal::ByteSink&) -> absl::StatusOr<std::string> {
       REPOTXN_RETURN_IF_ERROR(TakeOver());
@@ -644,9 +649,14 @@ absl::StatusOr<std::unique_ptr<Node>> Node::Open(const std::string& root, const 
                                                  const NodeOptions& options, std::function<void()> restart) {
   REPOTXN_RETURN_IF_ERROR(CheckNodeOptions(options));
   if (!restart) return absl::InvalidArgumentError("invalid restart callback: expected a function");
-  auto impl = std::make_unique<Impl>(options, std::move(restart));
-  REPOTXN_RETURN_IF_ERROR(impl->Open(root, store_options));
-  return std::unique_ptr<Node>(new Node(std::move(impl)));
+  for (int copies = 1;; ++copies) {
+    auto impl = std::make_unique<Impl>(options, restart);
+    const absl::Status opened = impl->Open(root, store_options);
+    if (opened.ok()) return std::unique_ptr<Node>(new Node(std::move(impl)));
+    if (!absl::IsOutOfRange(opened) || copies == kOvertakenCopiesMax) return opened;
+    // The next copy reuses the files of this one, so it is faster.
+    storage::LogWarning("the log was trimmed while the store was copied; copying again (a larger etcd.retention avoids this)");
+  }
 }
 
 txn::Store* Node::store() { return impl_->store(); }
