@@ -10,7 +10,6 @@
 // asks nothing.
 #include <cstdio>
 #include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -18,6 +17,7 @@
 #include "absl/strings/str_cat.h"
 #include "bench/async_load.h"
 #include "bench/committers.h"
+#include "bench/etcd_log.h"
 #include "bench/git_peer.h"
 #include "bench/load.h"
 #include "bench/program.h"
@@ -36,34 +36,6 @@ constexpr int kMany = 64;
 constexpr size_t kFileBytes = 4 << 20;
 constexpr size_t kPieceBytes = 1 << 20;  // what etcd takes at once
 constexpr int kFilesARound = 20;         // etcd keeps all of them
-
-// Puts entries behind one another, fenced by a comparison as an owner's are.
-class EtcdLog {
- public:
-  explicit EtcdLog(std::unique_ptr<cluster::EtcdSequencer> etcd) : etcd_(std::move(etcd)) {}
-
-  absl::Status Append(int entries, size_t entry_bytes) {
-    wal::Proposal proposal;
-    proposal.expectations = {{"/bench/head", head_}};
-    for (int i = 0; i < entries; ++i) {
-      proposal.changes.push_back(
-          {absl::StrCat("/bench/log/", ++newest_), std::string(entry_bytes, 'x'), ""});
-    }
-    head_ = absl::StrCat(newest_);
-    proposal.changes.push_back({"/bench/head", head_, ""});
-    proposal.reads = {{"/bench/head", "", 0}};
-    REPOTXN_ASSIGN_OR_RETURN(const wal::Decision decision,
-                             etcd_->Propose(proposal, absl::Seconds(10)));
-    // It may have been sent twice: what counts is whose value is there.
-    const bool is_there = !decision.reads[0].empty() && decision.reads[0][0].value == *head_;
-    return is_there ? absl::OkStatus() : absl::AbortedError("somebody else wrote");
-  }
-
- private:
-  const std::unique_ptr<cluster::EtcdSequencer> etcd_;
-  std::optional<std::string> head_;
-  int64_t newest_ = 0;
-};
 
 class ClusterBench final : public Program {
  public:

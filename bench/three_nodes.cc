@@ -6,6 +6,8 @@
 
 #include <cstdint>
 #include <cstdlib>
+#include <mutex>
+#include <set>
 
 #include "absl/strings/str_cat.h"
 #include "storage/descriptor.h"
@@ -32,21 +34,39 @@ std::string FreeAddress() {
   return absl::StrCat("127.0.0.1:", ntohs(address.sin_port));
 }
 
+// Stores may start in parallel, and a port stays free until its node binds it.
+std::string UnusedAddress() {
+  static std::mutex mutex;
+  static auto* const given = new std::set<std::string>();
+  const std::scoped_lock lock(mutex);
+  while (true) {
+    const auto [address, is_new] = given->insert(FreeAddress());
+    if (is_new) return *address;
+  }
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<ThreeNodes>> ThreeNodes::Start(const std::string& directory) {
   setenv("TMPDIR", directory.c_str(), 1);
   REPOTXN_ASSIGN_OR_RETURN(auto etcd,
                            testing::EtcdCluster::Start({.members = 3, .quota_bytes = kQuotaBytes}));
-  std::unique_ptr<ThreeNodes> made(new ThreeNodes(std::move(etcd)));
+  REPOTXN_ASSIGN_OR_RETURN(auto made, StartOn(directory, etcd->endpoints(), {}));
+  made->etcd_ = std::move(etcd);
+  return made;
+}
+
+absl::StatusOr<std::unique_ptr<ThreeNodes>> ThreeNodes::StartOn(
+    const std::string& directory, const std::vector<std::string>& endpoints,
+    txn::StoreOptions store) {
+  std::unique_ptr<ThreeNodes> made(new ThreeNodes());
   cluster::NodeOptions options;
   options.store = storage::NewId<StoreId>(*storage::SystemRandom());
-  options.endpoints = made->etcd_endpoints();
+  options.endpoints = endpoints;
   for (const char* name : {"a", "b", "c"}) {
-    options.nodes[*wal::NodeName::Parse(name)] = {.peer = FreeAddress(),
+    options.nodes[*wal::NodeName::Parse(name)] = {.peer = UnusedAddress(),
                                                   .url = "http://127.0.0.1:1"};
   }
-  txn::StoreOptions store;
   store.create_if_missing = true;
   for (const wal::NodeName& name : options.names()) {
     options.self = name;

@@ -23,18 +23,22 @@ class ThreeNodes {
   // kNotFound: there is no etcd on this machine. `directory` exists, and is where TMPDIR points to
   // afterwards.
   static absl::StatusOr<std::unique_ptr<ThreeNodes>> Start(const std::string& directory);
+  // The same on an etcd that is already running and outlives the result.
+  static absl::StatusOr<std::unique_ptr<ThreeNodes>> StartOn(
+      const std::string& directory, const std::vector<std::string>& endpoints,
+      txn::StoreOptions store);
 
   // Of the node that owns the log. Nobody takes it away: all of them live.
   txn::Store& owner() { return *nodes_.front()->store(); }
-  std::vector<std::string> etcd_endpoints() const { return etcd_->endpoints(); }
+  std::vector<std::string> etcd_endpoints() const { return nodes_.front()->options().endpoints; }
   // Returns when every node has all that is committed.
   absl::Status AwaitAlike();
   absl::Status Stop();
 
  private:
-  explicit ThreeNodes(std::unique_ptr<testing::EtcdCluster> etcd) : etcd_(std::move(etcd)) {}
+  ThreeNodes() = default;
 
-  const std::unique_ptr<testing::EtcdCluster> etcd_;
+  std::unique_ptr<testing::EtcdCluster> etcd_;  // Null after StartOn().
   std::vector<std::unique_ptr<cluster::Node>> nodes_;
 };
 
