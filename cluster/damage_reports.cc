@@ -6,6 +6,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "cluster/timeouts.h"
 #include "storage/status_macros.h"
 #include "txn/replica.h"
 #include "txn/replication/copy_stream.h"
@@ -21,7 +22,6 @@ constexpr absl::string_view kMetadataKey = "metadata";
 constexpr absl::string_view kFullyReadKey = "read";
 
 constexpr absl::Duration kDamageReadTime = absl::Seconds(10);
-constexpr absl::Duration kDamageAnswerTimeout = absl::Seconds(1);
 constexpr size_t kDamageAnswerBytesMax = 32 << 10;
 
 }  // namespace
@@ -76,7 +76,7 @@ absl::StatusOr<NodeDamage> DamageReports::Ask(const wal::NodeName& node, Depth d
                            node == store_->replica()->log()->self()
                                ? Answer(depth)
                                : link_->Call(node, kDamageMethod, reads ? "read" : "", {}, {},
-                                             reads ? 2 * kDamageReadTime : kDamageAnswerTimeout));
+                                             reads ? 2 * kDamageReadTime : kRoundTripTimeout));
   NodeDamage damage;
   damage.node = node;
   auto reader = txn::CopyStreamReader::OfRows([&](absl::string_view key, absl::string_view value) {

@@ -53,6 +53,7 @@ constexpr int kMemberRounds = 20;
 constexpr absl::Duration kSourcePatience = absl::Seconds(15);
 constexpr int kOvertakenCopiesMax = 10;
 constexpr absl::Duration kMetadataLookPeriod = absl::Seconds(1);
+constexpr absl::Duration kLastingFailure = absl::Seconds(10);
 
 absl::StatusOr<std::unique_ptr<EtcdSequencer>> MakeSequencer(const NodeOptions& options) {
   EtcdOptions etcd = EtcdOptionsOf(options);
@@ -446,6 +447,8 @@ class Node::Impl {
   }
 
   void Work() {
+    absl::Status logged;
+    absl::Duration unchanged_since;
     for (int round = 0; !IsStopped(); ++round) {
       if (BeginsAgain() || RequestCopyForMetadata() || condition_->ShouldReopen()) {
         restart_();
@@ -462,7 +465,13 @@ class Node::Impl {
       const bool has_waited = done.ok() && !store_->replica()->log()->is_owner();
       const storage::MutexLock lock(&mutex_);
       if (done.ok() && !health_.ok()) storage::LogInfo("node is following the log");
-      if (!done.ok() && health_.ok()) storage::LogWarning(absl::StrCat("node cannot follow the log: ", done.message()));
+      const absl::Duration now = storage::Clock::System()->Monotonic();
+      if (done != health_) unchanged_since = now;
+      // At startup and during an outage, a cause is logged only if it lasts, as a wrong password does.
+      if (!done.ok() && (health_.ok() || (done != logged && now - unchanged_since >= kLastingFailure))) {
+        storage::LogWarning(absl::StrCat("node cannot follow the log: ", done.message()));
+        logged = done;
+      }
       health_ = done;
       if (!has_waited && !is_stopped_) wake_.WaitFor(&mutex_, RoundTime());
     }
@@ -572,7 +581,8 @@ class Node::Impl {
   // The first by name does: the others have no log of their own to begin with. Their disks are those that the record will name.
   absl::Status FoundWithAll() {
     if (options_.nodes.begin()->first != options_.self) {
-      return absl::UnavailableError("cluster is not initialized yet");
+      return absl::UnavailableError(
+          absl::StrCat("cluster is not initialized yet: etcd has no record of this store under ", options_.etcd_prefix));
     }
     for (const auto& [name, addresses] : options_.nodes) {
       if (name == self_) continue;
