@@ -218,7 +218,7 @@ absl::StatusOr<Reply> ControlHousekeeping(const Matched& matched) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_paused, fields.Bool("paused"));
     REPOTXN_RETURN_IF_ERROR(fields.Finish());
     REPOTXN_RETURN_IF_ERROR(matched.call.prefix.CheckWholeStore());
-    matched.store.PauseHousekeeping(is_paused);
+    REPOTXN_RETURN_IF_ERROR(matched.store.SetHousekeepingPaused(is_paused));
     reply.body["paused"] = is_paused;
     return reply;
   }

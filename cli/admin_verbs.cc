@@ -416,7 +416,7 @@ const std::vector<AdminVerb>& AdminVerbs() {
       {{{"housekeeping", "status"}, "show pending and running tasks and the last result of each",
         {"PATH"}, 0, {}},
        HousekeepingStatus, "/status/tasks", {"path", "task", "outcome", "started_at", "needed_since", "reason", "message"}, ""},
-      {{{"housekeeping", "pause"}, "pause background tasks until resume or a server restart",
+      {{{"housekeeping", "pause"}, "pause background tasks until resume; a single node also resumes at a restart",
         {}, 0, {}}, HousekeepingPause, "", {}, ""},
       {{{"housekeeping", "resume"}, "resume background tasks",
         {}, 0, {}}, HousekeepingResume, "", {}, ""},

@@ -10,6 +10,17 @@
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
+namespace {
+
+constexpr absl::Duration kClaimPeriod = absl::Milliseconds(250);
+
+bool IsAcknowledged(const txn::Store& store, const std::string& name, wal::Lsn lsn) {
+  return std::ranges::any_of(store.ListConsumers(), [&](const txn::ConsumerInfo& consumer) {
+    return consumer.name == name && consumer.acknowledged >= lsn;
+  });
+}
+
+}  // namespace
 
 absl::Duration BackoffAfter(int failures, const EventDeliveryOptions& options) {
   absl::Duration backoff = options.backoff_first;
@@ -21,8 +32,7 @@ absl::StatusOr<std::unique_ptr<EventDelivery>> EventDelivery::Start(txn::Store* 
                                                                     const std::string& name,
                                                                     std::unique_ptr<EventSink> sink,
                                                                     const EventDeliveryOptions& options) {
-  const absl::Status made = store->CreateConsumer(name, {});
-  if (!made.ok() && !absl::IsAlreadyExists(made)) return made;
+  REPOTXN_RETURN_IF_ERROR(store->JoinConsumer(name, options.group.empty() ? name : options.group));
   std::unique_ptr<EventDelivery> delivery(new EventDelivery(store, clock, name, std::move(sink), options));
   delivery->thread_ = std::thread([raw = delivery.get()] { raw->Run(); });
   return delivery;
@@ -41,6 +51,7 @@ void EventDelivery::Stop() {
     storage::LogWarning(absl::StrCat("event delivery: ", status.message()));
   }
   thread_.join();
+  store_->ReleaseConsumer(name_);
 }
 
 bool EventDelivery::is_stopping() {
@@ -58,34 +69,55 @@ void EventDelivery::Run() {
   while (status.ok() && !is_stopping()) {
     status = DeliverBatch();
     if (absl::IsCancelled(status)) status = absl::OkStatus();
+    if (status.ok()) reported_ = status;
+    if (!status.ok() && !options_.group.empty()) AwaitRetry(std::exchange(status, absl::OkStatus()));
   }
   if (!status.ok()) {
     storage::LogError(absl::StrCat("event delivery to ", name_, " stopped: ", status.message()));
   }
 }
 
+void EventDelivery::AwaitRetry(const absl::Status& status) {
+  if (!absl::IsFailedPrecondition(status)) {
+    if (std::exchange(reported_, status).code() != status.code()) {
+      storage::LogError(absl::StrCat("event delivery to ", name_, " is suspended: ", status.message()));
+    }
+    store_->ReleaseConsumer(name_);
+  }
+  if (!Pause(kClaimPeriod) || !absl::IsNotFound(status)) return;
+  IgnoreBecause(store_->JoinConsumer(name_, options_.group), "the next batch fails and tries again");
+}
+
 absl::Status EventDelivery::DeliverBatch() {
+  REPOTXN_RETURN_IF_ERROR(Claim());
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<txn::ConsumedEntry> entries, store_->NextEntries(name_, {}));
   if (!entries.empty() && REPOTXN_PLANT("daemon.acknowledge_before_delivery")) {
     REPOTXN_RETURN_IF_ERROR(store_->AcknowledgeEntries(name_, entries.back().lsn));
   }
   for (const txn::ConsumedEntry& entry : entries) {
-    if (!entry.ref_changes.empty() && !DeliverUntilDone(entry)) return absl::CancelledError("stopping");
+    if (!entry.ref_changes.empty()) REPOTXN_RETURN_IF_ERROR(DeliverUntilDone(entry));
     REPOTXN_RETURN_IF_ERROR(store_->AcknowledgeEntries(name_, entry.lsn));
   }
   return absl::OkStatus();
 }
 
-bool EventDelivery::DeliverUntilDone(const txn::ConsumedEntry& entry) {
-  for (int failures = 1; !is_stopping(); ++failures) {
+absl::Status EventDelivery::DeliverUntilDone(const txn::ConsumedEntry& entry) {
+  if (std::exchange(failing_lsn_, entry.lsn) != entry.lsn) failures_ = 0;
+  while (!is_stopping()) {
+    REPOTXN_RETURN_IF_ERROR(Claim());
+    // Another node may have had the claim since the batch was read.
+    if (!options_.group.empty() && IsAcknowledged(*store_, name_, entry.lsn)) return absl::OkStatus();
     const absl::Status status = sink_->Deliver(entry);
-    if (status.ok()) return true;
-    if (is_stopping()) return false;
+    if (status.ok()) return absl::OkStatus();
+    if (is_stopping()) break;
     storage::LogWarning(absl::StrCat("cannot deliver the event at LSN ", entry.lsn.value(), " to ",
                                      name_, " yet: ", status.message()));
-    if (!Pause(BackoffAfter(failures, options_))) return false;
+    // Another node may be able to reach the receiver.
+    const bool yields = ++failures_ > 1 && !options_.group.empty();
+    if (yields) store_->ReleaseConsumer(name_);
+    if (!Pause(BackoffAfter(failures_, options_)) || yields) break;
   }
-  return false;
+  return absl::CancelledError("delivery was interrupted");
 }
 
 bool EventDelivery::Pause(absl::Duration time) {

@@ -6,6 +6,9 @@
 // server is started again.
 // Entries that change no ref are acknowledged and not told.
 //
+// In a cluster, the nodes of a group take turns (Store::ClaimConsumer()). One that fails repeatedly lets the others try during
+// its backoff. Delivery resumes by itself when a dropped consumer is created again on any node.
+//
 // If we die between delivery and acknowledgement, the entry is delivered again.
 //
 // Thread-safe. Lifetime: store and clock outlive it; it is stopped before the store is closed.
@@ -22,6 +25,7 @@
 #include "absl/time/time.h"
 #include "daemon/event_sink.h"
 #include "storage/clock.h"
+#include "storage/steady_cond_var.h"
 #include "storage/sync.h"
 #include "txn/store.h"
 
@@ -30,6 +34,9 @@ namespace repotxn::daemon {
 struct EventDeliveryOptions {
   absl::Duration backoff_first = absl::Seconds(1);
   absl::Duration backoff_max = absl::Seconds(60);
+  // For a cluster node: the group whose position it shares (Store::JoinConsumer()), and the lease of its claim.
+  std::string group = {};
+  absl::Duration lease = absl::Seconds(3);
 };
 
 // Time to wait after so many failures in a row (1 or more).
@@ -54,8 +61,11 @@ class EventDelivery {
 
   void Run();
   absl::Status DeliverBatch();
-  // False: stopped before it succeeded.
-  bool DeliverUntilDone(const txn::ConsumedEntry& entry);
+  // kCancelled if it was stopped, or the batch has to be read again.
+  absl::Status DeliverUntilDone(const txn::ConsumedEntry& entry);
+  absl::Status Claim() { return store_->ClaimConsumer(name_, options_.lease); }
+  // In a cluster: waits after `status` has ended a batch.
+  void AwaitRetry(const absl::Status& status);
   // False: stopped.
   bool Pause(absl::Duration time) ABSL_LOCKS_EXCLUDED(mutex_);
   bool is_stopping() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -66,8 +76,13 @@ class EventDelivery {
   const EventDeliveryOptions options_;
   const std::unique_ptr<EventSink> sink_;
 
+  // Of the thread.
+  wal::Lsn failing_lsn_;
+  int failures_ = 0;
+  absl::Status reported_;
+
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::CondVar stopping_;
+  storage::SteadyCondVar stopping_;
   bool is_stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };

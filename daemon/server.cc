@@ -114,12 +114,12 @@ class Server::Impl {
   absl::Status StartDeliveries() {
     if (!options_.events_file.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(auto file, EventFile::OpenPath(options_.events_file, store_->incarnation()));
-      REPOTXN_RETURN_IF_ERROR(StartDelivery("events-file", std::move(file)));
+      REPOTXN_RETURN_IF_ERROR(StartDelivery("events-file", NodeName(), std::move(file)));
     }
     if (!options_.webhook.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(const WebhookUrl url, ParseWebhookUrl(options_.webhook));
       REPOTXN_RETURN_IF_ERROR(
-          StartDelivery("webhook", MakeWebhook(url, {.tls = client_tls_}, store_->incarnation())));
+          StartDelivery("webhook", WebhookDigest(url), MakeWebhook(url, {.tls = client_tls_}, store_->incarnation())));
     }
     return absl::OkStatus();
   }
@@ -193,10 +193,18 @@ class Server::Impl {
   }
 
  private:
-  absl::Status StartDelivery(const std::string& name, std::unique_ptr<EventSink> sink) {
+  std::string NodeName() const { return node_ != nullptr ? node_->options().self.text() : ""; }
+
+  // Nodes with the same `destination` share one position.
+  absl::Status StartDelivery(const std::string& name, const std::string& destination, std::unique_ptr<EventSink> sink) {
+    EventDeliveryOptions options;
+    if (node_ != nullptr) {
+      options.group = absl::StrCat(name, "-", destination);
+      options.lease = node_->options().lease;
+    }
     REPOTXN_ASSIGN_OR_RETURN(auto delivery,
                              EventDelivery::Start(store_, storage::Clock::System(), name,
-                                                  std::move(sink), EventDeliveryOptions()));
+                                                  std::move(sink), options));
     deliveries_.push_back(std::move(delivery));
     return absl::OkStatus();
   }

@@ -1,7 +1,10 @@
 #include "daemon/webhook.h"
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "http/client.h"
+#include "storage/checksum.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -52,6 +55,12 @@ absl::StatusOr<WebhookUrl> ParseWebhookUrl(const std::string& url) {
     return absl::InvalidArgumentError("invalid value for --webhook: expected http[s]://HOST[:PORT][/PATH]");
   }
   return WebhookUrl{parsed->host, parsed->port, parsed->target, parsed->is_https};
+}
+
+std::string WebhookDigest(const WebhookUrl& url) {
+  const std::string text = absl::StrCat(url.is_https ? "https://" : "http://", absl::AsciiStrToLower(url.host), ":",
+                                        url.port, url.target);
+  return absl::BytesToHexString(storage::Sha256(text).substr(0, 8));
 }
 
 std::unique_ptr<EventSink> MakeWebhook(const WebhookUrl& url, const WebhookOptions& options,

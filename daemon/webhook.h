@@ -30,6 +30,9 @@ struct WebhookUrl {
 // http[s]://HOST[:PORT][/PATH]; kInvalidArgument for anything else.
 absl::StatusOr<WebhookUrl> ParseWebhookUrl(const std::string& url);
 
+// 16 hex digits that identify the URL without showing it, since it may contain a secret.
+std::string WebhookDigest(const WebhookUrl& url);
+
 struct WebhookOptions {
   absl::Duration connect_timeout = absl::Seconds(10);
   // Without a byte in either direction.

@@ -21,9 +21,11 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <deque>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -131,6 +133,11 @@ class Replica {
   // SequencedReplicator::Restore(), on a node that is held.
   absl::Status Restore(const wal::DecidingRows& seen, const wal::RestorePlan& plan) ABSL_LOCKS_EXCLUDED(role_mutex_);
 
+  // Before the log is cut after `last`, whose successors' LSNs will be used again. Errors of the sequencer.
+  absl::Status PrepareCut(const wal::LogPosition& last) { return before_cut_(last); }
+  // The store calls it once, when it opens.
+  void set_before_cut(std::function<absl::Status(const wal::LogPosition&)> callback) { before_cut_ = std::move(callback); }
+
   // Ends copies and comparisons whose peer has gone silent. The store calls it periodically.
   void EndSilentSessions();
 
@@ -169,6 +176,8 @@ class Replica {
   absl::Duration paused_until_ ABSL_GUARDED_BY(role_mutex_);  // monotonic
   // Payload without an entry, and the epoch that was the newest when it was seen first: any owner up to it may still have sent it.
   absl::flat_hash_map<TransactionId, uint64_t> unclaimed_ ABSL_GUARDED_BY(role_mutex_);
+
+  std::function<absl::Status(const wal::LogPosition&)> before_cut_;
 
   // Last, because they call this object on behalf of other nodes.
   std::unique_ptr<CopySource> copy_source_;

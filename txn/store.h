@@ -301,7 +301,7 @@ class Store {
   //
   // Makes a consumer, durably. Errors: kAlreadyExists, also while a dropped one of this name waits for DropConsumer();
   // kOutOfRange its first entry is trimmed; kInvalidArgument its first entry lies in the future, or the name is bad;
-  // kResourceExhausted too many.
+  // kResourceExhausted too many. In a cluster the first call on each node succeeds; an existing consumer keeps its position.
   absl::Status CreateConsumer(absl::string_view name, const ConsumerStart& start);
   // All of them, by name, the dropped ones too.
   std::vector<ConsumerInfo> ListConsumers() const;
@@ -312,7 +312,7 @@ class Store {
   //   kOutOfRange          it lagged too far and was dropped, durably; payload "acknowledged_lsn" tells where it stood.
   //   kNotFound            no such consumer, or removed meanwhile.
   //   kCancelled           InterruptConsumer().
-  //   kUnavailable         the store closes, or takes no more entries after a fault.
+  //   kUnavailable         the store closes, or takes no more entries after a fault, or only another node has the next one.
   //   kFailedPrecondition  another call for it is under way.
   //   kDataLoss            the log, or the content of a large file, is damaged there.
   absl::StatusOr<std::vector<ConsumedEntry>> NextEntries(absl::string_view name, const NextOptions& options);
@@ -324,6 +324,17 @@ class Store {
   absl::Status DropConsumer(absl::string_view name);
   // Ends the wait of NextEntries() that is under way for this consumer, or else the next call, once. kNotFound.
   absl::Status InterruptConsumer(absl::string_view name);
+  // Makes sure that the consumer `name` exists, durably. In a cluster it shares its position with the consumers that join
+  // `group` on other nodes; the rest list it as `group`. An existing consumer skips no entry, and leaves its previous group.
+  // While this store is open, DropConsumer() on another node does not end the group. kInvalidArgument for a bad name.
+  absl::Status JoinConsumer(absl::string_view name, absl::string_view group);
+  // Whether this node is the one to read a replicated consumer. Call it before handling each entry, and every 250 ms or so
+  // after an error. The node keeps its claim until ReleaseConsumer(), or until it has been unreachable, stalled or without the
+  // sequencer for `lease`, which must be positive. Always OK for a consumer that is not replicated.
+  // Errors: kFailedPrecondition another node reads it; kUnavailable this node cannot now.
+  absl::Status ClaimConsumer(absl::string_view name, absl::Duration lease);
+  // Publishes the position, and lets another node claim the consumer at once.
+  void ReleaseConsumer(absl::string_view name);
   // Takes the bare repository at `source` (below the root, relative to it or absolute) into the store, by a rename; see
   // txn/adoption.h. Checkpointed when it returns OK.
   //
@@ -403,8 +414,12 @@ class Store {
   absl::StatusOr<std::vector<TaskResult>> RunHousekeeping(const RepositoryPath& path, const HousekeepingRun& run);
   absl::StatusOr<RepositoryHousekeeping> HousekeepingStatus(const RepositoryPath& path);
   HousekeepingOverview HousekeepingStatus();
-  // While paused the background begins no task. Not remembered over restarts.
+  // While paused the background begins no task. A single node forgets it at a restart. In a cluster it holds for all nodes
+  // until it is changed; if the sequencer does not take it, it is made here and on the nodes that answer, and published later.
   void PauseHousekeeping(bool is_paused);
+  // The same, but in a cluster it fails instead: kResourceExhausted the sequencer is full, and nothing has changed;
+  // kUnavailable it does not answer, and the change may still take effect.
+  absl::Status SetHousekeepingPaused(bool is_paused);
   // For who is about to close: calls off the tasks under way (kCancelled), and none begins any more. Each can simply be run again.
   void StopHousekeeping();
 

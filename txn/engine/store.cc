@@ -137,6 +137,7 @@ absl::Status Store::Materialize() {
 }
 absl::Status Store::Checkpoint() {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  if (impl_->shared() != nullptr) impl_->shared()->TrySync();
   return impl_->checkpointer().Checkpoint();
 }
 absl::Status Store::RunBackgroundWork() {
@@ -168,20 +169,49 @@ void Store::StopHousekeeping() {
   impl_->maintenance().housekeeper.Stop();
   impl_->scrub().Stop();
 }
-void Store::PauseHousekeeping(bool is_paused) { impl_->maintenance().housekeeper.Pause(is_paused); }
+void Store::PauseHousekeeping(bool is_paused) {
+  if (impl_->shared() == nullptr) return impl_->maintenance().housekeeper.Pause(is_paused);
+  IgnoreBecause(impl_->shared()->SetPaused(is_paused, /*is_forced=*/true), "it cannot fail");
+}
+absl::Status Store::SetHousekeepingPaused(bool is_paused) {
+  if (impl_->shared() != nullptr) return impl_->shared()->SetPaused(is_paused, /*is_forced=*/false);
+  PauseHousekeeping(is_paused);
+  return absl::OkStatus();
+}
 absl::Status Store::Close() { return impl_->Close(); }
 
 absl::Status Store::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
+  if (impl_->shared() != nullptr) return impl_->shared()->CreateConsumer(name, start);
   return impl_->feed().CreateConsumer(name, start);
+}
+absl::Status Store::JoinConsumer(absl::string_view name, absl::string_view group) {
+  REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
+  REPOTXN_RETURN_IF_ERROR(CheckConsumerName(group));
+  if (impl_->shared() != nullptr) return impl_->shared()->JoinConsumer(name, group);
+  const absl::Status created = impl_->feed().CreateConsumer(name, {});
+  return absl::IsAlreadyExists(created) ? absl::OkStatus() : created;
+}
+absl::Status Store::ClaimConsumer(absl::string_view name, absl::Duration lease) {
+  if (lease <= absl::ZeroDuration()) return absl::InvalidArgumentError("invalid lease: expected a positive duration");
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  return impl_->claims() == nullptr ? absl::OkStatus() : impl_->claims()->Claim(name, lease);
+}
+void Store::ReleaseConsumer(absl::string_view name) {
+  if (impl_->claims() != nullptr) impl_->claims()->Release(name);
 }
 std::vector<ConsumerInfo> Store::ListConsumers() const { return impl_->feed().ListConsumers(); }
 absl::StatusOr<std::vector<ConsumedEntry>> Store::NextEntries(absl::string_view name, const NextOptions& options) {
+  if (impl_->shared() != nullptr) REPOTXN_RETURN_IF_ERROR(impl_->shared()->PrepareRead(name));
   return impl_->feed().NextEntries(name, options);
 }
 absl::Status Store::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {
-  return impl_->feed().AcknowledgeEntries(name, lsn);
+  REPOTXN_RETURN_IF_ERROR(impl_->feed().AcknowledgeEntries(name, lsn));
+  if (impl_->shared() != nullptr) impl_->shared()->Wake();
+  return absl::OkStatus();
 }
-absl::Status Store::DropConsumer(absl::string_view name) { return impl_->feed().DropConsumer(name); }
+absl::Status Store::DropConsumer(absl::string_view name) {
+  return impl_->shared() != nullptr ? impl_->shared()->DropConsumer(name) : impl_->feed().DropConsumer(name);
+}
 absl::Status Store::InterruptConsumer(absl::string_view name) { return impl_->feed().InterruptConsumer(name); }
 
 absl::StatusOr<VerifyReport> Store::Verify(const VerifyOptions& options) {

@@ -176,12 +176,26 @@ absl::Status Store::Impl::OpenReplica(const Replication& replication) {
   replica_ = std::make_unique<Replica>(&root_, state_.get(), payloads_.get(), applier_.get(),
                                        pipeline_.get(), outcomes_.get(), checkpointer_.get(),
                                        replica_role(), replication.link);
-  return absl::OkStatus();
+  shared_ = std::make_unique<SharedState>(
+      &root_, state_.get(), feed_.get(), checkpointer_.get(), replica_->log(), replication,
+      [this](bool is_paused) { maintenance_->housekeeper.Pause(is_paused); });
+  replica_->set_before_cut(
+      [this](const wal::LogPosition& last) { return shared_->RewindTo(last); });
+  // A new owner may have missed a pause.
+  maintenance_->housekeeper.set_before_task([this] { shared_->SyncAfterTakeOver(); });
+  return shared_->Load();
 }
 
 void Store::Impl::Start(const Replication* replication) {
   root_.space()->Update();
   root_.MarkOpen();
+  if (replication != nullptr) {
+    shared_->Start();
+    claims_ =
+        std::make_unique<ConsumerClaims>(shared_.get(), state_.get(), root_.clock(), *replication);
+    backlog_ = std::make_unique<BacklogSource>(shared_->table(), replica_->log(),
+                                               payloads_->store(), replication->link);
+  }
   ScrubWorker::Options scrub;
   scrub.bytes_per_second = root_.options().scrub_bytes_per_second;
   if (root_.options().background_thread) {
@@ -217,6 +231,7 @@ absl::Status Store::Impl::RunBackgroundWork() {
   note(&failure, pipeline_->FlushLog());
   note(&failure, checkpointer_->ResumeMetadata());
   if (replica_ != nullptr) replica_->EndSilentSessions();
+  if (shared_ != nullptr && !root_.options().background_thread) shared_->TrySync();
   absl::Status deferred;
   note(&deferred, applier_->deferred()->Retry(Materializer::Try::kWhatIsWorthIt));
   note(&failure, checkpointer_->EnsureSpareSegment());
@@ -335,6 +350,7 @@ absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
 
 absl::Status Store::Impl::Close() {
   if (scrub_ != nullptr) scrub_->Stop();
+  if (shared_ != nullptr) shared_->Stop();
   absl::Status closed = root_.Close([this] { return ShutDown(); });
   // Outside of the shutdown, so that a callback may call Close() too.
   if (pipeline_ != nullptr) pipeline_->async()->Drain();

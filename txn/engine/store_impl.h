@@ -19,7 +19,10 @@
 #include "txn/maintenance/importer.h"
 #include "txn/maintenance/ref_packer.h"
 #include "txn/replica.h"
+#include "txn/replication/consumer_backlog.h"
+#include "txn/replication/consumer_claims.h"
 #include "txn/replication/replica_role.h"
+#include "txn/replication/shared_state.h"
 #include "txn/retention/change_feed.h"
 #include "txn/retention/checkpointer.h"
 #include "txn/retention/memory_limiter.h"
@@ -74,7 +77,10 @@ class Store::Impl {
   Checkpointer& checkpointer() { return *checkpointer_; }
   Maintenance& maintenance() { return *maintenance_; }
   ScrubWorker& scrub() { return *scrub_; }
+  // These three are null on a single node.
   Replica* replica() { return replica_.get(); }
+  SharedState* shared() { return shared_.get(); }
+  ConsumerClaims* claims() { return claims_.get(); }
   const RecoveryReport& recovery_report() const { return recovery_report_; }
 
  private:
@@ -117,6 +123,9 @@ class Store::Impl {
   std::unique_ptr<Checkpointer> checkpointer_;
   std::unique_ptr<Maintenance> maintenance_;
   std::unique_ptr<Replica> replica_;
+  std::unique_ptr<SharedState> shared_;
+  std::unique_ptr<ConsumerClaims> claims_;
+  std::unique_ptr<BacklogSource> backlog_;
   std::unique_ptr<ScrubWorker> scrub_;
 };
 

@@ -17,6 +17,7 @@
 //   o/<lsn, big endian>       the same outcome row, in LSN order: finds outcomes that are due to be forgotten
 //   m/positions               applied position and consumers (wal/log/positions.h)
 //   m/large-files/<consumer>  empty value: this consumer of this node has ConsumerStart::large_files
+//   m/shared/...              this node's copy of replicated consumers and settings (txn/replication/shared_table.cc)
 //   m/forgotten               how far outcomes have been forgotten
 //
 // Thread-compatible.
@@ -64,6 +65,7 @@ struct OutcomeRow {
 
 inline constexpr absl::string_view kPositionsKey = "m/positions";
 inline constexpr absl::string_view kLargeFilesPrefix = "m/large-files/";
+inline constexpr absl::string_view kSharedPrefix = "m/shared/";
 
 std::string RepositoryKey(const RepositoryId& id);
 std::string PathKey(absl::string_view path);

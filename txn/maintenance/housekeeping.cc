@@ -276,6 +276,7 @@ absl::Status Housekeeper::RunRound() {
 bool Housekeeper::GoesOn(const Work& work) const {
   if (!root_->CheckNotClosed().ok() || !pipeline_->refusal().ok()) return false;
   if (!work.is_background) return true;
+  if (before_task_) before_task_();
   const storage::MutexLock lock(&mutex_);
   return !stop_ && !is_paused_;
 }

@@ -21,9 +21,11 @@
 #include <array>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -82,6 +84,8 @@ class Housekeeper {
   HousekeepingOverview Overview() ABSL_LOCKS_EXCLUDED(mutex_);
   // While paused no worker begins a task.
   void Pause(bool is_paused) ABSL_LOCKS_EXCLUDED(mutex_);
+  // A worker calls `callback` before each task, and it may call Pause(). Set it before Start().
+  void set_before_task(std::function<void()> callback) { before_task_ = std::move(callback); }
   void AddTo(StoreMetrics* metrics) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Frees what is remembered of a repository that is gone.
   void Forget(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -148,6 +152,7 @@ class Housekeeper {
   HousekeepingRules rules_;
   storage::CancellationSource stop_source_;
 
+  std::function<void()> before_task_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::CondVar wake_;
   bool stop_ ABSL_GUARDED_BY(mutex_) = false;

@@ -124,6 +124,7 @@ absl::StatusOr<AcceptedLoss> LogRestore::AcceptLoss(const std::vector<wal::NodeN
   if (DigestOf(loss, views[self].committed, *rows.head) != loss.digest) {
     return absl::AbortedError("the log advanced concurrently");
   }
+  REPOTXN_RETURN_IF_ERROR(replica_->PrepareCut(views[self].committed));
   REPOTXN_RETURN_IF_ERROR(replica_->Restore(rows, wal::PlanLoss(rows, views, self, gone)));
   storage::LogWarning(absl::StrCat("an operator accepted the loss of ", loss.nodes.size(), " nodes and ",
                                    loss.entries.size() + loss.trimmed_entries, " entries after LSN ",

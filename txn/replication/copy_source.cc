@@ -175,6 +175,7 @@ absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink&
   REPOTXN_RETURN_IF_ERROR(state_->metadata()->Scan("", "\xff", [&](absl::string_view key, absl::string_view value) {
     if (key == kPositionsKey || absl::StartsWith(key, kFileChecksumPrefix)) return true;  // of this node's own
     if (absl::StartsWith(key, kScrubRowPrefix) || absl::StartsWith(key, kLargeFilesPrefix)) return true;
+    if (absl::StartsWith(key, kSharedPrefix)) return true;
     if (!absl::StartsWith(key, prefix)) return key < prefix;
     AppendCopiedRow(key, value, gatherer.out());
     sent = gatherer.Pass();

@@ -13,11 +13,11 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
+#include "txn/replication/consumer_backlog.h"
 #include "txn/replication/copy_files.h"
 #include "txn/replication/copy_history.h"
 #include "txn/retention/consumer_table.h"
 #include "txn/state/stored_level.h"
-#include "wal/log/recovery.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::txn {
@@ -40,7 +40,8 @@ absl::StatusOr<bool> ReplacesDamagedStore(storage::FileSystem& fs) {
 class Receiver {
  public:
   Receiver(storage::FileSystem* fs, storage::Random* random, const Replication& replication, const wal::NodeName& from)
-      : fs_(fs), random_(random), replication_(replication), source_(replication.link, from, CopySession::Role::kSource) {}
+      : fs_(fs), random_(random), replication_(replication), from_(from),
+        source_(replication.link, from, CopySession::Role::kSource) {}
 
   absl::StatusOr<CopiedStore> Run(const std::vector<wal::NodeName>& witnesses, bool is_source_chosen) {
     REPOTXN_ASSIGN_OR_RETURN(const auto lock, fs_->Lock(layout::LockFile(), "copies the store\n"));
@@ -61,12 +62,14 @@ class Receiver {
     const storage::StorePath backup =
         layout::LostFound() / absl::StrCat("repair-copy-", absl::Hex(storage::NextUint64(*random_), absl::kZeroPad16));
     REPOTXN_RETURN_IF_ERROR(BringFiles(metadata.get(), present, backup, options));
+    const storage::StorePath log = layout::Staging() / "copied-log";
+    REPOTXN_RETURN_IF_ERROR(BringConsumers(metadata.get(), witnesses, log));
     REPOTXN_RETURN_IF_ERROR(metadata->Close());
     if (options.keeps_history) REPOTXN_RETURN_IF_ERROR(SaveHistory(*fs_, backup));
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Metadata()));  // 3
     REPOTXN_RETURN_IF_ERROR(fs_->Rename(rows, layout::Metadata()));
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, layout::Log()));
-    REPOTXN_RETURN_IF_ERROR(wal::BeginLogBehind(fs_, layout::Log(), copied_.position, storage::NextUint64(*random_)));
+    REPOTXN_RETURN_IF_ERROR(fs_->Rename(log, layout::Log()));
     return Finish();  // 4
   }
 
@@ -90,7 +93,7 @@ class Receiver {
   absl::Status BringRows(storage::MetadataStore* metadata) {
     storage::MetadataBatch batch;
     const auto visit = [&](absl::string_view key, absl::string_view value) -> absl::Status {
-      if (!absl::StartsWith(key, kScrubRowPrefix)) batch.Put(key, value);
+      if (!absl::StartsWith(key, kScrubRowPrefix) && !absl::StartsWith(key, kSharedPrefix)) batch.Put(key, value);
       if (batch.edits().size() < kCopiedRowsAtOnce) return absl::OkStatus();
       REPOTXN_RETURN_IF_ERROR(metadata->Write(batch, storage::MetadataSync::kUnsynced));
       batch.Clear();
@@ -119,6 +122,18 @@ class Receiver {
     return absl::OkStatus();
   }
 
+  absl::Status BringConsumers(storage::MetadataStore* metadata, std::vector<wal::NodeName> nodes,
+                              const storage::StorePath& log) {
+    nodes.insert(nodes.begin(), from_);
+    REPOTXN_ASSIGN_OR_RETURN(const ConsumerBacklog backlog,
+                             CopyConsumerBacklog(fs_, random_, replication_, nodes, copied_.position, log));
+    if (backlog.rows.empty()) return absl::OkStatus();
+    wal::Positions positions;
+    storage::MetadataBatch batch;
+    SharedTable::Seed(backlog.rows, backlog.log_start, &positions, &batch);
+    return ConsumerTable(metadata, std::move(positions)).AdvanceApplied(copied_.position, std::move(batch)).status();
+  }
+
   absl::StatusOr<CopiedStore> Finish() {
     const auto clean = fs_->Remove(layout::CleanMarker());
     if (!clean.ok() && !absl::IsNotFound(clean)) return clean;
@@ -133,6 +148,7 @@ class Receiver {
   storage::FileSystem* const fs_;
   storage::Random* const random_;
   const Replication& replication_;
+  const wal::NodeName from_;
   CopySession source_;
   std::list<CopySession> witnesses_;
   CopiedStore copied_;

@@ -16,7 +16,8 @@
 //   receiver: 1  rows and position P, into staging/. Die here: nothing has changed.
 //             2  COPY, synced. Die from here on: no store opens here, and the copy begins again; what was brought is kept.
 //                Then the files that differ, each verified, and from another node if the source's is damaged (txn/replication/copy_files.h)
-//             3  the rows replace meta/; an empty log behind P; payload/ stays: it may be what this node has acknowledged [A8]
+//             3  the rows replace meta/; a log that ends at P, with what consumers have yet to read
+//                (txn/replication/consumer_backlog.h), replaces log/; payload/ stays: it may be what this node has acknowledged [A8]
 //             4  STORE; everything synced; COPY removed, synced. Die here: whole, or begun again.
 //
 // Streams: a row is key and value, each behind its length (4 bytes, little-endian); an item of the list is kind (1: file 1,

@@ -82,12 +82,14 @@ absl::StatusOr<wal::LogPosition> ChangeFeed::PositionBefore(wal::Lsn from) {
   return wal::LogPosition{entry.lsn, entry.chain};
 }
 
+absl::StatusOr<wal::LogPosition> ChangeFeed::StartPosition(const ConsumerStart& start) {
+  if (start.from) return PositionBefore(*start.from);
+  return state_->publisher()->committed_position();
+}
+
 absl::Status ChangeFeed::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
   REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
-  wal::LogPosition position = state_->publisher()->committed_position();
-  if (start.from) {
-    REPOTXN_ASSIGN_OR_RETURN(position, PositionBefore(*start.from));
-  }
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, StartPosition(start));
   return consumers_->Create(name, position, start.large_files);
 }
 

@@ -27,6 +27,8 @@ class ChangeFeed {
         consumers_(std::make_unique<ConsumerTable>(state->metadata(), std::move(positions))) {}
 
   absl::Status CreateConsumer(absl::string_view name, const ConsumerStart& start);
+  // What a consumer that starts now has acknowledged. Errors: those of `start.from`.
+  absl::StatusOr<wal::LogPosition> StartPosition(const ConsumerStart& start);
   std::vector<ConsumerInfo> ListConsumers();
   absl::StatusOr<std::vector<ConsumedEntry>> NextEntries(absl::string_view name,
                                                          const NextOptions& options);

@@ -8,6 +8,7 @@
 #include <set>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/apply/payload_manager.h"
@@ -37,6 +38,11 @@ class Checkpointer {
   // Drops consumers that lag too far and frees the log that the others have acknowledged. Does no
   // I/O if there is nothing to free.
   absl::Status TrimBehindConsumers() ABSL_LOCKS_EXCLUDED(checkpoint_mutex_);
+  // Calls `work` while neither log nor payload is being freed.
+  void WithoutTrimming(absl::FunctionRef<void()> work) ABSL_LOCKS_EXCLUDED(checkpoint_mutex_) {
+    const storage::MutexLock lock(&checkpoint_mutex_);
+    work();
+  }
   // Prepares the next log segment. On a full disk, takes a checkpoint to reuse an old one.
   absl::Status EnsureSpareSegment();
   // Lets the metadata store take writes again after an error that has cleared.

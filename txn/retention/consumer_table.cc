@@ -1,5 +1,6 @@
 #include "txn/retention/consumer_table.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/cord.h"
@@ -122,12 +123,66 @@ absl::Status ConsumerTable::Remove(absl::string_view name) {
   REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced, std::move(batch)));
   large_files_.erase(std::string(name));
   positions_ = std::move(next);
+  ResetReader(name);
+  return absl::OkStatus();
+}
+
+void ConsumerTable::ResetReader(absl::string_view name) {
   const auto reader = readers_.find(std::string(name));
-  if (reader == readers_.end()) return absl::OkStatus();
-  // Whoever waits with it finds no consumer any more; a new one of this name gets a reader of its own.
+  if (reader == readers_.end()) return;
   reader->second->is_interrupted = true;
   readers_.erase(reader);
+}
+
+std::optional<wal::ConsumerPosition> ConsumerTable::Find(absl::string_view name) const {
+  const storage::MutexLock lock(&mutex_);
+  const wal::ConsumerPosition* found = wal::FindConsumer(positions_, name);
+  return found == nullptr ? std::nullopt : std::optional(*found);
+}
+
+absl::Status ConsumerTable::Advance(absl::string_view name, const wal::LogPosition& acknowledged) {
+  const storage::MutexLock lock(&mutex_);
+  if (is_closed_) return absl::UnavailableError("store is closing");
+  const wal::ConsumerPosition* found = wal::FindConsumer(positions_, name);
+  if (found == nullptr || found->dropped || acknowledged.lsn <= found->acknowledged.lsn) return absl::OkStatus();
+  wal::Positions next = positions_;
+  REPOTXN_RETURN_IF_ERROR(wal::Acknowledge(&next, name, acknowledged));
+  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kUnsynced));
+  positions_ = std::move(next);
   return absl::OkStatus();
+}
+
+absl::Status ConsumerTable::Replace(const wal::ConsumerPosition& consumer, const Replacement& how,
+                                    storage::MetadataBatch batch) {
+  const storage::MutexLock lock(&mutex_);
+  if (is_closed_) return absl::UnavailableError("store is closing");
+  if (!consumer.dropped && !how.is_retained && consumer.acknowledged.lsn < wal::LowWaterMark(positions_).lsn) {
+    return absl::OutOfRangeError("entry has been trimmed from the log");
+  }
+  const wal::ConsumerPosition* old = wal::FindConsumer(positions_, consumer.name);
+  const bool resets = consumer.dropped || (old != nullptr && consumer.acknowledged.lsn < old->acknowledged.lsn);
+  wal::Positions next = positions_;
+  std::erase_if(next.consumers, [&](const auto& each) { return each.name == consumer.name || each.name == how.former; });
+  REPOTXN_RETURN_IF_ERROR(wal::Acknowledge(&next, consumer.name, consumer.acknowledged));
+  wal::DropConsumers(&next, [&](const auto& each) { return consumer.dropped && each.name == consumer.name; });
+  if (how.large_files) {
+    large_files_.insert(consumer.name);
+    batch.Put(absl::StrCat(kLargeFilesPrefix, consumer.name), "");
+  } else {
+    large_files_.erase(consumer.name);
+    batch.Delete(absl::StrCat(kLargeFilesPrefix, consumer.name));
+  }
+  REPOTXN_RETURN_IF_ERROR(Write(next, storage::MetadataSync::kSynced, std::move(batch)));
+  positions_ = std::move(next);
+  ResetReader(how.former);
+  if (resets) ResetReader(consumer.name);
+  return absl::OkStatus();
+}
+
+absl::Status ConsumerTable::WriteDurably(storage::MetadataBatch batch) {
+  const storage::MutexLock lock(&mutex_);
+  if (is_closed_) return absl::UnavailableError("store is closing");
+  return Write(positions_, storage::MetadataSync::kSynced, std::move(batch));
 }
 
 absl::StatusOr<std::shared_ptr<ConsumerReader>> ConsumerTable::Usable(absl::string_view name) {
@@ -177,6 +232,8 @@ void ConsumerTable::EndRead(ConsumerReader* reader, const std::vector<wal::LogPo
     std::deque<wal::LogPosition>& known = reader->delivered;
     // Acknowledged while the reader was out, or delivered before.
     if (!known.empty() && position.lsn <= known.back().lsn) continue;
+    // Another node has acknowledged the entries in between.
+    if (!known.empty() && position.lsn != known.back().lsn.Next()) known.clear();
     known.push_back(position);
   }
 }

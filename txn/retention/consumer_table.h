@@ -6,8 +6,8 @@
 // Invariants
 //   I1  The low-water mark is computed from positions that a synced write has made durable, never from memory alone
 //       [hard case B15].
-//   I2  A consumer is acknowledged only up to what was delivered to it since the store was opened.
-//   I3  No position moves back.
+//   I2  A consumer is acknowledged only up to what was delivered to it since the store was opened, or by another node.
+//   I3  No position moves back, except by Replace().
 //
 // If we die between an acknowledgement and the next synced write, the older position holds: its entries are still in
 // the log, because the mark was not above it (I1), and are delivered again.
@@ -20,6 +20,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -74,6 +75,22 @@ class ConsumerTable {
   // nothing. An LSN acknowledged already is fine.
   absl::Status Acknowledge(absl::string_view name, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // For replicated consumers. The writes fail with kUnavailable once the table is closed.
+  std::optional<wal::ConsumerPosition> Find(absl::string_view name) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Takes over another node's acknowledgement, unless the consumer is past it, dropped or absent. Not synced.
+  absl::Status Advance(absl::string_view name, const wal::LogPosition& acknowledged) ABSL_LOCKS_EXCLUDED(mutex_);
+  struct Replacement {
+    bool large_files = false;
+    bool is_retained = false;  // The log has its entries, even if they are below the low-water mark.
+    absl::string_view former;  // Another consumer to remove, or empty.
+  };
+  // Creates or overwrites a consumer, durably and together with `batch`. kOutOfRange as for Create(). The caller wakes
+  // whoever waits.
+  absl::Status Replace(const wal::ConsumerPosition& consumer, const Replacement& how, storage::MetadataBatch batch)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  // Writes other rows as durably as the positions.
+  absl::Status WriteDurably(storage::MetadataBatch batch) ABSL_LOCKS_EXCLUDED(mutex_);
+
   // Takes the reader of a consumer; no second one while it is held. kNotFound; kOutOfRange dropped; kFailedPrecondition
   // taken; kUnavailable closing. `*acknowledged` is its position.
   absl::StatusOr<std::shared_ptr<ConsumerReader>> BeginRead(absl::string_view name, wal::LogPosition* acknowledged)
@@ -99,6 +116,8 @@ class ConsumerTable {
  private:
   absl::Status Write(const wal::Positions& positions, storage::MetadataSync sync, storage::MetadataBatch batch = {})
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Whoever waits with the reader is interrupted. The next call gets a new one.
+  void ResetReader(absl::string_view name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   wal::Lsn FilesMarkOf(const wal::Positions& positions) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Its reader. kNotFound; kOutOfRange dropped; kUnavailable closing.
   absl::StatusOr<std::shared_ptr<ConsumerReader>> Usable(absl::string_view name)

@@ -178,6 +178,8 @@ class SequencedReplicator : public Replicator {
   ReplicaView View() const ABSL_LOCKS_EXCLUDED(mutex_);
   // The chain of an entry in this node's own log. kOutOfRange: it is not there.
   absl::StatusOr<ChainChecksum> ChainAt(Lsn lsn);
+  // The entries of this node's own log as bytes. kOutOfRange: `from` is trimmed.
+  absl::StatusOr<std::unique_ptr<EntryBytesCursor>> FollowBytes(Lsn from);
   // A hint. kUnavailable.
   absl::StatusOr<DecidingRows> ReadRows();
   // At most `limit` rows of entries, from `from` on. A hint. kUnavailable.

@@ -102,9 +102,13 @@ ReplicaView SequencedReplicator::View() const {
   return view;
 }
 
-absl::StatusOr<ChainChecksum> SequencedReplicator::ChainAt(Lsn lsn) {
+absl::StatusOr<std::unique_ptr<EntryBytesCursor>> SequencedReplicator::FollowBytes(Lsn from) {
   REPOTXN_RETURN_IF_ERROR(WriteWaiting());
-  REPOTXN_ASSIGN_OR_RETURN(const auto cursor, local_->FollowBytes(lsn));
+  return local_->FollowBytes(from);
+}
+
+absl::StatusOr<ChainChecksum> SequencedReplicator::ChainAt(Lsn lsn) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto cursor, FollowBytes(lsn));
   LogRow row;
   REPOTXN_ASSIGN_OR_RETURN(row.entry, cursor->Next());
   REPOTXN_ASSIGN_OR_RETURN(const EntryHeader header, HeaderOfRow(row));
