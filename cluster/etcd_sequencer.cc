@@ -201,9 +201,18 @@ absl::StatusOr<SpaceUse> EtcdSequencer::Space() {
   return use;
 }
 
+absl::StatusOr<int64_t> EtcdSequencer::Revision() {
+  // Any read tells it. A user may be allowed to read only below the prefix.
+  const wal::KeyRange range = prefix_.Apply(wal::KeyRange{"/repotxn/revision", "", 0});
+  REPOTXN_ASSIGN_OR_RETURN(const auto response, client_->Range(EncodeRange(range), kDefaultTimeout));
+  return response.header().revision();
+}
+
 absl::Status EtcdSequencer::CompactBehind(int64_t revisions) {
-  REPOTXN_ASSIGN_OR_RETURN(const SpaceUse use, Space());
-  const int64_t revision = use.revision - revisions;
+  // A user may lack the permission for either.
+  const absl::StatusOr<SpaceUse> use = Space();
+  REPOTXN_ASSIGN_OR_RETURN(const int64_t current, use.ok() ? absl::StatusOr<int64_t>(use->revision) : Revision());
+  const int64_t revision = current - revisions;
   if (revision <= 0) return absl::OkStatus();
   const absl::Status status = client_->Compact(revision, kDefaultTimeout);
   // Out of range: somebody else was here, and went further.

@@ -70,8 +70,11 @@ class EtcdSequencer final : public wal::Sequencer {
   // kUnavailable: no member answers. Those that do not are left out.
   absl::StatusOr<SpaceUse> Space();
 
+  // The current revision, for a user who may not call Space(). kUnavailable.
+  absl::StatusOr<int64_t> Revision();
+
   // Lets go of the values that were replaced more than `revisions` changes of the whole cluster ago. Watches that lag
-  // further are cancelled. Needs no permission for any key. kUnavailable: perhaps not done; call it again some time.
+  // further are cancelled. Needs no permission for other keys. kUnavailable: perhaps not done; call it again some time.
   absl::Status CompactBehind(int64_t revisions);
 
   // For maintenance of etcd as a whole.

@@ -100,12 +100,16 @@ bool EtcdUpkeep::RunRound(LogRetention* retention) {
   EtcdUsage usage = LastUsage();
   const int64_t bytes_trimmed = log_->sizes().bytes_appended() - usage.retained_bytes;
   const absl::StatusOr<SpaceUse> space = etcd_->Space();
-  if (space.ok()) {
-    UpdateQuota(*space, &usage);
+  // Newer releases of etcd show their status only to root.
+  const absl::StatusOr<int64_t> revision = space.ok() ? space->revision : etcd_->Revision();
+  if (revision.ok()) {
+    UpdateQuota(space.value_or(SpaceUse()), &usage);
     compactor_.Survey(kEtcdSurveyPeriod);
-    full_since_ = space->is_full ? std::min(full_since_, now) : absl::InfiniteDuration();
+  } else if (absl::IsUnavailable(revision.status())) {
+    quota_read_at_ = -absl::InfiniteDuration();  // etcd may come back with another quota.
   }
   CopySpace(space, &usage);
+  full_since_ = usage.is_full ? std::min(full_since_, now) : absl::InfiniteDuration();
   usage.retention_bytes =
       RetentionWithin(options_.retention_bytes, usage.quota_bytes, compactor_.stores());
   usage.not_compacted_because = compactor_.obstacle();
@@ -114,8 +118,8 @@ bool EtcdUpkeep::RunRound(LogRetention* retention) {
     usage_ = usage;
   }
 
+  if (absl::IsUnavailable(revision.status())) return false;  // The node logs this outage.
   absl::Status status = store_->replica()->ReportAndTrim(UINT64_MAX);
-  if (!space.ok() && absl::IsUnavailable(status)) return false;  // The node logs this outage.
   const bool is_full = usage.is_full || absl::IsResourceExhausted(status);
   const absl::StatusOr<bool> is_done = retention->Enforce(usage.retention_bytes, is_full);
   status.Update(is_done.status());
@@ -125,8 +129,8 @@ bool EtcdUpkeep::RunRound(LogRetention* retention) {
 
   if (usage.is_full) {
     if (now - full_since_ >= AlarmDelay()) compactor_.ClearAlarm(usage.quota_bytes);
-  } else if (space.ok() && (log_->is_owner() || usage.used_bytes > usage.quota_bytes / 2)) {
-    compactor_.CompactIfDue(usage, space->revision, bytes_trimmed);
+  } else if (revision.ok() && (log_->is_owner() || usage.used_bytes > usage.quota_bytes / 2)) {
+    compactor_.CompactIfDue(usage, *revision, bytes_trimmed);
   }
   return is_done.value_or(false);
 }
@@ -134,8 +138,8 @@ bool EtcdUpkeep::RunRound(LogRetention* retention) {
 void EtcdUpkeep::UpdateQuota(const SpaceUse& space, EtcdUsage* usage) {
   const absl::Duration now = storage::Clock::System()->Monotonic();
   // Only a restart of etcd changes its quota, and that usually follows an alarm.
-  const bool is_stale = now - quota_read_at_ >= kEtcdSurveyPeriod || !usage->is_reported ||
-                        space.is_full != usage->is_full;
+  const bool is_stale =
+      now - quota_read_at_ >= kEtcdSurveyPeriod || space.is_full != usage->is_full;
   if (options_.quota_bytes == 0 && space.quota_bytes <= 0 && options_.read_quota && is_stale) {
     if (const std::optional<int64_t> quota = options_.read_quota()) read_quota_ = quota;
     quota_read_at_ = now;

@@ -22,9 +22,10 @@ constexpr size_t kEtcdMetricsBytesMax = 8 << 20;
 
 absl::StatusOr<std::string> GetEtcdMetrics(const std::string& endpoint,
                                            const cluster::CertificateFiles& files) {
+  const bool has_tls = !files.ca.empty() || !files.certificate.empty();
   const absl::string_view scheme = absl::StrContains(endpoint, "://") ? ""
-                                   : files.ca.empty()                 ? "http://"
-                                                                      : "https://";
+                                   : has_tls                          ? "https://"
+                                                                      : "http://";
   REPOTXN_ASSIGN_OR_RETURN(http::Url url, http::ParseUrl(absl::StrCat(scheme, endpoint)));
   http::ClientOptions options{.response_bytes_max = kEtcdMetricsBytesMax};
   if (url.is_https) {
