@@ -159,6 +159,7 @@ TEST_F(SharedStateTest, TheBacklogSurvivesACopyOfEveryNode) {
 
 TEST_F(SharedStateTest, ACopyFromAnOlderNodeUsesTheSequencerOrReportsTheLoss) {
   ASSERT_THAT(At(1).CreateConsumer("c", {}), IsOk());
+  ASSERT_THAT(At(1).JoinConsumer("hook", "g"), IsOk());
   Commit(2);
   const txn::LogRestore open0(&nodes_.replica(0), nodes_.link(0));
   const txn::LogRestore open2(&nodes_.replica(2), nodes_.link(2));
@@ -174,7 +175,21 @@ TEST_F(SharedStateTest, ACopyFromAnOlderNodeUsesTheSequencerOrReportsTheLoss) {
   EXPECT_THAT(Next(1), StatusIs(Code::kUnavailable));
   nodes_.network().SetDown(Node(2), false);
   EXPECT_THAT(Next(1), StatusIs(Code::kOutOfRange));
-  EXPECT_EQ(Listed(1), "c@1!");
+  ASSERT_THAT(At(1).JoinConsumer("hook", "g"), IsOk());
+  Commit(1);
+  EXPECT_EQ(Read(1, 0, "hook"), Lsns{4});
+  EXPECT_EQ(Listed(1), "c@1!g.lost@1!hook@3;");
+}
+
+TEST_F(SharedStateTest, ANodeThatNeedsACopyStartsNoGroup) {
+  Commit(2);
+  TrimEverywhere();
+  const size_t empty = nodes_.Grow();
+  ASSERT_THAT(nodes_.Open(empty), IsOk());
+  ASSERT_THAT(At(empty).JoinConsumer("c", "g"), IsOk());
+  ASSERT_THAT(At(0).JoinConsumer("c", "g"), IsOk());
+  Settle();
+  EXPECT_EQ(Listed(0) + Listed(empty), "c@3;c@3;");
 }
 
 TEST_F(SharedStateTest, ANodeThatLearnsLateServesWhatItHas) {

@@ -94,7 +94,12 @@ absl::Status ConsumerClaims::TakeOver(const std::string& key, const SharedRow& j
 }
 
 absl::Status ConsumerClaims::Claim(absl::string_view name, absl::Duration lease) {
-  const auto found = shared_->table()->FindByConsumer(name);
+  auto found = shared_->table()->FindByConsumer(name);
+  if (found && found->item.origin != SharedTable::Origin::kPublished) {
+    // Other nodes may have created it too.
+    shared_->TrySync();
+    found = shared_->table()->FindByConsumer(name);
+  }
   if (!found || found->item.row.is_dropped) return absl::OkStatus();
   const SharedRow& row = found->item.row;
   bool is_contended = false;

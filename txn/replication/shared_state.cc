@@ -22,6 +22,8 @@ constexpr absl::string_view kSharedMergeMethod = "shared.merge";
 constexpr absl::Duration kSharedCallTimeout = absl::Seconds(2);
 constexpr absl::Duration kSharedSyncSpacing = absl::Milliseconds(100);
 constexpr int kSharedProposalsMax = 4;
+// Leaves room for a suffix in a consumer's name.
+constexpr size_t kLostKeyBytesMax = kSharedConsumerPrefix.size() + 59;
 
 // Replaces the rows `shown` by `changes`. A row that this version cannot read is left alone.
 wal::Proposal SharedProposal(const std::string& prefix, const std::vector<wal::SequencerRow>& shown,
@@ -169,6 +171,7 @@ absl::Status SharedState::Exchange(const std::string& key, const RowEdit& edit) 
     }
     // Acknowledgements that came meanwhile wait for the next round.
     if (is_applied) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(WithholdUnreadable(&changes));
     const SharedRows unedited = changes;
     if (edit) {
       const SharedRow row = table_.Get(key).row;
@@ -194,6 +197,17 @@ absl::Status SharedState::Exchange(const std::string& key, const RowEdit& edit) 
     is_applied = decision->is_applied && changes.size() <= wal::kProposalChangesMax;
     shown = std::move(decision->reads.front());
   }
+}
+
+absl::Status SharedState::WithholdUnreadable(SharedRows* changes) {
+  const auto is_created = [this](const auto& change) {
+    return table_.Get(change.first).origin == SharedTable::Origin::kCreated;
+  };
+  if (std::ranges::none_of(*changes, is_created)) return absl::OkStatus();
+  if (!log_->record()) REPOTXN_RETURN_IF_ERROR(log_->ReadRecord().status());
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim, log_->ReadTrim());
+  if (!log_->record() || state_->committed_lsn() < trim.lsn) std::erase_if(*changes, is_created);
+  return absl::OkStatus();
 }
 
 SharedRows SharedState::MergeLocally(const SharedRows& rows, bool is_complete) {
@@ -335,10 +349,20 @@ absl::Status SharedState::PrepareRead(absl::string_view name) {
         "this node's log lacks entry ", row.position.lsn.Next().value(),
         " of the consumer: read it on another node, or repair this node from one that has it"));
   }
+  storage::LogError(absl::StrCat("consumer ", name, " has lost entries: no node has LSN ",
+                                 row.position.lsn.Next().value(), " any more"));
   // A reader that has moved on meanwhile outweighs this.
-  storage::LogWarning(absl::StrCat("consumer ", name, " was dropped: no node has entry ",
-                                   row.position.lsn.Next().value(), " any more"));
   row.is_dropped = true;
+  const std::optional<wal::ConsumerPosition> local = feed_->table()->Find(name);
+  if (found->item.is_joined && local) {
+    // The group goes on with what there is, and a dropped consumer remains as the record.
+    const std::string marker = absl::StrCat(found->key.substr(0, kLostKeyBytesMax), ".lost");
+    SharedRow lost = row;
+    lost.generation = NextGeneration(table_.Get(marker).row.generation, root_->clock()->Now());
+    Force(marker, lost);
+    row.is_dropped = false;
+    row.position = local->acknowledged;
+  }
   Force(found->key, row);
   return table_.Get(found->key).lacks_log ? absl::UnavailableError("the consumer has moved on")
                                           : absl::OkStatus();

@@ -74,6 +74,9 @@ class SharedState {
  private:
   void Run() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Exchange(const std::string& key, const RowEdit& edit) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Takes new consumers out of `changes` while this node may still need a copy of the store. They
+  // would start at an entry that no node has.
+  absl::Status WithholdUnreadable(SharedRows* changes);
   SharedRows MergeLocally(const SharedRows& rows, bool is_complete);
   // Retains the entries of lacking consumers that the log happens to have still.
   void RegainLog() ABSL_LOCKS_EXCLUDED(mutex_);
