@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "cluster/recovery.h"
-#include "storage/check.h"
 #include "storage/status_macros.h"
 #include "txn/replication/membership.h"
 
@@ -52,10 +51,9 @@ std::optional<wal::ReplicaView> LogRetention::CheckpointOn(const wal::NodeName& 
   const auto look = [&] { return is_self ? store_->replica()->View() : AskForView(link_, node); };
   std::optional<wal::ReplicaView> view = look();
   if (!view || log_->sizes().BytesAbove(view->applied.lsn) <= bytes_max) return view;
-  IgnoreBecause(
-      is_self ? store_->Checkpoint() : txn::AskForCheckpoint(link_, node, log_->head().position),
-      "only the position that the node reports afterwards counts");
-  return look();
+  const absl::Status taken =
+      is_self ? store_->Checkpoint() : txn::AskForCheckpoint(link_, node, log_->head().position);
+  return taken.ok() ? look() : view;
 }
 
 void LogRetention::CollectCheckpoints(const wal::ReplicaRecord& record, int64_t bytes_max) {

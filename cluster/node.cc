@@ -362,7 +362,9 @@ class Node::Impl {
       is_named_owner = record.owner == self_;
     }
     // The log is kept for who is seen to come. An owner stays unannounced, so that it is replaced while it copies.
-    if (!is_named_owner) IgnoreBecause(members_->Announce(), "a full etcd refuses it, and it is tried again in the background");
+    const absl::Status announced = is_named_owner ? absl::OkStatus() : members_->Announce();
+    // A full etcd refuses it. It is tried again in the background.
+    if (!absl::IsUnavailable(announced)) REPOTXN_RETURN_IF_ERROR(announced);
     std::erase(others, self_);
     REPOTXN_ASSIGN_OR_RETURN(others, CopySources(file_system_.get(), link_.get(), others));
     for (const wal::NodeName& name : others) {
