@@ -188,13 +188,14 @@ class Faults:
 
     @contextlib.contextmanager
     def damaged_pack(self, node):
-        """Flips a bit in the largest pack of the busiest repository."""
+        """Flips a bit in the largest pack of the busiest repository, and back unless the node repairs it."""
         # A requested repack would replace the pack before the node had to repair it.
         self.workload.may_housekeep = False
-        path = None
-        while not path:
+        directory, damaged = pathlib.Path(node.store, "repositories", f"{MAIN}.git/objects/pack"), None
+        while not damaged:
             with contextlib.suppress(FileNotFoundError):
-                path, damaged = damage_largest(pathlib.Path(node.store, "repositories", f"{MAIN}.git/objects/pack"))
+                path = max(directory.glob("pack-*.pack"), key=lambda path: path.stat().st_size)
+                damaged = flip_bit(path)
 
         def is_over():
             try:
@@ -205,18 +206,20 @@ class Faults:
         try:
             yield Effect(path.name[:13], is_over=is_over)
         finally:
+            with contextlib.suppress(FileNotFoundError):
+                flip_bit(path, only_if=damaged)
             self.workload.may_housekeep = True
 
 
-def damage_largest(directory):
-    """Returns the pack and its new content. It is changed in place, so that a concurrent deletion stays in effect."""
-    path = max(directory.glob("pack-*.pack"), key=lambda path: path.stat().st_size)
+def flip_bit(path, only_if=None):
+    """Returns the new content. The file is changed in place, so that a concurrent deletion stays in effect."""
     mode = path.stat().st_mode
     path.chmod(0o644)
     with open(path, "r+b") as file:
         os.fchmod(file.fileno(), mode)
         content = bytearray(file.read())
-        middle = len(content) // 2
-        content[middle] ^= 1
-        os.pwrite(file.fileno(), content[middle:middle + 1], middle)
-    return path, content
+        if only_if in (None, content):
+            middle = len(content) // 2
+            content[middle] ^= 1
+            os.pwrite(file.fileno(), content[middle:middle + 1], middle)
+    return content
