@@ -22,8 +22,8 @@ constexpr absl::Duration kFaultCheckPeriod = absl::Milliseconds(450);
 // Readiness probes have short timeouts.
 constexpr absl::Duration kFitAnswerTimeout = absl::Milliseconds(500);
 constexpr int kVacantLeasesMax = 2;
-// Free space that shrinks by this much between two checks is being taken by a running write.
-constexpr int64_t kShrinkingBytes = 1 << 20;
+// Running writes that occupy this much may be the reason why the disk is full.
+constexpr int64_t kLargeUploadBytes = 8 << 20;
 
 std::string ProblemOf(const NodeReport& report) {
   if (!report.fault.empty()) return absl::CHexEscape(report.fault);
@@ -106,6 +106,8 @@ absl::StatusOr<std::vector<wal::NodeName>> FaultWatch::FittestFirst(
 }
 
 absl::Duration FaultWatch::Grace(const NodeReport& own) const {
+  // Such a fault ends when the upload fails, and a retry would cause it on the next owner.
+  if (!own.fault.empty() && own.staged_bytes >= kLargeUploadBytes) return lease_;
   // The scrubber repairs most damage sooner.
   if (own.fault.empty() && own.weakness.empty()) return lease_ / 2;
   return own.has_handed_over ? lease_ / 2 : std::min(lease_ / 4, kFaultCheckPeriod);
@@ -117,13 +119,11 @@ std::vector<wal::NodeName> FaultWatch::Successors() {
   next_check_ = now + std::min(lease_ / 4, kFaultCheckPeriod);
   const auto record = log_->record();
   const NodeReport own = record && log_->is_owner() ? local_->Report() : NodeReport();
-  const int64_t free_bytes = own.free_bytes.value_or(0);
-  const bool is_shrinking =
-      free_bytes + kShrinkingBytes < std::exchange(last_free_bytes_, free_bytes);
-  // A large upload may still fit, and a hand-over would fail it.
-  const bool waits = own.fault.empty() && own.lacks_space && is_shrinking;
-  problem_since_ = own.has_problem() ? std::min(problem_since_, now) : absl::InfiniteDuration();
-  if (!record || waits || now < problem_since_ + Grace(own)) return {};
+  const bool is_worse = !std::exchange(had_fault_, !own.fault.empty()) && !own.fault.empty();
+  if (is_worse || !own.has_problem()) problem_since_ = absl::InfiniteDuration();
+  if (!own.has_problem()) return {};
+  problem_since_ = std::min(problem_since_, now);
+  if (now < problem_since_ + Grace(own)) return {};
 
   std::vector<wal::NodeName> successors = BetterOwners(*record, own, kRoundTripTimeout);
   if (!successors.empty()) {

@@ -5,7 +5,6 @@
 #ifndef REPOTXN_CLUSTER_FAULT_WATCH_H_
 #define REPOTXN_CLUSTER_FAULT_WATCH_H_
 
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
@@ -62,7 +61,7 @@ class FaultWatch {
   // Of Successors(). Times are monotonic.
   absl::Duration next_check_;
   absl::Duration problem_since_ = absl::InfiniteDuration();
-  int64_t last_free_bytes_ = 0;
+  bool had_fault_ = false;
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::optional<wal::ReplicaRecord> vacant_ ABSL_GUARDED_BY(mutex_);

@@ -34,6 +34,29 @@ bool IsOverload(const absl::Status& refusal) {
   return error == EMFILE || error == ENFILE || (error == 0 && absl::IsResourceExhausted(refusal));
 }
 
+// Git names a pack in its errors only if it has read it from the repository.
+bool ShowsDamage(const absl::Status& failure) {
+  return absl::IsDataLoss(failure) ||
+         absl::StrContains(objects::ErrorDetail(failure, "stderr"), ".git/objects/pack/pack-");
+}
+
+// An estimate, since files come and go meanwhile.
+int64_t BytesBelow(storage::FileSystem* file_system, const storage::StorePath& directory) {
+  const auto entries = file_system->List(directory);
+  if (!entries.ok()) return 0;
+  int64_t bytes = 0;
+  for (const storage::DirectoryEntry& entry : *entries) {
+    const auto path = directory.Child(entry.name);
+    if (!path.ok()) continue;
+    if (entry.kind == storage::FileKind::kDirectory) {
+      bytes += BytesBelow(file_system, *path);
+    } else if (const auto info = file_system->Stat(*path); info.ok()) {
+      bytes += info->size;
+    }
+  }
+  return bytes;
+}
+
 }  // namespace
 
 int LocalErrnoOf(const absl::Status& failure) {
@@ -97,6 +120,8 @@ NodeReport LocalCondition::Report() {
   report.behind_ms = std::max<int64_t>(0, absl::ToInt64Milliseconds(replica->Metrics().behind));
   if (const auto free_bytes = file_system_->FreeBytes(); free_bytes.ok()) {
     report.free_bytes = *free_bytes;
+    if (*free_bytes < 2 * kLowSpaceBytes)
+      report.staged_bytes = BytesBelow(file_system_, txn::layout::Staging());
   }
 
   const absl::Duration now = clock_->Monotonic();
@@ -126,28 +151,28 @@ void LocalCondition::AddWeakness(NodeReport* report) const {
   const int64_t needed = now < needed_until_ ? needed_bytes_ : 0;
   if (now < write_failure_until_) {
     report->weakness = absl::StrCat("has failed a write: ", write_failure_);
-  } else if (report->free_bytes && *report->free_bytes < std::max(needed, kLowSpaceBytes)) {
+  } else if (report->free_bytes && report->room_bytes() < std::max(needed, kLowSpaceBytes)) {
     report->lacks_space = true;
     report->weakness =
         absl::StrCat("has little disk space: ", *report->free_bytes >> 20, " MiB free",
-                     *report->free_bytes < needed ? ", and a write did not fit" : "");
+                     report->room_bytes() < needed ? ", and a write did not fit" : "");
   }
 }
 
 void LocalCondition::NoteWriteFailure(const absl::Status& failure, int64_t bytes) {
   const int error = LocalErrnoOf(failure);
-  if (error == 0 && !absl::IsDataLoss(failure)) return;
+  if (error == 0 && !ShowsDamage(failure)) return;
   const int64_t free_bytes = file_system_->FreeBytes().value_or(0);
   const absl::Duration now = clock_->Monotonic();
   const storage::MutexLock lock(&mutex_);
-  // If the size does not explain it, the disk lacks something else, such as inodes.
-  if (error == ENOSPC && bytes >= free_bytes / 2) {
+  // If the size does not explain it, the disk lacks something else, such as inodes. The margin is
+  // for the reserve, which the failure may just have released.
+  if (error == ENOSPC && 2 * bytes + kLowSpaceBytes >= free_bytes) {
     needed_bytes_ = std::max(bytes, free_bytes + free_bytes / 4);
     needed_until_ = now + kRememberedLeases * lease_;
     return;
   }
-  write_failure_ =
-      error == 0 ? std::string(failure.message()) : std::generic_category().message(error);
+  write_failure_ = error == 0 ? "stored data is damaged" : std::generic_category().message(error);
   write_failure_until_ = now + 2 * lease_;
 }
 

@@ -1,5 +1,7 @@
 #include "cluster/node_report.h"
 
+#include <algorithm>
+#include <limits>
 #include <utility>
 
 #include "absl/strings/numbers.h"
@@ -25,6 +27,7 @@ constexpr ReportField<bool> kReportFlags[] = {
     {"handed_over", &NodeReport::has_handed_over}};
 constexpr ReportField<std::optional<int64_t>> kReportNumbers[] = {
     {"free_bytes", &NodeReport::free_bytes},
+    {"staged_bytes", &NodeReport::staged_bytes},
     {"format_level", &NodeReport::format_level},
     {"behind_ms", &NodeReport::behind_ms},
     {"etcd_latency_ms", &NodeReport::etcd_latency_ms}};
@@ -57,6 +60,11 @@ absl::Status ReadReportField(absl::string_view key, absl::string_view value, Nod
 }
 
 }  // namespace
+
+int64_t NodeReport::room_bytes() const {
+  const int64_t free = free_bytes.value_or(0);
+  return free + std::min(staged_bytes.value_or(0), std::numeric_limits<int64_t>::max() - free);
+}
 
 std::string EncodeNodeReport(const NodeReport& report) {
   std::string bytes;
@@ -94,7 +102,7 @@ bool IsBetterOwner(const NodeReport& other, const NodeReport& node) {
   if (!node.has_problem() || other.has_problem()) return false;
   if (node.has_handed_over && other.has_handed_over) return false;
   if (!node.lacks_space || !node.free_bytes || !other.free_bytes) return true;
-  return *other.free_bytes - *node.free_bytes > *node.free_bytes / 4 + kMoreRoomBytesMin;
+  return other.room_bytes() - node.room_bytes() > node.room_bytes() / 4 + kMoreRoomBytesMin;
 }
 
 }  // namespace repotxn::cluster

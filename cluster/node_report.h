@@ -33,6 +33,8 @@ struct NodeReport {
   bool has_damage = false;          // The scrubber has found damage that it has not repaired.
   bool has_handed_over = false;     // It gave up the log because of a problem, a short time ago.
   std::optional<int64_t> free_bytes = {};
+  // What running writes occupy and will give back if they fail. Measured only if space is short.
+  std::optional<int64_t> staged_bytes = {};
   std::optional<int64_t> format_level = {};  // The newest that it reads.
   std::optional<int64_t> behind_ms = {};     // Since it last had every committed entry.
 
@@ -42,6 +44,7 @@ struct NodeReport {
   std::vector<wal::NodeName> unreachable = {};
 
   bool has_problem() const { return !fault.empty() || !weakness.empty() || has_damage; }
+  int64_t room_bytes() const;  // Free and staged.
 
   friend bool operator==(const NodeReport&, const NodeReport&) = default;
 };

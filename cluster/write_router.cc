@@ -98,7 +98,8 @@ absl::StatusOr<Handover> WriteRouter::Drain(
   bool has_waited = false;
   const auto may_go_on = [&]() -> absl::Status {
     has_waited = true;
-    if (is_stopping_.load()) return absl::UnavailableError("cannot hand over: the node is stopping");
+    if (is_stopping_.load())
+      return absl::UnavailableError("cannot hand over: the node is stopping");
     return node_->is_owner() ? keep_waiting() : NotTheOwner();
   };
   absl::Status transferred;

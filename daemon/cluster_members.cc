@@ -83,7 +83,7 @@ absl::StatusOr<bool> MakesOwnerLeave(absl::string_view verb, const MemberRequest
 
 // Whether a hand-over should go on waiting for slow writes.
 absl::Status CheckStillWanted(const HttpRequest& request, ResponseWriter& out) {
-  (void)out;
+  if (out.client_state() != ClientState::kWaiting) return absl::CancelledError("the client has left, or the server is stopping");
   if (absl::Now() < request.deadline) return absl::OkStatus();
   return absl::UnavailableError("cannot hand over: writes were still running when the request timed out");
 }

@@ -1,5 +1,6 @@
 #include "cluster/risks.h"
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -57,6 +58,47 @@ TEST_F(RisksTest, ASequencerIsOneThatKnowsLessThanANode) {
   EXPECT_THAT(RisksOf(survey_), ElementsAre(HasSubstr("restored from a backup")));
   survey_.rows = wal::DecidingRows();
   EXPECT_THAT(RisksOf(survey_), ElementsAre(HasSubstr("no replicas")));
+}
+
+TEST_F(RisksTest, NamesWhatKeepsPushesFromWorking) {
+  survey_.self = b_;
+  survey_.lease = absl::Seconds(3);
+  for (const wal::NodeName& node : {a_, b_, c_}) {
+    survey_.reports[node] = {.is_owner = node == a_, .behind_ms = 10, .etcd_latency_ms = 5};
+    survey_.members.push_back({.name = node, .addresses = {}, .is_alive = true, .is_replica = true, .is_owner = node == a_, .applied_lsn = {}});
+  }
+  EXPECT_THAT(RisksOf(survey_), IsEmpty());
+  EXPECT_TRUE(IsWritable(survey_));
+
+  const NodeReport full{.fault = "cannot write", .refuses_all_writes = true, .etcd_latency_ms = 5};
+  struct Case {
+    std::string risk;
+    bool is_writable;
+    std::function<void(Survey&)> change;
+  };
+  const std::vector<Case> cases = {
+      {"etcd is unreachable from node a", false, [&](Survey& s) { s.reports[a_].etcd_error = "timeout"; }},
+      {"etcd is unreachable from node b", true, [&](Survey& s) { s.reports[b_].etcd_error = "timeout"; s.are_rows_remembered = true; }},
+      {"etcd is slow", true, [&](Survey& s) { s.reports[c_].etcd_latency_ms = 900; }},
+      {"no node owns the log", false, [&](Survey& s) { s.rows.record->owner = {}; }},
+      {"does not commit", false, [&](Survey& s) { s.reports[a_].is_owner = false; }},
+      {"no owner is reachable", false, [&](Survey& s) { s.reports.erase(a_); s.views.erase(a_); }},
+      {"node a cannot write", false, [&](Survey& s) { s.reports[a_] = full; }},
+      {"node b cannot write", true, [&](Survey& s) { s.reports[b_] = full; }},
+      {"node c cannot write", false, [&](Survey& s) { s.reports[b_] = s.reports[c_] = full; }},
+      {"node c does not follow the log: a\\nb", true, [&](Survey& s) { s.reports[c_].not_following = "a\nb"; }},
+      {"node c lags 40 entries", true, [&](Survey& s) { s.reports[c_].behind_ms = 9000; s.views[c_].committed.lsn = wal::Lsn(60); }},
+      {"node c cannot reach the owner", true, [&](Survey& s) { s.reports[c_].unreachable = {a_}; }},
+      {"node a cannot reach node c", false, [&](Survey& s) { s.reports[a_].unreachable = {b_, c_}; }},
+      // An owner of an earlier release.
+      {"node a holds no lease", false, [&](Survey& s) { s.reports[a_] = {}; s.members[0].is_alive = false; }},
+      {"not initialized", false, [&](Survey& s) { s.rows = {}; }}};
+  for (const Case& one : cases) {
+    Survey survey = survey_;
+    one.change(survey);
+    EXPECT_THAT(RisksOf(survey), ::testing::Contains(HasSubstr(one.risk)));
+    EXPECT_EQ(IsWritable(survey), one.is_writable) << one.risk;
+  }
 }
 
 TEST_F(RisksTest, PayloadIsWhereItWasAcknowledgedAndWhereTheEntryWasApplied) {

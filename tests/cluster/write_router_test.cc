@@ -1,11 +1,18 @@
 #include "cluster/write_router.h"
 
+#include <cerrno>
 #include <functional>
+#include <future>
 #include <memory>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "storage/errno_status.h"
 #include "tests/support/etcd_cluster.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
@@ -86,6 +93,48 @@ TEST_F(WriteRouterTest, RoutesToTheOwnerAndHandsOverOnlyBetweenWrites) {
   EXPECT_OK(follower.Write(serve, give_up));
   EXPECT_TRUE(absl::IsUnavailable(owner.Write(serve, give_up)));
   EXPECT_EQ(served, 2);
+}
+
+TEST_F(WriteRouterTest, HandsOverAfterWaitingOrAFailureAndKnowsFormerMembers) {
+  Configure(c_);
+  ASSERT_OK_AND_ASSIGN(const auto c, Open(c_));
+  ASSERT_OK_AND_ASSIGN(const auto b, Open(b_));
+  ASSERT_OK_AND_ASSIGN(const auto a, Open(a_));
+  ASSERT_EQ(a->AwaitOwner(absl::Minutes(1)).plain(), a_);
+
+  // A write that outlasts the gate's patience.
+  WriteRouter router(a.get());
+  std::future<absl::StatusOr<Handover>> handover;
+  std::promise<void> waits;
+  bool is_first = true;
+  const auto keep_waiting = [&] {
+    if (std::exchange(is_first, false)) waits.set_value();
+    return absl::OkStatus();
+  };
+  const auto slow_write = [&] {
+    handover =
+        std::async(std::launch::async, [&] { return router.HandOverWhenIdle(b_, keep_waiting); });
+    waits.get_future().wait();
+    EXPECT_TRUE(a->is_owner());
+  };
+  EXPECT_OK(router.Write(slow_write, [](const OwnerAddress&) { return ForwardResult::kGiveUp; }));
+  ASSERT_OK(handover.get());
+  ASSERT_TRUE(b->is_owner());
+
+  b->NoteWriteFailure(storage::ErrnoStatus(EIO, "sync"), 100);
+  while (!a->is_owner() && !c->is_owner()) absl::SleepFor(absl::Milliseconds(10));
+  EXPECT_TRUE(absl::IsUnavailable(b->CheckFit()));
+
+  Members* const members = (a->is_owner() ? a : c)->members();
+  const wal::NodeName x = *wal::NodeName::Parse("x");
+  for (const absl::Status& refused :
+       {members->Replace(x, a_), members->Replace(a_, x), members->Remove(x), members->Add(x, {}),
+        members->SetDrained(x, true)}) {
+    EXPECT_THAT(std::string(refused.message()), ::testing::EndsWith("the members are a, b, c"));
+  }
+  EXPECT_OK(members->Remove(b_));
+  EXPECT_OK(members->Remove(b_));
+  EXPECT_TRUE(absl::IsNotFound(members->Replace(b_, a_)));
 }
 
 TEST_F(WriteRouterTest, NodeRejectsInvalidOptions) {

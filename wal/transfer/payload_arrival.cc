@@ -1,9 +1,11 @@
 #include "wal/transfer/payload_arrival.h"
 
 #include <algorithm>
+#include <cerrno>
 
 #include "absl/strings/str_cat.h"
 #include "storage/check.h"
+#include "storage/errno_status.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::wal {
@@ -74,7 +76,7 @@ absl::Status PayloadArrival::Expect(std::vector<PayloadRest> rests) {
   REPOTXN_ASSIGN_OR_RETURN(int64_t free_bytes, arrivals_->file_system_->FreeBytes());
   for (const PayloadRest& rest : rests) {
     if (rest.bytes() > free_bytes) {
-      return absl::ResourceExhaustedError("not enough disk space for payload from another node");
+      return storage::ErrnoStatus(ENOSPC, "not enough disk space for payload from another node");
     }
     free_bytes -= rest.bytes();
   }
