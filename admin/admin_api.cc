@@ -275,6 +275,7 @@ RouteFacts AdminApi::Describe(absl::string_view method, absl::string_view path) 
   facts.is_store_wide = rule->prefix_rule == PrefixRule::kStore;
   facts.is_cluster = rule->route == nullptr;
   facts.runs_on_owner = rule->needs > Right::kRead && !rule->is_local && !facts.is_cluster;
+  facts.prefers_owner = rule->route == ShowHousekeeping || rule->route == ShowAllHousekeeping;
   if (rule->prefix_rule == PrefixRule::kOwner) facts.repository = parts.owner;
   if (rule->prefix_rule == PrefixRule::kItem) facts.repository = parts.item;
   return facts;

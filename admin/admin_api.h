@@ -29,6 +29,7 @@ struct RouteFacts {
   bool is_cluster = false;     // Served by a cluster node; AdminApi::Handle() answers 404.
   bool runs_on_owner = false;  // In a cluster it is forwarded to the node that owns the log.
   std::string repository;      // The one that the path names, or empty. Not validated.
+  bool prefers_owner = false;  // A read of what only the owner has in memory.
 };
 
 class AdminApi {

@@ -80,7 +80,8 @@ void EventDelivery::Run() {
 void EventDelivery::AwaitRetry(const absl::Status& status) {
   if (!absl::IsFailedPrecondition(status)) {
     if (std::exchange(reported_, status).code() != status.code()) {
-      storage::LogError(absl::StrCat("event delivery to ", name_, " is suspended: ", status.message()));
+      const std::string text = absl::StrCat("event delivery to ", name_, " is suspended: ", status.message());
+      absl::IsUnavailable(status) ? storage::LogWarning(text) : storage::LogError(text);
     }
     store_->ReleaseConsumer(name_);
   }

@@ -80,6 +80,12 @@ absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
                .at_least = at_least,
                .point = point,
                .deadline = deadline};
+  if (route.prefers_owner && !request.is_delegated && point.is_confirmed && !node_->is_owner()) {
+    read.point.source = node_->owner();
+    if (!read.point.source.IsNone() && Delegate(read, /*takes_refusal=*/true)) {
+      return absl::OkStatus();
+    }
+  }
   return ServeInCluster(read, local);
 }
 

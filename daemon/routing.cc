@@ -57,6 +57,7 @@ Route RestRouteOf(absl::string_view method, absl::string_view path) {
   route.runs_on_owner = facts.runs_on_owner;
   route.is_read = !facts.is_cluster && (method == "GET" || method == "HEAD");
   route.is_node_local = absl::StripSuffix(path, "/") == "scrub";
+  route.prefers_owner = facts.prefers_owner;
   route.repository = std::move(facts.repository);
   return route;
 }

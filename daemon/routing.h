@@ -35,6 +35,8 @@ struct Route {
   bool is_read = false;
   // It describes the node that is asked, so no other node can answer it.
   bool is_node_local = false;
+  // It describes work that the owner does, so the owner answers it if it can.
+  bool prefers_owner = false;
   // The repository that the URL names, or empty. Not validated. For a Git route it is as in the
   // URL, with the leading slash and any ".git".
   std::string repository;

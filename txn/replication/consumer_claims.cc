@@ -15,7 +15,8 @@ namespace {
 // The request is the row's key. The reply is the node's committed LSN in decimal, or empty if the
 // node does not read the consumer.
 constexpr absl::string_view kIsReadingMethod = "shared.is_reading";
-constexpr absl::Duration kIsReadingTimeout = absl::Milliseconds(1250);
+constexpr absl::Duration kIsReadingTimeoutMin = absl::Milliseconds(200);
+constexpr absl::Duration kIsReadingTimeoutMax = absl::Milliseconds(1250);
 
 absl::Status ClaimedElsewhere() {
   return absl::FailedPreconditionError("another node is reading the consumer");
@@ -55,17 +56,24 @@ bool ConsumerClaims::IsVacant(const std::string& key, const SharedRow& row, absl
   // An earlier disk of this node.
   if (row.reader.plain() == self_.plain()) return true;
   const wal::Lsn committed = state_->committed_lsn();
-  const absl::Duration asked_at = clock_->Monotonic();
-  const auto answer = link_->Call(row.reader, kIsReadingMethod, key, {}, {},
-                                  std::min(lease / 2, kIsReadingTimeout));
+  absl::Duration left = lease;
+  {
+    const absl::Duration now = clock_->Monotonic();
+    const storage::MutexLock lock(&mutex_);
+    Candidacy& candidacy = candidacies_[key];
+    if (std::exchange(candidacy.watched, row.reader) != row.reader) candidacy.heard_at = now;
+    left -= now - candidacy.heard_at;
+  }
+  // Waiting for a silent reader must not delay the take-over beyond the lease.
+  const absl::Duration timeout = std::clamp(left, kIsReadingTimeoutMin, kIsReadingTimeoutMax);
+  const auto answer = link_->Call(row.reader, kIsReadingMethod, key, {}, {}, timeout);
   uint64_t lsn = 0;
   if (answer.ok() && !absl::SimpleAtoi(*answer, &lsn)) return true;
   if (absl::IsUnimplemented(answer.status())) return true;
-  if (!answer.ok() && link_->IsGone(row.reader, lease / 10)) return true;
+  if (!answer.ok() && link_->IsGone(row.reader, kIsReadingTimeoutMin)) return true;
   const absl::Duration now = clock_->Monotonic();
   const storage::MutexLock lock(&mutex_);
   Candidacy& candidacy = candidacies_[key];
-  if (std::exchange(candidacy.watched, row.reader) != row.reader) candidacy.heard_at = asked_at;
   if (answer.ok()) {
     const wal::Lsn before = std::exchange(candidacy.watched_lsn, wal::Lsn(lsn));
     if (wal::Lsn(lsn) >= committed || wal::Lsn(lsn) != before) candidacy.heard_at = now;
