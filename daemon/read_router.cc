@@ -99,13 +99,13 @@ absl::Status ReadRouter::ServeInCluster(Read& read, Local local) {
     if (!index->AwaitApplied(needed, index->CanCatchUp() ? kCatchUpWait : absl::ZeroDuration())) {
       return behind();
     }
-    if (HasDamage(read.route)) return absl::UnavailableError("this node's copy is damaged");
+    if (HasDamage(read)) return absl::UnavailableError("this node's copy is damaged");
     local(read.body.NewReader(), read.out);
     return absl::OkStatus();
   }
 
   bool is_current = CatchUp(read.point.lsn) && index->AwaitApplied(needed, kCatchUpWait);
-  if (is_current && HasDamage(read.route) && Delegate(read, /*takes_refusal=*/false)) {
+  if (is_current && HasDamage(read) && Delegate(read, /*takes_refusal=*/false)) {
     return absl::OkStatus();
   }
   while (!is_current) {
@@ -133,6 +133,8 @@ void ReadRouter::ServeFetch(Read& read, Local local) {
     // A node that lags must not serve a ref that is gone here and that it never advertised.
     read.at_least = std::max(read.at_least, store_->committed_lsn());
     if (Delegate(read, /*takes_refusal=*/false)) return;
+  } else if (read.out.notes().result == "error") {
+    NoteBrokenFetch(read.route);
   }
   held.Release();
 }
@@ -178,24 +180,27 @@ bool ReadRouter::CatchUp(wal::Lsn confirmed) {
   return false;
 }
 
-bool ReadRouter::HasDamage(const Route& route) {
-  if (!route.is_git() || !route.is_upload) return false;
-  const txn::ScrubOverview scrub = store_->ScrubStatus();
-  if (scrub.damaged.empty()) return false;
-  const auto path = txn::RepositoryPath::ParseUrl(route.repository);
-  txn::BeginOptions begin;
-  begin.access = txn::Access::kReadOnly;
-  const auto transaction = store_->Begin(begin);
-  if (!path.ok() || !transaction.ok()) return false;
-  const auto id = (*transaction)->OpenRepository(*path);
-  if (!id.ok()) return false;
-  const auto info = (*transaction)->Describe(*id);
-  // A repository shares its partition with the pools that it borrows objects from.
-  return info.ok() && std::any_of(scrub.damaged.begin(), scrub.damaged.end(),
-                                  [&](const txn::RepositoryScrub& damaged) {
-                                    const auto other = (*transaction)->Describe(damaged.id);
-                                    return other.ok() && other->partition == info->partition;
-                                  });
+bool ReadRouter::HasDamage(const Read& read) {
+  if (!read.route.is_git() || !read.route.is_upload) return false;
+  const auto path = txn::RepositoryPath::ParseUrl(read.route.repository);
+  if (!path.ok()) return false;
+  const bool is_suspect = read.route.kind == RequestKind::kFetch && damage_.IsSuspect(*path);
+  // The sender of a delegated read may have no other choice, so a suspicion is not enough.
+  return (is_suspect && !read.request.is_delegated) || damage_.IsDamaged(*path);
+}
+
+void ReadRouter::NoteFinished(const FinishedRequest& finished) {
+  if (node_ != nullptr && finished.transfer.status == 200 && !finished.transfer.is_complete &&
+      finished.notes.result != kResultForwarded) {
+    NoteBrokenFetch(RouteOf(finished.request));
+  }
+}
+
+void ReadRouter::NoteBrokenFetch(const Route& route) {
+  if (route.kind != RequestKind::kFetch) return;
+  if (const auto path = txn::RepositoryPath::ParseUrl(route.repository); path.ok()) {
+    damage_.NoteBrokenFetch(*path);
+  }
 }
 
 absl::Status ReadRouter::Readiness() {

@@ -25,8 +25,10 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "cluster/node.h"
+#include "daemon/damage_hints.h"
 #include "daemon/forwarder.h"
 #include "daemon/http_message.h"
+#include "daemon/http_server.h"
 #include "daemon/read_attempt.h"
 #include "daemon/routing.h"
 #include "txn/store.h"
@@ -41,7 +43,11 @@ class ReadRouter {
   // `node` and `forwarder` are null outside a cluster. The pointers must outlive it. With
   // `reads_locally`, the default is that of `Repotxn-Strict: false`.
   ReadRouter(txn::Store* store, cluster::Node* node, Forwarder* forwarder, bool reads_locally)
-      : store_(store), node_(node), forwarder_(forwarder), reads_locally_(reads_locally) {}
+      : store_(store),
+        node_(node),
+        forwarder_(forwarder),
+        reads_locally_(reads_locally),
+        damage_(store) {}
 
   // Errors, after which nothing has been written to `out`:
   //   kInvalidArgument                 A header is malformed.
@@ -49,6 +55,9 @@ class ReadRouter {
   //   kUnavailable, kDeadlineExceeded  No node could show what is required in time.
   absl::Status Serve(const Route& route, const HttpRequest& request, const BodyReader& body,
                      ResponseWriter& out, Local local);
+
+  // Learns of fetches that broke off. Does not block.
+  void NoteFinished(const FinishedRequest& finished);
 
   // Why a balancer should send reads elsewhere, or OK. Takes at most about a second.
   absl::Status Readiness();
@@ -74,12 +83,14 @@ class ReadRouter {
   bool Delegate(Read& read, bool takes_refusal);
   // Waits briefly, unless that is known to be in vain.
   bool CatchUp(wal::Lsn confirmed);
-  bool HasDamage(const Route& route);
+  bool HasDamage(const Read& read);
+  void NoteBrokenFetch(const Route& route);
 
   txn::Store* const store_;
   cluster::Node* const node_;
   Forwarder* const forwarder_;
   const bool reads_locally_;
+  DamageHints damage_;
   // The last position that this node failed to reach in time.
   std::atomic<uint64_t> missed_lsn_{0};
   std::atomic<int64_t> delegated_{0};

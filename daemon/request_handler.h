@@ -35,6 +35,8 @@ class RequestHandler {
   // Does not block.
   Admission Admit(const HttpRequest& request) const;
   void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& response);
+  // Does not block.
+  void NoteFinished(const FinishedRequest& finished) { reads_.NoteFinished(finished); }
 
   // Releases what is kept for clients and for hooks. Call it before the store closes.
   void Shutdown() {

@@ -140,9 +140,10 @@ class Server::Impl {
     http.spool.directory = root;
     http.admit = [this](const HttpRequest& request) { return handler_.Admit(request); };
     if (tunnel_ != nullptr) http.end_injected = [this] { tunnel_->Close(); };
-    if (access_log_ != nullptr) {
-      http.on_finish = [this](const FinishedRequest& finished) { access_log_->Write(finished); };
-    }
+    http.on_finish = [this](const FinishedRequest& finished) {
+      handler_.NoteFinished(finished);
+      if (access_log_ != nullptr) access_log_->Write(finished);
+    };
     REPOTXN_ASSIGN_OR_RETURN(
         http_, HttpServer::Start(http, [this](const HttpRequest& request, const BodyReader& body,
                                               ResponseWriter& out) {
