@@ -125,13 +125,11 @@ void SharedTable::Refresh(Item* item) {
     const uint64_t generation = std::max(row.generation, item->proposed_generation);
     *item = Item();
     row.generation = NextGeneration(generation, clock_->Now());
-  } else if (item->lacks_log) {
+  } else if (item->lacks_log || local->acknowledged.lsn == row.position.lsn) {
     row.is_dropped |= local->dropped;
   } else if (local->acknowledged.lsn > row.position.lsn) {
     row.position = local->acknowledged;
     row.is_dropped = local->dropped;
-  } else if (local->acknowledged.lsn == row.position.lsn) {
-    row.is_dropped |= local->dropped;
   }
 }
 
