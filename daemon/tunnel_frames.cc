@@ -42,21 +42,20 @@ absl::StatusOr<HeadFields> DecodeHeadFields(absl::string_view bytes, size_t fixe
   FrameReader reader;
   reader.Feed(bytes);
   HeadFields head;
-  std::optional<std::string> name;
+  bool needs_value = false;
   while (!reader.is_between_frames()) {
     REPOTXN_ASSIGN_OR_RETURN(std::optional<Frame> frame, reader.Next());
     if (!frame) return MalformedTunnel("a complete field");
     if (frame->type != FrameType::kField) continue;
     if (head.fixed.size() < fixed_count) {
       head.fixed.push_back(std::move(frame->payload));
-    } else if (name) {
-      head.headers.emplace_back(*std::move(name), std::move(frame->payload));
-      name.reset();
+    } else if (std::exchange(needs_value, !needs_value)) {
+      head.headers.back().second = std::move(frame->payload);
     } else {
-      name = std::move(frame->payload);
+      head.headers.emplace_back(std::move(frame->payload), "");
     }
   }
-  if (head.fixed.size() < fixed_count || name) return MalformedTunnel("more fields");
+  if (head.fixed.size() < fixed_count || needs_value) return MalformedTunnel("more fields");
   return head;
 }
 
