@@ -1,6 +1,7 @@
 #include "cluster/etcd_client.h"
 
 #include <algorithm>
+#include <stop_token>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -224,7 +225,8 @@ absl::StatusOr<std::optional<std::string>> EtcdClient::FirstKeyFrom(const std::s
   return response.kvs(0).key();
 }
 
-absl::Status EtcdClient::CompactAndDefragment(int64_t revision, absl::Duration timeout) {
+absl::Status EtcdClient::CompactAndDefragment(int64_t revision, absl::Duration timeout,
+                                              const storage::CancellationToken& stop) {
   etcdserverpb::CompactionRequest request;
   request.set_revision(revision);
   request.set_physical(true);  // Waits until the member has freed the pages.
@@ -240,11 +242,17 @@ absl::Status EtcdClient::CompactAndDefragment(int64_t revision, absl::Duration t
     etcdserverpb::DefragmentResponse response;
     return member->maintenance.Defragment(context, {}, &response);
   };
+  const auto call = [&](size_t member, absl::Duration limit, EtcdMembers::BlockingCall send) {
+    return members_->CallMember(member, limit, [&](EtcdConnection* asked, grpc::ClientContext* context) {
+      const std::stop_callback cancel(stop, [context] { context->TryCancel(); });
+      return stop.stop_requested() ? grpc::Status::CANCELLED : send(asked, context);
+    });
+  };
   for (size_t member = 0; member < members_->size(); ++member) {
-    if (!members_->CallMember(member, std::min(timeout, absl::Seconds(2)), is_up).ok()) continue;
-    const absl::Status compacted = members_->CallMember(member, timeout, compact);
+    if (!call(member, std::min(timeout, absl::Seconds(2)), is_up).ok() && !stop.stop_requested()) continue;
+    const absl::Status compacted = call(member, timeout, compact);
     if (!absl::IsOutOfRange(compacted)) REPOTXN_RETURN_IF_ERROR(compacted);
-    REPOTXN_RETURN_IF_ERROR(members_->CallMember(member, timeout, defragment));
+    REPOTXN_RETURN_IF_ERROR(call(member, timeout, defragment));
   }
   return absl::OkStatus();
 }

@@ -27,6 +27,7 @@
 #include "cluster/etcd.pb.h"
 #include "cluster/etcd_options.h"
 #include "cluster/row_watch.h"
+#include "storage/wait_limit.h"
 
 namespace repotxn::cluster {
 
@@ -75,8 +76,8 @@ class EtcdClient {
   // The first key at or after `from` in all of etcd, whatever the prefix. Sent once.
   absl::StatusOr<std::optional<std::string>> FirstKeyFrom(const std::string& from, absl::Duration timeout);
   // Compacts up to `revision` and defragments one member after the other, each within `timeout`. A member does not answer
-  // meanwhile. Members that are down are skipped.
-  absl::Status CompactAndDefragment(int64_t revision, absl::Duration timeout);
+  // meanwhile. Members that are down are skipped. A stop request ends the wait with kUnavailable, but not the member's work.
+  absl::Status CompactAndDefragment(int64_t revision, absl::Duration timeout, const storage::CancellationToken& stop);
   // Disarms the NOSPACE alarm of one member, if it has one. Sent once.
   absl::Status DisarmNoSpace(uint64_t member_id, absl::Duration timeout);
 

@@ -60,6 +60,7 @@ absl::StatusOr<bool> EtcdCompactor::FindOtherKeys() {
   bool has_other_keys = false;
   std::string from(1, '\0');
   while (true) {
+    if (stop_.stop_requested()) return absl::CancelledError("the node is stopping");
     REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> key,
                              etcd_->client()->FirstKeyFrom(from, kKeyListTimeout));
     if (!key) break;
@@ -86,7 +87,7 @@ void EtcdCompactor::Survey(absl::Duration age_max) {
   has_other_keys_ = FindOtherKeys();
   surveyed_at_ = clock_->Monotonic();
   survey_took_ = surveyed_at_ - start;
-  if (setting_ == EtcdCompaction::kAuto && (is_first || was_allowed) &&
+  if (setting_ == EtcdCompaction::kAuto && (is_first || was_allowed) && !stop_.stop_requested() &&
       has_other_keys_.value_or(true)) {
     storage::LogInfo(absl::StrCat("this node does not compact etcd because ", obstacle()));
   }
@@ -104,6 +105,7 @@ std::string EtcdCompactor::obstacle() const {
 }
 
 bool EtcdCompactor::MayCompactNow() {
+  if (stop_.stop_requested()) return false;
   if (setting_ != EtcdCompaction::kAuto) return setting_ == EtcdCompaction::kOn;
   // A survey costs a request for each store, so it takes at most a small share of the time.
   Survey(has_other_keys_.value_or(true) ? kCompactionRetryDelay : 10 * survey_took_);
@@ -151,7 +153,7 @@ void EtcdCompactor::ClearAlarm(int64_t quota_bytes) {
       is_first || status.ok() ? kReclaimDelayMin : std::min(2 * reclaim_delay_, kReclaimDelayMax);
   if (status.ok()) {
     storage::LogWarning("etcd was full: compacted and defragmented it, and disarmed the alarm");
-  } else if (is_first) {
+  } else if (is_first && !stop_.stop_requested()) {
     storage::LogWarning(absl::StrCat("cannot make room in etcd: ", status.message()));
   }
 }
@@ -161,7 +163,7 @@ absl::Status EtcdCompactor::Reclaim(int64_t quota_bytes) {
   // Defragmentation blocks a member, so it must not follow another node's success.
   REPOTXN_ASSIGN_OR_RETURN(const SpaceUse before, etcd_->Space());
   if (!before.is_full) return absl::AbortedError("the alarm is already disarmed");
-  REPOTXN_RETURN_IF_ERROR(client->CompactAndDefragment(before.revision, kReclaimTimeout));
+  REPOTXN_RETURN_IF_ERROR(client->CompactAndDefragment(before.revision, kReclaimTimeout, stop_));
   const std::vector<etcdserverpb::StatusResponse> members = client->AskMembers();
   if (members.empty()) return absl::UnavailableError("no etcd member is reachable");
   for (const etcdserverpb::StatusResponse& member : members) {

@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <deque>
 #include <string>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -18,13 +19,16 @@
 #include "cluster/etcd_sequencer.h"
 #include "cluster/etcd_usage.h"
 #include "storage/clock.h"
+#include "storage/wait_limit.h"
 
 namespace repotxn::cluster {
 
 class EtcdCompactor {
  public:
-  EtcdCompactor(EtcdSequencer* etcd, EtcdCompaction setting, storage::Clock* clock)
-      : etcd_(etcd), setting_(setting), clock_(clock) {}
+  // A stop request ends a survey or a defragmentation early, and prevents further compaction.
+  EtcdCompactor(EtcdSequencer* etcd, EtcdCompaction setting, storage::Clock* clock,
+                storage::CancellationToken stop = {})
+      : etcd_(etcd), setting_(setting), clock_(clock), stop_(std::move(stop)) {}
 
   // Finds out who uses etcd, unless that was done within `age_max`.
   void Survey(absl::Duration age_max);
@@ -57,6 +61,7 @@ class EtcdCompactor {
   EtcdSequencer* const etcd_;
   const EtcdCompaction setting_;
   storage::Clock* const clock_;
+  const storage::CancellationToken stop_;
 
   absl::StatusOr<bool> has_other_keys_ = absl::UnavailableError("not listed yet");
   int64_t stores_ = 1;

@@ -121,7 +121,7 @@ absl::StatusOr<std::vector<std::vector<wal::SequencerRow>>> EtcdSequencer::ReadM
     *request.add_success()->mutable_request_range() = EncodeRange(prefix_.Apply(range));
   }
   auto response = client_->Txn(request, timeout, nullptr);
-  // Above its quota, etcd 3.4 refuses even a transaction that only reads.
+  // Above its quota, etcd before 3.4.20 and 3.5.7 refuses even a transaction that only reads.
   if (absl::IsResourceExhausted(response.status())) return Sequencer::ReadMany(ranges, timeout);
   if (!response.ok()) return Explain(response.status());
   if (response->responses_size() != request.success_size()) {

@@ -1,6 +1,7 @@
 #include "cluster/etcd_upkeep.h"
 
 #include <algorithm>
+#include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -32,9 +33,32 @@ int64_t RetentionWithin(int64_t wanted, int64_t quota, int64_t stores) {
   return std::min(wanted, std::max(share, EtcdSpaceOptions::kRetentionMin));
 }
 
+// A link whose calls end at a stop request.
+class StoppableLink final : public wal::PeerLink {
+ public:
+  StoppableLink(GrpcPeerLink* link, storage::CancellationToken stop)
+      : link_(link), stop_(std::move(stop)) {}
+
+  absl::StatusOr<std::string> Call(const wal::NodeName& node, absl::string_view method,
+                                   absl::string_view header, const wal::ByteSource& body,
+                                   const wal::ByteSink& reply, absl::Duration timeout) override {
+    return link_->CallUnlessCancelled(node, method, header, body, reply, timeout, stop_);
+  }
+  bool IsGone(const wal::NodeName& node, absl::Duration timeout) override {
+    return link_->IsGone(node, timeout);
+  }
+  void Serve(absl::string_view method, Handler handler) override {
+    link_->Serve(method, std::move(handler));
+  }
+
+ private:
+  GrpcPeerLink* const link_;
+  const storage::CancellationToken stop_;
+};
+
 }  // namespace
 
-EtcdUpkeep::EtcdUpkeep(txn::Store* store, EtcdSequencer* etcd, wal::PeerLink* link,
+EtcdUpkeep::EtcdUpkeep(txn::Store* store, EtcdSequencer* etcd, GrpcPeerLink* link,
                        EtcdSpaceOptions options, absl::Duration lease)
     : store_(store),
       log_(store->replica()->log()),
@@ -42,19 +66,21 @@ EtcdUpkeep::EtcdUpkeep(txn::Store* store, EtcdSequencer* etcd, wal::PeerLink* li
       link_(link),
       options_(std::move(options)),
       lease_(lease),
-      compactor_(etcd, options_.compact, storage::Clock::System()) {
+      compactor_(etcd, options_.compact, storage::Clock::System(), stop_.get_token()) {
   usage_.is_quota_assumed = options_.quota_bytes == 0;
   usage_.quota_bytes = usage_.is_quota_assumed ? kDefaultEtcdQuota : options_.quota_bytes;
   usage_.retention_bytes = RetentionWithin(options_.retention_bytes, usage_.quota_bytes, 1);
   thread_ = std::thread([this] { Run(); });
 }
 
+void EtcdUpkeep::RequestStop() {
+  stop_.request_stop();
+  const storage::MutexLock lock(&mutex_);
+  stopped_.SignalAll();
+}
+
 void EtcdUpkeep::Stop() {
-  {
-    const storage::MutexLock lock(&mutex_);
-    is_stopped_ = true;
-    stopped_.SignalAll();
-  }
+  RequestStop();
   if (thread_.joinable()) thread_.join();
 }
 
@@ -74,7 +100,8 @@ EtcdUsage EtcdUpkeep::CurrentUsage() const {
 
 void EtcdUpkeep::Run() {
   storage::Clock* const clock = storage::Clock::System();
-  LogRetention retention(store_, link_);
+  StoppableLink link(link_, stop_.get_token());
+  LogRetention retention(store_, &link);
   absl::Duration due_at = clock->Monotonic();
   int64_t due_at_bytes = 0;
   bool was_owner = false;
@@ -90,8 +117,8 @@ void EtcdUpkeep::Run() {
       due_at_bytes = appended + LastUsage().retention_bytes / (is_owner ? 8 : 2);
     }
     const storage::MutexLock lock(&mutex_);
-    if (!is_stopped_) stopped_.WaitFor(&mutex_, kGrowthCheckPeriod);
-    if (is_stopped_) return;
+    if (!stop_.stop_requested()) stopped_.WaitFor(&mutex_, kGrowthCheckPeriod);
+    if (stop_.stop_requested()) return;
   }
 }
 
@@ -119,9 +146,12 @@ bool EtcdUpkeep::RunRound(LogRetention* retention) {
   }
 
   if (absl::IsUnavailable(revision.status())) return false;  // The node logs this outage.
+  if (stop_.stop_requested()) return false;
   absl::Status status = store_->replica()->ReportAndTrim(UINT64_MAX);
   const bool is_full = usage.is_full || absl::IsResourceExhausted(status);
-  const absl::StatusOr<bool> is_done = retention->Enforce(usage.retention_bytes, is_full);
+  const absl::StatusOr<bool> is_done =
+      retention->Enforce(usage.retention_bytes, is_full, stop_.get_token());
+  if (stop_.stop_requested()) return false;
   status.Update(is_done.status());
   if (!std::exchange(is_failing_, !status.ok()) && is_failing_) {
     storage::LogWarning(absl::StrCat("upkeep of the log in etcd failed: ", status.message()));

@@ -17,22 +17,25 @@
 #include "cluster/etcd_compactor.h"
 #include "cluster/etcd_sequencer.h"
 #include "cluster/etcd_usage.h"
+#include "cluster/grpc_peer_link.h"
 #include "cluster/log_retention.h"
 #include "storage/steady_cond_var.h"
 #include "storage/sync.h"
+#include "storage/wait_limit.h"
 #include "txn/store.h"
-#include "wal/peer_link.h"
 
 namespace repotxn::cluster {
 
 class EtcdUpkeep {
  public:
-  EtcdUpkeep(txn::Store* store, EtcdSequencer* etcd, wal::PeerLink* link, EtcdSpaceOptions options,
+  EtcdUpkeep(txn::Store* store, EtcdSequencer* etcd, GrpcPeerLink* link, EtcdSpaceOptions options,
              absl::Duration lease);
   ~EtcdUpkeep() { Stop(); }
 
-  // Waits for the current round and for its calls to other nodes. Only one thread may call it.
-  // The other methods keep working.
+  // Cancels calls to other nodes and the wait for a defragmentation. Does not block.
+  void RequestStop();
+  // Also waits for a local checkpoint or a short request to etcd that is under way. Only one thread
+  // may call it. The other methods keep working.
   void Stop();
 
   // With etcd's sizes from the last round.
@@ -51,9 +54,10 @@ class EtcdUpkeep {
   txn::Store* const store_;
   wal::SequencedReplicator* const log_;
   EtcdSequencer* const etcd_;
-  wal::PeerLink* const link_;
+  GrpcPeerLink* const link_;
   const EtcdSpaceOptions options_;
   const absl::Duration lease_;
+  storage::CancellationSource stop_;
 
   // Used only by the thread.
   EtcdCompactor compactor_;
@@ -65,7 +69,6 @@ class EtcdUpkeep {
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::SteadyCondVar stopped_;
-  bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   EtcdUsage usage_ ABSL_GUARDED_BY(mutex_);
   std::thread thread_;
 };

@@ -12,36 +12,54 @@ namespace repotxn::cluster {
 namespace {
 
 constexpr int kMeasuredBatchesPerRound = 32;
+constexpr uint64_t kMeasuredRowsPerBatchMax = 128;
 // A later round picks up slower answers.
 constexpr std::chrono::milliseconds kCheckpointWait(100);
 
 }  // namespace
 
-absl::StatusOr<bool> LogRetention::Enforce(int64_t limit, bool is_full) {
+absl::StatusOr<bool> LogRetention::Enforce(int64_t limit, bool is_full,
+                                           const storage::CancellationToken& stop) {
+  // An idle store needs no requests.
+  const int64_t appended = log_->sizes().bytes_appended();
+  if (settled_at_ == appended && !is_full && log_->sizes().bytes() <= limit / 2) return true;
+  settled_at_.reset();
+
   absl::StatusOr<wal::LogPosition> trim = log_->FinishTrim();
   if (absl::IsResourceExhausted(trim.status())) {
     is_full = true;
     trim = log_->ReadTrim();
   }
   REPOTXN_RETURN_IF_ERROR(trim.status());
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_measured, Measure(trim->lsn));
+  const absl::StatusOr<bool> measured = Measure(trim->lsn, stop);
+  if (absl::IsCancelled(measured.status())) return measured.status();
 
   const auto record = log_->record();
   // A follower stands in for an owner that is absent, or of a release without a limit in bytes.
   const int64_t threshold = log_->is_owner() || is_full ? limit / 2 : limit + limit / 2;
-  if (!record || !record->HasReplica(log_->self()) || log_->sizes().bytes() <= threshold) {
-    return is_measured && !is_full;
+  // Rows that could not be measured may be of any size.
+  const bool is_due = !measured.ok() || log_->sizes().bytes() > threshold;
+  if (!is_due || !record || !record->HasReplica(log_->self())) {
+    REPOTXN_RETURN_IF_ERROR(measured.status());
+    if (*measured && !is_full) settled_at_ = appended;
+    return settled_at_.has_value();
   }
   CollectCheckpoints(*record, limit / 4);
+  if (stop.stop_requested()) return absl::CancelledError("the node is stopping");
   REPOTXN_RETURN_IF_ERROR(Trim(limit));
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_measured, measured);
   return is_measured && !is_full && log_->sizes().bytes() <= limit;
 }
 
-absl::StatusOr<bool> LogRetention::Measure(wal::Lsn trimmed) {
+absl::StatusOr<bool> LogRetention::Measure(wal::Lsn trimmed,
+                                           const storage::CancellationToken& stop) {
   for (int i = 0; i < kMeasuredBatchesPerRound; ++i) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_complete, log_->MeasureRowsAbove(trimmed));
-    if (is_complete) return true;
+    if (stop.stop_requested()) return absl::CancelledError("the node is stopping");
+    absl::StatusOr<bool> is_complete = log_->MeasureRowsAbove(trimmed, rows_per_batch_);
+    if (!is_complete.ok()) rows_per_batch_ = std::max<uint64_t>(rows_per_batch_ / 4, 1);
+    if (is_complete.value_or(true)) return is_complete;
   }
+  rows_per_batch_ = std::min(2 * rows_per_batch_, kMeasuredRowsPerBatchMax);
   return false;
 }
 
@@ -85,6 +103,8 @@ absl::Status LogRetention::Trim(int64_t limit) {
     std::erase_if(positions, [&name = node](const auto& told) { return told.node == name; });
     positions.push_back({node, view.applied});
   }
+  REPOTXN_ASSIGN_OR_RETURN(
+      positions, log_->WithoutDiverged(*rows.record, rows.trim->lsn, std::move(positions)));
 
   const wal::LogSizes& sizes = log_->sizes();
   wal::LogPosition target = wal::TrimTarget(*rows.record, positions, /*force=*/false);

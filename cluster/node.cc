@@ -157,7 +157,7 @@ class Node::Impl {
       is_stopped_ = true;
       wake_.SignalAll();
     }
-    upkeep_->Stop();
+    upkeep_->RequestStop();
     for (std::thread* const thread : {&thread_, &watcher_}) {
       if (thread->joinable()) thread->join();
     }
@@ -169,6 +169,8 @@ class Node::Impl {
         storage::LogWarning(absl::StrCat("cannot transfer log ownership: ", moved.message()));
       }
     }
+    // After the transfer, which must not wait for a round of upkeep.
+    upkeep_->Stop();
     surveyor_->StopServing();
     // Not before: who does not answer is replaced.
     link_->Serve(kPingMethod, nullptr);
@@ -532,13 +534,7 @@ class Node::Impl {
       IgnoreBecause(members_->Announce(), "it is tried again in the background");
     }
     REPOTXN_RETURN_IF_ERROR(HandOverIfFaulty());
-    while (true) {
-      const absl::StatusOr<int> applied = replica->Follow();
-      condition_->NoteApplied(applied.status());
-      REPOTXN_RETURN_IF_ERROR(applied.status());
-      if (*applied == 0) break;
-    }
-    REPOTXN_RETURN_IF_ERROR(replica->log()->is_owner() ? KeepOnlyWithMajority() : ClaimWhatNobodyHas());
+    REPOTXN_RETURN_IF_ERROR(FollowAndCheckOwner());
     if (round % kMemberRounds == 0) {
       REPOTXN_RETURN_IF_ERROR(replica->log()->is_owner() ? members_->TidyUp() : members_->Learn());
     }
@@ -546,6 +542,24 @@ class Node::Impl {
       REPOTXN_RETURN_IF_ERROR(replica->RemoveDeadPayload());
     }
     return subscription_->FollowFor(RoundTime());
+  }
+
+  absl::Status FollowAndCheckOwner() {
+    txn::Replica* const replica = store_->replica();
+    // One request instead of four while nothing happens.
+    if (std::exchange(has_followed_, false)) {
+      REPOTXN_ASSIGN_OR_RETURN(has_followed_, replica->IsIdleFollower());
+      if (has_followed_) return absl::OkStatus();
+    }
+    while (true) {
+      const absl::StatusOr<int> applied = replica->Follow();
+      condition_->NoteApplied(applied.status());
+      REPOTXN_RETURN_IF_ERROR(applied.status());
+      if (*applied == 0) break;
+    }
+    REPOTXN_RETURN_IF_ERROR(replica->log()->is_owner() ? KeepOnlyWithMajority() : ClaimWhatNobodyHas());
+    has_followed_ = true;
+    return absl::OkStatus();
   }
 
   // Other replicas that answer and make a majority with this one; nothing if there are too few.
@@ -647,6 +661,7 @@ class Node::Impl {
   std::thread thread_, watcher_;
   absl::Duration next_look_;  // of the first thread: for a majority
   absl::Duration next_metadata_look_;  // of the first thread
+  bool has_followed_ = false;  // of the first thread: its last round succeeded
   std::atomic<bool> is_announced_{false};
 };
 

@@ -86,6 +86,9 @@ class Replica {
   //   kOutOfRange   this node lags behind what the log still holds: it needs a copy of the store.
   //   kDataLoss     its log is another one than that of the others; it serves no reads beyond the difference, and needs a copy.
   absl::StatusOr<int> Follow() ABSL_LOCKS_EXCLUDED(role_mutex_);
+  // Whether Follow() has nothing to do, the record is unchanged, and another node owns the log and is announced. Costs one
+  // request to the sequencer. A hint. kUnavailable.
+  absl::StatusOr<bool> IsIdleFollower() ABSL_LOCKS_EXCLUDED(role_mutex_);
   // Like Follow(), from rows of the log that the caller has received from the sequencer, in order. Returns whether this node
   // now has all of them. If not (a gap, a pause, or it owns the log), call Follow().
   absl::StatusOr<bool> FollowRows(absl::Span<const wal::SequencerRow> rows) ABSL_LOCKS_EXCLUDED(role_mutex_);

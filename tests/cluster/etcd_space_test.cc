@@ -109,5 +109,21 @@ TEST(EtcdCompactorTest, CompactsOnlyWhatTheSettingAndTheKeysAllow) {
   }
 }
 
+TEST(EtcdCompactorTest, DoesNotDefragmentAfterAStopRequest) {
+  auto cluster = testing::EtcdCluster::Start({});
+  if (absl::IsNotFound(cluster.status())) GTEST_SKIP() << "there is no etcd on this machine";
+  ASSERT_OK(cluster);
+  ASSERT_OK_AND_ASSIGN(const auto etcd,
+                       EtcdSequencer::Create({.endpoints = (*cluster)->endpoints()}));
+  ASSERT_OK_AND_ASSIGN(const int64_t revision, etcd->Revision());
+  storage::CancellationSource stop;
+  ASSERT_OK(etcd->client()->CompactAndDefragment(revision, absl::Minutes(1), stop.get_token()));
+
+  stop.request_stop();
+
+  EXPECT_TRUE(absl::IsUnavailable(
+      etcd->client()->CompactAndDefragment(revision, absl::Minutes(1), stop.get_token())));
+}
+
 }  // namespace
 }  // namespace repotxn::cluster

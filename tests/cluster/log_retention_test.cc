@@ -167,5 +167,86 @@ TEST_F(LogRetentionTest, LeavesASequencerAloneThatWasRestoredFromABackup) {
   EXPECT_EQ(nodes_.engine().rows(), rows);
 }
 
+TEST_F(LogRetentionTest, ADivergedNodeDoesNotCountTowardsTheMajority) {
+  TakeDown(1);
+  TakeDown(2);
+  Commit(15);
+  ASSERT_OK(nodes_.world(0).store().Checkpoint());
+  ASSERT_OK(nodes_.replica(0).ReportAndTrim(UINT64_MAX));
+  wal::SequencedReplicator& log = *nodes_.replica(0).log();
+  const wal::LogPosition diverged{log.head().position.lsn, {}};
+  for (const wal::NodeName& node : {Node(1), Node(2)}) {
+    const wal::SequencerChange report{log.keys().position(node),
+                                      wal::EncodeReplicaPosition(diverged), ""};
+    ASSERT_OK(nodes_.engine().Connect("test")->Propose({{}, {report}, {}}, absl::Seconds(1)));
+  }
+
+  Enforce(0);
+  ASSERT_OK(nodes_.replica(0).ReportAndTrim(UINT64_MAX));
+
+  EXPECT_EQ(log.ReadTrim()->lsn, wal::Lsn::Zero());
+}
+
+TEST_F(LogRetentionTest, ATrimInAFullSequencerAbortsAConcurrentChangeOfMembers) {
+  Commit(3);
+  wal::SequencedReplicator& log = *nodes_.replica(0).log();
+  const wal::ReplicaRecord before = nodes_.record();
+
+  const absl::Status changed = log.ChangeRecord(
+      [&](const wal::ReplicaRecord& own, const wal::LogHead& head, const wal::LogPosition& trim) {
+        nodes_.engine().SetFull(true);
+        EXPECT_OK(nodes_.replica(1).log()->TrimTo(own, trim, head.position));
+        nodes_.engine().SetFull(false);
+        return wal::ChangedRecord(own, {Node(3), Node(2)});
+      });
+
+  EXPECT_THAT(changed, StatusIs(absl::StatusCode::kAborted));
+  EXPECT_EQ(nodes_.record(), before);
+}
+
+TEST_F(LogRetentionTest, TrimsRowsThatCannotBeMeasured) {
+  Commit(8);
+  ASSERT_OK(nodes_.FollowAll());
+  for (size_t node = 0; node < nodes_.size(); ++node) {
+    ASSERT_OK(nodes_.world(node).store().Checkpoint());
+  }
+  TakeDown(1);
+  BringUp(1);
+  wal::SequencedReplicator& log = *nodes_.replica(1).log();
+  const wal::SequencerChange damage{log.keys().log(wal::Lsn(log.head().position.lsn.value() - 1)),
+                                    "unreadable", ""};
+  ASSERT_OK(nodes_.engine().Connect("test")->Propose({{}, {damage}, {}}, absl::Seconds(1)));
+  ASSERT_OK(log.ReadRecord());
+  cluster::LogRetention retention(&nodes_.world(1).store(), nodes_.link(1), std::launch::deferred);
+
+  storage::CancellationSource stop;
+  stop.request_stop();
+  EXPECT_THAT(retention.Enforce(kLimit, /*is_full=*/false, stop.get_token()),
+              StatusIs(absl::StatusCode::kCancelled));
+  EXPECT_GT(RowBytes(), 0);
+  EXPECT_FALSE(retention.Enforce(kLimit, /*is_full=*/false).ok());
+
+  EXPECT_EQ(RowBytes(), 0);
+}
+
+TEST_F(LogRetentionTest, AFollowerIsIdleOnlyWhileTheLogAndItsOwnerAreUnchanged) {
+  const auto owner = nodes_.engine().Connect("test");
+  const std::string announcement = nodes_.replica(0).log()->keys().node(Node(0));
+  txn::Replica& follower = nodes_.replica(1);
+  ASSERT_OK(follower.log()->ReadRecord());
+  EXPECT_FALSE(follower.IsIdleFollower().value());
+  ASSERT_OK(owner->Announce(announcement, "", absl::Seconds(3)));
+  EXPECT_TRUE(follower.IsIdleFollower().value());
+  EXPECT_FALSE(nodes_.replica(0).IsIdleFollower().value());
+
+  Commit(1);
+  EXPECT_FALSE(follower.IsIdleFollower().value());
+  ASSERT_OK(nodes_.Follow(1));
+  EXPECT_TRUE(follower.IsIdleFollower().value());
+
+  ASSERT_OK(nodes_.replica(0).HandOver(wal::NodeName()));
+  EXPECT_FALSE(follower.IsIdleFollower().value());
+}
+
 }  // namespace
 }  // namespace repotxn::testing

@@ -71,6 +71,14 @@ absl::StatusOr<int> Replica::Follow() {
   return FollowOnce(kFollowedMax);
 }
 
+absl::StatusOr<bool> Replica::IsIdleFollower() {
+  const storage::MutexLock role(&role_mutex_);
+  if (has_committed_ || !pulled_.empty() || !pipeline_->poison().ok()) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_idle, log_->IsIdleFollower());
+  if (is_idle) complete_at_ns_.store(absl::ToInt64Nanoseconds(root_->clock()->Monotonic()));
+  return is_idle;
+}
+
 absl::StatusOr<bool> Replica::FollowRows(absl::Span<const wal::SequencerRow> rows) {
   const storage::MutexLock role(&role_mutex_);
   if (log_->is_owner() || root_->clock()->Monotonic() < paused_until_ || !pulled_.empty()) return false;

@@ -1,5 +1,6 @@
 // SequencedReplicator: the record changes under its owner.
 #include <algorithm>
+#include <string>
 #include <utility>
 
 #include "storage/check.h"
@@ -31,8 +32,16 @@ absl::Status SequencedReplicator::ChangeRecord(const RecordChange& change) {
   if (!next.HasReplica(next.owner)) {
     return absl::InvalidArgumentError("cannot remove the log owner from the replica set");
   }
+  Proposal proposal = ChangeProposal(keys_, own.first, own.second, trim, next);
+  if (own.second.position.lsn > trim.lsn && !REPOTXN_PLANT("wal.change_without_trim")) {
+    // A trim in a full sequencer leaves `trim` as it is, but removes the row after it.
+    const std::string key = keys_.log(trim.lsn.Next());
+    REPOTXN_ASSIGN_OR_RETURN(auto rows, sequencer_->Read({key, "", 0}, options_.answer_timeout));
+    if (rows.empty()) return absl::AbortedError("the log was trimmed concurrently");
+    proposal.expectations.push_back({key, std::move(rows.front().value)});
+  }
   // Without an answer it may be applied until the next group: that hears of it, or is what makes it too late.
-  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(ChangeProposal(keys_, own.first, own.second, trim, next)));
+  REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(proposal));
   REPOTXN_ASSIGN_OR_RETURN(const ShownRows shown, RowsShownBy(decision));
   if (!Adopt(shown.record)) {
     Lose(absl::UnavailableError("this node no longer owns the store"));

@@ -133,6 +133,16 @@ absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringAgain(const 
   return BringBehind(behind, entries_max, [](const SealedEntry&) {});
 }
 
+absl::StatusOr<bool> SequencedReplicator::IsIdleFollower() {
+  const std::optional<ReplicaRecord> known = record();
+  if (!known || known->owner.IsNone() || known->owner == options_.self) return false;
+  const std::vector<KeyRange> ranges = {{keys_.record(), "", 0}, {keys_.head(), "", 0}, {keys_.node(known->owner), "", 0}};
+  REPOTXN_ASSIGN_OR_RETURN(const auto reads, sequencer_->ReadMany(ranges, options_.answer_timeout));
+  if (std::any_of(reads.begin(), reads.end(), [](const auto& rows) { return rows.empty(); })) return false;
+  const auto shown = DecodeHead(reads[1].front().value);
+  return reads[0].front().value == EncodeRecord(*known) && shown.ok() && shown->position == head().position;
+}
+
 void SequencedReplicator::AwaitNews(absl::Duration timeout) {
   const auto rows = sequencer_->Read({keys_.head(), "", 0}, options_.answer_timeout);
   std::optional<std::string> seen;

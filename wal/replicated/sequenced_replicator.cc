@@ -195,8 +195,10 @@ absl::StatusOr<LogPosition> SequencedReplicator::ReadTrim() {
 absl::StatusOr<Lsn> SequencedReplicator::TrimRows(bool force) {
   REPOTXN_ASSIGN_OR_RETURN(const auto own, Ownership());
   REPOTXN_ASSIGN_OR_RETURN(std::vector<ReplicaPosition> positions, ReadPositions());
-  const LogPosition target = TrimTarget(own.first, std::move(positions), force);
   REPOTXN_ASSIGN_OR_RETURN(const LogPosition from, ReadTrim());
+  if (TrimTarget(own.first, positions, force).lsn <= from.lsn) return from.lsn;
+  REPOTXN_ASSIGN_OR_RETURN(positions, WithoutDiverged(own.first, from.lsn, std::move(positions)));
+  const LogPosition target = TrimTarget(own.first, std::move(positions), force);
   if (target.lsn <= from.lsn) return from.lsn;
   // Not applied: somebody else trims, or owns. Nothing is lost but this round.
   REPOTXN_ASSIGN_OR_RETURN(const Decision decision, Ask(TrimProposal(keys_, own.first, from, target)));

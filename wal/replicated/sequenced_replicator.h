@@ -109,6 +109,9 @@ class SequencedReplicator : public Replicator {
   void AwaitNews(absl::Duration timeout);
   // Newest entry whose row may be gone. A hint. kUnavailable.
   absl::StatusOr<LogPosition> ReadTrim();
+  // Whether a follower has nothing to do: the record and the head are those it knows, and another node owns the log and is
+  // announced. At most one request. A hint. kUnavailable.
+  absl::StatusOr<bool> IsIdleFollower();
   // Tells the others what this node holds durably outside the log, so that it may be trimmed. kUnavailable.
   absl::Status ReportPosition(const LogPosition& applied);
 
@@ -161,10 +164,14 @@ class SequencedReplicator : public Replicator {
 
   // The size of the rows that this node has committed, pulled or measured, and does not know to be trimmed.
   const LogSizes& sizes() const { return sizes_; }
-  // Adds one batch of rows from before this node started to sizes(). Returns true if none is left above `trimmed`.
-  absl::StatusOr<bool> MeasureRowsAbove(Lsn trimmed);
+  // Adds up to `rows_max` rows from before this node started to sizes(). Returns true if none is left above `trimmed`.
+  absl::StatusOr<bool> MeasureRowsAbove(Lsn trimmed, uint64_t rows_max);
   // What each node has reported with ReportPosition(). A hint.
   absl::StatusOr<std::vector<ReplicaPosition>> ReadPositions();
+  // Drops the positions of replicas that are above `trim` and not in the sequencer's log. Such a node has diverged, so its
+  // checkpoint is no copy of the rows.
+  absl::StatusOr<std::vector<ReplicaPosition>> WithoutDiverged(const ReplicaRecord& record, Lsn trim,
+                                                               std::vector<ReplicaPosition> positions);
   // Removes the rows up to `to`, which a majority of `record` must hold durably. Also works if the sequencer is full; FinishTrim()
   // must then follow, on any node. kAborted: the record or the trim (`from`) has changed, or the log does not contain `to`.
   absl::Status TrimTo(const ReplicaRecord& record, const LogPosition& from, const LogPosition& to);

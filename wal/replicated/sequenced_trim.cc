@@ -21,8 +21,6 @@
 namespace repotxn::wal {
 namespace {
 
-constexpr uint64_t kRowsMeasuredAtOnce = 128;
-
 absl::StatusOr<LogPosition> PositionOfRow(const LogRow& row) {
   REPOTXN_ASSIGN_OR_RETURN(const EntryHeader header, HeaderOfRow(row));
   return LogPosition{header.lsn, header.chain};
@@ -42,6 +40,23 @@ absl::StatusOr<std::vector<ReplicaPosition>> SequencedReplicator::ReadPositions(
     if (node.ok() && position.ok()) positions.push_back({*std::move(node), *position});
   }
   return positions;
+}
+
+absl::StatusOr<std::vector<ReplicaPosition>> SequencedReplicator::WithoutDiverged(
+    const ReplicaRecord& record, Lsn trim, std::vector<ReplicaPosition> positions) {
+  std::vector<ReplicaPosition> kept;
+  std::optional<LogPosition> row;  // Replicas often have the same position.
+  for (ReplicaPosition& told : positions) {
+    // The position of a joining node only holds the trim back.
+    if (told.position.lsn > trim && record.HasReplica(told.node)) {
+      if (row != told.position) {
+        REPOTXN_ASSIGN_OR_RETURN(row, FirstRowAbove(Lsn(told.position.lsn.value() - 1)));
+      }
+      if (row != told.position) continue;
+    }
+    kept.push_back(std::move(told));
+  }
+  return kept;
 }
 
 absl::StatusOr<std::optional<LogPosition>> SequencedReplicator::FirstRowAbove(Lsn lsn) {
@@ -73,10 +88,10 @@ absl::StatusOr<LogPosition> SequencedReplicator::FinishTrim() {
   return ReadTrim();
 }
 
-absl::StatusOr<bool> SequencedReplicator::MeasureRowsAbove(Lsn trimmed) {
+absl::StatusOr<bool> SequencedReplicator::MeasureRowsAbove(Lsn trimmed, uint64_t rows_max) {
   const Lsn last = sizes_.measured_above();
   if (last <= trimmed) return true;
-  const Lsn first(last.value() - std::min(last.value() - trimmed.value(), kRowsMeasuredAtOnce) + 1);
+  const Lsn first(last.value() - std::min(last.value() - trimmed.value(), rows_max) + 1);
   REPOTXN_ASSIGN_OR_RETURN(
       const auto rows,
       sequencer_->Read({keys_.log(first), keys_.log(last.Next()), 0}, options_.answer_timeout));
@@ -98,6 +113,13 @@ absl::Status SequencedReplicator::TrimTo(const ReplicaRecord& record, const LogP
   absl::StatusOr<Decision> decision = Ask(TrimProposal(keys_, record, from, to));
   if (absl::IsResourceExhausted(decision.status())) {
     decision = Ask(DeleteRowsProposal(keys_, record, from, to.lsn));
+  }
+  if (absl::IsResourceExhausted(decision.status())) {
+    // A deletion without comparisons would pass, but could arrive after a change of members or an
+    // accepted loss, and remove rows that are needed then.
+    return absl::ResourceExhaustedError(
+        "etcd is full and refuses to trim the log, as releases before 3.4.20 and 3.5.7 do: "
+        "defragment it, upgrade it or raise its quota");
   }
   REPOTXN_RETURN_IF_ERROR(decision.status());
   if (!decision->is_applied) {
