@@ -4,8 +4,12 @@
 #include <cerrno>
 #include <system_error>
 
+#include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/types/span.h"
 #include "objects/error_detail.h"
 #include "storage/errno_status.h"
 #include "storage/log.h"
@@ -27,6 +31,8 @@ constexpr int kRememberedLeases = 10;
 constexpr int kLeasesBetweenReopens = 3;
 // A hung probe costs the node its ownership, so a short lease must not mistake a busy disk for one.
 constexpr absl::Duration kHungProbeMin = absl::Seconds(3);
+// More than a push creates.
+constexpr int kPushProbeFiles = 64;
 
 // Load causes these, so they would recur on the next owner.
 bool IsOverload(const absl::Status& refusal) {
@@ -34,10 +40,52 @@ bool IsOverload(const absl::Status& refusal) {
   return error == EMFILE || error == ENFILE || (error == 0 && absl::IsResourceExhausted(refusal));
 }
 
-// Git names a pack in its errors only if it has read it from the repository.
+// Git's messages for failed I/O. They quote paths at most.
+constexpr absl::string_view kGitIoErrors[] = {
+    "fatal: write error: ",           "fatal: sha1 file '",
+    "fatal: fsync error on '",        "fatal: Unable to create temporary file '",
+    "fatal: unable to create '",      "fatal: error while closing pack file: ",
+    "fatal: cannot pread pack file: "};
+// Git's messages for a pack that it has read from a repository. They quote its path.
+constexpr absl::string_view kGitDamageErrors[] = {
+    "fatal: packed object ",       "error: packfile ",
+    "error: unknown object type ", "error: failed to read delta base object ",
+    "error: failed to unpack ",    "error: failed to validate delta base reference "};
+// These precede the others, and quote nothing.
+constexpr absl::string_view kGitDecodingErrors[] = {
+    "error: inflate: ", "error: bad object header", "error: delta replay has gone wild",
+    "error: unexpected delta opcode ", "error: failed to apply delta"};
+
+bool StartsWithAny(absl::string_view line, absl::Span<const absl::string_view> prefixes) {
+  return absl::c_any_of(
+      prefixes, [line](absl::string_view prefix) { return absl::StartsWith(line, prefix); });
+}
+
+// The first informative line of Git's stderr. Git quotes pushed content, including newlines, so the
+// start of this line is the last text that is certain to be Git's own.
+std::string FirstGitError(const absl::Status& failure) {
+  std::string errors;
+  if (!absl::CUnescape(objects::ErrorDetail(failure, "stderr"), &errors)) return "";
+  for (const absl::string_view line : absl::StrSplit(errors, '\n')) {
+    if (!StartsWithAny(line, kGitDecodingErrors)) return std::string(line);
+  }
+  return "";
+}
+
+// Malformed pushed objects can cause kDataLoss too, but not one that names a stored file.
 bool ShowsDamage(const absl::Status& failure) {
-  return absl::IsDataLoss(failure) ||
-         absl::StrContains(objects::ErrorDetail(failure, "stderr"), ".git/objects/pack/pack-");
+  if (absl::IsDataLoss(failure) && !objects::ErrorDetail(failure, "file").empty()) return true;
+  const std::string line = FirstGitError(failure);
+  return StartsWithAny(line, kGitDamageErrors) &&
+         absl::StrContains(line, ".git/objects/pack/pack-");
+}
+
+// Only a reason to check the disk, since the text may be pushed content.
+bool MentionsLocalError(const absl::Status& failure) {
+  const std::string errors = objects::ErrorDetail(failure, "stderr");
+  return absl::c_any_of(kLocalErrors, [&errors](int error) {
+    return absl::StrContains(errors, std::generic_category().message(error));
+  });
 }
 
 // An estimate, since files come and go meanwhile.
@@ -61,10 +109,11 @@ int64_t BytesBelow(storage::FileSystem* file_system, const storage::StorePath& d
 
 int LocalErrnoOf(const absl::Status& failure) {
   if (failure.ok()) return 0;
-  const std::string git_errors = objects::ErrorDetail(failure, "stderr");
+  const std::string line = FirstGitError(failure);
+  const bool is_io_error = StartsWithAny(line, kGitIoErrors);
   for (const int error : kLocalErrors) {
     if (storage::ErrnoOf(failure) == error ||
-        absl::StrContains(git_errors, ": " + std::generic_category().message(error))) {
+        (is_io_error && absl::EndsWith(line, ": " + std::generic_category().message(error)))) {
       return error;
     }
   }
@@ -159,8 +208,23 @@ void LocalCondition::AddWeakness(NodeReport* report) const {
   }
 }
 
+absl::Status LocalCondition::ProbeLikeAPush() {
+  if (is_probing_.exchange(true)) return absl::OkStatus();
+  const storage::StorePath directory = txn::layout::Staging() / "push-probe";
+  absl::Status works = storage::MakeDirectories(*file_system_, directory);
+  for (int i = 1; i < kPushProbeFiles && works.ok(); ++i) {
+    const auto file = directory.Child(absl::StrCat(i));
+    works = file.ok() ? storage::WriteFile(*file_system_, *file, "probe") : file.status();
+  }
+  if (works.ok()) works = storage::WriteFileSynced(*file_system_, directory / "synced", "probe");
+  works.Update(storage::RemoveTree(*file_system_, directory));
+  is_probing_.store(false);
+  return works;
+}
+
 void LocalCondition::NoteWriteFailure(const absl::Status& failure, int64_t bytes) {
-  const int error = LocalErrnoOf(failure);
+  int error = LocalErrnoOf(failure);
+  if (error == 0 && MentionsLocalError(failure)) error = LocalErrnoOf(ProbeLikeAPush());
   if (error == 0 && !ShowsDamage(failure)) return;
   const int64_t free_bytes = file_system_->FreeBytes().value_or(0);
   const absl::Duration now = clock_->Monotonic();

@@ -7,6 +7,7 @@
 #ifndef REPOTXN_CLUSTER_LOCAL_CONDITION_H_
 #define REPOTXN_CLUSTER_LOCAL_CONDITION_H_
 
+#include <atomic>
 #include <cstdint>
 #include <set>
 #include <string>
@@ -23,6 +24,7 @@
 namespace repotxn::cluster {
 
 // The errno of a failure that this machine caused, also if a Git process reported it; otherwise 0.
+// Pushed content that Git quotes has no effect on the result.
 int LocalErrnoOf(const absl::Status& failure);
 
 class LocalCondition {
@@ -50,12 +52,15 @@ class LocalCondition {
 
  private:
   absl::Status ProbeStore() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Creates many files, unless another call is doing so.
+  absl::Status ProbeLikeAPush();
   void AddWeakness(NodeReport* report) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   txn::Store* const store_;
   storage::FileSystem* const file_system_;
   storage::Clock* const clock_;
   const absl::Duration lease_;
+  std::atomic<bool> is_probing_{false};
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   absl::Status apply_failure_ ABSL_GUARDED_BY(mutex_);
