@@ -34,7 +34,7 @@ void SortByHealth(const NodeReports& reports, std::vector<wal::NodeName>* nodes)
   const auto rank = [&reports](const wal::NodeName& node) {
     const NodeReport& report = reports.at(node);
     return std::tuple(!report.fault.empty(), !report.not_following.empty(), report.has_problem(),
-                      report.has_handed_over);
+                      report.is_assumed, report.has_handed_over);
   };
   std::stable_sort(nodes->begin(), nodes->end(),
                    [&rank](const auto& a, const auto& b) { return rank(a) < rank(b); });
@@ -60,8 +60,7 @@ absl::StatusOr<NodeReport> FaultWatch::ReportOf(const wal::NodeName& node, absl:
   if (!absl::IsUnimplemented(answer.status())) return answer.status();
   // An earlier release, unless the node is still opening its store.
   REPOTXN_RETURN_IF_ERROR(link_->Call(node, kPingMethod, "", {}, {}, timeout).status());
-  // The flag ranks it below nodes that are known to be healthy, and limits the rate of hand-overs.
-  return NodeReport{.has_handed_over = true, .format_level = wal::kBaseFormatLevel};
+  return NodeReport{.is_assumed = true, .format_level = wal::kBaseFormatLevel};
 }
 
 NodeReports FaultWatch::ReportsOf(const std::vector<wal::NodeName>& nodes, absl::Duration timeout) {

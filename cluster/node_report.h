@@ -32,6 +32,7 @@ struct NodeReport {
   bool lacks_space = false;         // The weakness is a lack of space.
   bool has_damage = false;          // The scrubber has found damage that it has not repaired.
   bool has_handed_over = false;     // It gave up the log because of a problem, a short time ago.
+  bool is_assumed = false;          // An earlier release, which reports nothing. Not encoded.
   std::optional<int64_t> free_bytes = {};
   // What running writes occupy and will give back if they fail. Measured only if space is short.
   std::optional<int64_t> staged_bytes = {};
@@ -57,7 +58,7 @@ absl::StatusOr<NodeReport> DecodeNodeReport(absl::string_view bytes);
 
 // Whether the log is better off on `other` than on `node`. A fault is left for any node without
 // one. A lesser problem may be caused by the load and follow the log around, so it never moves the
-// log between two nodes that have both handed it over recently.
+// log between two nodes that have both handed it over recently, nor to one of unknown condition.
 bool IsBetterOwner(const NodeReport& other, const NodeReport& node);
 
 }  // namespace repotxn::cluster
