@@ -15,6 +15,8 @@ namespace {
 
 constexpr absl::string_view kCopyMethod = "node.copy";
 constexpr absl::Duration kRecoveryTimeout = absl::Seconds(10);
+// Newest entries whose payload is looked for.
+constexpr uint64_t kShownEntries = 20;
 
 }  // namespace
 
@@ -115,6 +117,24 @@ absl::Status Recovery::CheckStillOwns() {
   if (!wal::IsAheadOf(rows, known)) return absl::OkStatus();
   replica_->Hold();
   return wal::CheckMayOwn(rows, {{replica_->log()->self(), known}});
+}
+
+absl::StatusOr<Survey> Recovery::Look() {
+  Survey survey;
+  const std::vector<wal::NodeName> nodes = NodesAndOthers();
+  survey.views = Views(nodes, nodes.size() + 1, wal::NodeName());
+  REPOTXN_ASSIGN_OR_RETURN(survey.rows, replica_->log()->ReadRows());
+  if (!survey.rows.record) return survey;
+  const uint64_t newest = replica_->View().committed.lsn.value();
+  const wal::Lsn first(newest - std::min(newest, kShownEntries) + 1);
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::LogRow> entries, replica_->log()->ReadEntries(first, 0));
+  std::vector<PayloadRow> rows;
+  for (const wal::LogRow& entry : entries) {
+    REPOTXN_ASSIGN_OR_RETURN(const wal::EntryHeader header, wal::HeaderOfRow(entry));
+    if (!entry.holders.empty()) rows.push_back({header.lsn, entry.holders});
+  }
+  survey.payload_copies_min = LeastPayloadCopies(*survey.rows.record, survey.views, rows);
+  return survey;
 }
 
 absl::Status Recovery::Repair(const wal::NodeName& node, const wal::NodeName& from) {

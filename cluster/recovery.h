@@ -42,13 +42,19 @@ class Recovery {
   ~Recovery();
 
   // Before this node takes the log over: whether a majority of the replicas, as it finds them now, agrees that the sequencer knows
-  // everything. kFailedPrecondition, kUnavailable: wal::CheckMayOwn(). The replicas in `responsive` are asked first.
-  absl::Status CheckMayOwn(const wal::ReplicaRecord& record, const std::vector<wal::NodeName>& responsive = {});
+  // everything. kFailedPrecondition, kUnavailable: wal::CheckMayOwn().
+  absl::Status CheckMayOwn(const wal::ReplicaRecord& record) { return CheckMayOwn(record, {}); }
+  // The same. The replicas in `responsive` are asked first.
+  absl::Status CheckMayOwn(const wal::ReplicaRecord& record, const std::vector<wal::NodeName>& responsive);
   // The same for founding a store that the sequencer does not know: wal::CheckMayFound().
   absl::Status CheckMayFound();
   // Of the owner, now and then: it need not wait for its next group to hear that the sequencer was restored. kFailedPrecondition: it
   // was, and this node owns the log no more.
   absl::Status CheckStillOwns();
+
+  // The views, rows and payload copies of a survey. Asks the nodes in turn. kUnavailable. Node::TakeSurvey() fills in the other
+  // fields too, and works without the sequencer.
+  absl::StatusOr<Survey> Look();
 
   // What an operator does; the contracts are those of txn/.
   absl::StatusOr<txn::RestoredLog> Restore(const std::vector<wal::NodeName>& without) { return restore_.Run(Nodes(), without); }

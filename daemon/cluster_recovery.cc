@@ -13,6 +13,7 @@
 #include "admin/call.h"
 #include "admin/json_fields.h"
 #include "daemon/cluster_api.h"
+#include "daemon/cluster_status.h"
 #include "daemon/error_reply.h"
 #include "storage/status_macros.h"
 
@@ -184,6 +185,21 @@ std::vector<std::string> DamageLines(const std::vector<cluster::NodeDamage>& nod
     for (const std::string& finding : node.findings) lines.push_back(absl::StrCat("damaged on node ", node.node.text(), ": ", finding));
   }
   return lines;
+}
+
+absl::Status ClusterRecovery::AddRisks(Json& status) {
+  const Json full = ClusterStatusJson(node_);
+  if (!full.value("etcd_reachable", false)) return absl::UnavailableError("cannot read the cluster's state: etcd does not answer");
+  for (Json& member : status["members"]) {
+    member["answers"] = false;
+    for (const Json& surveyed : full["members"]) {
+      if (surveyed.value("id", "") == member.value("id", "")) member.update(surveyed);
+    }
+  }
+  for (const char* const field : {"at_risk", "risks", "payload_copies_min"}) {
+    if (full.contains(field)) status[field] = full[field];
+  }
+  return absl::OkStatus();
 }
 
 bool ClusterRecovery::Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {

@@ -16,6 +16,8 @@
 #include <string>
 #include <vector>
 
+#include "absl/status/status.h"
+#include "admin/call.h"
 #include "cluster/node.h"
 #include "daemon/http_message.h"
 
@@ -28,6 +30,9 @@ class ClusterRecovery {
  public:
   // `node` must outlive it.
   explicit ClusterRecovery(cluster::Node* node) : node_(node) {}
+
+  // Adds to a status what the nodes say themselves, and what is at risk. kUnavailable: etcd does not answer.
+  absl::Status AddRisks(admin::Json& status);
 
   // Answers a request to one of the addresses above; false: it is to another one.
   bool Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
