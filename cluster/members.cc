@@ -223,8 +223,8 @@ absl::StatusOr<std::optional<wal::MemberChange>> Members::PlanReplace(const wal:
   if (!member.ok()) {
     if (joining || !successor.ok()) return member.status();
     REPOTXN_ASSIGN_OR_RETURN(const auto replaced_by, SuccessorOf(node));
-    // An earlier release, or the owner by itself, replaces a node without leaving a row.
-    const bool is_done = replaced_by ? *replaced_by == by.plain().text() : options_.nodes.contains(node.plain());
+    // The owner replaces a node's lost disk by itself, without leaving a row.
+    const bool is_done = node.plain() == by.plain() || replaced_by == by.plain().text();
     if (is_done) return done;
     return member.status();
   }

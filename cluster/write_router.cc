@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/cord.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
 #include "wal/replicated/replica_proposals.h"
@@ -15,6 +16,7 @@ namespace {
 constexpr absl::Duration kReconnectPause = absl::Milliseconds(100);
 // How long the gate is tried at a time: short writes drain within it.
 constexpr absl::Duration kGatePatience = absl::Milliseconds(1250);
+constexpr absl::string_view kFailedTransferMark = "repotxn/failed_transfer";
 
 absl::Status NotTheOwner() {
   return absl::UnavailableError("cannot hand over: this node is not the owner");
@@ -112,7 +114,11 @@ absl::StatusOr<Handover> WriteRouter::Drain(
       successor = *chosen;
     }
     if (!gate_.Close(patience)) return false;
-    transferred = node_->is_owner() ? node_->Transfer(successor) : NotTheOwner();
+    transferred = NotTheOwner();
+    if (node_->is_owner()) {
+      transferred = node_->Transfer(successor);
+      transferred.SetPayload(kFailedTransferMark, absl::Cord());  // No effect on OK.
+    }
     pause = drain_.longest_hold();
     pause += gate_.Open();
     return true;
@@ -130,6 +136,10 @@ absl::StatusOr<Handover> WriteRouter::HandOver(const wal::NodeName& to,
 absl::StatusOr<Handover> WriteRouter::HandOverWhenIdle(const wal::NodeName& to,
                                                        KeepWaiting keep_waiting) {
   return Drain([&] { return ChooseSuccessor(to); }, keep_waiting, kGatePatience);
+}
+
+bool WriteRouter::IsFailedTransfer(const absl::Status& handover) {
+  return handover.GetPayload(kFailedTransferMark).has_value();
 }
 
 absl::Status WriteRouter::HandOverToDepart(Departure departure) {

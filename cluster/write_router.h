@@ -92,6 +92,10 @@ class WriteRouter {
   // also ends, with kUnavailable, when this node loses the log or HandOverToStop() is called.
   absl::StatusOr<Handover> HandOverWhenIdle(const wal::NodeName& to, KeepWaiting keep_waiting);
 
+  // Whether a handover failed in the transfer itself. It may have stopped writes for a lease, so do
+  // not repeat it automatically.
+  static bool IsFailedTransfer(const absl::Status& handover);
+
   // The owner cannot drain or remove itself. This checks that the change would be allowed, then
   // calls HandOver(). Ask the new owner for the change afterwards.
   absl::Status HandOverToDepart(Departure departure);

@@ -88,9 +88,11 @@ absl::Status CheckStillWanted(const HttpRequest& request, ResponseWriter& out) {
   return absl::UnavailableError("cannot hand over: writes were still running when the request timed out");
 }
 
-// Returns false, without a reply, if the request failed because the log went to another node meanwhile.
+// Returns false, without a reply, if the request failed because something else moved the log meanwhile.
 bool ReplyUnlessMoved(const absl::StatusOr<Json>& answer, const cluster::Node& node, ResponseWriter& out) {
-  if (absl::IsUnavailable(answer.status()) && !node.is_owner()) return false;
+  if (absl::IsUnavailable(answer.status()) && !node.is_owner() && !cluster::WriteRouter::IsFailedTransfer(answer.status())) {
+    return false;
+  }
   answer.ok() ? out.Reply(200, "application/json", admin::JsonText(*answer)) : ReplyJsonError(answer.status(), out);
   return true;
 }

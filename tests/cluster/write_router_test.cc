@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "cluster/grpc_peer_link.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "storage/errno_status.h"
@@ -80,6 +81,10 @@ TEST_F(WriteRouterTest, RoutesToTheOwnerAndHandsOverOnlyBetweenWrites) {
 
   EXPECT_TRUE(absl::IsUnavailable(follower.HandOver().status()));
   EXPECT_TRUE(absl::IsNotFound(owner.HandOver(c_).status()));
+  // In its own configuration, but never a member.
+  EXPECT_TRUE(absl::IsNotFound(c->members()->Replace(c_, a_)));
+  ASSERT_OK_AND_ASSIGN(const Survey survey, a->recovery()->Look());
+  EXPECT_TRUE(survey.views.contains(b->members()->self()));
   const auto hand_over_during_write = [&] {
     EXPECT_TRUE(absl::IsUnavailable(owner.HandOver(b_, absl::ZeroDuration()).status()));
   };
@@ -135,6 +140,18 @@ TEST_F(WriteRouterTest, HandsOverAfterWaitingOrAFailureAndKnowsFormerMembers) {
   EXPECT_OK(members->Remove(b_));
   EXPECT_OK(members->Remove(b_));
   EXPECT_TRUE(absl::IsNotFound(members->Replace(b_, a_)));
+}
+
+TEST_F(WriteRouterTest, TellsAFailedTransferFromALostOwnership) {
+  ASSERT_OK_AND_ASSIGN(const auto b, Open(b_));
+  ASSERT_OK_AND_ASSIGN(const auto a, Open(a_));
+  ASSERT_EQ(a->AwaitOwner(absl::Minutes(1)).plain(), a_);
+  const absl::Status refused = WriteRouter(b.get()).HandOver(a_).status();
+  EXPECT_TRUE(absl::IsUnavailable(refused) && !WriteRouter::IsFailedTransfer(refused)) << refused;
+
+  b->link()->Serve("node.take_over", nullptr);
+  const absl::Status failed = WriteRouter(a.get()).HandOver(b_).status();
+  EXPECT_TRUE(absl::IsUnavailable(failed) && WriteRouter::IsFailedTransfer(failed)) << failed;
 }
 
 TEST_F(WriteRouterTest, NodeRejectsInvalidOptions) {
