@@ -16,6 +16,7 @@
 #include "cluster/local_condition.h"
 #include "cluster/log_subscription.h"
 #include "cluster/owner_watch.h"
+#include "cluster/peer_hearsay.h"
 #include "cluster/peer_probe.h"
 #include "cluster/pem.h"
 #include "cluster/surveyor.h"
@@ -145,7 +146,11 @@ class Node::Impl {
     });
     upkeep_ = std::make_unique<EtcdUpkeep>(store_.get(), sequencer_.get(), link_.get(), options_.etcd_space, options_.lease);
     reads_ = std::make_unique<ReadIndex>(store_.get(), sequencer_.get(), link_.get(), options_.names(), options_.lease);
+    hearsay_ = std::make_unique<PeerHearsay>(store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease,
+                                             options_.names(), [this] { Wake(); });
     thread_ = std::thread([this] { Work(); });
+    // The other two threads block while etcd is unreachable.
+    asker_ = std::thread([this] { hearsay_->Run([this] { return PauseUnlessStopped(); }); });
     watcher_ = std::thread([this] { WatchOwner(); });
     return absl::OkStatus();
   }
@@ -157,8 +162,13 @@ class Node::Impl {
       is_stopped_ = true;
       wake_.SignalAll();
     }
+<<<<<<< HEAD
     upkeep_->RequestStop();
     for (std::thread* const thread : {&thread_, &watcher_}) {
+=======
+    upkeep_->Stop();
+    for (std::thread* const thread : {&thread_, &watcher_, &asker_}) {
+>>>>>>> b9ea9a4 (Learn the owner from peers; drop abandoned writes)
       if (thread->joinable()) thread->join();
     }
     for (const absl::string_view method : {kTakeOverMethod, kBarrierMethod}) link_->Serve(method, nullptr);
@@ -200,11 +210,15 @@ class Node::Impl {
     const auto record = store_->replica()->log()->record();
     return !record || record->HasReplica(self_);
   }
-  bool is_owner() const { return store_->replica()->Status().refusal.ok(); }
+  bool is_owner() const {
+    // The store learns of a lost ownership only in the next round of Work().
+    const txn::ReplicaStatus status = store_->replica()->Status();
+    return status.is_owner && status.refusal.ok();
+  }
 
   wal::NodeName owner() const {
     if (is_owner()) return self_;
-    const auto record = store_->replica()->log()->record();
+    const auto record = hearsay_->record();
     // It is ours in the sequencer, and does not go on here yet.
     return record && record->owner != self_ ? record->owner : wal::NodeName();
   }
@@ -460,6 +474,8 @@ class Node::Impl {
       }
       const absl::Status done = WorkOnce(round);
       condition_->NoteRound(done);
+      // kFailedPrecondition: etcd has answered, with rows from a backup.
+      if (done.ok() || absl::IsFailedPrecondition(done)) hearsay_->NoteContact();
       if (absl::IsOutOfRange(done) && txn::AskForCopy(file_system_.get()).ok()) {
         storage::LogWarning(
             "node is behind the retained log; restarting with a copy of another node's store");
@@ -512,14 +528,28 @@ class Node::Impl {
     return is_stopped_;
   }
 
+  bool PauseUnlessStopped() {
+    const storage::MutexLock lock(&mutex_);
+    if (!is_stopped_) wake_.WaitFor(&mutex_, RoundTime());
+    return !is_stopped_;
+  }
+
+  // A store that has stopped takes nothing more until it is opened again, so another node has to own the log.
+  void StandAside() {
+    wal::SequencedReplicator* const log = store_->replica()->log();
+    absl::Status done = members_->Withdraw();
+    // Writes are still forwarded, to whichever node owns the log now.
+    done.Update(log->CheckOwnership());
+    done.Update(log->ReadRecord().status());
+    if (std::exchange(has_stood_aside_, done.ok()) && !done.ok()) {
+      storage::LogWarning(absl::StrCat("cannot leave the log to another node; trying again: ", done.message()));
+    }
+  }
+
   absl::Status WorkOnce(int round) {
     txn::Replica* const replica = store_->replica();
     if (absl::Status fault = store_->Health(); !fault.ok()) {
-      // It takes nothing more until it is opened again: another node is to go on.
-      IgnoreBecause(members_->Withdraw(), "it lapses when this node ends");
-      // Writes are still forwarded, to whichever node owns the log now.
-      IgnoreBecause(replica->log()->CheckOwnership(), "the next round asks again");
-      IgnoreBecause(replica->log()->ReadRecord().status(), "the next round asks again");
+      StandAside();
       return fault;
     }
     // The others wait for an announced node that has claimed the log, even if it cannot catch up.
@@ -649,6 +679,7 @@ class Node::Impl {
   std::unique_ptr<FaultWatch> faults_;
   std::unique_ptr<EtcdUpkeep> upkeep_;
   std::unique_ptr<Surveyor> surveyor_;
+  std::unique_ptr<PeerHearsay> hearsay_;
   std::unique_ptr<LogSubscription> subscription_;  // of the first thread
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
@@ -658,10 +689,14 @@ class Node::Impl {
   absl::Status health_ ABSL_GUARDED_BY(mutex_) = absl::UnavailableError("node has just started");
   absl::Duration reached_at_ ABSL_GUARDED_BY(mutex_);  // when a majority was reached last
   absl::Duration missed_at_ ABSL_GUARDED_BY(mutex_);   // when it was last not reached
-  std::thread thread_, watcher_;
+  std::thread thread_, watcher_, asker_;
   absl::Duration next_look_;  // of the first thread: for a majority
   absl::Duration next_metadata_look_;  // of the first thread
+<<<<<<< HEAD
   bool has_followed_ = false;  // of the first thread: its last round succeeded
+=======
+  bool has_stood_aside_ = true;  // of the first thread: whether StandAside() succeeded last time
+>>>>>>> b9ea9a4 (Learn the owner from peers; drop abandoned writes)
   std::atomic<bool> is_announced_{false};
 };
 

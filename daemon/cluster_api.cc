@@ -10,6 +10,7 @@
 #include "daemon/cluster_status.h"
 #include "daemon/error_reply.h"
 #include "daemon/metrics.h"
+#include "storage/clock.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -92,8 +93,24 @@ absl::Status ClusterApi::ForwardToOwner(const HttpRequest& request, const BodyRe
 void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
                        const std::function<void()>& serve) {
   absl::Status failure;
-  const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out, &failure); };
-  const absl::Status routed = router_.Write(request.path, serve, forward);
+  const absl::Duration arrived = storage::Clock::System()->Monotonic();
+  // A write that has waited for a hand-over or an owner must not commit long after its client has given up.
+  const auto refuse_if_abandoned = [&] {
+    out.SetHeld(false);
+    if (out.client_state() == ClientState::kWaiting || storage::Clock::System()->Monotonic() - arrived < kLongHold) return false;
+    out.notes().detail = "the client left while the write was held back";
+    out.Reply(503, "text/plain", "the connection was closed while the write was held back; nothing was written\n",
+              {{"Retry-After", "1"}});
+    return true;
+  };
+  const auto serve_if_wanted = [&] {
+    if (!refuse_if_abandoned()) serve();
+  };
+  const auto forward = [&](const cluster::OwnerAddress& owner) {
+    return refuse_if_abandoned() ? cluster::ForwardResult::kSent : Forward(owner, request, body, out, &failure);
+  };
+  out.SetHeld(true);
+  const absl::Status routed = router_.Write(request.path, serve_if_wanted, forward);
   if (routed.ok()) return;
   if (absl::IsFailedPrecondition(routed)) {
     return out.Reply(503, "text/plain",

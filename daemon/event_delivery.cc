@@ -86,7 +86,11 @@ void EventDelivery::AwaitRetry(const absl::Status& status) {
     store_->ReleaseConsumer(name_);
   }
   if (!Pause(kClaimPeriod) || !absl::IsNotFound(status)) return;
-  IgnoreBecause(store_->JoinConsumer(name_, options_.group), "the next batch fails and tries again");
+  // After a failure the next batch fails too, and comes here again.
+  const absl::Status joined = store_->JoinConsumer(name_, options_.group);
+  if (std::exchange(has_joined_, joined.ok()) && !joined.ok()) {
+    storage::LogWarning(absl::StrCat("cannot register the consumer ", name_, " again: ", joined.message()));
+  }
 }
 
 absl::Status EventDelivery::DeliverBatch() {

@@ -80,6 +80,7 @@ class EventDelivery {
   wal::Lsn failing_lsn_;
   int failures_ = 0;
   absl::Status reported_;
+  bool has_joined_ = true;  // Whether the latest attempt to register again succeeded.
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::SteadyCondVar stopping_;

@@ -9,6 +9,7 @@
 #include "daemon/gzip_body.h"
 #include "storage/check.h"
 #include "storage/log.h"
+#include "storage/clock.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -94,6 +95,15 @@ void HttpExchange::Reply(int status, absl::string_view content_type, absl::strin
 ClientState HttpExchange::client_state() {
   if (is_broken_.load()) return ClientState::kGone;
   return has_client_closed_.load() ? ClientState::kClosed : ClientState::kWaiting;
+}
+
+void HttpExchange::SetHeld(bool is_held) {
+  held_since_ns_.store(is_held ? absl::ToInt64Nanoseconds(storage::Clock::System()->Monotonic()) : -1);
+}
+
+bool HttpExchange::IsHeldLong() const {
+  const int64_t since = held_since_ns_.load();
+  return since >= 0 && storage::Clock::System()->Monotonic() - absl::Nanoseconds(since) >= kLongHold;
 }
 
 void HttpExchange::Break(const absl::Status& reason) {

@@ -75,12 +75,16 @@ class HttpExchange final : public ResponseWriter {
   void FillSilence(absl::string_view filler, absl::Duration silence) override { response_.FillSilence(filler, silence); }
   void Abort() override { response_.Break(absl::AbortedError("the response was cut off")); }
   ClientState client_state() override;
+  void SetHeld(bool is_held) override;
+  // Whether SetHeld(true) has been in force for kLongHold. Thread-safe.
+  bool IsHeldLong() const;
 
  private:
   const HttpRequest request_;
   const std::function<void()> wake_;
   Spool* const spool_;
   bool is_bulk_ = false;
+  std::atomic<int64_t> held_since_ns_{-1};  // Monotonic; negative if not held.
   BytePipe body_;
   BytePipe response_;
   TransferRecord record_;

@@ -73,6 +73,9 @@ enum class ClientState : uint8_t {
   kGone,
 };
 
+// After a wait this long, kClosed means that the client has given up. Some clients close their sending side and still read.
+inline constexpr absl::Duration kLongHold = absl::Milliseconds(500);
+
 class ResponseWriter {
  public:
   virtual ~ResponseWriter() = default;
@@ -87,6 +90,9 @@ class ResponseWriter {
   // Cuts off a response that has begun, so that the client cannot take it for a complete one.
   virtual void Abort() {}
   virtual ClientState client_state() { return ClientState::kWaiting; }
+  // Whether the handler is waiting for its turn. After kLongHold a node that has forwarded the request is told that it is queued,
+  // and cancels it if its client has left.
+  virtual void SetHeld(bool /*is_held*/) {}
 
   // A whole answer at once, with its length.
   virtual void Reply(int status, absl::string_view content_type, absl::string_view body,
@@ -117,6 +123,7 @@ class ResponseFilter : public ResponseWriter {
   void FillSilence(absl::string_view filler, absl::Duration silence) override { out_->FillSilence(filler, silence); }
   void Abort() override { out_->Abort(); }
   ClientState client_state() override { return out_->client_state(); }
+  void SetHeld(bool is_held) override { out_->SetHeld(is_held); }
   RequestNotes& notes() override { return out_->notes(); }
 
  private:

@@ -197,7 +197,7 @@ absl::Status InjectedRequest::Wait(absl::Duration timeout) {
       }
     });
   }
-  return heartbeat_(/*is_queued=*/ticket_.has_value());
+  return heartbeat_(/*is_queued=*/ticket_.has_value() || exchange_->IsHeldLong());
 }
 
 }  // namespace repotxn::daemon

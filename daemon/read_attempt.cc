@@ -87,7 +87,9 @@ absl::Status HeldResponse::BeginPassing() {
 void HeldResponse::Release() {
   if (is_passing_ || status_ == 0) return;
   if (is_aborted_) {
-    IgnoreBecause(BeginPassing(), "the response is cut off in any case");
+    if (const absl::Status sent = BeginPassing(); !sent.ok() && notes().detail.empty()) {
+      notes().detail = std::string(sent.message());
+    }
     return ResponseFilter::Abort();
   }
   is_passing_ = true;

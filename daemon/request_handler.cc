@@ -113,7 +113,7 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
   if (node_ == nullptr) return admission;
   if (request.is_delegated) admission.lane = kDelegatedLane;
   if (route.runs_on_owner && !node_->is_owner()) admission.lane = kForwardLane;
-  admission.watches_client = admission.lane == kForwardLane || route.is_cluster;
+  admission.watches_client = route.runs_on_owner || route.is_cluster;
   // The sender has not heard of the handover yet, and can no longer send the body elsewhere.
   admission.runs_while_stopping = !request.is_delegated && cluster_->forwarder()->IsForwarded(request);
   return admission;

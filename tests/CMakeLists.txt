@@ -170,6 +170,7 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(DamagedNodeRepairsItself cluster_damage --only "clean.(delete.meta/CURRENT|flip.NODE|delete.*packed-refs)")
   repotxn_e2e(ReadsOnOtherNodesAreAsNewAsAsked cluster_reads --rounds 20)
   repotxn_e2e(AnyNodeAnswersAsTheOwnerDoes cluster_front)
+  repotxn_e2e(WaitingWritesFindTheOwnerOrAreDropped cluster_waiting_writes)
   set(member_faults replace_node,members_race,drain_owner)
   repotxn_e2e(ClusterOutlivesFaults cluster_faults
     --only restart_holder,trimmed_away,stop_owner,kill_etcd_leader,restore_etcd,repair_node,${member_faults})
