@@ -162,13 +162,8 @@ class Node::Impl {
       is_stopped_ = true;
       wake_.SignalAll();
     }
-<<<<<<< HEAD
     upkeep_->RequestStop();
-    for (std::thread* const thread : {&thread_, &watcher_}) {
-=======
-    upkeep_->Stop();
     for (std::thread* const thread : {&thread_, &watcher_, &asker_}) {
->>>>>>> b9ea9a4 (Learn the owner from peers; drop abandoned writes)
       if (thread->joinable()) thread->join();
     }
     for (const absl::string_view method : {kTakeOverMethod, kBarrierMethod}) link_->Serve(method, nullptr);
@@ -692,11 +687,8 @@ class Node::Impl {
   std::thread thread_, watcher_, asker_;
   absl::Duration next_look_;  // of the first thread: for a majority
   absl::Duration next_metadata_look_;  // of the first thread
-<<<<<<< HEAD
   bool has_followed_ = false;  // of the first thread: its last round succeeded
-=======
   bool has_stood_aside_ = true;  // of the first thread: whether StandAside() succeeded last time
->>>>>>> b9ea9a4 (Learn the owner from peers; drop abandoned writes)
   std::atomic<bool> is_announced_{false};
 };
 
