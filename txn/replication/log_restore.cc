@@ -123,6 +123,11 @@ absl::StatusOr<RestoredLog> LogRestore::RunHere(const std::vector<wal::NodeName>
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName newest, wal::NewestReplica(rows, views, nodes));
   if (newest != self) return absl::AbortedError("another node now has newer entries");
   REPOTXN_ASSIGN_OR_RETURN(const wal::RestorePlan plan, wal::PlanRestore(rows, views, self, nodes));
+  // A replica that is left out may have delivered later entries, whose LSNs will be used again.
+  const auto was_asked = [&](const wal::NodeName& node) { return views.contains(node); };
+  if (!std::all_of(plan.record.replicas.begin(), plan.record.replicas.end(), was_asked)) {
+    REPOTXN_RETURN_IF_ERROR(replica_->PrepareCut(views.at(self).committed));
+  }
   REPOTXN_RETURN_IF_ERROR(replica_->Restore(rows, plan));  // 3
   const wal::Lsn before = rows.head ? rows.head->position.lsn : wal::Lsn::Zero();
   storage::LogInfo(absl::StrCat("restored the sequencer from LSN ", before.value(), " to LSN ",
