@@ -13,6 +13,8 @@ namespace repotxn::daemon {
 namespace {
 
 constexpr absl::Duration kClaimPeriod = absl::Milliseconds(250);
+// Another node can replace the consumer, and an interrupt that was meant for the old one is then lost.
+constexpr absl::Duration kGroupWaitMax = absl::Seconds(1);
 
 bool IsAcknowledged(const txn::Store& store, const std::string& name, wal::Lsn lsn) {
   return std::ranges::any_of(store.ListConsumers(), [&](const txn::ConsumerInfo& consumer) {
@@ -95,7 +97,8 @@ void EventDelivery::AwaitRetry(const absl::Status& status) {
 
 absl::Status EventDelivery::DeliverBatch() {
   REPOTXN_RETURN_IF_ERROR(Claim());
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<txn::ConsumedEntry> entries, store_->NextEntries(name_, {}));
+  const absl::Duration wait = options_.group.empty() ? absl::InfiniteDuration() : kGroupWaitMax;
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<txn::ConsumedEntry> entries, store_->NextEntries(name_, {.wait = wait}));
   if (!entries.empty() && REPOTXN_PLANT("daemon.acknowledge_before_delivery")) {
     REPOTXN_RETURN_IF_ERROR(store_->AcknowledgeEntries(name_, entries.back().lsn));
   }
