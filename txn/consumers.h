@@ -24,10 +24,10 @@
 // so (kOutOfRange) until its owner takes note with DropConsumer(). One that is stuck or fails delays no other consumer,
 // no commit and no checkpoint [B14].
 //
-// In a cluster. Every node has the consumer and keeps the log for it, unless it is ConsumerStart::is_local. An
-// acknowledgement reaches the other nodes within a second or so, and at Close(); a reader on another node continues from
-// there. Store::ClaimConsumer() chooses one reader. Calls may wait for the sequencer and the other nodes. If those do not
-// answer, the change is made here and published later.
+// In a cluster. A consumer belongs to its node, unless it is ConsumerStart::is_replicated. Then every node has it and keeps
+// the log for it. An acknowledgement reaches the other nodes within a second or so, and at Close(); a reader on another node
+// continues from there. Store::ClaimConsumer() chooses one reader. Calls may wait for the sequencer and the other nodes. If
+// those do not answer, the change is made here and published later.
 //
 // Names of repositories. An entry names repositories by id; the id is what to remember. `path` is a help for people: the
 // path that the entry itself gave the repository, else the one of its catalogue row when the entry is delivered, else
@@ -60,9 +60,9 @@ struct ConsumerStart {
   // Deliver the content of files over 64 KiB too. The store then keeps it until it is acknowledged, which counts towards
   // StoreOptions::consumer_bytes_max. Stored with the consumer.
   bool large_files = false;
-  // In a cluster, keep the consumer on this node alone. Each node can then have its own of the same name. A copy of the
-  // store, as by `cluster repair`, removes it. Stored with the consumer.
-  bool is_local = false;
+  // In a cluster, share one position between all nodes; DropConsumer() then acts on all of them. Otherwise the consumer
+  // exists on this node alone, and a copy of the store, as by `cluster repair`, removes it. Stored with the consumer.
+  bool is_replicated = false;
 };
 
 struct NextOptions {

@@ -301,7 +301,8 @@ class Store {
   //
   // Makes a consumer, durably. Errors: kAlreadyExists, also while a dropped one of this name waits for DropConsumer();
   // kOutOfRange its first entry is trimmed; kInvalidArgument its first entry lies in the future, or the name is bad;
-  // kResourceExhausted too many. In a cluster the first call on each node succeeds; an existing consumer keeps its position.
+  // kResourceExhausted too many. With `is_replicated` in a cluster, the first call on each node succeeds and an existing
+  // consumer keeps its position. A local consumer of this name gives kAlreadyExists, and is replicated from then on.
   absl::Status CreateConsumer(absl::string_view name, const ConsumerStart& start);
   // All of them, by name, the dropped ones too.
   std::vector<ConsumerInfo> ListConsumers() const;
@@ -326,7 +327,8 @@ class Store {
   absl::Status InterruptConsumer(absl::string_view name);
   // Makes sure that the consumer `name` exists, durably. In a cluster it shares its position with the consumers that join
   // `group` on other nodes; the rest list it as `group`. An existing consumer skips no entry, and leaves its previous group.
-  // While this store is open, DropConsumer() on another node does not end the group. kInvalidArgument for a bad name.
+  // While this store is open, DropConsumer() on another node does not end the group. Nor does a node that leaves it, even
+  // while this store is closed. kInvalidArgument for a bad name.
   absl::Status JoinConsumer(absl::string_view name, absl::string_view group);
   // Whether this node is the one to read a replicated consumer. Call it before handling each entry, and every 250 ms or so
   // after an error. The node keeps its claim until ReleaseConsumer(), or until it has been unreachable, stalled or without the

@@ -18,6 +18,7 @@ class SharedStateTest : public ::testing::Test {
   using Lsns = std::vector<uint64_t>;
   using Code = absl::StatusCode;
   static constexpr absl::Duration kLease = absl::Seconds(3);
+  static constexpr txn::ConsumerStart kShared{.is_replicated = true};
 
   // The first commit of a test has LSN 2.
   void SetUp() override {
@@ -70,13 +71,6 @@ class SharedStateTest : public ::testing::Test {
     const std::string name = Node(node).text();
     is_isolated ? nodes_.engine().CutOff(name) : nodes_.engine().Reconnect(name);
   }
-  // Leaves a consumer as version 0.1.0 does: with a position and nothing else.
-  void CreateOldConsumer(size_t node, absl::string_view name) {
-    ASSERT_THAT(At(node).Close(), IsOk());
-    ASSERT_THAT(nodes_.world(node).Open(), IsOk());
-    ASSERT_THAT(At(node).CreateConsumer(name, {}), IsOk());
-    Restart(node);
-  }
 
   absl::StatusOr<std::vector<txn::ConsumedEntry>> Next(size_t node, absl::string_view name = "c") {
     return At(node).NextEntries(name, {.wait = absl::ZeroDuration()});
@@ -114,12 +108,12 @@ class SharedStateTest : public ::testing::Test {
 };
 
 TEST_F(SharedStateTest, AConsumerContinuesAndEndsOnAnyNode) {
-  ASSERT_THAT(At(0).CreateConsumer("c", {}), IsOk());
+  ASSERT_THAT(At(0).CreateConsumer("c", kShared), IsOk());
   Commit(3);
   EXPECT_EQ(Read(0, 1), (Lsns{2, 3, 4}));
   ASSERT_THAT(At(0).RunBackgroundWork(), IsOk());
-  EXPECT_THAT(At(1).CreateConsumer("c", {}), IsOk());
-  EXPECT_THAT(At(1).CreateConsumer("c", {}), StatusIs(Code::kAlreadyExists));
+  EXPECT_THAT(At(1).CreateConsumer("c", kShared), IsOk());
+  EXPECT_THAT(At(1).CreateConsumer("c", kShared), StatusIs(Code::kAlreadyExists));
   EXPECT_EQ(Read(1, 2), (Lsns{3, 4}));
   Commit(2);
   Settle();
@@ -138,7 +132,7 @@ TEST_F(SharedStateTest, AConsumerContinuesAndEndsOnAnyNode) {
 }
 
 TEST_F(SharedStateTest, TheBacklogSurvivesACopyOfEveryNode) {
-  ASSERT_THAT(At(1).CreateConsumer("c", {.large_files = true}), IsOk());
+  ASSERT_THAT(At(1).CreateConsumer("c", {.large_files = true, .is_replicated = true}), IsOk());
   const std::string content(600'000, 'f');
   const auto put = [&](txn::Transaction& txn) {
     return txn.PutFile(id_, "description", {.content = content});
@@ -158,7 +152,7 @@ TEST_F(SharedStateTest, TheBacklogSurvivesACopyOfEveryNode) {
 }
 
 TEST_F(SharedStateTest, ACopyFromAnOlderNodeUsesTheSequencerOrReportsTheLoss) {
-  ASSERT_THAT(At(1).CreateConsumer("c", {}), IsOk());
+  ASSERT_THAT(At(1).CreateConsumer("c", kShared), IsOk());
   ASSERT_THAT(At(1).JoinConsumer("hook", "g"), IsOk());
   Commit(2);
   const txn::LogRestore open0(&nodes_.replica(0), nodes_.link(0));
@@ -194,12 +188,13 @@ TEST_F(SharedStateTest, ANodeThatNeedsACopyStartsNoGroup) {
 
 TEST_F(SharedStateTest, ANodeThatLearnsLateServesWhatItHas) {
   Isolate(2, true);
-  CreateOldConsumer(1, "c");
+  ASSERT_THAT(At(1).CreateConsumer("c", {}), IsOk());
   Isolate(2, false);
   Commit(2);
   TrimEverywhere();
   Restart(2);
   EXPECT_EQ(Listed(0), "");
+  EXPECT_THAT(At(1).CreateConsumer("c", kShared), StatusIs(Code::kAlreadyExists));
   EXPECT_EQ(Read(1), (Lsns{2, 3}));
   Settle();
   // Node 0 still has the entries in its current segment.
@@ -213,23 +208,47 @@ TEST_F(SharedStateTest, ANodeThatLearnsLateServesWhatItHas) {
   EXPECT_EQ(Read(2), Lsns{});
 }
 
-TEST_F(SharedStateTest, LocalConsumersAndOldNamesakesEachGetEverything) {
-  for (const size_t node : {1U, 2U}) {
-    CreateOldConsumer(node, "c");
-    ASSERT_THAT(At(node).CreateConsumer("local", {.is_local = true}), IsOk());
-  }
-  Commit(1);
-  for (const size_t node : {1U, 2U}) {
-    Restart(node);
-    EXPECT_EQ(Read(node, 1), Lsns{2});
-    EXPECT_EQ(Read(node, 1, "local"), Lsns{2});
+TEST_F(SharedStateTest, AConsumerIsLocalUntilItAsksForReplication) {
+  for (size_t node = 0; node < 3; ++node) ASSERT_THAT(At(node).CreateConsumer("c", {}), IsOk());
+  Commit(2);
+  Restart(1);
+  EXPECT_THAT(At(1).CreateConsumer("c", {}), StatusIs(Code::kAlreadyExists));
+  for (size_t node = 0; node < 3; ++node) {
+    EXPECT_EQ(Read(node, node), (Lsns{2, 3}));
     Settle();
   }
-  EXPECT_EQ(Listed(0), "c@2;");
+  ASSERT_THAT(At(0).DropConsumer("c"), IsOk());
+  Settle();
+  EXPECT_EQ(Listed(0) + Listed(1) + Listed(2), "c@2;c@3;");
+  for (const size_t node : {2U, 1U}) {
+    EXPECT_THAT(At(node).CreateConsumer("c", kShared), StatusIs(Code::kAlreadyExists));
+  }
+  Settle();
+  EXPECT_EQ(Listed(1) + Listed(2), "c@2;c@2;");
+}
+
+TEST_F(SharedStateTest, AStoppedMemberKeepsAGroupThatWasLeftButNotOneThatWasDropped) {
+  for (const size_t node : {0U, 1U}) ASSERT_THAT(At(node).JoinConsumer("c", "x"), IsOk());
+  Commit(3);
+  nodes_.Crash(1);
+  Read(0, 1);
+  ASSERT_THAT(At(0).JoinConsumer("c", "y"), IsOk());
+  Settle();
+  Restart(1);
+  ASSERT_THAT(At(1).JoinConsumer("c", "x"), IsOk());
+  Settle();
+  EXPECT_EQ(Read(1), (Lsns{3, 4}));
+  EXPECT_EQ(Listed(2), "x@2;y@2;");
+
+  nodes_.Crash(1);
+  ASSERT_THAT(At(2).DropConsumer("x"), IsOk());
+  Restart(1);
+  Settle();
+  EXPECT_EQ(Listed(1), "y@2;");
 }
 
 TEST_F(SharedStateTest, GroupsKeepTheOldestPositionOfTheirMembers) {
-  CreateOldConsumer(1, "c");
+  ASSERT_THAT(At(1).CreateConsumer("c", {}), IsOk());
   Commit(2);
   ASSERT_THAT(At(0).JoinConsumer("c", "one"), IsOk());
   ASSERT_THAT(At(1).JoinConsumer("c", "one"), IsOk());
@@ -248,18 +267,18 @@ TEST_F(SharedStateTest, GroupsKeepTheOldestPositionOfTheirMembers) {
 
 TEST_F(SharedStateTest, AConsumerCreatedInIsolationSkipsNothing) {
   Isolate(2, true);
-  ASSERT_THAT(At(0).CreateConsumer("c", {}), IsOk());
+  ASSERT_THAT(At(0).CreateConsumer("c", kShared), IsOk());
   nodes_.engine().Reconnect(Node(2).text());
   Commit(2);
   Isolate(2, true);
-  ASSERT_THAT(At(2).CreateConsumer("c", {}), IsOk());
+  ASSERT_THAT(At(2).CreateConsumer("c", kShared), IsOk());
   Isolate(2, false);
   Settle();
   EXPECT_EQ(Listed(0) + Listed(2), "c@1;c@1;");
 }
 
 TEST_F(SharedStateTest, ARemovalOutsideTheClusterIsPublished) {
-  ASSERT_THAT(At(1).CreateConsumer("c", {}), IsOk());
+  ASSERT_THAT(At(1).CreateConsumer("c", kShared), IsOk());
   ASSERT_THAT(At(1).Close(), IsOk());
   ASSERT_THAT(nodes_.world(1).Open(), IsOk());
   ASSERT_THAT(At(1).DropConsumer("c"), IsOk());
@@ -271,7 +290,7 @@ TEST_F(SharedStateTest, ARemovalOutsideTheClusterIsPublished) {
 TEST_F(SharedStateTest, PositionsOutliveAFullOrRestoredSequencer) {
   Commit(3);
   const auto backup = nodes_.engine().TakeBackup();
-  ASSERT_THAT(At(0).CreateConsumer("c", {.from = wal::Lsn(2)}), IsOk());
+  ASSERT_THAT(At(0).CreateConsumer("c", {.from = wal::Lsn(2), .is_replicated = true}), IsOk());
   ASSERT_THAT(At(0).SetHousekeepingPaused(true), IsOk());
   nodes_.engine().SetFull(true);
   Read(0, 1);
@@ -322,7 +341,7 @@ TEST_F(SharedStateTest, OneNodeAtATimeHasTheClaim) {
 }
 
 TEST_F(SharedStateTest, ACutOfTheLogMovesConsumersBack) {
-  ASSERT_THAT(At(0).CreateConsumer("c", {}), IsOk());
+  ASSERT_THAT(At(0).CreateConsumer("c", kShared), IsOk());
   nodes_.network().SetDown(Node(2), true);
   const auto put = [&](txn::Transaction& txn) {
     return txn.PutFile(id_, "description", {.content = std::string(100'000, 'f')});
@@ -339,6 +358,39 @@ TEST_F(SharedStateTest, ACutOfTheLogMovesConsumersBack) {
   owner_ = 2;
   Commit(1);
   EXPECT_EQ(Read(2), Lsns{2});
+}
+
+TEST_F(SharedStateTest, ARestoreWithoutTheNewestNodeMovesConsumersBack) {
+  ASSERT_THAT(At(0).CreateConsumer("c", kShared), IsOk());
+  const auto backup = nodes_.engine().TakeBackup();
+  Commit(1);
+  ASSERT_THAT(nodes_.world(0).Set(id_, Branch("main"), World::At(1)).status, IsOk());
+  EXPECT_EQ(Read(0, 2), (Lsns{2, 3}));
+  ASSERT_THAT(At(0).RunBackgroundWork(), IsOk());
+  nodes_.engine().Restore(*backup);
+  ASSERT_THAT(At(0).RunBackgroundWork(), IsOk());
+  nodes_.Crash(0);
+  txn::LogRestore restore1(&nodes_.replica(1), nodes_.link(1));
+  const txn::LogRestore restore2(&nodes_.replica(2), nodes_.link(2));
+  ASSERT_OK_AND_ASSIGN(const auto restored, restore1.Run(nodes_.names(), {Node(0)}));
+  ASSERT_EQ(restored.head, wal::Lsn(2));
+  owner_ = restored.owner == Node(1) ? 1 : 2;
+  Commit(1);
+  EXPECT_EQ(Read(1), Lsns{3});
+}
+
+TEST_F(SharedStateTest, AnOrdinaryRestoreRepeatsNothing) {
+  ASSERT_THAT(At(0).CreateConsumer("c", kShared), IsOk());
+  const auto backup = nodes_.engine().TakeBackup();
+  Commit(2);
+  Read(2, 2);
+  nodes_.engine().Restore(*backup);
+  txn::LogRestore restore0(&nodes_.replica(0), nodes_.link(0));
+  const txn::LogRestore restore1(&nodes_.replica(1), nodes_.link(1));
+  const txn::LogRestore restore2(&nodes_.replica(2), nodes_.link(2));
+  ASSERT_THAT(restore0.Run(nodes_.names(), {}), IsOk());
+  Settle();
+  EXPECT_EQ(Listed(0) + Listed(2), "c@3;c@3;");
 }
 
 TEST_F(SharedStateTest, ThePauseHoldsForEveryNode) {
@@ -368,7 +420,8 @@ TEST(SharedRowTest, MergesInAnyOrderAndKeepsItsEncoding) {
       {.generation = 1, .is_removed = false, .is_dropped = true},
       {.generation = 1, .is_removed = false, .position = later, .reader = Node(1), .turn = 2},
       {.generation = 2, .is_removed = false, .large_files = true},
-      {.generation = 2}};
+      {.generation = 2},
+      {.generation = 3, .is_left = true, .position = later}};
   for (size_t i = 0; i < ascending.size(); ++i) {
     ASSERT_OK_AND_ASSIGN(const auto row, txn::DecodeSharedRow(txn::EncodeSharedRow(ascending[i])));
     for (size_t j = 0; j < ascending.size(); ++j) {

@@ -171,10 +171,10 @@ void Store::StopHousekeeping() {
 }
 void Store::PauseHousekeeping(bool is_paused) {
   if (impl_->shared() == nullptr) return impl_->maintenance().housekeeper.Pause(is_paused);
-  IgnoreBecause(impl_->shared()->SetPaused(is_paused, /*is_forced=*/true), "it cannot fail");
+  impl_->shared()->ForcePaused(is_paused);
 }
 absl::Status Store::SetHousekeepingPaused(bool is_paused) {
-  if (impl_->shared() != nullptr) return impl_->shared()->SetPaused(is_paused, /*is_forced=*/false);
+  if (impl_->shared() != nullptr) return impl_->shared()->SetPaused(is_paused);
   PauseHousekeeping(is_paused);
   return absl::OkStatus();
 }

@@ -169,9 +169,12 @@ SharedRows CollectSharedRows(const Replication& replication,
     return absl::OkStatus();
   };
   for (const wal::NodeName& node : nodes) {
-    IgnoreBecause(
-        CallForRows(replication.link, node, kSharedRowsMethod, "", CopyStreamReader::OfRows(add)),
-        "an older version has no rows, and the store reads them again when it opens");
+    const absl::Status called =
+        CallForRows(replication.link, node, kSharedRowsMethod, "", CopyStreamReader::OfRows(add));
+    // An older version has no rows. The store reads them again when it opens.
+    if (called.ok() || absl::IsUnimplemented(called)) continue;
+    storage::LogInfo(
+        absl::StrCat("cannot read the consumers of node ", node.text(), ": ", called.message()));
   }
   for (const wal::SequencerRow& each : found) {
     for (const auto& [key, row] : DecodeSharedRows({each}, prefix)) {

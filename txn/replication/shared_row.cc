@@ -13,8 +13,8 @@ namespace repotxn::txn {
 namespace {
 
 constexpr uint32_t kSharedRowVersion = 1;
-constexpr uint32_t kRowIsRemoved = 1, kRowIsDropped = 2, kRowHasLargeFiles = 4;
-constexpr uint32_t kKnownRowFlags = kRowIsRemoved | kRowIsDropped | kRowHasLargeFiles;
+constexpr uint32_t kRowIsRemoved = 1, kRowIsDropped = 2, kRowHasLargeFiles = 4, kRowIsLeft = 8;
+constexpr uint32_t kKnownRowFlags = kRowIsRemoved | kRowIsDropped | kRowHasLargeFiles | kRowIsLeft;
 constexpr size_t kRowPositionOffset = 24;
 constexpr size_t kRowReaderOffset = kRowPositionOffset + wal::kReplicaPositionBytes;
 // A node that was away for longer brings back the consumers that were removed meanwhile.
@@ -33,7 +33,7 @@ uint64_t NextGeneration(uint64_t previous, absl::Time now) {
 SharedRow MergeSharedRows(const SharedRow& a, const SharedRow& b) {
   const auto age = [](const SharedRow& row) {
     return std::tie(row.generation, row.is_removed, row.position.lsn, row.is_dropped,
-                    row.position.chain, row.large_files);
+                    row.position.chain, row.large_files, row.is_left);
   };
   SharedRow merged = age(a) < age(b) ? b : a;
   if (a.generation != b.generation) return merged;
@@ -56,7 +56,7 @@ std::string EncodeSharedRow(const SharedRow& row) {
   std::string out;
   wal::Append32(kSharedRowVersion, &out);
   wal::Append32((row.is_removed ? kRowIsRemoved : 0) | (row.is_dropped ? kRowIsDropped : 0) |
-                    (row.large_files ? kRowHasLargeFiles : 0),
+                    (row.large_files ? kRowHasLargeFiles : 0) | (row.is_left ? kRowIsLeft : 0),
                 &out);
   wal::Append64(row.generation, &out);
   wal::Append64(row.turn, &out);
@@ -76,6 +76,7 @@ absl::StatusOr<SharedRow> DecodeSharedRow(absl::string_view bytes) {
                 .is_removed = (flags & kRowIsRemoved) != 0,
                 .is_dropped = (flags & kRowIsDropped) != 0,
                 .large_files = (flags & kRowHasLargeFiles) != 0,
+                .is_left = (flags & kRowIsLeft) != 0,
                 .turn = wal::Load64(bytes, 16)};
   REPOTXN_ASSIGN_OR_RETURN(row.position, wal::DecodeReplicaPosition(bytes.substr(
                                              kRowPositionOffset, wal::kReplicaPositionBytes)));

@@ -8,8 +8,8 @@
 // that the sequencer lost or refused are written again later.
 //
 // Encoding, little-endian: version (4 bytes, 1), flags (4; bit 0 removed, 1 dropped, 2 large
-// files), generation (8), turn (8), position (32, as in wal/replicated/replica_rows.h), and then
-// the name of the reader.
+// files, 3 left), generation (8), turn (8), position (32, as in wal/replicated/replica_rows.h), and
+// then the name of the reader.
 //
 // Values and pure functions.
 #ifndef REPOTXN_TXN_REPLICATION_SHARED_ROW_H_
@@ -38,6 +38,8 @@ struct SharedRow {
   // The rest is for consumers.
   bool is_dropped = false;
   bool large_files = false;
+  // A tombstone from a node that left the group at `position`. Any remaining member revives it.
+  bool is_left = false;
   wal::LogPosition position{};
   // The node that claimed the consumer last, and the number of claims in this generation.
   wal::NodeName reader{};

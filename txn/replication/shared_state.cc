@@ -44,6 +44,11 @@ wal::Proposal SharedProposal(const std::string& prefix, const std::vector<wal::S
   return proposal;
 }
 
+// A new generation even if nothing seems to change: the row that was read may be stale.
+SharedRow NextPauseRow(const SharedRow& row, bool is_paused, absl::Time now) {
+  return {.generation = NextGeneration(row.generation, now), .is_removed = !is_paused};
+}
+
 }  // namespace
 
 SharedRows DecodeSharedRows(absl::Span<const wal::SequencerRow> rows, absl::string_view prefix) {
@@ -99,7 +104,7 @@ void SharedState::Stop() {
 void SharedState::Run() {
   storage::Clock* const clock = storage::Clock::System();
   while (true) {
-    IgnoreBecause(Sync(), "the next round tries again, and the node reports a lost sequencer");
+    SyncOrWarn();
     const absl::Duration begun = clock->Monotonic();
     const storage::MutexLock lock(&mutex_);
     while (is_running_) {
@@ -137,12 +142,22 @@ absl::Status SharedState::Sync(const std::string& key, const RowEdit& edit) {
   return status;
 }
 
+void SharedState::SyncOrWarn() {
+  const absl::Status synced = Sync();
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (std::exchange(has_warned_, !synced.ok()) || synced.ok()) return;
+  }
+  storage::LogWarning(
+      absl::StrCat("cannot replicate consumer positions and settings for now: ", synced.message()));
+}
+
 void SharedState::TrySync() {
   {
     const storage::MutexLock lock(&mutex_);
     if (!is_reachable_ && root_->options().background_thread) return;
   }
-  IgnoreBecause(Sync(), "the local copy is used, and published later");
+  SyncOrWarn();
 }
 
 void SharedState::SyncAfterTakeOver() {
@@ -151,7 +166,7 @@ void SharedState::SyncAfterTakeOver() {
     const storage::MutexLock lock(&mutex_);
     if (epoch == read_in_epoch_) return;
   }
-  IgnoreBecause(Sync(), "without the sequencer nothing can be committed either");
+  SyncOrWarn();
 }
 
 absl::Status SharedState::Exchange(const std::string& key, const RowEdit& edit) {
@@ -240,7 +255,10 @@ void SharedState::RegainLog() {
     checkpointer_->WithoutTrimming([&] {
       const wal::Lsn mark = wal::LowWaterMark(feed_->table()->positions()).lsn;
       if (!CanRead(each.second.position, mark)) return;
-      IgnoreBecause(table_.Regain(each.first, each.second), "other nodes serve the consumer");
+      if (const absl::Status kept = table_.Regain(each.first, each.second); !kept.ok()) {
+        storage::LogWarning(
+            absl::StrCat("cannot keep the log for ", each.first, ": ", kept.message()));
+      }
     });
   }
 }
@@ -257,7 +275,7 @@ absl::StatusOr<std::string> SharedState::AnswerMerge(absl::string_view header) {
 }
 
 bool SharedState::Broadcast(const std::string& key, const SharedRow& row) {
-  if (!log_->record()) IgnoreBecause(log_->ReadRecord().status(), "checked below");
+  if (!log_->record() && !log_->ReadRecord().ok()) return true;
   const auto record = log_->record();
   if (!record) return true;
   bool may_have_log = false;
@@ -292,10 +310,10 @@ void SharedState::Publish(const std::string& key) {
 
 absl::Status SharedState::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
   REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
-  if (!start.is_local) TrySync();
+  if (start.is_replicated) TrySync();
   const auto known = table_.FindByConsumer(name);
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, feed_->StartPosition(start));
-  absl::Status created = table_.Create(name, position, start.large_files, start.is_local);
+  absl::Status created = table_.Create(name, position, start.large_files, start.is_replicated);
   if (const auto found = table_.FindByConsumer(name); found && !known) Publish(found->key);
   return created;
 }
@@ -320,27 +338,26 @@ absl::Status SharedState::DropConsumer(absl::string_view name) {
   return absl::OkStatus();
 }
 
-absl::Status SharedState::SetPaused(bool is_paused, bool is_forced) {
+absl::Status SharedState::SetPaused(bool is_paused) {
   const std::string key(kSharedPauseKey);
-  // A new generation even if nothing seems to change: the row that was read may be stale.
-  const RowEdit edit = [&](const SharedRow& row) {
-    return SharedRow{.generation = NextGeneration(row.generation, root_->clock()->Now()),
-                     .is_removed = !is_paused};
-  };
-  const absl::Status synced = Sync(key, edit);
-  if (synced.ok()) {
-    Broadcast(key, table_.Get(key).row);
-  } else if (is_forced) {
-    Force(key, edit(table_.Get(key).row));
-  } else {
+  const absl::Status synced = Sync(key, [&](const SharedRow& row) {
+    return NextPauseRow(row, is_paused, root_->clock()->Now());
+  });
+  if (!synced.ok()) {
     return {synced.code(), absl::StrCat("cannot store the housekeeping pause: ", synced.message())};
   }
+  Broadcast(key, table_.Get(key).row);
   return absl::OkStatus();
 }
 
+void SharedState::ForcePaused(bool is_paused) {
+  if (SetPaused(is_paused).ok()) return;
+  const std::string key(kSharedPauseKey);
+  Force(key, NextPauseRow(table_.Get(key).row, is_paused, root_->clock()->Now()));
+}
+
 absl::Status SharedState::PrepareRead(absl::string_view name) {
-  REPOTXN_ASSIGN_OR_RETURN(const bool may_be_stale, table_.NoteRead(name));
-  if (may_be_stale) TrySync();
+  if (table_.NoteRead(name)) TrySync();
   const auto found = table_.FindByConsumer(name);
   if (!found || !found->item.lacks_log) return absl::OkStatus();
   SharedRow row = found->item.row;
@@ -371,7 +388,8 @@ absl::Status SharedState::PrepareRead(absl::string_view name) {
 absl::Status SharedState::RewindTo(const wal::LogPosition& last) {
   REPOTXN_RETURN_IF_ERROR(Sync());
   for (const auto& [key, known] : table_.Rows()) {
-    if (known.is_removed || !absl::StartsWith(key, kSharedConsumerPrefix)) continue;
+    if ((known.is_removed && !known.is_left) || !absl::StartsWith(key, kSharedConsumerPrefix))
+      continue;
     // Also if it seems to be behind: a lost node may return with a later position.
     REPOTXN_RETURN_IF_ERROR(Sync(key, [&](SharedRow row) {
       row.generation = NextGeneration(row.generation, root_->clock()->Now());

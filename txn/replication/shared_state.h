@@ -62,8 +62,9 @@ class SharedState {
   absl::Status CreateConsumer(absl::string_view name, const ConsumerStart& start);
   absl::Status JoinConsumer(absl::string_view name, absl::string_view group);
   absl::Status DropConsumer(absl::string_view name);
-  // With `is_forced` the change is made even if the sequencer does not take it.
-  absl::Status SetPaused(bool is_paused, bool is_forced);
+  absl::Status SetPaused(bool is_paused);
+  // Makes the change even if the sequencer does not take it.
+  void ForcePaused(bool is_paused);
   // Before a consumer reads. kUnavailable if only other nodes may have its next entry.
   absl::Status PrepareRead(absl::string_view name);
   // Before the log is cut after `last`: moves back the consumers that are past it.
@@ -73,6 +74,8 @@ class SharedState {
 
  private:
   void Run() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Sync() for callers that go on with the local copy. Logs when it begins to fail.
+  void SyncOrWarn() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Exchange(const std::string& key, const RowEdit& edit) ABSL_LOCKS_EXCLUDED(mutex_);
   // Takes new consumers out of `changes` while this node may still need a copy of the store. They
   // would start at an entry that no node has.
@@ -101,6 +104,7 @@ class SharedState {
   bool is_running_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_woken_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_reachable_ ABSL_GUARDED_BY(mutex_) = true;
+  bool has_warned_ ABSL_GUARDED_BY(mutex_) = false;
   absl::Duration period_ ABSL_GUARDED_BY(mutex_) = absl::Seconds(1);
   absl::Duration read_at_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();
   uint64_t read_in_epoch_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -1,8 +1,7 @@
 // Rows in the metadata store, below kSharedPrefix:
 //
-//   row/<key>     origin (1 byte), flags (1; bit 0 lacks log, 1 created here), length of the
-//                 consumer's name (1), the name, the shared row
-//   local/<name>  empty: this consumer is not replicated
+//   row/<key>  origin (1 byte), flags (1; bit 0 lacks log, 1 created here, 2 member), length of the
+//              consumer's name (1), the name, the shared row
 #include "txn/replication/shared_table.h"
 
 #include <algorithm>
@@ -20,24 +19,20 @@ namespace repotxn::txn {
 namespace {
 
 constexpr absl::string_view kSharedItemPrefix = "row/";
-constexpr absl::string_view kLocalConsumerPrefix = "local/";
-constexpr uint64_t kItemLacksLog = 1, kItemIsCreatedHere = 2;
+constexpr uint64_t kItemLacksLog = 1, kItemIsCreatedHere = 2, kItemIsMember = 4;
 constexpr size_t kItemHeaderBytes = 3;
 
 std::string SharedItemKey(absl::string_view key) {
   return absl::StrCat(kSharedPrefix, kSharedItemPrefix, key);
 }
 
-std::string LocalConsumerKey(absl::string_view name) {
-  return absl::StrCat(kSharedPrefix, kLocalConsumerPrefix, name);
-}
-
 std::string EncodeSharedItem(const SharedTable::Item& item) {
   std::string out;
   wal::AppendLittle(static_cast<uint64_t>(item.origin), 1, &out);
-  wal::AppendLittle(
-      (item.lacks_log ? kItemLacksLog : 0) | (item.is_created_here ? kItemIsCreatedHere : 0), 1,
-      &out);
+  wal::AppendLittle((item.lacks_log ? kItemLacksLog : 0) |
+                        (item.is_created_here ? kItemIsCreatedHere : 0) |
+                        (item.is_member ? kItemIsMember : 0),
+                    1, &out);
   wal::AppendLittle(item.consumer.size(), 1, &out);
   return out + item.consumer + EncodeSharedRow(item.row);
 }
@@ -52,6 +47,7 @@ absl::StatusOr<SharedTable::Item> DecodeSharedItem(absl::string_view bytes) {
   item.origin = static_cast<SharedTable::Origin>(wal::LoadLittle(bytes, 0, 1));
   item.lacks_log = (wal::LoadLittle(bytes, 1, 1) & kItemLacksLog) != 0;
   item.is_created_here = (wal::LoadLittle(bytes, 1, 1) & kItemIsCreatedHere) != 0;
+  item.is_member = (wal::LoadLittle(bytes, 1, 1) & kItemIsMember) != 0;
   item.consumer = std::string(bytes.substr(kItemHeaderBytes, wal::LoadLittle(bytes, 2, 1)));
   REPOTXN_ASSIGN_OR_RETURN(item.row,
                            DecodeSharedRow(bytes.substr(kItemHeaderBytes + item.consumer.size())));
@@ -80,13 +76,10 @@ SharedTable::SharedTable(storage::MetadataStore* metadata, ConsumerTable* consum
 
 absl::Status SharedTable::Load() {
   std::map<std::string, Item> items;
-  std::set<std::string> local;
   absl::Status decoded;
   const auto visit = [&](absl::string_view key, absl::string_view value) {
     key.remove_prefix(kSharedPrefix.size());
-    if (absl::ConsumePrefix(&key, kLocalConsumerPrefix)) {
-      local.emplace(key);
-    } else if (absl::ConsumePrefix(&key, kSharedItemPrefix) && IsSharedKey(key)) {
+    if (absl::ConsumePrefix(&key, kSharedItemPrefix) && IsSharedKey(key)) {
       auto item = DecodeSharedItem(value);
       decoded = item.status();
       if (item.ok()) items.emplace(key, *std::move(item));
@@ -97,7 +90,6 @@ absl::Status SharedTable::Load() {
   REPOTXN_RETURN_IF_ERROR(decoded);
   const storage::MutexLock lock(&mutex_);
   items_ = std::move(items);
-  local_ = std::move(local);
   on_pause_(!items_[std::string(kSharedPauseKey)].row.is_removed);
   return absl::OkStatus();
 }
@@ -154,7 +146,6 @@ absl::Status SharedTable::Place(const std::string& key, Item next, absl::string_
   const auto write = [&](const wal::LogPosition& position) {
     storage::MetadataBatch batch;
     batch.Put(SharedItemKey(key), EncodeSharedItem(next));
-    batch.Delete(LocalConsumerKey(next.consumer));
     return consumers_->Replace({next.consumer, position, next.row.is_dropped},
                                {next.row.large_files, is_retained, former}, std::move(batch));
   };
@@ -165,7 +156,6 @@ absl::Status SharedTable::Place(const std::string& key, Item next, absl::string_
     status = write(wal::LowWaterMark(consumers_->positions()));
   }
   REPOTXN_RETURN_IF_ERROR(status);
-  local_.erase(next.consumer);
   items_[key] = std::move(next);
   return absl::OkStatus();
 }
@@ -214,14 +204,6 @@ absl::Status SharedTable::ResolveConflict(const std::string& key, const SharedRo
     next.row.generation = remote.generation;
     return Save(key, std::move(next));
   }
-  if (origin == Origin::kMigrated && remote.reader != self_) {
-    storage::MetadataBatch batch;
-    batch.Put(LocalConsumerKey(next.consumer), "");
-    local_.insert(next.consumer);
-    next = Item();
-    next.row = remote;
-    return Save(key, std::move(next), std::move(batch));
-  }
   next.row = origin == Origin::kJoined ? JoinedRow(remote, next.row) : remote;
   return Place(key, std::move(next));
 }
@@ -235,11 +217,16 @@ absl::Status SharedTable::MergeRow(const std::string& key, const SharedRow& remo
   }
   Item next = item;
   next.row = MergeSharedRows(item.row, remote);
-  if (next.row.is_removed && item.is_joined && !item.row.is_dropped) {
-    // Another node has left the group. This one keeps it alive.
-    const uint64_t generation = next.row.generation + 1;
-    next.row = item.row;
-    next.row.generation = generation;
+  const bool is_kept = next.row.is_left ? item.is_member : item.is_joined && !item.row.is_dropped;
+  if (next.row.is_removed && is_kept) {
+    // Another node has left or dropped the group. This one keeps it alive.
+    const SharedRow tombstone = std::exchange(next.row, item.row);
+    // The group has had these entries already.
+    if (tombstone.position.lsn > next.row.position.lsn && !next.row.is_dropped) {
+      next.row.position = tombstone.position;
+      REPOTXN_RETURN_IF_ERROR(consumers_->Advance(next.consumer, next.row.position));
+    }
+    next.row.generation = tombstone.generation + 1;
     next.row.reader = self_;
     next.origin = Origin::kJoined;
     return Save(key, std::move(next));
@@ -321,38 +308,38 @@ SharedTable::Item SharedTable::NewItem(const std::string& key, absl::string_view
   return item;
 }
 
-absl::Status SharedTable::Migrate(absl::string_view name) {
-  const std::string key = absl::StrCat(kSharedConsumerPrefix, name);
-  const std::optional<wal::ConsumerPosition> local = consumers_->Find(name);
-  if (!local || local_.contains(local->name) || !items_[key].row.is_removed) {
-    return absl::OkStatus();
-  }
-  Item item = NewItem(key, name, Origin::kMigrated, local->acknowledged);
-  item.row.is_dropped = local->dropped;
-  item.row.large_files = consumers_->WantsLargeFiles(name);
-  return Save(key, std::move(item));
+absl::Status SharedTable::Migrate(const wal::ConsumerPosition& local) {
+  const std::string key = absl::StrCat(kSharedConsumerPrefix, local.name);
+  const Item& known = items_[key];
+  // The name is that of a group which another consumer of this node has joined.
+  if (!known.consumer.empty()) return absl::OkStatus();
+  Item item = NewItem(key, local.name, Origin::kJoined, local.acknowledged);
+  item.row.is_dropped = local.dropped;
+  item.row.large_files = consumers_->WantsLargeFiles(local.name);
+  if (known.row.is_removed) return Save(key, std::move(item));
+  item.origin = Origin::kPublished;
+  item.row = JoinedRow(known.row, item.row);
+  return Place(key, std::move(item));
 }
 
 absl::Status SharedTable::Create(absl::string_view name, const wal::LogPosition& position,
-                                 bool large_files, bool is_local) {
+                                 bool large_files, bool is_replicated) {
   const storage::MutexLock lock(&mutex_);
   const std::string key = absl::StrCat(kSharedConsumerPrefix, name);
   const auto found = Locate(name);
-  if (found != items_.end() && !is_local && !found->second.is_created_here) {
+  if (!is_replicated) {
+    // The stored row may still name a consumer that was removed while the cluster was not running.
+    if (items_.contains(key)) REPOTXN_RETURN_IF_ERROR(Save(key, items_[key]));
+    return consumers_->Create(name, position, large_files);
+  }
+  if (found != items_.end() && !found->second.is_created_here) {
     Item next = found->second;
     next.is_created_here = true;
     return Save(found->first, std::move(next));
   }
-  const bool exists = consumers_->Find(name).has_value();
-  if (is_local && found == items_.end() && !local_.contains(std::string(name))) {
-    storage::MetadataBatch batch;
-    batch.Put(LocalConsumerKey(name), "");
-    REPOTXN_RETURN_IF_ERROR(consumers_->WriteDurably(std::move(batch)));
-    local_.emplace(name);
-  }
-  if (is_local) return consumers_->Create(name, position, large_files);
-  if (exists && found == items_.end()) REPOTXN_RETURN_IF_ERROR(Migrate(name));
-  if (exists || !items_[key].row.is_removed) {
+  const std::optional<wal::ConsumerPosition> local = consumers_->Find(name);
+  if (local && found == items_.end()) REPOTXN_RETURN_IF_ERROR(Migrate(*local));
+  if (local || !items_[key].row.is_removed) {
     return absl::AlreadyExistsError("a consumer with this name already exists");
   }
   if (position.lsn < wal::LowWaterMark(consumers_->positions()).lsn) {
@@ -369,14 +356,17 @@ absl::Status SharedTable::Join(absl::string_view name, absl::string_view group,
   const std::string key = absl::StrCat(kSharedConsumerPrefix, group);
   const auto previous = Locate(name);
   if (previous != items_.end() && previous->first == key) {
-    previous->second.is_joined = true;
-    return absl::OkStatus();
+    Item next = previous->second;
+    previous->second.is_joined = next.is_joined = true;
+    return std::exchange(next.is_member, true) ? absl::OkStatus() : Save(key, std::move(next));
   }
   std::optional<SharedRow> own;
   if (previous != items_.end()) {
     own = previous->second.row;
     Item left;
     left.row.generation = NextGeneration(own->generation, clock_->Now());
+    left.row.is_left = true;
+    left.row.position = own->position;
     REPOTXN_RETURN_IF_ERROR(Save(previous->first, std::move(left)));
   } else if (const auto local = consumers_->Find(name)) {
     own = SharedRow{.is_dropped = local->dropped, .position = local->acknowledged};
@@ -390,7 +380,7 @@ absl::Status SharedTable::Join(absl::string_view name, absl::string_view group,
   } else if (own) {
     next.row = JoinedRow(next.row, *own);
   }
-  next.is_joined = true;
+  next.is_joined = next.is_member = true;
   return Place(key, std::move(next), former);
 }
 
@@ -403,10 +393,9 @@ absl::Status SharedTable::Remove(absl::string_view name) {
   return Save(found->first, found->second);
 }
 
-absl::StatusOr<bool> SharedTable::NoteRead(absl::string_view name) {
+bool SharedTable::NoteRead(absl::string_view name) {
   const storage::MutexLock lock(&mutex_);
   if (!consumers_->Find(name)) return true;
-  if (Locate(name) == items_.end()) REPOTXN_RETURN_IF_ERROR(Migrate(name));
   const auto found = Locate(name);
   return found != items_.end() && !std::exchange(found->second.is_read_here, true);
 }

@@ -13,7 +13,6 @@
 #include <functional>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 
 #include "absl/base/thread_annotations.h"
@@ -32,9 +31,8 @@ class SharedTable {
   // node has created the same one.
   enum class Origin : uint8_t {
     kPublished,
-    kCreated,   // The other row counts.
-    kMigrated,  // The consumer stays local: it used to get every entry on each node.
-    kJoined,    // The older position counts.
+    kCreated,  // The other row counts.
+    kJoined,   // The older position counts.
   };
   struct Item {
     SharedRow row;
@@ -43,8 +41,9 @@ class SharedTable {
     // The local log begins after row.position. The local consumer retains what there is.
     bool lacks_log = false;
     bool is_created_here = false;
+    bool is_member = false;  // This node has joined the group, and not left it.
     // The rest is not stored.
-    bool is_joined = false;
+    bool is_joined = false;     // Since the store was opened.
     bool is_read_here = false;  // Since another node last advanced it.
     uint64_t proposed_generation = 0;
   };
@@ -73,15 +72,15 @@ class SharedTable {
   // Nothing if the consumer is absent or local.
   std::optional<Found> FindByConsumer(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // These four are durable on this node. Contracts and errors are those of Store.
+  // These three are durable on this node. Contracts and errors are those of Store.
   absl::Status Create(absl::string_view name, const wal::LogPosition& position, bool large_files,
-                      bool is_local) ABSL_LOCKS_EXCLUDED(mutex_);
+                      bool is_replicated) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Join(absl::string_view name, absl::string_view group, const wal::LogPosition& head)
       ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Remove(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Also migrates a consumer of an older version. Returns whether the caller should look for a
-  // newer position first.
-  absl::StatusOr<bool> NoteRead(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // Returns whether the caller should look for a newer position before it reads.
+  bool NoteRead(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // The rows whose entries the local consumer does not retain.
   SharedRows Lacking() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -106,7 +105,8 @@ class SharedTable {
                      bool is_retained = false) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status Save(const std::string& key, Item next, storage::MetadataBatch batch = {})
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  absl::Status Migrate(absl::string_view name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Replicates a local consumer under its own name.
+  absl::Status Migrate(const wal::ConsumerPosition& local) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Item NewItem(const std::string& key, absl::string_view name, Origin origin,
                const wal::LogPosition& position) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -118,8 +118,6 @@ class SharedTable {
 
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   std::map<std::string, Item> items_ ABSL_GUARDED_BY(mutex_);
-  // Consumers that are never replicated. May also have names of consumers that no longer exist.
-  std::set<std::string> local_ ABSL_GUARDED_BY(mutex_);
   bool is_failing_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
