@@ -197,6 +197,13 @@ absl::StatusOr<std::optional<std::string>> Members::SuccessorOf(const wal::NodeN
   return std::optional(rows.front().value);
 }
 
+absl::StatusOr<bool> Members::IsFormer(const wal::NodeName& node) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
+  if (FindIn(record, node.plain()).ok()) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const auto successor, SuccessorOf(node));
+  return successor.has_value();
+}
+
 absl::Status Members::Dismiss(const wal::MemberChange& change) {
   // The row is ignored while the node is a member, so it may stay if the change fails.
   wal::Proposal note;

@@ -80,6 +80,8 @@ class Members {
   absl::Status Add(const wal::NodeName& node, const NodeAddresses& expected);
   // OK for a former member. The sequencer keeps a row for each, which tells it from a mistyped name (kNotFound).
   absl::Status Remove(const wal::NodeName& node);
+  // Whether a member of this name was removed or replaced, and no member has the name now.
+  absl::StatusOr<bool> IsFormer(const wal::NodeName& node);
   // `by` may be the same name, when that has another disk now.
   absl::Status Replace(const wal::NodeName& node, const wal::NodeName& by);
   // The change that Replace() would make now, or its refusal. Nothing if it is done already.

@@ -36,6 +36,10 @@ namespace repotxn::daemon {
 
 inline constexpr absl::string_view kClusterPrefix = "/api/cluster";
 
+// If `former` is no longer a member, drops the consumer of its --events-file, which would hold the log on every node.
+// While that node runs, it keeps the consumer alive. Logs a failure.
+void DropEventsFileOf(const wal::NodeName& former, cluster::Node* node);
+
 class ClusterApi {
  public:
   // `tls`: the authorities to trust when a node has an https URL; null for those of the system.

@@ -1,12 +1,15 @@
 // ClusterApi: nodes come and go, and the log changes hands.
+#include <algorithm>
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "admin/bounded_json.h"
 #include "admin/json_fields.h"
 #include "daemon/cluster_api.h"
 #include "daemon/error_reply.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
@@ -39,16 +42,19 @@ absl::StatusOr<MemberRequest> ReadMemberRequest(absl::string_view verb, absl::st
   return request;
 }
 
-absl::StatusOr<Json> Change(absl::string_view verb, const MemberRequest& request, cluster::Members* members) {
+absl::StatusOr<Json> Change(absl::string_view verb, const MemberRequest& request, cluster::Node* node) {
+  cluster::Members* const members = node->members();
   Json done = {{"node", request.node.text()}};
   if (verb == "add") {
     REPOTXN_RETURN_IF_ERROR(members->Add(request.node, request.expected));
     done["member"] = true;
   } else if (verb == "remove") {
     REPOTXN_RETURN_IF_ERROR(members->Remove(request.node));
+    DropEventsFileOf(request.node, node);
     done["member"] = false;
   } else if (verb == "replace") {
     REPOTXN_RETURN_IF_ERROR(members->Replace(request.node, request.by));
+    DropEventsFileOf(request.node, node);
     done["by"] = request.by.text();
   } else {
     const bool is_drained = verb == "drain";
@@ -99,6 +105,16 @@ bool ReplyUnlessMoved(const absl::StatusOr<Json>& answer, const cluster::Node& n
 
 }  // namespace
 
+void DropEventsFileOf(const wal::NodeName& former, cluster::Node* node) {
+  const bool is_self = former.plain() == node->members()->self().plain();
+  const std::string name = is_self ? "events-file" : absl::StrCat("events-file-", former.plain().text());
+  if (std::ranges::count(node->store()->ListConsumers(), name, &txn::ConsumerInfo::name) == 0) return;
+  const absl::StatusOr<bool> is_former = node->members()->IsFormer(former);
+  const absl::Status dropped = is_former.value_or(false) ? node->store()->DropConsumer(name) : is_former.status();
+  if (dropped.ok() || absl::IsNotFound(dropped)) return;
+  storage::LogWarning(absl::StrCat("cannot drop consumer ", name, " of a removed node: ", dropped.message()));
+}
+
 bool ClusterApi::IsMemberVerb(absl::string_view verb) {
   return verb == "add" || verb == "remove" || verb == "replace" || verb == "drain" || verb == "undrain";
 }
@@ -112,7 +128,7 @@ void ClusterApi::ChangeMembers(absl::string_view verb, const HttpRequest& reques
   ServeOnOwner(request, *text, out, [&] {
     const absl::StatusOr<bool> leaves = MakesOwnerLeave(verb, *wanted, node_->members());
     if (!leaves.ok()) return ReplyUnlessMoved(leaves.status(), *node_, out);
-    if (!*leaves) return ReplyUnlessMoved(Change(verb, *wanted, node_->members()), *node_, out);
+    if (!*leaves) return ReplyUnlessMoved(Change(verb, *wanted, node_), *node_, out);
     // Who is to go hands the log over first, unless it is in vain; the next owner does the rest.
     const absl::Status moved = router_.HandOverToDepart(verb == "drain" ? cluster::Departure::kDrain : cluster::Departure::kRemove,
                                                         [&] { return CheckStillWanted(request, out); });

@@ -190,6 +190,7 @@ class Server::Impl {
     }
     handler_.Shutdown();
     for (const auto& delivery : deliveries_) delivery->Stop();
+    if (node_ != nullptr && !node_->is_member()) DropEventsFileOf(node_->options().self, node_.get());
     return node_ != nullptr ? node_->Stop() : store_->Close();
   }
 
