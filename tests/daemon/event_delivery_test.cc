@@ -34,8 +34,8 @@ using repotxn::testing::Notification;
 using repotxn::testing::StatusIs;
 using repotxn::testing::World;
 
-constexpr EventDeliveryOptions kQuick = {.backoff_first = absl::Milliseconds(1),
-                                         .backoff_max = absl::Milliseconds(1)};
+const EventDeliveryOptions kQuick = {.backoff_first = absl::Milliseconds(1),
+                                     .backoff_max = absl::Milliseconds(1)};
 
 TEST(EventBackoffTest, DoublesUpToItsBound) {
   const EventDeliveryOptions options;
