@@ -1,17 +1,24 @@
 #include "protocol/upload_pack.h"
 
+#include <algorithm>
 #include <array>
 #include <memory>
+#include <set>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "objects/git_child.h"
 #include "protocol/fetch_relay.h"
 #include "protocol/pkt_line.h"
 #include "protocol/pkt_reader.h"
+#include "refs/ref_reader.h"
 #include "storage/child_process.h"
+#include "storage/clock.h"
+#include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "txn/repository_settings.h"
 
@@ -20,6 +27,8 @@ namespace {
 
 constexpr size_t kRequestPieceBytes = 16 << 10;
 constexpr size_t kPackPieceBytes = 64 << 10;
+// Each pinned snapshot that is tried costs a process, and a busy repository has hundreds.
+constexpr absl::Duration kPinSearchMax = absl::Milliseconds(500);
 
 absl::StatusOr<std::string> ReadAll(Stream& stream, size_t bytes_max) {
   std::string all;
@@ -97,6 +106,23 @@ absl::StatusOr<objects::ParsedConfig> ListSettings(const txn::SnapshotDirectory&
 bool IsWantRefusal(absl::string_view output) {
   return output.size() > kPktHeaderBytes &&
          absl::StartsWith(output.substr(kPktHeaderBytes), "ERR upload-pack: not our ref");
+}
+
+// Whether every want of a version-0 request is the value of a ref, which may be hidden.
+bool HasWantsAsTips(const txn::SnapshotDirectory& snapshot, absl::string_view request) {
+  const auto files = storage::OpenPosixFileSystem(snapshot.absolute_path());
+  if (!files.ok()) return false;
+  const auto listing = refs::RefReader(**files, {}, snapshot.format()).List("refs/");
+  if (!listing.ok()) return false;
+  std::set<std::string> tips;
+  for (const refs::NamedRef& ref : listing->refs) {
+    if (ref.value.is_object()) tips.insert(ref.value.oid().ToHex());
+  }
+  if (tips.empty()) return false;
+  const std::vector<absl::string_view> wants = absl::StrSplit(request, "want ");
+  return std::all_of(wants.begin() + 1, wants.end(), [&](absl::string_view want) {
+    return tips.contains(std::string(want.substr(0, tips.begin()->size())));
+  });
 }
 
 }  // namespace
@@ -307,8 +333,18 @@ Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
       if (pinned != source->snapshot) places.push_back(pinned);
     }
   }
+  storage::Clock* const clock = storage::Clock::System();
+  absl::Duration search_end = absl::InfiniteDuration();
   for (size_t i = 0;; ++i) {
-    const bool is_last = i + 1 == places.size();
+    if (i == 1) {
+      // The snapshot that the client was shown goes first. The others matter only for a want that
+      // was no tip.
+      const auto advertised = std::find_if(places.begin() + 1, places.end(),
+                                           [&](auto& pin) { return HasWantsAsTips(*pin, *input); });
+      if (advertised != places.end()) std::rotate(places.begin() + 1, advertised, advertised + 1);
+      search_end = clock->Monotonic() + kPinSearchMax;
+    }
+    const bool is_last = i + 1 == places.size() || (i > 1 && clock->Monotonic() >= search_end);
     auto output = ChildOutput(request, places[i], source->policy, &*input);
     if (i == 0) output = shortcuts_.Share(request, shortcut, *places[i], std::move(output));
     const ChildRun run = Relay(request, *output, &*input, "", /*holds_refusal=*/!is_last, stream);

@@ -5,7 +5,7 @@
 //
 // Each stateless request gets the newest state. What an advertisement or an ls-refs showed stays pinned for a
 // while; a version-0 request whose want is no tip any more is served from the youngest pinned
-// snapshot that has it, else refused as Git does.
+// snapshot in which all wants are tips. Other pins are tried for half a second, and then it is refused as Git does.
 //
 // The request (wants and haves) is held in memory, bounded; the answer (the pack) is streamed. The
 // child is killed when the client goes away or takes too long.
