@@ -419,6 +419,8 @@ absl::StatusOr<std::unique_ptr<GrpcPeerLink>> GrpcPeerLink::Create(Options optio
   auto impl = std::make_unique<Impl>(options);
   impl->SetCertificates(pem);
   REPOTXN_RETURN_IF_ERROR(impl->SetPeers(options.peers));
+  impl->handlers().Set(kLinkHelloMethod,
+                       [](const wal::PeerRequest&, const ByteSource&, const ByteSink&) { return std::string(); });
   REPOTXN_RETURN_IF_ERROR(impl->Listen(options, pem));
   return std::unique_ptr<GrpcPeerLink>(new GrpcPeerLink(std::move(impl)));
 }

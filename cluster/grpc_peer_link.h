@@ -23,6 +23,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "cluster/timeouts.h"
 #include "storage/wait_limit.h"
@@ -30,6 +31,10 @@
 #include "wal/peer_link.h"
 
 namespace repotxn::cluster {
+
+// Succeeds for as long as a link listens. Release 0.1.0 lacks it, which tells such a node from one that does not serve
+// another method because it is starting or stopping.
+inline constexpr absl::string_view kLinkHelloMethod = "link.hello";
 
 class GrpcPeerLink final : public wal::PeerLink {
  public:

@@ -51,6 +51,7 @@ struct Forwarder::Call {
   ResponseWriter* out = nullptr;
   // A cluster command may wait for long, and stops waiting when its client closes the connection.
   bool ends_with_client = false;
+  absl::Time start_by = absl::InfiniteFuture();
   std::atomic<Phase> phase{Phase::kProbe};
   bool may_have_sent = false;
   // Of the watcher: when it first saw another owner.
@@ -135,23 +136,23 @@ HttpRequest Forwarder::NextHop(const HttpRequest& request) {
 }
 
 absl::Status Forwarder::Send(const wal::NodeName& node, const HttpRequest& request,
-                             const BodyReader& body, ResponseWriter& out) {
-  return Run(node, /*is_owner=*/false, request, body, out);
+                             const BodyReader& body, ResponseWriter& out, absl::Time start_by) {
+  return Run(node, /*is_owner=*/false, request, body, out, start_by);
 }
 
 absl::Status Forwarder::SendToOwner(const wal::NodeName& owner, const HttpRequest& request,
                                     const BodyReader& body, ResponseWriter& out) {
-  return Run(owner, /*is_owner=*/true, request, body, out);
+  return Run(owner, /*is_owner=*/true, request, body, out, absl::InfiniteFuture());
 }
 
 absl::Status Forwarder::Run(const wal::NodeName& node, bool is_owner, const HttpRequest& request,
-                            const BodyReader& body, ResponseWriter& out) {
+                            const BodyReader& body, ResponseWriter& out, absl::Time start_by) {
   const HttpRequest next = NextHop(request);
   if (next.hops > kHopsMax)
     return absl::FailedPreconditionError("the request has passed through too many nodes");
   if (out.client_state() == ClientState::kGone)
     return absl::FailedPreconditionError("the request was abandoned");
-  Call call{TunnelCall(node_->link()), node, is_owner, &out, RouteOf(request).is_cluster};
+  Call call{TunnelCall(node_->link()), node, is_owner, &out, RouteOf(request).is_cluster, start_by};
   {
     const storage::MutexLock lock(&mutex_);
     calls_.insert(&call);
@@ -180,6 +181,7 @@ absl::Status Forwarder::Transmit(Call& call, const HttpRequest& request, const B
   const absl::Duration lease = node_->options().lease;
   const absl::Status probed = Probe(call, call.node);
   if (absl::IsUnimplemented(probed)) {
+    if (request.is_delegated) return absl::FailedPreconditionError("the node's version is too old");
     call.phase.store(Call::Phase::kUrl);
     const UrlTarget target = {
         node_->members()->AddressesOf(call.node).value_or(cluster::NodeAddresses()).url,
@@ -205,7 +207,8 @@ absl::Status Forwarder::Transmit(Call& call, const HttpRequest& request, const B
     return absl::UnavailableError("ownership has just changed");
   call.may_have_sent = true;
   return call.tunnel.Send(next, request, body, *call.out,
-                          std::min(lease, cluster::kDefaultLease) + kSilenceBeyondLease);
+                          std::min(lease, cluster::kDefaultLease) + kSilenceBeyondLease,
+                          call.start_by);
 }
 
 }  // namespace repotxn::daemon

@@ -38,9 +38,12 @@ class Forwarder {
   // off, or is a 503 that reports an unknown outcome. After an error `out` is untouched and the
   // request may be sent elsewhere; only the body of a delegated read may have been consumed.
   //
+  // The call is given up if the response has not begun by `start_by`. A delegated read never goes
+  // to an old node, which lacks newer routes and ignores newer restrictions.
+  //
   // Errors: kFailedPrecondition a retry cannot help; any other, the node was not reached.
   absl::Status Send(const wal::NodeName& node, const HttpRequest& request, const BodyReader& body,
-                    ResponseWriter& out);
+                    ResponseWriter& out, absl::Time start_by);
   // Like Send(). If only another member reaches the owner, the request goes through that one. The
   // call ends soon after a silent owner has been replaced.
   absl::Status SendToOwner(const wal::NodeName& owner, const HttpRequest& request,
@@ -56,7 +59,8 @@ class Forwarder {
   struct Call;
 
   absl::Status Run(const wal::NodeName& node, bool is_owner, const HttpRequest& request,
-                   const BodyReader& body, ResponseWriter& out) ABSL_LOCKS_EXCLUDED(mutex_);
+                   const BodyReader& body, ResponseWriter& out, absl::Time start_by)
+      ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Transmit(Call& call, const HttpRequest& request, const BodyReader& body);
   absl::Status Probe(Call& call, const wal::NodeName& node) ABSL_LOCKS_EXCLUDED(mutex_);
   // The request as the next node is to get it.

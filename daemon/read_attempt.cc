@@ -48,13 +48,14 @@ void HeldResponse::Hold(int status, absl::string_view content_type, const Header
 
 void HeldResponse::Start(int status, absl::string_view content_type, const HeaderList& headers) {
   Hold(status, content_type, headers);
+  is_streamed_ = true;
 }
 
 absl::Status HeldResponse::Write(absl::string_view bytes) {
   if (is_passing_) return ResponseFilter::Write(bytes);
   absl::StrAppend(&body_, bytes);
-  const bool may_fail =
-      failure() != Failure::kNone || absl::StartsWith(kUnknownWantError, FirstPacketText(body_));
+  const bool may_fail = awaits_end_ || failure() != Failure::kNone ||
+                        absl::StartsWith(kUnknownWantError, FirstPacketText(body_));
   return may_fail && body_.size() <= kHeldBytesMax ? absl::OkStatus() : BeginPassing();
 }
 
@@ -86,11 +87,12 @@ absl::Status HeldResponse::BeginPassing() {
 
 void HeldResponse::Release() {
   if (is_passing_ || status_ == 0) return;
-  if (is_aborted_) {
+  if (is_aborted_ || is_streamed_) {
     if (const absl::Status sent = BeginPassing(); !sent.ok() && notes().detail.empty()) {
       notes().detail = std::string(sent.message());
     }
-    return ResponseFilter::Abort();
+    if (is_aborted_) ResponseFilter::Abort();
+    return;
   }
   is_passing_ = true;
   ResponseFilter::Reply(status_, content_type_, body_, headers_);

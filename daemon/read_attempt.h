@@ -44,7 +44,9 @@ class HeldResponse final : public ResponseFilter {
     kServerError,
   };
 
-  explicit HeldResponse(ResponseWriter* out) : ResponseFilter(out) {}
+  // With `awaits_end`, the first 64 KiB are withheld whatever they are.
+  explicit HeldResponse(ResponseWriter* out, bool awaits_end = false)
+      : ResponseFilter(out), awaits_end_(awaits_end) {}
 
   void Start(int status, absl::string_view content_type, const HeaderList& headers) override;
   absl::Status Write(absl::string_view bytes) override;
@@ -62,10 +64,12 @@ class HeldResponse final : public ResponseFilter {
   void Hold(int status, absl::string_view content_type, const HeaderList& headers);
   absl::Status BeginPassing();
 
+  const bool awaits_end_;
   int status_ = 0;
   std::string content_type_;
   HeaderList headers_;
   std::string body_;
+  bool is_streamed_ = false;
   bool is_passing_ = false;
   bool is_aborted_ = false;
 };

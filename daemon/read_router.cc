@@ -38,6 +38,11 @@ class UnconfirmedResponse final : public ResponseFilter {
   }
 };
 
+// Git can fail in the middle of an advertisement, whose status is 200 by then.
+bool IsUploadAdvertisement(const Route& route) {
+  return route.kind == RequestKind::kAdvertise && route.is_upload;
+}
+
 }  // namespace
 
 absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
@@ -50,9 +55,7 @@ absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
   if (!strict.empty() && strict != "true" && strict != "false") {
     return absl::InvalidArgumentError("invalid Repotxn-Strict header: expected true or false");
   }
-  const absl::Duration lease = node_ != nullptr ? node_->options().lease : absl::ZeroDuration();
-  const absl::Time deadline =
-      std::min(request.deadline, absl::Now() + std::max(kReadPatience, 2 * lease));
+  const absl::Time deadline = DeadlineFor(request);
   if (node_ == nullptr || route.is_node_local) {
     if (at_least > store_->committed_lsn()) {
       txn::BeginOptions begin;
@@ -89,6 +92,11 @@ absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
   return ServeInCluster(read, local);
 }
 
+absl::Time ReadRouter::DeadlineFor(const HttpRequest& request) const {
+  const absl::Duration lease = node_ != nullptr ? node_->options().lease : absl::ZeroDuration();
+  return std::min(request.deadline, absl::Now() + std::max(kReadPatience, 2 * lease));
+}
+
 absl::Status ReadRouter::ServeInCluster(Read& read, Local local) {
   cluster::ReadIndex* const index = node_->reads();
   const wal::Lsn needed = std::max(read.at_least, read.point.lsn);
@@ -101,6 +109,7 @@ absl::Status ReadRouter::ServeInCluster(Read& read, Local local) {
     }
     if (HasDamage(read)) return absl::UnavailableError("this node's copy is damaged");
     local(read.body.NewReader(), read.out);
+    if (HasBrokenAdvertisement(read)) read.out.Abort();  // So that the sender tries another node.
     return absl::OkStatus();
   }
 
@@ -118,18 +127,22 @@ absl::Status ReadRouter::ServeInCluster(Read& read, Local local) {
     is_current =
         index->AwaitApplied(read.point.is_confirmed ? needed : read.at_least, kCatchUpWait);
   }
-  if (read.route.kind == RequestKind::kFetch) {
-    ServeFetch(read, local);
+  if (read.route.runs_on_owner) {
+    local(read.body.NewReader(), read.out);  // Another node would only forward it back.
   } else {
-    local(read.body.NewReader(), read.out);
+    ServeOrRetry(read, local);
   }
   return absl::OkStatus();
 }
 
-void ReadRouter::ServeFetch(Read& read, Local local) {
-  HeldResponse held(&read.out);
+void ReadRouter::ServeOrRetry(Read& read, Local local) {
+  HeldResponse held(&read.out, /*awaits_end=*/IsUploadAdvertisement(read.route));
   local(read.body.NewReader(), held);
-  if (held.failure() != HeldResponse::Failure::kNone) {
+  if (HasBrokenAdvertisement(read)) held.Abort();
+  const HeldResponse::Failure failure = held.failure();
+  if (failure == HeldResponse::Failure::kServerError ||
+      (failure != HeldResponse::Failure::kNone && read.route.kind == RequestKind::kFetch)) {
+    read.deadline = DeadlineFor(read.request);  // The local attempt may have used it up.
     // A node that lags must not serve a ref that is gone here and that it never advertised.
     read.at_least = std::max(read.at_least, store_->committed_lsn());
     if (Delegate(read, /*takes_refusal=*/false)) return;
@@ -139,10 +152,13 @@ void ReadRouter::ServeFetch(Read& read, Local local) {
   held.Release();
 }
 
+bool ReadRouter::HasBrokenAdvertisement(const Read& read) {
+  return IsUploadAdvertisement(read.route) && read.out.notes().result == "error";
+}
+
 bool ReadRouter::Delegate(Read& read, bool takes_refusal) {
   HttpRequest request = read.request;
   request.is_delegated = true;
-  // Older nodes understand this form too.
   request.headers.erase("repotxn-strict");
   request.headers["repotxn-at-least"] =
       admin::PositionText(store_->incarnation(), std::max(read.at_least, read.point.lsn));
@@ -152,8 +168,11 @@ bool ReadRouter::Delegate(Read& read, bool takes_refusal) {
   const RequestNotes notes = read.out.notes();
   std::unique_ptr<HeldResponse> answer;
   for (const wal::NodeName& peer : peers) {
-    auto held = std::make_unique<HeldResponse>(&read.out);
-    if (!forwarder_->Send(peer, request, read.body.NewReader(), *held).ok()) continue;
+    if (absl::Now() >= read.deadline) break;
+    auto held = std::make_unique<HeldResponse>(&read.out, IsUploadAdvertisement(read.route));
+    if (!forwarder_->Send(peer, request, read.body.NewReader(), *held, read.deadline).ok()) {
+      continue;
+    }
     const HeldResponse::Failure failure = held->failure();
     const bool is_refusal = failure == HeldResponse::Failure::kUnknownWant ||
                             failure == HeldResponse::Failure::kBadRequest;

@@ -8,9 +8,9 @@
 //   Repotxn-Strict: false        answer from what the node has
 //   Repotxn-At-Least: POSITION   also show at least this entry (admin/position.h)
 //
-// A read is delegated to another node if this one cannot catch up soon, or has a damaged copy. So
-// is a fetch whose wants this node refuses, since only the node that advertised a ref keeps it
-// fetchable after it has changed.
+// A read is delegated to another node if this one cannot catch up soon, has a damaged copy, or
+// fails with a server error. So is a fetch whose wants this node refuses, since only the node that
+// advertised a ref keeps it fetchable after it has changed.
 //
 // Thread-safe.
 #ifndef REPOTXN_DAEMON_READ_ROUTER_H_
@@ -73,16 +73,19 @@ class ReadRouter {
     ResponseWriter& out;
     wal::Lsn at_least;         // From the header.
     cluster::ReadPoint point;  // From the read index.
-    absl::Time deadline;
+    absl::Time deadline;       // For the start of a response.
   };
 
   absl::Status ServeInCluster(Read& read, Local local);
-  void ServeFetch(Read& read, Local local);
+  // Answers from this node, and from another one if that fails.
+  void ServeOrRetry(Read& read, Local local);
+  absl::Time DeadlineFor(const HttpRequest& request) const;
   // Returns whether another node has answered. Its refusal of a want is passed on only if
   // `takes_refusal`, and no node serves that want.
   bool Delegate(Read& read, bool takes_refusal);
   // Waits briefly, unless that is known to be in vain.
   bool CatchUp(wal::Lsn confirmed);
+  static bool HasBrokenAdvertisement(const Read& read);
   bool HasDamage(const Read& read);
   void NoteBrokenFetch(const Route& route);
 

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/functional/function_ref.h"
 #include "absl/time/clock.h"
 #include "daemon/tunnel_frames.h"
 #include "storage/clock.h"
@@ -20,6 +21,17 @@ constexpr absl::Duration kTunnelCloseGrace = absl::Seconds(1);
 constexpr size_t kTunnelPieceBytes = 128 << 10;
 
 absl::Duration TunnelNow() { return storage::Clock::System()->Monotonic(); }
+
+// Interprets the outcome of a probe. A node of this version also lacks the tunnel while it starts
+// or stops, and must not get requests at its url, which may be unencrypted.
+absl::Status ProbeWith(
+    absl::FunctionRef<absl::Status(absl::string_view method, absl::string_view header)> call,
+    absl::string_view header) {
+  absl::Status probed = call(kTunnelProbeMethod, header);
+  if (!absl::IsUnimplemented(probed)) return probed;
+  REPOTXN_RETURN_IF_ERROR(call(cluster::kLinkHelloMethod, ""));
+  return absl::UnavailableError("the node is starting or stopping");
+}
 
 // Turns the frames of a request back into a body.
 class TunnelBodyReader {
@@ -168,7 +180,7 @@ void TunnelServer::Close() {
     while (calls_ > 0 && TunnelNow() < until) ended_.WaitFor(&mutex_, until - TunnelNow());
     if (calls_ == 0) return;
   }
-  // Replacing the handler ends its calls. Without one, senders would take this for an old node.
+  // Replacing the handler ends its calls.
   Register(kTunnelMethod);
 }
 
@@ -199,22 +211,26 @@ absl::StatusOr<std::string> TunnelServer::Answer(const wal::PeerRequest& call,
 
 absl::Status TunnelServer::ProbeOnward(const std::string& node) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName name, wal::NodeName::Parse(node));
-  const absl::Status status =
-      link_->Call(name, kTunnelProbeMethod, "", {}, {}, probe_timeout_).status();
+  const auto call = [&](absl::string_view method, absl::string_view header) {
+    return link_->Call(name, method, header, {}, {}, probe_timeout_).status();
+  };
+  const absl::Status status = ProbeWith(call, "");
   // An older node is reachable too, over HTTP.
   return absl::IsUnimplemented(status) ? absl::OkStatus() : status;
 }
 
 absl::Status TunnelCall::Probe(const wal::NodeName& node, const wal::NodeName& onward,
                                absl::Duration timeout) {
-  const std::string header = onward.IsNone() ? std::string() : std::string(onward.text());
-  return link_
-      ->CallUnlessCancelled(node, kTunnelProbeMethod, header, {}, {}, timeout, cancellation())
-      .status();
+  const auto call = [&](absl::string_view method, absl::string_view header) {
+    return link_->CallUnlessCancelled(node, method, header, {}, {}, timeout, cancellation())
+        .status();
+  };
+  return ProbeWith(call, onward.IsNone() ? std::string() : std::string(onward.text()));
 }
 
 absl::Status TunnelCall::Send(const wal::NodeName& node, const HttpRequest& request,
-                              const BodyReader& body, ResponseWriter& out, absl::Duration timeout) {
+                              const BodyReader& body, ResponseWriter& out, absl::Duration timeout,
+                              absl::Time start_by) {
   TunnelResponseReader response(&out);
   bool has_more = request.has_body;
   std::vector<char> buffer(has_more ? kTunnelPieceBytes : 0);
@@ -231,6 +247,9 @@ absl::Status TunnelCall::Send(const wal::NodeName& node, const HttpRequest& requ
     SetWaitsForNode(false);
     absl::Status status = response.Feed(bytes);
     SetWaitsForNode(true);
+    if (status.ok() && !out.is_started() && absl::Now() >= start_by) {
+      return absl::DeadlineExceededError("the node did not begin its response in time");
+    }
     return status;
   };
   SetWaitsForNode(true);

@@ -63,8 +63,10 @@ class TunnelCall {
 
   // Sends the request and writes the response to `out` as it arrives. `timeout` bounds a silence of
   // the node. After an error the node may have run the request, and `out` may have been started.
+  // kDeadlineExceeded: at a heartbeat after `start_by`, the response had not begun.
   absl::Status Send(const wal::NodeName& node, const HttpRequest& request, const BodyReader& body,
-                    ResponseWriter& out, absl::Duration timeout);
+                    ResponseWriter& out, absl::Duration timeout,
+                    absl::Time start_by = absl::InfiniteFuture());
 
   // Makes the current call and all later ones fail.
   void Cancel() { cancellation_.request_stop(); }

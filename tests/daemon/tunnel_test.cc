@@ -29,6 +29,9 @@ class TunnelTest : public ::testing::Test {
                          cluster::GrpcPeerLink::Create(
                              {.name = *wal::NodeName::Parse("a"),
                               .peers = {{b_, absl::StrCat("127.0.0.1:", receiver_->port())}}}));
+    // Only a node without this method counts as old, not one that is starting.
+    EXPECT_THAT(Probe(), StatusIs(absl::StatusCode::kUnavailable));
+    receiver_->Serve(cluster::kLinkHelloMethod, nullptr);
     EXPECT_THAT(Probe(), StatusIs(absl::StatusCode::kUnimplemented));
     tunnel_ = std::make_unique<TunnelServer>(receiver_.get(), calls_max, kLong);
     EXPECT_THAT(Probe(), StatusIs(absl::StatusCode::kUnavailable));
@@ -61,7 +64,8 @@ class TunnelTest : public ::testing::Test {
 
   absl::Status Probe() { return TunnelCall(sender_.get()).Probe(b_, {}, kLong); }
 
-  absl::Status Send(const std::string& target, const BodyReader& body, ResponseWriter& out) {
+  absl::Status Send(const std::string& target, const BodyReader& body, ResponseWriter& out,
+                    absl::Time start_by = absl::InfiniteFuture()) {
     HttpRequest request;
     request.method = "PUT";
     request.raw_target = target;
@@ -69,7 +73,7 @@ class TunnelTest : public ::testing::Test {
     request.peer = "192.0.2.7";
     request.has_body = true;
     request.hops = 1;
-    return TunnelCall(sender_.get()).Send(b_, request, body, out, kLong);
+    return TunnelCall(sender_.get()).Send(b_, request, body, out, kLong, start_by);
   }
 
   // Returns once the first line has arrived, while the handler still runs.
@@ -138,7 +142,7 @@ TEST_F(TunnelTest, StreamsAndLeavesLinkThreadsForOthers) {
   EXPECT_THAT(slow.get(), StatusIs(absl::StatusCode::kAborted));
 }
 
-TEST_F(TunnelTest, QueuedRequestEndsWithItsTimeoutOrItsClient) {
+TEST_F(TunnelTest, QueuedRequestEndsWithItsTimeoutDeadlineOrClient) {
   class LeftClient final : public ResponseFilter {
    public:
     using ResponseFilter::ResponseFilter;
@@ -150,6 +154,8 @@ TEST_F(TunnelTest, QueuedRequestEndsWithItsTimeoutOrItsClient) {
   BufferedResponse unused, refused;
   LeftClient left(&unused);
   EXPECT_THAT(Send("/", TextBody(""), left), StatusIs(absl::StatusCode::kCancelled));
+  EXPECT_THAT(Send("/", TextBody(""), unused, absl::InfinitePast()),
+              StatusIs(absl::StatusCode::kDeadlineExceeded));
   EXPECT_OK(Send("/", TextBody(""), refused));
   EXPECT_EQ(refused.status(), 503);
   release_.Notify();
