@@ -11,6 +11,7 @@
 #include "daemon/tunnel.h"
 #include "daemon/url_forwarding.h"
 #include "storage/clock.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
@@ -108,7 +109,10 @@ bool Forwarder::IsForwarded(const HttpRequest& request) const {
 void Forwarder::ProbeMembers() {
   for (const wal::NodeName& member : node_->reads()->Peers()) {
     Call call{TunnelCall(node_->link())};
-    IgnoreBecause(Probe(call, member), "an unreachable node forwards nothing");
+    const absl::Status probed = Probe(call, member);
+    if (probed.ok() || absl::IsUnimplemented(probed)) continue;
+    storage::LogInfo(
+        absl::StrCat("cannot learn the release of node ", member.text(), ": ", probed.message()));
   }
 }
 
@@ -121,14 +125,17 @@ absl::Status Forwarder::Probe(Call& call, const wal::NodeName& node) {
 }
 
 HttpRequest Forwarder::NextHop(const HttpRequest& request) {
+  bool is_forwarded = IsForwarded(request);
   if (const auto last = wal::NodeName::Parse(LastForwarder(request));
       request.hops == 0 && last.ok()) {
     Call call{TunnelCall(node_->link())};
-    IgnoreBecause(Probe(call, *last), "it only tells whether the header is genuine");
+    // Only old nodes send the header. A silent node is judged by its last answer.
+    const absl::Status probed = Probe(call, *last);
+    is_forwarded = absl::IsUnimplemented(probed) || (is_forwarded && !probed.ok());
   }
   HttpRequest next = request;
   std::string& nodes = next.headers[kForwardedHeader];
-  nodes = absl::StrCat(IsForwarded(request) ? nodes + "," : "", node_->members()->self().text());
+  nodes = absl::StrCat(is_forwarded ? nodes + "," : "", node_->members()->self().text());
   next.hops = static_cast<int>(std::count(nodes.begin(), nodes.end(), ',')) + 1;
   // A BodyReader has already decompressed the body.
   next.headers.erase("content-encoding");

@@ -86,7 +86,7 @@ class TunnelResponseWriter final : public ResponseWriter {
   void SendHead(FrameType type, TunnelResponse response, absl::string_view content_type) {
     if (!content_type.empty()) response.headers.emplace_back("Content-Type", content_type);
     is_started_ = true;
-    IgnoreBecause(Send(type, EncodeTunnelResponse(response)), "the next frame fails with it");
+    status_ = Send(type, EncodeTunnelResponse(response));  // The next frame returns a failure.
   }
 
   const wal::ByteSink* const sink_;
