@@ -17,10 +17,6 @@
 namespace repotxn::daemon {
 namespace {
 
-// Lists the nodes that a request has passed, separated by commas.
-constexpr const char* kForwardedHeader = "repotxn-forwarded";
-// A request may meet a handover on its way, but must not circle.
-constexpr int kHopsMax = 3;
 constexpr absl::Duration kWatchPeriod = absl::Milliseconds(100);
 // Several heartbeats of the tunnel.
 constexpr absl::Duration kFormerOwnerSilenceMin = absl::Seconds(1);
@@ -173,14 +169,7 @@ absl::Status Forwarder::Run(const wal::NodeName& node, bool is_owner, const Http
     return status;
   out.notes().result = status.ok() || IsSafeToRepeat(request) ? kResultForwarded : kResultUnknown;
   out.notes().detail = status.ok() ? "" : absl::StrCat("forwarding failed: ", status.message());
-  if (status.ok()) return status;
-  if (out.is_started()) {
-    out.Abort();
-  } else {
-    out.Reply(503, "text/plain",
-              "the node that owns the store did not respond; the outcome is not known\n",
-              {{"Retry-After", "1"}});
-  }
+  if (!status.ok()) ReportUnknownOutcome(out);
   return absl::OkStatus();
 }
 

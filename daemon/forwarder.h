@@ -18,6 +18,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "cluster/node.h"
+#include "daemon/forwarded_call.h"  // Part of the released interface of this header.
 #include "daemon/http_message.h"
 #include "http/tls_context.h"
 #include "storage/sync.h"

@@ -83,4 +83,11 @@ ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
   return {status, client.may_have_sent()};
 }
 
+void ReportUnknownOutcome(ResponseWriter& out) {
+  if (out.is_started()) return out.Abort();
+  out.Reply(503, "text/plain",
+            "the node that owns the store did not respond; the outcome is not known\n",
+            {{"Retry-After", "1"}});
+}
+
 }  // namespace repotxn::daemon

@@ -12,6 +12,11 @@
 
 namespace repotxn::daemon {
 
+// Lists the nodes that a request has passed, separated by commas.
+inline constexpr const char* kForwardedHeader = "repotxn-forwarded";
+// A request may meet a handover on its way, but must not circle.
+inline constexpr int kHopsMax = 3;
+
 struct UrlTarget {
   std::string url;
   // How long the node may read nothing of the body.
@@ -30,6 +35,9 @@ struct ForwardOutcome {
 ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
                             const BodyReader& body, ResponseWriter& out,
                             const storage::CancellationToken& cancellation);
+
+// Ends the response to a request that the other node may have received but did not finish.
+void ReportUnknownOutcome(ResponseWriter& out);
 
 }  // namespace repotxn::daemon
 

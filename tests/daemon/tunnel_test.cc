@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "daemon/forwarded_call.h"
 #include "daemon/read_attempt.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
@@ -108,6 +109,26 @@ class TunnelTest : public ::testing::Test {
   std::unique_ptr<TunnelServer> tunnel_;
   std::unique_ptr<HttpServer> server_;
 };
+
+TEST_F(TunnelTest, ForwardedCallUsesTheUrlInstead) {
+  ASSERT_NO_FATAL_FAILURE(Start());
+  HttpRequest request;
+  request.method = "PUT";
+  request.raw_target = "/a?q=1";
+  request.headers = {{"x-any", "value"}, {"repotxn-forwarded", "c,d"}};
+  request.has_body = true;
+  request.deadline = absl::InfiniteFuture();
+  EXPECT_FALSE(IsForwardedInCircles(request));
+  BufferedResponse out;
+  EXPECT_FALSE(ForwardedCall("no url", "a", kLong).Run(request, TextBody("text"), out));
+  EXPECT_FALSE(out.is_started());
+  ForwardedCall call(absl::StrCat("http://127.0.0.1:", server_->port()), "a", kLong);
+  EXPECT_TRUE(call.Run(request, TextBody("text"), out));
+  EXPECT_EQ(out.status(), 201);
+  EXPECT_THAT(out.body(), ::testing::EndsWith(" value text"));
+  request.headers["repotxn-forwarded"] = "c,d,a";
+  EXPECT_TRUE(IsForwardedInCircles(request));
+}
 
 TEST_F(TunnelTest, PreservesRequestsResponsesAndBodyErrors) {
   ASSERT_NO_FATAL_FAILURE(Start());
