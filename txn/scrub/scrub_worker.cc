@@ -21,7 +21,7 @@ constexpr absl::Duration kScrubErrorPause = absl::Minutes(1);
 constexpr absl::Duration kScrubThrottleSlack = absl::Milliseconds(50);
 // What listing a repository and reading its small files counts for in the rate limit.
 constexpr int64_t kScrubRepositoryCostBytes = 64 << 10;
-// Spot checks run for at most 1 % of the time.
+// Spot checks work for at most 1 % of the time.
 constexpr int kSpotCheckPauseFactor = 100;
 constexpr absl::Duration kSpotCheckPauseMin = absl::Seconds(1);
 
@@ -143,13 +143,20 @@ void ScrubWorker::Offer(const RepositoryId& id) {
 
 absl::Duration ScrubWorker::SpotCheck(const RepositoryId& id) {
   Scrubber::Options options;
-  options.pacer = [this](int64_t bytes) { return Throttle(bytes); };
+  // Waiting for the rate limit costs nothing, so it does not lengthen the pause.
+  absl::Duration throttled;
+  options.pacer = [&](int64_t bytes) {
+    const absl::Duration before = clock_->Monotonic();
+    absl::Status status = Throttle(bytes);
+    throttled += clock_->Monotonic() - before;
+    return status;
+  };
   options.may_clear_damage = false;
   const absl::Duration start = clock_->Monotonic();
   ScrubReport report;
   for (const RepositoryId& one : WithPools(id)) LogScrubFailure(RunOne(one, options, &report));
   const absl::Duration now = clock_->Monotonic();
-  return now + std::max(kSpotCheckPauseMin, kSpotCheckPauseFactor * (now - start));
+  return now + std::max(kSpotCheckPauseMin, kSpotCheckPauseFactor * (now - start - throttled));
 }
 
 void ScrubWorker::Enqueue(const ScrubQueue::Task& task) {
