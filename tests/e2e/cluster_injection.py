@@ -22,6 +22,7 @@ class Effect:
     detail: str = ""
     cause: str = ""                    # if pushes cannot work, a pattern that a risk in `cluster status` must match
     allows_local_reads: bool = False
+    allowance: float = 0               # seconds that pushes may take to resume beyond the usual limit
     is_over: object = None             # of a fault that the cluster itself must end, a function
 
 
@@ -133,17 +134,22 @@ class Faults:
         return self.links_changed(self.links.delay, [(*pair, round_trip) for pair in pairs],
                                   Effect(f"{round_trip * 1000:.0f} ms round trip"))
 
-    def slow_etcd(self, _):
-        round_trip = self.lease / 3 * min(1, self.random.uniform(0.2, 1.5))
-        return self.slow_links([(node.name, "etcd") for node in self.cluster.nodes], round_trip)
+    def etcd_round_trip(self):
+        return self.lease / 3 * min(1, self.random.uniform(0.2, 1.5))
+
+    def slow_etcd(self, _, round_trip=None):
+        return self.slow_links([(node.name, "etcd") for node in self.cluster.nodes],
+                               round_trip or self.etcd_round_trip())
 
     def slow_peers(self, node):
         return self.slow_links([(node.name, other) for other in self.peers(node)], self.random.uniform(0.05, 0.3))
 
     @contextlib.contextmanager
     def kill_with_slow_etcd(self, node):
-        with self.slow_etcd(node) as effect, self.killed([node]):
-            yield effect
+        round_trip = self.etcd_round_trip()
+        with self.slow_etcd(node, round_trip) as effect, self.killed([node]):
+            # The take-over and the first push are a series of calls to etcd.
+            yield dataclasses.replace(effect, allowance=10 * round_trip)
 
     @contextlib.contextmanager
     def etcd_away(self, _):
