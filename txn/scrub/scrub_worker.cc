@@ -21,8 +21,10 @@ constexpr absl::Duration kScrubErrorPause = absl::Minutes(1);
 constexpr absl::Duration kScrubThrottleSlack = absl::Milliseconds(50);
 // What listing a repository and reading its small files counts for in the rate limit.
 constexpr int64_t kScrubRepositoryCostBytes = 64 << 10;
-// Spot checks work for at most 1 % of the time.
+// Spot checks work for at most 1 % of the time. A cluster node spends 5 %, because fetches succeed
+// again as soon as it knows of the damage.
 constexpr int kSpotCheckPauseFactor = 100;
+constexpr int kClusterSpotCheckPauseFactor = 20;
 constexpr absl::Duration kSpotCheckPauseMin = absl::Seconds(1);
 
 void LogScrubFailure(const absl::Status& status) {
@@ -156,7 +158,8 @@ absl::Duration ScrubWorker::SpotCheck(const RepositoryId& id) {
   ScrubReport report;
   for (const RepositoryId& one : WithPools(id)) LogScrubFailure(RunOne(one, options, &report));
   const absl::Duration now = clock_->Monotonic();
-  return now + std::max(kSpotCheckPauseMin, kSpotCheckPauseFactor * (now - start - throttled));
+  const int factor = peers_ != nullptr ? kClusterSpotCheckPauseFactor : kSpotCheckPauseFactor;
+  return now + std::max(kSpotCheckPauseMin, factor * (now - start - throttled));
 }
 
 void ScrubWorker::Enqueue(const ScrubQueue::Task& task) {
