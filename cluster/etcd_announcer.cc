@@ -138,6 +138,8 @@ absl::Duration EtcdAnnouncer::LookAfterAll() {
   // A lease runs from the moment etcd gets the request, however late its answer is.
   const absl::Duration began = storage::Clock::System()->Monotonic();
   absl::Status status = DropLostLeases();
+  int64_t seconds_max = 0;
+  for (const auto& [key, row] : rows_) seconds_max = std::max(seconds_max, row.seconds);
   int64_t seconds_min = INT64_MAX;
   for (auto next = rows_.begin(); status.ok() && next != rows_.end();) {
     const auto row = next++;
@@ -149,6 +151,8 @@ absl::Duration EtcdAnnouncer::LookAfterAll() {
     }
   }
   is_reachable_ = status.ok();
+  contact_.NoteRenewal(began, storage::Clock::System()->Monotonic(), is_reachable_, absl::Seconds(seconds_max));
+  if (rows_.empty()) contact_.Reset();
   if (!status.ok()) return storage::Clock::System()->Monotonic() + kRetryDelay;
   return rows_.empty() ? absl::InfiniteDuration() : began + absl::Seconds(seconds_min) / 3;
 }

@@ -22,6 +22,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "cluster/etcd_client.h"
+#include "cluster/etcd_contact.h"
 #include "storage/steady_cond_var.h"
 #include "storage/sync.h"
 
@@ -37,6 +38,7 @@ class EtcdAnnouncer {
   absl::Status Announce(const std::string& key, const std::string& value, absl::Duration time_to_live)
       ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Withdraw(const std::string& key) ABSL_LOCKS_EXCLUDED(mutex_);
+  const EtcdContact& contact() const { return contact_; }
 
  private:
   // A call that waits for the thread; on the caller's stack.
@@ -70,6 +72,7 @@ class EtcdAnnouncer {
   void WithdrawAll();
 
   EtcdClient* const client_;
+  EtcdContact contact_;
 
   // The thread's own.
   std::map<std::string, Row> rows_;

@@ -176,6 +176,8 @@ absl::Status EtcdSequencer::Announce(const std::string& key, const std::string& 
   return announcer_->Announce(prefix_.Apply(key), value, time_to_live);
 }
 
+const EtcdContact& EtcdSequencer::contact() const { return announcer_->contact(); }
+
 absl::Status EtcdSequencer::Withdraw(const std::string& key) { return Explain(announcer_->Withdraw(prefix_.Apply(key))); }
 
 absl::StatusOr<SpaceUse> EtcdSequencer::Space() {

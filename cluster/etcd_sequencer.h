@@ -20,6 +20,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "cluster/etcd_contact.h"
 #include "cluster/etcd_options.h"
 #include "cluster/etcd_prefix.h"
 #include "cluster/row_watch.h"
@@ -57,6 +58,8 @@ class EtcdSequencer final : public wal::Sequencer {
                            absl::Duration timeout) override;
   absl::Status Announce(const std::string& key, const std::string& value, absl::Duration time_to_live) override;
   absl::Status Withdraw(const std::string& key) override;
+  // Whether etcd answers the renewals of announced rows.
+  const EtcdContact& contact() const;
 
   // Reads `key`. kPermissionDenied: the password is wrong, or the user may not read it. kUnavailable: no answer.
   absl::Status CheckAccess(const std::string& key, absl::Duration timeout);

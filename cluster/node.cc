@@ -126,8 +126,9 @@ class Node::Impl {
       REPOTXN_RETURN_IF_ERROR(TakeOver());
       return std::string();
     });
-    link_->Serve(kPingMethod, [](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
-      return absl::StatusOr<std::string>("");
+    link_->Serve(kPingMethod, [this](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
+      const bool is_lost = sequencer_->contact().IsLost(storage::Clock::System()->Monotonic());
+      return absl::StatusOr<std::string>(std::string(is_lost ? kPingWithoutEtcd : absl::string_view()));
     });
     link_->Serve(kBarrierMethod, [this](const wal::PeerRequest&, const wal::ByteSource&,
                                         const wal::ByteSink&) -> absl::StatusOr<std::string> {
@@ -442,7 +443,10 @@ class Node::Impl {
       const bool has_other = record && !record->owner.IsNone() && record->owner != self_;
       const auto found = has_other ? watch.Look(*record) : OwnerWatch::Finding::kAnswers;
       const bool may_own = record && record->HasReplica(self_) && !record->IsDrained(self_) && store_->Health().ok();
-      const bool is_replaced = found == OwnerWatch::Finding::kReplace && may_own && Replace(*record).ok();
+      const bool is_due = found == OwnerWatch::Finding::kReplace ||
+                          (found == OwnerWatch::Finding::kWithoutEtcd &&
+                           sequencer_->contact().IsSteady(storage::Clock::System()->Monotonic()));
+      const bool is_replaced = is_due && may_own && Replace(*record).ok();
       // Not after the first miss: the read would delay the look that confirms it.
       if (std::exchange(was_silent, found != OwnerWatch::Finding::kAnswers) && was_silent && !is_replaced) {
         // Who forwards writes waits for the next owner.

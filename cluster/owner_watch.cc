@@ -18,16 +18,18 @@ OwnerWatch::Finding OwnerWatch::Look(const wal::ReplicaRecord& record) {
     has_answered_ = false;
     refusals_ = 0;
   }
-  const absl::Status answer = link_->Call(record.owner, kPingMethod, "", {}, {}, kPingTimeout).status();
+  const auto answer = link_->Call(record.owner, kPingMethod, "", {}, {}, kPingTimeout);
   if (answer.ok()) has_answered_ = true;
-  if (answer.ok() || !has_answered_ || !IsGone(record.owner, answer)) {
+  const bool lacks_etcd = answer.ok() && *answer == kPingWithoutEtcd;
+  if (!lacks_etcd && (answer.ok() || !has_answered_ || !IsGone(record.owner, answer.status()))) {
     refusals_ = 0;
     return answer.ok() ? Finding::kAnswers : Finding::kSilent;
   }
   if (++refusals_ < kRefusalsMin) return Finding::kSilent;
   const absl::Duration now = clock_->Monotonic();
   if (refusals_ == kRefusalsMin) gone_since_ = now;
-  return now - gone_since_ >= TurnBehind(record) ? Finding::kReplace : Finding::kSilent;
+  if (now - gone_since_ < TurnBehind(record)) return Finding::kSilent;
+  return lacks_etcd ? Finding::kWithoutEtcd : Finding::kReplace;
 }
 
 bool OwnerWatch::IsGone(const wal::NodeName& owner, const absl::Status& answer) {

@@ -23,8 +23,9 @@
 
 namespace repotxn::cluster {
 
-// Answered with nothing by every node whose store is open.
+// Answered by every node whose store is open: with nothing, or with kPingWithoutEtcd (cluster/etcd_contact.h).
 inline constexpr absl::string_view kPingMethod = "node.ping";
+inline constexpr absl::string_view kPingWithoutEtcd = "no etcd";
 inline constexpr absl::Duration kPingTimeout = kRoundTripTimeout;
 
 class OwnerWatch {
@@ -33,6 +34,7 @@ class OwnerWatch {
     kAnswers,
     kSilent,   // or nobody's turn yet
     kReplace,  // it is gone, and this node is the one to take over now
+    kWithoutEtcd,  // it answers that etcd has not answered it for a lease, and it is this node's turn
   };
   // How much longer each further node waits: enough for one to claim the log on a busy day.
   static constexpr absl::Duration kTurn = absl::Milliseconds(200);

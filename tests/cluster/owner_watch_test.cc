@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "cluster/etcd_contact.h"
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/scripted_clock.h"
 #include "tests/support/status_matchers.h"
@@ -59,6 +60,43 @@ TEST_F(OwnerWatchTest, FurtherNodeTakesOverWhenTheOneBeforeItDoesNot) {
   clock_.Advance(OwnerWatch::kTurn);
 
   EXPECT_EQ(last_.Look(record_), Finding::kReplace);
+}
+
+TEST_F(OwnerWatchTest, OwnerWithoutEtcdIsReportedInTurn) {
+  owner_->Serve(kPingMethod, [](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
+    return absl::StatusOr<std::string>(std::string(kPingWithoutEtcd));
+  });
+  EXPECT_EQ(next_.Look(record_), Finding::kSilent);
+  EXPECT_EQ(next_.Look(record_), Finding::kWithoutEtcd);
+  EXPECT_EQ(last_.Look(record_), Finding::kSilent);
+  EXPECT_EQ(last_.Look(record_), Finding::kSilent);
+
+  Open(*owner_);
+  EXPECT_EQ(next_.Look(record_), Finding::kAnswers);
+}
+
+TEST(EtcdContactTest, IsLostAfterALeaseAndSteadyOnlyALeaseAfterAnOutage) {
+  EtcdContact contact;
+  const auto renew = [&](int second, bool is_answered) {
+    contact.NoteRenewal(absl::Seconds(second), absl::Seconds(second + 0.01), is_answered, absl::Seconds(3));
+  };
+  EXPECT_FALSE(contact.IsLost(absl::Seconds(100)));
+  EXPECT_FALSE(contact.IsSteady(absl::Seconds(100)));
+  for (int second = 100; second <= 104; ++second) renew(second, true);
+  EXPECT_TRUE(contact.IsSteady(absl::Seconds(105)));
+  EXPECT_FALSE(contact.IsSteady(absl::Seconds(106)));
+
+  renew(105, false);
+  EXPECT_FALSE(contact.IsLost(absl::Seconds(106.9)));
+  EXPECT_TRUE(contact.IsLost(absl::Seconds(107.1)));
+
+  for (int second = 110; second <= 113; ++second) renew(second, true);
+  EXPECT_FALSE(contact.IsLost(absl::Seconds(113)));
+  EXPECT_FALSE(contact.IsSteady(absl::Seconds(113)));
+  EXPECT_TRUE(contact.IsSteady(absl::Seconds(113.5)));
+
+  contact.Reset();
+  EXPECT_FALSE(contact.IsLost(absl::Seconds(200)));
 }
 
 TEST_F(OwnerWatchTest, SilentOwnerIsLeftToItsLease) {
