@@ -107,7 +107,8 @@ class Workload:
         """Runs the clients around a block, then waits for their last commands."""
         self.create_repositories()
         stop, errors = threading.Event(), []
-        groups = ((Prober, 48, probe_seconds), (Writer, 6, 0.5), (Reader, 16, 0.4), (Housekeeper, 2, 4))
+        groups = ((Prober, 48, probe_seconds), (Writer, 6, 0.5), (Reader, 16, 0.4), (Lister, 32, 0.5),
+                  (Housekeeper, 2, 4))
         threads = [threading.Thread(target=launch, args=([kind(self, n) for n in range(count)], seconds, stop, errors))
                    for kind, count, seconds in groups]
         for thread in threads:
@@ -294,6 +295,13 @@ class Reader(Client):
         self.workload.read(self.random, repository, "clone", "-q", "--bare", "--template=", *shallow,
                            self.workload.url(repository), directory, into=directory)
         shutil.rmtree(directory, ignore_errors=True)
+
+
+class Lister(Reader):
+    """Sends few requests per command, so that some get past a paused node while all other readers wait for it."""
+
+    def step(self):
+        self.list_refs(MAIN)
 
 
 class Housekeeper(Client):
