@@ -41,8 +41,10 @@ void ScrubPass::Advance(const std::optional<RepositoryId>& next) {
 void ScrubQueue::Add(const Task& task, absl::Duration due) {
   if (const auto known = tasks_.find(task.id); known != tasks_.end()) {
     Task& queued = known->second.first;
-    // A pending comparison has read no packs, so its backoff is no reason to wait.
-    if (queued.reason != Reason::kUncompared || task.reason <= queued.reason) {
+    // A pending comparison has read no packs, so its backoff is no reason to wait. Neither is a
+    // false alarm, once there is proof of damage.
+    const bool is_urgent = queued.reason == Reason::kUncompared || task.reason == Reason::kDamaged;
+    if (!is_urgent || task.reason <= queued.reason) {
       queued.reason = std::max(queued.reason, task.reason);
       return;
     }

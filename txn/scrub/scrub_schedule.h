@@ -60,7 +60,8 @@ class ScrubQueue {
     int attempts = 0;
   };
 
-  // If the repository is queued already, it keeps its time and gets the stronger reason.
+  // If the repository is queued already, it keeps its time and gets the stronger reason. Newly
+  // found damage replaces the time too.
   void Add(const Task& task, absl::Duration due);
   // Queues the next attempt after one that took `cost`, with exponential backoff.
   void Retry(Task task, absl::Duration now, absl::Duration cost);
