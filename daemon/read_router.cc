@@ -10,6 +10,7 @@
 #include "daemon/metrics.h"
 #include "protocol/options.h"
 #include "storage/status_macros.h"
+#include "txn/replica.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -228,6 +229,10 @@ absl::Status ReadRouter::Readiness() {
   const absl::StatusOr<cluster::ReadPoint> point = node_->reads()->Locate(kCatchUpWait);
   // etcd is slow, or an outage has just begun. Reads wait for the outcome.
   if (!point.ok()) return absl::OkStatus();
+  if (point->is_confirmed && point->lsn == wal::Lsn::Zero() &&
+      !store_->replica()->log()->record()) {
+    return absl::UnavailableError("the cluster is not initialized");
+  }
   if (point->is_isolated) {
     return absl::UnavailableError("the node reaches neither etcd nor another node");
   }
