@@ -57,7 +57,7 @@ class LogRetention {
   uint64_t rows_per_batch_ = 16;  // Adapts to what the link to the sequencer delivers in time.
   // The bytes ever appended when the last round began, if it found nothing to do.
   std::optional<int64_t> settled_at_;
-  wal::ReplicaViews views_;       // Of the nodes that answered the last call.
+  wal::ReplicaViews views_;  // Of the nodes that answered the last call.
   // Last, because the destructor waits for calls that use the other members.
   std::map<wal::NodeName, std::future<std::optional<wal::ReplicaView>>> running_;
 };

@@ -16,7 +16,15 @@
 namespace repotxn::daemon {
 namespace {
 
-enum Lane : uint8_t { kGeneralLane, kPushLane, kFetchLane, kForwardLane, kProbeLane, kDenialLane, kDelegatedLane };
+enum Lane : uint8_t {
+  kGeneralLane,
+  kPushLane,
+  kFetchLane,
+  kForwardLane,
+  kProbeLane,
+  kDenialLane,
+  kDelegatedLane
+};
 constexpr int kProbesMax = 8;
 constexpr int kDenialsMax = 2;
 
@@ -49,7 +57,9 @@ ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
 }
 ReceivePack::FailureObserver FailureObserverOf(cluster::Node* node) {
   if (node == nullptr) return nullptr;
-  return [node](const absl::Status& failure, int64_t bytes) { node->NoteWriteFailure(failure, bytes); };
+  return [node](const absl::Status& failure, int64_t bytes) {
+    node->NoteWriteFailure(failure, bytes);
+  };
 }
 UploadPackOptions UploadOptions(const ServerOptions& options) {
   UploadPackOptions upload;
@@ -115,7 +125,8 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
   if (route.runs_on_owner && !node_->is_owner()) admission.lane = kForwardLane;
   admission.watches_client = route.runs_on_owner || route.is_cluster;
   // The sender has not heard of the handover yet, and can no longer send the body elsewhere.
-  admission.runs_while_stopping = !request.is_delegated && cluster_->forwarder()->IsForwarded(request);
+  admission.runs_while_stopping =
+      !request.is_delegated && cluster_->forwarder()->IsForwarded(request);
   return admission;
 }
 
@@ -136,7 +147,8 @@ void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,
     cluster_->Handle(request, body, out);
   } else if (cluster_ != nullptr && route.runs_on_owner) {
     // New slow uploads would keep a planned hand-over waiting for ever.
-    const BodyReader whole = ReadAhead(body, store_directory_, [this] { return cluster_->is_handing_over(); });
+    const BodyReader whole =
+        ReadAhead(body, store_directory_, [this] { return cluster_->is_handing_over(); });
     cluster_->Write(request, whole, out, [&] { Serve(route, caller, request, whole, out); });
   } else {
     Serve(route, caller, request, body, out);
@@ -194,7 +206,8 @@ void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
                        {{"Retry-After", "1"}});
     }
     if (node_ != nullptr && !node_->CheckFit().ok()) {
-      return out.Reply(503, "text/plain", "the node has a local fault or too little disk space\n", {{"Retry-After", "5"}});
+      return out.Reply(503, "text/plain", "the node has a local fault or too little disk space\n",
+                       {{"Retry-After", "5"}});
     }
     return out.Reply(200, "text/plain", "ready\n");
   }

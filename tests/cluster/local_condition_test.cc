@@ -43,8 +43,7 @@ TEST_F(LocalConditionTest, PushedContentInGitsErrorsIsNoEvidence) {
        {"error: unknown tag type ': Permission denied' in 12ab\nfatal: invalid tag\n",
         "error: object 12ab: gitmodulesUrl: disallowed submodule url: -: Input/output error\n",
         "error: object 12ab: gitmodulesUrl: -\nfatal: write error: No space left on device\n",
-        "error: object 12ab: -\nfatal: packed object 1 (stored in "
-        "r.git/objects/pack/pack-1.pack)\n",
+        "error: object 1: -\nfatal: packed object 1 (stored in r.git/objects/pack/pack-1.pack)\n",
         "error: inflate: data stream error\nfatal: pack has bad object at offset 12\n"}) {
     EXPECT_FALSE(IsWeakAfter(errors)) << errors;
   }

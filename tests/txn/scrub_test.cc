@@ -520,6 +520,19 @@ TEST(ScrubScheduleTest, CoversASmallStoreOnceAtTheStart) {
   EXPECT_EQ(pass.DueAt(IdStartingWith(128)), absl::Seconds(64));
 }
 
+TEST(ScrubScheduleTest, RepairsDamageAtOnceAfterAFalseAlarmButKeepsItsOwnBackoff) {
+  const txn::ScrubQueue::Task damaged = {IdStartingWith(1), txn::ScrubQueue::Reason::kDamaged};
+  txn::ScrubQueue queue;
+  queue.CoolDown(damaged.id, absl::ZeroDuration(), absl::Seconds(1));
+  queue.Add({damaged.id}, absl::Seconds(2));
+  queue.Add(damaged, absl::Seconds(5));
+  EXPECT_EQ(queue.TakeDue(absl::Seconds(5)).value().reason, damaged.reason);
+
+  queue.Retry(damaged, absl::Seconds(6), absl::Seconds(1));
+  queue.Add(damaged, absl::Seconds(7));
+  EXPECT_EQ(queue.NextDue(), absl::Seconds(16));
+}
+
 TEST(ScrubScheduleTest, DelaysASuspicionAfterAFalseAlarm) {
   txn::ScrubQueue queue;
   queue.CoolDown(IdStartingWith(1), absl::ZeroDuration(), absl::Seconds(1));

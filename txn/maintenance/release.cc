@@ -16,8 +16,8 @@ namespace {
 // Tries the move with an empty directory. A failure after the commit could not be undone.
 absl::Status CheckReleaseTarget(storage::FileSystem& fs, const TransactionId& id,
                                 const storage::StorePath& target) {
-  for (const storage::StorePath& marker :
-       {layout::CleanMarker(), layout::CopyMarker(), layout::NodeFile(), layout::EtcdPrefixFile()}) {
+  for (const storage::StorePath& marker : {layout::CleanMarker(), layout::CopyMarker(),
+                                           layout::NodeFile(), layout::EtcdPrefixFile()}) {
     if (target.IsWithin(marker))
       return absl::InvalidArgumentError("target name is reserved by the store");
   }

@@ -64,9 +64,9 @@ absl::Status StoreRoot::CreateRoot(const Replication* replication) {
     const bool is_ours = std::any_of(ours.begin(), ours.end(), [&](const storage::StorePath& path) {
       return path.text() == entry.name;
     });
-    const bool is_known =
-        entry.name == layout::LockFile().text() || entry.name == layout::NodeFile().text() ||
-        entry.name == layout::EtcdPrefixFile().text();
+    const bool is_known = entry.name == layout::LockFile().text() ||
+                          entry.name == layout::NodeFile().text() ||
+                          entry.name == layout::EtcdPrefixFile().text();
     if (!is_ours && !is_known && entry.name != "lost+found") {
       return absl::FailedPreconditionError("directory is neither empty nor a store");
     }
