@@ -46,10 +46,14 @@ void ReceivePack::Push(const txn::RepositoryPath& path, absl::string_view actor,
   stream.Finish(result);
 }
 
-void ReceivePack::NoteFailure(const txn::RepositoryPath& path, const absl::Status& failure, int64_t bytes) {
+void ReceivePack::NoteFailure(const txn::RepositoryPath& path, const absl::Status& failure,
+                              int64_t bytes) {
   if (failure.ok() || on_failure_ == nullptr) return;
-  // A damaged base object makes a valid pack look invalid or incomplete. The scrubber tells which it is.
-  if (absl::IsDataLoss(failure) || absl::IsInvalidArgument(failure) || absl::IsFailedPrecondition(failure)) store_->SuspectDamage(path);
+  // A damaged base object makes a valid pack look invalid or incomplete. The scrubber tells which
+  // it is.
+  if (absl::IsDataLoss(failure) || absl::IsInvalidArgument(failure) ||
+      absl::IsFailedPrecondition(failure))
+    store_->SuspectDamage(path);
   on_failure_(failure, bytes);
 }
 

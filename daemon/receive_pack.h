@@ -18,8 +18,10 @@ class ReceivePack {
   // Gets the error of a failed request, and how many bytes of its body were read.
   using FailureObserver = std::function<void(const absl::Status&, int64_t)>;
 
-  // `store` must outlive it. With `on_failure`, a failure that damage may have caused also starts a scrub.
-  ReceivePack(txn::Store* store, const ReceivePackOptions& options, FailureObserver on_failure = nullptr)
+  // `store` must outlive it. With `on_failure`, a failure that damage may have caused also starts a
+  // scrub.
+  ReceivePack(txn::Store* store, const ReceivePackOptions& options,
+              FailureObserver on_failure = nullptr)
       : store_(store), on_failure_(std::move(on_failure)), server_(store, {.push = options}) {}
 
   // Answers GET info/refs. 404 when the repository is absent and not created by pushes.
