@@ -44,6 +44,7 @@ constexpr absl::Duration kBarrierPause = absl::Milliseconds(100);
 // Between two looks at the owner; at one that did not answer.
 constexpr absl::Duration kLookPeriod = absl::Milliseconds(50);
 constexpr absl::Duration kLookAgain = absl::Milliseconds(20);
+constexpr absl::Duration kLastLook = absl::Milliseconds(150);
 // Who is to own the log next is waited for until it has all but so many entries: writes are held back while it gets the rest.
 constexpr uint64_t kBehindMax = 100;
 constexpr absl::Duration kCatchUpPatience = absl::Seconds(5);
@@ -619,6 +620,12 @@ class Node::Impl {
       if (!is_reached && clock->Monotonic() - reached_at_ < options_.lease) return absl::OkStatus();
     }
     if (is_reached) return recovery_->CheckStillOwns();
+    // The partition may have ended during the look. A release would then fail the writes that have just resumed.
+    if (ReachMajority(*record, kLastLook)) {
+      const storage::MutexLock lock(&mutex_);
+      reached_at_ = clock->Monotonic();
+      return absl::OkStatus();
+    }
     storage::LogWarning("node cannot reach a majority of the cluster; releasing log ownership");
     return store_->replica()->HandOver(wal::NodeName());
   }

@@ -501,6 +501,12 @@ TEST_F(ClusterScrubTest, NodeDirectoryIsReadOnlyOutsideTheCluster) {
 
 RepositoryId IdStartingWith(int byte) { return RepositoryId({static_cast<uint8_t>(byte)}); }
 
+TEST(ScrubCostTest, DiscountsWaitingButNotWork) {
+  EXPECT_EQ(ScrubCost(absl::Seconds(1), absl::Seconds(1)), absl::Seconds(1));
+  EXPECT_EQ(ScrubCost(absl::Seconds(3), absl::Seconds(1)), absl::Seconds(1));
+  EXPECT_EQ(ScrubCost(absl::Seconds(10), absl::ZeroDuration()), absl::Seconds(2));
+}
+
 TEST(ScrubScheduleTest, SpreadsAPassOverTheInterval) {
   txn::ScrubPass pass(absl::Seconds(256), RepositoryId(), absl::ZeroDuration());
   for (int i = 1; i < 256; ++i) {

@@ -10,6 +10,7 @@ namespace {
 constexpr int kScrubDoublingsMax = 10;  // From one second to 17 minutes.
 constexpr int kScrubRetryCostFactor = 10;
 constexpr int kFalseAlarmCostFactor = 100;
+constexpr int kWaitingDiscount = 5;
 
 // The place of `id` in the id space, in [0, 1).
 double FractionOfIdSpace(const RepositoryId& id) {
@@ -19,6 +20,10 @@ double FractionOfIdSpace(const RepositoryId& id) {
 }
 
 }  // namespace
+
+absl::Duration ScrubCost(absl::Duration elapsed, absl::Duration cpu_time) {
+  return std::max(std::min(cpu_time, elapsed), elapsed / kWaitingDiscount);
+}
 
 bool ScrubPass::IsInitial(const std::optional<RepositoryId>& next) const {
   return initial_left_ > 0 && (!has_wrapped_ || (next && *next <= first_cursor_));

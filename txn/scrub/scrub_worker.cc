@@ -1,11 +1,13 @@
 #include "txn/scrub/scrub_worker.h"
 
 #include <algorithm>
+#include <ctime>
 #include <utility>
 #include <vector>
 
 #include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
+#include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -21,7 +23,7 @@ constexpr absl::Duration kScrubErrorPause = absl::Minutes(1);
 constexpr absl::Duration kScrubThrottleSlack = absl::Milliseconds(50);
 // What listing a repository and reading its small files counts for in the rate limit.
 constexpr int64_t kScrubRepositoryCostBytes = 64 << 10;
-// Spot checks work for at most 1 % of the time. A cluster node spends 5 %, because fetches succeed
+// Spot checks use at most 1 % of a core. A cluster node spends 5 %, because fetches succeed
 // again as soon as it knows of the damage.
 constexpr int kSpotCheckPauseFactor = 100;
 constexpr int kClusterSpotCheckPauseFactor = 20;
@@ -31,6 +33,36 @@ void LogScrubFailure(const absl::Status& status) {
   if (status.ok() || absl::IsCancelled(status)) return;
   storage::LogWarning(absl::StrCat("scrub failed: ", status.message()));
 }
+
+absl::Duration ThreadCpuTime() {
+  timespec used{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+  return absl::DurationFromTimespec(used);
+}
+
+// Measures the ScrubCost() of a check that runs on the calling thread.
+class CostMeter {
+ public:
+  explicit CostMeter(storage::Clock* clock)
+      : clock_(clock), start_(clock->Monotonic()), cpu_start_(ThreadCpuTime()) {}
+
+  // Runs `wait` without counting its time.
+  absl::Status Exclude(absl::FunctionRef<absl::Status()> wait) {
+    const absl::Duration before = clock_->Monotonic();
+    absl::Status status = wait();
+    start_ += clock_->Monotonic() - before;
+    return status;
+  }
+
+  absl::Duration cost() const {
+    return ScrubCost(clock_->Monotonic() - start_, ThreadCpuTime() - cpu_start_);
+  }
+
+ private:
+  storage::Clock* const clock_;
+  absl::Duration start_;
+  const absl::Duration cpu_start_;
+};
 
 }  // namespace
 
@@ -145,21 +177,14 @@ void ScrubWorker::Offer(const RepositoryId& id) {
 
 absl::Duration ScrubWorker::SpotCheck(const RepositoryId& id) {
   Scrubber::Options options;
-  // Waiting for the rate limit costs nothing, so it does not lengthen the pause.
-  absl::Duration throttled;
-  options.pacer = [&](int64_t bytes) {
-    const absl::Duration before = clock_->Monotonic();
-    absl::Status status = Throttle(bytes);
-    throttled += clock_->Monotonic() - before;
-    return status;
-  };
+  CostMeter meter(clock_);
+  options.pacer = [&](int64_t bytes) { return meter.Exclude([&] { return Throttle(bytes); }); };
   options.may_clear_damage = false;
-  const absl::Duration start = clock_->Monotonic();
   ScrubReport report;
   for (const RepositoryId& one : WithPools(id)) LogScrubFailure(RunOne(one, options, &report));
   const absl::Duration now = clock_->Monotonic();
   const int factor = peers_ != nullptr ? kClusterSpotCheckPauseFactor : kSpotCheckPauseFactor;
-  return now + std::max(kSpotCheckPauseMin, factor * (now - start - throttled));
+  return now + std::max(kSpotCheckPauseMin, factor * meter.cost());
 }
 
 void ScrubWorker::Enqueue(const ScrubQueue::Task& task) {
@@ -230,7 +255,8 @@ absl::Duration ScrubWorker::AdvancePass(ScrubPass* pass) {
 void ScrubWorker::RunTask(ScrubQueue::Task task, bool is_scheduled) {
   using Reason = ScrubQueue::Reason;
   Scrubber::Options options;
-  options.pacer = [this](int64_t bytes) { return Throttle(bytes); };
+  CostMeter meter(clock_);
+  options.pacer = [&](int64_t bytes) { return meter.Exclude([&] { return Throttle(bytes); }); };
   options.peers = peers_.get();
   options.reads_checksums = task.reason != Reason::kUncompared;
   const absl::Duration start = clock_->Monotonic();
@@ -245,7 +271,7 @@ void ScrubWorker::RunTask(ScrubQueue::Task task, bool is_scheduled) {
     task.reason = result->is_damaged ? Reason::kDamaged : Reason::kUncompared;
     queue_.Retry(task, now, now - start);
   } else if (!is_scheduled && task.reason == Reason::kSuspected && result->files_repaired == 0) {
-    queue_.CoolDown(task.id, now, now - start);
+    queue_.CoolDown(task.id, now, meter.cost());
   }
 }
 
