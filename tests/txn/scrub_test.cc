@@ -502,9 +502,9 @@ TEST_F(ClusterScrubTest, NodeDirectoryIsReadOnlyOutsideTheCluster) {
 RepositoryId IdStartingWith(int byte) { return RepositoryId({static_cast<uint8_t>(byte)}); }
 
 TEST(ScrubCostTest, DiscountsWaitingButNotWork) {
-  EXPECT_EQ(ScrubCost(absl::Seconds(1), absl::Seconds(1)), absl::Seconds(1));
-  EXPECT_EQ(ScrubCost(absl::Seconds(3), absl::Seconds(1)), absl::Seconds(1));
-  EXPECT_EQ(ScrubCost(absl::Seconds(10), absl::ZeroDuration()), absl::Seconds(2));
+  EXPECT_EQ(txn::ScrubCost(absl::Seconds(1), absl::Seconds(1)), absl::Seconds(1));
+  EXPECT_EQ(txn::ScrubCost(absl::Seconds(3), absl::Seconds(1)), absl::Seconds(1));
+  EXPECT_EQ(txn::ScrubCost(absl::Seconds(10), absl::ZeroDuration()), absl::Seconds(2));
 }
 
 TEST(ScrubScheduleTest, SpreadsAPassOverTheInterval) {
