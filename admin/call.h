@@ -4,13 +4,18 @@
 #ifndef REPOTXN_ADMIN_CALL_H_
 #define REPOTXN_ADMIN_CALL_H_
 
+#include <functional>
 #include <map>
 #include <string>
 
+#include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "absl/types/span.h"
 #include "admin/permission.h"
 #include "nlohmann/json.hpp"
+#include "storage/progress.h"
+#include "storage/wait_limit.h"
 
 namespace repotxn::admin {
 
@@ -27,6 +32,13 @@ struct Call {
   std::string origin;                        // from where, for the log
   absl::Time deadline = absl::InfiniteFuture();
   PathPrefix prefix = {};                    // the paths that the call may name, change or see
+  // For a long call. When it is cancelled it ends with kCancelled, in a state that its route documents.
+  storage::ProgressCallback progress = {};
+  storage::CancellationToken cancellation = {};
+  // For a route that takes an upload instead of `body`: fills the buffer and returns the number of bytes, zero at the end.
+  std::function<absl::StatusOr<size_t>(absl::Span<char>)> input = {};
+  // For a route that gives a download: takes its next bytes. They are complete only if the reply is a success.
+  std::function<absl::Status(absl::string_view)> output = {};
 };
 
 struct Reply {

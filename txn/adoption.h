@@ -32,6 +32,8 @@
 #include "objects/closure_walk.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
+#include "storage/progress.h"
+#include "storage/wait_limit.h"
 #include "txn/adoption_plan.h"
 #include "wal/lsn.h"
 
@@ -46,6 +48,9 @@ struct AdoptOptions {
   bool verify_content = true;
   // Wall-clock bound of each Git child.
   absl::Duration timeout = absl::Hours(6);
+  storage::ProgressCallback progress{};
+  // Ends the call with kCancelled. Each repository is then untouched or fully adopted.
+  storage::CancellationToken cancellation{};
 };
 
 // What an adoption found and did, or would do.

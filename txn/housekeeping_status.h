@@ -14,6 +14,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "storage/id128.h"
+#include "storage/progress.h"
 #include "storage/wait_limit.h"
 #include "txn/housekeeping_plan.h"
 #include "txn/transaction.h"
@@ -56,6 +57,7 @@ struct HousekeepingRun {
   // As in BeginOptions.
   absl::Time deadline = absl::InfiniteFuture();
   storage::CancellationToken cancellation{};
+  storage::ProgressCallback progress{};
 };
 
 struct HousekeepingPlan {

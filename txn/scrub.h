@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "storage/id128.h"
+#include "storage/progress.h"
 #include "storage/wait_limit.h"
 #include "txn/repository_path.h"
 
@@ -40,6 +41,7 @@ struct ScrubRequest {
   // At the deadline the scrub returns what it has found so far.
   absl::Time deadline = absl::InfiniteFuture();
   storage::CancellationToken cancellation{};
+  storage::ProgressCallback progress{};
 };
 
 struct ScrubReport {

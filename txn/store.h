@@ -25,6 +25,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -55,6 +56,10 @@
 
 namespace repotxn::txn {
 
+class Activity;
+class Backups;
+class Imports;
+class RefHistory;
 class Replica;
 
 struct StoreOptions {
@@ -130,6 +135,16 @@ struct StoreOptions {
   absl::Duration scrub_interval = absl::Hours(7 * 24);
   // The most that it reads. Positive.
   int64_t scrub_bytes_per_second = 16 << 20;
+  // How long changes of refs stay in the ref history (txn/ref_history.h); zero: none are recorded.
+  absl::Duration ref_history_retention = absl::Hours(90 * 24);
+  // How long after such a change housekeeping keeps the objects that it names. Unset: unreachable_grace.
+  std::optional<absl::Duration> ref_history_objects_kept{};
+  // The absolute path of a backup directory to which every log entry is copied (txn/backup.h); empty: none.
+  std::string archive_directory{};
+  // The longest that a committed entry waits for that copy while the directory is writable. Positive.
+  absl::Duration archive_interval = absl::Seconds(10);
+  // Bytes of log and payload that are kept for the archive. Beyond this the archive gets a gap.
+  int64_t archive_lag_bytes_max = int64_t{16} << 30;
 };
 
 // What makes a store one of several replicas (txn/replica.h). All must outlive it.
@@ -371,6 +386,11 @@ class Store {
 
   // This node's part in a store of several nodes; null for one that is on this node alone.
   Replica* replica();
+  // Parts of the store with headers of their own. Never null; they live as long as the store.
+  Activity* activity();       // txn/activity.h
+  Backups* backups();         // txn/backup.h
+  Imports* imports();         // txn/import.h
+  RefHistory* ref_history();  // txn/ref_history.h
 
   wal::Lsn committed_lsn() const;
   // For a reader who must not miss anything that was acknowledged before he asked, by whichever node: an entry that is not older
@@ -380,7 +400,8 @@ class Store {
   // kFailedPrecondition if this is the directory of a cluster node, opened without `Replication`. It can be read, and every commit
   // that changes something is refused with this status.
   absl::Status CheckNotOutsideCluster() const;
-  // LSNs of different incarnations do not compare. Restoring a copy of the directory does not change it (docs/operating.md).
+  // LSNs of different incarnations do not compare. A store restored from a backup (txn/backup.h) has a new one; a
+  // plain copy of the directory keeps it.
   StoreId incarnation() const;
   StoreMetrics Metrics() const;
   const RecoveryReport& recovery_report() const;
@@ -443,7 +464,7 @@ class Store {
   ScrubOverview ScrubStatus();
   // After a failed read: has the background scrub the repository and its pools soon. Does not wait.
   void SuspectDamage(const RepositoryPath& path);
-  // After a fetch that seemed to succeed. Git sends packed objects unchecked, so the background spends up to 1 % of its time on
+  // After a fetch that seemed to succeed. Git sends packed objects unchecked, so the background spends up to 1 % of a core on
   // scrubbing what was fetched last. Does not wait.
   void NoteFetched(const RepositoryPath& path);
 

@@ -104,6 +104,8 @@ struct RepackOptions {
   absl::Time expire_before = absl::InfinitePast();
   // Keeps them longer if gc.pruneExpire or extensions.preciousObjects of the repository or of a borrower says so.
   bool honors_prune_expire = false;
+  // Keeps the objects that the ref history names for changes at or after this time.
+  absl::Time history_since = absl::InfiniteFuture();
 };
 // What a repack does.
 struct Repack {

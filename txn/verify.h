@@ -14,6 +14,7 @@
 
 #include "absl/status/statusor.h"
 #include "storage/id128.h"
+#include "storage/progress.h"
 #include "storage/wait_limit.h"
 #include "txn/repository_path.h"
 
@@ -27,6 +28,7 @@ struct VerifyOptions {
   bool accept_files = false;
   // Ends the call, and its Git process, with kCancelled.
   storage::CancellationToken cancellation{};
+  storage::ProgressCallback progress{};
 };
 
 struct VerifyFinding {
