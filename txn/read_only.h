@@ -1,0 +1,35 @@
+// The read-only switch of a repository.
+//
+// After a transaction that turns the switch on has committed, no transaction changes the
+// repository's refs or files, or adds objects to it, even if it began earlier. Such a commit fails
+// with kPermissionDenied, or with kAborted and then kPermissionDenied when it is retried. Reads,
+// forks, keys, moving, deleting and housekeeping are not affected.
+//
+// The switch is committed, logged and replicated with the transaction. The functions have the
+// errors and the threading rules of Transaction.
+#ifndef REPOTXN_TXN_READ_ONLY_H_
+#define REPOTXN_TXN_READ_ONLY_H_
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "storage/id128.h"
+
+namespace repotxn::txn {
+
+class Transaction;
+
+// The switch is on while the repository has a file with this name. Only SetReadOnly() creates or
+// removes it. Code that copies a repository's files must leave it out.
+inline constexpr absl::string_view kReadOnlyMarker = "repotxn-read-only";
+
+// The state at the snapshot, or the one that `transaction` has staged. A declared read.
+absl::StatusOr<bool> IsReadOnly(Transaction& transaction, const RepositoryId& id);
+
+// Stages the new state; does nothing if the repository has it already. A transaction that turns the
+// switch on or off may also change the repository.
+absl::Status SetReadOnly(Transaction& transaction, const RepositoryId& id, bool read_only);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_READ_ONLY_H_
