@@ -45,11 +45,19 @@ struct RouteRule {
   std::optional<OnRepeat> on_repeat = std::nullopt;
   // It concerns the disk of the node that is asked, whatever right it needs.
   bool is_local = false;
+  CallKind kind = CallKind::kShort;
 };
+
+// Wraps a row of the table, as in As(kLong, {"POST", ...}).
+RouteRule As(CallKind kind, RouteRule rule) {
+  rule.kind = kind;
+  return rule;
+}
 
 // A write through this interface runs no hook and ignores the repository's push settings, so every
 // one needs the right admin.
 const std::vector<RouteRule>& Rules() {
+  using enum CallKind;
   using enum Right;
   using enum PrefixRule;
   static const std::vector<RouteRule>* const rules = new std::vector<RouteRule>{
@@ -89,11 +97,11 @@ const std::vector<RouteRule>& Rules() {
       {"PUT", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, true, {"key"}},
       {"DELETE", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, false, {"key"}},
       {"GET", "repositories/-/housekeeping", ShowHousekeeping, kRead, kOwner},
-      {"POST", "repositories/-/housekeeping", RunHousekeeping, kAdmin, kOwner, true, {}, OnRepeat::kRunAgain},
+      As(kLong, {"POST", "repositories/-/housekeeping", RunHousekeeping, kAdmin, kOwner, true, {}, OnRepeat::kRunAgain}),
       {"GET", "housekeeping", ShowAllHousekeeping, kRead, kHandler, false, {"look"}},
-      {"POST", "housekeeping", ControlHousekeeping, kAdmin, kHandler, true, {}, OnRepeat::kRunAgain},
+      As(kLong, {"POST", "housekeeping", ControlHousekeeping, kAdmin, kHandler, true, {}, OnRepeat::kRunAgain}),
       {"GET", "scrub", ShowScrub, kRead, kHandler, false, {"repository"}},
-      {"POST", "scrub", RunScrub, kAdmin, kHandler, false, {"repository"}, OnRepeat::kRunAgain, /*is_local=*/true},
+      As(kLong, {"POST", "scrub", RunScrub, kAdmin, kHandler, false, {"repository"}, OnRepeat::kRunAgain, /*is_local=*/true}),
       {"GET", "transactions/*", OutcomeOfTransaction, kPush, kStore},
       {"GET", "requests", OutcomeOfRequest, kAdmin, kHandler, false, {"id", "issued_at"}},
       {"GET", "cluster", nullptr, kRead, kStore},
@@ -272,6 +280,7 @@ RouteFacts AdminApi::Describe(absl::string_view method, absl::string_view path) 
     return facts;
   }
   facts.needs = rule->needs;
+  facts.kind = rule->kind;
   facts.is_store_wide = rule->prefix_rule == PrefixRule::kStore;
   facts.is_cluster = rule->route == nullptr;
   facts.runs_on_owner = rule->needs > Right::kRead && !rule->is_local && !facts.is_cluster;

@@ -11,6 +11,7 @@
 #ifndef REPOTXN_ADMIN_ADMIN_API_H_
 #define REPOTXN_ADMIN_ADMIN_API_H_
 
+#include <cstdint>
 #include <string>
 #include <utility>
 #include <vector>
@@ -22,6 +23,14 @@
 
 namespace repotxn::admin {
 
+// How a call travels. All but kShort can report progress and be cancelled, and have no time limit.
+enum class CallKind : uint8_t {
+  kShort,
+  kLong,
+  kUpload,    // It reads Call::input instead of Call::body.
+  kDownload,  // It writes Call::output.
+};
+
 // What a server must know of a route before it reads the body. The defaults are the strictest.
 struct RouteFacts {
   Right needs = Right::kAdmin;
@@ -30,6 +39,7 @@ struct RouteFacts {
   bool runs_on_owner = false;  // In a cluster it is forwarded to the node that owns the log.
   std::string repository;      // The one that the path names, or empty. Not validated.
   bool prefers_owner = false;  // A read of what only the owner has in memory.
+  CallKind kind = CallKind::kShort;
 };
 
 class AdminApi {

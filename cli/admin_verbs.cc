@@ -7,6 +7,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "cli/verb_groups.h"
 #include "storage/object_id.h"
 #include "storage/setting_value.h"
 #include "storage/status_macros.h"
@@ -349,9 +350,9 @@ std::string AdminArguments::Option(const std::string& name) const {
   return found == options.end() ? "" : found->second;
 }
 
-const std::vector<AdminVerb>& AdminVerbs() {
+VerbGroup BasicVerbs() {
   const std::string id = "request-id";
-  static const std::vector<AdminVerb>* const verbs = new std::vector<AdminVerb>{
+  std::vector<AdminVerb> verbs = {
       {{{"repo", "create"}, "create a repository and its parent groups",
         {"PATH"}, 1, {"object-format", "head", id}}, RepoCreate, "", {}, ""},
       {{{"repo", "list"}, "list repositories: id, object format, path",
@@ -456,7 +457,7 @@ const std::vector<AdminVerb>& AdminVerbs() {
         "show the outcome of a transaction or request; an id reported as not committed can no longer commit",
         {"ID"}, 0, {"request", "issued-at"}}, OutcomeCall, "", {}, ""},
   };
-  return *verbs;
+  return {std::move(verbs)};
 }
 
 const AdminVerb* FindAdminVerb(const std::vector<std::string>& words) {

@@ -8,7 +8,9 @@
 #ifndef REPOTXN_CLI_ADMIN_VERBS_H_
 #define REPOTXN_CLI_ADMIN_VERBS_H_
 
+#include <cstdint>
 #include <map>
+#include <ostream>
 #include <string>
 #include <vector>
 
@@ -32,16 +34,33 @@ struct AdminArguments {
   std::string Option(const std::string& name) const;
 };
 
+class VerbContext;
+struct Outcome;
+
+// Which of --store and --server a verb needs.
+enum class VerbTarget : uint8_t {
+  kStoreOrServer,
+  kOptional,  // It also runs with neither.
+};
+
 struct AdminVerb : VerbSyntax {
+  // Also called when the command line is parsed, to find usage errors. May be null if `run` is set.
   absl::StatusOr<admin::Call> (*call)(const AdminArguments& arguments) = nullptr;
   // Of an answer that is a list: its field (or a JSON pointer to it; "tasks" where there is none), and the columns of a
   // line. One that is called path is left out where an item has none.
-  std::string list;
-  std::vector<std::string> columns;
+  std::string list = {};
+  std::vector<std::string> columns = {};
   // Parameter that asks for the next page; empty when there are no pages.
-  std::string page;
+  std::string page = {};
   // Field of the answer that people are shown, as its bytes and alone; empty for every field.
   std::string shown = {};
+  // If set, it prints the answer for people in place of `list`, `columns` and `shown`.
+  void (*write)(const admin::Json& body, std::ostream& out) = nullptr;
+  // If set, it runs the verb in place of sending `call` (cli/verb_context.h).
+  Outcome (*run)(VerbContext& context) = nullptr;
+  VerbTarget target = VerbTarget::kStoreOrServer;
+  // Filled in from the verb's group (cli/verb_groups.h).
+  std::vector<admin::OptionSpec> own_options = {};
 };
 
 const std::vector<AdminVerb>& AdminVerbs();

@@ -28,8 +28,11 @@ Json ErrorToJson(const absl::Status& status);
 Json FindingsToJson(const txn::VerifyReport& report);
 void WriteFindings(std::ostream& out, const txn::VerifyReport& report);
 
-// `text` with control bytes as \xNN, so that a name cannot forge a line.
+// `text` with \xNN for each byte that is not UTF-8 or belongs to a control character, a line
+// separator or a change of writing direction, so that a name cannot forge a line or drive a terminal.
 std::string Printable(const std::string& text);
+// The same, but newlines and tabs stay.
+std::string PrintableLines(const std::string& text);
 
 }  // namespace repotxn::cli
 

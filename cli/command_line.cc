@@ -63,7 +63,7 @@ absl::Status ReadAdminVerb(const AdminVerb& verb, const std::vector<std::string>
                            GivenOptions options, CommandLine& command) {
   command.verb = Verb::kAdmin;
   command.admin = &verb;
-  if (command.store.empty() && command.server.empty()) {
+  if (command.store.empty() && command.server.empty() && verb.target != VerbTarget::kOptional) {
     return Usage("--store is missing (or --server)");
   }
   for (const char* const name : {"token-file", "tls-ca"}) {
@@ -71,14 +71,14 @@ absl::Status ReadAdminVerb(const AdminVerb& verb, const std::vector<std::string>
       return Usage(absl::StrCat("--", name, " requires --server"));
     }
   }
-  if (!command.git_program.empty() && command.store.empty()) {
+  if (!command.git_program.empty() && !command.server.empty()) {
     return Usage("--git-program requires --store");
   }
   command.token_file = TakePathOption(options, "token-file");
   command.tls_ca = TakePathOption(options, "tls-ca");
   REPOTXN_ASSIGN_OR_RETURN(command.arguments, ReadAdminArguments(verb, words, options));
   // What only the call's own reading can find.
-  return verb.call(command.arguments).status();
+  return verb.call == nullptr ? absl::OkStatus() : verb.call(command.arguments).status();
 }
 
 absl::Status ReadLogBounds(const std::string& lsn, const std::string& limit, CommandLine& command) {

@@ -17,6 +17,8 @@
 #include "absl/status/statusor.h"
 #include "cli/admin_verbs.h"
 #include "cli/verb_syntax.h"
+#include "storage/progress.h"
+#include "storage/wait_limit.h"
 #include "txn/repository_path.h"
 
 namespace repotxn::cli {
@@ -76,6 +78,9 @@ struct CommandLine {
   bool accept_files = false;
   bool tree = false;
   bool json = false;
+  // Set by RunCommand(): the progress line on a terminal, and what SIGINT and SIGTERM cancel.
+  storage::ProgressCallback progress = {};
+  storage::CancellationToken cancellation = {};
 };
 
 // Parses the arguments behind the program's name.

@@ -1,13 +1,22 @@
 #include "cli/commands.h"
 
+#include <unistd.h>
+
+#include <cerrno>
+#include <iostream>
+#include <optional>
+#include <system_error>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "cli/admin_command.h"
 #include "cli/adoption.h"
 #include "cli/answer.h"
+#include "cli/command_stream.h"
 #include "cli/help.h"
+#include "cli/interruption.h"
 #include "cli/log_entries.h"
+#include "cli/progress_line.h"
 #include "cli/rebuild_catalogue.h"
 #include "cli/session.h"
 #include "cli/verify.h"
@@ -164,17 +173,51 @@ std::string Details(const absl::Status& status) {
   return details.empty() ? details : details + ")";
 }
 
+// The other verbs open no store, so a signal can simply end them.
+bool IsInterruptible(Verb verb) {
+  return verb != Verb::kHelp && verb != Verb::kVersion && verb != Verb::kLogList && verb != Verb::kLogShow &&
+         verb != Verb::kLogVerify;
+}
+
+std::string StateAfterInterruption(const CommandLine& command) {
+  const char* const state = !command.server.empty() ? "the server stops a long command at its next safe point; "
+                            : !command.store.empty() ? "the store is closed; "
+                                                     : "";
+  return absl::StrCat(state, "finished steps are kept, and the command can be run again");
+}
+
 }  // namespace
 
 ExitCode RunCommand(const CommandLine& command, std::ostream& out, std::ostream& err) {
-  const Outcome outcome = Dispatch(command, out, err);
-  if (!outcome.status.ok()) {
-    if (command.json) WriteJson(out, Json{{"error", ErrorToJson(outcome.status)}});
-    err << "repotxn: " << (outcome.code == ExitCode::kCannotOpen && !command.store.empty() ? "cannot open the store: " : "")
-        << Printable(std::string(outcome.status.message())) << Details(outcome.status) << "\n";
+  ProgressLine line(&err == &std::cerr && isatty(STDERR_FILENO) ? &err : nullptr);
+  CommandStream answers(&out, &line);
+  CommandStream complaints(&err, &line);
+  CommandLine running = command;
+  if (!running.progress) running.progress = [&line](const storage::Progress& progress) { line.Update(progress); };
+  std::optional<Interruption> interruption;
+  if (!running.cancellation.stop_possible() && IsInterruptible(command.verb)) {
+    running.cancellation = interruption.emplace().token();
   }
-  out.flush();
-  return outcome.code;
+  const Outcome outcome = Dispatch(running, answers, complaints);
+  const bool is_interrupted = interruption && Interruption::signal_number() != 0 && outcome.code != ExitCode::kOk;
+  if (!outcome.status.ok()) {
+    if (command.json) WriteJson(answers, Json{{"error", ErrorToJson(outcome.status)}});
+    const bool is_about_store =
+        outcome.code == ExitCode::kCannotOpen && !command.store.empty() && !absl::IsCancelled(outcome.status);
+    complaints << "repotxn: " << (is_about_store ? "cannot open the store: " : "")
+               << Printable(std::string(outcome.status.message())) << Details(outcome.status) << "\n";
+  }
+  answers.flush();
+  if (is_interrupted) {
+    complaints << "repotxn: interrupted; " << StateAfterInterruption(command) << "\n";
+    return ExitCode::kInterrupted;
+  }
+  const int error = answers.write_error();
+  if (error != 0 && error != EPIPE) {
+    complaints << "repotxn: cannot write the output: " << std::generic_category().message(error) << "\n";
+  }
+  if (error == 0 || outcome.code != ExitCode::kOk) return outcome.code;
+  return error == EPIPE ? ExitCode::kPipeClosed : ExitCode::kOutputLost;
 }
 
 ExitCode Main(const std::vector<std::string>& arguments, std::ostream& out, std::ostream& err) {

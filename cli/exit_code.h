@@ -19,6 +19,12 @@ enum class ExitCode : uint8_t {
   kRefused = 4,
   // Whether the write was done is not known yet; ask with `outcome`, or repeat it with its request id.
   kUnknown = 5,
+  // The command succeeded, but its output could not be written.
+  kOutputLost = 6,
+  // SIGINT or SIGTERM stopped the command. The program then dies of that signal.
+  kInterrupted = 130,
+  // The command succeeded, but the reader of its output left. The program then dies of SIGPIPE.
+  kPipeClosed = 141,
 };
 
 }  // namespace repotxn::cli

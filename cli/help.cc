@@ -16,12 +16,13 @@ struct HelpTopic {
   const VerbSyntax* verb;
   bool works_on_store;
   bool works_on_server;
+  const AdminVerb* admin = nullptr;
 };
 
 std::vector<HelpTopic> HelpTopics() {
   std::vector<HelpTopic> topics;
   for (const AdminVerb& verb : AdminVerbs()) {
-    topics.push_back({&verb, verb.words.front() != "cluster", true});
+    topics.push_back({&verb, verb.words.front() != "cluster", true, &verb});
   }
   for (const StoreVerb& verb : StoreVerbs()) topics.push_back({&verb, true, false});
   return topics;
@@ -38,6 +39,9 @@ std::string VerbSynopsis(const VerbSyntax& verb) {
 
 std::vector<std::string> UsagesOf(const HelpTopic& topic, const std::string& command) {
   std::vector<std::string> usages;
+  if (topic.admin != nullptr && topic.admin->target == VerbTarget::kOptional) {
+    usages.push_back("repotxn " + command + " [options]");
+  }
   if (topic.works_on_store) usages.push_back("repotxn --store DIR " + command + " [options]");
   if (topic.works_on_server) usages.push_back("repotxn --server URL " + command + " [options]");
   return usages;
@@ -60,6 +64,10 @@ admin::HelpPage VerbPage(const HelpTopic& topic) {
     if (std::find(verb.options.begin(), verb.options.end(), option.name) != verb.options.end()) {
       page.options.push_back(option);
     }
+    if (topic.admin == nullptr) continue;
+    for (const admin::OptionSpec& own : topic.admin->own_options) {
+      if (own.name == option.name) page.options.back() = own;
+    }
   }
   page.options.insert(page.options.end(), GlobalOptions().begin(), GlobalOptions().end());
   return page;
@@ -81,6 +89,7 @@ admin::HelpPage OverviewPage() {
   3 the store cannot be opened or the server does not respond
   4 refused
   5 outcome unknown
+  6 done, but the output could not be written
 )";
   return page;
 }

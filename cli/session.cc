@@ -23,8 +23,11 @@ Outcome WithStore(const std::string& root, const txn::StoreOptions& options,
                   absl::FunctionRef<Outcome(txn::Store&)> body) {
   auto store = txn::Store::Open(root, options);
   if (!store.ok()) return Outcome::CannotOpen(store.status());
-  Outcome outcome = body(**store);
-  const absl::Status closed = (*store)->Close();
+  return CloseStore(**store, body(**store));
+}
+
+Outcome CloseStore(txn::Store& store, Outcome outcome) {
+  const absl::Status closed = store.Close();
   if (!closed.ok() && outcome.status.ok()) {
     return Outcome::Refused(
         absl::Status(closed.code(), absl::StrCat("cannot close the store: ", closed.message())));

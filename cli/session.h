@@ -36,6 +36,9 @@ std::string AbsoluteStorePath(const std::string& typed);
 // Of a command that is not to wait long: a daemon that holds the store will not let go of it.
 txn::StoreOptions OpenOptions();
 
+// Closes the store. Returns `outcome`, or the failure to close if `outcome` has no error of its own.
+Outcome CloseStore(txn::Store& store, Outcome outcome);
+
 // Opens the store, runs `body`, closes. An error of closing wins over a success of `body`: the work
 // is in the log, but the store is not at rest.
 Outcome WithStore(const std::string& root, const txn::StoreOptions& options,

@@ -49,7 +49,7 @@ const std::vector<admin::OptionSpec>& GlobalOptions() {
   return *options;
 }
 
-const std::vector<admin::OptionSpec>& VerbOptions() {
+const std::vector<admin::OptionSpec>& CommonVerbOptions() {
   static const auto* const options = new std::vector<admin::OptionSpec>{
       {"accept-files", "", "accept refs and files that were changed outside the store"},
       {"after", "NAME", "start the list after NAME"},

@@ -34,6 +34,8 @@ struct VerbSyntax {
 const std::vector<admin::OptionSpec>& GlobalOptions();
 // Options that belong to some verbs.
 const std::vector<admin::OptionSpec>& VerbOptions();
+// Those of them that no group of verbs defines for itself.
+const std::vector<admin::OptionSpec>& CommonVerbOptions();
 
 }  // namespace repotxn::cli
 

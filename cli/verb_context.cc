@@ -1,0 +1,43 @@
+#include "cli/verb_context.h"
+
+#include "cli/show_reply.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::cli {
+
+absl::StatusOr<txn::Store*> VerbContext::OpenStore() {
+  if (command_.store.empty()) return absl::InvalidArgumentError("--store is missing");
+  if (store_ == nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(store_, txn::Store::Open(root_, OpenOptions()));
+  }
+  return store_.get();
+}
+
+absl::StatusOr<admin::Reply> VerbContext::Send(admin::Call call) {
+  if (backend_ == nullptr && command_.server.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(txn::Store* const store, OpenStore());
+    backend_ = std::make_unique<StoreBackend>(store);
+  } else if (backend_ == nullptr) {
+    auto connected = ConnectToServer(command_.server, command_.token_file, command_.tls_ca);
+    if (!connected.ok()) return absl::InvalidArgumentError(connected.status().message());
+    backend_ = *std::move(connected);
+  }
+  if (!call.progress) call.progress = command_.progress;
+  if (!call.cancellation.stop_possible()) call.cancellation = command_.cancellation;
+  if (call.cancellation.stop_requested()) return absl::CancelledError("the call was not started");
+  return backend_->Send(call);
+}
+
+Outcome VerbContext::Show(const absl::StatusOr<admin::Reply>& reply) const {
+  if (reply.ok()) return {ShowReply(*command_.admin, command_.json, *reply, out_, err_), {}};
+  if (absl::IsInvalidArgument(reply.status())) return {ExitCode::kUsage, reply.status()};
+  return Outcome::CannotOpen(reply.status());
+}
+
+Outcome VerbContext::Close(Outcome outcome) {
+  backend_.reset();
+  if (store_ == nullptr) return outcome;
+  return CloseStore(*std::exchange(store_, nullptr), std::move(outcome));
+}
+
+}  // namespace repotxn::cli
