@@ -18,7 +18,8 @@ class Backend {
  public:
   virtual ~Backend() = default;
   // The answer, refusals included. kUnavailable: none came; the call may have been done all the same,
-  // so repeat a write with the same request id, or ask for its outcome.
+  // so repeat a write with the same request id, or ask for its outcome. An error of the call's `input`
+  // or `output` is returned as it is. After a cancelled call, a server's backend is unusable.
   virtual absl::StatusOr<admin::Reply> Send(const admin::Call& call) = 0;
 };
 
@@ -32,7 +33,7 @@ class StoreBackend final : public Backend {
   const admin::AdminApi api_;
 };
 
-// A server at `url` ("http://host:port" or "https://host:port"). `token_file`, when not empty, is a
+// A server at `url` ("http://host:port" or "https://host:port", then the path of a proxy, if any). `token_file`, when not empty, is a
 // file whose first word is the token that is sent. `tls_ca`, when not empty, is a PEM file of the
 // authorities to trust instead of those of the system.
 //

@@ -1,15 +1,17 @@
 #include <algorithm>
 #include <fstream>
 #include <sstream>
+#include <stop_token>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "admin/bounded_json.h"
-#include "admin/error_json.h"
+#include "absl/strings/strip.h"
+#include "admin/call_stream.h"
 #include "admin/token_file.h"
 #include "cli/backend.h"
+#include "cli/server_reply.h"
 #include "http/client.h"
 #include "storage/status_macros.h"
 
@@ -18,7 +20,6 @@ namespace {
 
 // Unlinking from a pool and making one copy objects before they answer, and housekeeping does its work.
 constexpr absl::Duration kAnswerTimeout = absl::Hours(1);
-constexpr size_t kAnswerDepthMax = 32;
 
 std::string Target(const admin::Call& call) {
   std::string target = absl::StrCat("/api/", http::PercentEncode(call.path, /*kept=*/"/"));
@@ -31,27 +32,58 @@ std::string Target(const admin::Call& call) {
   return target;
 }
 
-// What is not from the interface itself (a proxy, a refusal of the token) as if it were.
-admin::Reply Foreign(int status, absl::string_view text) {
-  text = absl::StripAsciiWhitespace(text);
-  const absl::StatusCode code = status == 401   ? absl::StatusCode::kUnauthenticated
-                                : status == 403 ? absl::StatusCode::kPermissionDenied
-                                                : absl::StatusCode::kUnavailable;
-  admin::Reply reply = admin::ErrorReply(absl::Status(code, text.empty() ? "no reason given" : text));
-  // An unreadable answer is a failure even if its HTTP status says success.
-  if (status >= 300) reply.status = status;
-  return reply;
-}
+// Takes a response as it arrives: a stream, or one document.
+class ResponseCollector {
+ public:
+  explicit ResponseCollector(const admin::Call* call) : call_(*call), stream_(&watched_) {
+    watched_.progress = call->progress;
+    if (call->output) watched_.output = [this](absl::string_view bytes) { return output_error_ = call_.output(bytes); };
+  }
+
+  absl::Status Take(const http::Head& head, absl::string_view bytes) {
+    const auto type = head.headers.find("content-type");
+    is_stream_ = head.status == 200 && type != head.headers.end() &&
+                 (absl::StartsWith(type->second, admin::kCallStreamType) ||
+                  absl::StartsWith(type->second, admin::kDownloadStreamType));
+    if (is_stream_) return stream_.Feed(bytes);
+    // For example, a proxy has removed the Accept header.
+    if (call_.output && head.status == 200 && type != head.headers.end() && type->second == "application/octet-stream") {
+      return absl::DataLossError("expected a download stream, not bare bytes");
+    }
+    absl::StrAppend(&body_, bytes);
+    return absl::OkStatus();
+  }
+
+  // `response` is the result of a request that may have reached the server.
+  absl::StatusOr<admin::Reply> Finish(const absl::StatusOr<http::ClientResponse>& response) const {
+    if (!output_error_.ok()) return output_error_;
+    if (stream_.reply()) return *stream_.reply();
+    if (!response.ok()) return NoReplyError(call_, response.status().message());
+    if (is_stream_) return NoReplyError(call_, "the response is truncated");
+    return InterpretResponse(call_, response->status, body_);
+  }
+
+ private:
+  const admin::Call& call_;
+  admin::Call watched_;
+  admin::CallStreamReader stream_;
+  absl::Status output_error_;
+  bool is_stream_ = false;
+  std::string body_;
+};
 
 class ServerBackend final : public Backend {
  public:
   ServerBackend(const http::Url& url, const std::string& token, http::TlsContext::Shared tls)
-      : client_(url, {.read_timeout = kAnswerTimeout, .tls = std::move(tls)}) {
+      : client_(url, {.write_timeout = kAnswerTimeout, .read_timeout = kAnswerTimeout, .tls = std::move(tls)}),
+        base_(absl::StripSuffix(url.target, "/")) {
+    headers_.emplace_back("Accept",
+                          absl::StrCat("application/json, ", admin::kCallStreamType, ", ", admin::kDownloadStreamType));
     if (!token.empty()) headers_.emplace_back("Authorization", "Bearer " + token);
   }
 
   absl::StatusOr<admin::Reply> Send(const admin::Call& call) override {
-    http::ClientRequest request = {.method = call.method, .target = Target(call), .headers = headers_, .body = call.body};
+    http::ClientRequest request = {.method = call.method, .target = base_ + Target(call), .headers = headers_, .body = call.body};
     if (!call.request_id.empty()) {
       // A header cannot carry these, and an altered id could equal another.
       const auto is_control = [](char c) { return absl::ascii_iscntrl(static_cast<unsigned char>(c)); };
@@ -63,21 +95,30 @@ class ServerBackend final : public Backend {
       request.headers.emplace_back("Idempotency-Key", call.request_id);
     }
     if (!call.body.empty()) request.headers.emplace_back("Content-Type", "application/json");
+    absl::Status input_error;
+    if (call.input) {
+      request.headers.emplace_back("Content-Type", "application/octet-stream");
+      request.body_source = [&](absl::Span<char> buffer) {
+        absl::StatusOr<size_t> size = call.input(buffer);
+        input_error = size.status();
+        return size;
+      };
+    }
+    ResponseCollector collector(&call);
+    request.response_sink = [&](const http::Head& head, absl::string_view bytes) { return collector.Take(head, bytes); };
+    // Closing the connection is what cancels the call on the server.
+    const std::stop_callback cancel(call.cancellation, [this] { client_.Cancel(); });
     const absl::StatusOr<http::ClientResponse> result = client_.Send(request);
-    if (!result.ok()) {
+    if (!input_error.ok()) return input_error;
+    if (!result.ok() && !client_.may_have_sent()) {
       return absl::UnavailableError(absl::StrCat("no response from the server: ", result.status().message()));
     }
-    absl::StatusOr<admin::Json> body = admin::ParseBoundedJson(result->body, kAnswerDepthMax);
-    if (!body.ok() && absl::StartsWith(result->body, "{")) {
-      return Foreign(result->status,
-                     absl::StrCat("cannot read the server's response: ", body.status().message()));
-    }
-    if (!body.ok() || !body->is_object()) return Foreign(result->status, result->body);
-    return admin::Reply{result->status, *std::move(body)};
+    return collector.Finish(result);
   }
 
  private:
   http::Client client_;
+  const std::string base_;  // The path below which a proxy offers the server, or empty.
   http::HeaderList headers_;
 };
 
@@ -97,9 +138,9 @@ absl::StatusOr<std::unique_ptr<Backend>> ConnectToServer(const std::string& url,
                                                          const std::string& tls_ca) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string token, ReadToken(token_file));
   const absl::StatusOr<http::Url> server = http::ParseUrl(url);
-  if (!server.ok() || server->target != "/") {
+  if (!server.ok() || absl::StrContains(server->target, '?')) {
     return absl::InvalidArgumentError(
-        "invalid server URL: expected http://HOST:PORT or https://HOST:PORT");
+        "invalid server URL: expected http://HOST:PORT or https://HOST:PORT, optionally with a path");
   }
   http::TlsContext::Shared tls;
   if (server->is_https) {

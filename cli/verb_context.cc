@@ -1,5 +1,7 @@
 #include "cli/verb_context.h"
 
+#include "admin/error_json.h"
+#include "cli/server_reply.h"
 #include "cli/show_reply.h"
 #include "storage/status_macros.h"
 
@@ -25,7 +27,11 @@ absl::StatusOr<admin::Reply> VerbContext::Send(admin::Call call) {
   if (!call.progress) call.progress = command_.progress;
   if (!call.cancellation.stop_possible()) call.cancellation = command_.cancellation;
   if (call.cancellation.stop_requested()) return absl::CancelledError("the call was not started");
-  return backend_->Send(call);
+  absl::StatusOr<admin::Reply> reply = backend_->Send(call);
+  if (!IsOutcomeUnknown(reply.status())) return reply;
+  admin::Reply unknown = admin::ErrorReply(reply.status());
+  unknown.body["outcome"] = "unknown";
+  return unknown;
 }
 
 Outcome VerbContext::Show(const absl::StatusOr<admin::Reply>& reply) const {

@@ -14,6 +14,8 @@ HeaderList RetryHeaders(int http_status) {
   return {};
 }
 
+}  // namespace
+
 void NoteReply(const admin::Json& body, RequestNotes* notes) {
   if (!body.is_object()) return;
   if (const auto lsn = body.find("lsn"); lsn != body.end() && lsn->is_number_unsigned()) notes->lsn = lsn->get<uint64_t>();
@@ -26,8 +28,6 @@ void NoteReply(const admin::Json& body, RequestNotes* notes) {
                                                  : kResultRefused;
   }
 }
-
-}  // namespace
 
 void ReplyJson(const admin::Reply& reply, ResponseWriter& out) {
   NoteReply(reply.body, &out.notes());

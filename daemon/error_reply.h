@@ -18,6 +18,8 @@ using admin::CodeName;
 using admin::DetailOf;
 using admin::HttpStatusOf;
 
+// Copies what the access log shows of a reply's body.
+void NoteReply(const admin::Json& body, RequestNotes* notes);
 // An answer of the administration as it goes out. Refusals that pass by themselves say when to come
 // again.
 void ReplyJson(const admin::Reply& reply, ResponseWriter& out);

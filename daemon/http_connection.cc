@@ -145,15 +145,18 @@ void HttpConnection::BeginRequest() {
   table_.SetIdle(this, false);
   const http::Head& head = parser_->head();
   request_ = Request();
-  request_->exchange = dispatcher_.Open(ToRequest(head, socket_->peer(), options_.request_timeout),
-                                        socket_->Waker());
+  HttpRequest request = ToRequest(head, socket_->peer(), options_.request_timeout);
   request_->deadline = MonotonicNow() + options_.request_timeout;
+  std::optional<http::ParseError> refusal =
+      parser_->has_head() ? CheckHead(request, head, options_.body_bytes_max) : parser_->error();
+  if (!refusal && options_.admit) request_->admission = options_.admit(request);
+  if (request_->admission.is_long) {
+    request.deadline = absl::InfiniteFuture();
+    request_->deadline = absl::InfiniteDuration();
+  }
+  request_->exchange = dispatcher_.Open(std::move(request), socket_->Waker());
   HttpExchange& exchange = *request_->exchange;
 
-  std::optional<http::ParseError> refusal =
-      parser_->has_head() ? CheckHead(exchange.request(), head, options_.body_bytes_max)
-                          : parser_->error();
-  if (!refusal && options_.admit) request_->admission = options_.admit(exchange.request());
   if (!refusal && dispatcher_.is_stopping() && !request_->admission.runs_while_stopping) {
     refusal = {503, "the server is stopping"};
   }

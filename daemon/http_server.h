@@ -36,6 +36,8 @@ struct Admission {
   bool runs_while_stopping = false;
   // ResponseWriter::client_state() tells the running handler when the client closes its connection.
   bool watches_client = false;
+  // HttpServerOptions::request_timeout does not apply. The idle and queue timeouts do.
+  bool is_long = false;
 };
 
 // A request that has been answered or abandoned. The references are valid during the call.

@@ -93,8 +93,9 @@ absl::Status InjectedRequest::Run(HttpRequest request, const BodyReader& body,
 }
 
 bool InjectedRequest::Admit(HttpRequest request) {
+  if (options_.admit) admission_ = options_.admit(request);
+  if (admission_.is_long) request.deadline = absl::InfiniteFuture();
   exchange_ = dispatcher_.Open(std::move(request), [wakeup = wakeup_] { wakeup->Notify(); });
-  if (options_.admit) admission_ = options_.admit(exchange_->request());
   int64_t length = 0;
   if (absl::SimpleAtoi(exchange_->request().Header("content-length"), &length) &&
       length > options_.body_bytes_max) {

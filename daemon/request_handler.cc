@@ -23,10 +23,12 @@ enum Lane : uint8_t {
   kForwardLane,
   kProbeLane,
   kDenialLane,
-  kDelegatedLane
+  kDelegatedLane,
+  kLongLane
 };
 constexpr int kProbesMax = 8;
 constexpr int kDenialsMax = 2;
+constexpr int kLongCallsMax = 32;
 
 // Passes a handler's answer on and remembers its status for the metrics.
 class WatchedWriter final : public ResponseFilter {
@@ -104,7 +106,9 @@ std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
           {.running_max = kProbesMax, .is_reserved = true},
           {.running_max = kDenialsMax, .is_reserved = true},
           // Two nodes whose own reads wait for each other must still be able to answer.
-          {.running_max = options.fetches_max, .is_reserved = true}};
+          {.running_max = options.fetches_max, .is_reserved = true},
+          // Calls that run for hours must not take the threads of pushes.
+          {.running_max = kLongCallsMax, .is_reserved = true}};
 }
 
 Admission RequestHandler::Admit(const HttpRequest& request) const {
@@ -119,9 +123,11 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
     admission = {kFetchLane, static_cast<int64_t>(UploadPackOptions().request_bytes_max)};
   } else if (route.is_git()) {
     admission = {kPushLane, std::numeric_limits<int64_t>::max()};
+  } else if (route.is_long) {
+    admission = {.lane = kLongLane, .buffered_bytes = route.streams_body ? 0 : admission.buffered_bytes, .is_long = true};
   }
   if (node_ == nullptr) return admission;
-  if (request.is_delegated) admission.lane = kDelegatedLane;
+  if (request.is_delegated && !route.is_long) admission.lane = kDelegatedLane;
   if (route.runs_on_owner && !node_->is_owner()) admission.lane = kForwardLane;
   admission.watches_client = route.runs_on_owner || route.is_cluster;
   // The sender has not heard of the handover yet, and can no longer send the body elsewhere.

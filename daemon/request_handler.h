@@ -38,6 +38,7 @@ class RequestHandler {
   // Does not block.
   void NoteFinished(const FinishedRequest& finished) { reads_.NoteFinished(finished); }
 
+  void CancelLongCalls() { rest_.CancelLongCalls(); }
   // Releases what is kept for clients and for hooks. Call it before the store closes.
   void Shutdown() {
     receive_pack_.Shutdown();

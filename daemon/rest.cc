@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/strip.h"
 #include "daemon/error_reply.h"
+#include "daemon/long_call.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
@@ -39,12 +40,16 @@ void RestApi::Handle(const Caller& caller, const HttpRequest& request, const Bod
   admin::Call call = ToCall(request);
   call.actor = caller.name;
   call.prefix = caller.prefix;
-  if (request.has_body) {
+  const admin::CallKind kind = admin::AdminApi::Describe(call.method, call.path).kind;
+  if (request.has_body && kind != admin::CallKind::kUpload) {
     absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);
     if (!text.ok()) return ReplyJsonError(text.status(), out);
     call.body = *std::move(text);
   }
-  ReplyJson(api_.Handle(call), out);
+  if (kind == admin::CallKind::kShort) return ReplyJson(api_.Handle(call), out);
+  LongCall running(kind, request, &body, &out, stop_.get_token());
+  running.Attach(&call);
+  running.Finish(api_.Handle(call));
 }
 
 }  // namespace repotxn::daemon

@@ -14,6 +14,7 @@
 #include "admin/admin_api.h"
 #include "daemon/access.h"
 #include "daemon/http_message.h"
+#include "storage/wait_limit.h"
 #include "txn/store.h"
 
 namespace repotxn::daemon {
@@ -34,9 +35,12 @@ class RestApi {
               ResponseWriter& out);
   // Whether more than the right to read is needed.
   static bool NeedsWrite(const HttpRequest& request);
+  // Cancels the long calls that run, and all later ones.
+  void CancelLongCalls() { stop_.request_stop(); }
 
  private:
   const admin::AdminApi api_;
+  storage::CancellationSource stop_;
 };
 
 }  // namespace repotxn::daemon

@@ -37,6 +37,10 @@ struct Route {
   bool is_node_local = false;
   // It describes work that the owner does, so the owner answers it if it can.
   bool prefers_owner = false;
+  // It may take any time, and its request or response may be a stream (daemon/long_call.h).
+  bool is_long = false;
+  // Its body is not JSON, and is read while it arrives.
+  bool streams_body = false;
   // The repository that the URL names, or empty. Not validated. For a Git route it is as in the
   // URL, with the leading slash and any ".git".
   std::string repository;

@@ -180,6 +180,7 @@ class Server::Impl {
     if (is_stopped_.exchange(true)) return absl::OkStatus();
     // Whoever asked for a task gets its answer within the grace.
     store_->StopHousekeeping();
+    handler_.CancelLongCalls();
     absl::Duration grace = options_.stop_grace;
     if (cluster_ != nullptr) {
       cluster_->GiveLogAway(grace / 2);

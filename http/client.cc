@@ -67,7 +67,13 @@ class Client::Impl {
     }
     absl::Status sent = WriteAll(RequestHead(request.method, request.target, headers));
     if (sent.ok()) sent = WriteAll(request.body);
+    early_input_.clear();
     for (bool has_more = request.body_source != nullptr; has_more && sent.ok();) {
+      if (IsRefusedEarly()) {
+        absl::StatusOr<ClientResponse> refusal = ReadResponse(request);
+        Disconnect();
+        return refusal;
+      }
       ClientBuffer buffer;
       REPOTXN_ASSIGN_OR_RETURN(const size_t size, request.body_source(absl::MakeSpan(buffer)));
       std::string chunk;
@@ -83,6 +89,17 @@ class Client::Impl {
       if (refusal.ok()) return refusal;
     }
     return sent;
+  }
+
+  // Whether the server has begun an error response, so that the rest of the body would be wasted.
+  bool IsRefusedEarly() {
+    constexpr size_t kStatusOffset = std::size("HTTP/1.1 ") - 1;
+    if (early_input_.size() <= kStatusOffset) {
+      std::array<char, kStatusOffset + 1> buffer;
+      const absl::StatusOr<Transfer> read = channel_->Read(absl::MakeSpan(buffer));
+      if (read.ok()) early_input_.append(buffer.data(), read->bytes);
+    }
+    return early_input_.size() > kStatusOffset && early_input_[kStatusOffset] >= '3';
   }
 
   // A kept connection that has anything to read was closed by the server.
@@ -134,7 +151,7 @@ class Client::Impl {
   }
 
   absl::StatusOr<ClientResponse> ReadResponse(const ClientRequest& request) {
-    std::string rest;
+    std::string rest = std::exchange(early_input_, {});
     while (true) {
       MessageParser parser(MessageParser::Kind::kResponse);
       ClientResponse response;
@@ -203,6 +220,7 @@ class Client::Impl {
   std::optional<Tcp::socket> socket_;
   std::optional<Channel> channel_;
   std::optional<BoostError> result_;
+  std::string early_input_;  // The start of a response that came before the request was sent whole.
   absl::Time deadline_;
   bool may_have_sent_ = false;
   std::atomic<bool> is_cancelled_{false};
