@@ -13,6 +13,7 @@
 #include "admin/commit_reply.h"
 #include "admin/error_json.h"
 #include "admin/json_fields.h"
+#include "admin/node_calls.h"
 #include "admin/routes.h"
 #include "storage/status_macros.h"
 
@@ -102,6 +103,9 @@ const std::vector<RouteRule>& Rules() {
       As(kLong, {"POST", "housekeeping", ControlHousekeeping, kAdmin, kHandler, true, {}, OnRepeat::kRunAgain}),
       {"GET", "scrub", ShowScrub, kRead, kHandler, false, {"repository"}},
       As(kLong, {"POST", "scrub", RunScrub, kAdmin, kHandler, false, {"repository"}, OnRepeat::kRunAgain, /*is_local=*/true}),
+      As(kLong, {"POST", "verify", VerifyNode, kAdmin, kStore, false, {"repository", "accept_files"}, {}, /*is_local=*/true}),
+      {"GET", "consumers", ListLogConsumers, kRead, kStore, false, {}, {}, /*is_local=*/true},
+      {"DELETE", "consumers/*", DropLogConsumer, kAdmin, kStore, false, {}, {}, /*is_local=*/true},
       {"GET", "transactions/*", OutcomeOfTransaction, kPush, kStore},
       {"GET", "requests", OutcomeOfRequest, kAdmin, kHandler, false, {"id", "issued_at"}},
       {"GET", "cluster", nullptr, kRead, kStore},
@@ -281,6 +285,7 @@ RouteFacts AdminApi::Describe(absl::string_view method, absl::string_view path) 
   }
   facts.needs = rule->needs;
   facts.kind = rule->kind;
+  facts.is_local = rule->is_local;
   facts.is_store_wide = rule->prefix_rule == PrefixRule::kStore;
   facts.is_cluster = rule->route == nullptr;
   facts.runs_on_owner = rule->needs > Right::kRead && !rule->is_local && !facts.is_cluster;

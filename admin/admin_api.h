@@ -40,6 +40,7 @@ struct RouteFacts {
   std::string repository;      // The one that the path names, or empty. Not validated.
   bool prefers_owner = false;  // A read of what only the owner has in memory.
   CallKind kind = CallKind::kShort;
+  bool is_local = false;  // No other node may answer it.
 };
 
 class AdminApi {

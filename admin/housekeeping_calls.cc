@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
 #include "admin/error_json.h"
 #include "admin/json_fields.h"
 #include "admin/routes.h"
@@ -93,6 +94,8 @@ Json SizesToJson(const txn::RepositorySizes& sizes) {
 absl::StatusOr<txn::HousekeepingRun> ReadRun(JsonFields& fields, const Call& call) {
   txn::HousekeepingRun run;
   run.deadline = call.deadline;
+  run.cancellation = call.cancellation;
+  run.progress = call.progress;
   REPOTXN_ASSIGN_OR_RETURN(const auto names, fields.OptionalStrings("tasks"));
   if (names && names->empty()) {
     return FieldError("empty task list: expected at least one task", "tasks");
@@ -222,10 +225,19 @@ absl::StatusOr<Reply> ControlHousekeeping(const Matched& matched) {
     reply.body["paused"] = is_paused;
     return reply;
   }
-  REPOTXN_ASSIGN_OR_RETURN(const txn::HousekeepingRun run, ReadRun(fields, matched.call));
+  REPOTXN_ASSIGN_OR_RETURN(txn::HousekeepingRun run, ReadRun(fields, matched.call));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   Json tasks = Json::array();
+  const int64_t total = matched.call.prefix.is_whole_store() ? matched.store.Metrics().repositories : 0;
+  int64_t visited = 0;
   REPOTXN_RETURN_IF_ERROR(ForEachRepository(matched, [&](const txn::RepositoryPath& path) -> absl::Status {
+    if (run.cancellation.stop_requested()) {
+      return absl::CancelledError(absl::StrCat("housekeeping was cancelled after ", visited, " repositories"));
+    }
+    run.progress = [&, done = visited++](const storage::Progress& task) {
+      storage::ReportProgress(matched.call.progress, {absl::StrCat(task.step, " ", path.text()), done, total});
+    };
+    run.progress({"inspecting"});
     REPOTXN_ASSIGN_OR_RETURN(const auto results, matched.store.RunHousekeeping(path, run));
     AddResults(results, path.text(), tasks, reply);
     return absl::OkStatus();

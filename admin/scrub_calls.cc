@@ -86,6 +86,8 @@ absl::StatusOr<Reply> RunScrub(const Matched& matched) {
   txn::ScrubRequest request;
   REPOTXN_ASSIGN_OR_RETURN(request.repository, ScrubbedPath(matched.call));
   request.deadline = matched.call.deadline;
+  request.cancellation = matched.call.cancellation;
+  request.progress = matched.call.progress;
   REPOTXN_ASSIGN_OR_RETURN(txn::ScrubReport report, matched.store.Scrub(request));
   // The report of one repository also carries the state of the store's metadata.
   if (!matched.call.prefix.is_whole_store()) report.metadata = absl::OkStatus();

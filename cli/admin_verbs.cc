@@ -227,6 +227,10 @@ CallOr HousekeepingPlan(const Arguments& a) {
   return call;
 }
 CallOr HousekeepingStatus(const Arguments& a) { return HousekeepingCall("GET", a); }
+std::string PauseHeading(const Json& body) {
+  const bool is_paused = body.value("status", body).value("paused", false);
+  return is_paused ? "housekeeping is paused; `housekeeping resume` restarts it\n" : "";
+}
 CallOr HousekeepingRun(const Arguments& a) {
   Json body = Json::object();
   if (a.operands.empty()) body["run"] = true;
@@ -457,6 +461,9 @@ VerbGroup BasicVerbs() {
         "show the outcome of a transaction or request; an id reported as not committed can no longer commit",
         {"ID"}, 0, {"request", "issued-at"}}, OutcomeCall, "", {}, ""},
   };
+  for (AdminVerb& verb : verbs) {
+    if (verb.call == HousekeepingStatus) verb.heading = PauseHeading;
+  }
   return {std::move(verbs)};
 }
 

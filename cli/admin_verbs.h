@@ -59,6 +59,8 @@ struct AdminVerb : VerbSyntax {
   // If set, it runs the verb in place of sending `call` (cli/verb_context.h).
   Outcome (*run)(VerbContext& context) = nullptr;
   VerbTarget target = VerbTarget::kStoreOrServer;
+  // If set, its text is printed for people before the answer.
+  std::string (*heading)(const admin::Json& body) = nullptr;
   // Filled in from the verb's group (cli/verb_groups.h).
   std::vector<admin::OptionSpec> own_options = {};
 };

@@ -8,21 +8,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "admin/node_calls.h"
 
 namespace repotxn::cli {
 namespace {
-
-Json ToJson(const std::vector<txn::VerifyFinding>& findings) {
-  Json list = Json::array();
-  for (const txn::VerifyFinding& finding : findings) {
-    Json item;
-    item["check"] = finding.check;
-    SetBytes(item, "subject", finding.subject);
-    SetBytes(item, "text", finding.text);
-    list.push_back(std::move(item));
-  }
-  return list;
-}
 
 void WriteList(std::ostream& out, absl::string_view kind, const std::vector<txn::VerifyFinding>& findings) {
   for (const txn::VerifyFinding& finding : findings) {
@@ -101,16 +90,7 @@ Json ErrorToJson(const absl::Status& status) {
   return error;
 }
 
-Json FindingsToJson(const txn::VerifyReport& report) {
-  Json document;
-  document["ok"] = report.is_healthy();
-  document["findings"] = ToJson(report.findings);
-  document["notes"] = ToJson(report.notes);
-  Json looked = Json::object();
-  for (const auto& [check, count] : report.examined) looked[check] = count;
-  document["looked_at"] = std::move(looked);
-  return document;
-}
+Json FindingsToJson(const txn::VerifyReport& report) { return admin::VerifyReportToJson(report); }
 
 void WriteFindings(std::ostream& out, const txn::VerifyReport& report) {
   WriteList(out, "wrong", report.findings);

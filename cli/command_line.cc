@@ -12,6 +12,7 @@
 #include "absl/strings/string_view.h"
 #include "admin/arguments.h"
 #include "cli/help.h"
+#include "cli/node_verbs.h"
 #include "storage/setting_value.h"
 #include "storage/status_macros.h"
 
@@ -148,7 +149,12 @@ absl::Status ReadVerb(const std::vector<std::string>& words, GivenOptions option
     return ReadAdminVerb(*verb, words, std::move(options), command);
   }
   for (const StoreVerb& verb : StoreVerbs()) {
-    if (verb.Starts(words)) return ReadStoreVerb(verb, words, std::move(options), command);
+    if (!verb.Starts(words)) continue;
+    const AdminVerb* const on_server = AdminFormOf(verb.verb);
+    if (on_server != nullptr && command.store.empty()) {
+      return ReadAdminVerb(*on_server, words, std::move(options), command);
+    }
+    return ReadStoreVerb(verb, words, std::move(options), command);
   }
   return Usage(absl::StrCat("unknown command ", absl::StrJoin(words, " ")));
 }
@@ -175,7 +181,7 @@ const std::vector<StoreVerb>& StoreVerbs() {
         "rebuild a lost or damaged meta/ from the directories and the log; prints what could not "
         "be recovered", {}, 0, {}}, Verb::kRebuildCatalogue},
       {{{"verify"},
-        "check a cleanly closed store or one repository: log, catalogue, leftover files, git fsck, "
+        "check the store or one repository: log, catalogue, leftover files, git fsck, "
         "refs (compared with Git), file checksums", {"PATH"}, 0, {"accept-files"}}, Verb::kVerify},
       {{{"consumers", "list"}, "list log consumers with their position and lag", {}, 0, {}},
        Verb::kConsumersList},

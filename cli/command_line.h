@@ -1,7 +1,7 @@
 // Command line of `repotxn` as a value.
 //
 //   repotxn --store DIR VERB                      (StoreVerbs(), AdminVerbs())
-//   repotxn --server URL [--token-file FILE] VERB (AdminVerbs())
+//   repotxn --server URL [--token-file FILE] VERB (AdminVerbs(), AdminFormOf())
 //   repotxn help [VERB] | [VERB] --help | --version
 //
 // `--json` turns the answer into one JSON document on standard output. Options may stand before,
@@ -41,7 +41,7 @@ enum class Verb : uint8_t {
   kRebuildCatalogue,
 };
 
-// A verb that works on the files of a store and has no route on a server.
+// A verb that works on the files of a store. Some also run on a server (cli/node_verbs.h).
 struct StoreVerb : VerbSyntax {
   Verb verb;
 };

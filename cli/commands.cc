@@ -1,7 +1,5 @@
 #include "cli/commands.h"
 
-#include <unistd.h>
-
 #include <cerrno>
 #include <iostream>
 #include <optional>
@@ -16,12 +14,14 @@
 #include "cli/help.h"
 #include "cli/interruption.h"
 #include "cli/log_entries.h"
+#include "cli/node_verbs.h"
 #include "cli/progress_line.h"
 #include "cli/rebuild_catalogue.h"
 #include "cli/session.h"
 #include "cli/verify.h"
 #include "objects/git_child.h"
 #include "storage/log.h"
+#include "storage/standard_streams.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::cli {
@@ -43,7 +43,8 @@ Outcome RunInit(const CommandLine& command, const std::string& root, std::ostrea
 }
 
 Outcome RunRecover(const CommandLine& command, const std::string& root, std::ostream& out) {
-  txn::StoreOptions options;  // the whole lock_wait: children of a dead daemon may still be going
+  txn::StoreOptions options = OpenOptions();
+  options.lock_wait = txn::StoreOptions().lock_wait;  // children of a dead daemon may still be going
   txn::RecoveryReport report;
   uint64_t committed = 0;
   Outcome outcome = WithStore(root, options, [&](txn::Store& store) -> Outcome {
@@ -78,46 +79,10 @@ Outcome RunRecover(const CommandLine& command, const std::string& root, std::ost
   return outcome;
 }
 
-// {"name", "acknowledged_lsn", "dropped", "lag_entries", "lag_bytes"}
-Json ConsumerToJson(const txn::ConsumerInfo& consumer) {
-  Json item;
-  item["name"] = consumer.name;
-  item["acknowledged_lsn"] = consumer.acknowledged.value();
-  item["dropped"] = consumer.is_dropped;
-  item["lag_entries"] = consumer.lag_entries;
-  item["lag_bytes"] = consumer.lag_bytes;
-  return item;
-}
-
-Outcome RunConsumersList(const CommandLine& command, const std::string& root, std::ostream& out) {
-  return WithStore(root, OpenOptions(), [&](txn::Store& store) -> Outcome {
-    Json list = Json::array();
-    for (const txn::ConsumerInfo& consumer : store.ListConsumers()) {
-      if (command.json) {
-        list.push_back(ConsumerToJson(consumer));
-      } else {
-        out << consumer.name << "  acknowledged LSN " << consumer.acknowledged.value() << "  behind by "
-            << consumer.lag_entries << " entries, " << consumer.lag_bytes << " bytes"
-            << (consumer.is_dropped ? "  DROPPED" : "") << "\n";
-      }
-    }
-    if (command.json) WriteJson(out, Json{{"consumers", std::move(list)}});
-    return {};
-  });
-}
-
-Outcome RunConsumersDrop(const CommandLine& command, const std::string& root, std::ostream& out) {
-  return WithStore(root, OpenOptions(), [&](txn::Store& store) -> Outcome {
-    if (absl::Status dropped = store.DropConsumer(command.consumer); !dropped.ok()) {
-      return Outcome::Refused(std::move(dropped));
-    }
-    if (command.json) {
-      WriteJson(out, Json{{"ok", true}});
-    } else {
-      out << "removed consumer " << command.consumer << "\n";
-    }
-    return {};
-  });
+Outcome RunConsumersVerb(CommandLine command, const std::string& root, std::ostream& out, std::ostream& err) {
+  command.admin = AdminFormOf(command.verb);
+  command.arguments.operands = {command.consumer};
+  return RunAdminVerb(std::move(command), root, out, err);
 }
 
 Outcome Dispatch(const CommandLine& command, std::ostream& out, std::ostream& err) {
@@ -156,9 +121,8 @@ Outcome Dispatch(const CommandLine& command, std::ostream& out, std::ostream& er
     case Verb::kVerify:
       return RunVerify(command, root, out);
     case Verb::kConsumersList:
-      return RunConsumersList(command, root, out);
     case Verb::kConsumersDrop:
-      return RunConsumersDrop(command, root, out);
+      return RunConsumersVerb(command, root, out, err);
   }
   return {ExitCode::kUsage, absl::InvalidArgumentError("unknown command")};
 }
@@ -189,7 +153,7 @@ std::string StateAfterInterruption(const CommandLine& command) {
 }  // namespace
 
 ExitCode RunCommand(const CommandLine& command, std::ostream& out, std::ostream& err) {
-  ProgressLine line(&err == &std::cerr && isatty(STDERR_FILENO) ? &err : nullptr);
+  ProgressLine line(&err == &std::cerr && storage::IsErrorTerminal() ? &err : nullptr);
   CommandStream answers(&out, &line);
   CommandStream complaints(&err, &line);
   CommandLine running = command;

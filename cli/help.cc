@@ -7,6 +7,7 @@
 #include "admin/arguments.h"
 #include "cli/admin_verbs.h"
 #include "cli/command_line.h"
+#include "cli/node_verbs.h"
 #include "cli/verb_syntax.h"
 
 namespace repotxn::cli {
@@ -24,7 +25,12 @@ std::vector<HelpTopic> HelpTopics() {
   for (const AdminVerb& verb : AdminVerbs()) {
     topics.push_back({&verb, verb.words.front() != "cluster", true, &verb});
   }
-  for (const StoreVerb& verb : StoreVerbs()) topics.push_back({&verb, true, false});
+  for (const bool works_on_server : {true, false}) {
+    for (const StoreVerb& verb : StoreVerbs()) {
+      if ((AdminFormOf(verb.verb) != nullptr) != works_on_server) continue;
+      topics.push_back({&verb, true, works_on_server});
+    }
+  }
   return topics;
 }
 

@@ -1,6 +1,3 @@
-#include <fcntl.h>
-#include <unistd.h>
-
 #include <csignal>
 #include <iostream>
 #include <string>
@@ -8,15 +5,11 @@
 
 #include "cli/commands.h"
 #include "cli/interruption.h"
+#include "storage/standard_streams.h"
 
 int main(int argc, char** argv) {
   using repotxn::cli::ExitCode;
-  // Otherwise a file of the store could get the number of a closed stream, and with it the output.
-  for (const int stream : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) {
-    if (fcntl(stream, F_GETFD) < 0 && open("/dev/null", O_RDONLY) < 0) {
-      return static_cast<int>(ExitCode::kOutputLost);
-    }
-  }
+  if (!repotxn::storage::OccupyClosedStandardStreams()) return static_cast<int>(ExitCode::kUsage);
   // A closed pipe must not end the process while the store is open. Unlike SIG_IGN, a handler is
   // not inherited by Git.
   std::signal(SIGPIPE, [](int) {});

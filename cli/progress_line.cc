@@ -1,8 +1,5 @@
 #include "cli/progress_line.h"
 
-#include <sys/ioctl.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <cstdint>
 
@@ -10,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "storage/clock.h"
+#include "storage/standard_streams.h"
 
 namespace repotxn::cli {
 namespace {
@@ -23,13 +21,6 @@ std::string ProgressAmount(int64_t amount, storage::Progress::Unit unit) {
   const char* prefix = "KMGTPE";
   for (; value >= 1024; ++prefix) value /= 1024;
   return absl::StrFormat("%.1f %ciB", value, *prefix);
-}
-
-// One less than the terminal has, because writing to the last column may wrap.
-size_t UsableColumns() {
-  winsize size = {};
-  if (ioctl(STDERR_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0) return 79;
-  return size.ws_col - 1U;
 }
 
 }  // namespace
@@ -57,7 +48,8 @@ void ProgressLine::Update(const storage::Progress& progress) {
   const storage::MutexLock lock(&mutex_);
   if (now - drawn_at_ < kRedrawPeriod) return;
   drawn_at_ = now;
-  const size_t columns = UsableColumns();
+  // Writing to the last column may wrap the line.
+  const size_t columns = storage::ErrorTerminalColumns() - 1;
   std::string text = FormatProgress(progress, columns);
   drawn_width_ = std::max(text.size(), std::min(drawn_width_, columns));
   text.resize(drawn_width_, ' ');

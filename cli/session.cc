@@ -1,9 +1,12 @@
 #include "cli/session.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "admin/retention_record.h"
+#include "txn/maintenance/offline_options.h"
 
 namespace repotxn::cli {
 
@@ -14,14 +17,19 @@ std::string AbsoluteStorePath(const std::string& typed) {
 }
 
 txn::StoreOptions OpenOptions() {
-  txn::StoreOptions options;
+  txn::StoreOptions options = txn::OfflineStoreOptions();
   options.lock_wait = absl::Seconds(3);
   return options;
 }
 
+absl::StatusOr<std::unique_ptr<txn::Store>> OpenOffline(const std::string& root, txn::StoreOptions options) {
+  options.outcome_retention = std::max(options.outcome_retention, admin::ReadRecordedRetention(root).outcome_retention);
+  return txn::Store::Open(root, options);
+}
+
 Outcome WithStore(const std::string& root, const txn::StoreOptions& options,
                   absl::FunctionRef<Outcome(txn::Store&)> body) {
-  auto store = txn::Store::Open(root, options);
+  auto store = OpenOffline(root, options);
   if (!store.ok()) return Outcome::CannotOpen(store.status());
   return CloseStore(**store, body(**store));
 }

@@ -33,8 +33,12 @@ struct Outcome {
 // Absolute form of what was typed behind --store.
 std::string AbsoluteStorePath(const std::string& typed);
 
-// Of a command that is not to wait long: a daemon that holds the store will not let go of it.
+// Of a command that is not to wait long: a daemon that holds the store will not let go of it. The
+// background removes nothing that a server might keep.
 txn::StoreOptions OpenOptions();
+
+// Opens the store, and keeps outcomes for at least as long as its server does.
+absl::StatusOr<std::unique_ptr<txn::Store>> OpenOffline(const std::string& root, txn::StoreOptions options);
 
 // Closes the store. Returns `outcome`, or the failure to close if `outcome` has no error of its own.
 Outcome CloseStore(txn::Store& store, Outcome outcome);

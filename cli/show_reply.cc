@@ -1,13 +1,12 @@
 #include "cli/show_reply.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/escaping.h"
 #include "cli/answer.h"
+#include "storage/standard_streams.h"
 
 namespace repotxn::cli {
 namespace {
@@ -35,11 +34,13 @@ const Json& ListOf(const AdminVerb& verb, const Json& body) {
 }
 
 void WriteText(const AdminVerb& verb, const Json& body, std::ostream& out) {
+  if (verb.heading != nullptr) out << verb.heading(body);
   if (verb.write != nullptr) return verb.write(body, out);
   if (!verb.shown.empty()) {
     const std::string bytes = BytesOfField(body, verb.shown);
     // A file's content is exact, except on a terminal.
-    out << (verb.shown == "content" && !isatty(STDOUT_FILENO) ? bytes : PrintableLines(bytes));
+    out << (verb.shown == "content" && !storage::IsOutputTerminal() ? bytes
+                                                                    : PrintableLines(bytes));
     return;
   }
   if (!verb.list.empty()) {
@@ -91,7 +92,9 @@ ExitCode CodeOf(const admin::Reply& reply) {
   }
   const bool is_wrong =
       body.value("damaged", false) || !body.value("identical", true) || !body.value("ok", true);
-  return is_wrong ? ExitCode::kFoundWrong : ExitCode::kOk;
+  // A comparison that has left out a node proves nothing about it.
+  const bool is_partial = body.contains("identical") && !body.value("late", Json()).empty();
+  return is_wrong || is_partial ? ExitCode::kFoundWrong : ExitCode::kOk;
 }
 
 }  // namespace

@@ -1,6 +1,7 @@
 #include "cli/verb_context.h"
 
 #include "admin/error_json.h"
+#include "admin/retention_record.h"
 #include "cli/server_reply.h"
 #include "cli/show_reply.h"
 #include "storage/status_macros.h"
@@ -10,7 +11,12 @@ namespace repotxn::cli {
 absl::StatusOr<txn::Store*> VerbContext::OpenStore() {
   if (command_.store.empty()) return absl::InvalidArgumentError("--store is missing");
   if (store_ == nullptr) {
-    REPOTXN_ASSIGN_OR_RETURN(store_, txn::Store::Open(root_, OpenOptions()));
+    txn::StoreOptions options = OpenOptions();
+    // Only these verbs are meant to prune, or to tell whether it is due.
+    if (command_.admin->words.front() == "housekeeping") {
+      options.unreachable_grace = admin::ReadRecordedRetention(root_).unreachable_grace;
+    }
+    REPOTXN_ASSIGN_OR_RETURN(store_, OpenOffline(root_, options));
   }
   return store_.get();
 }

@@ -42,6 +42,8 @@ Outcome RunVerify(const CommandLine& command, const std::string& root, std::ostr
   txn::VerifyOptions options;
   if (command.has_repository) options.repository = command.repository;
   options.accept_files = command.accept_files;
+  options.cancellation = command.cancellation;
+  options.progress = command.progress;
   bool was_opened = false;
   const auto report = txn::VerifyStore(root, options, &was_opened);
   if (report.ok()) return Answer(command, *report, out);

@@ -56,6 +56,22 @@ void EventDelivery::Stop() {
   store_->ReleaseConsumer(name_);
 }
 
+void EventDelivery::RestartIfRemoved() {
+  if (IsAcknowledged(*store_, name_, wal::Lsn::Zero())) return;
+  if (const absl::Status joined = Join(); !joined.ok()) {
+    // The thread keeps trying.
+    storage::LogWarning(absl::StrCat("cannot register the consumer ", name_, " again: ", joined.message()));
+  }
+  const storage::MutexLock lock(&mutex_);
+  is_restarted_ = true;
+  stopping_.SignalAll();
+}
+
+bool EventDelivery::TakeRestart() {
+  const storage::MutexLock lock(&mutex_);
+  return std::exchange(is_restarted_, false);
+}
+
 bool EventDelivery::is_stopping() {
   const storage::MutexLock lock(&mutex_);
   return is_stopping_;
@@ -72,7 +88,9 @@ void EventDelivery::Run() {
     status = DeliverBatch();
     if (absl::IsCancelled(status)) status = absl::OkStatus();
     if (status.ok()) reported_ = status;
-    if (!status.ok() && !options_.group.empty()) AwaitRetry(std::exchange(status, absl::OkStatus()));
+    // The consumer was removed, dropped for its lag, or replaced.
+    const bool can_resume = absl::IsNotFound(status) || absl::IsOutOfRange(status) || absl::IsFailedPrecondition(status);
+    if (!status.ok() && (can_resume || !options_.group.empty())) AwaitRetry(std::exchange(status, absl::OkStatus()));
   }
   if (!status.ok()) {
     storage::LogError(absl::StrCat("event delivery to ", name_, " stopped: ", status.message()));
@@ -83,19 +101,20 @@ void EventDelivery::AwaitRetry(const absl::Status& status) {
   if (!absl::IsFailedPrecondition(status)) {
     if (std::exchange(reported_, status).code() != status.code()) {
       const std::string text = absl::StrCat("event delivery to ", name_, " is suspended: ", status.message());
-      absl::IsUnavailable(status) ? storage::LogWarning(text) : storage::LogError(text);
+      absl::IsUnavailable(status) || absl::IsNotFound(status) ? storage::LogWarning(text) : storage::LogError(text);
     }
     store_->ReleaseConsumer(name_);
   }
   if (!Pause(kClaimPeriod) || !absl::IsNotFound(status)) return;
   // After a failure the next batch fails too, and comes here again.
-  const absl::Status joined = store_->JoinConsumer(name_, options_.group);
+  const absl::Status joined = Join();
   if (std::exchange(has_joined_, joined.ok()) && !joined.ok()) {
     storage::LogWarning(absl::StrCat("cannot register the consumer ", name_, " again: ", joined.message()));
   }
 }
 
 absl::Status EventDelivery::DeliverBatch() {
+  TakeRestart();
   REPOTXN_RETURN_IF_ERROR(Claim());
   const absl::Duration wait = options_.group.empty() ? absl::InfiniteDuration() : kGroupWaitMax;
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<txn::ConsumedEntry> entries, store_->NextEntries(name_, {.wait = wait}));
@@ -111,7 +130,7 @@ absl::Status EventDelivery::DeliverBatch() {
 
 absl::Status EventDelivery::DeliverUntilDone(const txn::ConsumedEntry& entry) {
   if (std::exchange(failing_lsn_, entry.lsn) != entry.lsn) failures_ = 0;
-  while (!is_stopping()) {
+  while (!is_stopping() && !TakeRestart()) {
     REPOTXN_RETURN_IF_ERROR(Claim());
     // Another node may have had the claim since the batch was read.
     if (!options_.group.empty() && IsAcknowledged(*store_, name_, entry.lsn)) return absl::OkStatus();
@@ -131,7 +150,7 @@ absl::Status EventDelivery::DeliverUntilDone(const txn::ConsumedEntry& entry) {
 bool EventDelivery::Pause(absl::Duration time) {
   const absl::Duration until = clock_->Monotonic() + time;
   const storage::MutexLock lock(&mutex_);
-  while (!is_stopping_ && clock_->Monotonic() < until) {
+  while (!is_stopping_ && !is_restarted_ && clock_->Monotonic() < until) {
     if (stopping_.WaitFor(&mutex_, until - clock_->Monotonic())) break;
   }
   return !is_stopping_;

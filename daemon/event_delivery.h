@@ -2,8 +2,8 @@
 //
 // One thread: next entries, deliver each, acknowledge each. A delivery that fails is tried again after 1, 2, 4 ... 60 s, for
 // ever: order would be lost otherwise. Meanwhile the consumer holds the log back up to its limit; beyond it the store drops
-// it, which is logged, and nothing more is delivered until the operator has removed it (`repotxn consumers drop`) and the
-// server is started again.
+// it, which is logged, and nothing more is delivered until the operator has removed it (`repotxn consumers drop`). A consumer
+// that was removed is created again, and delivery goes on with the entries after that.
 // Entries that change no ref are acknowledged and not told.
 //
 // In a cluster, the nodes of a group take turns (Store::ClaimConsumer()). One that fails repeatedly lets the others try during
@@ -53,6 +53,8 @@ class EventDelivery {
 
   // Breaks off what is under way; it is delivered again at the next start. Idempotent.
   void Stop() ABSL_LOCKS_EXCLUDED(mutex_);
+  // If the consumer has been removed, creates it again before it returns, and gives up the entries of the old one.
+  void RestartIfRemoved() ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   EventDelivery(txn::Store* store, storage::Clock* clock, const std::string& name, std::unique_ptr<EventSink> sink,
@@ -64,11 +66,14 @@ class EventDelivery {
   // kCancelled if it was stopped, or the batch has to be read again.
   absl::Status DeliverUntilDone(const txn::ConsumedEntry& entry);
   absl::Status Claim() { return store_->ClaimConsumer(name_, options_.lease); }
-  // In a cluster: waits after `status` has ended a batch.
+  absl::Status Join() { return store_->JoinConsumer(name_, options_.group.empty() ? name_ : options_.group); }
+  // Waits after `status` has ended a batch.
   void AwaitRetry(const absl::Status& status);
-  // False: stopped.
+  // Ends early after a restart. False: stopped.
   bool Pause(absl::Duration time) ABSL_LOCKS_EXCLUDED(mutex_);
   bool is_stopping() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether RestartIfRemoved() has replaced the consumer since the last call.
+  bool TakeRestart() ABSL_LOCKS_EXCLUDED(mutex_);
 
   txn::Store* const store_;
   storage::Clock* const clock_;
@@ -85,6 +90,7 @@ class EventDelivery {
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   storage::SteadyCondVar stopping_;
   bool is_stopping_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_restarted_ ABSL_GUARDED_BY(mutex_) = false;
   std::thread thread_;
 };
 

@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "daemon/store_option_table.h"
 #include "daemon/webhook.h"
 #include "storage/setting_value.h"
 #include "storage/status_macros.h"
@@ -141,7 +142,7 @@ std::vector<ServeOption> MakeServeOptions() {
   using O = ServerOptions;
   const std::string network = "network";
   const std::string limits = "limits";
-  return {
+  std::vector<ServeOption> table = {
       PathOption({"store", "DIR", "root directory of the store; created if missing"}, &O::store),
       {{"listen", "HOST:PORT",
         "address to listen on; [::1]:8080 for IPv6; port 0 picks a free port"},
@@ -225,6 +226,8 @@ std::vector<ServeOption> MakeServeOptions() {
           {"queue-timeout", "TIME", "how long a request waits before it gets 503 (5m)", limits},
           &O::queue_timeout),
   };
+  AddHousekeepingOptions(&table);
+  return table;
 }
 
 }  // namespace

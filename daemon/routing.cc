@@ -56,7 +56,7 @@ Route RestRouteOf(absl::string_view method, absl::string_view path) {
   route.is_cluster = facts.is_cluster;
   route.runs_on_owner = facts.runs_on_owner;
   route.is_read = !facts.is_cluster && (method == "GET" || method == "HEAD");
-  route.is_node_local = absl::StripSuffix(path, "/") == "scrub";
+  route.is_node_local = facts.is_local || absl::StripSuffix(path, "/") == "scrub";
   route.prefers_owner = facts.prefers_owner;
   route.is_long = facts.kind != admin::CallKind::kShort;
   route.streams_body = facts.kind == admin::CallKind::kUpload;

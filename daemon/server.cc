@@ -10,6 +10,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "admin/retention_record.h"
 #include "cluster/local_condition.h"
 #include "cluster/node.h"
 #include "daemon/access.h"
@@ -22,6 +23,7 @@
 #include "daemon/http_server.h"
 #include "daemon/metrics.h"
 #include "daemon/request_handler.h"
+#include "daemon/store_option_table.h"
 #include "daemon/tunnel.h"
 #include "daemon/webhook.h"
 #include "objects/git_child.h"
@@ -148,6 +150,10 @@ class Server::Impl {
         http_, HttpServer::Start(http, [this](const HttpRequest& request, const BodyReader& body,
                                               ResponseWriter& out) {
           handler_.Handle(request, body, out);
+          // The response waits for this, so that the client's next push is delivered.
+          if (request.method == "DELETE" && absl::StartsWith(request.path, "/api/consumers/")) {
+            for (const auto& delivery : deliveries_) delivery->RestartIfRemoved();
+          }
         }));
     is_listening_.store(true);
     if (tunnel_ != nullptr) tunnel_->Open(http_.get());
@@ -255,6 +261,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   REPOTXN_ASSIGN_OR_RETURN(const std::string root, AbsolutePath(options.store));
   txn::StoreOptions store_options;
   store_options.create_if_missing = true;
+  ApplyHousekeepingOptions(options.housekeeping, &store_options);
   store_options.scrub_interval = options.scrub_interval;
   store_options.scrub_bytes_per_second = options.scrub_bytes_per_second;
   std::unique_ptr<txn::Store> store;
@@ -267,6 +274,9 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
     REPOTXN_ASSIGN_OR_RETURN(const cluster::NodeOptions node_options,
                              cluster::ParseNodeOptionsFile(options.cluster_file, text));
     REPOTXN_ASSIGN_OR_RETURN(node, cluster::Node::Open(root, store_options, WithEtcdQuotaReader(node_options), std::move(restart)));
+  }
+  if (const absl::Status recorded = admin::RecordRetention(root, store_options); !recorded.ok()) {
+    storage::LogWarning(absl::StrCat("cannot record the retention times for offline commands: ", recorded.message()));
   }
   http::TlsContext::Shared tls = std::move(prerequisites.server_tls);
   auto impl = std::make_unique<Impl>(resolved, std::move(prerequisites), std::move(store), std::move(node));

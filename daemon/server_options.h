@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,20 @@
 #include "absl/time/time.h"
 
 namespace repotxn::daemon {
+
+// Values for the fields of txn::StoreOptions with similar names. One that is unset keeps its default.
+struct HousekeepingSettings {
+  std::optional<absl::Duration> interval;
+  std::optional<int> concurrency;
+  std::optional<absl::Duration> repack_interval;
+  std::optional<absl::Duration> indexes_interval;
+  std::optional<absl::Duration> unreachable_grace;
+  std::optional<absl::Duration> undelete_retention;
+  std::optional<absl::Duration> outcome_retention;
+  std::optional<absl::Duration> ref_history_retention;
+  std::optional<absl::Duration> ref_history_objects_kept;
+  std::optional<int64_t> consumer_bytes_max;
+};
 
 struct ServerOptions {
   std::string store;  // absolute once the server has it
@@ -47,6 +62,7 @@ struct ServerOptions {
   // See txn::StoreOptions.
   absl::Duration scrub_interval = absl::Hours(7 * 24);
   int64_t scrub_bytes_per_second = 16 << 20;
+  HousekeepingSettings housekeeping = {};
 
   // PEM files. With both, the server speaks HTTPS only.
   std::string tls_cert;

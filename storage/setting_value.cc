@@ -48,6 +48,8 @@ constexpr ValueUnit kTimeUnits[] = {
     {"h hr hrs hour hours", 3'600 * kSecondNanos},
     {"d day days", 86'400 * kSecondNanos},
     {"w week weeks", 604'800 * kSecondNanos},
+    {"mo month months", 30 * (86'400 * kSecondNanos)},
+    {"y yr yrs year years", 365 * (86'400 * kSecondNanos)},
 };
 
 bool IsOneOfNames(absl::string_view word, absl::string_view names) {

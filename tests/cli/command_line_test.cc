@@ -82,7 +82,7 @@ TEST(CommandLineTest, NamesWhatIsWrong) {
               HasSubstr("is not valid for repo list"));
   EXPECT_THAT(MessageFor({"--store", "d", "verify", "--prefix", "x"}),
               HasSubstr("--prefix is not valid for verify"));
-  EXPECT_THAT(MessageFor({"--server", "http://h:1", "verify"}), HasSubstr("--store is missing"));
+  EXPECT_THAT(MessageFor({"--server", "http://h:1", "recover"}), HasSubstr("--store is missing"));
   EXPECT_THAT(MessageFor({"--server", "http://h:1", "--store", "d", "repo", "list"}),
               HasSubstr("mutually exclusive"));
   EXPECT_THAT(MessageFor({"--store", "d", "--token-file", "t", "repo", "list"}),

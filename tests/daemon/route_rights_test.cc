@@ -192,6 +192,9 @@ std::vector<RouteCase> RouteCases() {
       {"repositories/-/housekeeping", kAdmin, kInside, "POST" + r + "/-/housekeeping {}"},
       {"housekeeping", kRead, kAllowed, "GET /api/housekeeping"},
       {"housekeeping", kAdmin, kRefused, R"(POST /api/housekeeping {"paused":false})"},
+      {"verify", kAdmin, kRefused, "POST /api/verify?repository=none", 404},
+      {"consumers", kRead, kRefused, "GET /api/consumers"},
+      {"consumers/*", kAdmin, kRefused, "DELETE /api/consumers/none", 404},
       {"scrub", kRead, kInside, "GET /api/scrub?repository=$/a"},
       {"scrub", kRead, kRefused, "GET /api/scrub"},
       {"scrub", kAdmin, kInside, "POST /api/scrub?repository=$/a"},
@@ -225,8 +228,9 @@ TEST(RouteTableTest, OnlyWritesToTheLogAreForwarded) {
     if (parts.size() > 3) request.query[parts[2]] = parts[3];
     const Route route = RouteOf(request);
     EXPECT_EQ(route.is_cluster, absl::StartsWith(test.route, "cluster")) << test.request;
+    const std::set<std::string> local = {"scrub", "verify", "consumers/*"};
     EXPECT_EQ(route.runs_on_owner,
-              test.needs > Right::kRead && !route.is_cluster && test.route != "scrub")
+              test.needs > Right::kRead && !route.is_cluster && !local.contains(test.route))
         << test.request;
   }
 }

@@ -247,6 +247,18 @@ TEST_F(SharedStateTest, AStoppedMemberKeepsAGroupThatWasLeftButNotOneThatWasDrop
   EXPECT_EQ(Listed(1), "y@2;");
 }
 
+TEST_F(SharedStateTest, ADropByAMemberSkipsTheBacklogOfTheWholeGroup) {
+  for (const size_t node : {0U, 1U}) ASSERT_THAT(At(node).JoinConsumer("c", "x"), IsOk());
+  Commit(2);
+  Settle();
+  ASSERT_THAT(At(0).DropConsumer("c"), IsOk());
+  ASSERT_THAT(At(0).JoinConsumer("c", "x"), IsOk());
+  Commit(1);
+  Settle();
+  EXPECT_EQ(Listed(0) + Listed(1) + Listed(2), "c@3;c@3;x@3;");
+  EXPECT_EQ(Read(1), Lsns{4});
+}
+
 TEST_F(SharedStateTest, GroupsKeepTheOldestPositionOfTheirMembers) {
   ASSERT_THAT(At(1).CreateConsumer("c", {}), IsOk());
   Commit(2);

@@ -444,6 +444,7 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
   TaskResult result;
   result.task = task;
   result.started_at = root_->clock()->Now();
+  storage::ReportProgress(run.progress, {std::string(HousekeepingTaskName(task))});
   const absl::Duration begun = root_->clock()->Monotonic();
   const absl::StatusOr<std::shared_ptr<RepositoryState>> state = Open(id);
   if (!state.ok()) {

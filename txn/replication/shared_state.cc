@@ -331,7 +331,7 @@ absl::Status SharedState::JoinConsumer(absl::string_view name, absl::string_view
 absl::Status SharedState::DropConsumer(absl::string_view name) {
   TrySync();
   const auto found = table_.FindByConsumer(name);
-  const absl::Status removed = table_.Remove(name);
+  const absl::Status removed = table_.Remove(name, state_->publisher()->committed_position());
   state_->publisher()->WakeWaiters();
   REPOTXN_RETURN_IF_ERROR(removed);
   if (found) Publish(found->key);

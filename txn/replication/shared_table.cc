@@ -384,12 +384,14 @@ absl::Status SharedTable::Join(absl::string_view name, absl::string_view group,
   return Place(key, std::move(next), former);
 }
 
-absl::Status SharedTable::Remove(absl::string_view name) {
+absl::Status SharedTable::Remove(absl::string_view name, const wal::LogPosition& head) {
   const storage::MutexLock lock(&mutex_);
   const auto found = Locate(name);
   REPOTXN_RETURN_IF_ERROR(consumers_->Remove(name));
   if (found == items_.end()) return absl::OkStatus();
+  const bool was_joined = found->second.is_joined;
   Refresh(&found->second);
+  if (was_joined) found->second.row.position = head;
   return Save(found->first, found->second);
 }
 

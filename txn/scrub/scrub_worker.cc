@@ -113,7 +113,9 @@ absl::StatusOr<ScrubReport> ScrubWorker::Run(const std::optional<RepositoryId>& 
   options.may_clear_damage = options.peers == peers_.get();
 
   ScrubReport report;
-  const absl::Status status = id ? RunOne(*id, options, &report) : RunAll(options, &report);
+  storage::ReportProgress(request.progress, {"scrubbing"});
+  const absl::Status status =
+      id ? RunOne(*id, options, &report) : RunAll(options, request.progress, &report);
   scrubber_.Sync();
   report.is_complete = status.ok();
   report.metadata = scrubber_.Overview().metadata;
@@ -135,12 +137,14 @@ absl::Status ScrubWorker::RunOne(const RepositoryId& id, const Scrubber::Options
   return absl::OkStatus();
 }
 
-absl::Status ScrubWorker::RunAll(const Scrubber::Options& options, ScrubReport* report) {
+absl::Status ScrubWorker::RunAll(const Scrubber::Options& options,
+                                 const storage::ProgressCallback& progress, ScrubReport* report) {
   for (RepositoryId cursor;;) {
     REPOTXN_ASSIGN_OR_RETURN(const auto next, scrubber_.NextAfter(cursor));
     if (!next) break;
     cursor = *next;
     REPOTXN_RETURN_IF_ERROR(RunOne(cursor, options, report));
+    storage::ReportProgress(progress, {"scrubbing repositories", report->repositories_checked});
   }
   // A fork looks damaged until its pool is repaired, and the pool may have come later.
   if (report->files_repaired > 0) {

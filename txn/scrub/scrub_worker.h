@@ -41,7 +41,8 @@ class ScrubWorker {
  private:
   absl::Status RunOne(const RepositoryId& id, const Scrubber::Options& options,
                       ScrubReport* report);
-  absl::Status RunAll(const Scrubber::Options& options, ScrubReport* report);
+  absl::Status RunAll(const Scrubber::Options& options, const storage::ProgressCallback& progress,
+                      ScrubReport* report);
   // The repositories that `id` borrows from, then `id`.
   std::vector<RepositoryId> WithPools(const RepositoryId& id);
   // Returns the earliest time for the next one.

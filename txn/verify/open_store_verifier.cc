@@ -63,9 +63,12 @@ absl::StatusOr<std::string> ListingAt(RepositoryState& repository, wal::Lsn at) 
 absl::StatusOr<VerifyReport> OpenStoreVerifier::Run(const std::optional<RepositoryId>& only,
                                                     absl::FunctionRef<wal::Lsn()> low_water_mark) {
   REPOTXN_RETURN_IF_ERROR(CheckRunning());
+  storage::ReportProgress(options_.progress, {"verifying the log"});
   REPOTXN_RETURN_IF_ERROR(CheckLayout(*fs_, findings_, /*is_open=*/true));
   REPOTXN_RETURN_IF_ERROR(VerifyEntries(low_water_mark));
   REPOTXN_RETURN_IF_ERROR(VerifyCatalogue());
+  storage::Progress progress = {"verifying repositories", 0, only ? 1 : store_->Metrics().repositories};
+  storage::ReportProgress(options_.progress, progress);
   if (only) REPOTXN_RETURN_IF_ERROR(VerifyRepository(*only));
   // In id order, so that a repository that moves is visited exactly once.
   for (std::string after; !only;) {
@@ -76,6 +79,9 @@ absl::StatusOr<VerifyReport> OpenStoreVerifier::Run(const std::optional<Reposito
     after = rows.front().key;
     REPOTXN_ASSIGN_OR_RETURN(const auto id, RepositoryId::FromBytes(after.substr(2)));
     REPOTXN_RETURN_IF_ERROR(VerifyRepository(id));
+    // Deleted and new repositories come on top of the first count.
+    progress.total = std::max(progress.total, ++progress.done);
+    storage::ReportProgress(options_.progress, progress);
   }
   // A read that failed because the store closed must not pass for damage.
   REPOTXN_RETURN_IF_ERROR(CheckRunning());

@@ -3,6 +3,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
+#include "txn/maintenance/offline_options.h"
 #include "txn/store.h"
 #include "txn/verify/catalogue_check.h"
 #include "txn/verify/closed_store.h"
@@ -26,7 +27,10 @@ absl::Status CheckIdleStore(storage::FileSystem& fs, Store& store, const VerifyO
     std::erase_if(list.live, [&](const RepositoryInfo& row) { return row.path != path; });
     if (list.live.empty()) return absl::NotFoundError(absl::StrCat("no repository ", path));
   }
+  int64_t done = 0;
   const auto run = [&](absl::string_view name, auto check, const RepositoryInfo& row) {
+    storage::ReportProgress(options.progress, {"verifying repositories", done++,
+                                               std::ssize(list.live) + std::ssize(list.deleted)});
     verify::Findings found;
     found.Looked(name);
     verify::CheckChecksums(store, row, options.accept_files, found);
@@ -63,6 +67,7 @@ absl::StatusOr<VerifyReport> VerifyStore(const std::string& root, const VerifyOp
                  "recover` first");
     return findings.ToReport();
   }
+  storage::ReportProgress(options.progress, {"verifying the log"});
   REPOTXN_RETURN_IF_ERROR(verify::CheckLayout(*fs, findings));
   REPOTXN_ASSIGN_OR_RETURN(const auto log, verify::CheckLog(*fs, findings, limit));
   REPOTXN_RETURN_IF_ERROR(verify::CheckLogEnd(*fs, log, findings));
@@ -71,7 +76,7 @@ absl::StatusOr<VerifyReport> VerifyStore(const std::string& root, const VerifyOp
   }
 
   lock.reset();
-  StoreOptions idle;
+  StoreOptions idle = OfflineStoreOptions();
   idle.background_thread = false;
   idle.lock_wait = absl::Seconds(3);
   REPOTXN_ASSIGN_OR_RETURN(const auto store, Store::Open(root, idle));

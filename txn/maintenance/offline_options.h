@@ -1,0 +1,33 @@
+// Options for a tool that opens a store briefly, without knowing the settings of its usual server.
+#ifndef REPOTXN_TXN_MAINTENANCE_OFFLINE_OPTIONS_H_
+#define REPOTXN_TXN_MAINTENANCE_OFFLINE_OPTIONS_H_
+
+#include <cstdint>
+#include <limits>
+
+#include "absl/time/time.h"
+#include "txn/store.h"
+
+namespace repotxn::txn {
+
+// Stands for "forever". Stored times are unsigned, so a cutoff must not fall before 1970.
+inline constexpr absl::Duration kRetentionMax = absl::Hours(50 * 365 * 24);
+
+// With these, the store prunes no object, purges no repository, forgets no ref history and drops no
+// consumer unless a call asks for it. Outcomes do expire: their retention also decides whether an
+// unknown request is reported as not committed, so it must not be longer than it really was.
+inline StoreOptions OfflineStoreOptions() {
+  StoreOptions options;
+  options.housekeeping_interval = absl::ZeroDuration();
+  options.unreachable_grace = kRetentionMax;
+  options.undelete_retention = kRetentionMax;
+  options.ref_history_retention = kRetentionMax;
+  options.ref_history_objects_kept = kRetentionMax;
+  options.consumer_bytes_max = std::numeric_limits<int64_t>::max();
+  options.archive_lag_bytes_max = std::numeric_limits<int64_t>::max();
+  return options;
+}
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_MAINTENANCE_OFFLINE_OPTIONS_H_
