@@ -8,6 +8,10 @@
 // is rooted at it. All are thread-safe, and several processes may use one directory at once.
 // Killing any of them harms neither the store nor an existing backup.
 //
+// Restoring an archived LSN takes an earlier backup and every entry since. If the directory has
+// backups but the archive continues none of them (after an adoption, a long outage or a restore),
+// the archiving store writes a backup by itself.
+//
 // Errors of all functions
 //   kCancelled           the cancellation token was triggered.
 //   kNotFound            the directory does not exist.
@@ -48,6 +52,8 @@ struct BackupInfo {
   int64_t bytes_written = 0;  // What it added to the directory.
   // Empty, or why it cannot be restored. Only VerifyBackups() reads the data.
   std::string problem;
+  // Empty, or the first pack file that was already damaged in the store. The rest can be restored.
+  std::string damaged_source;
 };
 
 struct CreateBackupOptions {
@@ -95,7 +101,9 @@ class Backups {
   //
   // Errors
   //   kInvalidArgument  the directory is inside the store.
-  //   kDataLoss         a pack of the store is damaged and the directory has no good copy.
+  //   kDataLoss         a pack of the store is damaged. The backup is written all the same, with
+  //                     BackupInfo::damaged_source set, and never displaces a good one in pruning.
+  //   kAborted          repositories were adopted during each of several attempts.
   //   kUnavailable      the store is closing, or the directory is being pruned.
   virtual absl::StatusOr<BackupInfo> Create(const std::string& directory,
                                             const CreateBackupOptions& options) = 0;
@@ -181,7 +189,8 @@ absl::StatusOr<PruneBackupsReport> PruneBackups(storage::FileSystem* directory,
                                                 const PruneBackupsOptions& options);
 
 struct RestoreOptions {
-  // With none of `backup`, `lsn` and `time`: the newest entry in the directory.
+  // With none of `backup`, `lsn` and `time`: the newest entry in the directory. If a gap precedes
+  // it, that is an error, which names the last LSN before the gap.
   //
   // The id of the backup to start from. Alone, it restores exactly that backup.
   std::string backup{};

@@ -34,7 +34,7 @@ absl::StatusOr<bool> PayloadManager::KeepForConsumers(wal::Replicator& log, cons
   REPOTXN_ASSIGN_OR_RETURN(const auto cursor, log.Follow(found.lsn));
   const auto entry = cursor->Next();
   const int64_t file_bytes = entry.ok() ? LargeFileBytes(entry->manifest) : 0;
-  if (entry.ok() && entry->body_payload_bytes == 0 && file_bytes == 0) return false;
+  // Packs are kept too, for the archive. The next round frees what nobody needs.
   // A manifest that cannot be read is told to the consumer that wants it; it must not keep the
   // store shut.
   retention_.Note(found.lsn, id, entry.ok() ? entry->body_payload_bytes : 1, file_bytes);

@@ -29,6 +29,7 @@ absl::Status CheckOptions(const StoreOptions& options) {
       options.housekeeping_concurrency < 1 || options.housekeeping_concurrency > kHousekeepingConcurrencyMax ||
       options.housekeeping_interval < absl::ZeroDuration() || options.unreachable_grace < absl::ZeroDuration() ||
       options.repack_interval < absl::ZeroDuration() || options.indexes_interval < absl::ZeroDuration() ||
+      options.archive_interval <= absl::ZeroDuration() || options.archive_lag_bytes_max < 1 ||
       options.scrub_interval < absl::ZeroDuration() || options.scrub_bytes_per_second < 1 ||
       options.unused_repositories_kept < absl::ZeroDuration()) {
     return absl::InvalidArgumentError(
@@ -121,6 +122,7 @@ absl::StatusOr<std::vector<RepositoryInfo>> Store::ListRepositories(absl::string
 wal::Lsn Store::committed_lsn() const { return impl_->state().committed_lsn(); }
 StoreMetrics Store::Metrics() const { return impl_->Metrics(); }
 absl::StatusOr<wal::Lsn> Store::ReadBarrier() { return impl_->pipeline().PassReadBarrier(); }
+Backups* Store::backups() { return &impl_->backups(); }
 absl::Status Store::CheckNotOutsideCluster() const { return impl_->role().CheckNotOutsideCluster(); }
 StoreId Store::incarnation() const { return impl_->root().incarnation(); }
 const RecoveryReport& Store::recovery_report() const { return impl_->recovery_report(); }

@@ -159,6 +159,8 @@ void Store::Impl::Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogT
   checkpointer_ = std::make_unique<Checkpointer>(
       &root_, state_.get(), role_.get(), applier_.get(), payloads_.get(), pipeline_.get(),
       outcomes_.get(), feed_.get(), recovery_report_.entries_redone, std::move(set_aside));
+  backups_ = std::make_unique<BackupService>(&root_, state_.get(), role_.get(), pipeline_.get(),
+                                             checkpointer_.get(), feed_->table());
   maintenance_ = std::make_unique<Maintenance>(&root_, state_.get(), role_.get(), payloads_.get(),
                                                applier_.get(), pipeline_.get(), outcomes_.get(),
                                                transactions_.get(), checkpointer_.get());
@@ -189,6 +191,7 @@ absl::Status Store::Impl::OpenReplica(const Replication& replication) {
 void Store::Impl::Start(const Replication* replication) {
   root_.space()->Update();
   root_.MarkOpen();
+  backups_->Start();
   if (replication != nullptr) {
     shared_->Start();
     claims_ =
@@ -247,6 +250,7 @@ absl::Status Store::Impl::RunBackgroundWork() {
                                                    root_.clock()->Now()));
   note(&cleanup_failure, outcomes_->expiry()->ExpireIfDue(applier_->materialized_lsn()));
   note(&cleanup_failure, maintenance_->purger.PurgeRemoved());
+  note(&cleanup_failure, backups_->RunBackgroundWork());
   if (pipeline_->poison().ok()) note(&cleanup_failure, checkpointer_->TrimBehindConsumers());
   if (deferred.ok() && checkpointer_->CheckpointIsDue())
     note(&cleanup_failure, checkpointer_->Checkpoint());
@@ -330,12 +334,14 @@ StoreMetrics Store::Impl::Metrics() {
 
 absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
   outcomes_->live()->Close();
+  backups_->Stop();
   feed_->table()->Close();
   state_->publisher()->WakeWaiters();
   pipeline_->pack_pressure()->Release();
   background_.Stop();
   maintenance_->housekeeper.Stop();
   pipeline_->committer()->Drain();
+  backups_->ArchiveLastEntries();
   applier_->snapshots()->DropUnused(0);
   root_.space()->Update();
   REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());

@@ -11,6 +11,7 @@
 #include "storage/check.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/apply/payload_manager.h"
+#include "txn/backup/backup_service.h"
 #include "txn/commit/commit_pipeline.h"
 #include "txn/commit/outcome_table.h"
 #include "txn/engine/background_worker.h"
@@ -75,6 +76,7 @@ class Store::Impl {
   TransactionManager& transactions() { return *transactions_; }
   ChangeFeed& feed() { return *feed_; }
   Checkpointer& checkpointer() { return *checkpointer_; }
+  BackupService& backups() { return *backups_; }
   Maintenance& maintenance() { return *maintenance_; }
   ScrubWorker& scrub() { return *scrub_; }
   // These three are null on a single node.
@@ -121,6 +123,7 @@ class Store::Impl {
   std::unique_ptr<TransactionManager> transactions_;
   std::unique_ptr<ChangeFeed> feed_;
   std::unique_ptr<Checkpointer> checkpointer_;
+  std::unique_ptr<BackupService> backups_;
   std::unique_ptr<Maintenance> maintenance_;
   std::unique_ptr<Replica> replica_;
   std::unique_ptr<SharedState> shared_;

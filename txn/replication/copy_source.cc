@@ -2,7 +2,6 @@
 #include <memory>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "storage/file_digest.h"
@@ -11,8 +10,8 @@
 #include "txn/format/layout.h"
 #include "txn/replica.h"
 #include "txn/replication/copy_stream.h"
+#include "txn/replication/copy_walk.h"
 #include "txn/replication/disputes.h"
-#include "txn/replication/scrub_records.h"
 #include "txn/replication/store_copy.h"
 #include "txn/retention/checkpointer.h"
 #include "txn/state/committed_state.h"
@@ -171,48 +170,21 @@ absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink&
     for (const RepositoryId& id : ids) AppendCopiedRow(absl::StrCat(prefix, id.bytes()), "", gatherer.out());
     return gatherer.Pass(1);
   }
-  absl::Status sent;
-  REPOTXN_RETURN_IF_ERROR(state_->metadata()->Scan("", "\xff", [&](absl::string_view key, absl::string_view value) {
-    if (key == kPositionsKey || absl::StartsWith(key, kFileChecksumPrefix)) return true;  // of this node's own
-    if (absl::StartsWith(key, kScrubRowPrefix) || absl::StartsWith(key, kLargeFilesPrefix)) return true;
-    if (absl::StartsWith(key, kSharedPrefix)) return true;
-    if (!absl::StartsWith(key, prefix)) return key < prefix;
+  const auto send = [&gatherer](absl::string_view key, absl::string_view value) {
     AppendCopiedRow(key, value, gatherer.out());
-    sent = gatherer.Pass();
-    return sent.ok();
-  }));
-  REPOTXN_RETURN_IF_ERROR(sent);
+    return gatherer.Pass();
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*state_->metadata(), prefix, send));
   return gatherer.Pass(1);
 }
 
 absl::Status CopySource::SendList(const storage::StorePath& directory, const wal::ByteSink& reply) {
-  storage::FileSystem* const fs = root_->file_system();
   Gatherer gatherer(reply);
-  std::vector<storage::StorePath> left = {directory};
-  while (!left.empty()) {
-    const storage::StorePath here = std::move(left.back());
-    left.pop_back();
-    const auto entries = fs->List(here);
-    // Removed meanwhile, by an entry behind P.
-    if (absl::IsNotFound(entries.status())) continue;
-    REPOTXN_RETURN_IF_ERROR(entries.status());
-    for (const storage::DirectoryEntry& entry : *entries) {
-      const auto path = here.Child(entry.name);
-      if (!path.ok() || entry.kind == storage::FileKind::kOther) continue;
-      std::string target;
-      auto info = entry.kind == storage::FileKind::kSymlink ? storage::FileInfo() : fs->Stat(*path);
-      if (entry.kind == storage::FileKind::kSymlink) {
-        const auto read = fs->ReadLink(*path);
-        if (read.ok()) target = *read;
-        if (!read.ok()) info = read.status();
-      }
-      if (absl::IsNotFound(info.status())) continue;
-      REPOTXN_RETURN_IF_ERROR(info.status());
-      if (entry.kind == storage::FileKind::kDirectory) left.push_back(*path);
-      AppendCopiedItem({entry.kind, info->mode, info->size, *path, std::move(target)}, gatherer.out());
-      REPOTXN_RETURN_IF_ERROR(gatherer.Pass());
-    }
-  }
+  const auto send = [&gatherer](const CopiedItem& item, absl::Time) {
+    AppendCopiedItem(item, gatherer.out());
+    return gatherer.Pass();
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*root_->file_system(), directory, send));
   return gatherer.Pass(1);
 }
 

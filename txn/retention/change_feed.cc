@@ -10,6 +10,7 @@
 #include "storage/check.h"
 #include "storage/status_macros.h"
 #include "txn/retention/entry_changes.h"
+#include "txn/retention/log_holds.h"
 
 namespace repotxn::txn {
 namespace {
@@ -97,6 +98,7 @@ std::vector<ConsumerInfo> ChangeFeed::ListConsumers() {
   const uint64_t committed = state_->committed_lsn().value();
   std::vector<ConsumerInfo> list;
   for (const wal::ConsumerPosition& consumer : consumers_->positions().consumers) {
+    if (IsLogHold(consumer)) continue;
     const wal::Lsn lsn = consumer.acknowledged.lsn;
     const bool large_files = consumers_->WantsLargeFiles(consumer.name);
     list.push_back({consumer.name, lsn, consumer.dropped,
@@ -242,6 +244,7 @@ absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry
 }
 
 bool ChangeFeed::IsConsumerLagging(const wal::ConsumerPosition& consumer, bool large_files) const {
+  if (IsLogHold(consumer)) return false;
   return BytesHeldBy(consumer.acknowledged.lsn, large_files) > root_->options().consumer_bytes_max;
 }
 

@@ -9,6 +9,7 @@
 #include "storage/check.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
+#include "txn/retention/log_holds.h"
 
 namespace repotxn::txn {
 namespace {
@@ -156,9 +157,9 @@ absl::Status Checkpointer::TrimBehindConsumers() {
                feed_->IsConsumerLagging(consumer, feed_->table()->WantsLargeFiles(consumer.name));
       });
   const wal::Lsn mark = wal::LowWaterMark(positions).lsn;
+  const wal::Lsn payload_mark = LimitToHolds(role_->PayloadMark(positions.applied.lsn), positions);
   const bool frees = pipeline_->log()->HasSegmentsBelow(mark) ||
-                     payloads_->retention()->HasAny(role_->PayloadMark(positions.applied.lsn), mark,
-                                                    feed_->table()->FilesMark());
+                     payloads_->retention()->HasAny(payload_mark, mark, feed_->table()->FilesMark());
   if (!has_laggard && !frees) return absl::OkStatus();
   const storage::MutexLock lock(&checkpoint_mutex_);
   const wal::Lsn applied(applied_lsn_.load());
@@ -172,8 +173,8 @@ absl::Status Checkpointer::TrimBehindConsumers() {
 
 absl::Status Checkpointer::Trim(wal::Lsn applied, wal::Lsn low_water_mark) {
   REPOTXN_RETURN_IF_ERROR(pipeline_->log()->Applied(low_water_mark));
-  return payloads_->RemoveUpTo(role_->PayloadMark(applied), low_water_mark,
-                               feed_->table()->DurableFilesMark());
+  const wal::Lsn mark = LimitToHolds(role_->PayloadMark(applied), feed_->table()->positions());
+  return payloads_->RemoveUpTo(mark, low_water_mark, feed_->table()->DurableFilesMark());
 }
 
 absl::Status Checkpointer::EnsureSpareSegment() {

@@ -1,0 +1,34 @@
+// Holds: positions after which the log and all of its payload are kept, also across restarts.
+//
+// A hold is stored as a consumer with a name that no user can give to one. It is not listed and not
+// dropped for lagging; its owner moves or removes it. A release that does not know holds takes it
+// for a consumer, and drops it when it lags too far. Thread-safe (pure functions).
+#ifndef REPOTXN_TXN_RETENTION_LOG_HOLDS_H_
+#define REPOTXN_TXN_RETENTION_LOG_HOLDS_H_
+
+#include <algorithm>
+
+#include "absl/strings/match.h"
+#include "absl/strings/string_view.h"
+#include "wal/log/positions.h"
+
+namespace repotxn::txn {
+
+inline constexpr absl::string_view kArchiveHold = "@archive";
+inline constexpr absl::string_view kBackupHoldPrefix = "@backup-";
+
+inline bool IsLogHold(const wal::ConsumerPosition& consumer) {
+  return absl::StartsWith(consumer.name, "@");
+}
+
+// The lower of `mark` and the oldest hold.
+inline wal::Lsn LimitToHolds(wal::Lsn mark, const wal::Positions& positions) {
+  for (const wal::ConsumerPosition& consumer : positions.consumers) {
+    if (IsLogHold(consumer) && !consumer.dropped) mark = std::min(mark, consumer.acknowledged.lsn);
+  }
+  return mark;
+}
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_RETENTION_LOG_HOLDS_H_
