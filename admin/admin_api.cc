@@ -15,6 +15,7 @@
 #include "admin/json_fields.h"
 #include "admin/node_calls.h"
 #include "admin/routes.h"
+#include "admin/transfer_calls.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::admin {
@@ -74,6 +75,8 @@ const std::vector<RouteRule>& Rules() {
       {"POST", "repositories/-/pool", CreatePool, kAdmin, kOwner, true},
       {"POST", "repositories/-/alternates", LinkAlternate, kAdmin, kOwner, true},
       {"DELETE", "repositories/-/alternates", UnlinkAlternate, kAdmin, kOwner, false, {"pool"}},
+      As(kUpload, {"POST", "repositories/-/import", ImportRepository, kAdmin, kOwner, false, {"mode", "lenders"}}),
+      As(kDownload, {"GET", "repositories/-/export", ExportRepository, kAdmin, kOwner, false, {}, std::nullopt, /*is_local=*/true}),
       {"GET", "groups", ListGroup, kRead, kHandler},
       {"GET", "groups/*", ListGroup, kRead, kHandler},
       {"DELETE", "groups/*", RemoveGroup, kAdmin, kHandler},

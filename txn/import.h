@@ -93,8 +93,8 @@ class Imports {
   // A repository that cannot be imported is a verdict, not an error.
   //
   // Errors: kInvalidArgument for a malformed or incomplete stream; kResourceExhausted; kCancelled;
-  // those of `stream` and of Transaction::Commit(). If the outcome of the commit is unknown, call
-  // again: the verdict is kAlreadyThere if it succeeded.
+  // those of `stream` and of Transaction::Commit(). kUnknown if the outcome of the commit is: call
+  // again, and the verdict is kAlreadyThere if it succeeded.
   virtual absl::StatusOr<ImportReport> Import(const RepositoryPath& path, const ByteSource& stream,
                                               const ImportOptions& options) = 0;
 };

@@ -278,6 +278,8 @@ absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptTree(absl::string_view r
                                                              const AdoptOptions& options) {
   return impl_->maintenance().importer.AdoptTree(root, prefix, options);
 }
+Imports* Store::imports() { return &impl_->maintenance().imports; }
+
 absl::Status Store::Unadopt(const RepositoryId& id, absl::string_view target) {
   return impl_->maintenance().importer.Unadopt(id, target);
 }

@@ -36,6 +36,7 @@ Maintenance::Maintenance(StoreRoot* root, CommittedState* state, NodeRole* role,
       housekeeper(root, state, pipeline, transactions, &ref_packer),
       importer(root, state, role, payloads, outcomes, transactions, checkpointer, &purger,
                &ref_packer),
+      imports(root, state, role, outcomes, transactions),
       checker(root, state, applier, pipeline, checkpointer) {}
 
 Store::Impl::Impl(const Environment& environment, std::shared_ptr<storage::FileSystem> owned,

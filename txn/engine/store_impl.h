@@ -34,6 +34,7 @@
 #include "txn/state/node_role.h"
 #include "txn/state/store_root.h"
 #include "txn/store.h"
+#include "txn/transfer/store_imports.h"
 
 namespace repotxn::txn {
 
@@ -48,6 +49,7 @@ struct Maintenance {
   RefPacker ref_packer;
   Housekeeper housekeeper;
   Importer importer;
+  StoreImports imports;
   CatalogueChecker checker;
 };
 
