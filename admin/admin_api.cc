@@ -71,6 +71,8 @@ const std::vector<RouteRule>& Rules() {
       {"POST", "purge", PurgeRepository, kAdmin, kHandler, true, {}, OnRepeat::kReplay},
       {"POST", "undelete", UndeleteRepository, kAdmin, kHandler, true},
       {"POST", "repositories/-/move", MoveRepository, kAdmin, kOwner, true},
+      {"GET", "repositories/-/read-only", GetReadOnly, kRead, kOwner},
+      {"PUT", "repositories/-/read-only", PutReadOnly, kAdmin, kOwner, true},
       {"POST", "repositories/-/fork", ForkRepository, kAdmin, kOwner, true},
       {"POST", "repositories/-/pool", CreatePool, kAdmin, kOwner, true},
       {"POST", "repositories/-/alternates", LinkAlternate, kAdmin, kOwner, true},

@@ -9,6 +9,7 @@
 #include "admin/json_fields.h"
 #include "admin/routes.h"
 #include "storage/status_macros.h"
+#include "txn/read_only.h"
 
 namespace repotxn::admin {
 namespace {
@@ -127,6 +128,7 @@ absl::StatusOr<Reply> ShowRepository(const Matched& matched) {
   Reply reply;
   AddRow(row, reply.body);
   SetBytes(reply.body, "head", head.ToString());
+  REPOTXN_ASSIGN_OR_RETURN(reply.body["read_only"], txn::IsReadOnly(*transaction, id));
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, transaction->Alternates(id));
   REPOTXN_ASSIGN_OR_RETURN(reply.body["alternates"], Named(*transaction, pools, matched.call.prefix));
   REPOTXN_ASSIGN_OR_RETURN(const auto members, transaction->Members(id));
@@ -207,6 +209,26 @@ absl::StatusOr<Reply> MoveRepository(const Matched& matched) {
         return transaction.MoveRepository(id, path);
       });
   AddRowAt(matched, path, reply);
+  return reply;
+}
+
+absl::StatusOr<Reply> GetReadOnly(const Matched& matched) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
+  Reply reply;
+  REPOTXN_ASSIGN_OR_RETURN(reply.body["read_only"], txn::IsReadOnly(*transaction, id));
+  return reply;
+}
+
+absl::StatusOr<Reply> PutReadOnly(const Matched& matched) {
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
+  REPOTXN_ASSIGN_OR_RETURN(const bool read_only, fields.Bool("read_only"));
+  REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  Reply reply = Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
+    return txn::SetReadOnly(transaction, id, read_only);
+  });
+  if (reply.ok()) reply.body["read_only"] = read_only;
   return reply;
 }
 

@@ -39,6 +39,8 @@ absl::StatusOr<Reply> UndeleteRepository(const Matched& matched);
 absl::StatusOr<Reply> ListDeletedRepositories(const Matched& matched);
 absl::StatusOr<Reply> PurgeRepository(const Matched& matched);
 absl::StatusOr<Reply> MoveRepository(const Matched& matched);
+absl::StatusOr<Reply> GetReadOnly(const Matched& matched);
+absl::StatusOr<Reply> PutReadOnly(const Matched& matched);
 // link_calls.cc
 absl::StatusOr<Reply> ForkRepository(const Matched& matched);
 absl::StatusOr<Reply> CreatePool(const Matched& matched);

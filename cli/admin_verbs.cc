@@ -85,6 +85,15 @@ CallOr RepoMove(const Arguments& a) {
   call.body = Body({{"to", a.Operand(1)}});
   return call;
 }
+CallOr RepoReadOnly(const Arguments& a) {
+  if (a.operands.size() < 2) return Of("GET", Repository(a, "read-only"), a);
+  if (a.Operand(1) != "on" && a.Operand(1) != "off") {
+    return absl::InvalidArgumentError("invalid state of the read-only switch: expected on or off");
+  }
+  Call call = Of("PUT", Repository(a, "read-only"), a);
+  call.body = Body({{"read_only", a.Operand(1) == "on"}});
+  return call;
+}
 CallOr RepoFork(const Arguments& a) {
   Call call = Of("POST", Repository(a, "fork"), a);
   call.body = Body({{"path", a.Operand(1)}});
@@ -375,6 +384,8 @@ VerbGroup BasicVerbs() {
         {"ID"}, 1, {id}}, RepoPurge, "", {}, ""},
       {{{"repo", "move"}, "rename a repository",
         {"PATH", "NEW-PATH"}, 2, {id}}, RepoMove, "", {}, ""},
+      {{{"repo", "read-only"}, "show or set whether a repository refuses all changes",
+        {"PATH", "on|off"}, 1, {id}}, RepoReadOnly, "", {}, ""},
       {{{"repo", "fork"}, "create NEW-PATH with the refs of PATH, borrowing its objects",
         {"PATH", "NEW-PATH"}, 2, {id}}, RepoFork, "", {}, ""},
       {{{"repo", "pool"}, "create a pool with all objects of PATH, and link PATH to it",

@@ -7,6 +7,7 @@
 #include "cli/answer.h"
 #include "cli/exit_code.h"
 #include "storage/status_macros.h"
+#include "txn/adoption_remedy.h"
 #include "txn/store.h"
 
 namespace repotxn::cli {
@@ -37,6 +38,10 @@ Json ReportToJson(const txn::AdoptionReport& report) {
   document["objects"] = report.objects;
   document["set_aside"] = FindingsOf(report.set_aside);
   document["refusals"] = FindingsOf(report.refusals);
+  for (size_t i = 0; i < report.refusals.size(); ++i) {
+    const std::string remedy = txn::RemedyFor(report.refusals[i]);
+    if (!remedy.empty()) document["refusals"][i]["remedy"] = remedy;
+  }
   document["notes"] = FindingsOf(report.notes);
   document["borrows_from"] = report.borrows_from;
   Json holes = Json::array();
@@ -48,14 +53,17 @@ Json ReportToJson(const txn::AdoptionReport& report) {
 }
 
 void WriteReport(std::ostream& out, const txn::AdoptionReport& report) {
-  out << Printable(report.source) << " -> " << report.path;
+  out << Printable(report.source) << (report.path.empty() ? "" : " -> ") << report.path;
   if (report.is_adopted()) {
     out << ": adopted, id " << report.id.ToHex() << ", LSN " << report.lsn.value() << "\n";
   } else {
     out << (report.refusals.empty() ? ": can be adopted\n" : ": not adopted\n");
   }
   for (const txn::AdoptionFinding& finding : report.refusals) {
-    out << "  refused    " << Printable(finding.path) << ": " << Printable(finding.reason) << "\n";
+    out << "  refused    " << Printable(finding.path) << (finding.path.empty() ? "" : ": ")
+        << Printable(finding.reason) << "\n";
+    const std::string remedy = txn::RemedyFor(finding);
+    if (!remedy.empty()) out << "  remedy     " << remedy << "\n";
   }
   for (const txn::AdoptionFinding& finding : report.set_aside) {
     out << "  set aside  " << Printable(finding.path) << ": " << Printable(finding.reason) << "\n";
@@ -95,6 +103,12 @@ Outcome RunAdopt(const CommandLine& command, const std::string& root, std::ostre
       }
     }
     if (command.json) WriteJson(out, Json{{"repositories", std::move(list)}});
+    if (!command.json && reports->size() > 1) {
+      const auto refused = std::count_if(reports->begin(), reports->end(),
+                                         [](const txn::AdoptionReport& report) { return !report.refusals.empty(); });
+      out << std::ssize(*reports) - refused << (command.dry_run ? " can be adopted, " : " adopted, ") << refused
+          << " skipped\n";
+    }
     if (!command.json && reports->empty()) {
       out << "no bare repositories found in " << Printable(command.directory) << "\n";
     }

@@ -15,6 +15,7 @@
 #include "refs/ref_name.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
+#include "txn/read_only.h"
 #include "txn/ref_selection.h"
 #include "txn/shallow_push.h"
 
@@ -131,6 +132,11 @@ absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const Repositor
   if (info.format != request_.capabilities.object_format) {
     settled_.RefuseAll(absl::StrCat("wrong object format: the repository uses ",
                                     ObjectFormatName(info.format)));
+    return absl::OkStatus();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_read_only, txn::IsReadOnly(txn, id));
+  if (is_read_only) {
+    settled_.RefuseAll(absl::StrCat("repository ", info.path, " is read-only"));
     return absl::OkStatus();
   }
   if (!policy_.advertise_push_options && !request_.options.empty()) {

@@ -40,8 +40,14 @@ absl::Status Materializer::SetAside(const storage::StorePath& directory, const s
   if (!info.ok()) return info.status();
   REPOTXN_ASSIGN_OR_RETURN(storage::StorePath to, trash.Child(path));
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, to.Parent()));
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_taken, storage::Exists(*fs_, to));
-  if (is_taken) to = to.Parent() / absl::StrCat(to.Name(), ".", temporary_count_.fetch_add(1));
+  const auto taken = fs_->Stat(to);
+  if (taken.ok()) {
+    // In a replay: the original was moved before the crash, and this is its replacement.
+    if (taken->kind != storage::FileKind::kDirectory && taken->inode != info->inode) return absl::OkStatus();
+    to = to.Parent() / absl::StrCat(to.Name(), ".", temporary_count_.fetch_add(1));
+  } else if (!absl::IsNotFound(taken.status())) {
+    return taken.status();
+  }
   return fs_->Rename(from, to);
 }
 
@@ -78,7 +84,7 @@ absl::Status Materializer::PutBack(const storage::StorePath& directory, const st
   if (!entries.ok()) return entries.status();
   for (const storage::DirectoryEntry& entry : *entries) {
     // It may name packs that housekeeping has removed since, which `git fsck` reports as damage.
-    if (trash.Name() == "pack" && entry.name == "multi-pack-index") continue;
+    if (trash.Name() == "pack" && (entry.name == "multi-pack-index" || entry.name == "multi-pack-index.d")) continue;
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath from, trash.Child(entry.name));
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath to, directory.Child(entry.name));
     const auto there = fs_->Stat(to);

@@ -13,6 +13,7 @@
 #include "locks/verdict.h"
 #include "storage/status_macros.h"
 #include "txn/format/transaction_id.h"
+#include "txn/read_only.h"
 #include "wal/format/format_level.h"
 #include "wal/format/manifest_codec.h"
 
@@ -97,8 +98,16 @@ absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
   // By reference, so that the functions allocate nothing.
   const locks::RepositoryFacts facts{std::cref(path_of), std::cref(alternates_of),
                                      std::cref(is_group)};
+  std::vector<locks::Lock> derived = locks::DeriveLocks(manifest, reads, facts);
+  for (const wal::Operation& operation : manifest.operations) {
+    const auto* put = std::get_if<wal::PutFile>(&operation);
+    if (put == nullptr || put->path != kReadOnlyMarker) continue;
+    // Every transaction reads the root of each repository that it uses, so this aborts the writers
+    // under way. Unlike a lock on the subtree, it does not lose to those that commit first.
+    derived.push_back(locks::Lock::Exclusive(locks::LockKey::Root(put->id)));
+  }
   locks::GroupByPartition(
-      locks::DeriveLocks(manifest, reads, facts),
+      std::move(derived),
       [&](const RepositoryId& id) {
         const auto it = created.find(id);
         if (it != created.end()) return it->second;

@@ -16,6 +16,7 @@
 #include "objects/served_settings.h"
 #include "refs/ref_name.h"
 #include "storage/status_macros.h"
+#include "txn/read_only.h"
 
 namespace repotxn::txn {
 namespace {
@@ -115,6 +116,7 @@ class Planner {
       Refuse("config", "repository has an unknown format version");
     }
     if (!absl::ConsumePrefix(&extension, "extensions.") || extension == "noop") return;
+    if (extension == "preciousobjects") return;  // Housekeeping obeys it.
     const auto format = ParseObjectFormat(setting.value);
     if (extension == "objectformat" && format.ok()) {
       plan_.format = *format;
@@ -150,6 +152,8 @@ class Planner {
       plan_.notes.push_back({path, std::move(fault)});
     }
     if (path == "logs") return SetAside(entry, "reflogs");
+    if (path == kReadOnlyMarker) return SetAside(entry, "read-only switch of another store");
+    if (path == "gitlab-worktree") return SetAside(entry, "temporary work trees of GitLab");
     if (path == "FETCH_HEAD" || path == "gc.log" || path == "packed-refs.new") {
       return SetAside(entry, "left by Git");
     }
@@ -184,6 +188,7 @@ class Planner {
       return SetAside(entry, "not an object");
     }
     if (!absl::StartsWith(entry.path, kPackPrefix) || parts.size() != 3) return;
+    if (name == "multi-pack-index.d") return SetAside(entry, "incremental multi-pack index");
     if (absl::StartsWith(name, "multi-pack-index")) return;
     if (absl::EndsWith(name, ".promisor")) return Refuse(entry.path, "partial clone");
     if (absl::EndsWith(name, ".keep")) return SetAside(entry, "keep file");

@@ -25,6 +25,7 @@
 #include "storage/host_programs.h"
 #include "storage/status_macros.h"
 #include "txn/format/entry_effects.h"
+#include "txn/maintenance/adoption_notes.h"
 
 namespace repotxn::txn {
 namespace {
@@ -84,6 +85,7 @@ class Surveyor {
     if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(ReadRefs());
     if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(ReadAlternates());
     if (!IsRefused() && options_.verify_content) REPOTXN_RETURN_IF_ERROR(VerifyContent());
+    if (options_.cancellation.stop_requested()) return absl::CancelledError("interrupted");
     if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(WalkObjects());
     if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(RenamePacks());
     FindPacksWithoutRev();
@@ -120,6 +122,7 @@ class Surveyor {
     if (const auto config = objects::ParsedConfig::Parse(listing.config); config.ok()) {
       JudgeConfiguredPaths(*config, listing);
     }
+    AddSiteNotes(*fs_, survey_.source, listing, &survey_.report.notes);
     for (AdoptionEntry& entry : listing.entries) files_.push_back(std::move(entry.path));
     return absl::OkStatus();
   }
@@ -213,6 +216,10 @@ class Surveyor {
       std::string name(entry.name.data(), entry.name.size());
       if (!names.insert(name).second) continue;
       tips_.emplace_back(std::move(name), entry.value().oid());
+    }
+    if (names.contains("refs/meta/config")) {
+      survey_.report.notes.push_back({"refs/meta/config", "Gerrit's access rules are not enforced, so every reader "
+                                                          "sees all refs; use tokens and transfer.hideRefs"});
     }
     survey_.report.refs = static_cast<int64_t>(names.size());
     const auto head = refs::ReadLooseRef(*fs_, survey_.source, refs::RefName::Head(), format);
@@ -338,7 +345,10 @@ class Surveyor {
   bool IsSetAside(const std::string& file) const {
     const auto& set_aside = survey_.report.set_aside;
     return std::any_of(set_aside.begin(), set_aside.end(),
-                       [&](const AdoptionFinding& finding) { return finding.path == file; });
+                       [&](const AdoptionFinding& finding) {
+                         return absl::StartsWith(file, finding.path) &&
+                                (file.size() == finding.path.size() || file[finding.path.size()] == '/');
+                       });
   }
 
   void SetAsidePack(const std::string& stem, absl::string_view reason) {
@@ -431,30 +441,6 @@ absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const StorePath
     return absl::FailedPreconditionError("source is not a directory");
   }
   return Surveyor(&fs, source, options, lock_descriptor).Run(now);
-}
-
-absl::StatusOr<std::vector<StorePath>> FindRepositories(storage::FileSystem& fs, const StorePath& root) {
-  std::vector<StorePath> found;
-  std::vector<StorePath> waiting = {root};
-  while (!waiting.empty()) {
-    const StorePath directory = waiting.back();
-    waiting.pop_back();
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(directory));
-    const auto has = [&](absl::string_view name) {
-      return std::any_of(entries.begin(), entries.end(),
-                         [&](const storage::DirectoryEntry& entry) { return entry.name == name; });
-    };
-    if (has("HEAD") && has("objects") && has("refs")) {
-      found.push_back(directory);
-      continue;
-    }
-    for (auto entry = entries.rbegin(); entry != entries.rend(); ++entry) {
-      if (entry->kind != FileKind::kDirectory) continue;
-      REPOTXN_ASSIGN_OR_RETURN(StorePath child, directory.Child(entry->name));
-      if (!child.IsWithin(StorePath::Literal("repositories/@id"))) waiting.push_back(std::move(child));
-    }
-  }
-  return found;
 }
 
 }  // namespace repotxn::txn

@@ -34,11 +34,6 @@ struct Survey {
 absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const storage::StorePath& source,
                                         absl::Time now, const AdoptOptions& options, int lock_descriptor);
 
-// Bare repositories at `root` and below it, parents first; what is inside one is not looked at, and neither are symbolic
-// links nor the store's own directories.
-absl::StatusOr<std::vector<storage::StorePath>> FindRepositories(storage::FileSystem& fs,
-                                                                 const storage::StorePath& root);
-
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_ADOPTION_SURVEY_H_

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -14,24 +15,25 @@
 #include "objects/git_child.h"
 #include "objects/pack_index.h"
 #include "objects/quarantine.h"
+#include "storage/host_programs.h"
 #include "storage/status_macros.h"
+#include "txn/adoption_remedy.h"
 #include "txn/format/layout.h"
-#include "txn/maintenance/adoption_survey.h"
+#include "txn/maintenance/adoptee.h"
+#include "txn/maintenance/adoption_links.h"
 #include "txn/maintenance/release.h"
+#include "txn/maintenance/repository_finder.h"
+#include "txn/staging/manifest_builder.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {
 
-// A repository on its way into the store.
-struct Importer::Adoptee {
-  RepositoryPath path;
-  Survey survey;
-  wal::Lsn surveyed_at;  // before the survey
-  // A new pack, when packs are split, and those that get a reverse index; ids are filled in by the transaction.
-  std::vector<wal::AddPack> packs;
-  // Number of its group: all that borrow from one another.
-  size_t group = 0;
+// What the earlier groups of one call took, or would have taken in a dry run.
+struct AdoptedSoFar {
+  std::set<std::string> paths;
+  // Their directories below repositories/, which block no path any more.
+  std::vector<storage::StorePath> vacated;
 };
 
 namespace {
@@ -58,15 +60,6 @@ absl::Status CheckSourceExists(storage::FileSystem& fs, const StorePath& source)
   if (!absl::IsNotFound(found) && !absl::IsFailedPrecondition(found)) return found;
   return absl::NotFoundError(absl::StrCat(
       "directory ", source.text(), " does not exist: expected a path relative to the store's root"));
-}
-
-// The id of an adopted repository's directory; none when `directory` is another.
-std::optional<RepositoryId> IdOfDirectory(const StorePath& directory) {
-  absl::string_view name = directory.Name();
-  if (!absl::ConsumeSuffix(&name, ".git")) return std::nullopt;
-  const auto id = RepositoryId::FromHex(name);
-  if (!id.ok() || !(layout::RepositoryDirectory(*id) == directory)) return std::nullopt;
-  return *id;
 }
 
 // All objects of the packs to be split but the open ones, each once.
@@ -140,165 +133,247 @@ absl::StatusOr<wal::AddPack> StageReverseIndex(storage::FileSystem& fs, const Su
   return pack;
 }
 
-absl::Status RefusalOf(const AdoptionReport& report) {
-  const AdoptionFinding& first = report.refusals.front();
-  return absl::FailedPreconditionError(
-      absl::StrCat("repository cannot be adopted: ", first.path.empty() ? report.source : first.path, ": ",
-                   first.reason, report.refusals.size() > 1
-                                     ? absl::StrCat(" (and ", report.refusals.size() - 1, " more)")
-                                     : ""));
+// Stages the packs that the adoption adds or completes. `snapshot` is a free name in staging/.
+absl::Status StageAdoptedPacks(StoreRoot& root, const StorePath& snapshot, absl::Duration timeout,
+                               TransactionPayload* payload, Adoptee* adoptee) {
+  storage::FileSystem& fs = *root.file_system();
+  const Survey& survey = adoptee->survey;
+  if (survey.split_packs.empty() && survey.packs_without_rev.empty() && survey.renamed_packs.empty()) {
+    return absl::OkStatus();
+  }
+  objects::ObjectSnapshotOptions make;
+  make.format = survey.report.format;
+  make.live_repository = survey.source;
+  REPOTXN_RETURN_IF_ERROR(objects::MakeObjectSnapshot(fs, snapshot, make));
+  std::map<std::string, std::string> names = survey.renamed_packs;
+  for (const std::string& name : survey.packs_without_rev) names.emplace(name, name);
+  for (const auto& [new_name, old_name] : names) {
+    REPOTXN_ASSIGN_OR_RETURN(wal::AddPack pack, StageReverseIndex(fs, survey, old_name, snapshot, timeout,
+                                                                  root.lock_descriptor(), payload));
+    pack.name = new_name;
+    adoptee->packs.push_back(std::move(pack));
+  }
+  if (survey.split_packs.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(std::optional<wal::AddPack> pack,
+                           StageClosedObjects(fs, survey, snapshot, timeout, root.lock_descriptor(), payload));
+  if (pack) adoptee->packs.push_back(*std::move(pack));
+  return absl::OkStatus();
 }
 
-}  // namespace
-
-absl::Status Importer::AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOptions& options) {
-  storage::FileSystem& fs = *root_->file_system();
-  RunOptions run;
-  run.begin.transaction_id = outcomes_->NewTransactionId();
-  const std::shared_ptr<TransactionPayload> payload = payloads_->Of(run.begin.transaction_id);
-  const StorePath staging =
-      layout::Staging() / absl::StrCat("adopt-", run.begin.transaction_id.ToHex());
-  const auto wipe = absl::MakeCleanup([&] {
-    // Staging is wiped at open: what cannot be removed now goes then.
-    static_cast<void>(storage::RemoveTree(fs, staging).ok());
-  });
-  REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(staging));
-  for (size_t i = 0; i < group.size(); ++i) {
-    const Survey& survey = group[i]->survey;
-    if (survey.split_packs.empty() && survey.packs_without_rev.empty() && survey.renamed_packs.empty()) continue;
-    const StorePath snapshot = staging / absl::StrCat(i);
-    objects::ObjectSnapshotOptions make;
-    make.format = survey.report.format;
-    make.live_repository = survey.source;
-    REPOTXN_RETURN_IF_ERROR(objects::MakeObjectSnapshot(fs, snapshot, make));
-    for (const std::string& name : survey.packs_without_rev) {
-      REPOTXN_ASSIGN_OR_RETURN(wal::AddPack pack, StageReverseIndex(fs, survey, name, snapshot, options.timeout,
-                                                                    root_->lock_descriptor(), payload.get()));
-      group[i]->packs.push_back(std::move(pack));
-    }
-    for (const auto& [new_name, old_name] : survey.renamed_packs) {
-      REPOTXN_ASSIGN_OR_RETURN(wal::AddPack pack, StageReverseIndex(fs, survey, old_name, snapshot, options.timeout,
-                                                                    root_->lock_descriptor(), payload.get()));
-      pack.name = new_name;
-      group[i]->packs.push_back(std::move(pack));
-    }
-    if (survey.split_packs.empty()) continue;
-    REPOTXN_ASSIGN_OR_RETURN(
-        std::optional<wal::AddPack> pack,
-        StageClosedObjects(fs, survey, snapshot, options.timeout, root_->lock_descriptor(), payload.get()));
-    if (pack) group[i]->packs.push_back(*std::move(pack));
+// Stages the creation of the repository from its directory, with its repairs and packs.
+absl::Status StageAdoptee(Transaction& txn, Adoptee* adoptee) {
+  const Survey& survey = adoptee->survey;
+  CreateOptions create;
+  create.format = survey.report.format;
+  create.head_target = survey.head_target;
+  // A ref is only written if it changes, and a HEAD that was a link has to be written.
+  if (adoptee->repairs.symbolic_refs.contains("HEAD")) create.head_target += "-link";
+  REPOTXN_ASSIGN_OR_RETURN(adoptee->id, txn.CreateRepository(adoptee->path, create));
+  StagedRepository& staged = TransactionManager::ChangesOf(txn)->repositories[adoptee->id];
+  staged.created->adopted_from = adoptee->source.text();
+  staged.created->set_aside.clear();
+  for (const AdoptionFinding& finding : survey.report.set_aside) staged.created->set_aside.push_back(finding.path);
+  // Not through PutFile(): adoption keeps settings and hooks that a new write may not add.
+  staged.files = adoptee->repairs.files;
+  for (const auto& [text, target] : adoptee->repairs.symbolic_refs) {
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefName name, refs::RefName::Parse(text));
+    REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(
+        adoptee->id, {.name = name, .expected = {}, .value = refs::RefValue::Symbolic(target), .no_deref = true}));
   }
-  REPOTXN_RETURN_IF_ERROR(payload->Seal());
-  // What was judged is what a crash leaves: from now on only names change.
-  REPOTXN_RETURN_IF_ERROR(fs.SyncAll());
-
-  std::map<StorePath, RepositoryId> ids;
-  const auto body = [&](Transaction& txn) -> absl::Status {
-    ids.clear();
-    StagedChanges* const changes = TransactionManager::ChangesOf(txn);
-    for (const Adoptee* adoptee : group) changes->adopted_directories.insert(adoptee->survey.source);
-    for (Adoptee* adoptee : group) {
-      const Survey& survey = adoptee->survey;
-      REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(survey.source));
-      if (info.kind != storage::FileKind::kDirectory) {
-        return absl::NotFoundError("source directory no longer exists");
-      }
-      CreateOptions create;
-      create.format = survey.report.format;
-      create.head_target = survey.head_target;
-      REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, txn.CreateRepository(adoptee->path, create));
-      ids[survey.source] = id;
-      StagedRepository& staged = changes->repositories[id];
-      staged.created->adopted_from = survey.source.text();
-      staged.created->set_aside.clear();
-      for (const AdoptionFinding& finding : survey.report.set_aside) {
-        staged.created->set_aside.push_back(finding.path);
-      }
-      for (const wal::AddPack& pack : adoptee->packs) {
-        staged.packs.push_back(pack);
-        staged.packs.back().id = id;
-      }
-    }
-    for (const Adoptee* adoptee : group) {
-      for (const StorePath& lender : adoptee->survey.lenders) {
-        const auto sibling = ids.find(lender);
-        const RepositoryId pool = sibling != ids.end() ? sibling->second : *IdOfDirectory(lender);
-        if (sibling == ids.end()) REPOTXN_RETURN_IF_ERROR(state_->CheckNoObjectsRemoved(pool, adoptee->surveyed_at));
-        REPOTXN_RETURN_IF_ERROR(txn.LinkAlternate(ids.at(adoptee->survey.source), pool));
-      }
-    }
-    return absl::OkStatus();
-  };
-  const CommitResult result = transactions_->Run(run, body);
-  if (!result.committed()) return result.status;
-  for (Adoptee* adoptee : group) {
-    adoptee->survey.report.id = ids.at(adoptee->survey.source);
-    adoptee->survey.report.lsn = result.lsn;
-    adoptee->survey.report.trash = layout::AdoptionTrash(adoptee->survey.report.id).text();
+  for (const wal::AddPack& pack : adoptee->packs) {
+    staged.packs.push_back(pack);
+    staged.packs.back().id = adoptee->id;
   }
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptAll(std::vector<Adoptee> adoptees,
-                                                               const AdoptOptions& options) {
-  if (!options.dry_run) {
-    REPOTXN_RETURN_IF_ERROR(role_->CheckNotOutsideCluster());
-    // The entry names a directory that the other nodes do not have.
-    if (role_->is_replica()) return absl::FailedPreconditionError("a cluster cannot adopt a repository; push it instead");
+// A member of `paths` that is `path`, one of its parents, or below it; empty if there is none.
+std::string CollidingPath(const std::set<std::string>& paths, const RepositoryPath& path) {
+  if (paths.contains(path.text())) return path.text();
+  for (const std::string& ancestor : path.Ancestors()) {
+    if (paths.contains(ancestor)) return ancestor;
   }
-  std::map<StorePath, size_t> by_source;
-  for (size_t i = 0; i < adoptees.size(); ++i) {
-    adoptees[i].group = i;
-    by_source[adoptees[i].survey.source] = i;
+  const auto below = paths.lower_bound(path.text() + "/");
+  return below != paths.end() && below->starts_with(path.text() + "/") ? *below : "";
+}
+
+// Refuses the other members if one is refused, and returns whether one is.
+bool RefuseTogether(const AdoptionGroup& group) {
+  const auto refused = std::find_if(group.begin(), group.end(), [](const Adoptee* each) { return each->is_refused(); });
+  if (refused == group.end()) return false;
+  const std::string reason = absl::StrCat("shares objects with ", (*refused)->source.text(), ", which cannot be adopted");
+  for (Adoptee* adoptee : group) {
+    if (!adoptee->is_refused()) adoptee->Refuse("", reason);
   }
-  const auto join = [&](size_t from, size_t to) {
-    for (Adoptee& adoptee : adoptees) {
-      if (adoptee.group == from) adoptee.group = to;
+  return true;
+}
+
+// False for a link to something that cannot be a repository, and for the store's own links.
+bool IsWorthReporting(storage::FileSystem& fs, const SkippedDirectory& skipped) {
+  if (skipped.kind != SkippedDirectory::Kind::kSymlink) return true;
+  if (absl::StrContains(fs.ReadLink(skipped.path).value_or(""), "@id/")) return false;
+  const auto absolute = fs.AbsolutePath(skipped.path);
+  if (!absolute.ok() || absl::EndsWith(skipped.path.Name(), ".git")) return true;
+  const auto state = storage::LookUpProgram(*absolute);
+  // A directory counts as absent.
+  return !state.ok() || *state == storage::ProgramState::kAbsent || *state == storage::ProgramState::kDanglingLink;
+}
+
+// Searches the whole top-level directory that holds `source`, since borrowers may be anywhere in it.
+absl::StatusOr<RepositoryTree> FindNeighbours(storage::FileSystem& fs, StorePath source, const AdoptOptions& options) {
+  storage::ReportProgress(options.progress, {.step = "finding repositories"});
+  while (!source.Parent().IsRoot()) source = source.Parent();
+  return FindRepositoriesInTree(fs, source, options.cancellation);
+}
+
+absl::Status RefusalOf(const AdoptionReport& report) {
+  const AdoptionFinding& first = report.refusals.front();
+  const std::string remedy = RemedyFor(first);
+  return absl::FailedPreconditionError(
+      absl::StrCat("repository cannot be adopted: ", first.path.empty() ? report.source : first.path, ": ",
+                   first.reason, remedy.empty() ? "" : "; ", remedy,
+                   report.refusals.size() > 1 ? absl::StrCat(" (and ", report.refusals.size() - 1, " more)") : ""));
+}
+
+}  // namespace
+
+absl::Status Importer::StageGroup(Transaction& txn, const AdoptionGroup& group) {
+  std::map<StorePath, RepositoryId> ids;
+  for (const Adoptee* adoptee : group) TransactionManager::ChangesOf(txn)->adopted_directories.insert(adoptee->source);
+  for (Adoptee* adoptee : group) {
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, root_->file_system()->Stat(adoptee->source));
+    if (info.kind != storage::FileKind::kDirectory) return absl::NotFoundError("source directory no longer exists");
+    REPOTXN_RETURN_IF_ERROR(StageAdoptee(txn, adoptee));
+    ids[adoptee->source] = adoptee->id;
+  }
+  for (const Adoptee* adoptee : group) {
+    for (const StorePath& lender : adoptee->lenders) {
+      const auto sibling = ids.find(lender);
+      const RepositoryId pool = sibling != ids.end() ? sibling->second : *IdOfRepositoryDirectory(lender);
+      if (sibling == ids.end()) REPOTXN_RETURN_IF_ERROR(state_->CheckNoObjectsRemoved(pool, adoptee->surveyed_at));
+      REPOTXN_RETURN_IF_ERROR(txn.LinkAlternate(adoptee->id, pool));
     }
+  }
+  return absl::OkStatus();
+}
+
+CommitResult Importer::CommitGroup(const AdoptionGroup& group, const StorePath& staging, const AdoptOptions& options) {
+  storage::FileSystem& fs = *root_->file_system();
+  RunOptions run;
+  run.begin.transaction_id = outcomes_->NewTransactionId();
+  const std::shared_ptr<TransactionPayload> payload = payloads_->Of(run.begin.transaction_id);
+  const auto prepare = [&]() -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, staging));
+    for (size_t i = 0; i < group.size(); ++i) {
+      REPOTXN_RETURN_IF_ERROR(
+          StageAdoptedPacks(*root_, staging / absl::StrCat(i), options.timeout, payload.get(), group[i]));
+    }
+    REPOTXN_RETURN_IF_ERROR(payload->Seal());
+    // What was judged is what a crash leaves: from now on only names change.
+    return fs.SyncAll();
   };
-  for (Adoptee& adoptee : adoptees) {
-    for (const StorePath& lender : adoptee.survey.lenders) {
-      const auto sibling = by_source.find(lender);
-      if (sibling != by_source.end()) {
-        join(adoptees[sibling->second].group, adoptee.group);
-      } else if (!IdOfDirectory(lender)) {
-        adoptee.survey.report.refusals.push_back(
-            {"objects/info/alternates",
-             absl::StrCat("borrows from ", lender.text(), ", which is not adopted; adopt both at once")});
-      }
-    }
+  if (absl::Status prepared = prepare(); !prepared.ok()) return NotCommitted(run.begin.transaction_id, std::move(prepared));
+  CommitResult result = transactions_->Run(run, [&](Transaction& txn) { return StageGroup(txn, group); });
+  if (!result.committed()) return result;
+  for (Adoptee* adoptee : group) {
+    adoptee->survey.report.id = adoptee->id;
+    adoptee->survey.report.lsn = result.lsn;
+    adoptee->survey.report.trash = layout::AdoptionTrash(adoptee->id).text();
   }
-  std::map<size_t, std::vector<Adoptee*>> groups;
-  for (Adoptee& adoptee : adoptees) groups[adoptee.group].push_back(&adoptee);
-  bool has_adopted = false;
-  for (auto& [number, group] : groups) {
-    const auto refused = std::find_if(group.begin(), group.end(), [](const Adoptee* adoptee) {
-      return !adoptee->survey.report.refusals.empty();
+  return result;
+}
+
+absl::Status Importer::CheckPathIsAvailable(const Adoptee& adoptee, const AdoptionGroup& group,
+                                            const AdoptedSoFar& so_far) {
+  const std::string& path = adoptee.path.text();
+  if (path == "api" || path.starts_with("api/")) {
+    return absl::InvalidArgumentError("the path api and all paths below it belong to the REST interface");
+  }
+  std::string other = CollidingPath(so_far.paths, adoptee.path);
+  for (size_t i = 0; other.empty() && group[i] != &adoptee; ++i) {
+    other = CollidingPath({group[i]->path.text()}, adoptee.path);
+  }
+  if (other == path) return absl::AlreadyExistsError("another directory in the tree gets the same path");
+  if (!other.empty()) {
+    return absl::AlreadyExistsError(
+        absl::StrCat("a path cannot be both a repository and a group, and the tree also has ", other));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto txn, transactions_->Begin({}));
+  auto& leaving = TransactionManager::ChangesOf(*txn)->adopted_directories;
+  leaving.insert(so_far.vacated.begin(), so_far.vacated.end());
+  for (const Adoptee* member : group) {
+    if (member->source.IsWithin(layout::Repositories())) leaving.insert(member->source);
+  }
+  return txn->CreateRepository(adoptee.path, {}).status();
+}
+
+absl::Status Importer::Rehearse(const AdoptionGroup& group, const AdoptedSoFar& so_far) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto txn, transactions_->Begin({}));
+  StagedChanges* const changes = TransactionManager::ChangesOf(*txn);
+  changes->adopted_directories.insert(so_far.vacated.begin(), so_far.vacated.end());
+  REPOTXN_RETURN_IF_ERROR(StageGroup(*txn, group));
+  REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest manifest, BuildManifest(*root_, *changes, nullptr));
+  return ValidateManifest(manifest);
+}
+
+void Importer::JudgeGroup(const AdoptionGroup& group, const StorePath& staging, const AdoptedSoFar& so_far,
+                          const AdoptOptions& options) {
+  for (Adoptee* adoptee : group) adoptee->surveyed_at = state_->committed_lsn();
+  SurveyGroup(*root_, group, staging, options);
+  for (Adoptee* adoptee : group) {
+    if (adoptee->path.text().empty() && adoptee->is_refused()) continue;
+    adoptee->RefuseUnlessOk(CheckPathIsAvailable(*adoptee, group, so_far));
+  }
+  if (RefuseTogether(group)) return;
+  const absl::Status rehearsed = Rehearse(group, so_far);
+  for (Adoptee* adoptee : group) adoptee->RefuseUnlessOk(rehearsed);
+}
+
+absl::Status Importer::AdoptAll(std::vector<Adoptee>* adoptees, const RepositoryTree& neighbours,
+                                const AdoptOptions& options) {
+  REPOTXN_RETURN_IF_ERROR(role_->CheckNotOutsideCluster());
+  // The entry names a directory that the other nodes do not have.
+  if (role_->is_replica()) {
+    return absl::FailedPreconditionError("a cluster cannot adopt a repository; push it instead, or use `repo import`");
+  }
+  storage::FileSystem& fs = *root_->file_system();
+  // Before anything moves, because a link may lead into another repository of the tree.
+  RepairPlanner planner(&fs);
+  for (Adoptee& adoptee : *adoptees) {
+    if (options.cancellation.stop_requested()) return absl::CancelledError("interrupted; nothing was adopted");
+    adoptee.PlanRepairs(&planner);
+  }
+  AdoptedSoFar so_far;
+  absl::Status status;
+  int64_t done = 0;
+  for (const AdoptionGroup& group : LinkAdoptees(fs, neighbours, adoptees)) {
+    storage::ReportProgress(options.progress, {group.front()->source.text(), done, std::ssize(*adoptees)});
+    done += std::ssize(group);
+    const StorePath staging = layout::Staging() / absl::StrCat("adopt-", outcomes_->NewTransactionId().ToHex());
+    const auto wipe = absl::MakeCleanup([&] {
+      // Staging is wiped at open: what cannot be removed now goes then.
+      static_cast<void>(storage::RemoveTree(fs, staging).ok());
     });
-    if (refused != group.end()) {
-      const std::string reason =
-          absl::StrCat("shares objects with ", (*refused)->survey.source.text(), ", which cannot be adopted");
-      for (Adoptee* adoptee : group) {
-        if (adoptee->survey.report.refusals.empty()) adoptee->survey.report.refusals.push_back({"", reason});
-      }
-    } else if (!options.dry_run) {
-      const absl::Status adopted = AdoptGroup(group, options);
-      // A path that is taken, a chain too deep: nothing was changed, and the next group is not concerned.
-      const bool is_refusal = absl::IsAlreadyExists(adopted) || absl::IsFailedPrecondition(adopted);
-      if (!adopted.ok() && (!is_refusal || adoptees.size() == 1)) return adopted;
-      for (Adoptee* adoptee : group) {
-        if (!adopted.ok()) adoptee->survey.report.refusals.push_back({"", std::string(adopted.message())});
-      }
-      has_adopted = has_adopted || adopted.ok();
+    JudgeGroup(group, staging, so_far, options);
+    if (options.cancellation.stop_requested()) {
+      status = absl::CancelledError(absl::StrCat("interrupted; ", options.dry_run ? 0 : so_far.paths.size(),
+                                                 " adopted, and the other repositories are untouched"));
+      break;
+    }
+    if (group.front()->is_refused()) continue;
+    if (!options.dry_run) {
+      const CommitResult result = CommitGroup(group, staging, options);
+      if (result.outcome == CommitOutcome::kUnknown) return result.status;
+      for (Adoptee* adoptee : group) adoptee->RefuseUnlessOk(result.status);
+      if (!result.committed()) continue;
+    }
+    for (const Adoptee* adoptee : group) {
+      so_far.paths.insert(adoptee->path.text());
+      if (adoptee->source.IsWithin(layout::Repositories())) so_far.vacated.push_back(adoptee->source);
     }
   }
-  if (has_adopted) REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
-  std::vector<AdoptionReport> reports;
-  for (Adoptee& adoptee : adoptees) {
-    adoptee.survey.report.path = adoptee.path.text();
-    reports.push_back(std::move(adoptee.survey.report));
-  }
-  return reports;
+  if (!options.dry_run && !so_far.paths.empty()) REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
+  return status;
 }
 
 absl::StatusOr<AdoptionReport> Importer::Adopt(absl::string_view source, const RepositoryPath& path,
@@ -307,16 +382,17 @@ absl::StatusOr<AdoptionReport> Importer::Adopt(absl::string_view source, const R
   REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, BelowRoot(fs, source));
   REPOTXN_RETURN_IF_ERROR(CheckAdoptable(directory.text()));
   REPOTXN_RETURN_IF_ERROR(CheckSourceExists(fs, directory));
-  Adoptee adoptee;
-  adoptee.path = path;
-  adoptee.surveyed_at = state_->committed_lsn();
-  REPOTXN_ASSIGN_OR_RETURN(adoptee.survey,
-                           SurveyRepository(fs, directory, root_->clock()->Now(), options, root_->lock_descriptor()));
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(directory));
+  if (info.kind != storage::FileKind::kDirectory) {
+    return absl::FailedPreconditionError("source is not a directory; if it is a link, move its target here");
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryTree neighbours, FindNeighbours(fs, directory, options));
   std::vector<Adoptee> adoptees;
-  adoptees.push_back(std::move(adoptee));
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<AdoptionReport> reports, AdoptAll(std::move(adoptees), options));
-  if (!options.dry_run && !reports[0].refusals.empty()) return RefusalOf(reports[0]);
-  return std::move(reports[0]);
+  adoptees.emplace_back(directory).path = path;
+  REPOTXN_RETURN_IF_ERROR(AdoptAll(&adoptees, neighbours, options));
+  AdoptionReport report = adoptees[0].TakeReport();
+  if (options.dry_run || report.refusals.empty()) return report;
+  return adoptees[0].error.ok() ? RefusalOf(report) : adoptees[0].error;
 }
 
 absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_view root, absl::string_view prefix,
@@ -325,28 +401,25 @@ absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_vie
   REPOTXN_ASSIGN_OR_RETURN(const StorePath top, BelowRoot(fs, root));
   REPOTXN_RETURN_IF_ERROR(CheckAdoptable(top.text()));
   REPOTXN_RETURN_IF_ERROR(CheckSourceExists(fs, top));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<StorePath> sources, FindRepositories(fs, top));
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryTree tree, FindRepositoriesInTree(fs, top, options.cancellation));
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryTree neighbours, top.Parent().IsRoot() ? tree : FindNeighbours(fs, top, options));
   std::vector<Adoptee> adoptees;
-  for (const StorePath& source : sources) {
-    Adoptee adoptee;
-    absl::string_view below = source.text();
-    below.remove_prefix(top.text().size());
-    absl::ConsumePrefix(&below, "/");
-    if (below.empty()) below = source.Name();
-    const std::string text = prefix.empty() ? std::string(below.data(), below.size()) : absl::StrCat(prefix, "/", below);
-    const auto path = RepositoryPath::ParseUrl(text);
-    adoptee.surveyed_at = state_->committed_lsn();
-    REPOTXN_ASSIGN_OR_RETURN(adoptee.survey,
-                             SurveyRepository(fs, source, root_->clock()->Now(), options, root_->lock_descriptor()));
-    if (path.ok()) {
-      adoptee.path = *path;
-    } else {
-      adoptee.survey.report.refusals.push_back(
-          {"", absl::StrCat("invalid repository path: ", text, ": ", path.status().message())});
-    }
-    adoptees.push_back(std::move(adoptee));
+  for (const StorePath& source : tree.repositories) {
+    Adoptee& adoptee = adoptees.emplace_back(source);
+    const auto path = PathForFoundRepository(top, source, prefix);
+    adoptee.RefuseUnlessOk(path.status());
+    if (path.ok()) adoptee.path = *path;
   }
-  return AdoptAll(std::move(adoptees), options);
+  REPOTXN_RETURN_IF_ERROR(AdoptAll(&adoptees, neighbours, options));
+  std::vector<AdoptionReport> reports;
+  for (Adoptee& adoptee : adoptees) reports.push_back(adoptee.TakeReport());
+  for (const SkippedDirectory& skipped : tree.skipped) {
+    if (!IsWorthReporting(fs, skipped)) continue;
+    AdoptionReport& report = reports.emplace_back();
+    report.source = skipped.path.text();
+    report.refusals.push_back({"", skipped.reason});
+  }
+  return reports;
 }
 
 absl::Status Importer::Unadopt(const RepositoryId& id, absl::string_view target) {

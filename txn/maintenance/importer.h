@@ -19,6 +19,12 @@
 
 namespace repotxn::txn {
 
+struct AdoptedSoFar;
+struct Adoptee;
+struct RepositoryTree;
+// Repositories that borrow from one another. They are adopted by one transaction, or not at all.
+using AdoptionGroup = std::vector<Adoptee*>;
+
 class Importer {
  public:
   Importer(StoreRoot* root, CommittedState* state, NodeRole* role, PayloadManager* payloads,
@@ -42,11 +48,19 @@ class Importer {
   absl::Status Unadopt(const RepositoryId& id, absl::string_view target);
 
  private:
-  struct Adoptee;
-  absl::StatusOr<std::vector<AdoptionReport>> AdoptAll(std::vector<Adoptee> adoptees,
-                                                       const AdoptOptions& options);
-  // Adopts repositories that borrow from one another, in one transaction.
-  absl::Status AdoptGroup(const std::vector<Adoptee*>& group, const AdoptOptions& options);
+  // Adopts or refuses each of `adoptees`. An error is one that ends the whole call.
+  absl::Status AdoptAll(std::vector<Adoptee>* adoptees, const RepositoryTree& neighbours,
+                        const AdoptOptions& options);
+  // Finds everything that stands in the way of a group. A dry run and a real one share this step.
+  void JudgeGroup(const AdoptionGroup& group, const storage::StorePath& staging,
+                  const AdoptedSoFar& so_far, const AdoptOptions& options);
+  // Stages the group in a transaction that is never committed.
+  absl::Status Rehearse(const AdoptionGroup& group, const AdoptedSoFar& so_far);
+  absl::Status CheckPathIsAvailable(const Adoptee& adoptee, const AdoptionGroup& group,
+                                    const AdoptedSoFar& so_far);
+  absl::Status StageGroup(Transaction& txn, const AdoptionGroup& group);
+  CommitResult CommitGroup(const AdoptionGroup& group, const storage::StorePath& staging,
+                           const AdoptOptions& options);
   absl::Status ReleaseDeleted(const RepositoryId& id, absl::string_view target);
 
   StoreRoot* const root_;

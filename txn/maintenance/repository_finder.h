@@ -17,8 +17,8 @@ namespace repotxn::txn {
 // Something that may be or contain a repository, but is not a bare repository.
 struct SkippedDirectory {
   enum class Kind : uint8_t {
-    kSymlink,     // Any symbolic link outside a repository. The finder cannot tell what it leads to.
-    kWorkTree,    // A directory with a `.git` in it.
+    kSymlink,   // Any symbolic link outside a repository. The finder cannot tell what it leads to.
+    kWorkTree,  // A directory with a `.git` in it.
     kIncomplete,  // Named *.git, or laid out like a repository, but without HEAD or objects.
     kUnreadable,  // A directory that could not be listed.
   };
@@ -28,8 +28,9 @@ struct SkippedDirectory {
 };
 
 struct RepositoryTree {
-  // Entries named HEAD and objects, of any kind, make a repository; refs/ may be missing. In the
-  // order of a depth-first walk, so tools/build.git comes before tools.git.
+  // A repository has entries named HEAD and objects, of any kind. One named *.git needs only HEAD
+  // and config, because some backups drop empty directories. In the order of a depth-first walk, so
+  // tools/build.git comes before tools.git.
   std::vector<storage::StorePath> repositories;
   std::vector<SkippedDirectory> skipped;
 };

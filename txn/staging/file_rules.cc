@@ -9,11 +9,18 @@
 #include "objects/served_settings.h"
 #include "storage/checksum.h"
 #include "storage/status_macros.h"
+#include "txn/read_only.h"
 
 namespace repotxn::txn {
 namespace {
 
 bool RedirectsGit(absl::string_view path) { return path == "commondir" || path == ".git"; }
+
+absl::Status CheckIsNotReadOnlyMarker(absl::string_view path) {
+  if (path != kReadOnlyMarker) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat(path, " is reserved for the read-only switch: use `repo read-only`"));
+}
 
 absl::Status CheckConfigWrite(absl::string_view content, ObjectFormat format,
                               objects::ConfigFile file, OldContentReader read_old) {
@@ -70,6 +77,7 @@ absl::Status CheckIndexFile(absl::string_view content, ObjectFormat format) {
 
 absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, uint32_t mode,
                             ObjectFormat format, OldContentReader read_old) {
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotReadOnlyMarker(path));
   if ((mode & 0400) == 0)
     return absl::InvalidArgumentError("invalid mode: expected a file that its owner can read");
   if (RedirectsGit(path)) {
@@ -91,12 +99,14 @@ absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, u
 }
 
 absl::Status CheckFileRemoval(absl::string_view path, ObjectFormat format) {
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotReadOnlyMarker(path));
   if (path != "config" || format == ObjectFormat::kSha1) return absl::OkStatus();
   return absl::FailedPreconditionError(
       "cannot remove config: without it Git assumes the sha1 object format");
 }
 
 absl::Status CheckDirectoryCreation(absl::string_view path) {
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotReadOnlyMarker(path));
   const bool is_git_file = path == "config" || path == "config.worktree" || path == "shallow" ||
                            path == "info/grafts" || path == "index";
   if (!is_git_file && !RedirectsGit(path)) return absl::OkStatus();

@@ -13,6 +13,7 @@
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_looks.h"
+#include "txn/staging/read_only_check.h"
 #include "txn/staging/written_packs.h"
 
 namespace repotxn::txn {
@@ -155,6 +156,8 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
   if (!prepared.ok()) return refuse(prepared);
   if (absl::Status set_aside = CheckNotSetAside(commit->effects); !set_aside.ok())
     return refuse(std::move(set_aside));
+  if (absl::Status writable = CheckNoneIsReadOnly(*state_, *changes); !writable.ok())
+    return refuse(std::move(writable));
   if (!changes->has_turn) {
     for (const PendingCommit::Part& part : commit->parts) {
       for (locks::IntentQueue::Claim& claim : intents_->Contended(part.footprint)) {

@@ -9,6 +9,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/read_only.h"
 #include "txn/ref_selection.h"
 
 namespace repotxn::txn {
@@ -324,6 +325,20 @@ absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal:
   return on_disk;
 }
 
+bool RepositoryState::IsKnownWritable(wal::Lsn at) const {
+  // An entry is published before any snapshot includes it, so this load sees every switch up to `at`.
+  const uint64_t switched = switched_at_.load();
+  return at.value() >= switched && writable_before_.load() > switched;
+}
+
+absl::StatusOr<bool> RepositoryState::IsReadOnly(wal::Lsn at) {
+  if (IsKnownWritable(at)) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const FileState marker, ReadFile(kReadOnlyMarker, at));
+  if (marker.kind == FileState::Kind::kFile) return true;
+  writable_before_.store(at.value() + 1);
+  return false;
+}
+
 absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::string_view path,
                                                                        wal::Lsn at) {
   storage::StorePath directory = directory_;
@@ -497,6 +512,7 @@ int64_t RepositoryState::Publish(const RepositoryEffects& effects, wal::Lsn lsn)
   }
   dirty_refs_.store(std::ssize(refs_.dirty()), std::memory_order_relaxed);
   for (const auto& [path, state] : effects.files) {
+    if (path == kReadOnlyMarker) switched_at_.store(lsn.value());
     const auto* const newest = files_.FindAt(path, lsn);
     files_.Publish(path, lsn, newest == nullptr ? state : state.After(newest->state));
   }

@@ -82,6 +82,10 @@ class RepositoryState {
   absl::StatusOr<std::optional<std::string>> NextRefBelow(absl::string_view name, absl::string_view after,
                                                           wal::Lsn at);
   absl::StatusOr<FileState> ReadFile(absl::string_view path, wal::Lsn at);
+  // The switch of txn/read_only.h. Reads its marker file only if IsKnownWritable() is false.
+  absl::StatusOr<bool> IsReadOnly(wal::Lsn at);
+  // True if the switch was found off and has not been set since. Takes no lock.
+  bool IsKnownWritable(wal::Lsn at) const;
   // Entries of a directory, files and directories, without what belongs to refs and objects.
   absl::StatusOr<std::vector<std::string>> ListDirectory(absl::string_view path, wal::Lsn at);
 
@@ -225,6 +229,8 @@ class RepositoryState {
   std::atomic<uint64_t> objects_removed_{0};
   std::atomic<uint64_t> live_at_{0};
   std::atomic<uint64_t> without_alternates_at_{0};
+  std::atomic<uint64_t> switched_at_{0};      // newest published entry that set the read-only switch
+  std::atomic<uint64_t> writable_before_{0};  // one more than a snapshot at which the switch was off
   std::atomic<bool> were_refs_packed_{false};
   std::atomic<int64_t> dirty_refs_{0};  // written under mutex_
 

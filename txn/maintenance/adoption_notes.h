@@ -1,0 +1,18 @@
+// Recognizes files of other Git servers that will not work as they did. Thread-safe (no state).
+#ifndef REPOTXN_TXN_MAINTENANCE_ADOPTION_NOTES_H_
+#define REPOTXN_TXN_MAINTENANCE_ADOPTION_NOTES_H_
+
+#include <vector>
+
+#include "storage/file_system.h"
+#include "txn/adoption_plan.h"
+
+namespace repotxn::txn {
+
+// Appends a note for each such file in `repository`. A file that cannot be read gets none.
+void AddSiteNotes(storage::FileSystem& fs, const storage::StorePath& repository,
+                  const AdoptionListing& listing, std::vector<AdoptionFinding>* notes);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_MAINTENANCE_ADOPTION_NOTES_H_

@@ -1,0 +1,17 @@
+// Enforces the switch of txn/read_only.h at commit. Thread-compatible.
+#ifndef REPOTXN_TXN_STAGING_READ_ONLY_CHECK_H_
+#define REPOTXN_TXN_STAGING_READ_ONLY_CHECK_H_
+
+#include "absl/status/status.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/state/committed_state.h"
+
+namespace repotxn::txn {
+
+// kPermissionDenied if `changes` alters a repository that is read-only at their snapshot. A switch
+// that commits after the snapshot is a conflict instead (CommitPipeline::SplitFootprint).
+absl::Status CheckNoneIsReadOnly(CommittedState& committed, const StagedChanges& changes);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_READ_ONLY_CHECK_H_
