@@ -97,7 +97,7 @@ TEST_F(RunningServerTest, OfflineCommandsFollowTheLastServer) {
   const std::string ask =
       "outcome --request r --issued-at " +
       absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::Now() - 3 * kDay, absl::UTCTimeZone());
-  EXPECT_THAT(Run(ask), HasSubstr("not_committed"));
+  EXPECT_THAT(Run(ask), HasSubstr("not committed"));
   Run("verify");
   options_.housekeeping = {};
   Serve();
