@@ -89,6 +89,8 @@ const std::vector<RouteRule>& Rules() {
       {"GET", "repositories/-/refs/*", GetRef, kRead, kOwner},
       {"PUT", "repositories/-/refs/*", PutRef, kAdmin, kOwner, true},
       {"DELETE", "repositories/-/refs/*", DeleteRef, kAdmin, kOwner, false, {"expected"}},
+      {"GET", "repositories/-/ref-log", ListRefLog, kRead, kOwner, false, {"ref", "after", "limit"}},
+      {"POST", "repositories/-/restore-refs", RestoreRefs, kAdmin, kOwner, true},
       {"GET", "repositories/-/files", ListFiles, kRead, kOwner, false, {"below"}},
       {"GET", "repositories/-/files/*", GetFile, kRead, kOwner},
       {"PUT", "repositories/-/files/*", PutFile, kAdmin, kOwner, true},

@@ -32,6 +32,7 @@ struct Call {
   std::string origin;                        // from where, for the log
   absl::Time deadline = absl::InfiniteFuture();
   PathPrefix prefix = {};                    // the paths that the call may name, change or see
+  Right right = Right::kAdmin;               // the caller's; a route may show an administrator more
   // For a long call. When it is cancelled it ends with kCancelled, in a state that its route documents.
   storage::ProgressCallback progress = {};
   storage::CancellationToken cancellation = {};

@@ -57,6 +57,9 @@ absl::StatusOr<Reply> GetRef(const Matched& matched);
 absl::StatusOr<Reply> PutRef(const Matched& matched);
 absl::StatusOr<Reply> DeleteRef(const Matched& matched);
 absl::StatusOr<Reply> UpdateRefs(const Matched& matched);
+// ref_history_calls.cc
+absl::StatusOr<Reply> ListRefLog(const Matched& matched);
+absl::StatusOr<Reply> RestoreRefs(const Matched& matched);
 // file_calls.cc
 absl::StatusOr<Reply> GetFile(const Matched& matched);
 absl::StatusOr<Reply> PutFile(const Matched& matched);

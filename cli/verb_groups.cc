@@ -17,6 +17,7 @@ std::vector<VerbGroup> AllVerbGroups() {
   // Import and export.
 
   // Ref history.
+  groups.push_back(RefHistoryVerbs());
 
   // Backups.
 

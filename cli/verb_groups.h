@@ -25,6 +25,7 @@ VerbGroup BasicVerbs();
 // Import and export.
 
 // Ref history.
+VerbGroup RefHistoryVerbs();
 
 // Backups.
 

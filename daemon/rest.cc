@@ -40,6 +40,7 @@ void RestApi::Handle(const Caller& caller, const HttpRequest& request, const Bod
   admin::Call call = ToCall(request);
   call.actor = caller.name;
   call.prefix = caller.prefix;
+  call.right = caller.right;
   const admin::CallKind kind = admin::AdminApi::Describe(call.method, call.path).kind;
   if (request.has_body && kind != admin::CallKind::kUpload) {
     absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);

@@ -348,7 +348,8 @@ class Repacking {
     bool has_old = false;
     for (size_t i = 0; i < own_.ids.size(); ++i) {
       if (own_.fates[i] != Fate::kUnreachable) continue;
-      if (expires_all || own_.times[i] < cut_off) {
+      if ((expires_all || own_.times[i] < cut_off) &&
+          !std::binary_search(request_.unexpiring.begin(), request_.unexpiring.end(), own_.ids[i])) {
         own_.fates[i] = Fate::kExpired;
         has_old = true;
       } else {

@@ -64,6 +64,8 @@ struct RepackRequest {
   bool is_incremental = false;
   // With `is_incremental`: one unreachable object is too much.
   bool collects_all_garbage = false;
+  // Unreachable objects that do not expire, and keep what they name. Sorted. They need not exist.
+  std::vector<ObjectId> unexpiring = {};
 };
 
 struct RepackedObjects {

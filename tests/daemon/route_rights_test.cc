@@ -174,6 +174,8 @@ std::vector<RouteCase> RouteCases() {
       {"repositories/-/refs/*", kRead, kInside, "GET" + r + "/-/refs/heads/s", 200, put_ref},
       {"repositories/-/refs/*", kAdmin, kInside, put_ref},
       {"repositories/-/refs/*", kAdmin, kInside, remove + "/-/refs/heads/s", 200, put_ref},
+      {"repositories/-/ref-log", kRead, kInside, "GET" + r + "/-/ref-log"},
+      {"repositories/-/restore-refs", kAdmin, kInside, "POST" + r + R"(/-/restore-refs {"at":"now"})"},
       {"repositories/-/files", kRead, kInside, "GET" + r + "/-/files"},
       {"repositories/-/files/*", kRead, kInside, "GET" + r + "/-/files/config"},
       {"repositories/-/files/*", kAdmin, kInside, put_file},

@@ -16,6 +16,7 @@
 #include "txn/apply/payload_recovery.h"
 #include "txn/apply/released_directory.h"
 #include "txn/format/layout.h"
+#include "txn/history/history_table.h"
 
 namespace repotxn::txn {
 namespace {
@@ -31,13 +32,14 @@ absl::Status Located(const absl::Status& status, const RepositoryId& id) {
 }  // namespace
 
 EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* role,
-                           PayloadManager* payloads, wal::Lsn applied,
+                           PayloadManager* payloads, HistoryTable* history, wal::Lsn applied,
                            std::function<void()> wake_background,
                            std::function<void(const RepositoryState&)> on_pack_added)
     : root_(root),
       state_(state),
       role_(role),
       payloads_(payloads),
+      history_(history),
       wake_background_(std::move(wake_background)),
       on_pack_added_(std::move(on_pack_added)),
       checksums_(role->is_only_copy()
@@ -103,9 +105,11 @@ absl::Status EntryApplier::ApplyFollowed(const wal::DecodedEntry& entry) {
 }
 
 absl::StatusOr<EntryEffects> EntryApplier::MakeEffectsOf(const wal::DecodedEntry& entry) {
-  return MakeEffects(entry.manifest, [&](const wal::PutFile& put) {
+  auto effects = MakeEffects(entry.manifest, [&](const wal::PutFile& put) {
     return PayloadRecovery(root_->file_system(), entry.transaction_id).ReadContent(put);
   });
+  if (effects.ok()) effects->history = history_->Encode(entry.manifest);
+  return effects;
 }
 
 absl::Status EntryApplier::DoDirectoryWork(const EntryEffects& effects, const TransactionId& id,

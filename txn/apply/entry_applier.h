@@ -21,11 +21,13 @@
 
 namespace repotxn::txn {
 
+class HistoryTable;
+
 class EntryApplier {
  public:
   // The directories hold every entry up to `applied`.
   EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* role, PayloadManager* payloads,
-               wal::Lsn applied, std::function<void()> wake_background,
+               HistoryTable* history, wal::Lsn applied, std::function<void()> wake_background,
                std::function<void(const RepositoryState&)> on_pack_added);
 
   // Directory work that fails is deferred, and its repositories are set aside.
@@ -50,6 +52,7 @@ class EntryApplier {
   Materializer* materializer() { return materializer_.get(); }
   DeferredWork* deferred() { return deferred_.get(); }
   SnapshotMaker* snapshots() { return &snapshots_; }
+  HistoryTable* history() { return history_; }
   // Null on a node of a cluster.
   FileChecksums* checksums() { return checksums_.get(); }
 
@@ -65,6 +68,7 @@ class EntryApplier {
   CommittedState* const state_;
   NodeRole* const role_;
   PayloadManager* const payloads_;
+  HistoryTable* const history_;
   const std::function<void()> wake_background_;
   const std::function<void(const RepositoryState&)> on_pack_added_;
   const std::unique_ptr<FileChecksums> checksums_;

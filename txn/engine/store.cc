@@ -23,6 +23,8 @@ absl::Status CheckOptions(const StoreOptions& options) {
   if (options.reserve_bytes < 0 || options.loose_refs_max < 0 || options.direct_pack_refs_min < 1 ||
       options.admission_queue_max < 0 || options.commits_in_flight_max < 1 ||
       options.commits_in_flight_max >= static_cast<int>(Publisher::kInFlightMax) ||
+      options.ref_history_retention < absl::ZeroDuration() ||
+      options.ref_history_objects_kept.value_or(absl::ZeroDuration()) < absl::ZeroDuration() ||
       options.consumer_bytes_max < 1 || options.idle_lease <= absl::ZeroDuration() ||
       options.old_versions_bytes_max < 0 || options.history_bytes_max < 0 || options.packs_added_max < 0 ||
       options.small_pack_bytes_max < 0 || options.small_pack_bytes_max > 1 << 24 ||
@@ -130,6 +132,7 @@ int Store::lock_descriptor() const { return impl_->root().lock_descriptor(); }
 Replica* Store::replica() { return impl_->replica(); }
 absl::Status Store::Health() const { return impl_->pipeline().poison(); }
 absl::Status Store::Readiness() { return impl_->Readiness(); }
+RefHistory* Store::ref_history() { return &impl_->ref_history(); }
 absl::StatusOr<std::vector<std::string>> Store::CheckFiles(const RepositoryId& id, bool accept) {
   return impl_->applier().CheckFiles(id, accept);
 }

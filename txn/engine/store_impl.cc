@@ -33,7 +33,7 @@ Maintenance::Maintenance(StoreRoot* root, CommittedState* state, NodeRole* role,
     : limiter(root, state, pipeline, outcomes),
       purger(root, state, applier, pipeline, checkpointer),
       ref_packer(root, state, pipeline),
-      housekeeper(root, state, pipeline, transactions, &ref_packer),
+      housekeeper(root, state, pipeline, transactions, &ref_packer, applier->history()),
       importer(root, state, role, payloads, outcomes, transactions, checkpointer, &purger,
                &ref_packer),
       imports(root, state, role, outcomes, transactions),
@@ -83,6 +83,9 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
                                               if (maintenance_ != nullptr)
                                                 maintenance_->housekeeper.Forget(id);
                                             });
+  history_ = std::make_unique<HistoryTable>(&root_, state_->metadata());
+  ref_history_ = std::make_unique<RefHistory>(state_.get(), history_.get());
+  state_->set_entry_observer(std::bind_front(&HistoryTable::Record, history_.get()));
   outcomes_ = std::make_unique<OutcomeTable>(&root_, state_.get());
   // A record must fit into a quarter of a segment, and the sequencer is made for small entries.
   // A quarter of the largest inline manifest is left for the operations.
@@ -110,6 +113,7 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
   }
   const wal::Lsn applied = local.positions.applied.lsn;
   REPOTXN_RETURN_IF_ERROR(outcomes_->expiry()->Load(applied));
+  REPOTXN_RETURN_IF_ERROR(history_->Load(applied));
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, AcquireLog(*log, local.may_be_dropped));
   REPOTXN_RETURN_IF_ERROR(
       PrepareForWriting(root_, *state_->metadata(), !environment.open_metadata));
@@ -119,8 +123,9 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
 
   state_->Start(tail);
   applier_ =
-      std::make_unique<EntryApplier>(&root_, state_.get(), role_.get(), payloads_.get(), applied,
-                                     Waker(), [this](const RepositoryState& repository) {
+      std::make_unique<EntryApplier>(&root_, state_.get(), role_.get(), payloads_.get(),
+                                     history_.get(), applied, Waker(),
+                                     [this](const RepositoryState& repository) {
                                        if (maintenance_ != nullptr)
                                          maintenance_->housekeeper.NotePackAdded(repository);
                                      });
@@ -252,6 +257,7 @@ absl::Status Store::Impl::RunBackgroundWork() {
   note(&cleanup_failure, outcomes_->expiry()->ExpireIfDue(applier_->materialized_lsn()));
   note(&cleanup_failure, maintenance_->purger.PurgeRemoved());
   note(&cleanup_failure, backups_->RunBackgroundWork());
+  if (pipeline_->poison().ok()) note(&cleanup_failure, checkpointer_->MaintainHistory());
   if (pipeline_->poison().ok()) note(&cleanup_failure, checkpointer_->TrimBehindConsumers());
   if (deferred.ok() && checkpointer_->CheckpointIsDue())
     note(&cleanup_failure, checkpointer_->Checkpoint());

@@ -15,10 +15,12 @@
 #include "txn/commit/commit_pipeline.h"
 #include "txn/commit/outcome_table.h"
 #include "txn/engine/background_worker.h"
+#include "txn/history/history_table.h"
 #include "txn/maintenance/catalogue_checker.h"
 #include "txn/maintenance/housekeeping.h"
 #include "txn/maintenance/importer.h"
 #include "txn/maintenance/ref_packer.h"
+#include "txn/ref_history.h"
 #include "txn/replica.h"
 #include "txn/replication/consumer_backlog.h"
 #include "txn/replication/consumer_claims.h"
@@ -71,6 +73,7 @@ class Store::Impl {
 
   StoreRoot& root() { return root_; }
   CommittedState& state() { return *state_; }
+  RefHistory& ref_history() { return *ref_history_; }
   OutcomeTable& outcomes() { return *outcomes_; }
   NodeRole& role() { return *role_; }
   EntryApplier& applier() { return *applier_; }
@@ -117,6 +120,8 @@ class Store::Impl {
   BackgroundWorker background_;
   RecoveryReport recovery_report_;
   std::unique_ptr<CommittedState> state_;
+  std::unique_ptr<HistoryTable> history_;
+  std::unique_ptr<RefHistory> ref_history_;
   std::unique_ptr<OutcomeTable> outcomes_;
   std::unique_ptr<PayloadManager> payloads_;
   std::unique_ptr<NodeRole> role_;

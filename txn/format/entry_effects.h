@@ -88,6 +88,8 @@ struct EntryEffects {
   bool has_unlink = false;
   // Set when the work is deferred: publication drops these states, but a release still has to write their changes.
   std::vector<std::shared_ptr<RepositoryState>> released_states = {};
+  // For the ref history; filled in by HistoryTable::Encode().
+  std::string history = {};
 
   bool has_directory_work() const {
     return !created.empty() || !packs.empty() || !derived.empty() || !alternates.empty() || !purged.empty();

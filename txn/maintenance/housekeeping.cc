@@ -11,6 +11,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/history/history_table.h"
 #include "txn/maintenance/loose_objects.h"
 #include "txn/maintenance/ref_packer.h"
 #include "txn/maintenance/repository_sizes.h"
@@ -77,12 +78,13 @@ TaskOutcome TaskResult::outcome() const {
 }
 
 Housekeeper::Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline* pipeline,
-                         TransactionManager* transactions, RefPacker* ref_packer)
+                         TransactionManager* transactions, RefPacker* ref_packer, const HistoryTable* history)
     : root_(root),
       state_(state),
       pipeline_(pipeline),
       transactions_(transactions),
       ref_packer_(ref_packer),
+      history_(history),
       rules_(RulesOf(root->options())) {}
 
 void Housekeeper::Start() {
@@ -489,6 +491,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   repack.honors_prune_expire = !run.grace.has_value();
   const absl::Duration grace = run.grace.value_or(rules_.unreachable_grace);
   repack.expire_before = grace > absl::ZeroDuration() ? root_->clock()->Now() - grace : absl::InfiniteFuture();
+  repack.history_since = history_->ObjectsKeptSince(run.grace.value_or(absl::InfiniteDuration()));
   RunOptions options;
   options.begin.deadline = run.deadline;
   options.begin.cancellation = run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token();

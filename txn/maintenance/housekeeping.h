@@ -44,6 +44,8 @@
 
 namespace repotxn::txn {
 
+class HistoryTable;
+
 class CommitPipeline;
 class CommittedState;
 class RefPacker;
@@ -59,7 +61,7 @@ class Housekeeper {
 
   // The arguments must outlive it.
   Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline* pipeline, TransactionManager* transactions,
-              RefPacker* ref_packer);
+              RefPacker* ref_packer, const HistoryTable* history);
 
   // The workers. Stop() calls off what is under way, with its Git children, and begins nothing more; so it does with tasks that
   // others have asked for, unless they can call them off themselves. May be called again.
@@ -149,6 +151,7 @@ class Housekeeper {
   CommitPipeline* const pipeline_;
   TransactionManager* const transactions_;
   RefPacker* const ref_packer_;
+  const HistoryTable* const history_;
   HousekeepingRules rules_;
   storage::CancellationSource stop_source_;
 

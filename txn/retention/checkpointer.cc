@@ -37,7 +37,8 @@ Checkpointer::Checkpointer(StoreRoot* root, CommittedState* state, NodeRole* rol
       entries_redone_(entries_redone),
       applied_lsn_(AppliedPosition().lsn.value()),
       checkpointed_at_(root->clock()->Monotonic()),
-      set_aside_(std::move(set_aside)) {}
+      set_aside_(std::move(set_aside)),
+      history_expiry_(state, applier->history()) {}
 
 absl::Status Checkpointer::Materialize() {
   REPOTXN_ASSIGN_OR_RETURN(const Behind behind,
@@ -107,7 +108,7 @@ absl::Status Checkpointer::TryCheckpoint() {
       outcomes_->empty_commits()->Flush(*state_->metadata(), 1, root_->clock()->Now()));
   REPOTXN_RETURN_IF_ERROR(outcomes_->expiry()->Expire(position.lsn));
   // The log reaches what is about to be called applied.
-  REPOTXN_RETURN_IF_ERROR(pipeline_->FlushLog());
+  REPOTXN_RETURN_IF_ERROR(FlushLogAndHistory());
   // A failed sync is final: what was synced is not known, and nothing is retried into success.
   if (REPOTXN_PLANT("txn.applied_before_sync")) {
     // Planted: the position below is durable, what it promises is not.
@@ -125,6 +126,18 @@ absl::Status Checkpointer::TryCheckpoint() {
   applied_lsn_.store(position.lsn.value());
   checkpoints_.fetch_add(1, std::memory_order_relaxed);
   return Trim(position.lsn, mark->lsn);
+}
+
+absl::Status Checkpointer::FlushLogAndHistory() {
+  applier_->history()->Seal();
+  REPOTXN_RETURN_IF_ERROR(pipeline_->FlushLog());
+  return NoteMetadataResult(applier_->history()->WriteSealed());
+}
+
+absl::Status Checkpointer::MaintainHistory() {
+  const storage::MutexLock lock(&checkpoint_mutex_);
+  if (applier_->history()->IsWriteDue()) REPOTXN_RETURN_IF_ERROR(FlushLogAndHistory());
+  return history_expiry_.ExpireIfDue();
 }
 
 storage::MetadataBatch Checkpointer::SetAsideRows(const Behind& behind, wal::Lsn applied,

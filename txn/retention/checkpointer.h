@@ -14,6 +14,7 @@
 #include "txn/apply/payload_manager.h"
 #include "txn/commit/commit_pipeline.h"
 #include "txn/commit/outcome_table.h"
+#include "txn/history/history_expiry.h"
 #include "txn/retention/change_feed.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/node_role.h"
@@ -43,6 +44,8 @@ class Checkpointer {
     const storage::MutexLock lock(&checkpoint_mutex_);
     work();
   }
+  // Writes the ref history if much of it is in memory, and deletes some of its expired rows.
+  absl::Status MaintainHistory() ABSL_LOCKS_EXCLUDED(checkpoint_mutex_);
   // Prepares the next log segment. On a full disk, takes a checkpoint to reuse an old one.
   absl::Status EnsureSpareSegment();
   // Lets the metadata store take writes again after an error that has cleared.
@@ -62,6 +65,8 @@ class Checkpointer {
   storage::MetadataBatch SetAsideRows(const Behind& behind, wal::Lsn applied,
                                       std::set<RepositoryId>* now)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(checkpoint_mutex_);
+  // Flushes the log, then writes the ref history of the entries published before the call.
+  absl::Status FlushLogAndHistory() ABSL_EXCLUSIVE_LOCKS_REQUIRED(checkpoint_mutex_);
   // Frees log and payload. Both marks must be durable.
   absl::Status Trim(wal::Lsn applied, wal::Lsn low_water_mark)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(checkpoint_mutex_);
@@ -83,6 +88,7 @@ class Checkpointer {
   absl::Duration checkpointed_at_ ABSL_GUARDED_BY(checkpoint_mutex_);
   absl::Status checkpoint_failure_ ABSL_GUARDED_BY(checkpoint_mutex_);
   std::set<RepositoryId> set_aside_ ABSL_GUARDED_BY(checkpoint_mutex_);  // those that have rows
+  HistoryExpiry history_expiry_ ABSL_GUARDED_BY(checkpoint_mutex_);
 };
 
 }  // namespace repotxn::txn

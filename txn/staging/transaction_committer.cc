@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
+#include "txn/history/history_table.h"
 #include "txn/staging/grace_period.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/object_looks.h"
@@ -205,6 +206,7 @@ absl::Status TransactionCommitter::Prepare(const StagedChanges& changes,
   REPOTXN_ASSIGN_OR_RETURN(commit->effects, MakeEffects(manifest, [&](const wal::PutFile& put) {
                              return changes.repositories.at(put.id).files.at(put.path).content;
                            }));
+  commit->effects.history = applier_->history()->Encode(manifest);
   for (const wal::CreateRepository& created : commit->effects.created) {
     if (created.is_adopted()) continue;
     REPOTXN_RETURN_IF_ERROR(applier_->materializer()->StageSkeleton(created));

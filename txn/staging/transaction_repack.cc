@@ -16,6 +16,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/format/layout.h"
+#include "txn/history/history_roots.h"
 #include "txn/staging/borrower_needs.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/grace_period.h"
@@ -131,10 +132,11 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
     request.expire_before = options.expire_before;
   }
   request.now = state_->root().clock()->Now();
+  // What a borrower's refs leave behind may be stored here.
+  std::set<RepositoryId> users = borrowers;
+  users.insert(id);
+  REPOTXN_ASSIGN_OR_RETURN(request.unexpiring, HistoryRoots(*applier_->history(), users, options.history_since));
   if (options.honors_prune_expire) {
-    // What a borrower's refs leave behind may be stored here.
-    std::set<RepositoryId> users = borrowers;
-    users.insert(id);
     REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, LongestConfiguredGrace(*state_, changes_.get(), users));
     if (grace > absl::ZeroDuration()) request.expire_before = std::min(request.expire_before, *request.now - grace);
   }

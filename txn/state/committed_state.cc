@@ -236,6 +236,7 @@ absl::Status CommittedState::LoadCondemned() {
 }
 
 void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
+  if (entry_observer_) entry_observer_(effects, lsn);
   // Before the rows go, so that WasPurgedAfter() looks at them.
   if (!effects.purged.empty()) purged_lsn_.store(lsn.value());
   int64_t bytes = rows_->Publish(std::move(effects.keys), lsn);

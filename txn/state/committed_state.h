@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -84,6 +85,10 @@ class CommittedState {
       const EntryEffects& effects, wal::Lsn at);
   // Adds the versions of a durable entry. Called in LSN order. Moves from `effects.keys`.
   void PublishEntry(EntryEffects& effects, wal::Lsn lsn);
+  // `observer` sees each entry before it becomes visible. Set it before the first one is published.
+  void set_entry_observer(std::function<void(const EntryEffects&, wal::Lsn)> observer) {
+    entry_observer_ = std::move(observer);
+  }
   // Drops versions that no snapshot from `oldest` on needs. Returns OverlayBytes().
   int64_t TrimVersions(wal::Lsn oldest);
   int64_t OverlayBytes() const { return overlay_bytes_.load(std::memory_order_relaxed); }
@@ -108,6 +113,7 @@ class CommittedState {
   StoreRoot* const root_;
   const std::function<void()> wake_background_;
   const std::function<void(const RepositoryId&)> on_purged_;
+  std::function<void(const EntryEffects&, wal::Lsn)> entry_observer_;
   const std::unique_ptr<storage::MetadataStore> metadata_;
   const std::unique_ptr<RowSpace> rows_;
   CondemnedFiles condemned_;

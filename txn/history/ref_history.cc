@@ -1,0 +1,199 @@
+#include "txn/ref_history.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "storage/status_macros.h"
+#include "txn/history/history_table.h"
+#include "txn/state/committed_state.h"
+#include "txn/transaction.h"
+
+namespace repotxn::txn {
+namespace {
+
+using RefValuesByName = std::map<refs::RefName, refs::RefValue>;
+
+constexpr size_t kRefsNamedInErrorMax = 50;
+
+absl::Status CheckHistoryIsOn(const CommittedState& state, const HistoryTable& table) {
+  REPOTXN_RETURN_IF_ERROR(state.root().CheckNotClosed());
+  if (table.is_on()) return absl::OkStatus();
+  return absl::FailedPreconditionError("the ref history is turned off: its retention is zero");
+}
+
+// Set if the history ends at this record.
+std::optional<RefLogStart> HistoryStartAt(const HistoryRecord& record, absl::Time expired_before) {
+  if (record.kind == HistoryRecord::Kind::kCreated)
+    return RefLogStart{RefLogStart::Reason::kCreated, record.lsn, record.time};
+  if (record.is_marker() || record.time < expired_before)
+    return RefLogStart{RefLogStart::Reason::kExpired, record.lsn, record.time};
+  return std::nullopt;
+}
+
+bool IsAtOrBeforePoint(wal::Lsn lsn, absl::Time time, const RefRestoreOptions& options) {
+  if (const auto* const at = std::get_if<wal::Lsn>(&options.at)) return lsn <= *at;
+  return time <= std::get<absl::Time>(options.at);
+}
+
+absl::Status BeforeHistoryStart(const RefLogStart& start) {
+  const char* why = "the ref history was not recorded at that point";
+  if (start.reason == RefLogStart::Reason::kCreated)
+    why = "the repository was not in the store at that point";
+  if (start.reason == RefLogStart::Reason::kExpired)
+    why = "the ref history of that point has expired";
+  return absl::FailedPreconditionError(absl::StrCat(why, ": expected LSN ", start.lsn.value(), " (",
+                                                    FormatRefLogTime(start.time), ") or later"));
+}
+
+absl::Status CheckPointIsPast(const RefRestoreOptions& options, wal::Lsn snapshot, absl::Time now) {
+  const auto* const lsn = std::get_if<wal::Lsn>(&options.at);
+  if (lsn != nullptr ? *lsn <= snapshot : std::get<absl::Time>(options.at) <= now)
+    return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat("the point is in the future: expected at most LSN ", snapshot.value(), " or ",
+                   FormatRefLogTime(now)));
+}
+
+// The values at the point of the selected refs that changed between it and `snapshot`.
+absl::StatusOr<RefValuesByName> ValuesAtPoint(const HistoryTable& table, const RepositoryId& id,
+                                              wal::Lsn snapshot, const RefRestoreOptions& options) {
+  const absl::Time expired_before = table.ExpiredBefore();
+  const RefLogStart recorded = table.recorded_since();
+  RefValuesByName values;
+  bool has_reached_point = false;
+  const auto undo = [&](const HistoryRecord& record) -> absl::StatusOr<bool> {
+    // Unrecorded changes may lie between this record and the one read before.
+    if (record.lsn <= recorded.lsn) return false;
+    has_reached_point = IsAtOrBeforePoint(record.lsn, record.time, options);
+    if (has_reached_point) return false;
+    if (const auto start = HistoryStartAt(record, expired_before))
+      return BeforeHistoryStart(*start);
+    REPOTXN_ASSIGN_OR_RETURN(const auto changes, DecodeHistoryChanges(record));
+    for (const HistoryChange& change : changes) {
+      if (options.ref && change.name != options.ref->view()) continue;
+      REPOTXN_ASSIGN_OR_RETURN(RefTransition parsed, ParseHistoryChange(change));
+      values.insert_or_assign(std::move(parsed.name), std::move(parsed.old_value));
+    }
+    return true;
+  };
+  REPOTXN_RETURN_IF_ERROR(table.Visit(id, {.lsn = snapshot}, undo));
+  if (!has_reached_point && !IsAtOrBeforePoint(recorded.lsn, recorded.time, options))
+    return BeforeHistoryStart(recorded);
+  return values;
+}
+
+// Reads the selected refs that exist, and so declares all selected names as read.
+absl::StatusOr<RefValuesByName> ReadSelectedRefs(Transaction& transaction, const RepositoryId& id,
+                                                 const RefRestoreOptions& options) {
+  RefValuesByName current;
+  if (!options.ref) {
+    REPOTXN_ASSIGN_OR_RETURN(auto listed, transaction.ListRefs(id, ""));
+    for (auto& ref : listed) current.insert(current.end(), std::move(ref));
+  }
+  const refs::RefName name = options.ref.value_or(refs::RefName::Head());
+  REPOTXN_ASSIGN_OR_RETURN(refs::RefValue value, transaction.ReadRef(id, name));
+  if (!value.is_absent()) current.emplace(name, std::move(value));
+  return current;
+}
+
+absl::Status CheckRestoredObjectsExist(Transaction& transaction, const RepositoryId& id,
+                                       const std::vector<RefTransition>& changes) {
+  absl::flat_hash_map<ObjectId, bool> exists;
+  std::vector<absl::string_view> lost;
+  for (const RefTransition& change : changes) {
+    if (!change.new_value.is_object()) continue;
+    const auto [known, is_new] = exists.try_emplace(change.new_value.oid());
+    if (is_new) {
+      REPOTXN_ASSIGN_OR_RETURN(known->second, transaction.ObjectExists(id, known->first));
+    }
+    if (!known->second) lost.push_back(change.name.view());
+  }
+  if (lost.empty()) return absl::OkStatus();
+  const size_t unnamed = lost.size() - std::min(lost.size(), kRefsNamedInErrorMax);
+  lost.resize(lost.size() - unnamed);
+  return absl::FailedPreconditionError(absl::StrCat(
+      "cannot restore refs whose objects have been removed: ", absl::StrJoin(lost, ", "),
+      unnamed > 0 ? absl::StrCat(" and ", unnamed, " more") : ""));
+}
+
+}  // namespace
+
+std::string FormatRefLogTime(absl::Time time) {
+  return absl::FormatTime("%Y-%m-%dT%H:%M:%E6SZ", time, absl::UTCTimeZone());
+}
+
+absl::StatusOr<RefLogPage> RefHistory::Log(const RepositoryId& id, const RefLogQuery& query) const {
+  REPOTXN_RETURN_IF_ERROR(CheckHistoryIsOn(*state_, *table_));
+  if (query.limit < 1) return absl::InvalidArgumentError("invalid limit: expected at least 1");
+  // The rows of a copied node can be ahead of what it has applied.
+  RefLogCursor from = query.from;
+  if (const wal::Lsn committed = state_->committed_lsn(); from.lsn > committed) from = {committed};
+  const absl::Time expired_before = table_->ExpiredBefore();
+  RefLogPage page;
+  const auto list = [&](const HistoryRecord& record) -> absl::StatusOr<bool> {
+    page.start = HistoryStartAt(record, expired_before);
+    if (page.start) return false;
+    REPOTXN_ASSIGN_OR_RETURN(const auto changes, DecodeHistoryChanges(record));
+    for (uint32_t i = 0; i < record.count; ++i) {
+      if (record.lsn == from.lsn && record.first + i < from.index) continue;
+      if (query.ref && changes[i].name != query.ref->view()) continue;
+      if (std::ssize(page.entries) == query.limit) {
+        page.next = RefLogCursor{record.lsn, record.first + i};
+        return false;
+      }
+      REPOTXN_ASSIGN_OR_RETURN(RefTransition change, ParseHistoryChange(changes[i]));
+      page.entries.push_back({record.lsn, record.time, std::string(record.actor),
+                              std::string(record.origin), std::move(change)});
+    }
+    return true;
+  };
+  REPOTXN_RETURN_IF_ERROR(table_->Visit(id, from, list));
+  // Checked last, because a purge during the scan takes rows away.
+  REPOTXN_ASSIGN_OR_RETURN(const auto repository, state_->RowOf(id, wal::Lsn::Max()));
+  if (!repository) return absl::NotFoundError("repository does not exist");
+  const RefLogStart recorded = table_->recorded_since();
+  if (!page.next && (!page.start || page.start->lsn <= recorded.lsn)) page.start = recorded;
+  return page;
+}
+
+absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
+    Transaction& transaction, const RepositoryId& id, const RefRestoreOptions& options) const {
+  REPOTXN_RETURN_IF_ERROR(CheckHistoryIsOn(*state_, *table_));
+  REPOTXN_ASSIGN_OR_RETURN(const RefValuesByName current,
+                           ReadSelectedRefs(transaction, id, options));
+  const wal::Lsn snapshot = transaction.snapshot_lsn();
+  REPOTXN_RETURN_IF_ERROR(CheckPointIsPast(options, snapshot, state_->root().clock()->Now()));
+  REPOTXN_ASSIGN_OR_RETURN(const RefValuesByName wanted,
+                           ValuesAtPoint(*table_, id, snapshot, options));
+  if (options.ref && current.empty() && wanted.empty())
+    return absl::NotFoundError("the ref has not existed since that point");
+
+  std::vector<RefTransition> changes;
+  for (const auto& [name, value] : wanted) {
+    const auto found = current.find(name);
+    refs::RefValue now = found == current.end() ? refs::RefValue::Absent() : found->second;
+    // HEAD is logged as absent when a write has repaired its damaged file.
+    if (now.SameAs(value) || (name.IsHead() && value.is_absent())) continue;
+    if (now.is_object()) now = refs::RefValue::Object(now.oid());
+    changes.push_back({name, std::move(now), value});
+  }
+  REPOTXN_RETURN_IF_ERROR(CheckRestoredObjectsExist(transaction, id, changes));
+  // Deletions go first: refs/heads/a may be in the way of refs/heads/a/b, or the reverse.
+  for (const bool deletes : {true, false}) {
+    for (const RefTransition& change : changes) {
+      if (change.new_value.is_absent() != deletes) continue;
+      REPOTXN_RETURN_IF_ERROR(transaction.UpdateRef(
+          id, {.name = change.name, .value = change.new_value, .no_deref = true}));
+    }
+  }
+  return changes;
+}
+
+}  // namespace repotxn::txn
