@@ -48,25 +48,28 @@ absl::Time HistoryTable::ObjectsKeptSince(absl::Duration limit) const {
   return kept > absl::ZeroDuration() ? root_->clock()->Now() - kept : absl::InfiniteFuture();
 }
 
+void HistoryTable::Batch::Add(const EntryEffects& effects, wal::Lsn lsn) {
+  through = lsn;
+  SplitEntryHistory(effects.history, [&](const RepositoryId& id, absl::string_view record) {
+    Rows& own = rows[id];
+    if (own.empty() || own.back()->value.size() + record.size() > kHistoryRowBytes) {
+      own.push_back(std::make_shared<HistoryRow>());
+      bytes += kHistoryRowOverhead;
+    }
+    own.back()->Append(id, lsn, record);
+    bytes += record.size();
+  });
+  for (const RepositoryId& id : effects.purged) {
+    rows.erase(id);
+    purged.push_back(id);
+  }
+}
+
 void HistoryTable::Record(const EntryEffects& effects, wal::Lsn lsn) {
   if (!is_on() || lsn <= loaded_through_) return;
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(!open_.through || lsn == open_.through->Next());
-  Batch& batch = open_;
-  batch.through = lsn;
-  SplitEntryHistory(effects.history, [&](const RepositoryId& id, absl::string_view record) {
-    Rows& rows = batch.rows[id];
-    if (rows.empty() || rows.back()->value.size() + record.size() > kHistoryRowBytes) {
-      rows.push_back(std::make_shared<HistoryRow>());
-      batch.bytes += kHistoryRowOverhead;
-    }
-    rows.back()->Append(id, lsn, record);
-    batch.bytes += record.size();
-  });
-  for (const RepositoryId& id : effects.purged) {
-    batch.rows.erase(id);
-    batch.purged.push_back(id);
-  }
+  open_.Add(effects, lsn);
 }
 
 bool HistoryTable::IsWriteDue() const {

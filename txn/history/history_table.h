@@ -77,6 +77,8 @@ class HistoryTable {
     size_t bytes = 0;
     // Unset: there is nothing to write.
     std::optional<wal::Lsn> through;
+
+    void Add(const EntryEffects& effects, wal::Lsn lsn);
   };
 
   // Newest first.
