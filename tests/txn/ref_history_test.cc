@@ -225,15 +225,17 @@ TEST_F(RefHistoryTest, KeepsChangesWhileTheirRowsCannotBeWritten) {
 }
 
 TEST_F(RefHistoryTest, PagesAndUndoesAnEntryOfManyRowsThatAreWrittenBeforeTheCheckpoint) {
+  txn::StoreOptions options = World::Options();
+  options.overlay_bytes_high = 64 << 10;
+  Reopen(options);
   const wal::Lsn before = Set("main", 1);
   const std::string refs = world_.Refs(id_);
-  // Long names, so that few refs exceed what is kept in memory.
   const std::string part(240, 'n');
   const refs::RefValue value = World::At(0);
   Lines expected;
   ASSERT_THAT(Do([&](txn::Transaction& txn) {
-                for (int n = 10'000; n < 14'300; ++n) {
-                  const auto name = Branch(absl::StrCat(part, "/", part, "/", part, "/", part, n));
+                for (int n = 10'000; n < 10'400; ++n) {
+                  const auto name = Branch(absl::StrCat(part, n));
                   expected.push_back(absl::StrCat("3 ", name.text(), " absent c0"));
                   REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(id_, {.name = name, .value = value}));
                 }
@@ -241,15 +243,15 @@ TEST_F(RefHistoryTest, PagesAndUndoesAnEntryOfManyRowsThatAreWrittenBeforeTheChe
               }),
               IsOk());
   expected.push_back("2 refs/heads/main absent c1");
-  EXPECT_TRUE(LogOf(store(), id_, {.limit = 333}) == expected);
+  EXPECT_TRUE(LogOf(store(), id_, {.limit = 33}) == expected);
   ASSERT_THAT(store().RunBackgroundWork(), IsOk());
-  ASSERT_EQ(store().Metrics().applied_lsn, 0U);
+  ASSERT_EQ(store().Metrics().applied_lsn, 1U);
   world_.CrashAndKeep({CrashSurvival::kEverything, 0, 0});
   ASSERT_THAT(world_.Open(), IsOk());
   Set("main", 2);
   expected.insert(expected.begin(), "4 refs/heads/main c1 c2");
   ASSERT_THAT(store().Checkpoint(), IsOk());
-  EXPECT_TRUE(LogOf(store(), id_, {.limit = 333}) == expected);
+  EXPECT_TRUE(LogOf(store(), id_, {.limit = 33}) == expected);
   ASSERT_THAT(Restore(store(), id_, {.at = before}).status, IsOk());
   EXPECT_EQ(world_.Refs(id_), refs);
 }

@@ -11,7 +11,7 @@
 namespace repotxn::txn {
 namespace {
 
-constexpr size_t kUnwrittenHistoryBytesMax = 4 << 20;
+constexpr int64_t kUnwrittenHistoryBytesMax = 4 << 20;
 // The memory of a row beside its records.
 constexpr size_t kHistoryRowOverhead = 200;
 
@@ -74,7 +74,8 @@ void HistoryTable::Record(const EntryEffects& effects, wal::Lsn lsn) {
 
 bool HistoryTable::IsWriteDue() const {
   const storage::MutexLock lock(&mutex_);
-  return open_.bytes > kUnwrittenHistoryBytesMax;
+  return std::cmp_greater(open_.bytes,
+                          std::min(kUnwrittenHistoryBytesMax, root_->options().overlay_bytes_high));
 }
 
 void HistoryTable::Seal() {
