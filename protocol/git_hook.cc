@@ -116,6 +116,7 @@ absl::StatusOr<bool> CallHook(const HookPlace& place, const HookCall& call, absl
                               const HookOutput& output, HookRemains* remains) {
   storage::ChildDialogue dialogue;
   dialogue.input = std::string(call.input);
+  dialogue.cancellation = place.cancellation;
   // Both streams share this pipe, so that the client sees them in the order in which they were
   // written.
   REPOTXN_ASSIGN_OR_RETURN(storage::OwnedDescriptor messages, AddHookOutput(output, &dialogue));

@@ -17,6 +17,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "storage/descriptor.h"
+#include "storage/wait_limit.h"
 
 namespace repotxn::protocol {
 
@@ -34,6 +35,8 @@ struct HookPlace {
   std::string search_path = "/usr/local/bin:/usr/bin:/bin";
   // Further variables, each "NAME=value".
   std::vector<std::string> variables = {};
+  // Kills the hook.
+  storage::CancellationToken cancellation = {};
 };
 
 // The whole environment, each "NAME=value", sorted. docs/hooks.md lists the variables.
@@ -62,6 +65,7 @@ struct HookRemains {
 //
 // Errors
 //   kDeadlineExceeded    the timeout passed; the group was killed.
+//   kCancelled           the same for the place's cancellation.
 //   kNotFound            its interpreter or the file is absent.
 //   kPermissionDenied    the file may not be executed.
 //   kResourceExhausted   no process.

@@ -195,6 +195,7 @@ void PushHooks::Conclude(const std::string& state) {
 
 void PushHooks::Finish(const txn::CommitResult* commit, const RepositoryId& repository,
                        const PushReport& report) {
+  is_finishing_ = true;
   if (commit == nullptr || !commit->committed()) {
     // After an unknown outcome neither "aborted" nor "committed" would be true.
     if (commit == nullptr || commit->outcome == txn::CommitOutcome::kNotCommitted) {
@@ -287,6 +288,7 @@ HookPlace PushHooks::PlaceOf(Hook hook) const {
   place.has_push_options = hook == Hook::kPreReceive || hook == Hook::kPostReceive ||
                            (hook == Hook::kUpdate && !place.push_options.empty());
   place.transaction_id = context_.transaction_id.ToHex();
+  if (!is_finishing_) place.cancellation = context_.cancellation;
   place.search_path = objects::HookSearchPath();
   const auto set = [&place](absl::string_view name, absl::string_view value) {
     if (!value.empty()) place.variables.push_back(absl::StrCat(name, "=", value));
@@ -302,6 +304,7 @@ HookPlace PushHooks::PlaceOf(Hook hook) const {
 }
 
 std::optional<bool> PushHooks::CallOne(Hook hook, const HookCall& call) {
+  if (!is_finishing_ && context_.cancellation.stop_requested()) return std::nullopt;
   const absl::StatusOr<bool> is_ok =
       workspace_->Call(PlaceOf(hook), call, context_.options->hook_timeout,
                        [this](absl::string_view text) { context_.out->Progress(text); });

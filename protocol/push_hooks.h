@@ -43,6 +43,8 @@ class PushHooks {
     const HookSet* server_hooks = nullptr;  // Its programs come first in `hooks`.
     BandWriter* out = nullptr;
     TransactionId transaction_id = {};
+    // Kills the hooks that decide about the push.
+    storage::CancellationToken cancellation = {};
   };
 
   explicit PushHooks(const Context& context) : context_(context), hooks_(*context.hooks) {}
@@ -105,6 +107,7 @@ class PushHooks {
   std::optional<HookTurns::Turn> turn_;
   std::unique_ptr<HookWorkspace> workspace_;
   std::string path_;  // The repository's, when the copy was made.
+  bool is_finishing_ = false;
   wal::Lsn lsn_;      // The push's, once it has committed.
   // Commands that the server's update hook has seen before the repository's proc-receive.
   absl::flat_hash_set<size_t> seen_by_server_;

@@ -32,6 +32,11 @@ absl::Status RepositoryReplaced() {
   return absl::FailedPreconditionError("the repository was deleted or moved during the push");
 }
 
+std::shared_ptr<txn::TrackedTransaction> TrackPush(txn::Store& store, const Request& client) {
+  if (client.transaction != nullptr && !client.transaction->has_ended()) return client.transaction;
+  return store.activity()->Track(client.actor, client.origin, client.path);
+}
+
 }  // namespace
 
 // What a callback sees of one attempt.
@@ -90,7 +95,8 @@ PushSession::PushSession(Context context, const PushRequest& request)
     : context_(std::move(context)),
       request_(request),
       judge_(request, context_.changes),
-      transaction_id_(context_.store->NewTransactionId()),
+      tracked_(TrackPush(*context_.store, *context_.client)),
+      transaction_id_(tracked_->id()),
       fast_forwards_(request.commands.size()) {
   for (const PushCommand& command : request.commands) {
     settled_.refs.push_back(RefReport{command.name, "", ""});
@@ -209,19 +215,30 @@ std::vector<PushedRef> PushSession::PushedRefs(const PushReport& report) const {
 PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Result* result) {
   push_hooks_.emplace(PushHooks::Context{context_.store, context_.options, context_.hook_turns,
                                          context_.hook_jobs, context_.client, &request_, &hooks_,
-                                         &server_hooks_, &out, transaction_id_});
-  if (const absl::Status status = Receive(pack, out); !status.ok()) {
+                                         &server_hooks_, &out, transaction_id_, tracked_->cancellation()});
+  const txn::ByteSource abortable = [&](absl::Span<char> buffer) -> absl::StatusOr<size_t> {
+    REPOTXN_RETURN_IF_ERROR(tracked_->Check());
+    return pack(buffer);
+  };
+  if (const absl::Status status = Receive(abortable, out); !status.ok()) {
     RefuseAll(status);
     result->status.Update(status);
   }
   const bool has_commands = Narrow(&settled_);
   attempt_ = settled_;
+  tracked_->SetStage("waiting");
   if (has_commands) Commit(out, result);
+  if (const absl::Status aborted = tracked_->Check(); !aborted.ok()) {
+    // A hook that was killed has not declined the push.
+    for (RefReport& ref : attempt_.refs) ref.refusal = CleanLine(aborted.message());
+  }
   if (result->committed() && is_created_) {
     out.Progress(absl::StrCat("Created repository ", context_.client->path.text(), "\n"));
   }
+  tracked_->SetStage("finishing");
   push_hooks_->Finish(result->commit ? &*result->commit : nullptr, repository_, attempt_);
   push_hooks_.reset();
+  if (const absl::Status aborted = tracked_->End(); !aborted.ok()) result->status = aborted;
   if (result->committed() && policy_.update_server_info) UpdateServerInfo(out);
   result->refs = PushedRefs(attempt_);
   return std::move(attempt_);
@@ -247,6 +264,7 @@ absl::Status PushSession::Receive(const txn::ByteSource& pack, BandWriter& out) 
 }
 
 absl::Status PushSession::RunHooksBefore() {
+  tracked_->SetStage("running hooks");
   REPOTXN_RETURN_IF_ERROR(push_hooks_->Open(existing_, staging_, shallow_roots_, &settled_));
   push_hooks_->RunPreReceive(&settled_);
   push_hooks_->RunProcReceive(&settled_);

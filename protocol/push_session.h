@@ -22,6 +22,7 @@
 #include "protocol/recent_changes.h"
 #include "protocol/request.h"
 #include "protocol/result.h"
+#include "txn/activity.h"
 #include "txn/hook_directory.h"
 #include "txn/object_staging.h"
 #include "txn/repository_path.h"
@@ -97,6 +98,7 @@ class PushSession {
   const Context context_;
   const PushRequest& request_;
   const PushJudge judge_;
+  const std::shared_ptr<txn::TrackedTransaction> tracked_;
   const TransactionId transaction_id_;
 
   // What step 1 found.

@@ -6,6 +6,7 @@
 #define REPOTXN_PROTOCOL_REQUEST_H_
 
 #include <cstdint>
+#include <memory>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -13,6 +14,10 @@
 #include "absl/time/time.h"
 #include "protocol/stream.h"
 #include "txn/repository_path.h"
+
+namespace repotxn::txn {
+class TrackedTransaction;
+}  // namespace repotxn::txn
 
 namespace repotxn::protocol {
 
@@ -34,6 +39,9 @@ struct Request {
   std::string host = {};
   // Bounds the session. It does not interrupt a blocked Stream call, a hook or a callback.
   absl::Time deadline = absl::InfiniteFuture();
+  // For a push that the transport has listed already (txn/activity.h), so that it can interrupt its
+  // Stream after an abort. Otherwise the session lists the push itself.
+  std::shared_ptr<txn::TrackedTransaction> transaction = {};
 };
 
 // Parses "git-upload-pack" or "git-receive-pack".

@@ -17,6 +17,7 @@ namespace {
 
 // The capacity of a pipe, so that one read takes all that an ended child has left.
 constexpr size_t kDialogueReadBytes = 64 << 10;
+constexpr absl::Duration kDialogueCancelPoll = absl::Milliseconds(100);
 
 class DialogueLoop {
  public:
@@ -89,7 +90,9 @@ absl::StatusOr<ExitStatus> Converse(ChildProcess& child, ChildDialogue* dialogue
   while (!loop.has_ended()) {
     const absl::Duration left = end - clock->Monotonic();
     if (left <= absl::ZeroDuration()) return absl::DeadlineExceededError("child process timed out");
-    REPOTXN_RETURN_IF_ERROR(loop.Step(left));
+    if (dialogue->cancellation.stop_requested()) return absl::CancelledError("cancelled");
+    REPOTXN_RETURN_IF_ERROR(loop.Step(
+        dialogue->cancellation.stop_possible() ? std::min(left, kDialogueCancelPoll) : left));
   }
   end = clock->Monotonic() + linger;
   for (absl::Duration left = linger; loop.has_open_output() && left >= absl::ZeroDuration();

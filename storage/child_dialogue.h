@@ -11,6 +11,7 @@
 #include "absl/time/time.h"
 #include "storage/child_process.h"
 #include "storage/descriptor.h"
+#include "storage/wait_limit.h"
 
 namespace repotxn::storage {
 
@@ -26,14 +27,15 @@ struct ChildDialogue {
   std::string input;
   bool expects_more_input = false;
   std::vector<Output> outputs;
+  CancellationToken cancellation;
 };
 
 // Feeds `child`, whose standard input must be a pipe, and reads its outputs until it has ended. A
 // child need not read its input. If other processes keep an output open, it is read for `linger`
 // longer and then left open in `*dialogue`.
 //
-// kDeadlineExceeded if the child still runs after `timeout`; it is not killed. Callbacks run on the
-// calling thread.
+// kDeadlineExceeded if the child still runs after `timeout`, and kCancelled soon after the
+// dialogue's cancellation; it is not killed. Callbacks run on the calling thread.
 absl::StatusOr<ExitStatus> Converse(ChildProcess& child, ChildDialogue* dialogue,
                                     absl::Duration timeout, absl::Duration linger);
 

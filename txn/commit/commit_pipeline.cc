@@ -182,6 +182,7 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
     return NotCommitted(manifest.transaction_id, std::move(prepared));
   }
   commit->is_of_store = true;
+  commit->actor = ShortName(manifest.note.actor);
   const int64_t manifest_bytes = commit->prepared.body_payload.size;
   CommitResult result = committer_->Commit(commit.get());
   if (result.outcome == CommitOutcome::kNotCommitted) return result;

@@ -156,6 +156,7 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
   const wal::Lsn oldest = registry_->OldestReader();
   std::string encoded_drops;
   FailedCheck failed;
+  wal::Lsn reserved;
   absl::Duration held;
   const auto note_time = absl::MakeCleanup([&] { section_times_.Add(held); });  // outside of the section
   {
@@ -170,6 +171,7 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
       if (!commit->dropped.empty()) encoded_drops = wal::EncodeDropped(commit->dropped);
       const auto lsn = queue_->Reserve(&commit->prepared, &encoded_drops, &commit->ticket);
       if (!lsn.ok()) return lsn.status();
+      reserved = *lsn;
       publisher_->Register(commit);
       for (const PendingCommit::Part& part : commit->parts) {
         part.partition->history.SetOldestSnapshot(oldest);
@@ -180,11 +182,15 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
   if (commit->are_looks_outdated()) {
     return absl::AbortedError("objects were removed or referenced concurrently");
   }
-  if (failed.part == nullptr) return absl::OkStatus();
+  if (failed.part == nullptr) {
+    conflict_log_.NoteReserved(reserved, commit->actor);
+    return absl::OkStatus();
+  }
   conflicts_.fetch_add(1, std::memory_order_relaxed);
   if (failed.result.verdict == locks::Verdict::kConflict) {
     commit->lost_on = failed.part->footprint.locks()[failed.result.lock_index].key;
   }
+  conflict_log_.Add(clock_->Now(), failed.result, commit->lost_on ? &*commit->lost_on : nullptr, commit->id, commit->actor);
   return locks::ToStatus(failed.result, failed.part->footprint);
 }
 
@@ -193,6 +199,7 @@ absl::Status Committer::Reserve(PendingCommit* commit) {
       commit->parts.begin(), commit->parts.end(),
       [](const auto& a, const auto& b) { return a.partition->id < b.partition->id; }));
   commit->looks_outdated_by = wal::Lsn::Zero();
+  if (!commit->begun_at) commit->begun_at = clock_->Monotonic();
   REPOTXN_RETURN_IF_ERROR(Admit(*commit));
   // A packing waits for its committer: its effects are cut to what the critical section left of it.
   commit->is_ready.store(!commit->effects.has_directory_work() && commit->packings.empty(),
@@ -229,7 +236,9 @@ bool Committer::Await(PendingCommit* commit, CommitResult* result) {
     // Before the wait: it may be for one of them.
     if (!commit->is_published.load()) SettleDetached();
     *result = AwaitPublished(commit);
-    apply_times_.Add(clock_->Monotonic() - durable_at);
+    const absl::Duration now = clock_->Monotonic();
+    apply_times_.Add(now - durable_at);
+    if (result->committed()) commit_times_.Add(now - commit->begun_at.value_or(now));
   } else {
     *result = NotDurable(*commit, *appended, std::move(why));
   }
@@ -357,6 +366,7 @@ void Committer::Settle(std::unique_ptr<PendingCommit> commit) {
   if (is_durable && !commit->is_being_advanced) apply_times_.Add(absl::ZeroDuration());
   const CommitResult result =
       is_durable ? AwaitPublished(commit.get()) : NotDurable(*commit, appended, std::move(why));
+  if (result.committed() && commit->begun_at) commit_times_.Add(clock_->Monotonic() - *commit->begun_at);
   if (commit->settle) commit->settle(result);
   const std::function<void(const CommitResult&)> report = std::move(commit->report);
   commit.reset();

@@ -42,6 +42,7 @@
 #include "storage/time_histogram.h"
 #include "storage/wait_limit.h"
 #include "txn/commit/admission.h"
+#include "txn/commit/conflict_log.h"
 #include "txn/commit/partition.h"
 #include "txn/format/entry_effects.h"
 #include "txn/outcome.h"
@@ -127,6 +128,9 @@ class Committer {
   storage::TimeCounts section_times() const { return section_times_.counts(); }
   // Of each commit, how long steps 4 and 5 took.
   storage::TimeCounts apply_times() const { return apply_times_.counts(); }
+  // Of each commit that succeeded, from PendingCommit::begun_at until it was visible.
+  storage::TimeCounts commit_times() const { return commit_times_.counts(); }
+  const ConflictLog& conflict_log() const { return conflict_log_; }
 
  private:
   absl::Status Admit(const PendingCommit& commit);
@@ -165,7 +169,8 @@ class Committer {
   std::atomic<uint64_t> newest_detached_{0};
   std::atomic<int64_t> conflicts_{0};
   std::atomic<int64_t> commits_{0};
-  storage::TimeHistogram section_times_, apply_times_;
+  storage::TimeHistogram section_times_, apply_times_, commit_times_;
+  ConflictLog conflict_log_;
 };
 
 }  // namespace repotxn::txn

@@ -1,19 +1,42 @@
 #include "txn/commit/live_transactions.h"
 
+#include "absl/strings/str_cat.h"
+#include "storage/status_macros.h"
 #include "txn/format/transaction_id.h"
 
 namespace repotxn::txn {
 
-absl::Status LiveTransactions::Enter(const TransactionId& id, absl::string_view request_id) {
+void LiveTransactions::Announce(const TransactionId& id, const Record& record) {
+  constexpr size_t kSweepSlack = 64;
+  const storage::MutexLock lock(&mutex_);
+  if (announced_.size() >= sweep_size_) {
+    absl::erase_if(announced_, [](const auto& entry) { return entry.second.record.expired(); });
+    sweep_size_ = 2 * announced_.size() + kSweepSlack;
+  }
+  announced_[id] = {record};
+}
+
+LiveTransactions::Record LiveTransactions::FindAnnounced(const TransactionId& id) const {
+  const auto found = announced_.find(id);
+  Record record = found == announced_.end() ? nullptr : found->second.record.lock();
+  return record != nullptr && record->phase() != TransactionRecord::Phase::kEnded ? record : nullptr;
+}
+
+absl::Status LiveTransactions::Enter(const TransactionId& id, absl::string_view request_id, Record* record) {
   const storage::MutexLock lock(&mutex_);
   if (is_closed_) return absl::UnavailableError("store is closing");
+  if (const Record announced = announced_.empty() ? nullptr : FindAnnounced(id)) {
+    REPOTXN_RETURN_IF_ERROR(announced->CheckNotAborted());
+    announced_[id].was_entered = true;
+    if (record != nullptr) *record = announced;
+  }
   if (fenced_.contains(id) || askers_.contains(id)) {
     return absl::FailedPreconditionError(
         "transaction id can no longer be used: its outcome was queried or the transaction was "
         "aborted");
   }
   if (unknown_.contains(id) ||
-      !live_.try_emplace(id, std::string(request_id.data(), request_id.size())).second) {
+      !live_.try_emplace(id, Live{std::string(request_id), record != nullptr ? *record : nullptr}).second) {
     return absl::FailedPreconditionError("transaction id is in use");
   }
   return absl::OkStatus();
@@ -31,10 +54,44 @@ void LiveTransactions::GiveUp(const TransactionId& id) {
   fenced_.insert(id);
 }
 
+absl::StatusOr<LiveTransactions::Record> LiveTransactions::Abort(const TransactionId& id, const absl::Status& why) {
+  using Phase = TransactionRecord::Phase;
+  const storage::MutexLock lock(&mutex_);
+  const auto live = live_.find(id);
+  Record record = live != live_.end() ? live->second.record : FindAnnounced(id);
+  const Phase phase = record != nullptr ? record->Abort(why) : Phase::kEnded;
+  if (phase == Phase::kAborted) {
+    fenced_.insert(id);
+    return record;
+  }
+  if (phase == Phase::kAdmitted || live != live_.end()) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("too late: transaction ", id.ToHex(), " is committing or has committed; look up its outcome"));
+  }
+  return absl::NotFoundError(absl::StrCat("transaction ", id.ToHex(), " is not open; it may have ended already"));
+}
+
+absl::flat_hash_map<TransactionId, LiveTransactions::Record> LiveTransactions::Records() const {
+  absl::flat_hash_map<TransactionId, Record> records;
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [id, announced] : announced_) {
+    if (Record record = FindAnnounced(id)) records[id] = std::move(record);
+  }
+  for (const auto& [id, live] : live_) {
+    if (live.record != nullptr) records[id] = live.record;
+  }
+  return records;
+}
+
 absl::StatusOr<LiveTransactions::State> LiveTransactions::Fence(const TransactionId& id) {
   const storage::MutexLock lock(&mutex_);
   if (live_.contains(id)) return State::kLive;
   if (unknown_.contains(id)) return State::kUnknown;
+  // Its id is listed, so asking about it must not be a way to stop it.
+  const Record announced = FindAnnounced(id);
+  if (announced != nullptr && announced->phase() == TransactionRecord::Phase::kOpen && !announced_[id].was_entered) {
+    return State::kLive;
+  }
   ++askers_[id];
   return State::kFenced;
 }
@@ -51,8 +108,8 @@ void LiveTransactions::Expire(absl::Time oldest) {
 
 bool LiveTransactions::HasRequest(absl::string_view request_id) const {
   const storage::MutexLock lock(&mutex_);
-  for (const auto& [id, request] : live_) {
-    if (absl::string_view(request) == request_id) return true;
+  for (const auto& [id, live] : live_) {
+    if (absl::string_view(live.request_id) == request_id) return true;
   }
   return false;
 }

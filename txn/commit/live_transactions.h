@@ -7,6 +7,7 @@
 #ifndef REPOTXN_TXN_LIVE_TRANSACTIONS_H_
 #define REPOTXN_TXN_LIVE_TRANSACTIONS_H_
 
+#include <memory>
 #include <string>
 
 #include "absl/base/thread_annotations.h"
@@ -14,9 +15,11 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "storage/id128.h"
 #include "storage/sync.h"
+#include "txn/state/transaction_record.h"
 
 namespace repotxn::txn {
 
@@ -25,12 +28,22 @@ class LiveTransactions {
   // Not a limit any more; kept for programs that name it.
   static constexpr size_t kFencedMax = 1 << 20;
 
-  // kFailedPrecondition: the id lives already or was fenced. kUnavailable: closing.
-  absl::Status Enter(const TransactionId& id, absl::string_view request_id) ABSL_LOCKS_EXCLUDED(mutex_);
+  using Record = std::shared_ptr<TransactionRecord>;
+
+  // Until it is entered, the id counts as live for as long as `record` exists and is open.
+  void Announce(const TransactionId& id, const Record& record) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Keeps `*record` while the id lives, or replaces it by the one that the id was announced with.
+  // kFailedPrecondition: the id lives already or was fenced. kCancelled: it was announced and aborted. kUnavailable: closing.
+  absl::Status Enter(const TransactionId& id, absl::string_view request_id, Record* record = nullptr)
+      ABSL_LOCKS_EXCLUDED(mutex_);
   void Leave(const TransactionId& id, bool outcome_unknown) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // The transaction was ended from outside: the id is fenced until it expires, so that nobody commits under it.
   void GiveUp(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Aborts the record of the id, and fences the id. The errors are those of Activity::Abort().
+  absl::StatusOr<Record> Abort(const TransactionId& id, const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Of the ids that live or are announced.
+  absl::flat_hash_map<TransactionId, Record> Records() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   enum class State : uint8_t { kLive, kUnknown, kFenced };
   // Fences the id unless it lives or is unknown. Each kFenced is undone by one Unfence(). Never fails.
@@ -48,9 +61,23 @@ class LiveTransactions {
   size_t count() const ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
+  struct Live {
+    std::string request_id;
+    Record record;
+  };
+  struct Announced {
+    std::weak_ptr<TransactionRecord> record;
+    bool was_entered = false;
+  };
+
+  // Null unless the id is announced and its work has not ended.
+  Record FindAnnounced(const TransactionId& id) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
-  absl::flat_hash_map<TransactionId, std::string> live_ ABSL_GUARDED_BY(mutex_);  // with request id
+  absl::flat_hash_map<TransactionId, Live> live_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<TransactionId, Announced> announced_ ABSL_GUARDED_BY(mutex_);
+  size_t sweep_size_ ABSL_GUARDED_BY(mutex_) = 0;  // at which ended work is removed from announced_
   absl::btree_set<TransactionId> fenced_ ABSL_GUARDED_BY(mutex_);  // ids sort by DrawnAt()
   absl::flat_hash_map<TransactionId, int> askers_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_set<TransactionId> unknown_ ABSL_GUARDED_BY(mutex_);

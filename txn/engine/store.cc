@@ -133,6 +133,7 @@ Replica* Store::replica() { return impl_->replica(); }
 absl::Status Store::Health() const { return impl_->pipeline().poison(); }
 absl::Status Store::Readiness() { return impl_->Readiness(); }
 RefHistory* Store::ref_history() { return &impl_->ref_history(); }
+Activity* Store::activity() { return &impl_->activity(); }
 absl::StatusOr<std::vector<std::string>> Store::CheckFiles(const RepositoryId& id, bool accept) {
   return impl_->applier().CheckFiles(id, accept);
 }

@@ -157,6 +157,8 @@ void Store::Impl::Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogT
   pipeline_ =
       std::make_unique<CommitPipeline>(&root_, state_.get(), role_.get(), payloads_.get(),
                                        applier_.get(), std::move(log), tail, std::move(queue));
+  activity_ = std::make_unique<ActivityMonitor>(&root_, state_.get(), outcomes_.get(),
+                                                pipeline_->committer());
   transactions_ =
       std::make_unique<TransactionManager>(&root_, state_.get(), applier_.get(), pipeline_.get(),
                                            outcomes_.get(), payloads_.get(), Waker());
@@ -252,6 +254,7 @@ absl::Status Store::Impl::RunBackgroundWork() {
   note(&cleanup_failure, UnlinkCondemned(*state_, *applier_));
   applier_->snapshots()->DropUnused(kIdleRoundsMax);
   maintenance_->limiter.RunRound();
+  activity_->RunRound();
   note(&failure, outcomes_->empty_commits()->Flush(*state_->metadata(), kEmptyCommitsBufferedMax,
                                                    root_.clock()->Now()));
   note(&cleanup_failure, outcomes_->expiry()->ExpireIfDue(applier_->materialized_lsn()));

@@ -14,6 +14,7 @@
 #include "txn/backup/backup_service.h"
 #include "txn/commit/commit_pipeline.h"
 #include "txn/commit/outcome_table.h"
+#include "txn/engine/activity_monitor.h"
 #include "txn/engine/background_worker.h"
 #include "txn/history/history_table.h"
 #include "txn/maintenance/catalogue_checker.h"
@@ -78,6 +79,7 @@ class Store::Impl {
   NodeRole& role() { return *role_; }
   EntryApplier& applier() { return *applier_; }
   CommitPipeline& pipeline() { return *pipeline_; }
+  ActivityMonitor& activity() { return *activity_; }
   TransactionManager& transactions() { return *transactions_; }
   ChangeFeed& feed() { return *feed_; }
   Checkpointer& checkpointer() { return *checkpointer_; }
@@ -127,6 +129,7 @@ class Store::Impl {
   std::unique_ptr<NodeRole> role_;
   std::unique_ptr<EntryApplier> applier_;
   std::unique_ptr<CommitPipeline> pipeline_;
+  std::unique_ptr<ActivityMonitor> activity_;
   std::unique_ptr<TransactionManager> transactions_;
   std::unique_ptr<ChangeFeed> feed_;
   std::unique_ptr<Checkpointer> checkpointer_;

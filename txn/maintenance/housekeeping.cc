@@ -497,6 +497,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   options.begin.cancellation = run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token();
   const CommitResult committed = transactions_->Run(options, [&](Transaction& transaction) -> absl::Status {
     StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
+    changes->record->SetActor("repotxn", "housekeeping");
     changes->is_incremental = !run.all;
     changes->collects_all_garbage = run.grace.has_value();
     switch (result->task) {

@@ -23,6 +23,7 @@
 #include "txn/staging/write_directories.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/transaction_life.h"
+#include "txn/state/transaction_record.h"
 #include "txn/transaction.h"
 #include "wal/operation.h"
 
@@ -92,7 +93,8 @@ struct StagedChanges {
 
   TransactionId id;
   std::unique_ptr<TransactionLife> life;
-  std::shared_ptr<RunMemo> memo;
+  std::shared_ptr<TransactionRecord> record;
+  std::shared_ptr<RunMemo> memo;  // null until it is needed
   wal::Lsn snapshot_lsn;
   // Extending the snapshot does not repeat object lookups, so removals since this LSN concern them.
   wal::Lsn first_snapshot_lsn;

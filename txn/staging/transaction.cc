@@ -513,6 +513,7 @@ absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<Object
 void Transaction::SetActor(absl::string_view actor, absl::string_view origin) {
   changes_->actor = std::string(actor.data(), actor.size());
   changes_->origin = std::string(origin.data(), origin.size());
+  changes_->record->SetActor(actor, origin);
 }
 
 void Transaction::SetPushOptions(std::vector<std::string> options) {
@@ -523,6 +524,7 @@ absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRe
                                         std::any* result) {
   const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  if (changes_->memo == nullptr) changes_->memo = std::make_shared<RunMemo>();
   std::map<std::string, std::any>& results = changes_->memo->results;
   const std::string key(step.data(), step.size());
   auto it = results.find(key);

@@ -117,12 +117,16 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
     if (*recorded) return **std::move(recorded);
   }
   if (ChangesNothing(*changes) && changes->request_id.empty()) {
+    if (absl::Status admitted = changes->record->Admit(); !admitted.ok())
+      return NotCommitted(changes->id, std::move(admitted));
     outcomes_->empty_commits()->Add(changes->id);
     CommitResult result;
     result.outcome = CommitOutcome::kCommitted;
     result.transaction_id = changes->id;
     return result;
   }
+  commit->begun_at = root_->clock()->Monotonic();
+  commit->actor = changes->record->actor();
   if (state_->OverlayBytes() > root_->options().overlay_bytes_max) {
     return NotCommitted(
         changes->id,
@@ -177,7 +181,10 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
     if (absl::Status looked = looks.Take(); !looked.ok()) return refuse(std::move(looked));
     if (absl::Status whole = CheckNotDeferred(*changes, commit->effects); !whole.ok())
       return refuse(std::move(whole));
+    if (absl::Status admitted = changes->record->Admit(); !admitted.ok())
+      return refuse(std::move(admitted));
     reserved = pipeline_->committer()->Reserve(commit);
+    if (!reserved.ok()) changes->record->Reopen();
   } while (commit->are_looks_outdated());
   if (reserved.ok()) return std::nullopt;
   if (commit->lost_on) {

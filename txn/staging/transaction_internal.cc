@@ -89,6 +89,7 @@ absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges
   StagedRepository& repository = changes->repositories[id];
   repository.id = id;
   repository.live = std::move(live);
+  changes->record->AddRepository(id);
   return &repository;
 }
 

@@ -40,8 +40,9 @@ storage::WaitLimit TransactionManager::LimitOf(const BeginOptions& options) cons
   return storage::WaitLimit{root_->clock(), options.deadline, options.cancellation};
 }
 
-absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Begin(const BeginOptions& options,
-                                                                       bool is_attempt) {
+absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(
+    const BeginOptions& options, const std::shared_ptr<TransactionRecord>& run_record) {
+  const bool is_attempt = run_record != nullptr;
   if (options.request_id.size() > kRequestIdBytesMax) {
     return absl::InvalidArgumentError("request id is longer than 200 bytes");
   }
@@ -63,15 +64,20 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Begin(const Beg
   changes->limit = LimitOf(options);
   changes->request_id = options.request_id;
   changes->is_attempt = is_attempt;
-  changes->life =
-      std::make_unique<TransactionLife>(changes->id, is_attempt, root_->clock()->Monotonic());
-  if (!is_attempt) changes->memo = std::make_shared<RunMemo>();  // Attempts share that of Run.
-  if (!is_attempt)
-    REPOTXN_RETURN_IF_ERROR(outcomes_->live()->Enter(changes->id, options.request_id));
+  const absl::Duration now = root_->clock()->Monotonic();
+  changes->life = std::make_unique<TransactionLife>(changes->id, is_attempt, now);
+  changes->record = is_attempt ? run_record : std::make_shared<TransactionRecord>(now);
+  if (!is_attempt) {
+    REPOTXN_RETURN_IF_ERROR(
+        outcomes_->live()->Enter(changes->id, options.request_id, &changes->record));
+  }
+  changes->record->SetReadOnly(options.access == Access::kReadOnly);
   changes->first_snapshot_lsn = changes->snapshot_lsn =
       state_->registry()->Open(changes->life.get());
   std::unique_ptr<Transaction> transaction(new Transaction(
       state_, applier_, outcomes_, &validator_, &stager_, &committer_, std::move(changes)));
+  // An abort marks the record and then looks for the snapshot, so one of the two sees the other.
+  REPOTXN_RETURN_IF_ERROR(transaction->changes_->record->CheckNotAborted());
   if (!is_attempt && !options.transaction_id.IsZero())
     REPOTXN_RETURN_IF_ERROR(outcomes_->CheckIdIsUnused(options.transaction_id));
   for (const RepositoryPath& path : options.repositories) {
@@ -89,7 +95,9 @@ CommitResult TransactionManager::Run(const RunOptions& options,
   call.limit = LimitOf(call.begin);
   CommitResult result;
   result.transaction_id = call.begin.transaction_id;
-  result.status = outcomes_->live()->Enter(call.begin.transaction_id, call.begin.request_id);
+  call.record = std::make_shared<TransactionRecord>(root_->clock()->Monotonic());
+  result.status =
+      outcomes_->live()->Enter(call.begin.transaction_id, call.begin.request_id, &call.record);
   if (!result.status.ok()) return result;
   const auto leave = absl::MakeCleanup([&] {
     if (!call.is_detached) {
@@ -105,6 +113,11 @@ CommitResult TransactionManager::Run(const RunOptions& options,
     result.attempts = attempt;
     if (result.outcome != CommitOutcome::kNotCommitted || !absl::IsAborted(result.status))
       return result;
+    call.record->Reopen();
+    if (absl::Status aborted = call.record->CheckNotAborted(); !aborted.ok()) {
+      result.status = std::move(aborted);
+      return result;
+    }
     // Standing in line costs no retry: it is done at most once between two conflicts.
     if (!call.was_put_off) {
       if (retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline) {
@@ -142,7 +155,7 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   CommitResult result;
   result.transaction_id = call->begin.transaction_id;
   call->was_put_off = false;
-  auto transaction = Begin(call->begin, true);
+  auto transaction = Open(call->begin, call->record);
   result.status = transaction.status();
   if (!result.status.ok()) return result;
   StagedChanges* const changes = (*transaction)->changes_.get();
@@ -158,6 +171,7 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   if (call->is_id_given || call->is_retry)
     result.status.Update(outcomes_->CheckIdIsUnused(changes->id, call->is_retry));
   if (result.status.ok()) result.status = body(**transaction);
+  call->memo = changes->memo;
   // If the body called Commit(), that outcome stands whatever the body returned.
   if (!result.status.ok() && !changes->result) return result;
   result = changes->result ? *changes->result : (*transaction)->Commit();
@@ -181,7 +195,7 @@ void TransactionManager::Pause(absl::Duration backoff, const storage::WaitLimit&
 }
 
 absl::Status TransactionManager::RecordRequest(absl::string_view request_id, bool is_fence) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, Begin(BeginOptions(), false));
+  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, Begin(BeginOptions()));
   StagedChanges* const changes = transaction->changes_.get();
   // It may have been recorded since the caller looked: this look is at the entry's own snapshot.
   REPOTXN_ASSIGN_OR_RETURN(const auto recorded,

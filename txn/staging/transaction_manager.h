@@ -28,9 +28,9 @@ class TransactionManager {
                      CommitPipeline* pipeline, OutcomeTable* outcomes, PayloadManager* payloads,
                      std::function<void()> wake_background);
 
-  // The attempts of one Run() share an id, which Run() registers and releases.
-  absl::StatusOr<std::unique_ptr<Transaction>> Begin(const BeginOptions& options,
-                                                     bool is_attempt = false);
+  absl::StatusOr<std::unique_ptr<Transaction>> Begin(const BeginOptions& options) {
+    return Open(options, nullptr);
+  }
   CommitResult Run(const RunOptions& options, absl::FunctionRef<absl::Status(Transaction&)> body);
   CommitResult OutcomeOf(const TransactionId& id);
   CommitResult OutcomeOfRequest(absl::string_view request_id, absl::Time issued_at);
@@ -45,7 +45,8 @@ class TransactionManager {
   struct RunCall {
     BeginOptions begin;
     storage::WaitLimit limit;
-    std::shared_ptr<RunMemo> memo = std::make_shared<RunMemo>();
+    std::shared_ptr<TransactionRecord> record;
+    std::shared_ptr<RunMemo> memo;
     absl::Status previous_conflict;
     bool is_detached = false;
     bool is_id_given = false;
@@ -57,6 +58,9 @@ class TransactionManager {
     bool is_impatient = false;  // A wait timed out, so later attempts do not queue.
   };
 
+  // `run_record` is null except for the attempts of Run(), which registers and releases their id.
+  absl::StatusOr<std::unique_ptr<Transaction>> Open(
+      const BeginOptions& options, const std::shared_ptr<TransactionRecord>& run_record);
   CommitResult RunAttempt(RunCall* call, absl::FunctionRef<absl::Status(Transaction&)> body);
   // Waits for the conflicting commit, then for a turn in the intent queue or for the backoff.
   void AwaitRetry(RunCall* call, const CommitResult& lost, absl::Duration backoff);

@@ -195,6 +195,7 @@ absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, c
   StagedRepository& repository = changes_->repositories[created.id];
   repository.id = created.id;
   repository.created = created;
+  changes_->record->AddPath(created.path);
   return created.id;
 }
 

@@ -30,6 +30,7 @@
 #include "storage/wait_limit.h"
 #include "txn/format/entry_effects.h"
 #include "txn/outcome.h"
+#include "txn/state/transaction_record.h"
 #include "wal/format/entry_codec.h"
 #include "wal/log/log_queue.h"
 #include "wal/lsn.h"
@@ -65,6 +66,8 @@ struct PendingCommit {
   wal::Lsn snapshot_lsn;
   storage::WaitLimit limit;
   bool is_of_store = false;  // housekeeping: stands in no queue
+  ShortName actor;           // for reports of conflicts
+  std::optional<absl::Duration> begun_at;  // monotonic; by default its first admission
   // Called once when the outcome of a detached commit is known; by any thread, with nothing held.
   std::function<void(const CommitResult&)> settle;
   // Called after `settle`, once the commit is destroyed and its admission released.

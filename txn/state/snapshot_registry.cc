@@ -163,6 +163,28 @@ std::vector<SnapshotRegistry::Ended> SnapshotRegistry::EndOldest(
   return ended;
 }
 
+std::vector<SnapshotRegistry::Ended> SnapshotRegistry::Interrupt(const TransactionId& id,
+                                                                 const absl::Status& why) {
+  std::vector<Ended> ended;
+  const storage::MutexLock lock(&mutex_);
+  for (auto it = open_.begin(); it != open_.end();) {
+    TransactionLife* const life = *it++;
+    if (life->id() != id || !life->Interrupt(why)) continue;
+    ended.push_back(Ended{id, life->is_attempt()});
+    Unlink(life);
+  }
+  return ended;
+}
+
+absl::flat_hash_map<TransactionId, SnapshotRegistry::Use> SnapshotRegistry::Uses() const {
+  absl::flat_hash_map<TransactionId, Use> uses;
+  const storage::MutexLock lock(&mutex_);
+  for (const TransactionLife* life : open_) {
+    uses[life->id()] = {life->registered_lsn_, children_.contains(life->id()) ? std::nullopt : life->IdleSince()};
+  }
+  return uses;
+}
+
 wal::Lsn SnapshotRegistry::OldestReaderLocked() const {
   return readers_.empty() ? wal::Lsn(committed_->load(std::memory_order_acquire)) : readers_.begin()->first;
 }

@@ -10,7 +10,7 @@
 //
 // Invariants
 //   I1  Open transactions stand in the order of their snapshots.
-//   I2  A transaction is let go exactly once, by the call of Close(), EndIdle() or EndOldest() that says so.
+//   I2  A transaction is let go exactly once, by the call of Close(), EndIdle(), EndOldest() or Interrupt() that says so.
 //
 // Thread-safe. Mutex: rank kRegistry; below it those of the lives.
 #ifndef REPOTXN_TXN_SNAPSHOT_REGISTRY_H_
@@ -21,6 +21,7 @@
 #include <list>
 #include <map>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -78,6 +79,15 @@ class SnapshotRegistry {
   // Ends those with the oldest snapshot, when that is before the newest committed LSN. `why` is asked for the reason.
   std::vector<Ended> EndOldest(absl::FunctionRef<absl::Status(wal::Lsn snapshot)> why)
       ABSL_LOCKS_EXCLUDED(mutex_);
+  // Ends the transaction `id`, now or with its call that is under way.
+  std::vector<Ended> Interrupt(const TransactionId& id, const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  struct Use {
+    wal::Lsn snapshot_lsn;
+    std::optional<absl::Duration> idle_since;  // Unset while a call or a Git child works for it.
+  };
+  // Of each open transaction.
+  absl::flat_hash_map<TransactionId, Use> Uses() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Smallest snapshot that reads versions and history, or the committed LSN when there is none: what every later
   // Enter() and Open() is at or above.

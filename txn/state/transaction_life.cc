@@ -49,6 +49,22 @@ void TransactionLife::Fail(const absl::Status& why) {
   asked_.Update(why);  // I2
 }
 
+bool TransactionLife::Interrupt(const absl::Status& why) {
+  REPOTXN_DCHECK(!why.ok());
+  const storage::MutexLock lock(&mutex_);
+  if (!end_.ok()) return false;
+  asked_.Update(why);  // I2
+  has_failed_ = true;
+  if (calls_ > 0) return false;
+  end_ = asked_;
+  return true;
+}
+
+std::optional<absl::Duration> TransactionLife::IdleSince() const {
+  const storage::MutexLock lock(&mutex_);
+  return calls_ > 0 ? std::nullopt : std::optional(used_at_);
+}
+
 void TransactionLife::NoteUse(absl::Duration now) {
   const storage::MutexLock lock(&mutex_);
   used_at_ = std::max(used_at_, now);

@@ -48,6 +48,10 @@ class TransactionLife {
   void ExemptCall() ABSL_LOCKS_EXCLUDED(mutex_);
   // Ends the transaction with the call under way, exempt or not, and refuses nested calls at once.
   void Fail(const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
+  // End(), but a call under way is treated as by Fail().
+  [[nodiscard]] bool Interrupt(const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
+  // When its last call ended; nothing during a call.
+  std::optional<absl::Duration> IdleSince() const ABSL_LOCKS_EXCLUDED(mutex_);
   // A Git child of it went away.
   void NoteUse(absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
   // End() when no call is under way and the last one ended at or before `since`; else nothing, and false.

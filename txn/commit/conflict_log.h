@@ -1,0 +1,80 @@
+// Remembers recent conflicts and counts them by key, in bounded memory. It is used outside the
+// critical section. A commit without a conflict only writes one slot, without a lock.
+//
+// Thread-safe. Mutex: rank kLeaf.
+#ifndef REPOTXN_TXN_COMMIT_CONFLICT_LOG_H_
+#define REPOTXN_TXN_COMMIT_CONFLICT_LOG_H_
+
+#include <array>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <tuple>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/time/time.h"
+#include "locks/lock_key.h"
+#include "locks/verdict.h"
+#include "storage/id128.h"
+#include "storage/sync.h"
+#include "txn/state/transaction_record.h"
+#include "wal/lsn.h"
+
+namespace repotxn::txn {
+
+class ConflictLog {
+ public:
+  struct Entry {
+    absl::Time time;
+    locks::CheckResult result;
+    locks::LockKey key;  // Only for Verdict::kConflict.
+    TransactionId loser;
+    ShortName loser_actor, winner_actor;
+  };
+  struct KeyCount {
+    int64_t conflicts = 0;
+    absl::Time last_time = absl::InfinitePast();
+  };
+  using KeyCounts = std::map<locks::LockKey, KeyCount>;
+
+  // The entry `lsn` may win conflicts from now on.
+  void NoteReserved(wal::Lsn lsn, const ShortName& actor);
+  // `key` is null if the snapshot was too old.
+  void Add(absl::Time now, const locks::CheckResult& result, const locks::LockKey* key,
+           const TransactionId& loser, const ShortName& loser_actor) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // Newest first.
+  std::vector<Entry> Recent(size_t limit) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Of about the hour before `now`.
+  KeyCounts CountsByKey(absl::Time now) const ABSL_LOCKS_EXCLUDED(mutex_);
+
+ private:
+  static constexpr size_t kActorSlots = 4096;
+
+  // A sequence lock: `actor` is valid if `lsn` has the same value before and after it is read.
+  struct ActorSlot {
+    std::atomic<uint64_t> lsn{0};
+    std::array<std::atomic<uint64_t>, std::tuple_size_v<ShortName::Words>> actor = {};
+  };
+  struct Window {
+    absl::Time start;
+    KeyCounts counts;
+  };
+
+  // Empty if it is not known.
+  ShortName ActorOf(wal::Lsn lsn) const;
+  void Count(const locks::LockKey& key, absl::Time now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  std::vector<ActorSlot> actors_ = std::vector<ActorSlot>(kActorSlots);  // By LSN.
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  std::vector<Entry> ring_ ABSL_GUARDED_BY(mutex_);
+  size_t added_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::deque<Window> windows_ ABSL_GUARDED_BY(mutex_);  // Oldest first.
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_COMMIT_CONFLICT_LOG_H_
