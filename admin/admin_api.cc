@@ -10,6 +10,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "admin/activity_calls.h"
 #include "admin/commit_reply.h"
 #include "admin/error_json.h"
 #include "admin/json_fields.h"
@@ -113,6 +114,11 @@ const std::vector<RouteRule>& Rules() {
       As(kLong, {"POST", "verify", VerifyNode, kAdmin, kStore, false, {"repository", "accept_files"}, {}, /*is_local=*/true}),
       {"GET", "consumers", ListLogConsumers, kRead, kStore, false, {}, {}, /*is_local=*/true},
       {"DELETE", "consumers/*", DropLogConsumer, kAdmin, kStore, false, {}, {}, /*is_local=*/true},
+      {"GET", "status", ShowStoreStatus, kRead, kStore, false, {}, {}, /*is_local=*/true},
+      {"GET", "activity", ShowActivity, kRead, kStore},
+      {"GET", "conflicts", ListConflicts, kRead, kStore, false, {"limit"}},
+      {"GET", "transactions", ListOpenTransactions, kRead, kStore, false, {"limit"}},
+      {"POST", "transactions/-/abort", AbortOpenTransaction, kAdmin, kStore},
       {"GET", "transactions/*", OutcomeOfTransaction, kPush, kStore},
       {"GET", "requests", OutcomeOfRequest, kAdmin, kHandler, false, {"id", "issued_at"}},
       {"GET", "cluster", nullptr, kRead, kStore},
@@ -297,6 +303,7 @@ RouteFacts AdminApi::Describe(absl::string_view method, absl::string_view path) 
   facts.is_cluster = rule->route == nullptr;
   facts.runs_on_owner = rule->needs > Right::kRead && !rule->is_local && !facts.is_cluster;
   facts.prefers_owner = rule->route == ShowHousekeeping || rule->route == ShowAllHousekeeping;
+  facts.prefers_owner |= rule->route == ShowActivity || rule->route == ListConflicts || rule->route == ListOpenTransactions;
   if (rule->prefix_rule == PrefixRule::kOwner) facts.repository = parts.owner;
   if (rule->prefix_rule == PrefixRule::kItem) facts.repository = parts.item;
   return facts;

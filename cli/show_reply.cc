@@ -90,6 +90,7 @@ ExitCode CodeOf(const admin::Reply& reply) {
   if (body.contains("error") || !reply.ok()) {
     return body.value("outcome", "") == "unknown" ? ExitCode::kUnknown : ExitCode::kRefused;
   }
+  if (!body.value("healthy", true)) return ExitCode::kFoundWrong;
   const bool is_wrong =
       body.value("damaged", false) || !body.value("identical", true) || !body.value("ok", true);
   // A comparison that has left out a node proves nothing about it.

@@ -22,6 +22,7 @@ std::vector<VerbGroup> AllVerbGroups() {
   // Backups.
 
   // The state of a running store.
+  groups.push_back(ActivityVerbs());
 
   return groups;
 }

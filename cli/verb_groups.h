@@ -30,6 +30,7 @@ VerbGroup RefHistoryVerbs();
 // Backups.
 
 // The state of a running store.
+VerbGroup ActivityVerbs();
 
 }  // namespace repotxn::cli
 

@@ -47,6 +47,32 @@ absl::Status CheckNotFromWebPage(const HttpRequest& request, const Route& route)
   return absl::OkStatus();
 }
 
+// A browser that has logged in to the status page adds the Basic credentials to every request for
+// this server, whichever site made it. Git routes need a Content-Type that other sites cannot send.
+absl::Status CheckNotCrossSite(const HttpRequest& request, const Route& route) {
+  if (route.kind != RequestKind::kRest ||
+      !absl::StartsWithIgnoreCase(request.Header("authorization"), "basic")) {
+    return absl::OkStatus();
+  }
+  bool is_foreign = false;
+  if (const absl::string_view site = request.Header("sec-fetch-site"); !site.empty()) {
+    is_foreign = site != "same-origin" && site != "none";
+  } else if (request.headers.contains("origin")) {
+    const absl::string_view origin = request.Header("origin");
+    const absl::string_view host = request.Header("host");
+    is_foreign = !absl::EqualsIgnoreCase(origin, absl::StrCat("http://", host)) &&
+                 !absl::EqualsIgnoreCase(origin, absl::StrCat("https://", host));
+  } else {
+    // Over plain HTTP a browser sends neither header with an image or link. The other site cannot
+    // read the reply, but looking up an outcome also fences it.
+    is_foreign = route.needs > Right::kRead && request.headers.contains("accept-language") &&
+                 absl::StartsWith(request.Header("user-agent"), "Mozilla/");
+  }
+  if (!is_foreign) return absl::OkStatus();
+  return absl::PermissionDeniedError(
+      "Basic credentials are not accepted from another site; send Authorization: Bearer");
+}
+
 absl::Status CheckCaller(const Caller& caller, const Route& route) {
   if (caller.right < route.needs) {
     return caller.right == Right::kNone
@@ -95,6 +121,7 @@ Authorization Authorizer::Authorize(const HttpRequest& request, const Route& rou
   result.caller = tokens->Judge(request.Header("authorization"));
   result.status =
       tokens->is_open() ? CheckNotFromWebPage(request, route) : CheckCaller(result.caller, route);
+  if (result.status.ok()) result.status = CheckNotCrossSite(request, route);
   return result;
 }
 

@@ -13,6 +13,7 @@
 #include "storage/clock.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/activity.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -107,6 +108,11 @@ void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, Respo
     if (!refuse_if_abandoned()) serve();
   };
   const auto forward = [&](const cluster::OwnerAddress& owner) {
+    // This node was the owner when the push arrived, and cannot abort it once it is forwarded.
+    if (const absl::Status ended = request.transaction ? request.transaction->End() : absl::OkStatus(); !ended.ok()) {
+      ReplyTextError(ended, out);
+      return cluster::ForwardResult::kSent;
+    }
     return refuse_if_abandoned() ? cluster::ForwardResult::kSent : Forward(owner, request, body, out, &failure);
   };
   out.SetHeld(true);

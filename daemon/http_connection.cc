@@ -165,6 +165,7 @@ void HttpConnection::BeginRequest() {
     request_->is_fully_read = false;
     return Enter(State::kAwaitResponse);
   }
+  exchange.Track(std::move(request_->admission.transaction));
   if (request_->admission.drops_body) {
     exchange.body().Break(absl::CancelledError("the request body was dropped"));
     request_->is_fully_read = parser_->is_complete();
@@ -186,6 +187,9 @@ bool HttpConnection::ReadBody() {
   }
   if (MonotonicNow() >= request_->deadline) {
     return FailBody(absl::DeadlineExceededError("the request timed out"));
+  }
+  if (const absl::Status aborted = exchange.CheckNotAborted(); !aborted.ok()) {
+    return FailBody(aborted);
   }
   const bool is_delivered = DeliverBody();
   if (!is_delivered || exchange.record().bytes_received > request_->admission.buffered_bytes)

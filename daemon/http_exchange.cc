@@ -10,6 +10,7 @@
 #include "storage/check.h"
 #include "storage/log.h"
 #include "storage/clock.h"
+#include "txn/activity.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -104,6 +105,19 @@ void HttpExchange::SetHeld(bool is_held) {
 bool HttpExchange::IsHeldLong() const {
   const int64_t since = held_since_ns_.load();
   return since >= 0 && storage::Clock::System()->Monotonic() - absl::Nanoseconds(since) >= kLongHold;
+}
+
+void HttpExchange::Track(std::shared_ptr<txn::TrackedTransaction> transaction) {
+  if (transaction == nullptr) return;
+  request_.transaction = std::move(transaction);
+  on_abort_.emplace(request_.transaction->cancellation(), [this] {
+    body_.Break(CheckNotAborted());
+    wake_();
+  });
+}
+
+absl::Status HttpExchange::CheckNotAborted() const {
+  return request_.transaction != nullptr ? request_.transaction->Check() : absl::OkStatus();
 }
 
 void HttpExchange::Break(const absl::Status& reason) {

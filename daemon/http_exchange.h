@@ -10,7 +10,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
 
 #include "absl/status/status.h"
@@ -62,6 +64,11 @@ class HttpExchange final : public ResponseWriter {
   size_t ResponsePieceBytes();
   // Makes the handler's next call on the body or the response fail with `reason`.
   void Break(const absl::Status& reason);
+  // Makes `transaction` that of the request, so that its abort breaks the body. Null does nothing.
+  // Call it before the handler starts.
+  void Track(std::shared_ptr<txn::TrackedTransaction> transaction);
+  // kCancelled if that transaction was aborted.
+  absl::Status CheckNotAborted() const;
   void NoteClientClosed() { has_client_closed_.store(true); }
 
   // The handler's side. Runs it, and answers 500 if it does not answer.
@@ -80,7 +87,7 @@ class HttpExchange final : public ResponseWriter {
   bool IsHeldLong() const;
 
  private:
-  const HttpRequest request_;
+  HttpRequest request_;
   const std::function<void()> wake_;
   Spool* const spool_;
   bool is_bulk_ = false;
@@ -95,6 +102,8 @@ class HttpExchange final : public ResponseWriter {
   std::atomic<bool> is_running_{false};
   std::atomic<bool> has_client_closed_{false};
   std::atomic<bool> is_broken_{false};
+  // Last, because its destructor waits for a callback that uses the members above.
+  std::optional<std::stop_callback<std::function<void()>>> on_abort_;
 };
 
 }  // namespace repotxn::daemon

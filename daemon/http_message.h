@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -19,6 +20,10 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "txn/object_staging.h"
+
+namespace repotxn::txn {
+class TrackedTransaction;
+}  // namespace repotxn::txn
 
 namespace repotxn::daemon {
 
@@ -35,6 +40,8 @@ struct HttpRequest {
   int hops = 0;
   // Another node has established what this read must show, and asks for it to be answered here or refused.
   bool is_delegated = false;
+  // Of a push: how it has been listed since its head arrived. May be null.
+  std::shared_ptr<txn::TrackedTransaction> transaction = {};
 
   // Empty when absent. `name` in lower case.
   absl::string_view Header(absl::string_view name) const;

@@ -38,6 +38,8 @@ struct Admission {
   bool watches_client = false;
   // HttpServerOptions::request_timeout does not apply. The idle and queue timeouts do.
   bool is_long = false;
+  // See HttpExchange::Track().
+  std::shared_ptr<txn::TrackedTransaction> transaction = {};
 };
 
 // A request that has been answered or abandoned. The references are valid during the call.

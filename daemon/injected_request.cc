@@ -96,6 +96,7 @@ bool InjectedRequest::Admit(HttpRequest request) {
   if (options_.admit) admission_ = options_.admit(request);
   if (admission_.is_long) request.deadline = absl::InfiniteFuture();
   exchange_ = dispatcher_.Open(std::move(request), [wakeup = wakeup_] { wakeup->Notify(); });
+  exchange_->Track(std::move(admission_.transaction));
   int64_t length = 0;
   if (absl::SimpleAtoi(exchange_->request().Header("content-length"), &length) &&
       length > options_.body_bytes_max) {

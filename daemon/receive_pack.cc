@@ -13,7 +13,8 @@ protocol::Request PushOf(const txn::RepositoryPath& path, absl::string_view acto
           .path = path,
           .actor = std::string(actor),
           .origin = request.peer,
-          .deadline = request.deadline};
+          .deadline = request.deadline,
+          .transaction = request.transaction};
 }
 
 }  // namespace

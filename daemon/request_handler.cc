@@ -10,8 +10,10 @@
 #include "daemon/error_reply.h"
 #include "daemon/forwarder.h"
 #include "daemon/read_ahead.h"
+#include "daemon/status_page.h"
 #include "storage/clock.h"
 #include "storage/errno_status.h"
+#include "txn/activity.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -114,7 +116,8 @@ std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
 Admission RequestHandler::Admit(const HttpRequest& request) const {
   const Route route = RouteOf(request);
   // A client without a token can use neither the spool nor the shared threads.
-  if (!authorizer_->Authorize(request, route).status.ok()) {
+  const Authorization authorization = authorizer_->Authorize(request, route);
+  if (!authorization.status.ok()) {
     return {.lane = kDenialLane, .drops_body = true};
   }
   if (route.kind == RequestKind::kProbe) return {.lane = kProbeLane, .drops_body = true};
@@ -124,7 +127,15 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
   } else if (route.is_git()) {
     admission = {kPushLane, std::numeric_limits<int64_t>::max()};
   } else if (route.is_long) {
-    admission = {.lane = kLongLane, .buffered_bytes = route.streams_body ? 0 : admission.buffered_bytes, .is_long = true};
+    admission = {.lane = kLongLane,
+                 .buffered_bytes = route.streams_body ? 0 : admission.buffered_bytes,
+                 .is_long = true};
+  }
+  if (route.kind == RequestKind::kPush && (node_ == nullptr || node_->is_owner())) {
+    if (const auto path = txn::RepositoryPath::ParseUrl(route.repository); path.ok()) {
+      admission.transaction =
+          store_->activity()->Track(authorization.caller.name, request.peer, *path);
+    }
   }
   if (node_ == nullptr) return admission;
   if (request.is_delegated && !route.is_long) admission.lane = kDelegatedLane;
@@ -178,6 +189,8 @@ void RequestHandler::Serve(const Route& route, const Caller& caller, const HttpR
 void RequestHandler::Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
                               const BodyReader& body, ResponseWriter& out) {
   if (route.kind == RequestKind::kProbe) return Probe(request, out);
+  if (route.is_page) return ServeStatusPage(request, out);
+  if (route.is_status && node_ != nullptr) return ServeNodeStatus(node_, request, out);
   if (route.kind == RequestKind::kOther)
     return ReplyTextError(absl::NotFoundError("no such endpoint"), out);
   if (const absl::Status url = CheckNoEncodedSeparator(request); !url.ok())

@@ -9,6 +9,7 @@
 #include "absl/strings/strip.h"
 #include "admin/admin_api.h"
 #include "daemon/rest.h"
+#include "daemon/status_page.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -58,6 +59,7 @@ Route RestRouteOf(absl::string_view method, absl::string_view path) {
   route.is_read = !facts.is_cluster && (method == "GET" || method == "HEAD");
   route.is_node_local = facts.is_local || absl::StripSuffix(path, "/") == "scrub";
   route.prefers_owner = facts.prefers_owner;
+  route.is_status = route.is_read && absl::StripSuffix(path, "/") == "status";
   route.is_long = facts.kind != admin::CallKind::kShort;
   route.streams_body = facts.kind == admin::CallKind::kUpload;
   route.repository = std::move(facts.repository);
@@ -78,6 +80,11 @@ Route RouteOf(const HttpRequest& request) {
     return route;
   }
   const std::string method = request.method == "HEAD" ? "GET" : request.method;
+  if (method == "GET" && (path == "/" || absl::StartsWith(path, kPageFilesPrefix))) {
+    route.needs = Right::kRead;
+    route.is_page = true;
+    return route;
+  }
   for (const GitRule& rule : kGitRules) {
     if (method != rule.method) continue;
     if (!rule.service.empty() && request.Query("service") != rule.service) continue;
@@ -111,8 +118,7 @@ bool NamesGitService(const HttpRequest& request) {
 }
 
 std::vector<std::string> RouteNames() {
-  std::vector<std::string> names;
-  names.reserve(kProbeRules.size() + kGitRules.size());
+  std::vector<std::string> names = {"GET /", absl::StrCat("GET ", kPageFilesPrefix, "*")};
   for (const ProbeRule& rule : kProbeRules) names.push_back(absl::StrCat("GET ", rule.path));
   for (const GitRule& rule : kGitRules) {
     names.push_back(absl::StrCat(rule.method, " /*", rule.suffix,

@@ -3,6 +3,7 @@
 //   /<path>.git/info/refs?service=git-upload-pack|git-receive-pack
 //   /<path>.git/git-upload-pack, /<path>.git/git-receive-pack      the suffix .git is optional
 //   /healthz, /readyz, /readyz/read, /metrics
+//   /, /-/<file>                                                   the status page
 //   /api/...                                                       the table in admin/admin_api.cc
 //
 // Pure and thread-safe.
@@ -27,6 +28,10 @@ struct Route {
   bool is_store_wide = true;
   // A fetch or its advertisement.
   bool is_upload = false;
+  // The status page or one of its files.
+  bool is_page = false;
+  // GET /api/status.
+  bool is_status = false;
   // Handled by ClusterApi, which does its own forwarding.
   bool is_cluster = false;
   // In a cluster, it is forwarded to the node that owns the log.

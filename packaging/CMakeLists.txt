@@ -5,6 +5,9 @@ set(service COMPONENT service EXCLUDE_FROM_ALL)
 install(FILES repotxnd.service DESTINATION /lib/systemd/system ${service})
 install(FILES repotxnd.conf DESTINATION /etc/repotxn ${service})
 install(FILES ../LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME copyright ${service})
+# repotxnd contains Chart.js.
+set(chart_copyright /usr/share/doc/libjs-chart.js/copyright)
+install(FILES ${chart_copyright} DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME copyright.chart.js OPTIONAL ${service})
 install(DIRECTORY ../docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR} ${service})
 
 set(CPACK_GENERATOR DEB)

@@ -108,7 +108,7 @@ class PushHooks {
   std::unique_ptr<HookWorkspace> workspace_;
   std::string path_;  // The repository's, when the copy was made.
   bool is_finishing_ = false;
-  wal::Lsn lsn_;      // The push's, once it has committed.
+  wal::Lsn lsn_;  // The push's, once it has committed.
   // Commands that the server's update hook has seen before the repository's proc-receive.
   absl::flat_hash_set<size_t> seen_by_server_;
   // The updates whose outcome reference-transaction has not heard yet.

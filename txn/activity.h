@@ -115,6 +115,9 @@ class Activity {
  public:
   virtual ~Activity() = default;
 
+  // False on a follower in a cluster.
+  virtual bool is_owner() const = 0;
+
   // Oldest first.
   virtual std::vector<OpenTransaction> OpenTransactions() = 0;
 

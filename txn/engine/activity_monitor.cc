@@ -96,11 +96,12 @@ const char* ConflictKindName(locks::KeyKind kind) {
 }  // namespace
 
 ActivityMonitor::ActivityMonitor(StoreRoot* root, CommittedState* state, OutcomeTable* outcomes,
-                                 Committer* committer)
+                                 CommitPipeline* pipeline)
     : root_(root),
       state_(state),
       outcomes_(outcomes),
-      committer_(committer),
+      pipeline_(pipeline),
+      committer_(pipeline->committer()),
       disk_(root->file_system(), root->clock()),
       sampled_at_(root->clock()->Monotonic()) {}
 
@@ -164,8 +165,8 @@ absl::Status ActivityMonitor::Abort(const TransactionId& id, absl::string_view b
       by.empty() ? "an administrator" : absl::StrCat("the administrator ", ShortName(by).text());
   REPOTXN_ASSIGN_OR_RETURN(
       const std::shared_ptr<TransactionRecord> record,
-      outcomes_->live()->Abort(id, absl::CancelledError(absl::StrCat(
-                                       "transaction ", id.ToHex(), " was aborted by ", who))));
+      outcomes_->live()->Abort(id, absl::CancelledError(absl::StrCat("transaction ", id.ToHex(),
+                                                                     " was aborted by ", who))));
   // An attempt that opens its snapshot after this looks at the record itself.
   for (const SnapshotRegistry::Ended& ended :
        state_->registry()->Interrupt(id, record->CheckNotAborted())) {

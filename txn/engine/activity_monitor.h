@@ -14,7 +14,7 @@
 #include "storage/sync.h"
 #include "storage/time_histogram.h"
 #include "txn/activity.h"
-#include "txn/commit/committer.h"
+#include "txn/commit/commit_pipeline.h"
 #include "txn/commit/outcome_table.h"
 #include "txn/engine/disk_meter.h"
 #include "txn/state/committed_state.h"
@@ -25,11 +25,12 @@ namespace repotxn::txn {
 class ActivityMonitor final : public Activity {
  public:
   ActivityMonitor(StoreRoot* root, CommittedState* state, OutcomeTable* outcomes,
-                  Committer* committer);
+                  CommitPipeline* pipeline);
 
   // Part of each round of background work.
   void RunRound();
 
+  bool is_owner() const override { return !pipeline_->is_follower(); }
   std::vector<OpenTransaction> OpenTransactions() override;
   absl::Status Abort(const TransactionId& id, absl::string_view by) override;
   std::shared_ptr<TrackedTransaction> Track(absl::string_view actor, absl::string_view origin,
@@ -50,6 +51,7 @@ class ActivityMonitor final : public Activity {
   StoreRoot* const root_;
   CommittedState* const state_;
   OutcomeTable* const outcomes_;
+  CommitPipeline* const pipeline_;
   Committer* const committer_;
   DiskMeter disk_;
 

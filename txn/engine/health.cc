@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "txn/activity.h"
+#include "txn/backup.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {
@@ -29,10 +30,10 @@ void CheckWriteHealth(Store& store, std::vector<HealthReason>& reasons) {
   }
   if (metrics.repositories_set_aside > 0) {
     reasons.push_back(
-        {"set_aside", absl::StrCat("repositories whose directories cannot be written: ",
-                                   metrics.repositories_set_aside, " (",
-                                   absl::StrJoin(store.activity()->RepositoriesSetAside(), "; "),
-                                   ")")});
+        {"set_aside",
+         absl::StrCat(
+             "repositories whose directories cannot be written: ", metrics.repositories_set_aside,
+             " (", absl::StrJoin(store.activity()->RepositoriesSetAside(), "; "), ")")});
   }
   if (metrics.discrepancies > 0) {
     reasons.push_back({"discrepancies",
@@ -47,9 +48,23 @@ void CheckScrubHealth(const ScrubOverview& scrub, std::vector<HealthReason>& rea
     reasons.push_back({"damage", absl::StrCat("meta/ is damaged: ", scrub.metadata.message())});
   }
   if (scrub.damaged.empty()) return;
-  reasons.push_back({"damage", absl::StrCat("damaged repositories: ", scrub.repositories_damaged,
-                                            ", such as ", scrub.damaged.front().path,
-                                            "; see `scrub status`")});
+  reasons.push_back(
+      {"damage", absl::StrCat("damaged repositories: ", scrub.repositories_damaged, ", such as ",
+                              scrub.damaged.front().path, "; see `scrub status`")});
+}
+
+void CheckBackupHealth(const BackupStatus& backup, std::vector<HealthReason>& reasons) {
+  if (!backup.last_error.empty()) {
+    reasons.push_back({"backup_failed", "the last backup failed: " + backup.last_error});
+  }
+  if (!backup.archive_error.empty()) {
+    reasons.push_back({"archive_failing", "the log cannot be archived: " + backup.archive_error});
+  }
+  if (const auto& gap = backup.archive_gap) {
+    reasons.push_back(
+        {"archive_gap", absl::StrCat("the archive lacks LSN ", gap->first.value(), " to ",
+                                     gap->last.value(), ": ", gap->reason, "; take a backup")});
+  }
 }
 
 void CheckHousekeepingHealth(const HousekeepingOverview& housekeeping,
@@ -78,11 +93,12 @@ std::vector<HealthReason> CheckHealth(Store& store) {
   CheckScrubHealth(store.ScrubStatus(), reasons);
   for (const ConsumerInfo& consumer : store.ListConsumers()) {
     if (!consumer.is_dropped) continue;
-    reasons.push_back(
-        {"consumer_dropped", absl::StrCat("consumer ", consumer.name,
-                                          " lagged too far and has missed the entries after LSN ",
-                                          consumer.acknowledged.value(), "; see `consumers drop`")});
+    reasons.push_back({"consumer_dropped",
+                       absl::StrCat("consumer ", consumer.name,
+                                    " lagged too far and has missed the entries after LSN ",
+                                    consumer.acknowledged.value(), "; see `consumers drop`")});
   }
+  CheckBackupHealth(store.backups()->Status(), reasons);
   CheckHousekeepingHealth(store.HousekeepingStatus(), reasons);
   std::stable_partition(reasons.begin(), reasons.end(),
                         [](const HealthReason& reason) { return !reason.is_warning; });

@@ -157,8 +157,8 @@ void Store::Impl::Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogT
   pipeline_ =
       std::make_unique<CommitPipeline>(&root_, state_.get(), role_.get(), payloads_.get(),
                                        applier_.get(), std::move(log), tail, std::move(queue));
-  activity_ = std::make_unique<ActivityMonitor>(&root_, state_.get(), outcomes_.get(),
-                                                pipeline_->committer());
+  activity_ =
+      std::make_unique<ActivityMonitor>(&root_, state_.get(), outcomes_.get(), pipeline_.get());
   transactions_ =
       std::make_unique<TransactionManager>(&root_, state_.get(), applier_.get(), pipeline_.get(),
                                            outcomes_.get(), payloads_.get(), Waker());
