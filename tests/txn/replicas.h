@@ -36,11 +36,12 @@ class Replicas {
     REPOTXN_RETURN_IF_ERROR(replica(0).Found(names_));
     return replica(0).TakeOver();
   }
-  absl::Status Open(size_t node) {
+  absl::Status Open(size_t node, const txn::StoreOptions& options = World::Options()) {
     Member& member = *nodes_[node];
     if (member.link == nullptr) Connect(node);
     member.faulty.push_back(std::make_unique<FaultFileSystem>(&member.world.fs()));
-    return member.world.OpenIn({&faulty(node), &member.world.clock(), &member.world.random(), &member.replication});
+    return member.world.OpenIn({&faulty(node), &member.world.clock(), &member.world.random(), &member.replication},
+                               options);
   }
   // Makes the disk of a node that is not open a copy of another's.
   absl::StatusOr<txn::CopiedStore> Copy(size_t node, size_t from, const std::vector<wal::NodeName>& witnesses = {}) {

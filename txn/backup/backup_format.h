@@ -2,6 +2,7 @@
 //
 //   store-<family>                          whose backups these are; empty
 //   backups/<id>.backup                     one frame with a Descriptor
+//   completed/<id>                          shows that the descriptor was written; empty
 //   data/<file id>.data                     frames, shared between backups
 //   archive/<incarnation>/<n>/<first LSN>-<last LSN>-<file id>.log
 //                                           a segment of the log; n is first LSN / kShardEntries
@@ -149,6 +150,7 @@ std::string GapReasonText(GapReason reason);
 
 inline constexpr absl::string_view kFamilyFilePrefix = "store-";
 inline storage::StorePath BackupsDirectory() { return storage::StorePath::Literal("backups"); }
+inline storage::StorePath CompletedDirectory() { return storage::StorePath::Literal("completed"); }
 inline storage::StorePath DataDirectory() { return storage::StorePath::Literal("data"); }
 inline storage::StorePath ArchiveDirectory() { return storage::StorePath::Literal("archive"); }
 inline storage::StorePath DamagedDirectory() { return storage::StorePath::Literal("damaged"); }

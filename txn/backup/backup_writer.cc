@@ -347,7 +347,12 @@ absl::Status WriteDescriptor(DirectorySession* session, const Descriptor& descri
   REPOTXN_ASSIGN_OR_RETURN(const auto file, session->CreateFile(id, /*seed=*/0));
   REPOTXN_RETURN_IF_ERROR(file->AppendFrame(content).status());
   REPOTXN_RETURN_IF_ERROR(file->Close());
-  return session->Publish({{id, DescriptorPath(descriptor.info.id)}});
+  REPOTXN_RETURN_IF_ERROR(session->Publish({{id, DescriptorPath(descriptor.info.id)}}));
+  storage::FileSystem& fs = *session->file_system();
+  absl::Status noted = storage::MakeDirectories(fs, CompletedDirectory());
+  noted.Update(storage::WriteFile(fs, CompletedDirectory() / descriptor.info.id, ""));
+  IgnoreBecause(noted, "the file only reveals a lost descriptor; the backup is complete");
+  return absl::OkStatus();
 }
 
 }  // namespace

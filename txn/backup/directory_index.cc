@@ -74,12 +74,15 @@ absl::StatusOr<std::vector<SegmentMark>> ReadSegmentMarks(storage::FileSystem* f
 
 absl::StatusOr<DirectoryIndex> DirectoryIndex::Load(storage::FileSystem* fs, Scope scope) {
   DirectoryIndex index(fs);
-  REPOTXN_ASSIGN_OR_RETURN(const auto descriptors, ListIfPresent(fs, BackupsDirectory()));
-  for (const storage::DirectoryEntry& entry : descriptors) {
-    if (const auto id = ParseDescriptorName(entry.name)) {
-      REPOTXN_RETURN_IF_ERROR(index.LoadBackup(*id));
+  std::set<std::string> ids;
+  for (const auto& [directory, suffix] :
+       {std::pair(CompletedDirectory(), ".backup"), std::pair(BackupsDirectory(), "")}) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs, directory));
+    for (const storage::DirectoryEntry& entry : entries) {
+      if (const auto id = ParseDescriptorName(entry.name + suffix)) ids.insert(*id);
     }
   }
+  for (const std::string& id : ids) REPOTXN_RETURN_IF_ERROR(index.LoadBackup(id));
   std::sort(index.backups_.begin(), index.backups_.end(), [](const auto& a, const auto& b) {
     return std::tie(a.sequence, a.info.id) < std::tie(b.sequence, b.info.id);
   });

@@ -73,7 +73,6 @@ class DirectoryVerifier {
           absl::StrCat("damaged/: cannot record the result, so make the next backup a full one: ",
                        stored.message()));
     }
-    REPOTXN_RETURN_IF_ERROR(NoteUnusedData());
     return std::move(report_);
   }
 
@@ -144,20 +143,6 @@ class DirectoryVerifier {
     }
   }
 
-  // The only trace of a descriptor that a copy of the directory has left out.
-  absl::Status NoteUnusedData() {
-    if (!index_.unreadable().empty()) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs_, DataDirectory()));
-    for (const storage::DirectoryEntry& entry : entries) {
-      const auto id = ParseDataName(entry.name);
-      if (!id || data_.contains(*id)) continue;
-      report_.listing.problems.push_back(
-          DataPath(*id).text() +
-          ": belongs to no backup; either a file in backups/ is missing or a run was interrupted");
-    }
-    return absl::OkStatus();
-  }
-
   storage::FileSystem* const fs_;
   DirectoryIndex index_;
   ProgressMeter meter_;
@@ -187,11 +172,14 @@ class DirectoryPruner {
     if (!report_.removed.empty()) REPOTXN_RETURN_IF_ERROR(CheckNewestGood());
     REPOTXN_RETURN_IF_ERROR(meter_.Begin("removing files"));
     for (const BackupInfo& info : report_.removed) {
+      REPOTXN_RETURN_IF_ERROR(Remove(CompletedDirectory() / info.id));
+    }
+    REPOTXN_RETURN_IF_ERROR(Sync(CompletedDirectory()));
+    for (const BackupInfo& info : report_.removed) {
       REPOTXN_RETURN_IF_ERROR(Remove(DescriptorPath(info.id)));
     }
     // Also if none was removed now: an earlier run may have died before this sync.
-    const absl::Status synced = fs_->SyncDirectory(BackupsDirectory());
-    if (!options_.dry_run && !absl::IsNotFound(synced)) REPOTXN_RETURN_IF_ERROR(synced);
+    REPOTXN_RETURN_IF_ERROR(Sync(BackupsDirectory()));
     // What an unreadable descriptor needs is unknown, and another copy may repair it.
     if (!keeps_unreadable_) {
       REPOTXN_RETURN_IF_ERROR(RemoveData());
@@ -281,6 +269,11 @@ class DirectoryPruner {
     return absl::OkStatus();
   }
 
+  absl::Status Sync(const storage::StorePath& directory) {
+    const absl::Status synced = options_.dry_run ? absl::OkStatus() : fs_->SyncDirectory(directory);
+    return absl::IsNotFound(synced) ? absl::OkStatus() : synced;
+  }
+
   absl::Status RemoveWithMark(const storage::StorePath& path, FileId id) {
     REPOTXN_RETURN_IF_ERROR(Remove(path));
     return index_.marks().contains(id) ? Remove(DamagedDirectory() / FileIdText(id))
@@ -308,9 +301,10 @@ class DirectoryPruner {
         if (backup->info.incarnation == incarnation) oldest = std::min(oldest, backup->end.lsn);
       }
       // A history without a backup may be a new one, whose first backup is still to come.
-      const bool is_new =
-          oldest == wal::Lsn::Max() && files.back().segment.written_at >= kept_.back()->info.time;
-      if (is_new) continue;
+      const auto is_recent = [this](const SegmentFile& file) {
+        return file.segment.written_at >= kept_.back()->info.time;
+      };
+      if (oldest == wal::Lsn::Max() && std::any_of(files.begin(), files.end(), is_recent)) continue;
       for (const SegmentFile& file : files) {
         if (file.name.last > oldest) continue;
         REPOTXN_RETURN_IF_ERROR(RemoveWithMark(file.path, file.name.id));

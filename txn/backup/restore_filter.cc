@@ -89,6 +89,7 @@ absl::StatusOr<RestoreFilter> RestoreFilter::Create(storage::FileSystem* directo
     return absl::NotFoundError(
         absl::StrCat("there was no repository ", path, " at LSN ", plan.lsn.value()));
   }
+  REPOTXN_ASSIGN_OR_RETURN(filter.link_, layout::Repositories().Child(path + ".git"));
   std::set<RepositoryId>& wanted = filter.wanted_.emplace();
   for (std::vector<RepositoryId> left = {*row.repository}; !left.empty();) {
     const RepositoryId id = left.back();
@@ -114,7 +115,8 @@ bool RestoreFilter::KeepsRow(absl::string_view key) const {
 }
 
 bool RestoreFilter::KeepsFile(const storage::StorePath& path) const {
-  return !wanted_ || std::any_of(wanted_->begin(), wanted_->end(), [&path](const RepositoryId& id) {
+  if (!wanted_ || link_.IsWithin(path)) return true;
+  return std::any_of(wanted_->begin(), wanted_->end(), [&path](const RepositoryId& id) {
     const storage::StorePath directory = layout::RepositoryDirectory(id);
     return path.IsWithin(directory) || directory.IsWithin(path);
   });

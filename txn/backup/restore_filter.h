@@ -26,6 +26,7 @@ class RestoreFilter {
   bool Keeps(const RepositoryId& id) const { return !wanted_ || wanted_->contains(id); }
 
   std::optional<std::set<RepositoryId>> wanted_;
+  storage::StorePath link_;
 };
 
 // Visits the rows of a backup in key order.

@@ -1,0 +1,47 @@
+// The formats of a backup directory: what decodes encodes to the same bytes, and no file lies
+// outside repositories/.
+#include <cstdint>
+#include <cstdlib>
+#include <string>
+#include <utility>
+
+#include "txn/backup/backup_format.h"
+#include "txn/backup/entry_stream.h"
+#include "txn/format/layout.h"
+
+namespace {
+
+namespace backup = repotxn::txn::backup;
+
+template <typename T, typename Encode>
+void CheckBackupRoundTrip(absl::string_view bytes, const absl::StatusOr<T>& value, Encode encode) {
+  if (value.ok() && encode(*value) != bytes) std::abort();
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
+  const absl::string_view bytes(reinterpret_cast<const char*>(data), size);
+  CheckBackupRoundTrip(bytes, backup::DecodeDescriptor(bytes), backup::EncodeDescriptor);
+  CheckBackupRoundTrip(bytes, backup::DecodeSegment(bytes), backup::EncodeSegment);
+  CheckBackupRoundTrip(bytes, backup::DecodeChunkRef(bytes), backup::EncodeChunkRef);
+  CheckBackupRoundTrip(bytes, backup::DecodeBackupStatus(bytes), backup::EncodeBackupStatus);
+  const auto item = backup::DecodeItem(bytes);
+  CheckBackupRoundTrip(bytes, item, backup::EncodeItem);
+  if (item.ok() && !item->file.path.IsWithin(repotxn::txn::layout::Repositories())) std::abort();
+  const auto marks = backup::DecodeSegmentMarks(bytes);
+  if (marks.ok() != (size % backup::kSegmentMarkBytes == 0)) std::abort();
+  const auto frame = backup::DecodeFrame(0, 0, bytes);
+  if (frame.ok() && frame->size() + backup::kFrameHeaderBytes != size) std::abort();
+  const auto name = backup::ParseSegmentName(bytes);
+  if (name && backup::SegmentPath({}, *name).Name() != bytes) std::abort();
+  const auto id = backup::ParseDescriptorName(bytes);
+  if (id && backup::DescriptorPath(*id).Name() != bytes) std::abort();
+
+  backup::PieceReader in([left = bytes](std::string*) mutable {
+    return absl::StatusOr<absl::string_view>(std::exchange(left, {}));
+  });
+  const auto entry = backup::ReadEntry(&in);
+  if (entry.ok() && backup::AdoptsDirectory(entry->manifest)) std::abort();
+  return 0;
+}
