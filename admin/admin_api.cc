@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "admin/activity_calls.h"
+#include "admin/backup_calls.h"
 #include "admin/commit_reply.h"
 #include "admin/error_json.h"
 #include "admin/json_fields.h"
@@ -55,6 +56,11 @@ struct RouteRule {
 RouteRule As(CallKind kind, RouteRule rule) {
   rule.kind = kind;
   return rule;
+}
+
+template <BackupRoute kRoute>
+absl::StatusOr<Reply> WithBackupHost(const Matched& matched) {
+  return kRoute(&matched.store, *matched.backup_host, matched.call);
 }
 
 // A write through this interface runs no hook and ignores the repository's push settings, so every
@@ -119,6 +125,12 @@ const std::vector<RouteRule>& Rules() {
       {"GET", "conflicts", ListConflicts, kRead, kStore, false, {"limit"}},
       {"GET", "transactions", ListOpenTransactions, kRead, kStore, false, {"limit"}},
       {"POST", "transactions/-/abort", AbortOpenTransaction, kAdmin, kStore},
+      As(kLong, {"GET", "backups", WithBackupHost<ServeBackupList>, kAdmin, kStore, false, {"directory"}, {}, true}),
+      As(kLong, {"POST", "backups", WithBackupHost<ServeBackupCreate>, kAdmin, kStore, true, {}, {}, true}),
+      As(kLong, {"POST", "backups/verify", WithBackupHost<ServeBackupVerify>, kAdmin, kStore, true, {}, {}, true}),
+      As(kLong, {"POST", "backups/prune", WithBackupHost<ServeBackupPrune>, kAdmin, kStore, true, {}, {}, true}),
+      As(kLong, {"POST", "backups/restore", WithBackupHost<ServeBackupRestore>, kAdmin, kStore, true, {}, {}, true}),
+      As(kUpload, {"POST", "backups/receive", WithBackupHost<ServeBackupReceive>, kAdmin, kStore, false, {"path"}}),
       {"GET", "transactions/*", OutcomeOfTransaction, kPush, kStore},
       {"GET", "requests", OutcomeOfRequest, kAdmin, kHandler, false, {"id", "issued_at"}},
       {"GET", "cluster", nullptr, kRead, kStore},
@@ -154,7 +166,7 @@ std::pair<absl::string_view, absl::string_view> CutAtSlash(absl::string_view pat
 Parts PartsOf(absl::string_view path) {
   Parts parts;
   const auto [collection, rest] = CutAtSlash(path);
-  if (collection == "cluster") return {std::string(path), "", ""};
+  if (collection == "cluster" || collection == "backups") return {std::string(path), "", ""};
   absl::string_view item = rest;
   parts.resource = std::string(collection);
   const size_t end = rest.find(kOwnerEnd);
@@ -261,7 +273,9 @@ absl::StatusOr<RepositoryId> OpenSame(const Matched& matched, txn::Transaction& 
   return absl::FailedPreconditionError(absl::StrCat("repository ", path.text(), " was replaced during the request"));
 }
 
-Reply AdminApi::Handle(const Call& call) const {
+Reply AdminApi::Handle(const Call& call) const { return Handle(call, BackupHost()); }
+
+Reply AdminApi::Handle(const Call& call, const BackupHost& backup_host) const {
   const Parts parts = PartsOf(call.path);
   bool is_known = false;
   const RouteRule* rule = FindRule(call.method, parts.resource, &is_known);
@@ -276,7 +290,7 @@ Reply AdminApi::Handle(const Call& call) const {
   const absl::Status shape = CheckShape(*rule, call);
   if (!shape.ok()) return ErrorReply(shape);
   const auto run = [&] {
-    absl::StatusOr<Reply> result = rule->route({*store_, call, parts.owner, parts.item});
+    absl::StatusOr<Reply> result = rule->route({*store_, call, parts.owner, parts.item, {}, &backup_host});
     return result.ok() ? *std::move(result) : ErrorReply(result.status());
   };
   Reply reply = rule->on_repeat ? RunWithRequestId(*store_, call, *rule->on_repeat, run) : run();

@@ -43,6 +43,8 @@ struct RouteFacts {
   bool is_local = false;  // No other node may answer it.
 };
 
+struct BackupHost;
+
 class AdminApi {
  public:
   // `store` must outlive it.
@@ -50,6 +52,8 @@ class AdminApi {
 
   // Enforces call.prefix. The caller has checked the right.
   Reply Handle(const Call& call) const;
+  // The same, for a server whose backup routes have a directory (admin/backup_calls.h).
+  Reply Handle(const Call& call, const BackupHost& backup_host) const;
   // Whether it needs more than the right to read. Looks at method and path only.
   static bool NeedsWrite(const Call& call);
   // `method` and `path` as in a Call.

@@ -18,6 +18,8 @@
 
 namespace repotxn::admin {
 
+struct BackupHost;
+
 // A call with the parts of its path.
 struct Matched {
   txn::Store& store;
@@ -26,6 +28,7 @@ struct Matched {
   std::string item;   // what is named behind the resource; may be empty
   // What each path named when OpenSame() first opened it.
   mutable std::map<std::string, RepositoryId> opened = {};
+  const BackupHost* backup_host = nullptr;
 };
 
 using Route = absl::StatusOr<Reply> (*)(const Matched& matched);

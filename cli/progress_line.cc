@@ -14,6 +14,8 @@ namespace {
 
 constexpr absl::Duration kRedrawPeriod = absl::Milliseconds(100);
 
+}  // namespace
+
 std::string ProgressAmount(int64_t amount, storage::Progress::Unit unit) {
   if (unit == storage::Progress::Unit::kItems) return absl::StrCat(amount);
   if (amount < 1024) return absl::StrCat(amount, " B");
@@ -22,8 +24,6 @@ std::string ProgressAmount(int64_t amount, storage::Progress::Unit unit) {
   for (; value >= 1024; ++prefix) value /= 1024;
   return absl::StrFormat("%.1f %ciB", value, *prefix);
 }
-
-}  // namespace
 
 std::string FormatProgress(const storage::Progress& progress, size_t width) {
   std::string amounts;

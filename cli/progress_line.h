@@ -5,6 +5,7 @@
 #define REPOTXN_CLI_PROGRESS_LINE_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <ostream>
 #include <string>
 
@@ -14,6 +15,9 @@
 #include "storage/sync.h"
 
 namespace repotxn::cli {
+
+// Such as "17" or "1.2 GiB".
+std::string ProgressAmount(int64_t amount, storage::Progress::Unit unit);
 
 // Such as "copying files: 42% (1.2 GiB of 2.9 GiB)", in printable ASCII and at most `width` long.
 std::string FormatProgress(const storage::Progress& progress, size_t width);

@@ -26,7 +26,7 @@ constexpr std::array<absl::string_view, 6> kTurnedAwayTexts = {
 
 bool MayChangeStore(const admin::Call& call) {
   if (call.path == "verify") return call.query.contains("accept_files");
-  return call.method != "GET" && call.path != "cluster/verify";
+  return call.method != "GET" && call.path != "cluster/verify" && call.path != "backups/verify";
 }
 
 // The title of an HTML page, or else the start of the text.

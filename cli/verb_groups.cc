@@ -20,6 +20,7 @@ std::vector<VerbGroup> AllVerbGroups() {
   groups.push_back(RefHistoryVerbs());
 
   // Backups.
+  groups.push_back(BackupVerbs());
 
   // The state of a running store.
   groups.push_back(ActivityVerbs());

@@ -28,6 +28,7 @@ VerbGroup BasicVerbs();
 VerbGroup RefHistoryVerbs();
 
 // Backups.
+VerbGroup BackupVerbs();
 
 // The state of a running store.
 VerbGroup ActivityVerbs();

@@ -284,6 +284,31 @@ void AppendScrubMetrics(const txn::ScrubOverview& scrub, std::string* out) {
   AppendSamples(samples, out);
 }
 
+void AppendBackupMetrics(const txn::BackupStatus& status, std::string* out) {
+  const auto number = [](auto value) { return static_cast<double>(value); };
+  const auto seconds = [&](absl::Time time) { return number(std::max<int64_t>(0, absl::ToUnixSeconds(time))); };
+  const txn::BackupInfo last = status.last_backup.value_or(txn::BackupInfo());
+  const Sample backups[] = {
+      {"backup_last_timestamp_seconds", "gauge", "Time of this node's last backup; 0 if there is none.", seconds(last.time)},
+      {"backup_last_lsn", "gauge", "LSN of that backup.", number(last.lsn.value())},
+      {"backup_failing", "gauge", "1 if the last attempt to back up failed.", number(!status.last_error.empty())},
+      {"backup_failures_total", "counter", "Backups that failed.", number(status.backups_failed)},
+      {"backups_running", "gauge", "Backups in progress.", number(status.backups_running)},
+  };
+  AppendSamples(backups, out);
+  if (!status.is_archiving) return;
+  const Sample archive[] = {
+      {"archive_lsn", "gauge", "Newest entry in the archive.", number(status.archived_lsn.value())},
+      {"archive_last_timestamp_seconds", "gauge", "When the archive last caught up; 0 if it has not.", seconds(status.archived_time)},
+      {"archive_lag_entries", "gauge", "Committed entries that are not archived yet.", number(status.archive_lag_entries)},
+      {"archive_lag_bytes", "gauge", "Log and payload that is kept for the archive.", number(status.archive_lag_bytes)},
+      {"archive_failing", "gauge", "1 if the last attempt to archive failed.", number(!status.archive_error.empty())},
+      {"archive_failures_total", "counter", "Attempts to archive that failed.", number(status.archive_failures)},
+      {"archive_gap", "gauge", "1 if the archive has a gap that no backup has followed.", number(status.archive_gap.has_value())},
+  };
+  AppendSamples(archive, out);
+}
+
 void AppendEtcdMetrics(const cluster::EtcdUsage& usage, std::string* out) {
   const auto number = [](int64_t value) { return static_cast<double>(value); };
   const Sample samples[] = {

@@ -13,6 +13,7 @@
 #include "absl/time/time.h"
 #include "cluster/etcd_usage.h"
 #include "protocol/result.h"
+#include "txn/backup.h"
 #include "txn/replica.h"
 #include "txn/store.h"
 
@@ -60,6 +61,8 @@ void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out);
 void AppendReadMetrics(int64_t forwarded, int64_t unconfirmed, std::string* out);
 
 void AppendScrubMetrics(const txn::ScrubOverview& scrub, std::string* out);
+
+void AppendBackupMetrics(const txn::BackupStatus& status, std::string* out);
 
 // Of a node of a cluster.
 struct ClusterMetrics {

@@ -97,6 +97,11 @@ absl::Status SetLocalReads(const std::string& value, OptionDraft& draft) {
   return absl::OkStatus();
 }
 
+absl::Status SetArchiveLog(const std::string& value, OptionDraft& draft) {
+  REPOTXN_ASSIGN_OR_RETURN(draft.options.archive_log, storage::ParseSwitch(value));
+  return absl::OkStatus();
+}
+
 absl::Status SetWebhook(const std::string& value, OptionDraft& draft) {
   std::string& url = draft.options.webhook;
   url = value;
@@ -176,6 +181,20 @@ std::vector<ServeOption> MakeServeOptions() {
        SetScrubInterval},
       SizeOption({"scrub-rate", "SIZE", "maximum bytes per second read by scrubbing (16 MiB)"},
                  &O::scrub_bytes_per_second),
+
+      PathOption({"backup-directory", "DIR",
+                  "where `repotxn backup` may write, outside the store; see docs/backup.md",
+                  "backups"},
+                 &O::backup_directory),
+      {{"archive-log", "", "copy every commit to it, to restore any LSN or time", "backups", true},
+       OptionKind::kValue,
+       SetArchiveLog},
+      DurationOption(
+          {"archive-interval", "TIME", "the longest that a commit waits for that (10s)", "backups"},
+          &O::archive_interval),
+      SizeOption({"archive-max-lag", "SIZE",
+                  "log kept while the archive fails; beyond it there is a gap (16 GiB)", "backups"},
+                 &O::archive_lag_bytes_max),
 
       PathOption(
           {"tls-cert", "FILE", "PEM certificate chain; with --tls-key, serve HTTPS only", network},

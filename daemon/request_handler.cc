@@ -14,6 +14,7 @@
 #include "storage/clock.h"
 #include "storage/errno_status.h"
 #include "txn/activity.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -72,6 +73,12 @@ UploadPackOptions UploadOptions(const ServerOptions& options) {
   return upload;
 }
 
+admin::BackupHost BackupHostOf(const ServerOptions& options) {
+  if (options.backup_directory.empty()) return {};
+  return {admin::BackupPaths::Below(options.backup_directory, options.store).value_or(admin::BackupPaths()),
+          absl::StrCat(options.store, "/", txn::layout::Staging().text())};
+}
+
 std::string RepositoryForLog(const Route& route) {
   if (!route.is_git()) return route.repository;
   const auto path = txn::RepositoryPath::ParseUrl(route.repository);
@@ -96,7 +103,7 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
       store_directory_(options.store),
       append_metrics_(std::move(append_metrics)),
       reads_(store, node, cluster != nullptr ? cluster->forwarder() : nullptr, options.local_reads),
-      rest_(store),
+      rest_(store, BackupHostOf(options), cluster),
       receive_pack_(store, ReceiveOptions(options), FailureObserverOf(node)),
       upload_pack_(store, storage::Clock::System(), UploadOptions(options)) {}
 
@@ -236,6 +243,7 @@ void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
   AppendFetchMetrics(upload_pack_.Metrics(), &text);
   AppendStoreMetrics(store_->Metrics(), &text);
   AppendScrubMetrics(store_->ScrubStatus(), &text);
+  AppendBackupMetrics(store_->backups()->Status(), &text);
   AppendConsumerMetrics(store_->ListConsumers(), &text);
   reads_.AppendMetrics(&text);
   if (cluster_ != nullptr) cluster_->AppendMetrics(&text);

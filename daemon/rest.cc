@@ -7,6 +7,7 @@
 #include "absl/strings/strip.h"
 #include "daemon/error_reply.h"
 #include "daemon/long_call.h"
+#include "daemon/owner_call.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
@@ -50,7 +51,11 @@ void RestApi::Handle(const Caller& caller, const HttpRequest& request, const Bod
   if (kind == admin::CallKind::kShort) return ReplyJson(api_.Handle(call), out);
   LongCall running(kind, request, &body, &out, stop_.get_token());
   running.Attach(&call);
-  running.Finish(api_.Handle(call));
+  admin::BackupHost host = backup_host_;
+  if (cluster_ != nullptr) {
+    host.send_to_owner = [&](const admin::Call& upload) { return UploadToOwner(*cluster_, api_, request, upload); };
+  }
+  running.Finish(api_.Handle(call, host));
 }
 
 }  // namespace repotxn::daemon

@@ -10,8 +10,11 @@
 #ifndef REPOTXN_DAEMON_REST_H_
 #define REPOTXN_DAEMON_REST_H_
 
+#include <utility>
+
 #include "absl/strings/string_view.h"
 #include "admin/admin_api.h"
+#include "admin/backup_calls.h"
 #include "daemon/access.h"
 #include "daemon/http_message.h"
 #include "storage/wait_limit.h"
@@ -21,10 +24,15 @@ namespace repotxn::daemon {
 
 inline constexpr absl::string_view kRestPrefix = "/api/";
 
+class ClusterApi;
+
 class RestApi {
  public:
   // `store` must outlive it.
   explicit RestApi(txn::Store* store) : api_(store) {}
+  // With the backup routes. `cluster` is null outside a cluster, and must outlive it.
+  RestApi(txn::Store* store, admin::BackupHost backup_host, ClusterApi* cluster)
+      : api_(store), backup_host_(std::move(backup_host)), cluster_(cluster) {}
 
   // Answers any request below /api/. The caller has checked the right to do it; `actor` is who, for
   // the log, and may be empty.
@@ -40,6 +48,8 @@ class RestApi {
 
  private:
   const admin::AdminApi api_;
+  const admin::BackupHost backup_host_ = {};
+  ClusterApi* const cluster_ = nullptr;
   storage::CancellationSource stop_;
 };
 

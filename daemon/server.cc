@@ -10,6 +10,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "admin/retention_record.h"
 #include "cluster/local_condition.h"
 #include "cluster/node.h"
@@ -34,6 +35,7 @@
 #include "storage/lock_holders.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
+#include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
 
@@ -57,6 +59,21 @@ absl::StatusOr<std::string> AbsoluteHooksDirectory(const std::string& path) {
     return absl::NotFoundError(absl::StrCat("cannot use the hooks directory ", path, ": ", usable.message()));
   }
   return AbsolutePath(path);
+}
+
+// A backup disk that fails must not keep the server from starting.
+absl::Status PrepareBackups(const ServerOptions& options, txn::StoreOptions& store_options) {
+  REPOTXN_RETURN_IF_ERROR(CheckBackupOptions(options));
+  if (options.backup_directory.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, AbsolutePath(options.backup_directory));
+  if (const absl::Status made = storage::MakeRootDirectory(directory); !made.ok()) {
+    storage::LogError(absl::StrCat("cannot create the backup directory ", directory, ": ",
+                                   absl::StripPrefix(made.message(), "cannot create the store's root directory: ")));
+  }
+  if (options.archive_log) store_options.archive_directory = directory;
+  store_options.archive_interval = options.archive_interval;
+  store_options.archive_lag_bytes_max = options.archive_lag_bytes_max;
+  return absl::OkStatus();
 }
 
 // Null without a certificate.
@@ -264,6 +281,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   ApplyHousekeepingOptions(options.housekeeping, &store_options);
   store_options.scrub_interval = options.scrub_interval;
   store_options.scrub_bytes_per_second = options.scrub_bytes_per_second;
+  REPOTXN_RETURN_IF_ERROR(PrepareBackups(options, store_options));
   std::unique_ptr<txn::Store> store;
   std::unique_ptr<cluster::Node> node;
   if (options.cluster_file.empty()) {

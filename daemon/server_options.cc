@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "admin/arguments.h"
+#include "admin/backup_paths.h"
 #include "daemon/config_file.h"
 #include "daemon/option_table.h"
 #include "storage/clean_text.h"
@@ -123,10 +124,20 @@ absl::Status CheckDraft(const OptionDraft& draft) {
   if (draft.listen_scheme == "http" && !options.tls_cert.empty()) {
     return BadValue("listen", "with --tls-cert the server speaks only HTTPS; remove http://");
   }
-  return absl::OkStatus();
+  return CheckBackupOptions(options);
 }
 
 }  // namespace
+
+absl::Status CheckBackupOptions(const ServerOptions& options) {
+  if (options.backup_directory.empty()) {
+    return options.archive_log
+               ? absl::InvalidArgumentError("--archive-log needs --backup-directory DIR")
+               : absl::OkStatus();
+  }
+  const auto paths = admin::BackupPaths::Below(options.backup_directory, options.store);
+  return paths.ok() ? absl::OkStatus() : BadValue("backup-directory", paths.status().message());
+}
 
 absl::Status ParseListenAddress(absl::string_view text, std::string* host, int* port) {
   const absl::Status fault = BadValue("listen", "expected HOST:PORT or [IPv6]:PORT");

@@ -64,6 +64,13 @@ struct ServerOptions {
   int64_t scrub_bytes_per_second = 16 << 20;
   HousekeepingSettings housekeeping = {};
 
+  // The only place that the backup routes may use; empty: they are refused.
+  std::string backup_directory = {};
+  // Copy every log entry to it. See txn::StoreOptions for the other two.
+  bool archive_log = false;
+  absl::Duration archive_interval = absl::Seconds(10);
+  int64_t archive_lag_bytes_max = int64_t{16} << 30;
+
   // PEM files. With both, the server speaks HTTPS only.
   std::string tls_cert;
   std::string tls_key;
@@ -100,6 +107,9 @@ using FileReader = std::function<absl::StatusOr<std::string>(const std::string& 
 absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& words,
                                              const FileReader& read_file);
 absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& words);
+
+// kInvalidArgument if the backup directory is inside the store, or is missing for the archive.
+absl::Status CheckBackupOptions(const ServerOptions& options);
 
 // The content of a configuration file. kNotFound when it cannot be read, or is empty.
 absl::StatusOr<std::string> ReadTextFile(const std::string& path);

@@ -208,6 +208,13 @@ std::vector<RouteCase> RouteCases() {
       {"transactions", kRead, kRefused, "GET /api/transactions"},
       {"transactions/-/abort", kAdmin, kRefused,
        "POST /api/transactions/" + std::string(32, '0') + "/-/abort", 404},
+      // This server has no backup directory.
+      {"backups", kAdmin, kRefused, "GET /api/backups", 409},
+      {"backups", kAdmin, kRefused, "POST /api/backups", 409},
+      {"backups/verify", kAdmin, kRefused, "POST /api/backups/verify", 409},
+      {"backups/prune", kAdmin, kRefused, "POST /api/backups/prune", 409},
+      {"backups/restore", kAdmin, kRefused, "POST /api/backups/restore", 409},
+      {"backups/receive", kAdmin, kRefused, "POST /api/backups/receive?path=$/b x", 400},
       {"transactions/*", kPush, kRefused, "GET /api/transactions/" + std::string(32, '0'), 410},
       {"requests", kAdmin, kAllowed, "GET /api/requests?id=r&issued_at=" + now},
       // A server that is not part of a cluster answers 404 once the token is accepted.
@@ -238,6 +245,10 @@ TEST(RouteTableTest, OnlyWritesToTheLogAreForwarded) {
     if (parts.size() > 3) request.query[parts[2]] = parts[3];
     const Route route = RouteOf(request);
     EXPECT_EQ(route.is_cluster, absl::StartsWith(test.route, "cluster")) << test.request;
+    if (absl::StartsWith(test.route, "backups")) {
+      EXPECT_EQ(route.runs_on_owner, test.route == "backups/receive") << test.request;
+      continue;
+    }
     const std::set<std::string> local = {"scrub", "verify", "consumers/*"};
     EXPECT_EQ(route.runs_on_owner,
               test.needs > Right::kRead && !route.is_cluster && !local.contains(test.route))

@@ -1,0 +1,263 @@
+#include "admin/backup_calls.h"
+
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "admin/backup_json.h"
+#include "admin/json_fields.h"
+#include "admin/point_in_time.h"
+#include "admin/position.h"
+#include "admin/routes.h"
+#include "objects/error_detail.h"
+#include "storage/check.h"
+#include "storage/setting_value.h"
+#include "storage/status_macros.h"
+#include "txn/backup.h"
+#include "txn/restore_repository.h"
+
+namespace repotxn::admin {
+namespace {
+
+txn::BackupControl BackupControlOf(const Call& call) { return {call.progress, call.cancellation}; }
+
+// Every field is optional, so the body is too.
+absl::StatusOr<JsonFields> BackupFieldsOf(const Call& call) {
+  return JsonFields::Parse(call.body.empty() ? "{}" : call.body);
+}
+
+absl::StatusOr<std::string> ExistingBackupDirectory(const BackupHost& host,
+                                                    const std::string& name) {
+  REPOTXN_ASSIGN_OR_RETURN(std::string directory, host.paths.Resolve(name, "directory"));
+  if (storage::IsPathPresent(directory)) return directory;
+  return objects::WithDetail(
+      absl::NotFoundError(absl::StrCat("the backup directory ", directory, " does not exist")),
+      "field", "directory");
+}
+
+// Reads "directory", which must be the last field to be read.
+absl::StatusOr<std::string> FinishWithBackupDirectory(const BackupHost& host, JsonFields& fields) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string name, fields.StringOr("directory", ""));
+  REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  return ExistingBackupDirectory(host, name);
+}
+
+template <typename Result>
+absl::StatusOr<Reply> BackupReply(const absl::StatusOr<Result>& result, int status = 200) {
+  if (!result.ok()) return result.status();
+  return Reply{status, BackupResultJson(*result)};
+}
+
+absl::StatusOr<txn::RestoreOptions> RestorePointOf(JsonFields& fields, const Call& call) {
+  txn::RestoreOptions options;
+  options.control = BackupControlOf(call);
+  REPOTXN_ASSIGN_OR_RETURN(options.backup, fields.StringOr("backup", ""));
+  // An LSN may be written as a number.
+  const absl::StatusOr<std::optional<int64_t>> number = fields.OptionalInteger("at");
+  if (number.ok() && !*number) return options;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text,
+                           number.ok() ? absl::StrCat(**number) : fields.String("at"));
+  const absl::StatusOr<PointInTime> point = ParsePointInTime(text, absl::Now());
+  if (!point.ok()) return FieldError(point.status().message(), "at");
+  options.lsn = point->lsn;
+  options.time = point->time;
+  options.incarnation = point->incarnation;
+  return options;
+}
+
+// Makes the last few seconds restorable. Returns a warning if that fails, since the older entries
+// may be all that is needed.
+std::optional<std::string> CatchUpArchive(txn::Store* store) {
+  if (store == nullptr || !store->backups()->Status().is_archiving) return std::nullopt;
+  const absl::Status archived = store->backups()->ArchiveNow();
+  if (archived.ok()) return std::nullopt;
+  return absl::StrCat("the newest entries are not in the archive: ", archived.message());
+}
+
+Reply RestoredRepositoryReply(const txn::Store& store, const txn::ImportReport& report) {
+  Json notes = Json::array();
+  for (const txn::AdoptionFinding& note : report.notes) {
+    notes.push_back(absl::StrCat(note.path, note.path.empty() ? "" : ": ", note.reason));
+  }
+  return {201,
+          {{"outcome", "committed"},
+           {"path", report.path},
+           {"id", report.id.ToHex()},
+           {"lsn", report.lsn.value()},
+           {"position", PositionText(store.incarnation(), report.lsn)},
+           {"refs", report.refs},
+           {"objects", report.objects},
+           {"notes", notes}}};
+}
+
+Reply WithRestoreSource(Reply reply, const txn::RestoreReport& source) {
+  if (!reply.ok()) return reply;
+  reply.body["source"] = BackupResultJson(source);
+  reply.body["source"].erase("incarnation");  // That of the scratch store.
+  return reply;
+}
+
+absl::StatusOr<Reply> RestoreRepositoryOnOwner(const BackupHost& host, const Call& call,
+                                               const std::string& directory,
+                                               const txn::RepositoryPath& path,
+                                               const txn::RestoreRepositoryOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto repository,
+                           txn::BackedUpRepository::Open(directory, options));
+  Call upload = call;
+  upload.path = "backups/receive";
+  upload.query = {{"path", path.text()}};
+  upload.body.clear();
+  upload.request_id.clear();
+  // The receiver sees only a stream that breaks off.
+  absl::Status read_error;
+  upload.input = [&read_error, source = repository->source()](absl::Span<char> out) {
+    absl::StatusOr<size_t> size = source(out);
+    read_error.Update(size.status());
+    return size;
+  };
+  absl::StatusOr<Reply> reply = host.send_to_owner(upload);
+  REPOTXN_RETURN_IF_ERROR(read_error);
+  REPOTXN_RETURN_IF_ERROR(reply.status());
+  if (reply->status == 404) {
+    return absl::FailedPreconditionError(
+        "the server that commits cannot restore a repository: expected a newer version");
+  }
+  return WithRestoreSource(*std::move(reply), repository->report());
+}
+
+absl::StatusOr<Reply> RestoreOneRepository(txn::Store* store, const BackupHost& host,
+                                           const Call& call, const std::string& directory,
+                                           const txn::RepositoryPath& path,
+                                           const txn::RestoreOptions& point) {
+  const txn::RestoreRepositoryOptions options = {point, host.scratch_directory, call.actor,
+                                                 call.origin};
+  if (host.send_to_owner) {
+    if (store != nullptr) REPOTXN_RETURN_IF_ERROR(txn::CheckRestorePathIsFree(*store, path));
+    return RestoreRepositoryOnOwner(host, call, directory, path, options);
+  }
+  REPOTXN_DCHECK(store != nullptr);
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RestoreRepositoryReport report,
+                           txn::RestoreRepository(*store, directory, path, options));
+  return WithRestoreSource(RestoredRepositoryReply(*store, report.imported), report.source);
+}
+
+absl::Status WithRestoreRemedy(const absl::Status& status) {
+  const auto with = [&status](absl::string_view remedy) {
+    return absl::Status(status.code(), absl::StrCat(status.message(), "; ", remedy));
+  };
+  if (absl::IsAlreadyExists(status)) {
+    return with("restore beside it with --to NEW-PATH, or move it away first");
+  }
+  if (absl::IsNotFound(status) && absl::StrContains(status.message(), "no repository")) {
+    return with("if it was deleted or moved, choose an earlier point with --at or --backup");
+  }
+  return status;
+}
+
+}  // namespace
+
+absl::StatusOr<Reply> ServeBackupCreate(txn::Store* store, const BackupHost& host,
+                                        const Call& call) {
+  REPOTXN_DCHECK(store != nullptr);
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string name, fields.StringOr("directory", ""));
+  REPOTXN_ASSIGN_OR_RETURN(const bool full, fields.BoolOr("full", false));
+  REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, host.paths.Resolve(name, "directory"));
+  return BackupReply(store->backups()->Create(directory, {full, BackupControlOf(call)}), 201);
+}
+
+absl::StatusOr<Reply> ServeBackupList(txn::Store* /*store*/, const BackupHost& host,
+                                      const Call& call) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory,
+                           ExistingBackupDirectory(host, QueryOr(call, "directory", "")));
+  return BackupReply(txn::ListBackups(directory));
+}
+
+absl::StatusOr<Reply> ServeBackupVerify(txn::Store* /*store*/, const BackupHost& host,
+                                        const Call& call) {
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FinishWithBackupDirectory(host, fields));
+  REPOTXN_ASSIGN_OR_RETURN(txn::BackupVerifyReport report,
+                           txn::VerifyBackups(directory, BackupControlOf(call)));
+  // A copy that stopped early, or a disk that is not mounted, must not pass.
+  if (report.ok() && report.listing.backups.empty()) {
+    report.findings.push_back({".", "the directory holds no backup", {}, {}});
+  }
+  return Reply{200, BackupResultJson(report)};
+}
+
+absl::StatusOr<Reply> ServeBackupPrune(txn::Store* /*store*/, const BackupHost& host,
+                                       const Call& call) {
+  txn::PruneBackupsOptions options;
+  options.control = BackupControlOf(call);
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
+  REPOTXN_ASSIGN_OR_RETURN(options.dry_run, fields.BoolOr("dry_run", false));
+  REPOTXN_ASSIGN_OR_RETURN(const auto keep, fields.OptionalInteger("keep"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto seconds, fields.OptionalInteger("keep_seconds"));
+  if (keep && (*keep < 1 || *keep > std::numeric_limits<int>::max())) {
+    return FieldError("invalid number of backups: expected a positive number", "keep");
+  }
+  if (seconds && *seconds < 0) {
+    return FieldError("invalid time: expected zero or more seconds", "keep_seconds");
+  }
+  if (keep) options.keep_last = static_cast<int>(*keep);
+  if (seconds) options.keep_since = absl::Now() - absl::Seconds(*seconds);
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FinishWithBackupDirectory(host, fields));
+  REPOTXN_ASSIGN_OR_RETURN(Reply reply, BackupReply(txn::PruneBackups(directory, options)));
+  reply.body["dry_run"] = options.dry_run;
+  return reply;
+}
+
+absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& host,
+                                         const Call& call) {
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
+  REPOTXN_ASSIGN_OR_RETURN(txn::RestoreOptions point, RestorePointOf(fields, call));
+  REPOTXN_ASSIGN_OR_RETURN(const auto target, fields.OptionalString("target"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto repository, fields.OptionalString("repository"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto to, fields.OptionalString("to"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FinishWithBackupDirectory(host, fields));
+  if (target.has_value() == repository.has_value() || (to && !repository)) {
+    return FieldError("expected either target, or repository and optionally to", "target");
+  }
+  const std::optional<std::string> warning = CatchUpArchive(store);
+  if (target) {
+    const absl::StatusOr<std::string> root = host.paths.Resolve(*target, "target");
+    if (!root.ok()) {
+      return FieldError(absl::StrCat(root.status().message(),
+                                     "; to restore elsewhere, run repotxn without --server"),
+                        "target");
+    }
+    REPOTXN_ASSIGN_OR_RETURN(Reply reply,
+                             BackupReply(txn::RestoreBackup(directory, *root, point), 201));
+    reply.body["target"] = *root;
+    if (warning) reply.body["warnings"].push_back(*warning);
+    return reply;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(to.value_or(*repository)));
+  point.only_repository = *repository;
+  absl::StatusOr<Reply> reply = RestoreOneRepository(store, host, call, directory, path, point);
+  if (!reply.ok()) return WithRestoreRemedy(reply.status());
+  if (warning && reply->ok()) reply->body["source"]["warnings"].push_back(*warning);
+  return reply;
+}
+
+absl::StatusOr<Reply> ServeBackupReceive(txn::Store* store, const BackupHost& /*host*/,
+                                         const Call& call) {
+  REPOTXN_DCHECK(store != nullptr);
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(QueryOr(call, "path", "")));
+  if (!call.input) return absl::InvalidArgumentError("missing request body");
+  const txn::ImportOptions options = {.actor = call.actor,
+                                      .origin = call.origin,
+                                      .progress = call.progress,
+                                      .cancellation = call.cancellation};
+  const auto report = txn::ImportBackedUpRepository(*store, path, call.input, options);
+  if (!report.ok()) return WithRestoreRemedy(report.status());
+  return RestoredRepositoryReply(*store, *report);
+}
+
+}  // namespace repotxn::admin

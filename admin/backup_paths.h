@@ -1,0 +1,39 @@
+// Decides which directories the backup routes may use. A value type; thread-compatible.
+#ifndef REPOTXN_ADMIN_BACKUP_PATHS_H_
+#define REPOTXN_ADMIN_BACKUP_PATHS_H_
+
+#include <string>
+
+#include "absl/status/statusor.h"
+
+namespace repotxn::admin {
+
+class BackupPaths {
+ public:
+  // Refuses every directory.
+  BackupPaths() = default;
+  // For a command that runs with its user's own rights.
+  static BackupPaths Anywhere();
+  // For a server: only `root` and what is below it, except for the store. Neither needs to exist.
+  // kInvalidArgument if `root` is inside the store.
+  static absl::StatusOr<BackupPaths> Below(const std::string& root, const std::string& store);
+
+  // The absolute path of `name`, which is absolute or relative to the root; "" is the root. The
+  // root may be reached through symbolic links, but there may be none below it.
+  //
+  // Errors: kFailedPrecondition without a root; kInvalidArgument for a name that is not allowed.
+  // Their detail "field" is `field`.
+  absl::StatusOr<std::string> Resolve(const std::string& name, const std::string& field) const;
+
+ private:
+  absl::StatusOr<std::string> ResolveBelowRoot(const std::string& name) const;
+
+  bool is_unlimited_ = false;
+  // Absolute. Links are resolved for each call, since an operator may change them.
+  std::string root_;
+  std::string store_;
+};
+
+}  // namespace repotxn::admin
+
+#endif  // REPOTXN_ADMIN_BACKUP_PATHS_H_
