@@ -157,7 +157,8 @@ def request(url, method, path, body, timeout=300):
     """One call of the administration: (status, answer). Status 0: the server is gone, or went during it."""
     connection = http.client.HTTPConnection(urllib.parse.urlsplit(url).netloc, timeout=timeout)
     try:
-        connection.request(method, f"/api/{path}", json.dumps(body), {"Content-Type": "application/json"})
+        connection.request(method, f"/api/{path}", None if body is None else json.dumps(body),
+                           {"Content-Type": "application/json"})
         answer = connection.getresponse()
         return answer.status, json.loads(answer.read() or b"{}")
     except (OSError, http.client.HTTPException, ValueError):
