@@ -144,10 +144,9 @@ bool IsInterruptible(Verb verb) {
 }
 
 std::string StateAfterInterruption(const CommandLine& command) {
-  const char* const state = !command.server.empty() ? "the server stops a long command at its next safe point; "
-                            : !command.store.empty() ? "the store is closed; "
-                                                     : "";
-  return absl::StrCat(state, "finished steps are kept, and the command can be run again");
+  if (!command.server.empty()) return "the server stops a long command at its next safe point and keeps finished steps";
+  return absl::StrCat(command.store.empty() ? "" : "the store is closed; ",
+                      "finished steps are kept, and the command can be run again");
 }
 
 }  // namespace

@@ -12,11 +12,14 @@
 #include "absl/time/clock.h"
 #include "admin/retention_record.h"
 #include "cli/commands.h"
+#include "cli/session.h"
 #include "daemon/http_server.h"
 #include "daemon/store_option_table.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "storage/random.h"
 #include "tests/daemon/served_store.h"
+#include "tests/support/scripted_clock.h"
 
 namespace repotxn::cli {
 namespace running_server_test {
@@ -104,6 +107,26 @@ TEST_F(RunningServerTest, OfflineCommandsFollowTheLastServer) {
   StopServer();
   EXPECT_EQ(admin::ReadRecordedRetention(options_.store).unreachable_grace, 14 * kDay);
   EXPECT_EQ(admin::ReadRecordedRetention(options_.store).outcome_retention, kDay);
+}
+
+TEST_F(RunningServerTest, OfflineBackgroundWorkPurgesNothing) {
+  Serve();
+  Run("repo create a");
+  Run("repo delete a");
+  StopServer();
+  const auto deleted_after_a_year = [&](txn::StoreOptions options) {
+    const auto fs = OpenRoot(options_.store).value();
+    testing::ScriptedClock clock(absl::Now() + absl::Hours(365 * 24));
+    options.background_thread = false;
+    const auto store =
+        txn::Store::Open({fs.get(), &clock, storage::SystemRandom()}, options).value();
+    EXPECT_OK(store->RunBackgroundWork());
+    const size_t count = store->ListDeletedRepositories().value().size();
+    EXPECT_OK(store->Close());
+    return count;
+  };
+  EXPECT_EQ(deleted_after_a_year(OpenOptions()), 1U);
+  EXPECT_EQ(deleted_after_a_year({}), 0U);
 }
 
 absl::StatusOr<txn::StoreOptions> StoreOptionsFrom(const std::string& file) {
