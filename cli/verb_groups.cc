@@ -15,6 +15,7 @@ std::vector<VerbGroup> AllVerbGroups() {
   groups.push_back(BasicVerbs());
 
   // Import and export.
+  groups.push_back(TransferVerbs());
 
   // Ref history.
   groups.push_back(RefHistoryVerbs());

@@ -23,6 +23,7 @@ struct VerbGroup {
 VerbGroup BasicVerbs();
 
 // Import and export.
+VerbGroup TransferVerbs();
 
 // Ref history.
 VerbGroup RefHistoryVerbs();

@@ -95,14 +95,14 @@ absl::StatusOr<StorePath> ResolveLinks(storage::FileSystem& host, StorePath base
 
 absl::StatusOr<StorePath> FindGitDirectory(storage::FileSystem& host, const StorePath& directory) {
   if (HasHeadAndObjects(host, directory)) return directory;
-  if (ResolveLinks(host, directory, "HEAD").ok()) {
-    return absl::FailedPreconditionError("has no objects directory; restore it from a backup");
-  }
   const absl::StatusOr<StorePath> inner = ResolveLinks(host, directory, ".git");
   if (inner.ok() && HasHeadAndObjects(host, *inner)) return inner;
   if (!inner.ok() && !absl::IsNotFound(inner.status()) &&
       !absl::IsFailedPrecondition(inner.status()))
     return inner;
+  if (!inner.ok() && ResolveLinks(host, directory, "HEAD").ok()) {
+    return absl::FailedPreconditionError("has no objects directory; restore it from a backup");
+  }
   return absl::FailedPreconditionError(
       inner.ok() ? "its .git is not a complete repository; for a linked work tree or a submodule, "
                    "import the "
