@@ -264,6 +264,7 @@ class Surveyor {
     command.settings = {"core.multiPackIndex=false"};
     command.is_check = true;
     command.lock_fd = lock_descriptor_;
+    command.cancellation = options_.cancellation;
     // The exit code does not tell damage from bad style, so no message may be lost.
     const objects::RunLimits limits{
         .timeout = options_.timeout, .output_bytes_max = kFsckOutputBytesMax, .error_bytes_max = kFsckOutputBytesMax};

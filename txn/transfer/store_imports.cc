@@ -7,12 +7,13 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/alternates.h"
 #include "objects/error_detail.h"
 #include "objects/served_settings.h"
 #include "storage/status_macros.h"
+#include "txn/adoption_remedy.h"
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
 #include "txn/maintenance/adoption_survey.h"
@@ -138,7 +139,7 @@ class StoreImports::Job {
     REPOTXN_RETURN_IF_ERROR(CheckPath());
     if (report_.verdict != ImportVerdict::kImportable || options_.mode == ImportMode::kCheckPath)
       return absl::OkStatus();
-    REPOTXN_RETURN_IF_ERROR(unpacked_.MakeBare());
+    REPOTXN_RETURN_IF_ERROR(unpacked_.AdaptConfig());
     if (loaded.ok()) {
       REPOTXN_RETURN_IF_ERROR(Step("indexing objects"));
       REPOTXN_RETURN_IF_ERROR(BorrowFromLenders());
@@ -240,6 +241,11 @@ class StoreImports::Job {
                                         options, owner_.root_->lock_descriptor()));
     report_.objects = survey.report.objects - std::ssize(survey.report.open_objects);
     report_.refusals = std::move(survey.report.refusals);
+    for (AdoptionFinding& refusal : report_.refusals) {
+      const std::string remedy = RemedyFor(refusal);
+      absl::StripTrailingAsciiWhitespace(&refusal.reason);
+      if (!remedy.empty()) absl::StrAppend(&refusal.reason, "; ", remedy);
+    }
     report_.notes = std::move(survey.report.notes);
     if (!report_.refusals.empty()) {
       report_.verdict = ImportVerdict::kRefused;

@@ -25,6 +25,7 @@
 #include "refs/packed_refs.h"
 #include "storage/status_macros.h"
 #include "txn/adoption_plan.h"
+#include "txn/maintenance/adoption_repairs.h"
 #include "txn/transfer/stream_format.h"
 
 namespace repotxn::txn {
@@ -101,7 +102,7 @@ absl::Status UnpackedRepository::LoadRefs() {
   return absl::OkStatus();
 }
 
-absl::Status UnpackedRepository::MakeBare() {
+absl::Status UnpackedRepository::AdaptConfig() {
   const auto entries = objects::ParseConfigEntries(config_);
   // The survey reports a config that is malformed, or that this cannot edit.
   if (!entries.ok()) return absl::OkStatus();
@@ -117,7 +118,7 @@ absl::Status UnpackedRepository::MakeBare() {
     if (entry.key == "worktree") line.clear();
     if (entry.key == "bare" && objects::ConfigBool(entry.value) == false) line = "\tbare = true";
   }
-  const std::string edited = absl::StrJoin(lines, "\n");
+  const std::string edited = WithoutNeedlessExtensions(absl::StrJoin(lines, "\n"));
   if (edited == config_) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(fs_->Remove(directory_ / "config"));
   return storage::WriteFile(*fs_, directory_ / "config", edited);

@@ -41,8 +41,8 @@ class UnpackedRepository {
   const std::vector<refs::NamedRef>& refs() const { return refs_; }
   const std::string& shallow() const { return shallow_; }
 
-  // Edits the config of a work tree's repository.
-  absl::Status MakeBare();
+  // Makes the config that of a bare repository, without extensions that only restate a default.
+  absl::Status AdaptConfig();
   // Gives every pack a current index, and copies the borrowed objects that the refs reach.
   absl::Status CompleteObjects();
   // Checks that everything the refs reach is there. Requires CompleteObjects().
