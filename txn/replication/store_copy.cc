@@ -11,6 +11,7 @@
 #include "absl/strings/strip.h"
 #include "storage/metadata_store.h"
 #include "storage/status_macros.h"
+#include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
 #include "txn/replication/consumer_backlog.h"
