@@ -25,7 +25,7 @@ absl::Status StatusOfImportReply(const admin::Reply& reply) {
   const Json error = reply.body.value("error", Json::object());
   const std::string message = error.value("message", "the server refused the import");
   if (reply.body.value("outcome", "") == "unknown") return absl::UnknownError(message);
-  if (reply.status == 404 && message == "no such endpoint") {
+  if (reply.status == 404) {
     return absl::UnimplementedError(
         "the server cannot import repositories: upgrade it, or use git push --mirror");
   }

@@ -40,8 +40,8 @@ class ImportHost {
     Put("site/a.git/hooks/update", "#!/bin/sh\n", 0755);
     Put("site/a.git/objects/pack/any.pack", pack.Pack());
     Put("site/a.git/objects/pack/any.idx", pack.Index());
-    Put("home/key", "secret", 0600);
-    Put("home/hook", "#!/bin/true\n", 0700);
+    Put("private/key", "secret", 0600);
+    Put("private/hook", "#!/bin/true\n", 0700);
   }
 
   static storage::StorePath At(absl::string_view path) { return storage::StorePath::Literal(path); }
@@ -141,14 +141,14 @@ TEST(ImportTest, FollowsOnlyHarmlessLinks) {
     bool follows_all;
     const char* expected;  // in the refusal, or else in the store
   } cases[] = {
-      {"hooks/pre-receive", "/home/hook", false, "hooks/pre-receive 448 12 "},
+      {"hooks/pre-receive", "/private/hook", false, "hooks/pre-receive 448 12 "},
       {"hooks/post-receive", "update", false, "hooks/post-receive 493 10 "},
       {"refs/heads/alias", "refs/heads/trunk", false, "refs/heads/alias ref: refs/heads/trunk"},
-      {"description", "../../home/key", false, "--follow-links"},
-      {"description", "../../home/key", true, "description 384 6 secret"},
-      {"hooks/key", "/home/key", false, "--follow-links"},
-      {"hooks/all", "/home", false, "--follow-links"},
-      {"refs/stolen", "/home/key", false, "cannot import team/a: refs/stolen"},
+      {"description", "../../private/key", false, "--follow-links"},
+      {"description", "../../private/key", true, "description 384 6 secret"},
+      {"hooks/key", "/private/key", false, "--follow-links"},
+      {"hooks/all", "/private", false, "--follow-links"},
+      {"refs/stolen", "/private/key", false, "cannot import team/a: refs/stolen"},
       {"hooks/up", "..", false, "loop"},
       {"hooks/self", "self", false, "loop"},
       {"hooks/gone", "/nowhere", false, "correct or remove it"},
