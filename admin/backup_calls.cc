@@ -5,7 +5,6 @@
 #include <optional>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "admin/backup_json.h"
@@ -146,16 +145,9 @@ absl::StatusOr<Reply> RestoreOneRepository(txn::Store* store, const BackupHost& 
 }
 
 absl::Status WithRestoreRemedy(const absl::Status& status) {
-  const auto with = [&status](absl::string_view remedy) {
-    return absl::Status(status.code(), absl::StrCat(status.message(), "; ", remedy));
-  };
-  if (absl::IsAlreadyExists(status)) {
-    return with("restore beside it with --to NEW-PATH, or move it away first");
-  }
-  if (absl::IsNotFound(status) && absl::StrContains(status.message(), "no repository")) {
-    return with("if it was deleted or moved, choose an earlier point with --at or --backup");
-  }
-  return status;
+  if (!absl::IsAlreadyExists(status)) return status;
+  return absl::AlreadyExistsError(absl::StrCat(
+      status.message(), "; restore beside it with --to NEW-PATH, or move it away first"));
 }
 
 }  // namespace

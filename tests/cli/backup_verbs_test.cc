@@ -121,7 +121,7 @@ TEST_F(BackupVerbsTest, RestoresARepositoryIntoARunningStore) {
   }
   Play({{"SERVER backup restore --repository a", kRefused, "--to NEW-PATH"},
         {"SERVER backup restore --repository a --to api/a", kRefused, "reserved"},
-        {"SERVER backup restore --repository none", kRefused, "--at"},
+        {"SERVER backup restore --repository none", kRefused, "no repository none"},
         {"SERVER backup restore --repository a --to b --at 9999", kRefused, "9999"},
         {"SERVER backup restore --repository a --to b", kOk, "as of LSN 132,"},
         {"SERVER --json file get b hooks/update", kOk, "0755"},
@@ -137,6 +137,21 @@ TEST_F(BackupVerbsTest, RestoresARepositoryIntoARunningStore) {
         {"SERVER backup restore $/b --repository a", kOk, "on this machine"},
         {"SERVER key get k229 --repository a", kOk, "v229"},
         {"SERVER backup restore $/b --repository a", kRefused, "--to NEW-PATH"}});
+}
+
+TEST_F(BackupVerbsTest, ADeletedRepositoryComesBackAsItLastWas) {
+  for (const bool archive : {true, false}) {
+    Serve(absl::StrCat("s", archive), absl::StrCat("b", archive), archive);
+    Play({{"SERVER repo create a"},
+          {"SERVER backup create"},
+          {"SERVER key put k last --repository a"},
+          {"SERVER repo delete a"},
+          {"SERVER repo purge a"},
+          {"SERVER backup create"},
+          {"SERVER backup restore --repository a --at now", kRefused, "no repository a"},
+          {"SERVER backup restore --repository a", kOk, "deleted or moved later"},
+          {"SERVER key get k --repository a", archive ? kOk : kRefused}});
+  }
 }
 
 TEST_F(BackupVerbsTest, AServerStaysBelowItsBackupDirectory) {

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
+#include "txn/backup/last_presence.h"
 #include "txn/backup/restore_scratch.h"
 #include "txn/backup/restored_keys.h"
 #include "txn/export.h"
@@ -14,6 +15,20 @@ namespace {
 
 absl::Status RestorePathTaken(const RepositoryPath& path) {
   return absl::AlreadyExistsError(absl::StrCat("the path ", path.text(), " is already in use"));
+}
+
+absl::StatusOr<RestoreReport> RestoreWithRepository(const std::string& directory,
+                                                    const std::string& target,
+                                                    const RestoreOptions& options) {
+  absl::StatusOr<RestoreReport> newest = RestoreBackup(directory, target, options);
+  const bool has_point = !options.backup.empty() || options.lsn || options.time;
+  if (has_point || !absl::IsNotFound(newest.status())) return newest;
+  REPOTXN_ASSIGN_OR_RETURN(const RestoreOptions last, backup::FindLastPresence(directory, options));
+  REPOTXN_ASSIGN_OR_RETURN(RestoreReport report, RestoreBackup(directory, target, last));
+  report.warnings.push_back(
+      absl::StrCat(options.only_repository,
+                   " was deleted or moved later; this is its last state in the backup directory"));
+  return report;
 }
 
 class ScratchStoreRepository final : public BackedUpRepository {
@@ -28,8 +43,8 @@ class ScratchStoreRepository final : public BackedUpRepository {
                            scratch.status().message())};
     }
     scratch_ = *std::move(scratch);
-    REPOTXN_ASSIGN_OR_RETURN(report_,
-                             RestoreBackup(directory, scratch_->store_path(), options.source));
+    REPOTXN_ASSIGN_OR_RETURN(
+        report_, RestoreWithRepository(directory, scratch_->store_path(), options.source));
 
     StoreOptions idle;
     idle.background_thread = false;
