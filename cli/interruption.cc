@@ -19,8 +19,8 @@ void OnInterruptSignal(int number) {
   if (int none = 0; first_interrupt.compare_exchange_strong(none, number)) {
     sem_post(&interrupt_or_end);
   } else {
-    std::signal(number, SIG_DFL);
-    std::raise(number);
+    static_cast<void>(std::signal(number, SIG_DFL));
+    static_cast<void>(std::raise(number));
   }
   errno = saved_errno;
 }

@@ -12,7 +12,7 @@ int main(int argc, char** argv) {
   if (!repotxn::storage::OccupyClosedStandardStreams()) return static_cast<int>(ExitCode::kUsage);
   // A closed pipe must not end the process while the store is open. Unlike SIG_IGN, a handler is
   // not inherited by Git.
-  std::signal(SIGPIPE, [](int) {});
+  static_cast<void>(std::signal(SIGPIPE, [](int) {}));
 
   const std::vector<std::string> arguments(argv + (argc > 0 ? 1 : 0), argv + argc);
   const ExitCode code = repotxn::cli::Main(arguments, std::cout, std::cerr);
@@ -20,8 +20,8 @@ int main(int argc, char** argv) {
     // A shell stops its script only if the command died of the signal.
     const int number =
         code == ExitCode::kPipeClosed ? SIGPIPE : repotxn::cli::Interruption::signal_number();
-    std::signal(number, SIG_DFL);
-    std::raise(number);
+    static_cast<void>(std::signal(number, SIG_DFL));
+    static_cast<void>(std::raise(number));
   }
   return static_cast<int>(code);
 }
