@@ -80,6 +80,8 @@ void WriteReport(std::ostream& out, const txn::AdoptionReport& report) {
 absl::StatusOr<std::vector<txn::AdoptionReport>> Adopt(const CommandLine& command, txn::Store& store) {
   txn::AdoptOptions options;
   options.dry_run = command.dry_run;
+  options.progress = command.progress;
+  options.cancellation = command.cancellation;
   if (command.tree) return store.AdoptTree(command.directory, command.repository.text(), options);
   REPOTXN_ASSIGN_OR_RETURN(txn::AdoptionReport report,
                            store.Adopt(command.directory, command.repository, options));

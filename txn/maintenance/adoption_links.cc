@@ -13,6 +13,8 @@
 #include "absl/strings/strip.h"
 #include "objects/alternates.h"
 #include "storage/host_programs.h"
+#include "storage/posix_file_system.h"
+#include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn {
@@ -44,7 +46,9 @@ class LenderResolver {
     std::vector<LenderMatch> matches;
     const auto file = borrower.Child(kAdopteeAlternates);
     if (!file.ok()) return file.status();
-    const auto text = storage::ReadFile(*fs_, *file, objects::kAlternatesBytesMax);
+    auto text = storage::ReadFile(*fs_, *file, objects::kAlternatesBytesMax);
+    // A link on the way gets the borrower refused, but its lenders must still be found.
+    if (absl::IsInvalidArgument(text.status())) text = ReadThroughLinks(*file);
     if (absl::IsNotFound(text.status())) return matches;
     if (!text.ok()) return text.status();
     for (const absl::string_view line : absl::StrSplit(*text, '\n', absl::SkipEmpty())) {
@@ -64,6 +68,15 @@ class LenderResolver {
   }
 
  private:
+  absl::StatusOr<std::string> ReadThroughLinks(const StorePath& file) const {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs_->AbsolutePath(file));
+    const std::string real = storage::ResolvedPath(absolute);
+    const size_t name = real.rfind('/') + 1;
+    REPOTXN_ASSIGN_OR_RETURN(const auto host, storage::OpenPosixFileSystem(real.substr(0, name)));
+    REPOTXN_ASSIGN_OR_RETURN(const StorePath target, StorePath::Parse(real.substr(name)));
+    return storage::ReadFile(*host, target, objects::kAlternatesBytesMax);
+  }
+
   std::optional<StorePath> LenderAt(absl::string_view line, const StorePath& borrower,
                                     const std::string& root) const {
     const auto parsed = objects::ParseAlternates(line, borrower / "objects", root);
@@ -130,9 +143,8 @@ class AdopteeLinker {
     Adoptee& adoptee = adoptees_[index];
     const auto matches = resolver_.Resolve(adoptee.source);
     if (!matches.ok()) {
-      if (!adoptee.is_refused()) {
-        adoptee.Refuse(kAdopteeAlternates, std::string(matches.status().message()));
-      }
+      adoptee.Refuse(kAdopteeAlternates,
+                     absl::StrCat(matches.status().message(), "; ", kUnreadableDirectoryRemedy));
       adoptee.can_be_surveyed = false;
       return;
     }
@@ -240,13 +252,15 @@ std::vector<std::vector<Adoptee*>> LinkAdoptees(storage::FileSystem& fs,
     linker.HoldBackParentsOf(repository);
   }
   for (const SkippedDirectory& skipped : neighbours.skipped) {
-    if (skipped.kind == SkippedDirectory::Kind::kIncomplete) {
-      // What Gitaly left there is of no value.
-      if (!absl::StrContains(skipped.path.text(), "+gitaly/"))
-        linker.HoldBackLendersOf(skipped.path);
-    } else if (skipped.kind == SkippedDirectory::Kind::kWorkTree) {
-      if (const auto git = skipped.path.Child(".git"); git.ok()) linker.HoldBackLendersOf(*git);
+    // What Gitaly left behind is of no value.
+    if (skipped.kind == SkippedDirectory::Kind::kSymlink ||
+        absl::StrContains(skipped.path.text(), "+gitaly/")) {
+      continue;
     }
+    linker.HoldBackParentsOf(skipped.path);
+    const bool is_work_tree = skipped.kind == SkippedDirectory::Kind::kWorkTree;
+    linker.HoldBackLendersOf(is_work_tree ? skipped.path.Child(".git").value_or(skipped.path)
+                                          : skipped.path);
   }
   return linker.Groups();
 }

@@ -131,6 +131,8 @@ class Planner {
       if (!ObjectId::FromHex(target, plan_.format).ok()) Refuse("HEAD", "HEAD is malformed");
       return;
     }
+    // The placeholder of a reftable repository, which is refused for its configuration.
+    if (absl::EndsWith(target, "refs/heads/.invalid") && !plan_.refusals.empty()) return;
     const auto name = refs::RefName::Parse(absl::StripAsciiWhitespace(target));
     if (name.ok() && !name->IsHead()) {
       plan_.head_target = name->text();

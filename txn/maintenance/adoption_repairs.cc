@@ -193,7 +193,7 @@ absl::Status RepairPlanner::PlanFile(const StorePath& file, const std::string& p
     REPOTXN_ASSIGN_OR_RETURN(const bool has_pack, storage::Exists(*fs_, pack));
     if (!has_pack) return absl::OkStatus();
     repairs->reindexed_packs.push_back(*stem);
-    repairs->set_aside.push_back({path, "version 1 pack index, replaced by version 2"});
+    repairs->set_aside.push_back({path, "old or damaged pack index, rebuilt from its pack"});
   }
   return absl::OkStatus();
 }

@@ -278,6 +278,7 @@ class Surveyor {
     for (const absl::string_view error : absl::StrSplit(result.errors, '\n')) {
       // "error in commit …" is about style, in which old histories are free.
       if (error.empty() || absl::StartsWith(error, "error in ") || absl::StartsWith(error, "warning in ")) continue;
+      if (IsFsckComplaintAboutHead(error)) continue;
       absl::StrAppend(&damage, error, "\n");
       // What is missing is the walk's to find.
       is_damaged = is_damaged || (absl::StartsWith(error, "error: ") && !absl::StrContains(error, "Could not read"));
@@ -434,6 +435,11 @@ class Surveyor {
 };
 
 }  // namespace
+
+bool IsFsckComplaintAboutHead(absl::string_view text) {
+  return absl::StrContains(text, "error: HEAD points to something strange (refs/") ||
+         absl::StrContains(text, "error: HEAD: badHeadTarget: ");
+}
 
 absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const StorePath& source, absl::Time now,
                                         const AdoptOptions& options, int lock_descriptor) {

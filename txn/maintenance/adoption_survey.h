@@ -34,6 +34,10 @@ struct Survey {
 absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const storage::StorePath& source,
                                         absl::Time now, const AdoptOptions& options, int lock_descriptor);
 
+// Whether `text` has the error that `git fsck` prints for a HEAD outside refs/heads/. That is no damage: Gerrit points
+// HEAD at refs/meta/config, and Git serves such a repository.
+bool IsFsckComplaintAboutHead(absl::string_view text);
+
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_ADOPTION_SURVEY_H_

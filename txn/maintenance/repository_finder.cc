@@ -87,8 +87,8 @@ absl::StatusOr<RepositoryTree> FindRepositoriesInTree(
       return entries.status();
     } else {
       tree.skipped.push_back({directory, SkippedDirectory::Kind::kUnreadable,
-                              absl::StrCat("cannot be searched: ", entries.status().message(),
-                                           "; check its owner and permissions")});
+                              absl::StrCat("cannot be searched: ", entries.status().message(), "; ",
+                                           kUnreadableDirectoryRemedy)});
     }
   }
   return tree;

@@ -14,6 +14,10 @@
 
 namespace repotxn::txn {
 
+inline constexpr absl::string_view kUnreadableDirectoryRemedy =
+    "check its owner and permissions, and if it borrows objects, add it to the store before "
+    "housekeeping prunes its lender";
+
 // Something that may be or contain a repository, but is not a bare repository.
 struct SkippedDirectory {
   enum class Kind : uint8_t {

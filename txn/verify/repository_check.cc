@@ -14,6 +14,7 @@
 #include "objects/git_child.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/maintenance/adoption_survey.h"
 
 namespace repotxn::txn::verify {
 namespace {
@@ -62,6 +63,8 @@ absl::Status CheckFsck(const GitRunner& git, const std::string& path, Findings& 
   if (result.exit_code == 0 || !damage.empty()) return absl::OkStatus();
   if (absl::StrContains(text, "error in ")) {
     findings.AddNote("fsck", path, "contains objects that fail Git's strict checks");
+  } else if (IsFsckComplaintAboutHead(text)) {
+    findings.AddNote("fsck", path, "HEAD points to a ref that is not a branch");
   } else {
     findings.Add("fsck", path, absl::StrCat("git fsck exited with status ", result.exit_code));
   }
@@ -129,7 +132,7 @@ std::vector<std::string> DamageInFsckOutput(const std::string& output) {
   for (absl::string_view line : absl::StrSplit(output, '\n')) {
     line = absl::StripTrailingAsciiWhitespace(line);
     if (line.empty()) continue;
-    bool harmless = false;
+    bool harmless = IsFsckComplaintAboutHead(line);
     for (const absl::string_view prefix : kHarmless)
       harmless = harmless || absl::StartsWith(line, prefix);
     if (!harmless) damage.push_back(std::string(line));
