@@ -52,7 +52,8 @@ struct BackupInfo {
   int64_t bytes_written = 0;  // What it added to the directory.
   // Empty, or why it cannot be restored. Only VerifyBackups() reads the data.
   std::string problem;
-  // Empty, or the first pack file that was already damaged in the store. The rest can be restored.
+  // Empty, or a pack file or repository directory that was already damaged or missing in the store.
+  // The rest can be restored.
   std::string damaged_source;
 };
 
@@ -101,8 +102,9 @@ class Backups {
   //
   // Errors
   //   kInvalidArgument  the directory is inside the store.
-  //   kDataLoss         a pack of the store is damaged. The backup is written all the same, with
-  //                     BackupInfo::damaged_source set, and never displaces a good one in pruning.
+  //   kDataLoss         a pack of the store is damaged, or a repository is missing. The backup is
+  //                     written all the same, with BackupInfo::damaged_source set, and never
+  //                     displaces a good one in pruning.
   //   kAborted          repositories were adopted during each of several attempts.
   //   kUnavailable      the store is closing, or the directory is being pruned.
   virtual absl::StatusOr<BackupInfo> Create(const std::string& directory,

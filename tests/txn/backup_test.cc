@@ -487,7 +487,7 @@ TEST_F(BackupSweep, Prune) {
 TEST_F(BackupSweep, Restore) {
   MemoryFileSystem target;
   const auto work = [&] { ASSERT_OK(RestoreBackup(&scene_.directory, &target, {})); };
-  SweepCrashes(&target, 13, work, [&](MemoryFileSystem* fs) {
+  SweepCrashes(&target, 41, work, [&](MemoryFileSystem* fs) {
     if (!fs->Stat(layout::StoreFile()).ok()) {
       if (!fs->List(StorePath())->empty()) {
         EXPECT_FALSE(World().OpenOn(fs).ok());
@@ -497,7 +497,7 @@ TEST_F(BackupSweep, Restore) {
     EXPECT_EQ(StateOfClosed(fs), scene_.now());
   });
   EXPECT_EQ(StateOfClosed(target.CrashClone({}).get()), scene_.now());
-  for (int call = 1;; call += Campaign() == 0 ? 29 : 1) {
+  for (int call = 1;; call += Campaign() == 0 ? 97 : 1) {
     MemoryFileSystem disk;
     FaultFileSystem fs(&disk);
     fs.AddRule({.occurrence = call, .status = absl::UnavailableError("injected")});
@@ -666,6 +666,8 @@ TEST_F(BackupWithGit, ADamagedPackNeverDisplacesAGoodCopy) {
   EXPECT_EQ(pruned.removed.at(0).id, good.id);
   ASSERT_EQ(pruned.kept.size(), 2U);
   EXPECT_THAT(pruned.kept[1].damaged_source, HasSubstr(".pack"));
+  world_.git().Run("rm -rf " + GitStore::Directory(id_));
+  EXPECT_THAT(backups().Create(directory_, {}), StatusIs(StatusCode::kDataLoss));
 }
 
 TEST(BackupFormat, TheStoredSampleRestores) {

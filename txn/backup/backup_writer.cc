@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
@@ -136,7 +137,9 @@ class BackupPass {
         [this](const CopiedItem& item, absl::Time modified) { return CopyItem(item, modified); }));
     REPOTXN_ASSIGN_OR_RETURN(result_.files, files_.Finish());
     REPOTXN_ASSIGN_OR_RETURN(result_.bulk, bulk_.Finish());
+    REPOTXN_ASSIGN_OR_RETURN(const auto missing, FindMissingDirectories());
     REPOTXN_RETURN_IF_ERROR(ChooseEnd());
+    REPOTXN_RETURN_IF_ERROR(NoteLostRepository(missing));
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the log"));
     REPOTXN_ASSIGN_OR_RETURN(
         result_.log, data_.AddExtent(0, [this](FrameWriter* out) { return CopyEntries(out); }));
@@ -245,6 +248,31 @@ class BackupPass {
       result_.info.damaged_source = item.file.path.text();
     }
     return bulk_.AppendRecord(EncodeItem(item));
+  }
+
+  absl::StatusOr<std::vector<RepositoryId>> FindMissingDirectories() {
+    std::vector<RepositoryId> missing;
+    const auto check = [&](absl::string_view key, absl::string_view) {
+      REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(key.substr(2)));
+      const absl::Status found = store_->Stat(layout::RepositoryDirectory(id)).status();
+      if (!HasVanished(found)) return found;
+      missing.push_back(id);
+      return absl::OkStatus();
+    };
+    REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*source_->state()->metadata(), "r/", check));
+    return missing;
+  }
+
+  // A purge that has moved a directory is visible after ChooseEnd().
+  absl::Status NoteLostRepository(const std::vector<RepositoryId>& missing) {
+    CommittedState* const state = source_->state();
+    const wal::Lsn at = state->registry()->Enter();
+    const auto leave = absl::MakeCleanup([&] { state->registry()->Leave(at); });
+    for (const RepositoryId& id : missing) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, state->RowOf(id, at));
+      if (row) result_.info.damaged_source = layout::RepositoryDirectory(id).text();
+    }
+    return absl::OkStatus();
   }
 
   // An entry links packs and moves directories before it becomes visible, so the copy may have seen

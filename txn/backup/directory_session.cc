@@ -1,6 +1,7 @@
 #include "txn/backup/directory_session.h"
 
 #include <cerrno>
+#include <chrono>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -19,6 +20,9 @@ namespace {
 
 constexpr absl::string_view kBackupLockPrefix = "backup-";
 constexpr absl::string_view kArchiveLockPrefix = "archive-";
+// After this many bytes another thread starts to sync, so that the disk works during the copy and
+// little is left for a checkpoint on the same file system to wait for.
+constexpr size_t kWriteBehindBytes = 32 << 20;
 // Others hold the gate only for a moment, unless they prune.
 constexpr int kGateTriesMax = 25;
 constexpr absl::Duration kGateRetryPause = absl::Milliseconds(20);
@@ -100,7 +104,7 @@ absl::Status DirectorySession::Lock(Purpose purpose) {
 }
 
 DirectorySession::~DirectorySession() {
-  absl::Status removed;
+  absl::Status removed = AwaitSync();
   for (const FileId id : temporary_) removed.Update(fs_->Remove(TemporaryPath(id)));
   if (lock_ != nullptr && !name_.empty()) removed.Update(fs_->Remove(LocksDirectory() / name_));
   IgnoreBecause(removed, "pruning removes what is left");
@@ -125,7 +129,31 @@ absl::StatusOr<std::unique_ptr<FrameWriter>> DirectorySession::CreateFile(
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, TemporaryDirectory()));
   }
   temporary_.push_back(id);
-  return FrameWriter::Create(fs_, TemporaryPath(id), seed.value_or(id));
+  REPOTXN_ASSIGN_OR_RETURN(auto file,
+                           fs_->OpenForWrite(TemporaryPath(id), storage::OpenMode::kCreateNew));
+  return std::make_unique<FrameWriter>(std::move(file), seed.value_or(id),
+                                       [this, id](size_t bytes) { return NoteWritten(id, bytes); });
+}
+
+absl::Status DirectorySession::NoteWritten(FileId id, size_t bytes) {
+  unsynced_.insert(id);
+  unsynced_bytes_ += bytes;
+  if (unsynced_bytes_ < kWriteBehindBytes) return absl::OkStatus();
+  if (syncing_.valid() && syncing_.wait_for(std::chrono::seconds(0)) != std::future_status::ready) {
+    return absl::OkStatus();
+  }
+  REPOTXN_RETURN_IF_ERROR(AwaitSync());
+  std::vector<storage::StorePath> paths;
+  for (const FileId each : std::exchange(unsynced_, {})) paths.push_back(TemporaryPath(each));
+  unsynced_bytes_ = 0;
+  syncing_ = std::async(std::launch::async, [fs = fs_, paths] { return fs->SyncFiles(paths); });
+  return absl::OkStatus();
+}
+
+absl::Status DirectorySession::AwaitSync() {
+  // A failed sync is reported only once, so it is final.
+  if (syncing_.valid()) sync_status_.Update(syncing_.get());
+  return sync_status_;
 }
 
 absl::Status DirectorySession::Publish(const std::vector<Finished>& files) {
@@ -133,12 +161,14 @@ absl::Status DirectorySession::Publish(const std::vector<Finished>& files) {
   std::vector<storage::StorePath> paths;
   paths.reserve(files.size());
   for (const Finished& file : files) paths.push_back(TemporaryPath(file.id));
+  REPOTXN_RETURN_IF_ERROR(AwaitSync());
   REPOTXN_RETURN_IF_ERROR(fs_->SyncFiles(paths));
   storage::StorePath directory = files.front().path.Parent();
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory));
   for (const Finished& file : files) {
     REPOTXN_RETURN_IF_ERROR(fs_->Rename(TemporaryPath(file.id), file.path));
     std::erase(temporary_, file.id);
+    unsynced_.erase(file.id);
   }
   // Whoever created the parents may have died before syncing them.
   for (; !directory.IsRoot(); directory = directory.Parent()) {

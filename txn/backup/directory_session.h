@@ -7,8 +7,10 @@
 #ifndef REPOTXN_TXN_BACKUP_DIRECTORY_SESSION_H_
 #define REPOTXN_TXN_BACKUP_DIRECTORY_SESSION_H_
 
+#include <future>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -30,7 +32,8 @@ class DirectorySession {
   // Removes its lock and its temporary files.
   ~DirectorySession();
 
-  // Creates a temporary file. Its checksums are seeded with `seed`, or else with `id`.
+  // Creates a temporary file, which must not outlive the session. Its checksums are seeded with
+  // `seed`, or else with `id`.
   absl::StatusOr<std::unique_ptr<FrameWriter>> CreateFile(FileId id,
                                                           std::optional<FileId> seed = {});
   storage::StorePath TemporaryPath(FileId id) const;
@@ -49,11 +52,17 @@ class DirectorySession {
   explicit DirectorySession(storage::FileSystem* fs) : fs_(fs) {}
   absl::Status Lock(Purpose purpose);
   absl::StatusOr<bool> IsRunning(absl::string_view name);
+  absl::Status NoteWritten(FileId id, size_t bytes);
+  absl::Status AwaitSync();
 
   storage::FileSystem* const fs_;
   std::string name_;
   std::unique_ptr<storage::FileLock> lock_;
   std::vector<FileId> temporary_;
+  std::set<FileId> unsynced_;
+  size_t unsynced_bytes_ = 0;
+  std::future<absl::Status> syncing_;
+  absl::Status sync_status_;
 };
 
 // Makes `fs` a backup directory of `family`, durably. kFailedPrecondition if it is another's.

@@ -32,11 +32,9 @@ absl::Status ReadPieces(const storage::ReadableFile& file, int64_t size, PieceSi
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::unique_ptr<FrameWriter>> FrameWriter::Create(storage::FileSystem* fs,
-                                                                 const storage::StorePath& path,
-                                                                 FileId id) {
-  REPOTXN_ASSIGN_OR_RETURN(auto file, fs->OpenForWrite(path, storage::OpenMode::kCreateNew));
-  return std::unique_ptr<FrameWriter>(new FrameWriter(std::move(file), id));
+absl::Status FrameWriter::Write(absl::string_view bytes) {
+  REPOTXN_RETURN_IF_ERROR(file_->Append(bytes));
+  return on_written_(bytes.size());
 }
 
 absl::Status FrameWriter::Append(absl::string_view bytes) {
@@ -73,14 +71,14 @@ absl::Status FrameWriter::WriteFrame(absl::string_view content) {
   size_ += static_cast<int64_t>(kFrameHeaderBytes + content.size());
   if (content.size() >= kBufferedFrameBytes) {
     REPOTXN_RETURN_IF_ERROR(Flush());
-    return file_->Append(content);
+    return Write(content);
   }
   wal::AppendBytes(content, &buffer_);
   return buffer_.size() >= kBufferedFrameBytes ? Flush() : absl::OkStatus();
 }
 
 absl::Status FrameWriter::Flush() {
-  if (!buffer_.empty()) REPOTXN_RETURN_IF_ERROR(file_->Append(buffer_));
+  if (!buffer_.empty()) REPOTXN_RETURN_IF_ERROR(Write(buffer_));
   buffer_.clear();
   return absl::OkStatus();
 }

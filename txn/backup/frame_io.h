@@ -25,9 +25,10 @@ absl::Status ReadPieces(const storage::ReadableFile& file, int64_t size, PieceSi
 
 class FrameWriter {
  public:
-  static absl::StatusOr<std::unique_ptr<FrameWriter>> Create(storage::FileSystem* fs,
-                                                             const storage::StorePath& path,
-                                                             FileId id);
+  // `on_written` is told the size of each write to `file`.
+  FrameWriter(std::unique_ptr<storage::WritableFile> file, FileId id,
+              std::function<absl::Status(size_t)> on_written)
+      : file_(std::move(file)), id_(id), on_written_(std::move(on_written)) {}
 
   // Adds bytes to the current extent.
   absl::Status Append(absl::string_view bytes);
@@ -42,13 +43,13 @@ class FrameWriter {
   int64_t size() const { return size_ + std::ssize(pending_); }
 
  private:
-  FrameWriter(std::unique_ptr<storage::WritableFile> file, FileId id)
-      : file_(std::move(file)), id_(id) {}
+  absl::Status Write(absl::string_view bytes);
   absl::Status WriteFrame(absl::string_view content);
   absl::Status Flush();
 
   const std::unique_ptr<storage::WritableFile> file_;
   const FileId id_;
+  const std::function<absl::Status(size_t)> on_written_;
   std::string pending_;  // Content that is not in a frame yet.
   std::string buffer_;   // Frames that are not in the file yet.
   int64_t size_ = 0;
