@@ -160,12 +160,12 @@ class BackupPass {
 
   absl::Status CopyRows() {
     StreamWriter rows(&data_);
-    REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*source_->state()->metadata(), "",
-                                            [&](absl::string_view key, absl::string_view value) {
-                                              REPOTXN_RETURN_IF_ERROR(rows.AppendRecord(key));
-                                              REPOTXN_RETURN_IF_ERROR(rows.AppendRecord(value));
-                                              return Count(std::ssize(key) + std::ssize(value));
-                                            }));
+    const auto add = [&](absl::string_view key, absl::string_view value) {
+      REPOTXN_RETURN_IF_ERROR(rows.AppendRecord(key));
+      REPOTXN_RETURN_IF_ERROR(rows.AppendRecord(value));
+      return Count(std::ssize(key) + std::ssize(value));
+    };
+    REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*source_->state()->metadata(), "", add));
     REPOTXN_ASSIGN_OR_RETURN(result_.rows, rows.Finish());
     return absl::OkStatus();
   }

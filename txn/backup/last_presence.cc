@@ -37,16 +37,16 @@ absl::StatusOr<std::optional<wal::Lsn>> LastPresenceIn(storage::FileSystem* dire
         return absl::OkStatus();
       }));
   std::optional<wal::Lsn> last;
-  REPOTXN_RETURN_IF_ERROR(VisitPlannedEntries(
-      directory, plan, [&](const wal::DecodedEntry& entry, PieceReader* payload) {
-        if (is_present && entry.lsn > backup.end.lsn) last = entry.lsn.Previous();
-        for (const auto& [key, value] : CatalogueChanges(entry.manifest)) {
-          if (key != path_key) continue;
-          REPOTXN_ASSIGN_OR_RETURN(is_present, PathRowHasRepository(value));
-        }
-        REPOTXN_RETURN_IF_ERROR(meter->Add(0));
-        return SkipPayload(entry.manifest, payload);
-      }));
+  const auto add_entry = [&](const wal::DecodedEntry& entry, PieceReader* payload) {
+    if (is_present && entry.lsn > backup.end.lsn) last = entry.lsn.Previous();
+    for (const auto& [key, value] : CatalogueChanges(entry.manifest)) {
+      if (key != path_key) continue;
+      REPOTXN_ASSIGN_OR_RETURN(is_present, PathRowHasRepository(value));
+    }
+    REPOTXN_RETURN_IF_ERROR(meter->Add(0));
+    return SkipPayload(entry.manifest, payload);
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitPlannedEntries(directory, plan, add_entry));
   return is_present ? plan.lsn : last;
 }
 

@@ -72,15 +72,15 @@ class StoreBuilder {
                                          {.create_if_missing = true, .is_synchronous = true}));
     storage::MetadataBatch batch;
     int64_t batch_bytes = 0;
-    REPOTXN_RETURN_IF_ERROR(
-        VisitBackupRows(directory_, backup_, [&](absl::string_view key, absl::string_view value) {
-          if (filter_.KeepsRow(key)) batch.Put(key, value);
-          batch_bytes += std::ssize(key) + std::ssize(value);
-          if (batch_bytes < kRestoredRowBatchBytes) return absl::OkStatus();
-          REPOTXN_RETURN_IF_ERROR(
-              metadata->Write(std::exchange(batch, {}), storage::MetadataSync::kUnsynced));
-          return meter_.Add(std::exchange(batch_bytes, 0));
-        }));
+    const auto add = [&](absl::string_view key, absl::string_view value) {
+      if (filter_.KeepsRow(key)) batch.Put(key, value);
+      batch_bytes += std::ssize(key) + std::ssize(value);
+      if (batch_bytes < kRestoredRowBatchBytes) return absl::OkStatus();
+      REPOTXN_RETURN_IF_ERROR(
+          metadata->Write(std::exchange(batch, {}), storage::MetadataSync::kUnsynced));
+      return meter_.Add(std::exchange(batch_bytes, 0));
+    };
+    REPOTXN_RETURN_IF_ERROR(VisitBackupRows(directory_, backup_, add));
     batch.Put(kFamilyKey, backup_.family.bytes());
     ConsumerTable positions(metadata.get(), wal::Positions());
     REPOTXN_RETURN_IF_ERROR(positions.AdvanceApplied(backup_.base, std::move(batch)).status());
@@ -121,10 +121,11 @@ class StoreBuilder {
                             PieceReader* content) {
     REPOTXN_ASSIGN_OR_RETURN(const auto out,
                              store_->OpenForWrite(path, storage::OpenMode::kCreateNew, mode));
-    REPOTXN_RETURN_IF_ERROR(content->Copy(size, [&](absl::string_view piece) {
+    const auto append = [&](absl::string_view piece) {
       REPOTXN_RETURN_IF_ERROR(out->Append(piece));
       return meter_.Add(std::ssize(piece));
-    }));
+    };
+    REPOTXN_RETURN_IF_ERROR(content->Copy(size, append));
     ++report_.files;
     report_.bytes += size;
     return out->Close();
@@ -132,15 +133,15 @@ class StoreBuilder {
 
   absl::Status Replay() {
     LogReplay replay(store_, report_.incarnation, backup_.format_level, backup_.base);
-    REPOTXN_RETURN_IF_ERROR(
-        VisitPlannedEntries(directory_, plan_, [&](wal::DecodedEntry entry, PieceReader* payload) {
-          if (entry.lsn > backup_.end.lsn && replay.is_full()) {
-            REPOTXN_RETURN_IF_ERROR(replay.Apply());
-          }
-          REPOTXN_RETURN_IF_ERROR(PrepareEntry(&entry, payload));
-          REPOTXN_RETURN_IF_ERROR(replay.Add(entry));
-          return meter_.Add(0);
-        }));
+    const auto add_entry = [&](wal::DecodedEntry entry, PieceReader* payload) {
+      if (entry.lsn > backup_.end.lsn && replay.is_full()) {
+        REPOTXN_RETURN_IF_ERROR(replay.Apply());
+      }
+      REPOTXN_RETURN_IF_ERROR(PrepareEntry(&entry, payload));
+      REPOTXN_RETURN_IF_ERROR(replay.Add(entry));
+      return meter_.Add(0);
+    };
+    REPOTXN_RETURN_IF_ERROR(VisitPlannedEntries(directory_, plan_, add_entry));
     REPOTXN_RETURN_IF_ERROR(replay.Apply());
     if (replay.repositories_set_aside() > 0) {
       report_.warnings.push_back(absl::StrCat("repositories that cannot be written are set aside: ",
