@@ -222,7 +222,9 @@ absl::StatusOr<Reply> GetReadOnly(const Matched& matched) {
 
 absl::StatusOr<Reply> PutReadOnly(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
-  REPOTXN_ASSIGN_OR_RETURN(const bool read_only, fields.Bool("read_only"));
+  const absl::StatusOr<bool> given = fields.Bool("read_only");
+  if (!given.ok()) return FieldError("invalid state of the read-only switch: expected on (true) or off (false)", "read_only");
+  const bool read_only = *given;
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   Reply reply = Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));

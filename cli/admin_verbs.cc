@@ -87,11 +87,10 @@ CallOr RepoMove(const Arguments& a) {
 }
 CallOr RepoReadOnly(const Arguments& a) {
   if (a.operands.size() < 2) return Of("GET", Repository(a, "read-only"), a);
-  if (a.Operand(1) != "on" && a.Operand(1) != "off") {
-    return absl::InvalidArgumentError("invalid state of the read-only switch: expected on or off");
-  }
   Call call = Of("PUT", Repository(a, "read-only"), a);
-  call.body = Body({{"read_only", a.Operand(1) == "on"}});
+  // The route refuses any other word.
+  const bool is_state = a.Operand(1) == "on" || a.Operand(1) == "off";
+  call.body = Body({{"read_only", is_state ? Json(a.Operand(1) == "on") : Json()}});
   return call;
 }
 CallOr RepoFork(const Arguments& a) {
