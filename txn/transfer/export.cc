@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/git_stream.h"
 #include "storage/host_programs.h"
+#include "storage/log.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
@@ -99,8 +100,11 @@ class StagedExportDirectory final : public ExportDirectory {
         unpacked_(fs_.get(), scratch_ / "data", {.cancellation = options.cancellation}),
         unpacker_(fs_.get(), unpacked_.directory()) {}
   ~StagedExportDirectory() override {
-    if (lock_ != nullptr)
-      IgnoreBecause(storage::RemoveTree(*fs_, scratch_), "the next export removes it");
+    if (lock_ == nullptr) return;
+    if (const absl::Status removed = storage::RemoveTree(*fs_, scratch_); !removed.ok()) {
+      storage::LogWarning(
+          absl::StrCat("cannot remove the temporary files of an export: ", removed.message()));
+    }
   }
 
   absl::Status Prepare() {

@@ -12,6 +12,7 @@
 #include "objects/alternates.h"
 #include "objects/error_detail.h"
 #include "objects/served_settings.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/adoption_remedy.h"
 #include "txn/format/entry_effects.h"
@@ -83,7 +84,13 @@ class StoreImports::Job {
             {.lock_fd = owner.root_->lock_descriptor(), .cancellation = options.cancellation}) {
     report_.path = path.text();
   }
-  ~Job() { IgnoreBecause(storage::RemoveTree(fs_, scratch_), "staging/ is wiped at open"); }
+  ~Job() {
+    // Opening the store removes what stays.
+    if (const absl::Status removed = storage::RemoveTree(fs_, scratch_); !removed.ok()) {
+      storage::LogWarning(
+          absl::StrCat("cannot remove the files of an import: ", removed.message()));
+    }
+  }
   Job(const Job&) = delete;
   Job& operator=(const Job&) = delete;
 
