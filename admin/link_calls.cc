@@ -3,6 +3,7 @@
 #include "admin/json_fields.h"
 #include "admin/routes.h"
 #include "storage/status_macros.h"
+#include "txn/ref_history.h"
 
 namespace repotxn::admin {
 
@@ -57,6 +58,7 @@ absl::StatusOr<Reply> UnlinkAlternate(const Matched& matched) {
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId member, OpenOwner(matched, transaction));
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, OpenSame(matched, transaction, path));
+    REPOTXN_RETURN_IF_ERROR(matched.store.ref_history()->KeepObjects(transaction, member));
     return transaction.UnlinkAlternate(member, pool);
   };
   return Commit(matched.store, matched.call, body);

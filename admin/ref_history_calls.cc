@@ -13,6 +13,7 @@
 #include "admin/routes.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
+#include "txn/read_only.h"
 #include "txn/ref_history.h"
 
 namespace repotxn::admin {
@@ -140,6 +141,12 @@ absl::StatusOr<Reply> RestoreRefs(const Matched& matched) {
     begin.deadline = matched.call.deadline;
     REPOTXN_ASSIGN_OR_RETURN(const auto transaction, matched.store.Begin(begin));
     REPOTXN_RETURN_IF_ERROR(stage(*transaction));
+    // Only a commit checks the switch.
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_read_only, txn::IsReadOnly(*transaction, id));
+    if (is_read_only && !changes.empty())
+      return absl::PermissionDeniedError(
+          absl::StrCat("repository ", matched.owner, " is read-only"));
     return Reply{200, {{"dry_run", true}, {"changes", RefTransitionsToJson(changes)}}};
   }
   Reply reply = Commit(matched.store, matched.call, stage);

@@ -16,6 +16,7 @@ namespace {
 
 constexpr absl::string_view kGraceRecordName = "UNREACHABLE_GRACE";
 constexpr absl::string_view kOutcomeRecordName = "OUTCOME_RETENTION";
+constexpr absl::string_view kHistoryObjectsRecordName = "REF_HISTORY_OBJECTS";
 constexpr int64_t kRetentionRecordBytesMax = 32;
 
 storage::StorePath RetentionDirectory() { return storage::StorePath::Literal("meta"); }
@@ -50,6 +51,10 @@ absl::Status RecordRetention(const std::string& root, const txn::StoreOptions& o
   const txn::StoreOptions usual;
   REPOTXN_RETURN_IF_ERROR(WriteRetentionFile(*fs, kGraceRecordName, options.unreachable_grace,
                                              usual.unreachable_grace));
+  REPOTXN_RETURN_IF_ERROR(
+      WriteRetentionFile(*fs, kHistoryObjectsRecordName,
+                         options.ref_history_objects_kept.value_or(options.unreachable_grace),
+                         usual.unreachable_grace));
   return WriteRetentionFile(*fs, kOutcomeRecordName, options.outcome_retention,
                             usual.outcome_retention);
 }
@@ -58,9 +63,10 @@ RecordedRetention ReadRecordedRetention(const std::string& root) {
   const txn::StoreOptions usual;
   const auto fs = txn::verify::OpenRoot(root);
   // Then the store cannot be opened either.
-  if (!fs.ok()) return {usual.unreachable_grace, usual.outcome_retention};
+  if (!fs.ok()) return {usual.unreachable_grace, usual.outcome_retention, usual.unreachable_grace};
   return {ReadRetentionFile(**fs, kGraceRecordName, usual.unreachable_grace),
-          ReadRetentionFile(**fs, kOutcomeRecordName, usual.outcome_retention)};
+          ReadRetentionFile(**fs, kOutcomeRecordName, usual.outcome_retention),
+          ReadRetentionFile(**fs, kHistoryObjectsRecordName, usual.unreachable_grace)};
 }
 
 }  // namespace repotxn::admin

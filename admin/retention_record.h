@@ -16,6 +16,7 @@ namespace repotxn::admin {
 struct RecordedRetention {
   absl::Duration unreachable_grace;
   absl::Duration outcome_retention;
+  absl::Duration ref_history_objects_kept;
 };
 
 // Durable on return. The caller has the store open. Errors are those of the file system.

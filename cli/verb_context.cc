@@ -14,7 +14,9 @@ absl::StatusOr<txn::Store*> VerbContext::OpenStore() {
     txn::StoreOptions options = OpenOptions();
     // Only these verbs are meant to prune, or to tell whether it is due.
     if (command_.admin->words.front() == "housekeeping") {
-      options.unreachable_grace = admin::ReadRecordedRetention(root_).unreachable_grace;
+      const admin::RecordedRetention recorded = admin::ReadRecordedRetention(root_);
+      options.unreachable_grace = recorded.unreachable_grace;
+      options.ref_history_objects_kept = recorded.ref_history_objects_kept;
     }
     REPOTXN_ASSIGN_OR_RETURN(store_, OpenOffline(root_, options));
   }

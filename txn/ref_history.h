@@ -9,7 +9,7 @@
 // expire after StoreOptions::ref_history_retention. Each node of a cluster records the entries that
 // it applies. See docs/ref-history.md.
 //
-// Errors of both calls:
+// Errors of Log() and StageRestore():
 //   kFailedPrecondition  the history is turned off.
 //   kNotFound            there is no such repository.
 //   kDataLoss            a row of the history is damaged.
@@ -113,6 +113,11 @@ class RefHistory {
   absl::StatusOr<std::vector<RefTransition>> StageRestore(Transaction& transaction,
                                                           const RepositoryId& id,
                                                           const RefRestoreOptions& options) const;
+
+  // Makes `transaction` depend on the existing objects that housekeeping keeps for the history of
+  // the repository and its borrowers. A following UnlinkAlternate() then copies them; by itself it
+  // copies only what refs and objects need. Does nothing if the history is turned off.
+  absl::Status KeepObjects(Transaction& transaction, const RepositoryId& id) const;
 
  private:
   CommittedState* const state_;

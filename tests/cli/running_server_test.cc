@@ -97,6 +97,7 @@ TEST_F(RunningServerTest, OfflineCommandsFollowTheLastServer) {
   Serve();
   StopServer();
   EXPECT_EQ(admin::ReadRecordedRetention(options_.store).unreachable_grace, 90 * kDay);
+  EXPECT_EQ(admin::ReadRecordedRetention(options_.store).ref_history_objects_kept, 90 * kDay);
   const std::string ask =
       "outcome --request r --issued-at " +
       absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::Now() - 3 * kDay, absl::UTCTimeZone());

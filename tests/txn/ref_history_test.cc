@@ -427,7 +427,10 @@ TEST_P(RefHistoryObjectsTest, AForkKeepsWhatItsHistoryNamesInItsPoolAndAfterAnUn
   ASSERT_THAT(SetRef(fork, "refs/heads/topic", refs::RefValue::Absent()), IsOk());
   clock_.Advance(29 * kDay);
   Housekeep("r");
-  ASSERT_THAT(world_.Do([&](txn::Transaction& txn) { return txn.UnlinkAlternate(fork, id_); }),
+  ASSERT_THAT(world_.Do([&](txn::Transaction& txn) {
+    REPOTXN_RETURN_IF_ERROR(store().ref_history()->KeepObjects(txn, fork));
+    return txn.UnlinkAlternate(fork, id_);
+  }),
               IsOk());
   Housekeep("r");
   Housekeep("fork");

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "storage/status_macros.h"
+#include "txn/history/history_roots.h"
 #include "txn/history/history_table.h"
 #include "txn/state/committed_state.h"
 #include "txn/transaction.h"
@@ -194,6 +196,19 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
     }
   }
   return changes;
+}
+
+absl::Status RefHistory::KeepObjects(Transaction& transaction, const RepositoryId& id) const {
+  // Fails if the transaction has ended, and its snapshot with it.
+  REPOTXN_RETURN_IF_ERROR(transaction.Describe(id).status());
+  REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> users,
+                           state_->BorrowersOf(id, transaction.snapshot_lsn()));
+  users.insert(id);
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> roots,
+                           HistoryRoots(*table_, users, table_->ObjectsKeptSince()));
+  for (const ObjectId& oid : roots)
+    REPOTXN_RETURN_IF_ERROR(transaction.ObjectExists(id, oid).status());
+  return absl::OkStatus();
 }
 
 }  // namespace repotxn::txn

@@ -12,7 +12,6 @@
 #include "objects/pack_list.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
-#include "txn/history/history_roots.h"
 #include "txn/staging/borrower_needs.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
@@ -54,8 +53,7 @@ absl::Status AddStagedUses(storage::FileSystem& fs, const StagedRepository& user
 // The objects, beyond those that its committed objects name, from which the copy starts.
 absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
                                                   TransactionValidator& validator,
-                                                  ObjectStager& stager, const HistoryTable& history,
-                                                  StagedChanges* changes,
+                                                  ObjectStager& stager, StagedChanges* changes,
                                                   const StagedRepository& member,
                                                   const RepositoryId& pool) {
   storage::FileSystem& fs = *committed.file_system();
@@ -84,12 +82,6 @@ absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
   for (const ObjectId& parent : parents) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_lost, lost->Holds(parent));
     if (is_lost) roots.push_back(parent);
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> recent,
-                           HistoryRoots(history, users, history.ObjectsKeptSince()));
-  for (const ObjectId& oid : recent) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_lost, lost->Holds(oid));
-    if (is_lost) roots.push_back(oid);
   }
   users.erase(member.id);
   std::map<RepositoryId, WatchedUser> unused;
@@ -125,14 +117,13 @@ absl::StatusOr<std::vector<RepositoryId>> KeptChain(CommittedState& committed,
 }  // namespace
 
 absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidator& validator,
-                                  ObjectStager& stager, const HistoryTable& history,
-                                  StagedChanges* changes, StagedRepository* member,
-                                  const RepositoryId& pool) {
+                                  ObjectStager& stager, StagedChanges* changes,
+                                  StagedRepository* member, const RepositoryId& pool) {
   storage::FileSystem& fs = *committed.file_system();
   REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(stager, changes));
   objects::BorrowedObjects request;
   REPOTXN_ASSIGN_OR_RETURN(request.tips,
-                           UnlinkRoots(committed, validator, stager, history, changes, *member, pool));
+                           UnlinkRoots(committed, validator, stager, changes, *member, pool));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> kept,
                            KeptChain(committed, changes, member->id, pool));
   request.kept = ObjectDirectories(*changes, kept);

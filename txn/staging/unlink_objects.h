@@ -3,7 +3,6 @@
 #define REPOTXN_TXN_UNLINK_OBJECTS_H_
 
 #include "absl/status/status.h"
-#include "txn/history/history_table.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_validator.h"
@@ -12,12 +11,10 @@
 namespace repotxn::txn {
 
 // Stages a pack for `member` with every object that it or its borrowers use, in committed or staged
-// state or in the recent ref history, and would lose without the link to `pool`. Runs Git. Stages
-// nothing on error.
+// state, and would lose without the link to `pool`. Runs Git. Stages nothing on error.
 absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidator& validator,
-                                  ObjectStager& stager, const HistoryTable& history,
-                                  StagedChanges* changes, StagedRepository* member,
-                                  const RepositoryId& pool);
+                                  ObjectStager& stager, StagedChanges* changes,
+                                  StagedRepository* member, const RepositoryId& pool);
 
 }  // namespace repotxn::txn
 
