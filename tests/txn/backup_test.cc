@@ -18,6 +18,7 @@
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
 #include "txn/backup/backup_format.h"
+#include "txn/ref_history.h"
 
 namespace repotxn::txn {
 namespace backup_test {
@@ -57,6 +58,10 @@ std::string StateOf(Store& store) {
       absl::StrAppend(&text, " ", path, " ", file->mode, " ", storage::Xxh3(file->content), "\n");
     }
     add_keys(KeySpace::OfRepository(info.id));
+    const RefLogPage log = store.ref_history()->Log(info.id, {.limit = 1000}).value();
+    for (const RefLogEntry& entry : log.entries) {
+      absl::StrAppend(&text, " log ", entry.lsn.value(), " ", entry.change.name.text(), "\n");
+    }
   }
   const auto deleted = store.ListDeletedRepositories().value();
   for (const RepositoryInfo& info : deleted) absl::StrAppend(&text, "deleted ", info.path, "\n");
@@ -64,10 +69,11 @@ std::string StateOf(Store& store) {
 }
 
 std::string StateOfClosed(storage::FileSystem* fs) {
+  testing::ScriptedClock clock;  // At the real time, the ref history would have expired.
   StoreOptions options = World::Options();
   options.create_if_missing = false;
   options.segment_bytes = 64 << 10;
-  const auto store = Store::Open(Environment{fs}, options);
+  const auto store = Store::Open(Environment{fs, &clock}, options);
   if (!store.ok()) return store.status().ToString();
   return (*store)->recovery_report().was_clean ? StateOf(**store) : "not closed cleanly";
 }
@@ -472,8 +478,9 @@ TEST_F(BackupSweep, Prune) {
   };
   EXPECT_THAT(scene_.backups().Create(&scene_.faulty, pruning), StatusIs(StatusCode::kCancelled));
 
-  SweepErrors(
-      3, [&](FaultFileSystem* fs) { IgnoreBecause(PruneBackups(fs, one).status(), "injected"); });
+  SweepErrors(3, [&](FaultFileSystem* fs) {
+    EXPECT_TRUE(PruneBackups(fs, one).ok() || fs->fault_count() > 0);
+  });
   const auto work = [&] {
     ASSERT_OK_AND_ASSIGN(const auto report, PruneBackups(&scene_.directory, one));
     EXPECT_EQ(report.removed.at(0).id, old_.id);

@@ -323,7 +323,7 @@ absl::StatusOr<Segment> DecodeSegment(absl::string_view bytes) {
   SegmentFields(in, segment);
   in.Require(segment.before.lsn < segment.last.lsn);
   in.Require(segment.gap != GapReason::kNone ||
-             segment.last.lsn.value() - segment.before.lsn.value() <= kShardEntries);
+             segment.last.lsn.value() - segment.before.lsn.value() <= kBucketEntries);
   return in.Finish(segment, "description of a segment");
 }
 
@@ -382,12 +382,12 @@ storage::StorePath DescriptorPath(absl::string_view id) {
 
 storage::StorePath DataPath(FileId id) { return DataDirectory() / (FileIdText(id) + ".data"); }
 
-storage::StorePath ShardPath(const StoreId& incarnation, wal::Lsn lsn) {
-  return ArchiveDirectory() / incarnation.ToHex() / absl::StrCat(lsn.value() / kShardEntries);
+storage::StorePath BucketPath(const StoreId& incarnation, wal::Lsn lsn) {
+  return ArchiveDirectory() / incarnation.ToHex() / absl::StrCat(lsn.value() / kBucketEntries);
 }
 
 storage::StorePath SegmentPath(const StoreId& incarnation, const SegmentName& name) {
-  return ShardPath(incarnation, name.first) / SegmentNameText(name);
+  return BucketPath(incarnation, name.first) / SegmentNameText(name);
 }
 
 std::optional<FileId> ParseFileId(absl::string_view text) {

@@ -5,7 +5,7 @@
 //   completed/<id>                          shows that the descriptor was written; empty
 //   data/<file id>.data                     frames, shared between backups
 //   archive/<incarnation>/<n>/<first LSN>-<last LSN>-<file id>.log
-//                                           a segment of the log; n is first LSN / kShardEntries
+//                                           a segment of the log; n is first LSN / kBucketEntries
 //   damaged/<file id>                       verification found that file damaged; empty
 //   locks/, tmp/                            of running or killed commands; need not be copied
 //
@@ -63,7 +63,7 @@ inline constexpr size_t kChunkRefBytes = 56;
 inline constexpr size_t kSegmentBytes = 110;
 inline constexpr size_t kSegmentMarkBytes = 24;
 // A segment with entries does not cross a multiple of this.
-inline constexpr uint64_t kShardEntries = 10'000;
+inline constexpr uint64_t kBucketEntries = 10'000;
 
 using FileId = uint64_t;
 using ChunkDigest = std::array<uint8_t, 32>;
@@ -161,7 +161,7 @@ std::string FileIdText(FileId id);
 std::string MakeBackupId(absl::Time time, uint32_t random);
 storage::StorePath DescriptorPath(absl::string_view id);
 storage::StorePath DataPath(FileId id);
-storage::StorePath ShardPath(const StoreId& incarnation, wal::Lsn lsn);
+storage::StorePath BucketPath(const StoreId& incarnation, wal::Lsn lsn);
 storage::StorePath SegmentPath(const StoreId& incarnation, const SegmentName& name);
 // These return nothing for a name that the functions above do not produce.
 std::optional<FileId> ParseFileId(absl::string_view text);

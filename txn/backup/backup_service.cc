@@ -18,10 +18,6 @@ namespace {
 
 constexpr absl::Duration kStartingPointRetryDelay = absl::Minutes(10);
 
-void WarnAboutBackups(absl::string_view what, const absl::Status& status) {
-  if (!status.ok()) storage::LogWarning(absl::StrCat(what, ": ", status.message()));
-}
-
 }  // namespace
 
 BackupService::BackupService(StoreRoot* root, CommittedState* state, NodeRole* role,
@@ -31,10 +27,10 @@ BackupService::BackupService(StoreRoot* root, CommittedState* state, NodeRole* r
 
 void BackupService::Start() {
   // The store has to open even on a full disk, so failures are only logged.
-  WarnAboutBackups("cannot read the status of backups", source_.LoadStatus());
+  backup::WarnOnFailure("cannot read the status of backups", source_.LoadStatus());
   RemoveBackupHolds();
   if (!is_archiving()) return;
-  WarnAboutBackups("cannot keep the log for the archive", archiver_.EnsureHold().status());
+  backup::WarnOnFailure("cannot keep the log for the archive", archiver_.EnsureHold().status());
   if (!source_.root()->options().background_thread) return;
   thread_ = std::thread([this] {
     while (!closing_.stop_requested()) {
@@ -49,8 +45,8 @@ void BackupService::Start() {
 void BackupService::RemoveBackupHolds() {
   for (const wal::ConsumerPosition& hold : source_.positions()->positions().consumers) {
     if (!absl::StartsWith(hold.name, kBackupHoldPrefix)) continue;
-    WarnAboutBackups("cannot release the log of an interrupted backup",
-                     source_.positions()->Remove(hold.name));
+    backup::WarnOnFailure("cannot release the log of an interrupted backup",
+                          source_.positions()->Remove(hold.name));
   }
 }
 
@@ -64,17 +60,14 @@ void BackupService::Stop() {
   if (thread_.joinable()) thread_.join();
   if (!is_archiving()) return;
   const storage::MutexLock lock(&archive_mutex_);
-  WarnAboutBackups("the end of the log will be archived at the next start", Archive());
+  backup::WarnOnFailure("the end of the log will be archived at the next start", Archive());
 }
 
 void BackupService::ArchiveLastEntries() {
   if (!is_archiving()) return;
   const storage::MutexLock lock(&archive_mutex_);
   if (!source_.status().archive_error.empty()) return;
-  const auto directory = OpenArchive();
-  if (!directory.ok()) return;
-  IgnoreBecause(archiver_.Archive(directory->get()),
-                "the hold can no longer move; the next opening finds the segment or writes it");
+  backup::WarnOnFailure("the last entries will be archived at the next start", Archive());
 }
 
 absl::Status BackupService::RunBackgroundWork() {
@@ -199,7 +192,7 @@ void BackupService::RunArchiveRound() {
   }
   const absl::Status ensured = EnsureStartingPoint();
   if (ensured.ok() || closing_.stop_requested()) return;
-  WarnAboutBackups("cannot write the backup that the archive needs to continue from", ensured);
+  backup::WarnOnFailure("cannot write the backup that the archive needs to continue from", ensured);
   const storage::MutexLock lock(&mutex_);
   check_start_at_ = now + kStartingPointRetryDelay;
 }

@@ -254,7 +254,7 @@ class BackupPass {
     std::vector<RepositoryId> missing;
     const auto check = [&](absl::string_view key, absl::string_view) {
       REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(key.substr(2)));
-      const absl::Status found = store_->Stat(layout::RepositoryDirectory(id)).status();
+      absl::Status found = store_->Stat(layout::RepositoryDirectory(id)).status();
       if (!HasVanished(found)) return found;
       missing.push_back(id);
       return absl::OkStatus();
@@ -301,7 +301,7 @@ class BackupPass {
     REPOTXN_ASSIGN_OR_RETURN(const auto cursor, source_->log()->Follow(result_.base.lsn.Next()));
     for (wal::Lsn lsn = result_.base.lsn; lsn < result_.end.lsn; lsn = lsn.Next()) {
       REPOTXN_ASSIGN_OR_RETURN(const wal::DecodedEntry entry, cursor->Next());
-      const absl::Status written =
+      absl::Status written =
           AdoptsDirectory(entry.manifest)
               ? absl::AbortedError("repositories are being adopted; try again afterwards")
               : WriteEntry(store_, entry, [&](absl::string_view piece) {
@@ -379,7 +379,7 @@ absl::Status WriteDescriptor(DirectorySession* session, const Descriptor& descri
   storage::FileSystem& fs = *session->file_system();
   absl::Status noted = storage::MakeDirectories(fs, CompletedDirectory());
   noted.Update(storage::WriteFile(fs, CompletedDirectory() / descriptor.info.id, ""));
-  IgnoreBecause(noted, "the file only reveals a lost descriptor; the backup is complete");
+  WarnOnFailure("the backup is complete, but cannot be noted in completed/", noted);
   return absl::OkStatus();
 }
 
@@ -397,7 +397,8 @@ absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, storage::FileSystem
   const std::string hold = absl::StrCat(kBackupHoldPrefix, FileIdText(NewFileId()));
   REPOTXN_RETURN_IF_ERROR(HoldLog(source, hold));
   const auto release = absl::MakeCleanup([&] {
-    IgnoreBecause(source->positions()->Remove(hold), "the next backup or opening removes it");
+    WarnOnFailure("the log is kept until the next backup or restart",
+                  source->positions()->Remove(hold));
   });
   REPOTXN_ASSIGN_OR_RETURN(Descriptor descriptor, RunPasses(source, session.get(), index, options));
 

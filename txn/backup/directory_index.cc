@@ -101,7 +101,7 @@ absl::StatusOr<DirectoryIndex> DirectoryIndex::Load(storage::FileSystem* fs, Sco
 
 absl::Status DirectoryIndex::LoadBackup(const std::string& id) {
   absl::StatusOr<Descriptor> descriptor = ReadDescriptor(fs_, id);
-  const absl::Status status = AboutFile(DescriptorPath(id), descriptor.status());
+  absl::Status status = AboutFile(DescriptorPath(id), descriptor.status());
   if (absl::IsUnimplemented(status)) return status;
   if (!status.ok()) {
     unreadable_[id] = std::string(status.message());
@@ -118,11 +118,11 @@ absl::Status DirectoryIndex::LoadBackup(const std::string& id) {
 
 absl::Status DirectoryIndex::LoadHistory(const StoreId& incarnation) {
   const storage::StorePath directory = ArchiveDirectory() / incarnation.ToHex();
-  REPOTXN_ASSIGN_OR_RETURN(const auto shards, ListIfPresent(fs_, directory));
+  REPOTXN_ASSIGN_OR_RETURN(const auto buckets, ListIfPresent(fs_, directory));
   std::vector<SegmentFile> files;
-  for (const storage::DirectoryEntry& shard : shards) {
-    if (shard.kind != storage::FileKind::kDirectory) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs_, directory / shard.name));
+  for (const storage::DirectoryEntry& bucket : buckets) {
+    if (bucket.kind != storage::FileKind::kDirectory) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs_, directory / bucket.name));
     for (const storage::DirectoryEntry& entry : entries) {
       const auto name = ParseSegmentName(entry.name);
       if (!name) continue;

@@ -10,6 +10,7 @@
 #include "absl/time/clock.h"
 #include "storage/errno_status.h"
 #include "storage/host_paths.h"
+#include "storage/log.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
@@ -107,7 +108,7 @@ DirectorySession::~DirectorySession() {
   absl::Status removed = AwaitSync();
   for (const FileId id : temporary_) removed.Update(fs_->Remove(TemporaryPath(id)));
   if (lock_ != nullptr && !name_.empty()) removed.Update(fs_->Remove(LocksDirectory() / name_));
-  IgnoreBecause(removed, "pruning removes what is left");
+  WarnOnFailure("temporary files stay in the backup directory until it is pruned", removed);
 }
 
 absl::StatusOr<bool> DirectorySession::IsRunning(absl::string_view name) {
@@ -250,6 +251,10 @@ absl::StatusOr<std::vector<storage::DirectoryEntry>> ListIfPresent(
 }
 
 FileId NewFileId() { return storage::NextUint64(*storage::SystemRandom()) | 1; }
+
+void WarnOnFailure(absl::string_view what, const absl::Status& status) {
+  if (!status.ok()) storage::LogWarning(absl::StrCat(what, ": ", status.message()));
+}
 
 absl::Status ProgressMeter::Begin(std::string step, int64_t total_bytes) {
   progress_ = {std::move(step), 0, total_bytes, storage::Progress::Unit::kBytes};

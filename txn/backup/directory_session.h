@@ -79,6 +79,9 @@ absl::StatusOr<std::vector<storage::DirectoryEntry>> ListIfPresent(
 // A file id. It never comes from the store's seeded generator: two stores may share a directory.
 FileId NewFileId();
 
+// Logs the failure of a step that the result does not depend on.
+void WarnOnFailure(absl::string_view what, const absl::Status& status);
+
 // Reports progress and checks for cancellation.
 class ProgressMeter {
  public:

@@ -138,7 +138,7 @@ class DirectoryVerifier {
       if (!obstacle || !obstacle->is_damage || obstacle->has_file) continue;
       const ArchiveGap& gap = obstacle->gap;
       const storage::StorePath pattern =
-          ShardPath(gap.incarnation, gap.first) / absl::StrCat("*-", gap.last.value(), "-*.log");
+          BucketPath(gap.incarnation, gap.first) / absl::StrCat("*-", gap.last.value(), "-*.log");
       AddFinding(pattern, gap.reason).entries.push_back(gap);
     }
   }
@@ -308,9 +308,10 @@ class DirectoryPruner {
       for (const SegmentFile& file : files) {
         if (file.name.last > oldest) continue;
         REPOTXN_RETURN_IF_ERROR(RemoveWithMark(file.path, file.name.id));
-        // The newest shard stays, since an archiver may be about to use it.
+        // The newest bucket stays, since an archiver may be about to use it.
         if (options_.dry_run || file.path.Parent() == files.back().path.Parent()) continue;
-        IgnoreBecause(fs_->RemoveDirectory(file.path.Parent()), "it stays until it is empty");
+        const absl::Status removed = fs_->RemoveDirectory(file.path.Parent());
+        if (!absl::IsFailedPrecondition(removed)) REPOTXN_RETURN_IF_ERROR(removed);  // Not empty.
       }
     }
     return absl::OkStatus();

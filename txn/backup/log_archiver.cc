@@ -70,9 +70,8 @@ absl::Status LogArchiver::Archive(storage::FileSystem* directory) {
   }
   while (held.lsn < round.end.lsn) {
     REPOTXN_RETURN_IF_ERROR(ArchiveFrom(&round, held));
-    const wal::Lsn before = held.lsn;
     REPOTXN_ASSIGN_OR_RETURN(held, EnsureHold());
-    if (held.lsn <= before) return absl::AbortedError("the archive's position was reset");
+    if (held.lsn < archived_.lsn) held = archived_;
   }
   is_claimed_ = true;
   return absl::OkStatus();
@@ -83,11 +82,11 @@ absl::Status LogArchiver::ArchiveFrom(Round* round, const wal::LogPosition& held
   if (archived) return MoveHold(*archived);
 
   const wal::Lsn first = held.lsn.Next();
-  const wal::Lsn shard_end((first.value() / kShardEntries + 1) * kShardEntries - 1);
+  const wal::Lsn bucket_end((first.value() / kBucketEntries + 1) * kBucketEntries - 1);
   std::optional<Skipped> skipped;
   REPOTXN_ASSIGN_OR_RETURN(
       wal::LogPosition written,
-      WriteSegment(round, held, std::min(shard_end, round->end.lsn), &skipped));
+      WriteSegment(round, held, std::min(bucket_end, round->end.lsn), &skipped));
   if (skipped && skipped->first > first) {
     // The next call meets the obstacle again, as its first entry.
     const wal::Lsn last = std::exchange(skipped, std::nullopt)->first.Previous();
@@ -104,8 +103,8 @@ absl::StatusOr<std::optional<wal::LogPosition>> LogArchiver::FindArchived(
     Round* round, const wal::LogPosition& held) {
   storage::FileSystem* const fs = round->directory;
   const StoreId& incarnation = round->identity.incarnation;
-  const storage::StorePath shard = ShardPath(incarnation, held.lsn.Next());
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs, shard));
+  const storage::StorePath bucket = BucketPath(incarnation, held.lsn.Next());
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs, bucket));
   for (const storage::DirectoryEntry& entry : entries) {
     const auto name = ParseSegmentName(entry.name);
     if (!name || name->first > held.lsn.Next() || name->last <= held.lsn) continue;
@@ -121,7 +120,7 @@ absl::StatusOr<std::optional<wal::LogPosition>> LogArchiver::FindArchived(
       continue;
     }
     // Its writer may have died right after the rename.
-    for (storage::StorePath at = shard;; at = at.Parent()) {
+    for (storage::StorePath at = bucket;; at = at.Parent()) {
       REPOTXN_RETURN_IF_ERROR(fs->SyncDirectory(at));
       if (at.IsRoot()) return wal::LogPosition{last, ours->chain};
     }
@@ -212,7 +211,10 @@ absl::Status LogArchiver::MoveHold(const wal::LogPosition& position) {
   });
   source_->SaveStatus(storage::MetadataSync::kUnsynced);
   payload_bytes_.store(0);
-  return source_->positions()->Advance(kArchiveHold, position);
+  archived_ = position;
+  const absl::Status moved = source_->positions()->Advance(kArchiveHold, position);
+  // A closing store accepts no more positions. The next opening finds the segment.
+  return source_->root()->is_closed() ? absl::OkStatus() : moved;
 }
 
 void LogArchiver::NoteGap(wal::Lsn first, wal::Lsn last, GapReason reason) {

@@ -65,6 +65,7 @@ class LogArchiver {
   // Used by Archive() only.
   std::unique_ptr<wal::EntryCursor> cursor_;
   wal::Lsn cursor_at_;
+  wal::LogPosition archived_;
   wal::Lsn recorded_gap_end_;
   bool is_claimed_ = false;
 

@@ -222,7 +222,7 @@ absl::StatusOr<RestoreReport> RestoreBackup(storage::FileSystem* directory,
     return built;
   }();
   if (report.ok()) return report;
-  IgnoreBecause(output.Abandon(), "no server opens what is left, and the next restore removes it");
+  backup::WarnOnFailure("cannot remove the unfinished restore", output.Abandon());
   if (!absl::IsDataLoss(report.status())) return report;
   return absl::DataLossError(absl::StrCat("cannot restore from backup ", plan.route.backup->info.id,
                                           ": ", report.status().message()));
@@ -240,7 +240,8 @@ absl::StatusOr<RestoreReport> RestoreBackup(const std::string& directory, const 
   REPOTXN_ASSIGN_OR_RETURN(const auto fs, storage::OpenPosixFileSystem(target));
   absl::StatusOr<RestoreReport> report = RestoreBackup(source.get(), fs.get(), options);
   if (!report.ok() && is_new) {
-    IgnoreBecause(backup::RemoveHostDirectory(target), "the next restore can use it");
+    backup::WarnOnFailure("cannot remove the target directory",
+                          backup::RemoveHostDirectory(target));
   }
   return report;
 }
