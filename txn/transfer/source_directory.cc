@@ -95,7 +95,7 @@ absl::StatusOr<StorePath> ResolveLinks(storage::FileSystem& host, StorePath base
 
 absl::StatusOr<StorePath> FindGitDirectory(storage::FileSystem& host, const StorePath& directory) {
   if (HasHeadAndObjects(host, directory)) return directory;
-  const absl::StatusOr<StorePath> inner = ResolveLinks(host, directory, ".git");
+  absl::StatusOr<StorePath> inner = ResolveLinks(host, directory, ".git");
   if (inner.ok() && HasHeadAndObjects(host, *inner)) return inner;
   if (!inner.ok() && !absl::IsNotFound(inner.status()) &&
       !absl::IsFailedPrecondition(inner.status()))

@@ -242,7 +242,7 @@ absl::Status StreamUnpacker::Create(absl::string_view path, std::optional<uint32
     if (is_object || absl::StartsWith(path, "refs/")) return absl::OkStatus();
     return fs_->SetPermissions(target, *file_mode | 0400);
   };
-  const absl::Status made = make();
+  absl::Status made = make();
   if (!absl::IsAlreadyExists(made) && !absl::IsFailedPrecondition(made)) return made;
   return BadStreamPath(path, "conflicts with an earlier one");
 }
