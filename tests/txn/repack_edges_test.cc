@@ -102,6 +102,20 @@ TEST_P(RepackEdgesTest, TheRefsOfABorrowerThatComesAreLookedAtThoughNobodyHasCha
   ExpectSoundAtRest({member});
 }
 
+TEST_P(RepackEdgesTest, ABorrowerThatIsPurgedMeanwhileIsNoLongerWatched) {
+  LeaveBehind();
+  const RepositoryId fork = Fork(id_, "fork");
+  const auto repack = StageRepack(id_);
+  ASSERT_THAT(world_.Do([&](Transaction& txn) { return txn.DeleteRepository(fork); }), IsOk());
+  ASSERT_THAT(store().PurgeRepository(fork), IsOk());
+  // The store then drops what it kept in memory of the fork.
+  ASSERT_THAT(store().Checkpoint(), IsOk());
+  ASSERT_THAT(store().RunBackgroundWork(), IsOk());
+  EXPECT_THAT(repack->Commit().status, IsOk());
+  EXPECT_FALSE(Exists(4));
+  ExpectSoundAtRest();
+}
+
 TEST_P(RepackEdgesTest, TheRefsOfABorrowerThatIsAdoptedAreLookedAt) {
   LeaveBehind();
   ASSERT_THAT(store().Materialize(), IsOk());

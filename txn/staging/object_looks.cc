@@ -297,7 +297,11 @@ absl::Status ObjectLooks::LookForUses(ObjectRemoval* removal, wal::Lsn at) {
 
 absl::Status ObjectLooks::Watch(const ObjectRemoval& removal, wal::Lsn at) {
   locks::DeclaredReads reads;
-  for (const auto& [id, watched] : removal.watched) AddReadsOfUses(id, &reads);
+  for (const auto& [id, watched] : removal.watched) {
+    // One that has been purged since it was looked at uses nothing, and has no partition to watch.
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
+    if (row) AddReadsOfUses(id, &reads);
+  }
   PendingCommit watch;
   watch.snapshot_lsn = at;
   REPOTXN_RETURN_IF_ERROR(pipeline_->SplitFootprint(wal::Manifest(), reads, &watch));
