@@ -68,13 +68,22 @@ absl::StatusOr<txn::RestoreOptions> RestorePointOf(JsonFields& fields, const Cal
   return options;
 }
 
-// Makes the last few seconds restorable. Returns a warning if that fails, since the older entries
-// may be all that is needed.
-std::optional<std::string> CatchUpArchive(txn::Store* store) {
-  if (store == nullptr || !store->backups()->Status().is_archiving) return std::nullopt;
-  const absl::Status archived = store->backups()->ArchiveNow();
-  if (archived.ok()) return std::nullopt;
-  return absl::StrCat("the newest entries are not in the archive: ", archived.message());
+// A node that lags, or whose cluster is down, is still worth backing up.
+Json CatchUpWithCluster(const BackupHost& host) {
+  if (!host.catch_up || host.catch_up()) return Json::array();
+  return Json::array({"this node may lack the newest commits of its cluster"});
+}
+
+// Makes the last few seconds restorable. A failure is a warning, since the older entries may be all
+// that is needed.
+Json CatchUpArchive(txn::Store* store, const BackupHost& host) {
+  if (store == nullptr || !store->backups()->Status().is_archiving) return Json::array();
+  Json warnings = CatchUpWithCluster(host);
+  if (const absl::Status archived = store->backups()->ArchiveNow(); !archived.ok()) {
+    warnings.push_back(
+        absl::StrCat("the newest entries are not in the archive: ", archived.message()));
+  }
+  return warnings;
 }
 
 Reply RestoredRepositoryReply(const txn::Store& store, const txn::ImportReport& report) {
@@ -160,7 +169,12 @@ absl::StatusOr<Reply> ServeBackupCreate(txn::Store* store, const BackupHost& hos
   REPOTXN_ASSIGN_OR_RETURN(const bool full, fields.BoolOr("full", false));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, host.paths.Resolve(name, "directory"));
-  return BackupReply(store->backups()->Create(directory, {full, BackupControlOf(call)}), 201);
+  Json warnings = CatchUpWithCluster(host);
+  REPOTXN_ASSIGN_OR_RETURN(
+      Reply reply,
+      BackupReply(store->backups()->Create(directory, {full, BackupControlOf(call)}), 201));
+  reply.body["warnings"] = std::move(warnings);
+  return reply;
 }
 
 absl::StatusOr<Reply> ServeBackupList(txn::Store* /*store*/, const BackupHost& host,
@@ -216,7 +230,7 @@ absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& ho
   if (target.has_value() == repository.has_value() || (to && !repository)) {
     return FieldError("expected either target, or repository and optionally to", "target");
   }
-  const std::optional<std::string> warning = CatchUpArchive(store);
+  const Json warnings = CatchUpArchive(store, host);
   if (target) {
     const absl::StatusOr<std::string> root = host.paths.Resolve(*target, "target");
     if (!root.ok()) {
@@ -227,14 +241,15 @@ absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& ho
     REPOTXN_ASSIGN_OR_RETURN(Reply reply,
                              BackupReply(txn::RestoreBackup(directory, *root, point), 201));
     reply.body["target"] = *root;
-    if (warning) reply.body["warnings"].push_back(*warning);
+    for (const Json& warning : warnings) reply.body["warnings"].push_back(warning);
     return reply;
   }
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(to.value_or(*repository)));
   point.only_repository = *repository;
   absl::StatusOr<Reply> reply = RestoreOneRepository(store, host, call, directory, path, point);
   if (!reply.ok()) return WithRestoreRemedy(reply.status());
-  if (warning && reply->ok()) reply->body["source"]["warnings"].push_back(*warning);
+  if (!reply->ok()) return reply;
+  for (const Json& warning : warnings) reply->body["source"]["warnings"].push_back(warning);
   return reply;
 }
 

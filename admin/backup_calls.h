@@ -22,6 +22,9 @@ struct BackupHost {
   std::string scratch_directory = {};
   // Sends a call to whoever commits. Empty if the store of the route does that itself.
   std::function<absl::StatusOr<Reply>(const Call&)> send_to_owner = {};
+  // On a cluster node, waits briefly until the store has every acknowledged commit, and returns
+  // whether it does.
+  std::function<bool()> catch_up = {};
 };
 
 // `store` may be null, except to create a backup or, without `send_to_owner`, restore a repository.

@@ -32,10 +32,17 @@ std::string BackupLsnRange(const Json& range) {
                       BackupField(range, "last_lsn"));
 }
 
+void WriteBackupWarnings(const Json& body, std::ostream& out) {
+  for (const Json& warning : body.at("warnings")) {
+    out << "warning: " << PrintableValue(warning) << "\n";
+  }
+}
+
 }  // namespace
 
 void WriteBackupCreated(const Json& body, std::ostream& out) {
   out << "created backup " << BackupLine(body) << "\n";
+  WriteBackupWarnings(body, out);
 }
 
 void WriteBackupListing(const Json& body, std::ostream& out) {
@@ -102,9 +109,7 @@ void WriteBackupRestored(const Json& body, std::ostream& out) {
   } else {
     for (const Json& note : body.at("notes")) out << "note: " << PrintableValue(note) << "\n";
   }
-  for (const Json& warning : source.at("warnings")) {
-    out << "warning: " << PrintableValue(warning) << "\n";
-  }
+  WriteBackupWarnings(source, out);
 }
 
 }  // namespace repotxn::cli

@@ -73,10 +73,19 @@ UploadPackOptions UploadOptions(const ServerOptions& options) {
   return upload;
 }
 
-admin::BackupHost BackupHostOf(const ServerOptions& options) {
-  if (options.backup_directory.empty()) return {};
-  return {admin::BackupPaths::Below(options.backup_directory, options.store).value_or(admin::BackupPaths()),
-          absl::StrCat(options.store, "/", txn::layout::Staging().text())};
+admin::BackupHost BackupHostOf(const ServerOptions& options, cluster::Node* node) {
+  admin::BackupHost host;
+  if (options.backup_directory.empty()) return host;
+  // Server::Start() has refused a directory inside the store.
+  host.paths = admin::BackupPaths::Below(options.backup_directory, options.store).value_or(admin::BackupPaths());
+  host.scratch_directory = absl::StrCat(options.store, "/", txn::layout::Staging().text());
+  if (node == nullptr) return host;
+  host.catch_up = [node] {
+    const absl::Duration patience = node->options().lease;
+    const absl::StatusOr<cluster::ReadPoint> point = node->reads()->Locate(patience);
+    return point.ok() && node->reads()->AwaitApplied(point->lsn, patience) && point->is_confirmed;
+  };
+  return host;
 }
 
 std::string RepositoryForLog(const Route& route) {
@@ -103,7 +112,7 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
       store_directory_(options.store),
       append_metrics_(std::move(append_metrics)),
       reads_(store, node, cluster != nullptr ? cluster->forwarder() : nullptr, options.local_reads),
-      rest_(store, BackupHostOf(options), cluster),
+      rest_(store, BackupHostOf(options, node), cluster),
       receive_pack_(store, ReceiveOptions(options), FailureObserverOf(node)),
       upload_pack_(store, storage::Clock::System(), UploadOptions(options)) {}
 
