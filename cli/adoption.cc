@@ -78,6 +78,9 @@ void WriteReport(std::ostream& out, const txn::AdoptionReport& report) {
 }
 
 absl::StatusOr<std::vector<txn::AdoptionReport>> Adopt(const CommandLine& command, txn::Store& store) {
+  if ((command.repository.text() + "/").starts_with("api/")) {
+    return absl::InvalidArgumentError("the path api and all paths below it are reserved for the REST interface");
+  }
   txn::AdoptOptions options;
   options.dry_run = command.dry_run;
   options.progress = command.progress;

@@ -271,6 +271,29 @@ TEST_F(CommandsTest, AdoptSaysWhenItFindsNothing) {
   EXPECT_THAT(Run({"adopt", "x.git", "x"}).err, HasSubstr("relative to the store's root"));
 }
 
+TEST_F(CommandsTest, AdoptRefusesPathsThatAreTakenOrReserved) {
+  MakeStore();
+  const auto make_bare = [this](const std::string& directory) {
+    ASSERT_EQ(std::system(("git init -q --bare '" + root() + "/" + directory + "'").c_str()), 0);
+  };
+  make_bare("one/demo.git");
+  EXPECT_EQ(Run({"adopt", "--dry-run", "--tree", "one"}).code, ExitCode::kRefused);
+  EXPECT_EQ(Run({"adopt", "--tree", "one"}).code, ExitCode::kRefused);
+  EXPECT_THAT(Run({"adopt", "--tree", "one", "api"}).err, HasSubstr("reserved"));
+  EXPECT_THAT(Run({"adopt", "one/demo.git", "api/demo"}).err, HasSubstr("reserved"));
+
+  make_bare("two/api/x.git");
+  make_bare("two/y.git");
+  fs::create_symlink("y.git/HEAD", root() + "/two/note");
+  EXPECT_THAT(Run({"adopt", "--dry-run", "--tree", "two"}).out, HasSubstr("1 can be adopted, 1 skipped"));
+  EXPECT_THAT(Run({"adopt", "--tree", "two"}).out, HasSubstr("1 adopted, 1 skipped"));
+
+  // An embedder need not serve the REST interface.
+  ASSERT_OK_AND_ASSIGN(const auto store, txn::Store::Open(root(), {}));
+  EXPECT_OK(store->Adopt("one/demo.git", txn::RepositoryPath::Parse("api/demo").value(), {}).status());
+  EXPECT_OK(store->Close());
+}
+
 TEST_F(CommandsTest, AdoptsAPlainRepositoryAndGivesItBack) {
   MakeStore();
   fs::create_directories(root() + "/incoming");

@@ -169,7 +169,9 @@ TEST_F(MemorySiteTest, ADryRunForetellsTheRealOneForRandomTrees) {
     World world;
     ASSERT_OK(world.Open());
     if (random.Below(2) == 0) world.Create(random.Below(2) == 0 ? "t" : "t/taken");
-    Put(world, "incoming/README", "");
+    // With a single repository, a path that is taken would be an error.
+    PutHistory(world, "incoming/z.git", 0);
+    Put(world, "incoming/z.git/HEAD", "ref: refs/heads/main\n");
     std::map<std::string, std::string> lenders;
     std::vector<std::string> made;
     for (const std::string& name : names) {
@@ -209,7 +211,7 @@ TEST_F(MemorySiteTest, ADryRunForetellsTheRealOneForRandomTrees) {
       EXPECT_EQ(is_adopted[borrower], is_adopted[lender]) << borrower << " from " << lender;
     }
   }
-  EXPECT_GT(adopted, 15);
+  EXPECT_GT(adopted, 15 + static_cast<int>(seeds));
   EXPECT_GT(refused, 15);
 }
 

@@ -286,9 +286,6 @@ CommitResult Importer::CommitGroup(const AdoptionGroup& group, const StorePath& 
 absl::Status Importer::CheckPathIsAvailable(const Adoptee& adoptee, const AdoptionGroup& group,
                                             const AdoptedSoFar& so_far) {
   const std::string& path = adoptee.path.text();
-  if (path == "api" || path.starts_with("api/")) {
-    return absl::InvalidArgumentError("the path api and all paths below it belong to the REST interface");
-  }
   std::string other = CollidingPath(so_far.paths, adoptee.path);
   for (size_t i = 0; other.empty() && group[i] != &adoptee; ++i) {
     other = CollidingPath({group[i]->path.text()}, adoptee.path);
@@ -364,6 +361,8 @@ absl::Status Importer::AdoptAll(std::vector<Adoptee>* adoptees, const Repository
     if (!options.dry_run) {
       const CommitResult result = CommitGroup(group, staging, options);
       if (result.outcome == CommitOutcome::kUnknown) return result.status;
+      // A full disk is no fault of this group, and the next one would fail too.
+      if (!result.committed() && root_->space()->is_full()) return result.status;
       for (Adoptee* adoptee : group) adoptee->RefuseUnlessOk(result.status);
       if (!result.committed()) continue;
     }
@@ -401,7 +400,7 @@ absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_vie
   REPOTXN_ASSIGN_OR_RETURN(const StorePath top, BelowRoot(fs, root));
   REPOTXN_RETURN_IF_ERROR(CheckAdoptable(top.text()));
   REPOTXN_RETURN_IF_ERROR(CheckSourceExists(fs, top));
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryTree tree, FindRepositoriesInTree(fs, top, options.cancellation));
+  REPOTXN_ASSIGN_OR_RETURN(RepositoryTree tree, FindRepositoriesInTree(fs, top, options.cancellation));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryTree neighbours, top.Parent().IsRoot() ? tree : FindNeighbours(fs, top, options));
   std::vector<Adoptee> adoptees;
   for (const StorePath& source : tree.repositories) {
@@ -409,12 +408,26 @@ absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_vie
     const auto path = PathForFoundRepository(top, source, prefix);
     adoptee.RefuseUnlessOk(path.status());
     if (path.ok()) adoptee.path = *path;
+    // A path or prefix that the caller names is its own choice, as in CreateRepository().
+    if (prefix.empty() && (adoptee.path.text() + "/").starts_with("api/")) {
+      adoptee.Refuse("", "the path api and all paths below it belong to the REST interface");
+    }
   }
+  // Before anything moves, because that can break a link.
+  std::erase_if(tree.skipped, [&fs](const SkippedDirectory& skipped) { return !IsWorthReporting(fs, skipped); });
   REPOTXN_RETURN_IF_ERROR(AdoptAll(&adoptees, neighbours, options));
+  if (adoptees.size() == 1 && tree.skipped.empty()) {
+    // As with Adopt(), a path that is not available for the only repository is an error.
+    const absl::Status& error = adoptees[0].error;
+    if (absl::IsAlreadyExists(error) || absl::IsFailedPrecondition(error)) {
+      const std::string remedy = RemedyFor(adoptees[0].refusals.front());
+      return absl::Status(error.code(), absl::StrCat(adoptees[0].source.text(), ": ", error.message(),
+                                                     remedy.empty() ? "" : "; ", remedy));
+    }
+  }
   std::vector<AdoptionReport> reports;
   for (Adoptee& adoptee : adoptees) reports.push_back(adoptee.TakeReport());
   for (const SkippedDirectory& skipped : tree.skipped) {
-    if (!IsWorthReporting(fs, skipped)) continue;
     AdoptionReport& report = reports.emplace_back();
     report.source = skipped.path.text();
     report.refusals.push_back({"", skipped.reason});
