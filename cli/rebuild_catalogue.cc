@@ -1,7 +1,10 @@
 #include "cli/rebuild_catalogue.h"
 
+#include "absl/strings/str_cat.h"
+#include "admin/retention_record.h"
 #include "cli/answer.h"
 #include "storage/host_checks.h"
+#include "storage/log.h"
 #include "txn/rebuild_catalogue.h"
 
 namespace repotxn::cli {
@@ -13,9 +16,19 @@ Outcome RunRebuildCatalogue(const CommandLine& command, const std::string& root,
   if (absl::Status user = storage::CheckNotRootBeside(root + "/STORE"); !user.ok()) {
     return Outcome::CannotOpen(user);
   }
-  const auto report = txn::RebuildCatalogue({.file_system = fs->get()}, OpenOptions());
+  // The server's retention times are noted in the meta/ that is about to be replaced.
+  const admin::RecordedRetention recorded = admin::ReadRecordedRetention(root);
+  txn::StoreOptions options = OpenOptions();
+  options.outcome_retention = recorded.outcome_retention;
+  const auto report = txn::RebuildCatalogue({.file_system = fs->get()}, options);
   if (absl::IsFailedPrecondition(report.status())) return Outcome::Refused(report.status());
   if (!report.ok()) return Outcome::CannotOpen(report.status());
+  options.unreachable_grace = recorded.unreachable_grace;
+  options.ref_history_objects_kept = recorded.ref_history_objects_kept;
+  if (const absl::Status noted = admin::RecordRetention(root, options); !noted.ok()) {
+    storage::LogWarning(
+        absl::StrCat("cannot record the server's retention times again: ", noted.message()));
+  }
   if (command.json) {
     WriteJson(out, Json{{"committed_lsn", report->committed_lsn.value()},
                         {"repositories", report->repositories},

@@ -1,5 +1,6 @@
 // Verification, consumers and retention settings on a running server, and offline commands after
 // it.
+#include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <string>
@@ -108,6 +109,46 @@ TEST_F(RunningServerTest, OfflineCommandsFollowTheLastServer) {
   StopServer();
   EXPECT_EQ(admin::ReadRecordedRetention(options_.store).unreachable_grace, 14 * kDay);
   EXPECT_EQ(admin::ReadRecordedRetention(options_.store).outcome_retention, kDay);
+}
+
+TEST_F(RunningServerTest, VerifyAndRebuildKeepTheServersRetention) {
+  constexpr absl::Duration kDay = absl::Hours(24);
+  options_.housekeeping.unreachable_grace = 90 * kDay;
+  options_.housekeeping.outcome_retention = 7 * kDay;
+  Serve();
+  StopServer();
+  {
+    const auto fs = OpenRoot(options_.store).value();
+    testing::ScriptedClock clock(absl::Now() - 3 * kDay);
+    txn::StoreOptions options;
+    options.background_thread = false;
+    const auto store =
+        txn::Store::Open({fs.get(), &clock, storage::SystemRandom()}, options).value();
+    txn::RunOptions run;
+    run.begin.request_id = "old";
+    ASSERT_OK(store->Run(run, [](txn::Transaction&) { return absl::OkStatus(); }).status);
+    ASSERT_OK(store->Close());
+  }
+  const std::string ask =
+      "outcome --request old --issued-at " +
+      absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::Now() - 4 * kDay, absl::UTCTimeZone());
+  const std::string before = Run(ask);
+  EXPECT_THAT(before, ::testing::Not(HasSubstr("not committed")));
+  Run("verify");
+  EXPECT_EQ(Run(ask), before);
+
+  ASSERT_TRUE(std::filesystem::remove(options_.store + "/meta/CURRENT"));
+  Run("rebuild-catalogue");
+  EXPECT_EQ(admin::ReadRecordedRetention(options_.store).unreachable_grace, 90 * kDay);
+}
+
+TEST_F(RunningServerTest, TheHoldOfTheArchiveCannotBeDropped) {
+  options_.backup_directory = options_.store + "-backups";
+  options_.archive_log = true;
+  Serve();
+  Run("repo create a");
+  Run("backup create");
+  EXPECT_THAT(Run("consumers drop @archive", ExitCode::kRefused), HasSubstr("no such consumer"));
 }
 
 TEST_F(RunningServerTest, OfflineBackgroundWorkPurgesNothing) {

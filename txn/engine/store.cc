@@ -8,6 +8,7 @@
 #include "storage/log.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "txn/retention/log_holds.h"
 #include "txn/scrub/scrub_worker.h"
 #include "txn/verify/open_store_verifier.h"
 
@@ -216,6 +217,8 @@ absl::Status Store::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {
   return absl::OkStatus();
 }
 absl::Status Store::DropConsumer(absl::string_view name) {
+  // Without its hold, a backup or the archive would lose entries that it has yet to copy.
+  if (IsLogHoldName(name)) return absl::NotFoundError("no such consumer");
   return impl_->shared() != nullptr ? impl_->shared()->DropConsumer(name) : impl_->feed().DropConsumer(name);
 }
 absl::Status Store::InterruptConsumer(absl::string_view name) { return impl_->feed().InterruptConsumer(name); }

@@ -14,8 +14,8 @@ namespace repotxn::txn {
 inline constexpr absl::Duration kRetentionMax = absl::Hours(50 * 365 * 24);
 
 // With these, the store prunes no object, purges no repository, forgets no ref history and drops no
-// consumer unless a call asks for it. Outcomes do expire: their retention also decides whether an
-// unknown request is reported as not committed, so it must not be longer than it really was.
+// consumer unless a call asks for it. Outcomes do expire, at every checkpoint, or a store without a
+// server would collect them forever: the caller must set `outcome_retention` to that of the server.
 inline StoreOptions OfflineStoreOptions() {
   StoreOptions options;
   options.housekeeping_interval = absl::ZeroDuration();

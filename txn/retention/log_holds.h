@@ -17,8 +17,10 @@ namespace repotxn::txn {
 inline constexpr absl::string_view kArchiveHold = "@archive";
 inline constexpr absl::string_view kBackupHoldPrefix = "@backup-";
 
+inline bool IsLogHoldName(absl::string_view name) { return absl::StartsWith(name, "@"); }
+
 inline bool IsLogHold(const wal::ConsumerPosition& consumer) {
-  return absl::StartsWith(consumer.name, "@");
+  return IsLogHoldName(consumer.name);
 }
 
 // The lower of `mark` and the oldest hold.

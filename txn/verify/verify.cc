@@ -77,6 +77,8 @@ absl::StatusOr<VerifyReport> VerifyStore(const std::string& root, const VerifyOp
 
   lock.reset();
   StoreOptions idle = OfflineStoreOptions();
+  // Closing the store would expire outcomes that its server may keep for longer.
+  idle.outcome_retention = kRetentionMax;
   idle.background_thread = false;
   idle.lock_wait = absl::Seconds(3);
   REPOTXN_ASSIGN_OR_RETURN(const auto store, Store::Open(root, idle));
