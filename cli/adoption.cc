@@ -82,6 +82,7 @@ absl::StatusOr<std::vector<txn::AdoptionReport>> Adopt(const CommandLine& comman
     return absl::InvalidArgumentError("the path api and all paths below it are reserved for the REST interface");
   }
   txn::AdoptOptions options;
+  options.avoids_api_paths = true;
   options.dry_run = command.dry_run;
   options.progress = command.progress;
   options.cancellation = command.cancellation;

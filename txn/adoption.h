@@ -51,6 +51,8 @@ struct AdoptOptions {
   storage::ProgressCallback progress{};
   // Ends the call with kCancelled. Each repository is then untouched or fully adopted.
   storage::CancellationToken cancellation{};
+  // AdoptTree() skips repositories whose path would be api or below it, which repotxnd cannot serve.
+  bool avoids_api_paths = false;
 };
 
 // What an adoption found and did, or would do.

@@ -409,7 +409,7 @@ absl::StatusOr<std::vector<AdoptionReport>> Importer::AdoptTree(absl::string_vie
     adoptee.RefuseUnlessOk(path.status());
     if (path.ok()) adoptee.path = *path;
     // A path or prefix that the caller names is its own choice, as in CreateRepository().
-    if (prefix.empty() && (adoptee.path.text() + "/").starts_with("api/")) {
+    if (options.avoids_api_paths && (adoptee.path.text() + "/").starts_with("api/")) {
       adoptee.Refuse("", "the path api and all paths below it belong to the REST interface");
     }
   }
