@@ -85,7 +85,7 @@ const std::vector<RouteRule>& Rules() {
       {"POST", "repositories/-/alternates", LinkAlternate, kAdmin, kOwner, true},
       {"DELETE", "repositories/-/alternates", UnlinkAlternate, kAdmin, kOwner, false, {"pool"}},
       As(kUpload, {"POST", "repositories/-/import", ImportRepository, kAdmin, kOwner, false, {"mode", "lenders"}}),
-      As(kDownload, {"GET", "repositories/-/export", ExportRepository, kAdmin, kOwner, false, {}, std::nullopt, /*is_local=*/true}),
+      As(kDownload, {"GET", "repositories/-/export", ExportRepository, kAdmin, kOwner}),
       {"GET", "groups", ListGroup, kRead, kHandler},
       {"GET", "groups/*", ListGroup, kRead, kHandler},
       {"DELETE", "groups/*", RemoveGroup, kAdmin, kHandler},
@@ -315,7 +315,8 @@ RouteFacts AdminApi::Describe(absl::string_view method, absl::string_view path) 
   facts.is_local = rule->is_local;
   facts.is_store_wide = rule->prefix_rule == PrefixRule::kStore;
   facts.is_cluster = rule->route == nullptr;
-  facts.runs_on_owner = rule->needs > Right::kRead && !rule->is_local && !facts.is_cluster;
+  facts.runs_on_owner = rule->needs > Right::kRead && !rule->is_local && !facts.is_cluster &&
+                        rule->kind != CallKind::kDownload;
   facts.prefers_owner = rule->route == ShowHousekeeping || rule->route == ShowAllHousekeeping;
   facts.prefers_owner |= rule->route == ShowActivity || rule->route == ListConflicts || rule->route == ListOpenTransactions;
   if (rule->prefix_rule == PrefixRule::kOwner) facts.repository = parts.owner;

@@ -70,7 +70,8 @@ absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
   }
 
   cluster::ReadPoint point = {.lsn = wal::Lsn::Zero(), .is_confirmed = true};
-  if (strict == "true") {
+  // The only long read is an export, whose source may be deleted next: it must lack no write.
+  if (strict == "true" || (strict.empty() && route.is_long && !request.is_delegated)) {
     REPOTXN_ASSIGN_OR_RETURN(point, node_->reads()->Confirm(deadline - absl::Now()));
   } else if (strict.empty() && !reads_locally_ && !request.is_delegated) {
     REPOTXN_ASSIGN_OR_RETURN(point, node_->reads()->Locate(deadline - absl::Now()));
