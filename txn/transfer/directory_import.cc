@@ -73,49 +73,48 @@ class RepositorySender {
   absl::StatusOr<ImportReport> SendAs(const StorePath& directory, const RepositoryPath& path,
                                       SourceDirectory::Objects objects,
                                       const std::vector<RepositoryPath>& lenders) const {
-    ImportOptions import;
-    import.mode = options_.dry_run ? ImportMode::kDryRun : ImportMode::kImport;
-    if (objects == SourceDirectory::Objects::kNone) import.mode = ImportMode::kCheckPath;
-    import.lenders = lenders;
-    import.cancellation = options_.cancellation;
+    ImportOptions request;
+    request.mode = options_.dry_run ? ImportMode::kDryRun : ImportMode::kImport;
+    if (objects == SourceDirectory::Objects::kNone) request.mode = ImportMode::kCheckPath;
+    request.lenders = lenders;
+    request.cancellation = options_.cancellation;
     for (int attempt = 1;; ++attempt) {
       SourceDirectory source(
           host_, directory,
           {objects, options_.follows_all_links, relocate_, options_.cancellation});
       StreamEncoder encoder([&source] { return source.Next(); });
-      import.progress = [&](storage::Progress progress) {
+      request.progress = [&](storage::Progress progress) {
         progress.step = absl::StrCat(path.text(), ": ", progress.step);
-      if (progress.unit == storage::Progress::Unit::kBytes)
-        progress.total = std::max(progress.done, source.bytes());
-      storage::ReportProgress(options_.progress, progress);
-    };
-    absl::Status read = source.Scan();
-    if (read.ok()) {
-      absl::StatusOr<ImportReport> report = target_->Import(
-          path, [&encoder](absl::Span<char> out) { return encoder.Read(out); }, import);
-      if (report.ok() && import.mode != ImportMode::kCheckPath) AddSourceNotes(source, &*report);
-      read = encoder.status();
-      if (read.ok()) return report;
+        if (progress.unit == storage::Progress::Unit::kBytes)
+          progress.total = std::max(progress.done, source.bytes());
+        storage::ReportProgress(options_.progress, progress);
+      };
+      absl::Status read = source.Scan();
+      if (read.ok()) {
+        absl::StatusOr<ImportReport> report = target_->Import(
+            path, [&encoder](absl::Span<char> out) { return encoder.Read(out); }, request);
+        if (report.ok() && request.mode != ImportMode::kCheckPath) AddSourceNotes(source, &*report);
+        read = encoder.status();
+        if (read.ok()) return report;
+      }
+      if (absl::IsCancelled(read)) return read;
+      if (!absl::IsAborted(read) || attempt == kCopyAttemptsMax) return UnreadableSource(read);
     }
-    if (absl::IsCancelled(read)) return read;
-    if (!absl::IsAborted(read) || attempt == kCopyAttemptsMax) return UnreadableSource(read);
   }
-}
 
-static void
-AddSourceNotes(const SourceDirectory& source, ImportReport* report) {
-  report->notes.insert(report->notes.begin(), source.notes().begin(), source.notes().end());
-  if (report->verdict == ImportVerdict::kImported && absl::IsAborted(source.CheckUnchanged())) {
-    report->notes.push_back(
-        {"", "the source changed after its refs were read; push the newer changes"});
+  static void AddSourceNotes(const SourceDirectory& source, ImportReport* report) {
+    report->notes.insert(report->notes.begin(), source.notes().begin(), source.notes().end());
+    if (report->verdict == ImportVerdict::kImported && absl::IsAborted(source.CheckUnchanged())) {
+      report->notes.push_back(
+          {"", "the source changed after its refs were read; push the newer changes"});
+    }
   }
-}
 
-storage::FileSystem* const host_;
-Imports* const target_;
-const DirectoryImportOptions& options_;
-const AlternateRelocator relocate_;
-};  // namespace
+  storage::FileSystem* const host_;
+  Imports* const target_;
+  const DirectoryImportOptions& options_;
+  const AlternateRelocator relocate_;
+};
 
 class TreeImport {
  public:
@@ -309,7 +308,7 @@ class TreeImport {
   std::vector<ImportReport> reports_;
 };
 
-}  // namespace repotxn::txn
+}  // namespace
 
 absl::StatusOr<ImportReport> ImportDirectory(storage::FileSystem& host,
                                              const std::string& directory,
