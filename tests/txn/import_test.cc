@@ -96,6 +96,45 @@ TEST(ImportTest, ReachesEveryNodeAndIsNotRepeated) {
   EXPECT_EQ(Visible(cluster.world(0)), seen);
 }
 
+TEST(ImportTest, RaisesTheFormatLevelOnlyWhenItCommits) {
+  ImportHost host;
+  Replicas cluster(3);
+  ASSERT_THAT(cluster.Found(), IsOk());
+  const auto run = [&](bool dry_run) {
+    return ImportStatus(txn::ImportDirectory(host.fs, "/site/a.git", Path("team/.github"),
+                                             *cluster.world(0).store().imports(),
+                                             {.dry_run = dry_run}));
+  };
+  const auto store_file = [&] {
+    return *storage::ReadFile(cluster.world(1).fs(), txn::layout::StoreFile());
+  };
+  const std::string before = store_file();
+  // Release 0.1.0 does not know this method.
+  cluster.link(2)->Serve("format.newest_level", nullptr);
+  for (const bool dry_run : {true, false})
+    EXPECT_THAT(run(dry_run).ToString(), HasSubstr("node n2 reads only level 1"));
+  cluster.Crash(2);
+  ASSERT_THAT(cluster.Open(2), IsOk());
+  EXPECT_THAT(run(true), IsOk());
+  EXPECT_EQ(store_file(), before);
+  EXPECT_THAT(run(false), IsOk());
+  EXPECT_NE(store_file(), before);
+}
+
+TEST(ImportTest, DoesNotTakeUnreadableRefsForThoseOfAnEmptyRepository) {
+  ImportHost host;
+  host.Put("site/a.git/refs/heads/damaged", "garbage\n");
+  World world;
+  ASSERT_THAT(world.Open(), IsOk());
+  const auto create = [](txn::Transaction& transaction) {
+    txn::CreateOptions options;
+    options.head_target = "refs/heads/trunk";
+    return transaction.CreateRepository(Path("team/a"), options).status();
+  };
+  ASSERT_THAT(world.store().Run({}, create).status, IsOk());
+  EXPECT_EQ(host.Into(world)->verdict, ImportVerdict::kPathTaken);
+}
+
 TEST(ImportTest, IsAtomicAtEveryCrash) {
   ImportHost host;
   World world;

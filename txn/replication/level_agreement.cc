@@ -109,6 +109,18 @@ absl::Status LevelAgreement::RaiseMembers(wal::FormatLevel level) {
   return sequencer_->Propose(note, kLevelQueryTimeout).status();
 }
 
+absl::Status LevelAgreement::CheckMembers(wal::FormatLevel level) {
+  if (level <= agreed_.load()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));
+  if (is_noted) return absl::OkStatus();
+  const auto record = log_->record();
+  if (!record) return absl::UnavailableError("this node does not own the store");
+  for (const wal::NodeName& node : record->replicas) {
+    if (node != log_->self()) REPOTXN_RETURN_IF_ERROR(CheckReads(node, level));
+  }
+  return absl::OkStatus();
+}
+
 absl::Status LevelAgreement::Agree(wal::FormatLevel level) {
   if (level <= agreed_.load()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));

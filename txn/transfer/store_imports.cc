@@ -19,6 +19,7 @@
 #include "txn/format/layout.h"
 #include "txn/maintenance/adoption_survey.h"
 #include "txn/read_only.h"
+#include "txn/replication/replica_role.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/store.h"
@@ -188,9 +189,11 @@ class StoreImports::Job {
       return absl::OkStatus();
     }
     REPOTXN_RETURN_IF_ERROR(free);
-    if (const wal::FormatLevel level = wal::FormatLevelOfPath(path_.text());
-        level > wal::kBaseFormatLevel) {
-      const absl::Status agreed = owner_.role_->AgreeOnFormatLevel(level);
+    if (owner_.role_->is_replica()) {
+      // Only the commit may raise the level, because no node can be downgraded afterwards.
+      const absl::Status agreed = static_cast<ReplicaRole*>(owner_.role_)
+                                      ->levels()
+                                      ->CheckMembers(wal::FormatLevelOfPath(path_.text()));
       if (absl::IsFailedPrecondition(agreed)) {
         report_.refusals.push_back({"", std::string(agreed.message())});
         return absl::OkStatus();

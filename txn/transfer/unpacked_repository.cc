@@ -68,7 +68,10 @@ absl::Status UnpackedRepository::Load() {
   AdoptionListing listing;
   listing.config = config_;
   packing_.format = PlanAdoption(listing, absl::UnixEpoch(), absl::ZeroDuration()).format;
-  return LoadRefs();
+  absl::Status loaded = LoadRefs();
+  // A part of the refs could be taken for the whole of another repository.
+  if (!loaded.ok()) refs_.clear();
+  return loaded;
 }
 
 absl::Status UnpackedRepository::LoadRefs() {
