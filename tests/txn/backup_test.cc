@@ -1,6 +1,7 @@
 // Backups, the archive and restores, compared with states that were read from the live store.
 #include "txn/backup.h"
 
+#include <cerrno>
 #include <cstdlib>
 #include <map>
 #include <memory>
@@ -13,6 +14,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "storage/checksum.h"
+#include "storage/errno_status.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
@@ -301,11 +303,85 @@ TEST(BackupRestore, TheRestoredStoreHasItsOwnHistoryInTheSameDirectory) {
   EXPECT_THAT(other.backups().Status().last_error, HasSubstr("another store"));
 }
 
+TEST(BackupPrune, SparesAStoreThatRunsBesideItsRestoredCopy) {
+  Scene scene;
+  const BackupInfo first = scene.Backup();
+  World copy;
+  ASSERT_OK(RestoreBackup(&scene.directory, &copy.fs(), {}));
+  copy.clock().SetWallClock(first.time + absl::Seconds(1));
+  ASSERT_OK(copy.Open());
+  ASSERT_OK(copy.store().backups()->Create(&scene.directory, {}));
+  for (int i = 0; i < 3; ++i) scene.PutFile();
+  ASSERT_OK(scene.backups().ArchiveNow());
+  EXPECT_THAT(PruneBackups(&scene.directory, {.keep_last = 1}).value().removed, IsEmpty());
+  MemoryFileSystem target;
+  EXPECT_THAT(RestoreBackup(&scene.directory, &target, {}).value().warnings,
+              ::testing::ElementsAre(HasSubstr("at the same time")));
+  EXPECT_EQ(StateOfClosed(&target), scene.now());
+
+  // Each history needs its own backup to restore a time from.
+  scene.Backup();
+  const absl::Time since = first.time + absl::Seconds(2);
+  ASSERT_OK(PruneBackups(&scene.directory, {.keep_since = since}));
+  EXPECT_EQ(Restored(&scene.directory, {.time = since, .incarnation = first.incarnation}),
+            scene.states.at(scene.lsn().Previous()));
+}
+
+TEST(BackupCreate, WorksWithoutANewCheckpoint) {
+  Scene scene;
+  scene.world.Drop();
+  FaultFileSystem disk(&scene.world.fs());
+  ASSERT_OK(scene.world.OpenOn(&disk));
+  scene.PutFile(70'000);
+  for (int i = 0; i < 8; ++i) scene.Step();
+  scene.PutFile(70'000);
+  disk.AddRule({.operation = testing::FileOperation::kRename,
+                .path_prefix = "repositories/",
+                .status = storage::ErrnoStatus(ENOSPC, "rename"),
+                .is_sticky = true});
+  EXPECT_FALSE(scene.world.store().Checkpoint().ok());
+  scene.Backup();
+  EXPECT_EQ(Restored(&scene.directory), scene.now());
+  scene.world.Drop();
+}
+
+TEST(BackupArchive, WritesABackupAfterTheDirectoryWasUnmounted) {
+  MemoryFileSystem mount_point;
+  Scene scene;
+  scene.Backup();
+  for (storage::FileSystem* fs : {&scene.directory, &mount_point, &scene.directory}) {
+    scene.backups().SetArchiveFileSystem(fs);
+    scene.PutFile();
+    scene.world.clock().Advance(absl::Minutes(1));
+    ASSERT_OK(scene.world.store().RunBackgroundWork());
+  }
+  EXPECT_EQ(Restored(&scene.directory), scene.now());
+}
+
+TEST(BackupArchive, WritesABackupAfterTheStoreWasSetBack) {
+  Scene scene;
+  scene.Backup();
+  scene.PutFile();
+  auto snapshot = CopyOf(scene.world.fs());
+  for (int i = 0; i < 2; ++i) scene.PutFile();
+  scene.world.Drop();
+  scene.world.owned_fs() = std::move(snapshot);
+  scene.Open();
+  for (int i = 0; i < 3; ++i) {
+    ASSERT_OK(scene.world.store().RunBackgroundWork());
+    scene.PutFile(20);
+    scene.world.clock().Advance(absl::Minutes(1));
+  }
+  ASSERT_OK(scene.backups().ArchiveNow());
+  EXPECT_EQ(Restored(&scene.directory), scene.now());
+}
+
 TEST(BackupArchive, KeepsTheLogWhileTheStoreIsOpenWithoutIt) {
   Scene scene;
   scene.Backup();
   ASSERT_OK(scene.world.Reopen());
   scene.PutFile(70'000);
+  EXPECT_THAT(scene.world.store().DropConsumer("@archive"), StatusIs(StatusCode::kNotFound));
   ASSERT_OK(scene.world.Reopen());
   ASSERT_OK(scene.world.store().RunBackgroundWork());
   scene.world.Drop();
@@ -492,6 +568,11 @@ TEST_F(BackupSweep, Prune) {
 }
 
 TEST_F(BackupSweep, Restore) {
+  scene_.faulty.AddRule({.operation = testing::FileOperation::kLock,
+                         .status = storage::ErrnoStatus(ENOLCK, "flock"),
+                         .is_sticky = true});
+  EXPECT_EQ(Restored(&scene_.faulty), scene_.now());
+  EXPECT_FALSE(PruneBackups(&scene_.faulty, {}).ok());
   MemoryFileSystem target;
   const auto work = [&] { ASSERT_OK(RestoreBackup(&scene_.directory, &target, {})); };
   SweepCrashes(&target, 41, work, [&](MemoryFileSystem* fs) {
@@ -565,6 +646,34 @@ TEST_F(BackupSweep, PruneKeepsTheLastGoodBackup) {
   EXPECT_FALSE(VerifyBackups(&scene_.directory, {}).value().ok());
   ASSERT_OK(PruneBackups(&scene_.directory, {.keep_last = 1}));
   EXPECT_EQ(Restored(&scene_.directory, {.backup = new_.id}), scene_.states.at(new_.lsn));
+}
+
+TEST_F(BackupSweep, PruneKeepsWhatItCannotJudge) {
+  scene_.faulty.AddRule({.operation = testing::FileOperation::kOpenForRead,
+                         .path_prefix = backup::DescriptorPath(old_.id).text(),
+                         .status = absl::UnavailableError("injected")});
+  ASSERT_OK(PruneBackups(&scene_.faulty, {.keep_since = old_.time + absl::Seconds(1)}));
+  EXPECT_THAT(ListBackups(&scene_.directory).value().backups, ::testing::SizeIs(2));
+  ASSERT_OK(storage::RemoveTree(scene_.directory, backup::BackupsDirectory()));
+  ASSERT_OK(storage::RemoveTree(scene_.directory, backup::CompletedDirectory()));
+  EXPECT_EQ(PruneBackups(&scene_.directory, {}).value().files_removed, 0);
+}
+
+TEST(BackupRestore, OneRepositorySurvivesTheLossOfAnotherOnesFile) {
+  Scene scene;
+  const RepositoryId large = scene.world.Create("large");
+  ASSERT_OK(storage::WriteFile(scene.world.fs(), layout::RepositoryDirectory(large) / "file",
+                               std::string(16 << 20, 'x')));
+  scene.Backup();
+  for (const StorePath& path : FilesBelow(scene.directory)) {
+    if (scene.directory.Stat(path)->size < 16 << 20) continue;
+    ASSERT_OK(scene.directory.Remove(path));
+  }
+  EXPECT_THAT(Restored(&scene.directory, {.only_repository = "large"}), HasSubstr("is missing"));
+  MemoryFileSystem target;
+  ASSERT_OK_AND_ASSIGN(const auto report,
+                       RestoreBackup(&scene.directory, &target, {.only_repository = "a"}));
+  EXPECT_THAT(report.warnings, ::testing::ElementsAre(HasSubstr("is missing")));
 }
 
 TEST(BackupFormat, RejectsPathsOutsideTheRepositories) {

@@ -205,10 +205,19 @@ absl::Status BackupService::EnsureStartingPoint() {
   {
     REPOTXN_ASSIGN_OR_RETURN(const auto index,
                              DirectoryIndex::Load(directory.get(), DirectoryIndex::Scope::kAll));
-    if (index.backups().empty()) return absl::OkStatus();
+    if (index.backups().empty()) {
+      if (source_.status().last_backup) {
+        storage::LogWarning("the archive cannot be restored, because its directory has no backup");
+      }
+      return absl::OkStatus();
+    }
     for (const backup::Route& route : index.Routes()) {
       if (route.backup->info.incarnation != identity.incarnation) continue;
-      if (route.end.lsn > held.lsn || route.end == held) return absl::OkStatus();
+      // A backup beyond the end of the log is from before the store was set back.
+      const wal::Lsn start = route.backup->end.lsn;
+      if (start > held.lsn ? start <= source_.NewestStarted() : index.Reaches(route, held)) {
+        return absl::OkStatus();
+      }
     }
   }
   storage::LogInfo("writing a backup, because the archive continues none of the existing ones");

@@ -128,7 +128,9 @@ class BackupPass {
     const wal::Lsn pinned = registry->EnterDirectory();
     const auto unpin = absl::MakeCleanup([&] { registry->LeaveDirectory(pinned); });
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("taking a checkpoint"));
-    REPOTXN_RETURN_IF_ERROR(source_->checkpointer()->Checkpoint());
+    // A store in trouble needs a backup most. As in recovery, the last checkpoint will do.
+    const absl::Status checkpointed = source_->checkpointer()->Checkpoint();
+    WarnOnFailure("the backup starts from an earlier checkpoint", checkpointed);
     result_.base = source_->checkpointer()->AppliedPosition();
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the store", expected_bytes_));
     REPOTXN_RETURN_IF_ERROR(CopyRows());
@@ -143,6 +145,7 @@ class BackupPass {
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the log"));
     REPOTXN_ASSIGN_OR_RETURN(
         result_.log, data_.AddExtent(0, [this](FrameWriter* out) { return CopyEntries(out); }));
+    if (!obstacle_.ok()) REPOTXN_RETURN_IF_ERROR(checkpointed);  // Another pass would meet it too.
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("syncing"));
     REPOTXN_ASSIGN_OR_RETURN(result_.data, data_.Publish());
     result_.info.bytes_written = data_.bytes_written();
@@ -361,10 +364,12 @@ absl::StatusOr<Descriptor> RunPasses(BackupSource* source, DirectorySession* ses
 
 absl::Status HoldLog(BackupSource* source, const std::string& name) {
   while (true) {
-    const wal::LogPosition position = source->state()->publisher()->committed_position();
+    const wal::LogPosition position = source->checkpointer()->AppliedPosition();
     absl::Status held = source->positions()->Create(name, position, /*large_files=*/false);
     // Otherwise a checkpoint has just passed the position.
-    if (!absl::IsOutOfRange(held) || source->state()->committed_lsn() == position.lsn) return held;
+    if (!absl::IsOutOfRange(held) || source->checkpointer()->AppliedPosition() == position) {
+      return held;
+    }
   }
 }
 

@@ -214,6 +214,15 @@ Route DirectoryIndex::Follow(const Descriptor& backup, Marked marked) const {
   }
 }
 
+bool DirectoryIndex::Reaches(const Route& route, const wal::LogPosition& position) const {
+  if (position.lsn <= route.backup->end.lsn) return position == route.backup->end;
+  for (const SegmentFile* file : route.segments) {
+    if (position.lsn == file->name.last) return position == file->segment.last;
+    if (position.lsn < file->name.last) return Continues(*file, position);
+  }
+  return false;
+}
+
 std::optional<Obstacle> DirectoryIndex::ObstacleAfter(const Route& route) const {
   const StoreId& incarnation = route.backup->info.incarnation;
   const wal::Lsn first = route.end.lsn.Next();
@@ -253,8 +262,7 @@ std::vector<Route> DirectoryIndex::Routes() const {
   for (const Descriptor& backup : backups_) {
     const bool is_covered = std::any_of(routes.begin(), routes.end(), [&](const Route& route) {
       return route.backup->info.incarnation == backup.info.incarnation &&
-             route.backup->end.lsn <= backup.end.lsn &&
-             (backup.end.lsn < route.end.lsn || backup.end == route.end);
+             Reaches(route, backup.end);
     });
     if (is_covered || !ProblemOf(backup, Marked::kAvoid).empty()) continue;
     routes.push_back(Follow(backup, Marked::kAvoid));

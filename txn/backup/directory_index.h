@@ -70,6 +70,8 @@ class DirectoryIndex {
   BackupInfo InfoOf(const Descriptor& backup) const;
 
   Route Follow(const Descriptor& backup, Marked marked) const;
+  // Whether the route has that entry, and not another one with its LSN.
+  bool Reaches(const Route& route, const wal::LogPosition& position) const;
   std::optional<Obstacle> ObstacleAfter(const Route& route) const;
   // The routes from complete backups, leaving out those that lie within another.
   std::vector<Route> Routes() const;

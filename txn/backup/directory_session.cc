@@ -74,8 +74,9 @@ absl::StatusOr<std::unique_ptr<DirectorySession>> DirectorySession::Begin(storag
                                                                           Purpose purpose) {
   std::unique_ptr<DirectorySession> session(new DirectorySession(fs));
   const absl::Status locked = session->Lock(purpose);
-  const bool is_read_only = absl::IsPermissionDenied(locked) || storage::IsOutOfSpace(locked);
-  if (purpose != Purpose::kRead || !is_read_only) REPOTXN_RETURN_IF_ERROR(locked);
+  // A reader checks all that it reads, so the lock only spares it a failure.
+  const bool cannot_lock = absl::IsPermissionDenied(locked) || storage::ErrnoOf(locked) != 0;
+  if (purpose != Purpose::kRead || !cannot_lock) REPOTXN_RETURN_IF_ERROR(locked);
   return session;
 }
 

@@ -26,7 +26,7 @@ class DirectorySession {
   enum class Purpose : uint8_t { kBackup, kRead, kArchive, kPrune };
 
   // kUnavailable if a conflicting command is running. Reading works without a lock if the directory
-  // is read-only.
+  // is read-only, full or on a file system without locks.
   static absl::StatusOr<std::unique_ptr<DirectorySession>> Begin(storage::FileSystem* fs,
                                                                  Purpose purpose);
   // Removes its lock and its temporary files.

@@ -169,7 +169,9 @@ class DirectoryPruner {
     }
     ChooseBackups();
     ChooseUnreadable();
-    if (!report_.removed.empty()) REPOTXN_RETURN_IF_ERROR(CheckNewestGood());
+    for (const Descriptor* backup : relied_on_) {
+      if (!report_.removed.empty()) REPOTXN_RETURN_IF_ERROR(CheckIntact(*backup));
+    }
     REPOTXN_RETURN_IF_ERROR(meter_.Begin("removing files"));
     for (const BackupInfo& info : report_.removed) {
       REPOTXN_RETURN_IF_ERROR(Remove(CompletedDirectory() / info.id));
@@ -180,8 +182,9 @@ class DirectoryPruner {
     }
     // Also if none was removed now: an earlier run may have died before this sync.
     REPOTXN_RETURN_IF_ERROR(Sync(BackupsDirectory()));
-    // What an unreadable descriptor needs is unknown, and another copy may repair it.
-    if (!keeps_unreadable_) {
+    // What an unreadable descriptor needs is unknown, and another copy may repair it. The same goes
+    // for a copy of the directory that has no descriptor yet.
+    if (!keeps_unreadable_ && !kept_.empty()) {
       REPOTXN_RETURN_IF_ERROR(RemoveData());
       REPOTXN_RETURN_IF_ERROR(RemoveArchive());
     }
@@ -197,29 +200,51 @@ class DirectoryPruner {
   }
 
   void ChooseBackups() {
-    const Descriptor* newest = nullptr;
-    bool has_start = false;  // A backup from which `keep_since` is restored.
+    // Of each incarnation, the good backup with the highest LSN. A follower that lags writes a
+    // later backup of an earlier state.
+    std::map<StoreId, const Descriptor*> newest;
+    std::set<StoreId> has_start;  // A backup from which `keep_since` is restored.
+    std::set<const Descriptor*> kept;
+    absl::Time oldest_kept = absl::InfiniteFuture();
     for (auto it = index_.backups().rbegin(); it != index_.backups().rend(); ++it) {
-      BackupInfo info = index_.InfoOf(*it);
+      const BackupInfo info = index_.InfoOf(*it);
       const bool is_good = info.problem.empty() && info.damaged_source.empty();
       bool is_kept = IsKeptByCount(std::ssize(good_));
       if (options_.keep_since && info.time > *options_.keep_since) {
         is_kept = true;
-      } else if (options_.keep_since && is_good && !std::exchange(has_start, true)) {
+      } else if (options_.keep_since && is_good && has_start.insert(info.incarnation).second) {
         is_kept = is_kept || info.time == *options_.keep_since || StartsArchive(*it);
       }
-      // A follower that lags writes a later backup of an earlier state.
-      if (is_good && (newest == nullptr || (info.incarnation == newest->info.incarnation &&
-                                            info.lsn > newest->info.lsn))) {
-        newest = &*it;
-        is_kept = true;
+      if (is_good) {
+        good_.push_back(&*it);
+        const Descriptor*& best = newest[info.incarnation];
+        if (best == nullptr || info.lsn > best->info.lsn) best = &*it;
       }
-      if (is_good) good_.push_back(&*it);
-      if (is_kept) kept_.push_back(&*it);
-      (is_kept ? report_.kept : report_.removed).push_back(std::move(info));
+      if (!is_kept) continue;
+      kept.insert(&*it);
+      oldest_kept = std::min(oldest_kept, info.time);
     }
-    std::reverse(report_.kept.begin(), report_.kept.end());
-    std::reverse(report_.removed.begin(), report_.removed.end());
+    // A store goes on archiving while a restored copy of it writes newer backups.
+    for (const auto& [incarnation, backup] : newest) {
+      if (incarnation != good_.front()->info.incarnation &&
+          !HasArchivedSince(incarnation, oldest_kept)) {
+        continue;
+      }
+      kept.insert(backup);
+      relied_on_.insert(backup);
+    }
+    if (!good_.empty()) relied_on_.insert(good_.front());
+    for (const Descriptor& backup : index_.backups()) {
+      if (kept.contains(&backup)) kept_.push_back(&backup);
+      (kept.contains(&backup) ? report_.kept : report_.removed).push_back(index_.InfoOf(backup));
+    }
+  }
+
+  bool HasArchivedSince(const StoreId& incarnation, absl::Time time) const {
+    const auto files = index_.archive().find(incarnation);
+    return files != index_.archive().end() &&
+           std::any_of(files->second.begin(), files->second.end(),
+                       [time](const SegmentFile& file) { return file.segment.written_at >= time; });
   }
 
   bool StartsArchive(const Descriptor& backup) const {
@@ -235,16 +260,19 @@ class DirectoryPruner {
       const int64_t newer_good = std::count_if(good_.begin(), good_.end(), [&](const auto* good) {
         return HasEarlierId(info.id, good->info.id);
       });
+      // The error may pass, and `keep_since` needs the last backup before that time too.
+      const auto is_later_start = [&](const Descriptor* good) {
+        return HasEarlierId(info.id, good->info.id) && good->info.time <= *options_.keep_since;
+      };
       const bool is_kept =
           IsKeptByCount(newer_good) ||
-          (options_.keep_since && !HasEarlierId(id, MakeBackupId(*options_.keep_since, 0)));
+          (options_.keep_since && std::none_of(good_.begin(), good_.end(), is_later_start));
       keeps_unreadable_ = keeps_unreadable_ || is_kept;
       (is_kept ? report_.kept : report_.removed).push_back(std::move(info));
     }
   }
 
-  absl::Status CheckNewestGood() {
-    const Descriptor& backup = *good_.front();
+  absl::Status CheckIntact(const Descriptor& backup) {
     REPOTXN_RETURN_IF_ERROR(meter_.Begin("verifying the newest backup", backup.info.bytes));
     int64_t bytes = 0;
     for (const auto& [id, use] : backup.data) {
@@ -294,17 +322,15 @@ class DirectoryPruner {
   }
 
   absl::Status RemoveArchive() {
-    if (kept_.empty()) return absl::OkStatus();
     for (const auto& [incarnation, files] : index_.archive()) {
       wal::Lsn oldest = wal::Lsn::Max();
       for (const Descriptor* backup : kept_) {
         if (backup->info.incarnation == incarnation) oldest = std::min(oldest, backup->end.lsn);
       }
       // A history without a backup may be a new one, whose first backup is still to come.
-      const auto is_recent = [this](const SegmentFile& file) {
-        return file.segment.written_at >= kept_.back()->info.time;
-      };
-      if (oldest == wal::Lsn::Max() && std::any_of(files.begin(), files.end(), is_recent)) continue;
+      if (oldest == wal::Lsn::Max() && HasArchivedSince(incarnation, kept_.front()->info.time)) {
+        continue;
+      }
       for (const SegmentFile& file : files) {
         if (file.name.last > oldest) continue;
         REPOTXN_RETURN_IF_ERROR(RemoveWithMark(file.path, file.name.id));
@@ -322,7 +348,9 @@ class DirectoryPruner {
   const DirectoryIndex index_;
   const PruneBackupsOptions& options_;
   ProgressMeter meter_;
-  std::vector<const Descriptor*> kept_, good_;  // Newest first.
+  std::vector<const Descriptor*> kept_;    // Oldest first.
+  std::vector<const Descriptor*> good_;    // Newest first.
+  std::set<const Descriptor*> relied_on_;  // Read in full before another backup is removed.
   bool keeps_unreadable_ = false;
   PruneBackupsReport report_;
 };

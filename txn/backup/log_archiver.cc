@@ -55,6 +55,7 @@ absl::Status LogArchiver::Archive(storage::FileSystem* directory) {
   round.directory = directory;
   round.end = source_->state()->publisher()->committed_position();
   REPOTXN_ASSIGN_OR_RETURN(wal::LogPosition held, EnsureHold());
+  REPOTXN_RETURN_IF_ERROR(CheckNewestFile(directory, held.lsn < round.end.lsn));
   const std::optional<ArchiveGap> gap = source_->status().archive_gap;
   const bool has_unrecorded_gap = gap && gap->last > recorded_gap_end_ && gap->last == held.lsn &&
                                   gap->reason == GapReasonText(GapReason::kLag);
@@ -74,6 +75,18 @@ absl::Status LogArchiver::Archive(storage::FileSystem* directory) {
     if (held.lsn < archived_.lsn) held = archived_;
   }
   is_claimed_ = true;
+  return absl::OkStatus();
+}
+
+// The directory may have been unmounted for a while, replaced by an older copy, or pruned by
+// another incarnation. Writing then succeeds, but continues no backup.
+absl::Status LogArchiver::CheckNewestFile(storage::FileSystem* directory, bool has_entries) {
+  if (newest_file_) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, storage::Exists(*directory, *newest_file_));
+    if (exists) return absl::OkStatus();
+  }
+  if (newest_file_ || has_entries) is_interrupted_.store(true);
+  newest_file_.reset();
   return absl::OkStatus();
 }
 
@@ -115,10 +128,12 @@ absl::StatusOr<std::optional<wal::LogPosition>> LogArchiver::FindArchived(
     const wal::Lsn last = std::min(name->last, round->end.lsn);
     const auto marks = ReadSegmentMarks(fs, file);
     const auto ours = ReadLogEntry(last);
-    if (!marks.ok() || !ours.ok() ||
-        (*marks)[last.value() - name->first.value()].chain != ours->chain) {
+    if (!marks.ok() || !ours.ok()) continue;
+    if ((*marks)[last.value() - name->first.value()].chain != ours->chain) {
+      is_interrupted_.store(true);  // The store was set back, and reuses these LSNs.
       continue;
     }
+    newest_file_ = file.path;
     // Its writer may have died right after the rename.
     for (storage::StorePath at = bucket;; at = at.Parent()) {
       REPOTXN_RETURN_IF_ERROR(fs->SyncDirectory(at));
@@ -200,7 +215,8 @@ absl::Status LogArchiver::FinishSegment(Round* round, FrameWriter* file, Segment
   REPOTXN_RETURN_IF_ERROR(file->AppendFrame(EncodeSegment(segment)).status());
   REPOTXN_RETURN_IF_ERROR(file->Close());
   const SegmentName name{segment.before.lsn.Next(), segment.last.lsn, file->id()};
-  return round->session->Publish({{file->id(), SegmentPath(segment.incarnation, name)}});
+  newest_file_ = SegmentPath(segment.incarnation, name);
+  return round->session->Publish({{file->id(), *newest_file_}});
 }
 
 absl::Status LogArchiver::MoveHold(const wal::LogPosition& position) {

@@ -33,12 +33,13 @@ class LogArchiver {
   absl::Status LimitLag() ABSL_LOCKS_EXCLUDED(lag_mutex_);
 
   int64_t LagBytes() const;
-  // Whether the archive has begun or had a gap since the last call.
+  // Whether the archive may have stopped continuing a backup since the last call.
   bool TakeInterruption() { return is_interrupted_.exchange(false); }
 
  private:
   struct Round;
 
+  absl::Status CheckNewestFile(storage::FileSystem* directory, bool has_entries);
   absl::Status ArchiveFrom(Round* round, const wal::LogPosition& held);
   // Returns the end of an existing segment that has the entry after `held`.
   absl::StatusOr<std::optional<wal::LogPosition>> FindArchived(Round* round,
@@ -66,6 +67,7 @@ class LogArchiver {
   std::unique_ptr<wal::EntryCursor> cursor_;
   wal::Lsn cursor_at_;
   wal::LogPosition archived_;
+  std::optional<storage::StorePath> newest_file_;
   wal::Lsn recorded_gap_end_;
   bool is_claimed_ = false;
 

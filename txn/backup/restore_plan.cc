@@ -80,9 +80,10 @@ class RestorePlanner {
     return absl::NotFoundError(absl::StrCat("the directory has no backup ", options_.backup));
   }
 
-  // The one that was written to last comes first.
-  std::vector<StoreId> Histories() const {
-    std::map<StoreId, std::pair<absl::Time, uint64_t>> activity;
+  // When each history was last written to, and the sequence number of its last backup.
+  using Activity = std::map<StoreId, std::pair<absl::Time, uint64_t>>;
+  Activity ReadActivity() const {
+    Activity activity;
     for (const Descriptor& backup : index_.backups()) {
       auto& newest = activity[backup.info.incarnation];
       newest = {std::max(newest.first, backup.info.time), backup.sequence};
@@ -91,6 +92,11 @@ class RestorePlanner {
       absl::Time& newest = activity[incarnation].first;
       for (const SegmentFile& file : files) newest = std::max(newest, file.segment.written_at);
     }
+    return activity;
+  }
+
+  // The one that was written to last comes first.
+  std::vector<StoreId> Histories(const Activity& activity) const {
     std::vector<StoreId> histories;
     for (const auto& [incarnation, newest] : activity) {
       if (options_.incarnation.value_or(incarnation) == incarnation) {
@@ -98,7 +104,7 @@ class RestorePlanner {
       }
     }
     std::sort(histories.begin(), histories.end(),
-              [&](const StoreId& a, const StoreId& b) { return activity[a] > activity[b]; });
+              [&](const StoreId& a, const StoreId& b) { return activity.at(a) > activity.at(b); });
     return histories;
   }
 
@@ -107,7 +113,8 @@ class RestorePlanner {
       return absl::FailedPreconditionError(
           "the directory holds backups of several stores; name the backup to restore");
     }
-    const std::vector<StoreId> histories = Histories();
+    const Activity activity = ReadActivity();
+    const std::vector<StoreId> histories = Histories(activity);
     const Descriptor *best = nullptr, *latest = nullptr;
     for (auto history = histories.begin(); history != histories.end() && !best; ++history) {
       for (const Descriptor& backup : index_.backups()) {
@@ -125,13 +132,29 @@ class RestorePlanner {
       plan_.warnings.push_back(absl::StrCat("backup ", latest->info.id, " was written after ",
                                             best->info.id, " but has a lower LSN"));
     }
-    if (best->info.incarnation == histories.front()) return best;
+    if (best->info.incarnation == histories.front()) {
+      if (histories.size() > 1) WarnOfOverlap(histories[0], histories[1], activity);
+      return best;
+    }
     const std::string newer = absl::StrCat("incarnation ", histories.front().ToHex());
     if (!options_.lsn && !options_.time) return NotCovered(newer + " has an archive but no backup");
     plan_.warnings.push_back(absl::StrCat("restored the history of incarnation ",
                                           best->info.incarnation.ToHex(), ", because the newer ",
                                           newer, " does not reach back that far"));
     return best;
+  }
+
+  // If a restored copy ran beside the store, the last one to write need not be the wanted one.
+  void WarnOfOverlap(const StoreId& chosen, const StoreId& other, const Activity& activity) {
+    const absl::Time other_end = activity.at(other).first;
+    const auto is_earlier = [&](const Descriptor& backup) {
+      return backup.info.incarnation == chosen && backup.info.time < other_end;
+    };
+    if (std::none_of(index_.backups().begin(), index_.backups().end(), is_earlier)) return;
+    plan_.warnings.push_back(
+        absl::StrCat("restored the history of incarnation ", chosen.ToHex(), ", but incarnation ",
+                     other.ToHex(), " was in use at the same time, until ",
+                     RestoreTimeText(other_end), ". To restore that one, name its backup"));
   }
 
   // Refuses if a backup that cannot be read might have been the right one.
@@ -153,7 +176,11 @@ class RestorePlanner {
       return absl::UnimplementedError("the backup is of a store with a newer format level");
     }
     const std::string problem = index_.ProblemOf(backup, DirectoryIndex::Marked::kTry);
-    if (!problem.empty()) {
+    if (!problem.empty() && !options_.only_repository.empty()) {
+      // The repository may not need that file. If it does, reading it fails.
+      plan_.warnings.push_back(
+          absl::StrCat("backup ", backup.info.id, " is incomplete: ", problem));
+    } else if (!problem.empty()) {
       return absl::DataLossError(
           absl::StrCat("backup ", backup.info.id, " is incomplete: ", problem,
                        index_.backups().size() > 1 ? ". To use another backup, name it" : ""));
