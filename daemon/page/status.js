@@ -296,7 +296,7 @@ async function get(route) {
     });
     if (response.ok) return await response.json();
     const isDenied = response.status === 401 || response.status === 403;
-    throw new Error(isDenied ? "The server no longer accepts the token" :
+    throw new Error(isDenied ? "The server no longer accepts your token" :
         `The request for ${url.pathname} failed with HTTP status ${response.status}`);
   } finally {
     clearTimeout(timer);

@@ -159,6 +159,11 @@ std::vector<RouteCase> RouteCases() {
       {"purge", kAdmin, kInside, R"(POST /api/purge {"repository":"%"})", 200, remove},
       {"undelete", kAdmin, kInside, R"(POST /api/undelete {"id":"%","path":"$/b"})", 200, remove},
       {"repositories/-/move", kAdmin, kInside, "POST" + r + R"(/-/move {"to":"$/b"})"},
+      {"repositories/-/read-only", kRead, kInside, "GET" + r + "/-/read-only"},
+      {"repositories/-/read-only", kAdmin, kInside,
+       "PUT" + r + R"(/-/read-only {"read_only":true})"},
+      {"repositories/-/import", kAdmin, kInside, "POST /api/repositories/$/b/-/import x", 400},
+      {"repositories/-/export", kAdmin, kInside, "GET" + r + "/-/export"},
       {"repositories/-/fork", kAdmin, kInside, "POST" + r + R"(/-/fork {"path":"$/b"})", 201},
       {"repositories/-/pool", kAdmin, kInside, make_pool, 201},
       {"repositories/-/alternates", kAdmin, kInside, "POST" + r + R"(/-/alternates {"pool":"$/b"})",
@@ -249,7 +254,8 @@ TEST(RouteTableTest, OnlyWritesToTheLogAreForwarded) {
       EXPECT_EQ(route.runs_on_owner, test.route == "backups/receive") << test.request;
       continue;
     }
-    const std::set<std::string> local = {"scrub", "verify", "consumers/*"};
+    const std::set<std::string> local = {"scrub", "verify", "consumers/*",
+                                         "repositories/-/export"};
     EXPECT_EQ(route.runs_on_owner,
               test.needs > Right::kRead && !route.is_cluster && !local.contains(test.route))
         << test.request;
