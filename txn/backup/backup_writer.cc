@@ -20,6 +20,7 @@
 #include "txn/backup/entry_stream.h"
 #include "txn/format/layout.h"
 #include "txn/replication/copy_walk.h"
+#include "txn/replication/scrub_records.h"
 #include "txn/retention/log_holds.h"
 
 namespace repotxn::txn::backup {
@@ -141,7 +142,7 @@ class BackupPass {
     REPOTXN_ASSIGN_OR_RETURN(result_.bulk, bulk_.Finish());
     REPOTXN_ASSIGN_OR_RETURN(const auto missing, FindMissingDirectories());
     REPOTXN_RETURN_IF_ERROR(ChooseEnd());
-    REPOTXN_RETURN_IF_ERROR(NoteLostRepository(missing));
+    REPOTXN_RETURN_IF_ERROR(NoteDamagedRepository(missing));
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the log"));
     REPOTXN_ASSIGN_OR_RETURN(
         result_.log, data_.AddExtent(0, [this](FrameWriter* out) { return CopyEntries(out); }));
@@ -267,11 +268,15 @@ class BackupPass {
   }
 
   // A purge that has moved a directory is visible after ChooseEnd().
-  absl::Status NoteLostRepository(const std::vector<RepositoryId>& missing) {
+  absl::Status NoteDamagedRepository(std::vector<RepositoryId> damaged) {
     CommittedState* const state = source_->state();
+    // The copy cannot tell that a file is missing or that a ref is wrong, but the scrubber can.
+    REPOTXN_ASSIGN_OR_RETURN(const auto scrubbed, ScrubRecords(state->metadata()).LoadDamage());
+    for (const auto& [id, files] : scrubbed) damaged.push_back(id);
     const wal::Lsn at = state->registry()->Enter();
     const auto leave = absl::MakeCleanup([&] { state->registry()->Leave(at); });
-    for (const RepositoryId& id : missing) {
+    for (const RepositoryId& id : damaged) {
+      if (!result_.info.damaged_source.empty()) break;
       REPOTXN_ASSIGN_OR_RETURN(const auto row, state->RowOf(id, at));
       if (row) result_.info.damaged_source = layout::RepositoryDirectory(id).text();
     }
