@@ -10,6 +10,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/support/status_matchers.h"
+#include "txn/maintenance/repository_sizes.h"
 
 namespace repotxn::txn {
 namespace {
@@ -134,6 +135,22 @@ TEST(HousekeepingPlanTest, KnowsItsTasksByName) {
     EXPECT_THAT(ParseHousekeepingTask(HousekeepingTaskName(task)), IsOkAndHolds(task));
   }
   EXPECT_THAT(ParseHousekeepingTask("gc"), StatusIs(absl::StatusCode::kInvalidArgument));
+}
+
+TEST(CruftHeldByHistoryTest, PutsOffARepackOnlyWhileItWouldPruneNothing) {
+  const auto is_held = [](int cruft_age, int repack_age, int grace, int kept) {
+    constexpr absl::Duration kDay = absl::Hours(24);
+    RepositorySizes sizes;
+    sizes.oldest_cruft = kNow - cruft_age * kDay;
+    sizes.repacked_at = kNow - repack_age * kDay;
+    return IsCruftHeldByHistory(sizes, grace * kDay, kNow - kept * kDay, kNow);
+  };
+  EXPECT_TRUE(is_held(40, 2, 14, 90));
+  EXPECT_TRUE(is_held(40, 20, 0, 90));
+  EXPECT_FALSE(is_held(15, 2, 14, 90));   // The last repack could not prune it yet.
+  EXPECT_FALSE(is_held(40, 15, 14, 90));  // Younger objects may have expired.
+  EXPECT_FALSE(is_held(91, 2, 14, 90));
+  EXPECT_FALSE(is_held(40, 2, 14, 14));
 }
 
 }  // namespace

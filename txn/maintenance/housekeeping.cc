@@ -371,7 +371,11 @@ absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
   HousekeepingPlan plan;
   plan.sizes = *std::move(sizes);
   const absl::Time now = root_->clock()->Now();
-  plan.needs = WhatIsNeeded(plan.sizes, rules_, now);
+  RepositorySizes judged = plan.sizes;
+  if (IsCruftHeldByHistory(judged, rules_.unreachable_grace, history_->ObjectsKeptSince(absl::InfiniteDuration()), now)) {
+    judged.oldest_cruft = absl::InfiniteFuture();
+  }
+  plan.needs = WhatIsNeeded(judged, rules_, now);
   std::erase_if(plan.needs, [&](const TaskNeed& need) {
     return need.task == HousekeepingTask::kIndexes && CanIndexesWait(id, plan.sizes);
   });

@@ -125,4 +125,10 @@ absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const
   return sizes;
 }
 
+bool IsCruftHeldByHistory(const RepositorySizes& sizes, absl::Duration grace, absl::Time kept_since, absl::Time now) {
+  if (sizes.oldest_cruft < kept_since || sizes.oldest_cruft >= sizes.repacked_at - grace) return false;
+  // Without a grace period, a repack leaves nothing else.
+  return grace == absl::ZeroDuration() || now - sizes.repacked_at <= grace;
+}
+
 }  // namespace repotxn::txn

@@ -18,6 +18,10 @@ namespace repotxn::txn {
 absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const CondemnedFiles& condemned,
                                                   const RepositoryId& id, ObjectFormat format, int64_t loose_refs_max);
 
+// Whether old unreachable objects are no reason for a repack at `now`: the last one had to leave them, and the ref history, which
+// keeps objects since `kept_since`, may still name them. That ends after one grace period, when other objects may have expired.
+bool IsCruftHeldByHistory(const RepositorySizes& sizes, absl::Duration grace, absl::Time kept_since, absl::Time now);
+
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_REPOSITORY_SIZES_H_
