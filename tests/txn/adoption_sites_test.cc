@@ -12,6 +12,7 @@
 #include "txn/adoption.h"
 #include "txn/adoption_remedy.h"
 #include "txn/maintenance/adoption_repairs.h"
+#include "txn/ref_history.h"
 
 namespace repotxn::testing {
 namespace {
@@ -123,6 +124,21 @@ TEST_F(MemorySiteTest, RepairsAreAllOrNothingAfterACrashAtAnyCall) {
     ExpectRepaired(after);
   }
   EXPECT_GT(repeated, 0);
+}
+
+TEST_F(MemorySiteTest, ReportsWhatLinksLedToAndLogsALinkedHeadAsNew) {
+  World world;
+  ASSERT_OK(world.Open());
+  PutTreeThatNeedsRepairs(world);
+  Put(world, "elsewhere/check", "exit 2\n");
+  Link(world, "shared/pre-receive", "../elsewhere/check");
+  EXPECT_THAT(SiteVerdicts(AdoptAfterDryRun(world.store()))["incoming/pool.git"],
+              ::testing::HasSubstr("hooks/pre-receive: copied from elsewhere/check;"));
+  const RepositoryId id = world.Begin()->OpenRepository(Path("a")).value();
+  const auto log = world.store().ref_history()->Log(id, {.ref = refs::RefName::Head()}).value();
+  ASSERT_EQ(log.entries.size(), 1u);
+  EXPECT_TRUE(log.entries[0].change.old_value.is_absent());
+  EXPECT_EQ(log.entries[0].change.new_value.target().text(), "refs/heads/main");
 }
 
 TEST_F(MemorySiteTest, AReadErrorStopsOnlyLinkedRepositories) {

@@ -212,16 +212,16 @@ absl::Status RepairPlanner::PlanLink(const StorePath& link, const std::string& p
     repairs->refusals.push_back({path, "symbolic link"});
     return absl::OkStatus();
   }
+  const size_t notes_before = repairs->notes.size();
   // A dangling hook is refused too: the move may have broken the link, and with it a guard.
   if (const absl::Status copied = PlanCopy(*fs_, link, path, 0, repairs); !copied.ok()) {
+    repairs->notes.resize(notes_before);
     repairs->refusals.push_back(
         {path, absl::StrCat("cannot copy the target of this link, ", text, ": ", copied.message(),
                             "; correct the link, replace it with a copy, or remove it")});
     return absl::OkStatus();
   }
   repairs->set_aside.push_back({path, "symbolic link, replaced by a copy of its target"});
-  repairs->notes.push_back(
-      {path, absl::StrCat("copied from ", text, "; later changes there have no effect")});
   return absl::OkStatus();
 }
 
@@ -233,9 +233,15 @@ absl::Status RepairPlanner::PlanCopy(storage::FileSystem& fs, const StorePath& f
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(from));
   if (info.kind == FileKind::kSymlink) {
+    // The text of a link may be relative or name another link, and so hide what is copied.
+    const auto note = [&](absl::string_view target) {
+      repairs->notes.push_back(
+          {path, absl::StrCat("copied from ", target, "; later changes there have no effect")});
+    };
     const auto absolute = fs.AbsolutePath(from);
     if (absl::IsUnimplemented(absolute.status())) {
       REPOTXN_ASSIGN_OR_RETURN(const StorePath target, ResolveLinkInTree(fs, from));
+      note(target.text());
       return PlanCopy(fs, target, path, depth + 1, repairs);
     }
     REPOTXN_RETURN_IF_ERROR(absolute.status());
@@ -244,6 +250,7 @@ absl::Status RepairPlanner::PlanCopy(storage::FileSystem& fs, const StorePath& f
     const size_t name = real.rfind('/') + 1;
     REPOTXN_ASSIGN_OR_RETURN(const auto host, storage::OpenPosixFileSystem(real.substr(0, name)));
     REPOTXN_ASSIGN_OR_RETURN(const StorePath target, StorePath::Parse(real.substr(name)));
+    note(real);
     return PlanCopy(*host, target, path, depth + 1, repairs);
   }
   if (info.kind == FileKind::kDirectory) {

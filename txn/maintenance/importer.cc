@@ -166,8 +166,6 @@ absl::Status StageAdoptee(Transaction& txn, Adoptee* adoptee) {
   CreateOptions create;
   create.format = survey.report.format;
   create.head_target = survey.head_target;
-  // A ref is only written if it changes, and a HEAD that was a link has to be written.
-  if (adoptee->repairs.symbolic_refs.contains("HEAD")) create.head_target += "-link";
   REPOTXN_ASSIGN_OR_RETURN(adoptee->id, txn.CreateRepository(adoptee->path, create));
   StagedRepository& staged = TransactionManager::ChangesOf(txn)->repositories[adoptee->id];
   staged.created->adopted_from = adoptee->source.text();

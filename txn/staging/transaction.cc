@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/closure_check.h"
@@ -33,7 +34,8 @@ namespace {
 absl::StatusOr<refs::RefValue> ReadSnapshotRef(StagedChanges* changes, const StagedRepository& repository,
                                                const refs::RefName& name) {
   if (repository.live == nullptr) {
-    if (!name.IsHead()) return refs::RefValue::Absent();
+    // An adoption sets aside a HEAD that is a symbolic link, and then creates it as a ref.
+    if (!name.IsHead() || absl::c_linear_search(repository.created->set_aside, "HEAD")) return refs::RefValue::Absent();
     REPOTXN_ASSIGN_OR_RETURN(refs::RefName target, refs::RefName::Parse(repository.created->head_target));
     return refs::RefValue::Symbolic(std::move(target));
   }
