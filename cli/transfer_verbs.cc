@@ -5,7 +5,6 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "admin/error_json.h"
@@ -28,10 +27,6 @@ absl::Status StatusOfImportReply(const admin::Reply& reply) {
   if (reply.status == 404) {
     return absl::UnimplementedError(
         "the server cannot import repositories: upgrade it, or use git push --mirror");
-  }
-  if (reply.status == 413 && absl::StrContains(message, "body is too large")) {
-    return absl::ResourceExhaustedError(
-        absl::StrCat(message, "; raise --max-body-bytes on the server"));
   }
   for (int number = 1; number <= static_cast<int>(absl::StatusCode::kUnauthenticated); ++number) {
     const auto code = static_cast<absl::StatusCode>(number);
@@ -178,6 +173,11 @@ Outcome RunExportVerb(VerbContext& context) {
   if (written.ok() && reply.ok() && reply->ok()) {
     written = (*target)->Finish();
     SetBytes(reply->body, "directory", directory);
+    if (written.ok() && (*target)->is_empty()) {
+      context.err() << "repotxn: note: " << Printable(context.arguments().Operand(0))
+                    << " has no refs, so the copy has no objects; if it is a pool, export its "
+                       "members, which take along the objects that they need\n";
+    }
   }
   return written.ok() ? context.Show(reply) : context.Show(admin::ErrorReply(written));
 }

@@ -41,14 +41,10 @@ HttpRequest ToRequest(const http::Head& head, const std::string& peer, absl::Dur
 }
 
 // Why a well-formed request is refused before any handler sees it.
-std::optional<http::ParseError> CheckHead(const HttpRequest& request, const http::Head& head,
-                                          int64_t body_bytes_max) {
+std::optional<http::ParseError> CheckHead(const HttpRequest& request) {
   const auto is_control = [](char c) { return absl::ascii_iscntrl(static_cast<unsigned char>(c)); };
   if (std::any_of(request.path.begin(), request.path.end(), is_control)) {
     return {{400, "control character in the path"}};
-  }
-  if (head.content_length > static_cast<uint64_t>(body_bytes_max)) {
-    return {{413, BodyTooLarge(body_bytes_max)}};
   }
   const std::string encoding = absl::AsciiStrToLower(request.Header("content-encoding"));
   if (!encoding.empty() && encoding != "gzip" && encoding != "x-gzip" && encoding != "identity") {
@@ -148,8 +144,13 @@ void HttpConnection::BeginRequest() {
   HttpRequest request = ToRequest(head, socket_->peer(), options_.request_timeout);
   request_->deadline = MonotonicNow() + options_.request_timeout;
   std::optional<http::ParseError> refusal =
-      parser_->has_head() ? CheckHead(request, head, options_.body_bytes_max) : parser_->error();
+      parser_->has_head() ? CheckHead(request) : parser_->error();
   if (!refusal && options_.admit) request_->admission = options_.admit(request);
+  if (!refusal && !request_->admission.limits_own_body &&
+      head.content_length > static_cast<uint64_t>(options_.body_bytes_max)) {
+    refusal = {413, BodyTooLarge(options_.body_bytes_max)};
+    request_->admission = {};
+  }
   if (request_->admission.is_long) {
     request.deadline = absl::InfiniteFuture();
     request_->deadline = absl::InfiniteDuration();
@@ -182,7 +183,8 @@ void HttpConnection::BeginRequest() {
 
 bool HttpConnection::ReadBody() {
   HttpExchange& exchange = *request_->exchange;
-  if (exchange.record().bytes_received + std::ssize(input_body_) > options_.body_bytes_max) {
+  if (!request_->admission.limits_own_body &&
+      exchange.record().bytes_received + std::ssize(input_body_) > options_.body_bytes_max) {
     return FailBody(absl::ResourceExhaustedError(BodyTooLarge(options_.body_bytes_max)));
   }
   if (MonotonicNow() >= request_->deadline) {

@@ -38,6 +38,8 @@ struct Admission {
   bool watches_client = false;
   // HttpServerOptions::request_timeout does not apply. The idle and queue timeouts do.
   bool is_long = false;
+  // The handler limits the body. HttpServerOptions::body_bytes_max then only limits decompression.
+  bool limits_own_body = false;
   // See HttpExchange::Track().
   std::shared_ptr<txn::TrackedTransaction> transaction = {};
 };

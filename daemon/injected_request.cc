@@ -99,7 +99,7 @@ bool InjectedRequest::Admit(HttpRequest request) {
   exchange_->Track(std::move(admission_.transaction));
   int64_t length = 0;
   if (absl::SimpleAtoi(exchange_->request().Header("content-length"), &length) &&
-      length > options_.body_bytes_max) {
+      !admission_.limits_own_body && length > options_.body_bytes_max) {
     Refuse(*exchange_, 413, BodyTooLarge(options_.body_bytes_max));
   } else if (dispatcher_.is_stopping() && !admission_.runs_while_stopping) {
     Refuse(*exchange_, 503, "the server is stopping");
@@ -124,7 +124,7 @@ absl::Status InjectedRequest::ReceiveBody(const BodyReader& body) {
   while (true) {
     absl::StatusOr<size_t> size = body(absl::MakeSpan(buffer));
     received += static_cast<int64_t>(size.value_or(0));
-    if (received > options_.body_bytes_max) {
+    if (!admission_.limits_own_body && received > options_.body_bytes_max) {
       size = absl::ResourceExhaustedError(BodyTooLarge(options_.body_bytes_max));
     }
     if (!size.ok()) {

@@ -145,7 +145,9 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
   } else if (route.is_long) {
     admission = {.lane = kLongLane,
                  .buffered_bytes = route.streams_body ? 0 : admission.buffered_bytes,
-                 .is_long = true};
+                 .is_long = true,
+                 // An upload is written to disk as it arrives, and stops when space is low.
+                 .limits_own_body = route.streams_body};
   }
   if (route.kind == RequestKind::kPush && (node_ == nullptr || node_->is_owner())) {
     if (const auto path = txn::RepositoryPath::ParseUrl(route.repository); path.ok()) {

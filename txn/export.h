@@ -63,8 +63,11 @@ class ExportDirectory {
   // Hashes the objects, checks that the refs have their whole history, syncs, and renames the
   // repository into place. It is durable when this returns OK.
   //
-  // Errors: kInvalidArgument for an incomplete stream; kDataLoss; kCancelled; those of the disk.
+  // Errors: kInvalidArgument for a stream that is incomplete, or has other object files than the
+  // one pack of OpenExport(); kDataLoss; kCancelled; those of the disk.
   virtual absl::Status Finish() = 0;
+  // After Finish(): whether the copy has no objects, because no ref points to one.
+  virtual bool is_empty() const = 0;
 };
 
 // OpenExport() into an ExportDirectory. Returns the LSN that the copy shows.

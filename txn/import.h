@@ -58,8 +58,10 @@ struct ImportOptions {
 
 enum class ImportVerdict : uint8_t {
   kImported,
-  kImportable,    // The result of a dry run or path check that found no obstacle.
-  kAlreadyThere,  // The path has a repository with the same refs and HEAD. It was not changed.
+  kImportable,  // The result of a dry run or path check that found no obstacle.
+  // The path has a repository with the same refs and HEAD, which was not changed. If there are no
+  // refs it also has all the objects; a path check cannot tell that, and says kImportable.
+  kAlreadyThere,
   kPathTaken,
   kRefused,
 };

@@ -10,11 +10,13 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "objects/git_child.h"
+#include "tests/objects/git_sandbox.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"
 #include "tests/txn/world.h"
+#include "txn/export.h"
 #include "txn/transfer/stream_format.h"
 
 namespace repotxn::testing {
@@ -133,6 +135,45 @@ TEST(ImportTest, DoesNotTakeUnreadableRefsForThoseOfAnEmptyRepository) {
   };
   ASSERT_THAT(world.store().Run({}, create).status, IsOk());
   EXPECT_EQ(host.Into(world)->verdict, ImportVerdict::kPathTaken);
+}
+
+TEST(ImportTest, TellsAPoolWithoutRefsFromAnEmptyRepository) {
+  ImportHost host;
+  for (const char* file : {"site/a.git/refs/heads/trunk", "site/a.git/packed-refs"})
+    ASSERT_THAT(host.fs.Remove(ImportHost::At(file)), IsOk());
+  host.Put("site/empty.git/HEAD", "ref: refs/heads/trunk\n");
+  host.Put("site/empty.git/objects/info/packs", "");
+  World world;
+  ASSERT_THAT(world.Open(), IsOk());
+  const auto verdict = [&](const char* directory, const char* path) {
+    return txn::ImportDirectory(host.fs, directory, Path(path), *world.store().imports(), {})
+        ->verdict;
+  };
+  for (const ImportVerdict expected : {ImportVerdict::kImported, ImportVerdict::kAlreadyThere}) {
+    EXPECT_EQ(verdict("/site/empty.git", "empty"), expected);
+    EXPECT_EQ(verdict("/site/a.git", "pool"), expected);
+    EXPECT_EQ(verdict("/site/a.git", "empty"), ImportVerdict::kPathTaken);
+  }
+}
+
+TEST(ImportTest, AnExportRefusesObjectsThatItWouldNotHash) {
+  for (const std::string& path :
+       {"objects/ab/" + std::string(38, 'c'), std::string("objects/pack/a.pack"),
+        std::string("objects/borrowed/1/pack/a.pack")}) {
+    std::vector<std::string> paths = {path, "HEAD"};
+    txn::StreamEncoder encoder([&]() -> absl::StatusOr<std::optional<txn::StreamItem>> {
+      if (paths.empty()) return std::optional<txn::StreamItem>();
+      txn::StreamItem item{paths.back(), 0644, objects::TextSource("ref: refs/heads/main\n")};
+      paths.pop_back();
+      return std::optional(item);
+    });
+    const GitSandbox sandbox;
+    const auto target = txn::ExportDirectory::Create(sandbox.path() + "/copy", {}).value();
+    std::string buffer(1 << 16, '\0');
+    while (const size_t got = *encoder.Read(absl::MakeSpan(buffer)))
+      ASSERT_THAT(target->Write(buffer.substr(0, got)), IsOk());
+    EXPECT_THAT(target->Finish().ToString(), HasSubstr("expected only objects/unindexed.pack"));
+  }
 }
 
 TEST(ImportTest, IsAtomicAtEveryCrash) {

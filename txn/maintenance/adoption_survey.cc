@@ -255,37 +255,9 @@ class Surveyor {
 
   // Link checks trust what an object's name says; so every object is hashed once.
   absl::Status VerifyContent() {
-    const auto absolute = fs_->AbsolutePath(survey_.source);
-    if (absl::IsUnimplemented(absolute.status())) return absl::OkStatus();
-    REPOTXN_RETURN_IF_ERROR(absolute.status());
-    objects::GitCommand command;
-    command.repository = *absolute;
-    command.arguments = {"fsck", "--full", "--no-dangling", "--no-progress", "--no-reflogs"};
-    command.settings = {"core.multiPackIndex=false"};
-    command.is_check = true;
-    command.lock_fd = lock_descriptor_;
-    command.cancellation = options_.cancellation;
-    // The exit code does not tell damage from bad style, so no message may be lost.
-    const objects::RunLimits limits{
-        .timeout = options_.timeout, .output_bytes_max = kFsckOutputBytesMax, .error_bytes_max = kFsckOutputBytesMax};
-    REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, objects::RunGit(command, nullptr, limits));
-    if (std::ssize(result.errors) >= kFsckOutputBytesMax) {
-      return absl::ResourceExhaustedError("git fsck reports too many problems");
-    }
-    if (result.exit_code > 128) return absl::UnavailableError("git fsck was killed by a signal");
-    bool is_damaged = result.exit_code == 128 || (result.exit_code & kFsckDamagedPack) != 0;
-    std::string damage;
-    for (const absl::string_view error : absl::StrSplit(result.errors, '\n')) {
-      // "error in commit …" is about style, in which old histories are free.
-      if (error.empty() || absl::StartsWith(error, "error in ") || absl::StartsWith(error, "warning in ")) continue;
-      if (IsFsckComplaintAboutHead(error)) continue;
-      absl::StrAppend(&damage, error, "\n");
-      // What is missing is the walk's to find.
-      is_damaged = is_damaged || (absl::StartsWith(error, "error: ") && !absl::StrContains(error, "Could not read"));
-    }
-    if (is_damaged) {
-      Refuse("", absl::StrCat("git fsck: ", objects::SanitisedErrors(damage, kFsckLinesMax, *absolute)));
-    }
+    REPOTXN_ASSIGN_OR_RETURN(const std::string damage,
+                             FindDamageWithFsck(*fs_, survey_.source, survey_.source, options_, lock_descriptor_));
+    if (!damage.empty()) Refuse("", damage);
     return absl::OkStatus();
   }
 
@@ -435,6 +407,42 @@ class Surveyor {
 };
 
 }  // namespace
+
+absl::StatusOr<std::string> FindDamageWithFsck(storage::FileSystem& fs, const StorePath& repository,
+                                               const StorePath& shown, const AdoptOptions& options,
+                                               int lock_descriptor) {
+  const auto absolute = fs.AbsolutePath(repository);
+  if (absl::IsUnimplemented(absolute.status())) return std::string();
+  REPOTXN_RETURN_IF_ERROR(absolute.status());
+  objects::GitCommand command;
+  command.repository = *absolute;
+  command.arguments = {"fsck", "--full", "--no-dangling", "--no-progress", "--no-reflogs"};
+  command.settings = {"core.multiPackIndex=false"};
+  command.is_check = true;
+  command.lock_fd = lock_descriptor;
+  command.cancellation = options.cancellation;
+  // The exit code does not tell damage from bad style, so no message may be lost.
+  const objects::RunLimits limits{
+      .timeout = options.timeout, .output_bytes_max = kFsckOutputBytesMax, .error_bytes_max = kFsckOutputBytesMax};
+  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, objects::RunGit(command, nullptr, limits));
+  if (std::ssize(result.errors) >= kFsckOutputBytesMax) {
+    return absl::ResourceExhaustedError("git fsck reports too many problems");
+  }
+  if (result.exit_code > 128) return absl::UnavailableError("git fsck was killed by a signal");
+  bool is_damaged = result.exit_code == 128 || (result.exit_code & kFsckDamagedPack) != 0;
+  std::string damage;
+  for (const absl::string_view error : absl::StrSplit(result.errors, '\n')) {
+    // "error in commit …" is about style, in which old histories are free.
+    if (error.empty() || absl::StartsWith(error, "error in ") || absl::StartsWith(error, "warning in ")) continue;
+    if (absl::StartsWith(error, "notice: ") || IsFsckComplaintAboutHead(error)) continue;
+    absl::StrAppend(&damage, error, "\n");
+    // What is missing is the walk's to find.
+    is_damaged = is_damaged || (absl::StartsWith(error, "error: ") && !absl::StrContains(error, "Could not read"));
+  }
+  if (!is_damaged) return std::string();
+  REPOTXN_ASSIGN_OR_RETURN(const std::string base, fs.AbsolutePath(shown));
+  return absl::StrCat("git fsck: ", objects::SanitisedErrors(damage, kFsckLinesMax, base));
+}
 
 bool IsFsckComplaintAboutHead(absl::string_view text) {
   return absl::StrContains(text, "error: HEAD points to something strange (refs/") ||

@@ -34,6 +34,12 @@ struct Survey {
 absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const storage::StorePath& source,
                                         absl::Time now, const AdoptOptions& options, int lock_descriptor);
 
+// Runs `git fsck` in `repository`, which hashes its objects and those of its alternates. Returns the damage, with paths relative
+// to `shown`, or nothing. Missing objects and bad style are no damage, and neither is anything in a file system without a disk.
+absl::StatusOr<std::string> FindDamageWithFsck(storage::FileSystem& fs, const storage::StorePath& repository,
+                                               const storage::StorePath& shown, const AdoptOptions& options,
+                                               int lock_descriptor);
+
 // Whether `text` has the error that `git fsck` prints for a HEAD outside refs/heads/. That is no damage: Gerrit points
 // HEAD at refs/meta/config, and Git serves such a repository.
 bool IsFsckComplaintAboutHead(absl::string_view text);

@@ -122,6 +122,7 @@ class StagedExportDirectory final : public ExportDirectory {
 
   absl::Status Finish() override {
     REPOTXN_RETURN_IF_ERROR(unpacker_.Finish());
+    REPOTXN_RETURN_IF_ERROR(CheckHasOnlyUnindexedPack());
     storage::ReportProgress(options_.progress, {"verifying objects"});
     REPOTXN_RETURN_IF_ERROR(unpacked_.Load());
     REPOTXN_RETURN_IF_ERROR(unpacked_.CompleteObjects());
@@ -141,7 +142,25 @@ class StagedExportDirectory final : public ExportDirectory {
     return fs_->SyncDirectory(StorePath());
   }
 
+  bool is_empty() const override {
+    return std::none_of(unpacked_.refs().begin(), unpacked_.refs().end(),
+                        [](const refs::NamedRef& ref) { return ref.value.is_object(); });
+  }
+
  private:
+  // Indexing hashes that pack. Any other object would be believed to be what its name says.
+  absl::Status CheckHasOnlyUnindexedPack() const {
+    const auto listed = fs_->List(unpacked_.directory() / "objects");
+    if (!listed.ok()) return absl::IsNotFound(listed.status()) ? absl::OkStatus() : listed.status();
+    for (const storage::DirectoryEntry& item : *listed) {
+      const std::string path = absl::StrCat("objects/", item.name);
+      if (path == kUnindexedPack) continue;
+      return absl::InvalidArgumentError(
+          absl::StrCat("the export has ", path, ": expected only ", kUnindexedPack));
+    }
+    return absl::OkStatus();
+  }
+
   absl::Status CheckTargetIsFree() const {
     const auto listed = fs_->List(target_);
     if (listed.ok() ? listed->empty() : absl::IsNotFound(listed.status())) return absl::OkStatus();

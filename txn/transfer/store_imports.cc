@@ -21,11 +21,13 @@
 #include "txn/read_only.h"
 #include "txn/replication/replica_role.h"
 #include "txn/staging/live_objects.h"
+#include "txn/staging/manifest_builder.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/store.h"
 #include "txn/transfer/stream_format.h"
 #include "txn/transfer/unpacked_repository.h"
 #include "wal/format/format_level.h"
+#include "wal/format/manifest_codec.h"
 
 namespace repotxn::txn {
 namespace {
@@ -35,6 +37,8 @@ using storage::StorePath;
 // An upload stops when less than this is free, so that it does not make pushes fail.
 constexpr int64_t kImportRoomBytes = 16 << 20;
 constexpr size_t kImportFindingsMax = 100;
+// Bounds what a file's content takes in a log entry, apart from inline bytes.
+constexpr int64_t kImportBytesPerFile = 128;
 
 bool IsFaultOfImportedRepository(const absl::Status& status) {
   return absl::IsDataLoss(status) || absl::IsFailedPrecondition(status) ||
@@ -152,17 +156,25 @@ class StoreImports::Job {
       REPOTXN_RETURN_IF_ERROR(Step("indexing objects"));
       REPOTXN_RETURN_IF_ERROR(BorrowFromLenders());
       REPOTXN_RETURN_IF_ERROR(unpacked_.CompleteObjects());
+      REPOTXN_RETURN_IF_ERROR(Step("verifying objects"));
+      REPOTXN_ASSIGN_OR_RETURN(std::string damage, unpacked_.FindDamage());
+      if (!damage.empty()) {
+        Refuse({{"", std::move(damage)}});
+        return absl::OkStatus();
+      }
     }
     // The survey explains unreadable refs better, for example those of a reftable repository.
-    REPOTXN_RETURN_IF_ERROR(Step("verifying objects"));
     REPOTXN_ASSIGN_OR_RETURN(const AdoptionReport survey, Judge());
     if (report_.verdict == ImportVerdict::kRefused) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(loaded);
+    if (!lookalike_.IsZero()) return CompareObjects(survey);
+    // `git fsck` has not seen the borrowed objects, and the survey does not check their types.
+    if (!lenders_.empty()) REPOTXN_RETURN_IF_ERROR(unpacked_.CheckConnected());
     REPOTXN_RETURN_IF_ERROR(ReadFiles("", survey));
     REPOTXN_RETURN_IF_ERROR(Step("storing packs"));
     REPOTXN_RETURN_IF_ERROR(StagePacks(survey));
     REPOTXN_RETURN_IF_ERROR(Step("committing"));
-    return Commit();
+    return Commit(survey);
   }
 
   absl::Status CheckPath() {
@@ -171,6 +183,12 @@ class StoreImports::Job {
     absl::Status free = existing.status();
     if (existing.ok()) {
       REPOTXN_ASSIGN_OR_RETURN(const bool is_same, HasSameRefs(*transaction, *existing));
+      if (is_same && unpacked_.refs().size() == 1) {
+        // Only its objects tell a pool without refs from an empty repository.
+        report_.verdict = ImportVerdict::kImportable;
+        lookalike_ = *existing;
+        return absl::OkStatus();
+      }
       if (is_same) {
         report_.verdict = ImportVerdict::kAlreadyThere;
         report_.id = *existing;
@@ -182,10 +200,7 @@ class StoreImports::Job {
       free = transaction->CreateRepository(path_, {}).status();
     }
     if (absl::IsAlreadyExists(free)) {
-      report_.verdict = ImportVerdict::kPathTaken;
-      report_.refusals.push_back(
-          {"", absl::StrCat(free.message(),
-                            "; import it at another path, or move what is in the way")});
+      RefusePath(free.message());
       return absl::OkStatus();
     }
     REPOTXN_RETURN_IF_ERROR(free);
@@ -201,6 +216,42 @@ class StoreImports::Job {
       REPOTXN_RETURN_IF_ERROR(agreed);
     }
     report_.verdict = ImportVerdict::kImportable;
+    return absl::OkStatus();
+  }
+
+  void RefusePath(absl::string_view why) {
+    report_.verdict = ImportVerdict::kPathTaken;
+    report_.refusals.push_back(
+        {"", absl::StrCat(why, "; import it at another path, or move what is in the way")});
+  }
+
+  void Refuse(std::vector<AdoptionFinding> refusals) {
+    report_.verdict = ImportVerdict::kRefused;
+    report_.refusals = std::move(refusals);
+    for (AdoptionFinding& refusal : report_.refusals) {
+      const std::string remedy = RemedyFor(refusal);
+      absl::StripTrailingAsciiWhitespace(&refusal.reason);
+      if (!remedy.empty()) absl::StrAppend(&refusal.reason, "; ", remedy);
+    }
+  }
+
+  // The repository is already there if `lookalike_` has every object that an import would copy.
+  absl::Status CompareObjects(const AdoptionReport& survey) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto transaction, owner_.transactions_->Begin({}));
+    bool has_all = true;
+    REPOTXN_RETURN_IF_ERROR(unpacked_.ForEachObject([&](const ObjectId& oid) -> absl::Status {
+      if (has_all &&
+          !std::binary_search(survey.open_objects.begin(), survey.open_objects.end(), oid)) {
+        REPOTXN_ASSIGN_OR_RETURN(has_all, transaction->ObjectExists(lookalike_, oid));
+      }
+      return absl::OkStatus();
+    }));
+    if (has_all) {
+      report_.verdict = ImportVerdict::kAlreadyThere;
+      report_.id = lookalike_;
+    } else {
+      RefusePath("a repository that lacks some of its objects already exists at this path");
+    }
     return absl::OkStatus();
   }
 
@@ -245,20 +296,15 @@ class StoreImports::Job {
   absl::StatusOr<AdoptionReport> Judge() {
     AdoptOptions options;
     options.lock_age_min = absl::ZeroDuration();  // Nobody else uses the copy.
+    options.verify_content = false;  // The survey's `git fsck` would obey the stream's config.
     options.cancellation = options_.cancellation;
     REPOTXN_ASSIGN_OR_RETURN(
         Survey survey, SurveyRepository(fs_, unpacked_.directory(), owner_.root_->clock()->Now(),
                                         options, owner_.root_->lock_descriptor()));
     report_.objects = survey.report.objects - std::ssize(survey.report.open_objects);
-    report_.refusals = std::move(survey.report.refusals);
-    for (AdoptionFinding& refusal : report_.refusals) {
-      const std::string remedy = RemedyFor(refusal);
-      absl::StripTrailingAsciiWhitespace(&refusal.reason);
-      if (!remedy.empty()) absl::StrAppend(&refusal.reason, "; ", remedy);
-    }
     report_.notes = std::move(survey.report.notes);
-    if (!report_.refusals.empty()) {
-      report_.verdict = ImportVerdict::kRefused;
+    if (!survey.report.refusals.empty()) {
+      Refuse(std::move(survey.report.refusals));
     } else if (!survey.report.open_objects.empty()) {
       report_.notes.push_back(
           {"objects", absl::StrCat("not copied: ", survey.report.open_objects.size(),
@@ -370,7 +416,25 @@ class StoreImports::Job {
     return absl::FailedPreconditionError("alternates were unlinked during the import");
   }
 
-  absl::Status Commit() {
+  // The commit has the same limits, but a dry run does not get that far.
+  absl::Status CheckEntryFits(Transaction& transaction) const {
+    const StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
+    REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest outline,
+                             BuildManifest(*owner_.root_, changes, nullptr));
+    int64_t bytes = std::ssize(wal::EncodeManifest(outline));
+    for (const auto& [name, file] : changes.repositories.at(created_).files) {
+      const int64_t size = file.content == nullptr ? 0 : std::ssize(*file.content);
+      bytes += kImportBytesPerFile + (size <= wal::kInlineContentBytesMax ? size : 0);
+    }
+    if (bytes <= wal::kManifestBytesMax &&
+        std::ssize(outline.operations) <= wal::kManifestOperationsMax)
+      return absl::OkStatus();
+    return absl::OutOfRangeError(
+        "its refs and small files do not fit in one log entry of 256 MiB, so some must be left "
+        "out and pushed later");
+  }
+
+  absl::Status Commit(const AdoptionReport& survey) {
     RunOptions run;
     run.begin.transaction_id = id_;
     run.begin.cancellation = options_.cancellation;
@@ -379,6 +443,7 @@ class StoreImports::Job {
         owner_.transactions_->Run(run, [&](Transaction& transaction) -> absl::Status {
           is_staged = false;
           REPOTXN_RETURN_IF_ERROR(Stage(transaction));
+          REPOTXN_RETURN_IF_ERROR(CheckEntryFits(transaction));
           is_staged = true;
           return options_.mode == ImportMode::kDryRun ? absl::CancelledError("dry run")
                                                       : absl::OkStatus();
@@ -397,6 +462,7 @@ class StoreImports::Job {
     }
     // Another import may have won the path.
     if (absl::IsAlreadyExists(result.status)) REPOTXN_RETURN_IF_ERROR(CheckPath());
+    if (!lookalike_.IsZero()) return CompareObjects(survey);
     return report_.verdict == ImportVerdict::kImportable ? result.status : absl::OkStatus();
   }
 
@@ -412,6 +478,7 @@ class StoreImports::Job {
   wal::Lsn borrowed_at_;
   std::map<std::string, FileState> files_;
   std::vector<std::shared_ptr<StagedObjects>> packs_;
+  RepositoryId lookalike_;  // At the path, with the same HEAD, if neither has refs.
   RepositoryId created_;
   bool has_tried_commit_ = false;  // From then on an error is the store's, not the repository's.
   ImportReport report_;

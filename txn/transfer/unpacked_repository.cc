@@ -26,6 +26,7 @@
 #include "storage/status_macros.h"
 #include "txn/adoption_plan.h"
 #include "txn/maintenance/adoption_repairs.h"
+#include "txn/maintenance/adoption_survey.h"
 #include "txn/transfer/stream_format.h"
 
 namespace repotxn::txn {
@@ -216,7 +217,41 @@ absl::Status UnpackedRepository::CopyBorrowedObjects() {
   REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects packed,
                            objects::PackIdFile(*fs_, work_, *needed, packing_));
   REPOTXN_RETURN_IF_ERROR(TakeFromWork(packed.pack_name));
+  REPOTXN_RETURN_IF_ERROR(fs_->Remove(work_ / "objects/info/alternates"));
+  REPOTXN_RETURN_IF_ERROR(
+      storage::WriteFile(*fs_, work_ / "objects/info/alternates",
+                         objects::FormatAlternates(work_ / "objects", {directory_ / "objects"})));
   return storage::RemoveTree(*fs_, borrowed_);
+}
+
+absl::StatusOr<std::string> UnpackedRepository::FindDamage() {
+  // Git would hash the lenders too, which the store has verified. It does not miss their objects,
+  // because the snapshot has no refs.
+  const StorePath lenders = directory_ / "objects/info/alternates";
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_lenders, storage::Exists(*fs_, lenders));
+  if (has_lenders) REPOTXN_RETURN_IF_ERROR(fs_->Rename(lenders, work_ / "lenders"));
+  AdoptOptions options;
+  options.timeout = packing_.timeout;
+  options.cancellation = packing_.cancellation;
+  absl::StatusOr<std::string> damage =
+      FindDamageWithFsck(*fs_, work_, directory_, options, packing_.lock_fd);
+  if (has_lenders) REPOTXN_RETURN_IF_ERROR(fs_->Rename(work_ / "lenders", lenders));
+  return damage;
+}
+
+absl::Status UnpackedRepository::ForEachObject(
+    const std::function<absl::Status(const ObjectId&)>& visit) const {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose,
+                           objects::ListLooseObjects(*fs_, directory_ / "objects", format()));
+  for (const ObjectId& oid : loose) REPOTXN_RETURN_IF_ERROR(visit(oid));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> stems, PackStems());
+  for (const std::string& stem : stems) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto index, objects::PackIndex::Open(*fs_, StorePath() / (stem + ".idx"), format()));
+    REPOTXN_RETURN_IF_ERROR(
+        index->ForEach([&visit](const ObjectId& oid, int64_t) { return visit(oid); }));
+  }
+  return absl::OkStatus();
 }
 
 absl::Status UnpackedRepository::CheckConnected() {

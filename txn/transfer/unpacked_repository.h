@@ -9,6 +9,7 @@
 #ifndef REPOTXN_TXN_TRANSFER_UNPACKED_REPOSITORY_H_
 #define REPOTXN_TXN_TRANSFER_UNPACKED_REPOSITORY_H_
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -45,6 +46,11 @@ class UnpackedRepository {
   absl::Status AdaptConfig();
   // Gives every pack a current index, and copies the borrowed objects that the refs reach.
   absl::Status CompleteObjects();
+  // Hashes its own objects, whatever its config says. Returns the damage, or nothing. Requires
+  // CompleteObjects().
+  absl::StatusOr<std::string> FindDamage();
+  // Visits its own objects, some of them more than once. Requires CompleteObjects().
+  absl::Status ForEachObject(const std::function<absl::Status(const ObjectId&)>& visit) const;
   // Checks that everything the refs reach is there. Requires CompleteObjects().
   absl::Status CheckConnected();
   // Returns packs that hold all its objects except `left_out`, which is sorted. Loose objects and
