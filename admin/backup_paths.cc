@@ -26,7 +26,9 @@ BackupPathParts SplitBackupPath(const std::string& path) {
   return parts;
 }
 
-std::string JoinBackupPath(const BackupPathParts& parts) { return "/" + absl::StrJoin(parts, "/"); }
+std::string JoinBackupPath(const BackupPathParts& parts) {
+  return absl::StrCat("/", absl::StrJoin(parts, "/"));
+}
 
 std::optional<std::string> ExistingRealPath(const std::string& path) {
   const std::unique_ptr<char, decltype(&std::free)> real(realpath(path.c_str(), nullptr),
