@@ -67,6 +67,15 @@ TEST_F(KeySpaceTest, KeepsWhatWasPutThroughCrashesAndRestarts) {
   EXPECT_EQ(*world_.Begin()->GetKey(space, "a"), std::nullopt);
 }
 
+TEST_F(KeySpaceTest, RefusesATransactionThatRecoveryCouldNotDecode) {
+  const std::string value(kValueBytesMax, 'v');
+  const auto txn = world_.Begin();
+  for (int i = 0; i < 256; ++i) ASSERT_THAT(txn->PutKey(store_space_, std::to_string(i), value), IsOk());
+  EXPECT_THAT(txn->Commit().status, StatusIs(StatusCode::kResourceExhausted));
+  ASSERT_THAT(Put(store_space_, "k", "v"), IsOk());
+  EXPECT_THAT(All(store_space_), ElementsAre(Pair("k", "v")));
+}
+
 TEST_F(KeySpaceTest, RefusesKeysAndValuesThatAreTooLarge) {
   const auto txn = world_.Begin();
   EXPECT_THAT(txn->PutKey(store_space_, "", "x"), StatusIs(StatusCode::kInvalidArgument));

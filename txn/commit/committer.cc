@@ -169,6 +169,8 @@ absl::Status Committer::CheckAndReserve(PendingCommit* commit) {
       commit->dropped.clear();
       if (!REPOTXN_PLANT("check.ref_packing")) DropWrittenRefs(commit);
       if (!commit->dropped.empty()) encoded_drops = wal::EncodeDropped(commit->dropped);
+      // Recovery could not decode a longer list.
+      if (std::ssize(encoded_drops) > wal::kDroppedBytesMax) return absl::AbortedError("too many refs changed while they were packed");
       const auto lsn = queue_->Reserve(&commit->prepared, &encoded_drops, &commit->ticket);
       if (!lsn.ok()) return lsn.status();
       reserved = *lsn;
