@@ -76,14 +76,44 @@ Json CatchUpWithCluster(const BackupHost& host) {
 
 // Makes the last few seconds restorable. A failure is a warning, since the older entries may be all
 // that is needed.
-Json CatchUpArchive(txn::Store* store, const BackupHost& host) {
-  if (store == nullptr || !store->backups()->Status().is_archiving) return Json::array();
-  Json warnings = CatchUpWithCluster(host);
-  if (const absl::Status archived = store->backups()->ArchiveNow(); !archived.ok()) {
+void ArchiveOrWarn(txn::Store& store, Json& warnings) {
+  if (const absl::Status archived = store.backups()->ArchiveNow(); !archived.ok()) {
     warnings.push_back(
         absl::StrCat("the newest entries are not in the archive: ", archived.message()));
   }
+}
+
+Json CatchUpArchive(txn::Store* store, const BackupHost& host) {
+  if (store == nullptr || !store->backups()->Status().is_archiving) return Json::array();
+  Json warnings = CatchUpWithCluster(host);
+  ArchiveOrWarn(*store, warnings);
   return warnings;
+}
+
+// Whether `name` is the server's --backup-directory itself.
+bool IsBackupRoot(const BackupHost& host, const std::string& name) {
+  const absl::StatusOr<std::string> root = host.paths.Resolve("", "directory");
+  return root.ok() && root == host.paths.Resolve(name, "directory");
+}
+
+absl::StatusOr<txn::BackupVerifyReport> VerifyBackupDirectory(const BackupHost& host,
+                                                              const Call& call,
+                                                              const std::string& name) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, ExistingBackupDirectory(host, name));
+  REPOTXN_ASSIGN_OR_RETURN(txn::BackupVerifyReport report,
+                           txn::VerifyBackups(directory, BackupControlOf(call)));
+  // A copy that stopped early, or a disk that is not mounted, must not pass.
+  if (report.ok() && report.listing.backups.empty()) {
+    report.findings.push_back({".", "the directory holds no backup", {}, {}});
+  }
+  return report;
+}
+
+std::string BackupVerifyError(const absl::StatusOr<txn::BackupVerifyReport>& report) {
+  if (!report.ok()) return std::string(report.status().message());
+  if (report->ok()) return "";
+  const txn::BackupFinding& first = report->findings.front();
+  return absl::StrCat(first.file, ": ", first.problem, "; problems: ", report->findings.size());
 }
 
 Reply RestoredRepositoryReply(const txn::Store& store, const txn::ImportReport& report) {
@@ -173,6 +203,14 @@ absl::StatusOr<Reply> ServeBackupCreate(txn::Store* store, const BackupHost& hos
   REPOTXN_ASSIGN_OR_RETURN(
       Reply reply,
       BackupReply(store->backups()->Create(directory, {full, BackupControlOf(call)}), 201));
+  if (store->backups()->Status().is_archiving) {
+    // A copy of the directory that is made next then has every entry up to the backup.
+    ArchiveOrWarn(*store, warnings);
+    if (!IsBackupRoot(host, name)) {
+      warnings.push_back("the archive extends only the backups in --backup-directory itself");
+    }
+  }
+  reply.body["directory"] = directory;
   reply.body["warnings"] = std::move(warnings);
   return reply;
 }
@@ -184,20 +222,22 @@ absl::StatusOr<Reply> ServeBackupList(txn::Store* /*store*/, const BackupHost& h
   return BackupReply(txn::ListBackups(directory));
 }
 
-absl::StatusOr<Reply> ServeBackupVerify(txn::Store* /*store*/, const BackupHost& host,
+absl::StatusOr<Reply> ServeBackupVerify(txn::Store* store, const BackupHost& host,
                                         const Call& call) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FinishWithBackupDirectory(host, fields));
-  REPOTXN_ASSIGN_OR_RETURN(txn::BackupVerifyReport report,
-                           txn::VerifyBackups(directory, BackupControlOf(call)));
-  // A copy that stopped early, or a disk that is not mounted, must not pass.
-  if (report.ok() && report.listing.backups.empty()) {
-    report.findings.push_back({".", "the directory holds no backup", {}, {}});
+  REPOTXN_ASSIGN_OR_RETURN(const std::string name, fields.StringOr("directory", ""));
+  REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  const auto report = VerifyBackupDirectory(host, call, name);
+  // A run that was cancelled, or turned away by pruning, says nothing about the directory.
+  const bool has_verdict =
+      !absl::IsCancelled(report.status()) && !absl::IsUnavailable(report.status());
+  if (store != nullptr && has_verdict && IsBackupRoot(host, name)) {
+    store->backups()->NoteVerification(BackupVerifyError(report));
   }
-  return Reply{200, BackupResultJson(report)};
+  return BackupReply(report);
 }
 
-absl::StatusOr<Reply> ServeBackupPrune(txn::Store* /*store*/, const BackupHost& host,
+absl::StatusOr<Reply> ServeBackupPrune(txn::Store* store, const BackupHost& host,
                                        const Call& call) {
   txn::PruneBackupsOptions options;
   options.control = BackupControlOf(call);
@@ -214,6 +254,8 @@ absl::StatusOr<Reply> ServeBackupPrune(txn::Store* /*store*/, const BackupHost& 
   if (keep) options.keep_last = static_cast<int>(*keep);
   if (seconds) options.keep_since = absl::Now() - absl::Seconds(*seconds);
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FinishWithBackupDirectory(host, fields));
+  // A server that has restarted on an empty disk must not prune the backups of the lost store.
+  if (store != nullptr) REPOTXN_RETURN_IF_ERROR(store->backups()->CheckOwnsDirectory(directory));
   REPOTXN_ASSIGN_OR_RETURN(Reply reply, BackupReply(txn::PruneBackups(directory, options)));
   reply.body["dry_run"] = options.dry_run;
   return reply;

@@ -1,4 +1,6 @@
 // Repositories: create, list, show, delete, bring back, move.
+#include <algorithm>
+#include <string>
 #include <vector>
 
 #include "absl/algorithm/container.h"
@@ -23,6 +25,20 @@ absl::StatusOr<Json> Named(txn::Transaction& transaction, const std::vector<Repo
     if (prefix.Covers(row.path)) list.push_back({{"id", id.ToHex()}, {"path", row.path}});
   }
   return list;
+}
+
+// Names the first few repositories that borrow from `id` and that the caller may see.
+absl::Status WithBorrowers(const absl::Status& refusal, txn::Transaction& transaction, const RepositoryId& id,
+                           const PathPrefix& prefix) {
+  constexpr size_t kNamedMax = 5;
+  REPOTXN_ASSIGN_OR_RETURN(const auto members, transaction.Members(id));
+  REPOTXN_ASSIGN_OR_RETURN(const Json named, Named(transaction, members, prefix));
+  if (named.empty()) return refusal;
+  std::string message = absl::StrCat(refusal.message(), " (`repo unlink PATH POOL-PATH`): ");
+  for (size_t i = 0; i < std::min(named.size(), kNamedMax); ++i) {
+    absl::StrAppend(&message, i == 0 ? "" : ", ", named[i].at("path").get<std::string>());
+  }
+  return absl::FailedPreconditionError(absl::StrCat(message, named.size() > kNamedMax ? ", and more in `repo show`" : ""));
 }
 
 // A deleted repository belongs to the path that it had last.
@@ -144,7 +160,8 @@ absl::StatusOr<Reply> DeleteRepository(const Matched& matched) {
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenSame(matched, transaction, path));
     id_text = id.ToHex();
-    return transaction.DeleteRepository(id);
+    const absl::Status deleted = transaction.DeleteRepository(id);
+    return absl::IsFailedPrecondition(deleted) ? WithBorrowers(deleted, transaction, id, matched.call.prefix) : deleted;
   };
   Reply reply = Commit(matched.store, matched.call, body);
   if (reply.ok() && !id_text.empty()) reply.body["id"] = id_text;

@@ -14,6 +14,7 @@
 namespace repotxn::admin {
 namespace {
 
+// Backups carry the files that txn/backup/backup_source.h lists.
 constexpr absl::string_view kGraceRecordName = "UNREACHABLE_GRACE";
 constexpr absl::string_view kOutcomeRecordName = "OUTCOME_RETENTION";
 constexpr absl::string_view kHistoryObjectsRecordName = "REF_HISTORY_OBJECTS";

@@ -374,7 +374,7 @@ VerbGroup BasicVerbs() {
         {"PATH"}, 1, {}}, RepoShow, "", {"id", "path"}, ""},
       {{{"repo", "delete"}, "delete a repository and free its path; prints the id for undelete",
         {"PATH"}, 1, {id}}, RepoDelete, "", {}, ""},
-      {{{"repo", "undelete"}, "restore a deleted repository",
+      {{{"repo", "undelete"}, "restore a deleted repository; `repo deleted` lists the ids",
         {"ID", "PATH"}, 2, {id}}, RepoUndelete, "", {}, ""},
       {{{"repo", "deleted"}, "list the deleted repositories that can still be restored",
         {}, 0, {}}, RepoDeleted, "repositories", {"id", "path"}, ""},

@@ -41,7 +41,8 @@ void WriteBackupWarnings(const Json& body, std::ostream& out) {
 }  // namespace
 
 void WriteBackupCreated(const Json& body, std::ostream& out) {
-  out << "created backup " << BackupLine(body) << "\n";
+  out << "created backup " << BackupLine(body) << "\n"
+      << "directory: " << BackupField(body, "directory") << "\n";
   WriteBackupWarnings(body, out);
 }
 

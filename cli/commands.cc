@@ -167,8 +167,11 @@ ExitCode RunCommand(const CommandLine& command, std::ostream& out, std::ostream&
     if (command.json) WriteJson(answers, Json{{"error", ErrorToJson(outcome.status)}});
     const bool is_about_store =
         outcome.code == ExitCode::kCannotOpen && !command.store.empty() && !absl::IsCancelled(outcome.status);
-    complaints << "repotxn: " << (is_about_store ? "cannot open the store: " : "")
-               << Printable(std::string(outcome.status.message())) << Details(outcome.status) << "\n";
+    // The line about the interruption says it all.
+    if (!is_interrupted || command.server.empty() || !absl::IsCancelled(outcome.status)) {
+      complaints << "repotxn: " << (is_about_store ? "cannot open the store: " : "")
+                 << Printable(std::string(outcome.status.message())) << Details(outcome.status) << "\n";
+    }
   }
   answers.flush();
   if (is_interrupted) {

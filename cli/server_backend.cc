@@ -1,7 +1,9 @@
 #include <algorithm>
+#include <cerrno>
 #include <fstream>
 #include <sstream>
 #include <stop_token>
+#include <system_error>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -76,7 +78,8 @@ class ServerBackend final : public Backend {
  public:
   ServerBackend(const http::Url& url, const std::string& token, http::TlsContext::Shared tls)
       : client_(url, {.write_timeout = kAnswerTimeout, .read_timeout = kAnswerTimeout, .tls = std::move(tls)}),
-        base_(absl::StripSuffix(url.target, "/")) {
+        base_(absl::StripSuffix(url.target, "/")),
+        has_token_(!token.empty()) {
     headers_.emplace_back("Accept",
                           absl::StrCat("application/json, ", admin::kCallStreamType, ", ", admin::kDownloadStreamType));
     if (!token.empty()) headers_.emplace_back("Authorization", "Bearer " + token);
@@ -111,21 +114,35 @@ class ServerBackend final : public Backend {
     const absl::StatusOr<http::ClientResponse> result = client_.Send(request);
     if (!input_error.ok()) return input_error;
     if (!result.ok() && !client_.may_have_sent()) {
+      if (call.cancellation.stop_requested()) return absl::CancelledError("the call was not started");
       return absl::UnavailableError(absl::StrCat("no response from the server: ", result.status().message()));
     }
-    return collector.Finish(result);
+    absl::StatusOr<admin::Reply> reply = collector.Finish(result);
+    if (reply.ok() && reply->status == 401) AddTokenAdvice(reply->body);
+    return reply;
   }
 
  private:
+  void AddTokenAdvice(admin::Json& body) const {
+    const admin::Json::json_pointer message("/error/message");
+    if (!body.contains(message) || !body[message].is_string()) return;
+    body[message] = absl::StrCat(body[message].get<std::string>(),
+                                 has_token_ ? "; check the first token in the --token-file" : "; give one with --token-file FILE");
+  }
+
   http::Client client_;
   const std::string base_;  // The path below which a proxy offers the server, or empty.
+  const bool has_token_;
   http::HeaderList headers_;
 };
 
 absl::StatusOr<std::string> ReadToken(const std::string& file) {
   if (file.empty()) return "";
   std::ifstream stream(file);
-  if (!stream) return absl::NotFoundError("the token file cannot be read");
+  if (!stream) {
+    const std::string cause = std::generic_category().message(errno);
+    return absl::NotFoundError(absl::StrCat("the token file cannot be read: ", file, ": ", cause));
+  }
   std::ostringstream text;
   text << stream.rdbuf();
   return admin::FirstToken(text.str(), file);

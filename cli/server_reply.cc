@@ -75,7 +75,10 @@ absl::StatusOr<admin::Reply> InterpretResponse(const admin::Call& call, int stat
 }
 
 absl::Status NoReplyError(const admin::Call& call, absl::string_view cause) {
-  absl::Status error = absl::UnavailableError(absl::StrCat("no response from the server: ", cause));
+  absl::Status error =
+      call.cancellation.stop_requested()
+          ? absl::CancelledError("stopped waiting for the server")
+          : absl::UnavailableError(absl::StrCat("no response from the server: ", cause));
   if (!MayChangeStore(call)) return error;
   error = absl::UnavailableError(
       absl::StrCat(error.message(), "; the command may have taken effect: ",

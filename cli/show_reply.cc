@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "cli/answer.h"
 #include "storage/standard_streams.h"
 
@@ -65,13 +66,15 @@ void WriteText(const AdminVerb& verb, const Json& body, std::ostream& out) {
 }
 
 // One line: the message and everything that the detail says.
-void Complain(const Json& body, std::ostream& err) {
+void Complain(const AdminVerb& verb, const Json& body, std::ostream& err) {
   err << "repotxn: ";
   if (body.contains("error") && body["error"].is_object()) {
     const Json& error = body["error"];
     err << PrintableValue(error.value("message", Json("no reason given")));
     const char* separator = " (";
-    const Json detail = error.value("detail", Json::object());
+    Json detail = error.value("detail", Json::object());
+    // These messages name their subject, and the request's fields are not the user's words.
+    if (absl::StartsWith(verb.name(), "backup ") && detail.is_object()) detail.erase("field");
     for (const auto& [name, value] : detail.items()) {
       err << separator << Printable(name) << " " << PrintableValue(value);
       separator = ", ";
@@ -121,7 +124,11 @@ ExitCode ShowReply(const AdminVerb& verb, bool json, const admin::Reply& reply, 
   } else if (!is_refusal || reply.body.contains(verb.list)) {
     WriteText(verb, reply.body, out);
   }
-  if (is_refusal) Complain(reply.body, err);
+  if (is_refusal) Complain(verb, reply.body, err);
+  if (!json && !is_refusal && verb.name() == "consumers list" && reply.body.at("consumers").empty() &&
+      storage::IsErrorTerminal()) {
+    err << "repotxn: there are no consumers\n";
+  }
   return code;
 }
 

@@ -293,6 +293,8 @@ void AppendBackupMetrics(const txn::BackupStatus& status, std::string* out) {
       {"backup_last_lsn", "gauge", "LSN of that backup.", number(last.lsn.value())},
       {"backup_failing", "gauge", "1 if the last attempt to back up failed.", number(!status.last_error.empty())},
       {"backup_failures_total", "counter", "Backups that failed.", number(status.backups_failed)},
+      {"backup_verify_failing", "gauge", "1 if the last verification of the backup directory failed.", number(!status.verify_error.empty())},
+      {"backup_verify_last_timestamp_seconds", "gauge", "Time of that verification; 0 if there was none.", seconds(status.verify_time)},
       {"backups_running", "gauge", "Backups in progress.", number(status.backups_running)},
   };
   AppendSamples(backups, out);

@@ -76,6 +76,9 @@ struct BackupStatus {
   // The error of the last attempt, or empty if it succeeded. Remembered across restarts.
   std::string last_error;
   absl::Time last_error_time = absl::InfinitePast();
+  // What Backups::NoteVerification() was last given. Remembered across restarts.
+  std::string verify_error;
+  absl::Time verify_time = absl::InfinitePast();
   int backups_running = 0;
   int64_t backups_failed = 0;  // Since the store was opened.
 
@@ -118,6 +121,12 @@ class Backups {
   // Archives to `directory` in place of StoreOptions::archive_directory, which must be set. The
   // file system must outlive the store. For tests.
   virtual void SetArchiveFileSystem(storage::FileSystem* directory) = 0;
+
+  // Records that the store's usual backup directory was verified, for Status() and CheckHealth().
+  // `error` is empty if it is intact.
+  virtual void NoteVerification(const std::string& error) = 0;
+  // kFailedPrecondition if this store may not write to `directory`, because it is another's.
+  virtual absl::Status CheckOwnsDirectory(const std::string& directory) const = 0;
 
   // Does no I/O.
   virtual BackupStatus Status() const = 0;
@@ -199,8 +208,8 @@ struct RestoreOptions {
   std::optional<wal::Lsn> lsn{};
   // Stops before the first entry, in LSN order, whose time is later.
   std::optional<absl::Time> time{};
-  // The history to restore. Unset: that of `backup`, or else the newest that reaches back to the
-  // LSN or time.
+  // The history to restore. Unset: that of `backup`, or else the newest that has the LSN or
+  // reaches back to the time.
   std::optional<StoreId> incarnation{};
   // If set, only the repository that had this path, and the pools that it borrows from, get their
   // files. The result is a scratch store, good only for reading that repository.

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "admin/retention_record.h"
 #include "cli/commands.h"
 #include "daemon/server.h"
 #include "daemon/server_options.h"
@@ -46,6 +47,18 @@ class BackupVerbsTest : public ::testing::Test {
     server_ = *std::move(server);
   }
 
+  void Stop() { server_.reset(); }
+
+  // Removes the files below `directory` whose names start with `prefix`.
+  void RemoveFiles(const std::string& directory, const std::string& prefix) const {
+    std::vector<std::filesystem::path> found;
+    for (const auto& entry : std::filesystem::recursive_directory_iterator(At(directory))) {
+      if (entry.path().filename().string().starts_with(prefix)) found.push_back(entry.path());
+    }
+    ASSERT_FALSE(found.empty());
+    for (const auto& path : found) std::filesystem::remove(path);
+  }
+
   std::vector<std::string> WordsOf(const std::string& line) const {
     const std::string server = server_ != nullptr ? "--server " + server_->url() : "";
     return absl::StrSplit(absl::StrReplaceAll(line, {{"$", directory_.path()}, {"SERVER", server}}),
@@ -80,7 +93,9 @@ TEST_F(BackupVerbsTest, RejectsBadCommandLines) {
         {"backup restore $/b $/t --at soon", kUsage, "--at"},
         {"backup prune $/b --keep 0", kUsage, "--keep"},
         {"backup prune $/b --keep-within 7", kUsage, "--keep-within"},
-        {"backup list $/b", kRefused, "does not exist"}});
+        {"backup list $/b", kRefused, "does not exist\n"},
+        {"--store $/s repo undelete a", kUsage, "repo undelete ID PATH"},
+        {"--server http://127.0.0.1:1 --token-file $/t status", kUsage, "/t: No such file"}});
   EXPECT_TRUE(std::filesystem::is_empty(At("")));
 }
 
@@ -150,8 +165,100 @@ TEST_F(BackupVerbsTest, ADeletedRepositoryComesBackAsItLastWas) {
           {"SERVER backup create"},
           {"SERVER backup restore --repository a --at now", kRefused, "no repository a"},
           {"SERVER backup restore --repository a", kOk, "deleted or moved later"},
+          {"SERVER backup restore --repository a --to c", kOk,
+           archive ? "as of LSN 2," : "later changes are not in it"},
           {"SERVER key get k --repository a", archive ? kOk : kRefused}});
   }
+}
+
+TEST_F(BackupVerbsTest, ADeletedRepositoryIsNotRestoredFromBeforeAGap) {
+  Serve("s", "b", /*archive=*/true);
+  // The restores put each entry into an archive file of its own.
+  const Step archive = {"SERVER backup restore --repository none", kRefused};
+  Play({{"--store $/other init"},
+        {"SERVER repo create a"},
+        {"SERVER backup create", kOk, "directory: /"},
+        {"SERVER key put k 2 --repository a"},
+        archive,
+        {"SERVER key put k 3 --repository a"},
+        archive,
+        {"SERVER repo delete a"},
+        {"SERVER backup create"}});
+  // The second file is there only if the backup has archived it.
+  for (const char* const file : {"3-3-", "4-4-"}) {
+    RemoveFiles("b/archive", file);
+    Play({{"backup restore $/b $/t --at 3", kRefused, "not in the archive"},
+          {"--store $/other backup restore $/b --repository a", kRefused, "use --at 2"}});
+  }
+  Play({{"SERVER backup restore --repository a --at 2", kOk, "as of LSN 2,"}});
+}
+
+TEST_F(BackupVerbsTest, AnEarlierHistoryStandsInForWhatTheNewestLacks) {
+  Serve("s", "b", /*archive=*/true);
+  Play({{"SERVER repo create a"},
+        {"SERVER backup create"},
+        {"SERVER repo create b"},
+        {"SERVER key put k old --repository b"},
+        {"SERVER repo delete b"}});
+  Stop();
+  Play({{"backup restore $/b $/new --at 1"}, {"--store $/new backup create $/b"}});
+  Serve("new", "b", /*archive=*/true);
+  Play({{"backup restore $/b $/t --at 3", kOk, "as of LSN 3,"},
+        {"backup restore $/b $/u --at 5", kRefused, "Restorable"},
+        {"SERVER backup restore --repository b", kOk, "earlier incarnation"},
+        {"SERVER key get k --repository b", kOk, "old"},
+        {"SERVER backup restore --repository b --to c --at 3", kOk, "as of LSN 3,"}});
+}
+
+TEST_F(BackupVerbsTest, AFailedVerifyShowsUntilTheDamageIsGone) {
+  Serve("s", "b");
+  Play({{"SERVER repo create a"}, {"SERVER backup create"}});
+  const std::filesystem::path data = *std::filesystem::directory_iterator(At("b/data"));
+  Play({{"SERVER repo create b"}, {"SERVER backup create --full"}});
+  std::filesystem::rename(data, At("kept"));
+  Play({{"SERVER backup verify", kFoundWrong}});
+  Stop();
+  Serve("s", "b");
+  Play({{"SERVER status", kFoundWrong, data.filename()}});
+  std::filesystem::rename(At("kept"), data);
+  Play({{"SERVER backup verify"}, {"SERVER status"}});
+
+  for (const auto& file : std::filesystem::directory_iterator(At("b/data"))) {
+    if (file.path() != data) std::filesystem::resize_file(file.path(), 0);
+  }
+  Play({{"backup restore $/b $/t", kRefused, "use --backup 2"},
+        {"SERVER backup verify", kFoundWrong},
+        {"SERVER backup create"},
+        {"SERVER backup prune --keep 1"},
+        {"SERVER backup verify"},
+        {"SERVER status"}});
+
+  Serve("empty", "b");
+  Play({{"SERVER backup create", kRefused, "backup restore"},
+        {"SERVER backup prune --keep 1", kRefused, "another store"}});
+}
+
+TEST_F(BackupVerbsTest, ARestoredStoreKeepsTheServersRetention) {
+  Play({{"--store $/s init"}});
+  txn::StoreOptions options;
+  options.unreachable_grace = absl::Hours(1000);
+  options.outcome_retention = absl::Hours(2000);
+  options.ref_history_objects_kept = absl::Hours(3000);
+  ASSERT_OK(admin::RecordRetention(At("s"), options));
+  Play({{"--store $/s backup create $/b"},
+        {"backup restore $/b $/t", kOk, "later changes are not in it"},
+        {"--store $/t verify"}});
+  const admin::RecordedRetention restored = admin::ReadRecordedRetention(At("t"));
+  EXPECT_EQ(restored.unreachable_grace, options.unreachable_grace);
+  EXPECT_EQ(restored.outcome_retention, options.outcome_retention);
+  EXPECT_EQ(restored.ref_history_objects_kept, options.ref_history_objects_kept);
+}
+
+TEST_F(BackupVerbsTest, ARefusedDeletionNamesTheFork) {
+  Serve("s", "");
+  Play({{"SERVER repo create a"},
+        {"SERVER repo fork a team/fork"},
+        {"SERVER repo delete a", kRefused, "team/fork"}});
 }
 
 TEST_F(BackupVerbsTest, AServerStaysBelowItsBackupDirectory) {

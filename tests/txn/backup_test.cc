@@ -673,7 +673,7 @@ TEST(BackupRestore, OneRepositorySurvivesTheLossOfAnotherOnesFile) {
   MemoryFileSystem target;
   ASSERT_OK_AND_ASSIGN(const auto report,
                        RestoreBackup(&scene.directory, &target, {.only_repository = "a"}));
-  EXPECT_THAT(report.warnings, ::testing::ElementsAre(HasSubstr("is missing")));
+  EXPECT_THAT(report.warnings, ::testing::Contains(HasSubstr("is missing")));
 }
 
 TEST(BackupFormat, RejectsPathsOutsideTheRepositories) {

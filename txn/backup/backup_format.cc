@@ -204,6 +204,8 @@ void StatusFields(auto& io, auto& status) {
     io.Lsn(gap.last);
     io.Text(gap.reason);
   });
+  io.Text(status.verify_error);
+  io.Time(status.verify_time);
 }
 
 uint64_t FrameChecksum(FileId file, int64_t offset, absl::string_view content) {

@@ -141,6 +141,21 @@ void BackupService::NoteResult(const absl::StatusOr<BackupInfo>& written,
   source_.SaveStatus(storage::MetadataSync::kSynced);
 }
 
+void BackupService::NoteVerification(const std::string& error) {
+  const absl::Time now = source_.root()->clock()->Now();
+  source_.UpdateStatus([&](BackupStatus& status) {
+    status.verify_error = error;
+    status.verify_time = now;
+  });
+  source_.SaveStatus(storage::MetadataSync::kSynced);
+}
+
+absl::Status BackupService::CheckOwnsDirectory(const std::string& directory) const {
+  REPOTXN_ASSIGN_OR_RETURN(const auto identity, source_.ReadIdentity());
+  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(directory));
+  return backup::CheckMayClaimDirectory(fs.get(), identity.family);
+}
+
 void BackupService::SetArchiveFileSystem(storage::FileSystem* directory) {
   archive_file_system_.store(directory);
 }

@@ -37,6 +37,8 @@ class BackupService final : public Backups {
                                     const CreateBackupOptions& options) override;
   absl::Status ArchiveNow() override;
   void SetArchiveFileSystem(storage::FileSystem* directory) override;
+  void NoteVerification(const std::string& error) override;
+  absl::Status CheckOwnsDirectory(const std::string& directory) const override;
   BackupStatus Status() const override;
 
  private:

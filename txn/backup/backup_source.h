@@ -3,6 +3,8 @@
 #ifndef REPOTXN_TXN_BACKUP_BACKUP_SOURCE_H_
 #define REPOTXN_TXN_BACKUP_BACKUP_SOURCE_H_
 
+#include <array>
+
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "storage/sync.h"
@@ -18,6 +20,12 @@ namespace repotxn::txn::backup {
 
 // In a restored store, the id of the first store that it descends from.
 inline constexpr absl::string_view kFamilyKey = "m/backup-family";
+
+// The files in meta/ in which a server notes its retention times for offline commands. A backup
+// holds each as a row with this prefix, which no copied row has.
+inline constexpr absl::string_view kRetentionRowPrefix = "m/backups/retention/";
+inline constexpr std::array<absl::string_view, 3> kRetentionFileNames = {
+    "OUTCOME_RETENTION", "REF_HISTORY_OBJECTS", "UNREACHABLE_GRACE"};
 
 class BackupSource {
  public:

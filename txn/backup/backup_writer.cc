@@ -170,6 +170,12 @@ class BackupPass {
       return Count(std::ssize(key) + std::ssize(value));
     };
     REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*source_->state()->metadata(), "", add));
+    for (const absl::string_view name : kRetentionFileNames) {
+      const auto text = storage::ReadFile(*store_, layout::Metadata() / name);
+      if (absl::IsNotFound(text.status())) continue;
+      // An empty file stands for the longest time, as an unreadable one does.
+      REPOTXN_RETURN_IF_ERROR(add(absl::StrCat(kRetentionRowPrefix, name), text.value_or("")));
+    }
     REPOTXN_ASSIGN_OR_RETURN(result_.rows, rows.Finish());
     return absl::OkStatus();
   }

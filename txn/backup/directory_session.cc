@@ -62,7 +62,9 @@ absl::StatusOr<bool> CheckNoOtherFamily(storage::FileSystem* fs, const std::stri
       return absl::FailedPreconditionError("the backup directory is a store");
     } else if (absl::ConsumePrefix(&id, kFamilyFilePrefix) && StoreId::FromHex(id).ok()) {
       return absl::FailedPreconditionError(absl::StrCat(
-          "the directory holds backups of another store (", id, "); use a separate directory"));
+          "the directory holds backups of another store (", id,
+          "). If this store replaces a lost one, stop the server and restore that one with "
+          "`repotxn backup restore DIR TARGET`; otherwise use a separate directory"));
     }
   }
   return has_own;
@@ -204,6 +206,10 @@ absl::Status ClaimDirectory(storage::FileSystem* fs, const StoreId& family) {
   if (absl::IsFailedPrecondition(status)) status.Update(fs->Remove(path));
   // Also makes the directory's own name durable.
   return status.ok() ? fs->SyncAll() : status;
+}
+
+absl::Status CheckMayClaimDirectory(storage::FileSystem* fs, const StoreId& family) {
+  return CheckNoOtherFamily(fs, absl::StrCat(kFamilyFilePrefix, family.ToHex())).status();
 }
 
 absl::Status CheckBackupDirectory(storage::FileSystem* fs) {

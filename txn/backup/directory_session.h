@@ -67,6 +67,8 @@ class DirectorySession {
 
 // Makes `fs` a backup directory of `family`, durably. kFailedPrecondition if it is another's.
 absl::Status ClaimDirectory(storage::FileSystem* fs, const StoreId& family);
+// Only checks whether it is another's.
+absl::Status CheckMayClaimDirectory(storage::FileSystem* fs, const StoreId& family);
 // kFailedPrecondition unless it is empty or a backup directory.
 absl::Status CheckBackupDirectory(storage::FileSystem* fs);
 // The same for a path.

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <optional>
 #include <utility>
+#include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
@@ -61,36 +63,107 @@ const Descriptor* BackupBefore(const DirectoryIndex& index, const Descriptor& la
   return best;
 }
 
+// Walks back through the backups of each history, and notes the ranges that it cannot read.
+class PresenceSearch {
+ public:
+  PresenceSearch(storage::FileSystem* fs, const DirectoryIndex& index,
+                 const RestoreOptions& options)
+      : fs_(fs), index_(index), options_(options), meter_(options.control) {}
+
+  absl::StatusOr<LastPresence> Run() {
+    REPOTXN_ASSIGN_OR_RETURN(const RestorePlan newest, PlanRestore(fs_, index_, options_));
+    std::vector<StoreId> histories = {newest.route.backup->info.incarnation};
+    for (auto it = index_.backups().rbegin(); it != index_.backups().rend(); ++it) {
+      if (options_.incarnation || absl::c_linear_search(histories, it->info.incarnation)) continue;
+      histories.push_back(it->info.incarnation);
+    }
+    for (const StoreId& history : histories) {
+      REPOTXN_ASSIGN_OR_RETURN(std::optional<LastPresence> found, SearchHistory(history));
+      if (!found) continue;
+      if (!gap_.ok()) return GapError(history, *found->options.lsn, histories.size() > 1);
+      found->warnings.insert(found->warnings.begin(), Summary(history, histories.front()));
+      return *std::move(found);
+    }
+    return absl::NotFoundError(absl::StrCat("there was no repository ", options_.only_repository,
+                                            " at any restorable point", gap_.ok() ? "" : "; ",
+                                            gap_.message()));
+  }
+
+ private:
+  absl::StatusOr<std::optional<LastPresence>> SearchHistory(const StoreId& history) {
+    LastPresence found{options_, {}};
+    RestoreOptions& point = found.options;
+    point.incarnation = history;
+    while (true) {
+      REPOTXN_RETURN_IF_ERROR(meter_.Begin("looking for the repository"));
+      REPOTXN_ASSIGN_OR_RETURN(const RestorePlan plan, PlanRestore(fs_, index_, point));
+      const Descriptor& backup = *plan.route.backup;
+      REPOTXN_ASSIGN_OR_RETURN(point.lsn,
+                               LastPresenceIn(fs_, plan, PathKey(point.only_repository), &meter_));
+      point.backup = backup.info.id;
+      if (point.lsn) {
+        if (point.lsn == backup.end.lsn && plan.route.segments.empty()) {
+          found.warnings.push_back(BackupOnlyWarning(backup.info));
+        }
+        return found;
+      }
+      const Descriptor* const earlier = BackupBefore(index_, backup);
+      if (earlier == nullptr) return std::nullopt;
+      const Route route = index_.Follow(*earlier, DirectoryIndex::Marked::kTry);
+      if (!index_.Reaches(route, backup.end)) NoteGap(route, backup);
+      point.backup = earlier->info.id;
+      point.lsn = std::min(backup.end.lsn, route.end.lsn);
+    }
+  }
+
+  // `route` does not lead to the backup `later`. That is no fault if archiving had not begun.
+  void NoteGap(const Route& route, const Descriptor& later) {
+    const auto files = index_.archive().find(later.info.incarnation);
+    if (files == index_.archive().end()) return;
+    const std::optional<Obstacle> obstacle = index_.ObstacleAfter(route);
+    const bool is_damage = obstacle && obstacle->is_damage;
+    if (!is_damage && files->second.front().name.first > later.end.lsn) return;
+    gap_ = absl::Status(is_damage ? absl::StatusCode::kDataLoss : absl::StatusCode::kOutOfRange,
+                        obstacle && route.end.lsn < later.end.lsn
+                            ? DescribeGap(obstacle->gap)
+                            : absl::StrCat("the archive does not lead to backup ", later.info.id));
+  }
+
+  absl::Status GapError(const StoreId& history, wal::Lsn last, bool names_history) const {
+    return {gap_.code(),
+            absl::StrCat("cannot find the last state of ", options_.only_repository, ": ",
+                         gap_.message(), ". It may have changed there. For its last known state, ",
+                         "use --at ", names_history ? history.ToHex() + "." : "", last.value())};
+  }
+
+  std::string Summary(const StoreId& history, const StoreId& newest) const {
+    if (history == newest) {
+      return options_.only_repository +
+             " was deleted or moved later; this is its last state in the backup directory";
+    }
+    return absl::StrCat(options_.only_repository, " is at no restorable point of incarnation ",
+                        newest.ToHex(), "; this is its last state in the earlier incarnation ",
+                        history.ToHex());
+  }
+
+  storage::FileSystem* const fs_;
+  const DirectoryIndex& index_;
+  const RestoreOptions& options_;
+  ProgressMeter meter_;
+  absl::Status gap_;  // The earliest so far.
+};
+
 }  // namespace
 
-absl::StatusOr<RestoreOptions> FindLastPresence(const std::string& directory,
-                                                RestoreOptions options) {
+absl::StatusOr<LastPresence> FindLastPresence(const std::string& directory,
+                                              const RestoreOptions& options) {
   REPOTXN_DCHECK(options.backup.empty() && !options.lsn && !options.time);
   REPOTXN_ASSIGN_OR_RETURN(const auto fs, OpenBackupDirectory(directory));
   REPOTXN_ASSIGN_OR_RETURN(const auto session,
                            DirectorySession::Begin(fs.get(), DirectorySession::Purpose::kRead));
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
                            DirectoryIndex::Load(fs.get(), DirectoryIndex::Scope::kAll));
-  ProgressMeter meter(options.control);
-  while (true) {
-    REPOTXN_RETURN_IF_ERROR(meter.Begin("looking for the repository"));
-    REPOTXN_ASSIGN_OR_RETURN(const RestorePlan plan, PlanRestore(fs.get(), index, options));
-    const Descriptor& backup = *plan.route.backup;
-    REPOTXN_ASSIGN_OR_RETURN(
-        options.lsn, LastPresenceIn(fs.get(), plan, PathKey(options.only_repository), &meter));
-    options.backup = backup.info.id;
-    if (options.lsn) return options;
-
-    const Descriptor* const earlier = BackupBefore(index, backup);
-    if (earlier == nullptr) {
-      return absl::NotFoundError(absl::StrCat("there was no repository ", options.only_repository,
-                                              " at any restorable point since backup ",
-                                              backup.info.id));
-    }
-    options.backup = earlier->info.id;
-    options.lsn =
-        std::min(backup.end.lsn, index.Follow(*earlier, DirectoryIndex::Marked::kTry).end.lsn);
-  }
+  return PresenceSearch(fs.get(), index, options).Run();
 }
 
 }  // namespace repotxn::txn::backup

@@ -38,6 +38,10 @@ class RestorePlanner {
       REPOTXN_ASSIGN_OR_RETURN(const bool is_reached, WalkArchive());
       if (!is_reached) REPOTXN_RETURN_IF_ERROR(CheckEndIsEnough());
     }
+    const bool has_point = !options_.backup.empty() || options_.lsn || options_.time;
+    if (!has_point && !index_.archive().contains(backup->info.incarnation)) {
+      plan_.warnings.push_back(BackupOnlyWarning(backup->info));
+    }
     return std::move(plan_);
   }
 
@@ -108,15 +112,50 @@ class RestorePlanner {
     return histories;
   }
 
+  // Also true if the wanted LSN is in a gap, where another history must not stand in for this one.
+  bool ReachesWantedLsn(const StoreId& incarnation) const {
+    if (!options_.lsn) return true;
+    for (const Descriptor& backup : index_.backups()) {
+      if (backup.info.incarnation == incarnation && backup.end.lsn >= *options_.lsn) return true;
+    }
+    const auto files = index_.archive().find(incarnation);
+    return files != index_.archive().end() &&
+           std::any_of(files->second.begin(), files->second.end(),
+                       [this](const SegmentFile& file) { return file.name.last >= *options_.lsn; });
+  }
+
+  // Names the complete backup that comes closest to the wanted point, if there is one.
+  std::string UsableBackupAdvice(const StoreId& incarnation) const {
+    std::string advice;
+    wal::Lsn reached;
+    for (const Descriptor& backup : index_.backups()) {
+      if (backup.info.incarnation != incarnation || !IsEarlyEnough(backup) ||
+          !index_.ProblemOf(backup, DirectoryIndex::Marked::kAvoid).empty()) {
+        continue;
+      }
+      const wal::Lsn end = std::min(index_.Follow(backup, DirectoryIndex::Marked::kAvoid).end.lsn,
+                                    options_.lsn.value_or(wal::Lsn::Max()));
+      if (end < reached) continue;
+      reached = end;
+      advice = absl::StrCat(". To start from a complete backup, use --backup ", backup.info.id,
+                            options_.time ? "" : absl::StrCat(" --at ", end.value()));
+    }
+    return advice.empty() ? ". `backup list` shows what can be restored with --backup ID" : advice;
+  }
+
   absl::StatusOr<const Descriptor*> ChooseBackup() {
     if (index_.has_several_families() && !options_.incarnation) {
       return absl::FailedPreconditionError(
-          "the directory holds backups of several stores; name the backup to restore");
+          "the directory holds backups of several stores; name the one to restore with --backup "
+          "ID");
     }
     const Activity activity = ReadActivity();
     const std::vector<StoreId> histories = Histories(activity);
     const Descriptor *best = nullptr, *latest = nullptr;
-    for (auto history = histories.begin(); history != histories.end() && !best; ++history) {
+    std::vector<StoreId> tried = histories;
+    std::stable_partition(tried.begin(), tried.end(),
+                          [this](const StoreId& history) { return ReachesWantedLsn(history); });
+    for (auto history = tried.begin(); history != tried.end() && !best; ++history) {
       for (const Descriptor& backup : index_.backups()) {
         if (backup.info.incarnation != *history || !IsEarlyEnough(backup)) continue;
         latest = &backup;
@@ -140,7 +179,7 @@ class RestorePlanner {
     if (!options_.lsn && !options_.time) return NotCovered(newer + " has an archive but no backup");
     plan_.warnings.push_back(absl::StrCat("restored the history of incarnation ",
                                           best->info.incarnation.ToHex(), ", because the newer ",
-                                          newer, " does not reach back that far"));
+                                          newer, " cannot restore ", Wanted()));
     return best;
   }
 
@@ -151,10 +190,10 @@ class RestorePlanner {
       return backup.info.incarnation == chosen && backup.info.time < other_end;
     };
     if (std::none_of(index_.backups().begin(), index_.backups().end(), is_earlier)) return;
-    plan_.warnings.push_back(
-        absl::StrCat("restored the history of incarnation ", chosen.ToHex(), ", but incarnation ",
-                     other.ToHex(), " was in use at the same time, until ",
-                     RestoreTimeText(other_end), ". To restore that one, name its backup"));
+    plan_.warnings.push_back(absl::StrCat(
+        "restored the history of incarnation ", chosen.ToHex(), ", but incarnation ", other.ToHex(),
+        " was in use at the same time, until ", RestoreTimeText(other_end),
+        ". To restore that one, name its backup with --backup ID"));
   }
 
   // Refuses if a backup that cannot be read might have been the right one.
@@ -165,8 +204,9 @@ class RestorePlanner {
         plan_.warnings.push_back(problem);
         continue;
       }
-      return absl::DataLossError(absl::StrCat("backup ", id, " is damaged: ", problem,
-                                              best ? ". To use another backup, name it" : ""));
+      return absl::DataLossError(
+          absl::StrCat("backup ", id, " is damaged: ", problem,
+                       best ? UsableBackupAdvice(best->info.incarnation) : ""));
     }
     return absl::OkStatus();
   }
@@ -181,9 +221,9 @@ class RestorePlanner {
       plan_.warnings.push_back(
           absl::StrCat("backup ", backup.info.id, " is incomplete: ", problem));
     } else if (!problem.empty()) {
-      return absl::DataLossError(
-          absl::StrCat("backup ", backup.info.id, " is incomplete: ", problem,
-                       index_.backups().size() > 1 ? ". To use another backup, name it" : ""));
+      return absl::DataLossError(absl::StrCat("backup ", backup.info.id,
+                                              " is incomplete: ", problem,
+                                              UsableBackupAdvice(backup.info.incarnation)));
     }
     if (!backup.info.damaged_source.empty()) {
       plan_.warnings.push_back(backup.info.damaged_source +
@@ -258,6 +298,11 @@ absl::Status VisitEntryRun(PieceReader* in, wal::Lsn first, wal::Lsn last, wal::
 }
 
 }  // namespace
+
+std::string BackupOnlyWarning(const BackupInfo& backup) {
+  return absl::StrCat("this is the state of backup ", backup.id, " (", RestoreTimeText(backup.time),
+                      "); no archive follows that backup, so later changes are not in it");
+}
 
 absl::StatusOr<RestorePlan> PlanRestore(storage::FileSystem* directory, const DirectoryIndex& index,
                                         const RestoreOptions& options) {

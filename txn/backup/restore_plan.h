@@ -21,6 +21,9 @@ struct RestorePlan {
   std::vector<std::string> warnings;
 };
 
+// For a restore that was to give the newest state, but has no archive to find it in.
+std::string BackupOnlyWarning(const BackupInfo& backup);
+
 // Errors as for RestoreBackup().
 absl::StatusOr<RestorePlan> PlanRestore(storage::FileSystem* directory, const DirectoryIndex& index,
                                         const RestoreOptions& options);

@@ -23,11 +23,9 @@ absl::StatusOr<RestoreReport> RestoreWithRepository(const std::string& directory
   absl::StatusOr<RestoreReport> newest = RestoreBackup(directory, target, options);
   const bool has_point = !options.backup.empty() || options.lsn || options.time;
   if (has_point || !absl::IsNotFound(newest.status())) return newest;
-  REPOTXN_ASSIGN_OR_RETURN(const RestoreOptions last, backup::FindLastPresence(directory, options));
-  REPOTXN_ASSIGN_OR_RETURN(RestoreReport report, RestoreBackup(directory, target, last));
-  report.warnings.push_back(
-      absl::StrCat(options.only_repository,
-                   " was deleted or moved later; this is its last state in the backup directory"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto last, backup::FindLastPresence(directory, options));
+  REPOTXN_ASSIGN_OR_RETURN(RestoreReport report, RestoreBackup(directory, target, last.options));
+  report.warnings.insert(report.warnings.end(), last.warnings.begin(), last.warnings.end());
   return report;
 }
 

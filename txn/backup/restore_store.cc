@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "storage/metadata_store.h"
@@ -73,6 +74,12 @@ class StoreBuilder {
     storage::MetadataBatch batch;
     int64_t batch_bytes = 0;
     const auto add = [&](absl::string_view key, absl::string_view value) {
+      for (const absl::string_view name : kRetentionFileNames) {
+        if (absl::StartsWith(key, kRetentionRowPrefix) &&
+            key.substr(kRetentionRowPrefix.size()) == name) {
+          return storage::WriteFile(*store_, layout::Metadata() / name, value);
+        }
+      }
       if (filter_.KeepsRow(key)) batch.Put(key, value);
       batch_bytes += std::ssize(key) + std::ssize(value);
       if (batch_bytes < kRestoredRowBatchBytes) return absl::OkStatus();
@@ -225,7 +232,8 @@ absl::StatusOr<RestoreReport> RestoreBackup(storage::FileSystem* directory,
   backup::WarnOnFailure("cannot remove the unfinished restore", output.Abandon());
   if (!absl::IsDataLoss(report.status())) return report;
   return absl::DataLossError(absl::StrCat("cannot restore from backup ", plan.route.backup->info.id,
-                                          ": ", report.status().message()));
+                                          ": ", report.status().message(),
+                                          ". `backup verify` shows what can still be restored"));
 }
 
 absl::StatusOr<RestoreReport> RestoreBackup(const std::string& directory, const std::string& target,

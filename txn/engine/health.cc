@@ -57,6 +57,10 @@ void CheckBackupHealth(const BackupStatus& backup, std::vector<HealthReason>& re
   if (!backup.last_error.empty()) {
     reasons.push_back({"backup_failed", "the last backup failed: " + backup.last_error});
   }
+  if (!backup.verify_error.empty()) {
+    reasons.push_back(
+        {"backup_verify_failed", "the last `backup verify` failed: " + backup.verify_error});
+  }
   if (!backup.archive_error.empty()) {
     reasons.push_back({"archive_failing", "the log cannot be archived: " + backup.archive_error});
   }
