@@ -164,9 +164,9 @@ TEST_F(BackupVerbsTest, ADeletedRepositoryComesBackAsItLastWas) {
           {"SERVER repo purge a"},
           {"SERVER backup create"},
           {"SERVER backup restore --repository a --at now", kRefused, "no repository a"},
-          {"SERVER backup restore --repository a", kOk, "deleted or moved later"},
           {"SERVER backup restore --repository a --to c", kOk,
            archive ? "as of LSN 2," : "later changes are not in it"},
+          {"SERVER backup restore --repository a", kOk, "deleted or moved later"},
           {"SERVER key get k --repository a", archive ? kOk : kRefused}});
   }
 }
