@@ -104,8 +104,9 @@ TEST(CommandLineTest, TakesEveryVerbOfTheAdministrationOnStoreAndServer) {
   for (const AdminVerb& verb : AdminVerbs()) {
     std::vector<std::string> arguments = verb.words;
     for (const std::string& operand : verb.operands) {
-      arguments.push_back(operand == "NAME" ? "refs/heads/x" : "operand");
+      arguments.push_back(operand == "NAME" || operand == "REF" ? "refs/heads/x" : "operand");
     }
+    if (verb.name() == "refs restore") arguments.emplace_back("--before=1");
     for (const char* where : {"--store=d", "--server=http://localhost:1"}) {
       std::vector<std::string> all = arguments;
       all.emplace_back(where);
