@@ -1,7 +1,10 @@
 // What does the ref history cost? Single-ref commits a second with it, beside the same without it.
 //
-// The clock stops after a checkpoint, so writing the history's rows is included. The asynchronous
-// loads are limited by the processor rather than the disk, and show the cost most clearly.
+// The speed of a virtual machine drifts by more than this cost, so the two stores take turns in
+// short slices. Each slice ends with a checkpoint, which writes the history's rows. The
+// asynchronous loads are limited by the processor rather than the disk, and show the cost most
+// clearly.
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -40,31 +43,57 @@ class RefHistoryBench final : public Program {
     REPOTXN_ASSIGN_OR_RETURN(history_, MakeHistory(Directory("history.git"), 256));
     std::vector<Question> questions;
     for (const HistoryLoad& load : kHistoryLoads) {
-      const std::string on = absl::StrCat(load.name, "On"), off = absl::StrCat(load.name, "Off");
-      REPOTXN_RETURN_IF_ERROR(Add(on, load, /*has_history=*/true));
-      REPOTXN_RETURN_IF_ERROR(Add(off, load, /*has_history=*/false));
-      questions.push_back({absl::StrCat("commits with ref history, ", load.text), "/s", on,
-                           "the same without", off});
+      REPOTXN_RETURN_IF_ERROR(Add(load));
+      questions.push_back({absl::StrCat("commits with ref history, ", load.text), "/s", load.name,
+                           "the same without", load.name, "on", "off"});
     }
     return questions;
   }
 
  private:
-  absl::Status Add(const std::string& name, const HistoryLoad& load, bool has_history) {
-    txn::StoreOptions options;
-    if (!has_history) options.ref_history_retention = absl::ZeroDuration();
-    REPOTXN_ASSIGN_OR_RETURN(
-        const std::shared_ptr<BenchStore> store,
-        BenchStore::Make(&history_, Directory(name), load.repositories, options));
-    Register(name, [this, store, load, has_history](benchmark::State&) {
-      if (absl::Status opened = store->Open(); !opened.ok()) return LoadResult{.status = opened};
-      LoadResult result = Commit(*store, load, absl::Milliseconds(100));  // to warm up
-      if (result.status.ok()) result = Commit(*store, load, Length(1, 0.2));
-      if (has_history) result.status.Update(CheckRecorded(*store));
-      result.status.Update(store->Close());
+  // With the history, and without.
+  using Stores = std::array<std::shared_ptr<BenchStore>, 2>;
+
+  absl::Status Add(const HistoryLoad& load) {
+    Stores stores;
+    for (size_t i = 0; i < stores.size(); ++i) {
+      txn::StoreOptions options;
+      if (i == 1) options.ref_history_retention = absl::ZeroDuration();
+      const std::string directory = Directory(absl::StrCat(load.name, i));
+      REPOTXN_ASSIGN_OR_RETURN(stores[i],
+                               BenchStore::Make(&history_, directory, load.repositories, options));
+      REPOTXN_RETURN_IF_ERROR(stores[i]->Close());
+    }
+    Register(load.name, [this, stores, load](benchmark::State& state) {
+      LoadResult result;
+      for (const auto& store : stores) result.status.Update(store->Open());
+      if (!result.status.ok()) return result;
+      result = Alternate(stores, load, state);
+      result.status.Update(CheckRecorded(*stores[0]));
+      for (const auto& store : stores) result.status.Update(store->Close());
       return result;
     });
-    return store->Close();
+    return absl::OkStatus();
+  }
+
+  LoadResult Alternate(const Stores& stores, const HistoryLoad& load, benchmark::State& state) {
+    constexpr size_t kWarmUpSlices = 2;
+    constexpr size_t kSlices = 24;
+    std::array<LoadResult, 2> sums;
+    for (size_t slice = 0; slice < kWarmUpSlices + kSlices; ++slice) {
+      const size_t i = (slice + 1) / 2 % 2;  // 0, 1, 1, 0: a steady drift cancels.
+      LoadResult result = Commit(*stores[i], load, Length(0.2, 0.02));
+      if (!result.status.ok()) return result;
+      if (slice < kWarmUpSlices) continue;
+      sums[i].done += result.done;
+      sums[i].elapsed += result.elapsed;
+    }
+    const auto rate = [](const LoadResult& sum) {
+      return static_cast<double>(sum.done) / absl::ToDoubleSeconds(sum.elapsed);
+    };
+    state.counters["on"] = rate(sums[0]);
+    state.counters["off"] = rate(sums[1]);
+    return sums[0];
   }
 
   static LoadResult Commit(BenchStore& store, const HistoryLoad& load, absl::Duration duration) {
