@@ -51,49 +51,62 @@ class RefHistoryBench final : public Program {
   }
 
  private:
-  // With the history, and without.
-  using Stores = std::array<std::shared_ptr<BenchStore>, 2>;
+  struct Pair {
+    std::array<std::shared_ptr<BenchStore>, 2> stores;
+    size_t with_history = 0;  // Its index.
+  };
+  struct Sums {
+    LoadResult on, off;
+  };
 
   absl::Status Add(const HistoryLoad& load) {
-    Stores stores;
-    for (size_t i = 0; i < stores.size(); ++i) {
-      txn::StoreOptions options;
-      if (i == 1) options.ref_history_retention = absl::ZeroDuration();
-      const std::string directory = Directory(absl::StrCat(load.name, i));
-      REPOTXN_ASSIGN_OR_RETURN(stores[i],
-                               BenchStore::Make(&history_, directory, load.repositories, options));
-      REPOTXN_RETURN_IF_ERROR(stores[i]->Close());
-    }
-    Register(load.name, [this, stores, load](benchmark::State& state) {
-      LoadResult result;
-      for (const auto& store : stores) result.status.Update(store->Open());
-      if (!result.status.ok()) return result;
-      result = Alternate(stores, load, state);
-      result.status.Update(CheckRecorded(*stores[0]));
-      for (const auto& store : stores) result.status.Update(store->Close());
-      return result;
+    // Of two equal stores the first is about a tenth slower, so each takes both places.
+    REPOTXN_ASSIGN_OR_RETURN(const Pair first, MakePair(load, 0));
+    REPOTXN_ASSIGN_OR_RETURN(const Pair second, MakePair(load, 1));
+    Register(load.name, [this, first, second, load](benchmark::State& state) {
+      Sums sums;
+      sums.on.status = Alternate(first, load, &sums);
+      if (sums.on.status.ok()) sums.on.status = Alternate(second, load, &sums);
+      state.counters["on"] = Rate(sums.on);
+      state.counters["off"] = Rate(sums.off);
+      return sums.on;
     });
     return absl::OkStatus();
   }
 
-  LoadResult Alternate(const Stores& stores, const HistoryLoad& load, benchmark::State& state) {
+  absl::StatusOr<Pair> MakePair(const HistoryLoad& load, size_t with_history) {
+    Pair pair{{}, with_history};
+    for (size_t i = 0; i < pair.stores.size(); ++i) {
+      txn::StoreOptions options;
+      if (i != with_history) options.ref_history_retention = absl::ZeroDuration();
+      const std::string directory = Directory(absl::StrCat(load.name, with_history, i));
+      REPOTXN_ASSIGN_OR_RETURN(pair.stores[i],
+                               BenchStore::Make(&history_, directory, load.repositories, options));
+      REPOTXN_RETURN_IF_ERROR(pair.stores[i]->Close());
+    }
+    return pair;
+  }
+
+  absl::Status Alternate(const Pair& pair, const HistoryLoad& load, Sums* sums) {
     constexpr size_t kWarmUpSlices = 2;
-    constexpr size_t kSlices = 24;
-    std::array<LoadResult, 2> sums;
+    constexpr size_t kSlices = 12;
+    for (const auto& store : pair.stores) REPOTXN_RETURN_IF_ERROR(store->Open());
     for (size_t slice = 0; slice < kWarmUpSlices + kSlices; ++slice) {
       const size_t i = (slice + 1) / 2 % 2;  // 0, 1, 1, 0: a steady drift cancels.
-      LoadResult result = Commit(*stores[i], load, Length(0.2, 0.02));
-      if (!result.status.ok()) return result;
+      const LoadResult result = Commit(*pair.stores[i], load, Length(0.2, 0.02));
+      REPOTXN_RETURN_IF_ERROR(result.status);
       if (slice < kWarmUpSlices) continue;
-      sums[i].done += result.done;
-      sums[i].elapsed += result.elapsed;
+      LoadResult& sum = i == pair.with_history ? sums->on : sums->off;
+      sum.done += result.done;
+      sum.elapsed += result.elapsed;
     }
-    const auto rate = [](const LoadResult& sum) {
-      return static_cast<double>(sum.done) / absl::ToDoubleSeconds(sum.elapsed);
-    };
-    state.counters["on"] = rate(sums[0]);
-    state.counters["off"] = rate(sums[1]);
-    return sums[0];
+    REPOTXN_RETURN_IF_ERROR(CheckRecorded(*pair.stores[pair.with_history]));
+    for (const auto& store : pair.stores) REPOTXN_RETURN_IF_ERROR(store->Close());
+    return absl::OkStatus();
+  }
+
+  static double Rate(const LoadResult& sum) {
+    return static_cast<double>(sum.done) / absl::ToDoubleSeconds(sum.elapsed);
   }
 
   static LoadResult Commit(BenchStore& store, const HistoryLoad& load, absl::Duration duration) {
