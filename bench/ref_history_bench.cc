@@ -46,6 +46,10 @@ class RefHistoryBench final : public Program {
       REPOTXN_RETURN_IF_ERROR(Add(load));
       questions.push_back({absl::StrCat("commits with ref history, ", load.text), "/s", load.name,
                            "the same without", load.name, "on", "off"});
+      questions.push_back({.text = "  as a share of the same round without",
+                           .unit = "%",
+                           .benchmark = load.name,
+                           .measure = "share"});
     }
     return questions;
   }
@@ -69,6 +73,7 @@ class RefHistoryBench final : public Program {
       if (sums.on.status.ok()) sums.on.status = Alternate(second, load, &sums);
       state.counters["on"] = Rate(sums.on);
       state.counters["off"] = Rate(sums.off);
+      state.counters["share"] = 100 * Rate(sums.on) / Rate(sums.off);
       return sums.on;
     });
     return absl::OkStatus();
