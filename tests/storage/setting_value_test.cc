@@ -46,13 +46,14 @@ TEST(SettingValueTest, ReadsDurations) {
       {"2 Minutes", 120'000},  {"1.5h", 5'400'000},
       {"1h30m", 5'400'000},    {"1d", 86'400'000},
       {"1d 12h", 129'600'000}, {"1w", 604'800'000},
+      {"1mo", 2'592'000'000},  {"1 month", 2'592'000'000},
   };
   for (const auto& [text, milliseconds] : cases) {
     EXPECT_EQ(parse(text).value_or(absl::InfiniteDuration()), absl::Milliseconds(milliseconds))
         << text;
   }
   for (const char* text : {"", "s", "-1s", "inf", "1M", "1,5h", "1,500s", "1:30", "1h 30", "31d",
-                           "1 month", "1.2.3s", "9223372036854775807w"}) {
+                           "2 months", "1.2.3s", "9223372036854775807w"}) {
     EXPECT_FALSE(parse(text).ok()) << text;
   }
 }
