@@ -108,7 +108,8 @@ bool ReplyUnlessMoved(const absl::StatusOr<Json>& answer, const cluster::Node& n
 void DropEventsFileOf(const wal::NodeName& former, cluster::Node* node) {
   const bool is_self = former.plain() == node->members()->self().plain();
   const std::string name = is_self ? "events-file" : absl::StrCat("events-file-", former.plain().text());
-  if (std::ranges::count(node->store()->ListConsumers(), name, &txn::ConsumerInfo::name) == 0) return;
+  // Another node's consumer may be too new to be listed here. DropConsumer() asks etcd.
+  if (is_self && std::ranges::count(node->store()->ListConsumers(), name, &txn::ConsumerInfo::name) == 0) return;
   const absl::StatusOr<bool> is_former = node->members()->IsFormer(former);
   const absl::Status dropped = is_former.value_or(false) ? node->store()->DropConsumer(name) : is_former.status();
   if (dropped.ok() || absl::IsNotFound(dropped)) return;
