@@ -19,11 +19,18 @@ absl::Status VerbSyntax::Check(const std::vector<std::string>& given_operands,
     const std::string& missing = operands[given_operands.size()];
     // Of several operands, any one may be the one that was left out.
     const std::string usage =
-        operands_min > 1 ? absl::StrCat("; usage: ", name(), " ", absl::StrJoin(operands.begin(), operands.begin() + static_cast<std::ptrdiff_t>(operands_min), " "), " (", summary, ")") : "";
+        operands_min > 1
+            ? absl::StrCat(
+                  "; usage: ", name(), " ",
+                  absl::StrJoin(operands.begin(),
+                                operands.begin() + static_cast<std::ptrdiff_t>(operands_min), " "),
+                  " (", summary, ")")
+            : "";
     return absl::InvalidArgumentError(absl::StrCat(name(), " needs ",
                                                    missing == "PATH"  ? "a repository path"
                                                    : missing == "LSN" ? "an LSN"
-                                                                      : missing, usage));
+                                                                      : missing,
+                                                   usage));
   }
   if (given_operands.size() > operands.size()) {
     return absl::InvalidArgumentError(

@@ -182,10 +182,10 @@ std::vector<ServeOption> MakeServeOptions() {
       SizeOption({"scrub-rate", "SIZE", "maximum bytes per second read by scrubbing (16 MiB)"},
                  &O::scrub_bytes_per_second),
 
-      PathOption({"backup-directory", "DIR",
-                  "where `repotxn backup` may write, outside the store; see docs/backup.md",
-                  "backups"},
-                 &O::backup_directory),
+      PathOption(
+          {"backup-directory", "DIR",
+           "where `repotxn backup` may write, outside the store; see docs/backup.md", "backups"},
+          &O::backup_directory),
       {{"archive-log", "", "copy every commit to it, to restore any LSN or time", "backups", true},
        OptionKind::kValue,
        SetArchiveLog},

@@ -77,7 +77,8 @@ admin::BackupHost BackupHostOf(const ServerOptions& options, cluster::Node* node
   admin::BackupHost host;
   if (options.backup_directory.empty()) return host;
   // Server::Start() has refused a directory inside the store.
-  host.paths = admin::BackupPaths::Below(options.backup_directory, options.store).value_or(admin::BackupPaths());
+  host.paths = admin::BackupPaths::Below(options.backup_directory, options.store)
+                   .value_or(admin::BackupPaths());
   host.scratch_directory = absl::StrCat(options.store, "/", txn::layout::Staging().text());
   if (node == nullptr) return host;
   host.catch_up = [node] {

@@ -182,7 +182,8 @@ std::vector<RouteCase> RouteCases() {
       {"repositories/-/refs/*", kAdmin, kInside, put_ref},
       {"repositories/-/refs/*", kAdmin, kInside, remove + "/-/refs/heads/s", 200, put_ref},
       {"repositories/-/ref-log", kRead, kInside, "GET" + r + "/-/ref-log"},
-      {"repositories/-/restore-refs", kAdmin, kInside, "POST" + r + R"(/-/restore-refs {"at":"now"})"},
+      {"repositories/-/restore-refs", kAdmin, kInside,
+       "POST" + r + R"(/-/restore-refs {"at":"now"})"},
       {"repositories/-/files", kRead, kInside, "GET" + r + "/-/files"},
       {"repositories/-/files/*", kRead, kInside, "GET" + r + "/-/files/config"},
       {"repositories/-/files/*", kAdmin, kInside, put_file},
@@ -254,8 +255,7 @@ TEST(RouteTableTest, OnlyWritesToTheLogAreForwarded) {
       EXPECT_EQ(route.runs_on_owner, test.route == "backups/receive") << test.request;
       continue;
     }
-    const std::set<std::string> local = {"scrub", "verify", "consumers/*",
-                                         "repositories/-/export"};
+    const std::set<std::string> local = {"scrub", "verify", "consumers/*", "repositories/-/export"};
     EXPECT_EQ(route.runs_on_owner,
               test.needs > Right::kRead && !route.is_cluster && !local.contains(test.route))
         << test.request;

@@ -122,13 +122,12 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
   recovery_report_.torn_bytes_cut = log->torn_bytes();
 
   state_->Start(tail);
-  applier_ =
-      std::make_unique<EntryApplier>(&root_, state_.get(), role_.get(), payloads_.get(),
-                                     history_.get(), applied, Waker(),
-                                     [this](const RepositoryState& repository) {
-                                       if (maintenance_ != nullptr)
-                                         maintenance_->housekeeper.NotePackAdded(repository);
-                                     });
+  applier_ = std::make_unique<EntryApplier>(&root_, state_.get(), role_.get(), payloads_.get(),
+                                            history_.get(), applied, Waker(),
+                                            [this](const RepositoryState& repository) {
+                                              if (maintenance_ != nullptr)
+                                                maintenance_->housekeeper.NotePackAdded(repository);
+                                            });
   REPOTXN_ASSIGN_OR_RETURN(auto set_aside,
                            LoadTail(*state_, *applier_, *log, tail.last, &recovery_report_));
   // In a cluster, another node may have committed what this node's log does not have yet.

@@ -78,7 +78,8 @@ class SharedTable {
   absl::Status Join(absl::string_view name, absl::string_view group, const wal::LogPosition& head)
       ABSL_LOCKS_EXCLUDED(mutex_);
   // If this node has joined the group, the members that keep it alive continue from `head`.
-  absl::Status Remove(absl::string_view name, const wal::LogPosition& head) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status Remove(absl::string_view name, const wal::LogPosition& head)
+      ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Returns whether the caller should look for a newer position before it reads.
   bool NoteRead(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);

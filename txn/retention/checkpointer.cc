@@ -171,8 +171,9 @@ absl::Status Checkpointer::TrimBehindConsumers() {
       });
   const wal::Lsn mark = wal::LowWaterMark(positions).lsn;
   const wal::Lsn payload_mark = LimitToHolds(role_->PayloadMark(positions.applied.lsn), positions);
-  const bool frees = pipeline_->log()->HasSegmentsBelow(mark) ||
-                     payloads_->retention()->HasAny(payload_mark, mark, feed_->table()->FilesMark());
+  const bool frees =
+      pipeline_->log()->HasSegmentsBelow(mark) ||
+      payloads_->retention()->HasAny(payload_mark, mark, feed_->table()->FilesMark());
   if (!has_laggard && !frees) return absl::OkStatus();
   const storage::MutexLock lock(&checkpoint_mutex_);
   const wal::Lsn applied(applied_lsn_.load());

@@ -15,8 +15,8 @@
 namespace repotxn::txn {
 
 // What a check counts for when the pause after it is chosen. `elapsed` excludes waits for the rate
-// limit. On a busy machine most of it is spent waiting for a processor, which costs nothing, so only
-// a fraction counts; that fraction still limits a check that waits for a slow disk.
+// limit. On a busy machine most of it is spent waiting for a processor, which costs nothing, so
+// only a fraction counts; that fraction still limits a check that waits for a slow disk.
 absl::Duration ScrubCost(absl::Duration elapsed, absl::Duration cpu_time);
 
 // Spreads a pass over the interval. Repository ids are uniformly random, so a cursor that moves

@@ -67,7 +67,8 @@ absl::StatusOr<VerifyReport> OpenStoreVerifier::Run(const std::optional<Reposito
   REPOTXN_RETURN_IF_ERROR(CheckLayout(*fs_, findings_, /*is_open=*/true));
   REPOTXN_RETURN_IF_ERROR(VerifyEntries(low_water_mark));
   REPOTXN_RETURN_IF_ERROR(VerifyCatalogue());
-  storage::Progress progress = {"verifying repositories", 0, only ? 1 : store_->Metrics().repositories};
+  storage::Progress progress = {"verifying repositories", 0,
+                                only ? 1 : store_->Metrics().repositories};
   storage::ReportProgress(options_.progress, progress);
   if (only) REPOTXN_RETURN_IF_ERROR(VerifyRepository(*only));
   // In id order, so that a repository that moves is visited exactly once.
