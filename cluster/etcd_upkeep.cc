@@ -15,6 +15,7 @@ constexpr int64_t kDefaultEtcdQuota = int64_t{2} << 30;
 constexpr absl::Duration kUpkeepPeriodMax = absl::Seconds(5);
 constexpr absl::Duration kUpkeepRetryPeriod = absl::Milliseconds(500);
 constexpr absl::Duration kGrowthCheckPeriod = absl::Milliseconds(25);
+constexpr absl::Duration kFullRemembered = absl::Minutes(10);
 constexpr absl::Duration kEtcdSurveyPeriod = absl::Minutes(1);
 
 void CopySpace(const absl::StatusOr<SpaceUse>& space, EtcdUsage* usage) {
@@ -137,6 +138,8 @@ bool EtcdUpkeep::RunRound(LogRetention* retention) {
   }
   CopySpace(space, &usage);
   full_since_ = usage.is_full ? std::min(full_since_, now) : absl::InfiniteDuration();
+  if (usage.is_full) last_full_at_ = now;
+  usage.was_full = now - last_full_at_ < kFullRemembered;
   usage.retention_bytes =
       RetentionWithin(options_.retention_bytes, usage.quota_bytes, compactor_.stores());
   usage.not_compacted_because = compactor_.obstacle();

@@ -65,6 +65,7 @@ class EtcdUpkeep {
   absl::Duration quota_read_at_ = -absl::InfiniteDuration();
   int64_t file_bytes_at_alarm_ = 0;
   absl::Duration full_since_ = absl::InfiniteDuration();
+  absl::Duration last_full_at_ = -absl::InfiniteDuration();
   bool is_failing_ = false;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};

@@ -25,6 +25,10 @@ std::vector<std::string> RisksOfEtcdUsage(const EtcdUsage& usage) {
         compacts ? "if the nodes do not clear this, " : "",
         "run `etcdctl compact`, `etcdctl defrag --cluster` and `etcdctl alarm disarm`, or raise "
         "--quota-backend-bytes"));
+  } else if (usage.was_full) {
+    // The nodes clear the alarm themselves, so the refused writes could otherwise go unnoticed.
+    risks.push_back(absl::StrCat("etcd was full and refused writes in the last ten minutes: ",
+                                 sizes, "; raise --quota-backend-bytes if this recurs"));
   } else if (!compacts && usage.used_bytes > usage.quota_bytes / 2) {
     risks.push_back(absl::StrCat(
         "etcd is filling up: ", sizes, ", and this store does not compact its history because ",

@@ -39,6 +39,7 @@ struct EtcdUsage {
   int64_t used_bytes = 0;
   std::vector<std::string> alarms = {};  // Such as "NOSPACE".
   bool is_full = false;
+  bool was_full = false;  // Within the last ten minutes, as far as this node has seen.
 
   int64_t quota_bytes = 0;
   bool is_quota_assumed = true;

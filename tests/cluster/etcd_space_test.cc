@@ -51,6 +51,7 @@ TEST(EtcdUsageTest, NamesEachRiskWithItsRemedy) {
       {{.file_bytes = 80, .used_bytes = 20}, "etcdctl defrag"},
       {{.file_bytes = 80, .used_bytes = 70}, "lower etcd.retention"},
       {{.alarms = {"NOSPACE"}, .is_full = true}, "etcdctl alarm disarm"},
+      {{.was_full = true}, "was full"},
       {{.alarms = {"CORRUPT"}}, "alarm CORRUPT"},
       {{.retained_bytes = 30}, "checkpoints"},
   };
