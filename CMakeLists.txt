@@ -55,7 +55,7 @@ repotxn_library(storage LINK absl::status absl::statusor absl::strings absl::str
   absl::random_random Boost::filesystem RocksDB::rocksdb-shared spdlog::spdlog xxhash::xxhash OpenSSL::Crypto)
 repotxn_library(wal DEPS storage LINK protobuf::libprotobuf PROTO format/manifest.proto)
 repotxn_library(locks DEPS wal)
-repotxn_library(refs DEPS locks)
+repotxn_library(refs DEPS locks LINK ZLIB::ZLIB)
 repotxn_library(objects DEPS locks LINK ZLIB::ZLIB PkgConfig::libdeflate libgit2::libgit2)
 repotxn_library(txn DEPS refs objects)
 # The commit path. In a unity build GCC uses up its default inlining budget before it reaches calls

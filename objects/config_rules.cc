@@ -248,20 +248,35 @@ std::string SettingFault(const ConfigEntry& entry, ObjectFormat format) {
   return absl::StrCat("invalid value of ", name.substr(0, 100), ": expected ", expected);
 }
 
+// The same for extensions.refStorage. Git 2.39 refuses even the value "files".
+std::string RefFormatFault(absl::string_view value, RefFormat format) {
+  if (format != RefFormat::kFiles && value == RefFormatName(format)) return "";
+  return absl::StrCat("extensions.refstorage is not supported with this value: the ref format is ",
+                      RefFormatName(format), ", and only `repo migrate` changes it");
+}
+
 absl::Status ConfigLineError(const std::string& line, absl::string_view fault) {
   return WithDetail(
       absl::InvalidArgumentError(absl::StrCat("configuration line ", line, ": ", fault)), "line",
       line);
 }
 
-absl::Status CheckDeclaredFormat(const std::vector<ConfigEntry>& entries, ObjectFormat format) {
+absl::Status CheckDeclaredFormat(const std::vector<ConfigEntry>& entries, ObjectFormat format,
+                                 RefFormat ref_format) {
   bool is_version_one = false;
+  bool has_ref_format = false;
   std::string declared;
   for (const ConfigEntry& entry : entries) {
     const std::string name = SettingName(entry);
     if (name == "core.repositoryformatversion")
       is_version_one = ConfigNumber(entry.value, 0, 1) == 1;
     if (name == "extensions.objectformat") declared = entry.value;
+    has_ref_format |= name == "extensions.refstorage";
+  }
+  if (ref_format != RefFormat::kFiles && !(has_ref_format && is_version_one)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "configuration does not give the ref format: expected extensions.refStorage = ",
+        RefFormatName(ref_format), " and core.repositoryformatversion = 1"));
   }
   if (!declared.empty() && !is_version_one) {
     return absl::InvalidArgumentError(
@@ -316,7 +331,8 @@ std::optional<bool> ConfigBool(const std::string& text) {
   return number ? std::optional(*number != 0) : std::nullopt;
 }
 
-absl::Status CheckConfigIsUsable(absl::string_view text, ObjectFormat format, ConfigFile file) {
+absl::Status CheckConfigIsUsable(absl::string_view text, ObjectFormat format, ConfigFile file,
+                                 RefFormat ref_format) {
   if (text.size() > kConfigTextBytesMax || absl::StrContains(text, '\0')) {
     return absl::InvalidArgumentError(
         "invalid configuration: expected at most 4 MiB of text without NUL bytes");
@@ -325,10 +341,14 @@ absl::Status CheckConfigIsUsable(absl::string_view text, ObjectFormat format, Co
   if (!entries.ok())
     return ConfigLineError(ErrorDetail(entries.status(), "line"), entries.status().message());
   for (const ConfigEntry& entry : *entries) {
-    const std::string fault = SettingFault(entry, format);
+    const bool is_ref_format =
+        file == ConfigFile::kMain && SettingName(entry) == "extensions.refstorage";
+    const std::string fault =
+        is_ref_format ? RefFormatFault(entry.value, ref_format) : SettingFault(entry, format);
     if (!fault.empty()) return ConfigLineError(absl::StrCat(entry.line), fault);
   }
-  return file == ConfigFile::kMain ? CheckDeclaredFormat(*entries, format) : absl::OkStatus();
+  return file == ConfigFile::kMain ? CheckDeclaredFormat(*entries, format, ref_format)
+                                   : absl::OkStatus();
 }
 
 absl::Duration ConfiguredGrace(absl::string_view text) {

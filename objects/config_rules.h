@@ -14,6 +14,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "storage/object_id.h"
+#include "storage/ref_format.h"
 
 namespace repotxn::objects {
 
@@ -49,11 +50,12 @@ enum class ConfigFile : bool { kMain, kWorktree };
 
 // Checks that stock Git can serve a repository of `format` with this `config` or `config.worktree`.
 // Git exits on an invalid value of a setting that it knows, even if a later line overrides it.
-// Unknown settings are accepted, except for extensions.
+// Unknown settings are accepted, except for extensions. `config` must declare `ref_format`.
 //
 // Errors: kInvalidArgument, with the detail "line" if one line is at fault.
 absl::Status CheckConfigIsUsable(absl::string_view text, ObjectFormat format,
-                                 ConfigFile file = ConfigFile::kMain);
+                                 ConfigFile file = ConfigFile::kMain,
+                                 RefFormat ref_format = RefFormat::kFiles);
 
 // How long the configuration asks to keep unreachable objects: gc.pruneExpire, or zero without it.
 // Infinite for "never", for extensions.preciousObjects, and for anything that is not understood.

@@ -37,6 +37,7 @@ struct ProgramChoice {
   std::string git_search_path = std::string(kSystemSearchPath);
   std::string hook_search_path = storage::ProcessSearchPath();
   std::shared_ptr<const absl::flat_hash_set<std::string>> fsck_ids;  // null until first needed
+  std::optional<std::pair<int, int>> version;
 };
 
 // `git` is the absolute path of a file named git that belongs to `program`. Both are empty if the
@@ -88,7 +89,8 @@ absl::StatusOr<std::string> AskProgram(const std::string& program,
       absl::StrCat("`git ", command.arguments[0], "` exited with status ", result.exit_code));
 }
 
-absl::Status CheckProgramVersion(const std::string& program) {
+// Fails for a version below kOldestGit.
+absl::StatusOr<std::pair<int, int>> AskForVersion(const std::string& program) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string output, AskProgram(program, {"version"}));
   absl::string_view text = absl::StripAsciiWhitespace(output);
   const bool is_git = absl::ConsumePrefix(&text, "git version ");
@@ -96,7 +98,7 @@ absl::Status CheckProgramVersion(const std::string& program) {
   std::pair<int, int> version;
   if (is_git && parts.size() >= 2 && absl::SimpleAtoi(parts[0], &version.first) &&
       absl::SimpleAtoi(parts[1], &version.second) && version >= kOldestGit) {
-    return absl::OkStatus();
+    return version;
   }
   return absl::FailedPreconditionError(
       absl::StrCat("its version is \"", absl::CHexEscape(text.substr(0, 40)), "\": expected Git ",
@@ -110,8 +112,9 @@ absl::Status SetGitProgram(const std::string& path) {
   const std::optional<std::string> program = storage::FindExecutable(
       path, absl::StrCat(storage::ProcessSearchPath(), ":", kSystemSearchPath));
   if (!program) return absl::NotFoundError(absl::StrCat(failure, "expected an executable file"));
-  if (const absl::Status usable = CheckProgramVersion(*program); !usable.ok()) {
-    return absl::FailedPreconditionError(absl::StrCat(failure, usable.message()));
+  const absl::StatusOr<std::pair<int, int>> version = AskForVersion(*program);
+  if (!version.ok()) {
+    return absl::FailedPreconditionError(absl::StrCat(failure, version.status().message()));
   }
   std::string git = *program;
   if (!absl::EndsWith(git, "/git")) {
@@ -126,6 +129,7 @@ absl::Status SetGitProgram(const std::string& path) {
     if (absl::StartsWith(result.output, "/")) git = result.output + "/git";
   }
   ProgramChoice choice = ChooseProgram(*program, git);
+  choice.version = *version;
   SharedProgramChoice& shared = TheProgramChoice();
   const std::lock_guard lock(shared.mutex);
   shared.choice = std::move(choice);
@@ -135,6 +139,22 @@ absl::Status SetGitProgram(const std::string& path) {
 std::string GitProgram() { return CurrentProgramChoice().program; }
 std::string GitSearchPath() { return CurrentProgramChoice().git_search_path; }
 std::string HookSearchPath() { return CurrentProgramChoice().hook_search_path; }
+
+absl::Status RequireGit(std::pair<int, int> oldest, absl::string_view purpose) {
+  if (oldest <= kOldestGit) return absl::OkStatus();
+  ProgramChoice choice = CurrentProgramChoice();
+  if (!choice.version) {
+    REPOTXN_ASSIGN_OR_RETURN(choice.version, AskForVersion(choice.program));
+    SharedProgramChoice& shared = TheProgramChoice();
+    const std::lock_guard lock(shared.mutex);
+    if (!shared.choice.version) shared.choice.version = choice.version;
+  }
+  if (*choice.version >= oldest) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      purpose, " needs Git ", oldest.first, ".", oldest.second, " or later, but this is Git ",
+      choice.version->first, ".", choice.version->second,
+      ": install a newer Git, or name one with --git-program"));
+}
 
 absl::StatusOr<bool> IsFsckMessageId(absl::string_view name) {
   const ProgramChoice choice = CurrentProgramChoice();

@@ -3,6 +3,7 @@
 #define REPOTXN_OBJECTS_GIT_PROGRAM_H_
 
 #include <string>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -11,6 +12,11 @@ namespace repotxn::objects {
 
 // The program as argv[0] of a child whose PATH is GitSearchPath().
 std::string GitProgram();
+
+// kFailedPrecondition, saying that `purpose` needs it, unless the program has at least this major
+// and minor version. The first call that needs the version may ask the program, and returns the
+// errors of RunGit().
+absl::Status RequireGit(std::pair<int, int> oldest, absl::string_view purpose);
 
 // Whether the program knows `name`, in lower case, as the id of an fsck message. The first call
 // asks the program, and returns the errors of RunGit().

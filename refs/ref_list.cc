@@ -47,24 +47,19 @@ void RefList::Apply(std::vector<Override> newer) {
   overrides_ = std::move(merged);
 }
 
-bool RefList::IsPackedPeelingKnown() const {
-  return packed_->empty() || packed_->peeling() == Peeling::kFully;
-}
-
 bool RefList::ForEach(absl::FunctionRef<bool(const Ref&)> visit) const {
   auto next = overrides_.begin();
   for (const std::string& prefix : prefixes_) {
-    const PackedRefs::Range range = packed_->PrefixRange(prefix);
-    for (size_t position = range.begin; position < range.end; ++position) {
-      const PackedRefs::Text text = packed_->TextAt(position);
+    const bool is_complete = image_->WalkBulkAsText(prefix, [&](const RefImage::Text& text) {
       int order = 1;
       while (order != 0 && next != overrides_.end()) {
         order = absl::string_view(next->name).compare(text.name);
         if (order > 0) break;
         if (!VisitOverride(*next++, visit)) return false;
       }
-      if (order != 0 && !visit({text.name, text.hex, text.peeled_hex, {}})) return false;
-    }
+      return order == 0 || visit({text.name, text.hex, text.peeled_hex, {}});
+    });
+    if (!is_complete) return false;
   }
   return std::all_of(next, overrides_.end(),
                      [visit](const Override& ref) { return VisitOverride(ref, visit); });

@@ -1,7 +1,8 @@
-// The refs of a repository at one moment, selected by prefix, as a view of packed-refs and the few
-// refs that override it. Making one costs nothing per packed ref, and walking it allocates nothing.
+// The refs of a repository at one moment, selected by prefix, as a view of the bulk of a RefImage
+// and the few refs that override it. Making one costs nothing per ref of the bulk, and walking it
+// allocates nothing.
 //
-// It shares the immutable PackedRefs and depends on nothing else. Thread-compatible.
+// It shares the immutable image and depends on nothing else. Thread-compatible.
 #ifndef REPOTXN_REFS_REF_LIST_H_
 #define REPOTXN_REFS_REF_LIST_H_
 
@@ -13,7 +14,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
-#include "refs/packed_refs.h"
+#include "refs/ref_image.h"
 #include "refs/ref_value.h"
 
 namespace repotxn::refs {
@@ -23,7 +24,7 @@ std::vector<std::string> DisjointPrefixes(std::vector<std::string> prefixes);
 
 class RefList {
  public:
-  // A ref that is loose or not on disk yet. An absent value hides the packed ref of that name.
+  // A ref that is not in the bulk, or not on disk yet. An absent value hides the bulk's ref.
   struct Override {
     std::string name;
     RefValue value;
@@ -39,15 +40,15 @@ class RefList {
   };
 
   // `prefixes` come from DisjointPrefixes().
-  RefList(std::shared_ptr<const PackedRefs> packed, std::vector<std::string> prefixes)
-      : packed_(std::move(packed)), prefixes_(std::move(prefixes)) {}
+  RefList(std::shared_ptr<const RefImage> image, std::vector<std::string> prefixes)
+      : image_(std::move(image)), prefixes_(std::move(prefixes)) {}
 
   // Adds refs that take precedence over all so far. They are sorted and match the prefixes.
   void Apply(std::vector<Override> newer);
   absl::Span<Override> overrides() { return absl::MakeSpan(overrides_); }
 
-  // Whether an empty `peeled_hex` of a packed ref proves that it is no annotated tag.
-  bool IsPackedPeelingKnown() const;
+  // Whether an empty `peeled_hex` in the bulk proves that it is no annotated tag.
+  bool IsPackedPeelingKnown() const { return image_->IsPeelingKnown(); }
 
   // Visits the refs that exist, in order of name, until `visit` returns false. Returns whether it
   // reached the end.
@@ -57,7 +58,7 @@ class RefList {
   }
 
  private:
-  std::shared_ptr<const PackedRefs> packed_;
+  std::shared_ptr<const RefImage> image_;
   std::vector<std::string> prefixes_;
   std::vector<Override> overrides_;  // sorted
 };

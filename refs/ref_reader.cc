@@ -4,8 +4,11 @@
 #include <iterator>
 #include <string>
 
+#include "absl/strings/match.h"
 #include "absl/types/span.h"
+#include "refs/ref_backend.h"
 #include "refs/ref_error.h"
+#include "refs/reftable/stack.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
 
@@ -56,6 +59,23 @@ RefListing Merge(LooseRefListing loose, const PackedRefs& packed, absl::string_v
   }
   std::move(next_loose, loose.refs.end(), std::back_inserter(listing.refs));
   listing.faults = std::move(loose.faults);
+  return listing;
+}
+
+RefListing ListImage(const RefImage& image, absl::string_view prefix) {
+  RefListing listing;
+  image.Walk(prefix, "refs/", [&](absl::string_view text, const RefValue& value) {
+    auto name = RefName::Parse(text);
+    if (name.ok() && !image.faults().contains(name->text())) {
+      listing.refs.push_back(NamedRef{*std::move(name), value});
+    }
+    return true;
+  });
+  for (const auto& [name, fault] : image.faults()) {
+    if (absl::StartsWith(name, "refs/") && absl::StartsWith(name, prefix)) {
+      listing.faults.push_back(RefFault{name, fault});
+    }
+  }
   return listing;
 }
 
@@ -123,7 +143,21 @@ absl::StatusOr<bool> RefReader::RefreshPacked() {
   return absl::UnavailableError("packed-refs is replaced faster than it can be read");
 }
 
+absl::StatusOr<const RefImage*> RefReader::RefreshTables() {
+  REPOTXN_ASSIGN_OR_RETURN(const RefBackend* const backend, RefBackend::Detect(fs_, repository_));
+  if (backend->format() == RefFormat::kFiles) return nullptr;
+  // Loading reports a list that cannot be read.
+  std::string list = storage::ReadFile(fs_, repository_ / reftable::kListPath).value_or("");
+  if (tables_ == nullptr || list != table_list_) {
+    REPOTXN_ASSIGN_OR_RETURN(tables_, backend->Load(fs_, repository_, format_));
+    table_list_ = std::move(list);
+  }
+  return tables_.get();
+}
+
 absl::StatusOr<RefValue> RefReader::Read(const RefName& name) {
+  REPOTXN_ASSIGN_OR_RETURN(const RefImage* const tables, RefreshTables());
+  if (tables != nullptr) return tables->Read(name.text());
   for (int round = 0; round < kRoundsMax; ++round) {
     REPOTXN_ASSIGN_OR_RETURN(RefValue loose, ReadLooseRef(fs_, repository_, name, format_));
     if (!loose.is_absent() || name.IsHead()) return loose;
@@ -147,6 +181,8 @@ absl::StatusOr<RefValue> RefReader::Head() {
 }
 
 absl::StatusOr<RefListing> RefReader::List(absl::string_view prefix) {
+  REPOTXN_ASSIGN_OR_RETURN(const RefImage* const tables, RefreshTables());
+  if (tables != nullptr) return ListImage(*tables, prefix);
   REPOTXN_RETURN_IF_ERROR(RefreshPacked().status());
   for (int round = 0; round < kRoundsMax; ++round) {
     REPOTXN_ASSIGN_OR_RETURN(LooseRefListing loose,

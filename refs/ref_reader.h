@@ -1,4 +1,5 @@
-// Reads the refs of one repository directory on disk: loose over packed.
+// Reads the refs of one repository directory on disk, in either format. A stack of reftables is
+// kept until tables.list changes. The rest of this comment is about files: loose over packed.
 //
 // Order. Whoever packs writes packed-refs first and removes loose files afterwards; so the loose
 // file is read first and packed-refs second, and when packed-refs was replaced since the read
@@ -17,6 +18,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -51,6 +53,8 @@ struct ResolvedRef {
 // errors of `lookup` pass through.
 absl::StatusOr<ResolvedRef> ResolveSymbolic(const RefName& name, RefLookup lookup);
 
+class RefImage;
+
 struct RefListing {
   std::vector<NamedRef> refs;  // sorted by name; loose over packed
   std::vector<RefFault>
@@ -63,7 +67,7 @@ class RefReader {
   RefReader(storage::FileSystem& fs, storage::StorePath repository, ObjectFormat format);
   ~RefReader();
 
-  // kDataLoss for a damaged loose file or packed-refs; otherwise the file system's errors.
+  // kDataLoss for a damaged loose file, packed-refs or table; otherwise the file system's errors.
   absl::StatusOr<RefValue> Read(const RefName& name);
   // Read() through symbolic refs.
   absl::StatusOr<ResolvedRef> Resolve(const RefName& name);
@@ -72,7 +76,7 @@ class RefReader {
   // Refs whose names begin with `prefix`, any bytes; "refs/" for all. HEAD is not among them.
   // kDataLoss for a damaged packed-refs; a damaged loose file is in `faults`.
   absl::StatusOr<RefListing> List(absl::string_view prefix);
-  // packed-refs as it is now.
+  // packed-refs as it is now; empty in a reftable repository.
   absl::StatusOr<std::shared_ptr<const PackedRefs>> Packed();
 
  private:
@@ -82,11 +86,15 @@ class RefReader {
   absl::StatusOr<std::optional<storage::FileInfo>> StatPacked();
   // Brings kept_ up to date. Returns whether it was replaced.
   absl::StatusOr<bool> RefreshPacked();
+  // The current stack of a reftable repository; null for the files format.
+  absl::StatusOr<const RefImage*> RefreshTables();
 
   storage::FileSystem& fs_;
   const storage::StorePath repository_;
   const ObjectFormat format_;
   std::unique_ptr<PackedFile> kept_;
+  std::shared_ptr<const RefImage> tables_;
+  std::string table_list_;  // as it was just before `tables_` was loaded
 };
 
 }  // namespace repotxn::refs

@@ -42,6 +42,7 @@
 #include "refs/ref_value.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
+#include "storage/ref_format.h"
 #include "txn/outcome.h"
 #include "txn/repository_objects.h"
 #include "txn/repository_path.h"
@@ -85,6 +86,8 @@ struct RepositoryInfo {
 struct CreateOptions {
   ObjectFormat format = ObjectFormat::kSha1;
   std::string head_target = "refs/heads/main";
+  // Reftable has the needs and the errors of Transaction::SetRefFormat().
+  RefFormat ref_format = RefFormat::kFiles;
 };
 
 struct PackMergeOptions {
@@ -126,6 +129,8 @@ struct DerivedIndexes {
 struct ForkOptions {
   // Refs that the fork begins with: those whose names begin with one of these. HEAD comes along if it is symbolic.
   std::vector<std::string> ref_prefixes = {"refs/heads/", "refs/tags/"};
+  // Unset: that of the source.
+  std::optional<RefFormat> ref_format = std::nullopt;
 };
 
 // One name in a group: a repository, or (no id) a group.
@@ -260,8 +265,18 @@ class Transaction {
   // kFailedPrecondition: expected old value differs at the snapshot, a directory/file conflict with an existing ref,
   // or the new object is absent (or not a commit, below refs/heads/).
   absl::Status UpdateRef(const RepositoryId& id, const refs::RefUpdate& update);
+  // How the repository stores its refs. It makes no difference to the calls above. Counts as a read of `config`.
+  absl::StatusOr<RefFormat> ReadRefFormat(const RepositoryId& id);
+  // Migrates the refs to `format`; does nothing if they have it. It edits `config`, so it conflicts with readers and writers
+  // of that file, but with no ref update. The directory is converted after the commit, like any other change; snapshot
+  // directories of this repository wait meanwhile. The first reftable repository raises the store's format level to 3.
+  //
+  // Errors: kFailedPrecondition the Git program (objects/git_child.h) is older than 2.45, the repository has an ordinary file
+  // or directory named `reftable`, or its `config` cannot be edited; kDataLoss a ref or another file is damaged.
+  absl::Status SetRefFormat(const RepositoryId& id, RefFormat format);
 
-  // Files of a repository. Not HEAD, packed-refs, refs/, objects/, logs/, *.lock, gc.pid: kInvalidArgument.
+  // Files of a repository. Not HEAD, packed-refs, refs/, objects/, logs/, *.lock, gc.pid, or reftable/ in a repository of that
+  // format: kInvalidArgument.
   // PutFile() and MakeDirectory() create missing parents; kFailedPrecondition when a parent is a file.
   // A change that would make the repository unreadable to Git is refused (the rules are in docs/operating.md): kInvalidArgument
   // for a file's path, content or mode; kFailedPrecondition for a removal, a directory, or a `shallow` that exposes a hole.

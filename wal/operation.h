@@ -5,7 +5,8 @@
 //
 // Two descriptions of ref changes stand in an entry: the note's RefChange (logical: lock keys, history and the overlay
 // of refs come from these alone) and file operations derived from them by one pure function in refs/ (the files come
-// from these alone). Whoever decodes verifies that both say the same; a mismatch is kDataLoss.
+// from these alone). Whoever decodes verifies that both say the same; a mismatch is kDataLoss. The file operations are
+// always those of the files format. A reftable repository is written from the note.
 #ifndef REPOTXN_WAL_OPERATION_H_
 #define REPOTXN_WAL_OPERATION_H_
 
@@ -17,6 +18,7 @@
 #include "absl/time/time.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
+#include "storage/ref_format.h"
 
 namespace repotxn::wal {
 
@@ -207,7 +209,15 @@ struct ObjectsRemoved {
   friend bool operator==(const ObjectsRemoved&, const ObjectsRemoved&) = default;
 };
 
-// Logical facts beside the file operations; changes no file by itself.
+// The repository stores its refs in this format from now on. Applying it rewrites them all. The entry also writes
+// `config`, unless it adopts a repository that has the format already.
+struct RefFormatChange {
+  RepositoryId id;
+  RefFormat format = RefFormat::kFiles;
+  friend bool operator==(const RefFormatChange&, const RefFormatChange&) = default;
+};
+
+// Logical facts beside the file operations.
 struct Note {
   std::vector<RefChange> ref_changes;
   std::vector<RefsPacked> refs_packed;
@@ -217,6 +227,7 @@ struct Note {
   std::vector<std::string> push_options;
   // This entry only fences request_id of the manifest: a later commit with it is refused.
   bool fences_request = false;
+  std::vector<RefFormatChange> ref_formats = {};  // sorted by id, strictly
   friend bool operator==(const Note&, const Note&) = default;
 };
 

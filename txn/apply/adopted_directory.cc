@@ -13,6 +13,7 @@
 // An entry whose directory is at neither place is kDataLoss: somebody took it away, and a new empty one in its place
 // would hide that.
 #include "absl/strings/str_cat.h"
+#include "refs/ref_backend.h"
 #include "storage/status_macros.h"
 #include "txn/apply/materializer.h"
 #include "txn/format/layout.h"
@@ -44,7 +45,7 @@ absl::Status Materializer::SetAside(const storage::StorePath& directory, const s
   if (taken.ok()) {
     // In a replay: the original was moved before the crash, and this is its replacement.
     if (taken->kind != storage::FileKind::kDirectory && taken->inode != info->inode) return absl::OkStatus();
-    to = to.Parent() / absl::StrCat(to.Name(), ".", temporary_count_.fetch_add(1));
+    to = to.Parent() / absl::StrCat(to.Name(), ".", writer_.NextNumber());
   } else if (!absl::IsNotFound(taken.status())) {
     return taken.status();
   }
@@ -58,9 +59,9 @@ absl::Status Materializer::AdoptRepositoryDirectory(const wal::CreateRepository&
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath source, storage::StorePath::Parse(created.adopted_from));
     REPOTXN_ASSIGN_OR_RETURN(const bool is_waiting, storage::Exists(*fs_, source));
     if (!is_waiting) return absl::DataLossError("directory of an adopted repository is missing");
-    REPOTXN_RETURN_IF_ERROR(EnsureDirectory(layout::Repositories(), directory.Parent()));
+    REPOTXN_RETURN_IF_ERROR(writer_.EnsureDirectory(layout::Repositories(), directory.Parent()));
     REPOTXN_RETURN_IF_ERROR(MakeDurableDirectory(*fs_, this, directory.Parent()));
-    REPOTXN_RETURN_IF_ERROR(MoveInto(layout::Repositories(), source, directory));
+    REPOTXN_RETURN_IF_ERROR(writer_.MoveInto(layout::Repositories(), source, directory));
   }
   const storage::StorePath trash = layout::AdoptionTrash(created.id);
   for (const std::string& path : created.set_aside) {
@@ -72,8 +73,12 @@ absl::Status Materializer::AdoptRepositoryDirectory(const wal::CreateRepository&
   for (const std::string& path : created.set_aside) {
     REPOTXN_RETURN_IF_ERROR(SetAside(directory, trash, path));
   }
-  for (const absl::string_view name : {"objects/info", "objects/pack", "refs/heads", "refs/tags"}) {
-    REPOTXN_RETURN_IF_ERROR(EnsureDirectory(directory, directory / name));
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, refs::RefBackend::Detect(*fs_, directory));
+  for (const absl::string_view name : backend->traits().directories) {
+    REPOTXN_RETURN_IF_ERROR(writer_.EnsureDirectory(directory, directory / name));
+  }
+  for (const absl::string_view name : {"objects/info", "objects/pack"}) {
+    REPOTXN_RETURN_IF_ERROR(writer_.EnsureDirectory(directory, directory / name));
   }
   return absl::OkStatus();
 }
@@ -125,7 +130,7 @@ absl::Status Materializer::ReleaseDirectory(const RepositoryId& id, absl::string
     REPOTXN_RETURN_IF_ERROR(NoteSync(fs_->SyncAll()));
     REPOTXN_RETURN_IF_ERROR(RemoveEmptyTree(layout::AdoptionTrash(id)));
     if (!to.Parent().IsRoot()) REPOTXN_RETURN_IF_ERROR(MakeDurableDirectory(*fs_, this, to.Parent()));
-    return MoveInto(storage::StorePath(), directory, to);
+    return writer_.MoveInto(storage::StorePath(), directory, to);
   };
   if (state == nullptr) return release();
   // Nobody lists or links it half moved.

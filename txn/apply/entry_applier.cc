@@ -66,12 +66,15 @@ absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, Recove
     REPOTXN_RETURN_IF_ERROR(PayloadRecovery(root_->file_system(), entry.transaction_id)
                                 .Repair(&effects, &state_->condemned(), &report->damage));
     for (const RepositoryEffects& changed : effects.repositories) {
-      if (checksums_ == nullptr) break;
+      if (checksums_ == nullptr || changed.refs.empty()) continue;
       const auto edits_packed_refs = [](const auto& ref) {
         return ref.second.is_packed || ref.second.value.is_absent();
       };
-      if (std::any_of(changed.refs.begin(), changed.refs.end(), edits_packed_refs))
-        checksums_->SetReplayed(changed.id, true);
+      using Replayed = FileChecksums::Replayed;
+      checksums_->NoteReplayed(
+          changed.id, std::any_of(changed.refs.begin(), changed.refs.end(), edits_packed_refs)
+                          ? Replayed::kPackingsOrDeletions
+                          : Replayed::kUpdates);
     }
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto opened, state_->OpenStatesOf(effects, entry.lsn));
@@ -215,12 +218,18 @@ absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFiles(const Reposito
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
   if (!row) return absl::NotFoundError("repository does not exist");
   if (checksums_ == nullptr) return std::vector<std::string>();
-  const std::shared_ptr<RepositoryState> state = state_->repositories()->Get(id, *row);
+  return CheckFilesOf(state_->repositories()->Get(id, *row).get(), at, accept);
+}
+
+absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFilesOf(RepositoryState* state,
+                                                                    wal::Lsn at, bool accept) {
   const storage::MutexLock latch(state->latch());
+  REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
   if (state->has_dirty() || !state->fault().ok()) {
-    REPOTXN_RETURN_IF_ERROR(materializer_->MaterializeRepository(state.get(), at));
+    REPOTXN_RETURN_IF_ERROR(materializer_->MaterializeRepository(state, at));
   }
-  return checksums_->Check(id, accept);
+  if (checksums_ == nullptr) return std::vector<std::string>();
+  return checksums_->Check(state->id(), accept);
 }
 
 Materializer::Round EntryApplier::MaterializeUpTo(wal::Lsn target, Materializer::Try which) {

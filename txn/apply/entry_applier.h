@@ -48,6 +48,9 @@ class EntryApplier {
   absl::Status RemovePurgedDirectories();
   // See Store::CheckFiles().
   absl::StatusOr<std::vector<std::string>> CheckFiles(const RepositoryId& id, bool accept);
+  // The same after materializing up to `at`, a snapshot in use, which a node of a cluster does too.
+  absl::StatusOr<std::vector<std::string>> CheckFilesOf(RepositoryState* state, wal::Lsn at,
+                                                        bool accept);
 
   Materializer* materializer() { return materializer_.get(); }
   DeferredWork* deferred() { return deferred_.get(); }

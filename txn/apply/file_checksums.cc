@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "refs/reftable_backend.h"
 #include "storage/checksum.h"
 #include "storage/status_macros.h"
 #include "txn/format/entry_effects.h"
@@ -65,18 +66,32 @@ absl::Status FileChecksums::NoteRemoved(const RepositoryId& id,
                          });
 }
 
-void FileChecksums::SetReplayed(const RepositoryId& id, bool is_replayed) {
+absl::Status FileChecksums::NoteTreeRemoved(const RepositoryId& id, absl::string_view directory) {
+  REPOTXN_ASSIGN_OR_RETURN(const Checksums recorded, Recorded(id));
+  const std::string top = ChecksumKey(id, directory);
+  const std::string below = top + "/";
   const storage::MutexLock lock(&mutex_);
-  if (is_replayed) {
-    replayed_.insert(id);
-  } else {
-    replayed_.erase(id);
+  for (const auto& [key, value] : recorded) {
+    if (key == top || absl::StartsWith(key, below)) unstored_[key].clear();
   }
+  return absl::OkStatus();
 }
 
-bool FileChecksums::IsReplayed(const RepositoryId& id) const {
+void FileChecksums::NoteReplayed(const RepositoryId& id, Replayed replayed) {
   const storage::MutexLock lock(&mutex_);
-  return replayed_.contains(id);
+  Replayed& mark = replayed_[id];
+  mark = std::max(mark, replayed);
+}
+
+void FileChecksums::ForgetReplayed(const RepositoryId& id) {
+  const storage::MutexLock lock(&mutex_);
+  replayed_.erase(id);
+}
+
+FileChecksums::Replayed FileChecksums::ReplayedIn(const RepositoryId& id) const {
+  const storage::MutexLock lock(&mutex_);
+  const auto mark = replayed_.find(id);
+  return mark == replayed_.end() ? Replayed::kNothing : mark->second;
 }
 
 void FileChecksums::NotePurged(const RepositoryId& id) {
@@ -120,6 +135,12 @@ absl::StatusOr<FileChecksums::Checksums> FileChecksums::Recorded(const Repositor
 absl::Status FileChecksums::ReadDirectory(const storage::StorePath& directory,
                                           const std::string& key, bool is_top, Checksums* found) {
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory));
+  bool has_tables = false;
+  if (refs::RefBackend::OwnerOf(directory.Name()) != nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto* backend,
+                             refs::RefBackend::Detect(*fs_, directory.Parent()));
+    has_tables = backend->Owns(directory.Name());
+  }
   for (const storage::DirectoryEntry& entry : entries) {
     if ((is_top && !IsChecksummedAtTop(entry.name)) || absl::EndsWith(entry.name, ".lock"))
       continue;
@@ -128,6 +149,8 @@ absl::Status FileChecksums::ReadDirectory(const storage::StorePath& directory,
       REPOTXN_RETURN_IF_ERROR(
           ReadDirectory(path, absl::StrCat(key, entry.name, "/"), false, found));
     } else if (entry.kind == storage::FileKind::kRegular) {
+      if (has_tables && refs::HasChecksumInName(absl::StrCat(directory.Name(), "/", entry.name)))
+        continue;
       const absl::StatusOr<std::string> content = storage::ReadFile(*fs_, path);
       if (absl::IsOutOfRange(content.status())) continue;  // Larger than a transaction can write.
       REPOTXN_RETURN_IF_ERROR(content.status());

@@ -1,5 +1,5 @@
 // Checksums of the repository files for which Git keeps none: refs, packed-refs, config, hooks and
-// everything else outside objects/. Private to txn/.
+// everything else outside objects/, except tables that carry their own. Private to txn/.
 //
 // The materializer reports what it writes. The checksums become rows "m/sum/<id><path>" together
 // with the next applied position; after a crash, recovery writes the newer files again. The rows
@@ -17,6 +17,7 @@
 #include <string>
 #include <vector>
 
+#include "refs/ref_directory.h"
 #include "storage/file_system.h"
 #include "storage/id128.h"
 #include "storage/metadata_store.h"
@@ -40,14 +41,18 @@ class FileChecksums {
                    std::optional<absl::string_view> content);
   // For many sorted paths, most of which never had a file.
   absl::Status NoteRemoved(const RepositoryId& id, const std::vector<std::string>& paths);
+  // `directory` and everything below it.
+  absl::Status NoteTreeRemoved(const RepositoryId& id, absl::string_view directory);
   void NotePurged(const RepositoryId& id);
   // False if the file is known to have had other content.
   absl::StatusOr<bool> Matches(const RepositoryId& id, absl::string_view path,
                                absl::string_view content);
-  // Marks a repository in which recovery replays a packing or a deletion of refs, until its next
-  // batch. Its packed-refs may be newer than the checksum.
-  void SetReplayed(const RepositoryId& id, bool is_replayed);
-  bool IsReplayed(const RepositoryId& id) const;
+  // Marks a repository in which recovery replays changes of refs, until its next batch. Marks only
+  // rise.
+  using Replayed = refs::RefDirectory::Replayed;
+  void NoteReplayed(const RepositoryId& id, Replayed replayed);
+  void ForgetReplayed(const RepositoryId& id);
+  Replayed ReplayedIn(const RepositoryId& id) const;
 
   // Describes each file that is missing or changed. A file without a checksum gets one, and with
   // `accept` so does a changed one. The repository must be materialized.
@@ -74,7 +79,7 @@ class FileChecksums {
   storage::MetadataStore* const metadata_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   Checksums unstored_ ABSL_GUARDED_BY(mutex_);
-  std::set<RepositoryId> replayed_ ABSL_GUARDED_BY(mutex_);
+  std::map<RepositoryId, Replayed> replayed_ ABSL_GUARDED_BY(mutex_);
   std::set<RepositoryId> purged_ ABSL_GUARDED_BY(mutex_);
 };
 

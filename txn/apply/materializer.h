@@ -1,11 +1,8 @@
 // Writes committed versions into the repositories, in batches, behind the commits.
 //
 // A batch of a repository ends at one LSN and coalesces per name, under the repository's latch; when the latch is
-// released the disk equals exactly that LSN. Order on disk: lines of packed-refs first, then loose files removed, then
-// loose files put; so a name never shows an older value than it did [hard case A12]. Temporary files live in staging/ and
-// are renamed across; nothing ends in ".lock". Only packed-refs is synced, before it is renamed: an edit of it is in the log,
-// its other lines are nowhere else. For the rest a crash loses the disk's state, never an entry, and recovery writes the
-// final state again. If we die between two steps, the log since the checkpoint overrides both.
+// released the disk equals exactly that LSN. The repository's ref backend (refs/ref_backend.h) writes the refs. Other
+// files are not synced: a crash loses the disk's state, never an entry, and recovery writes the final state again.
 //
 // What stands in the way of a committed entry is moved to lost-found/ and reported, never deleted, and never makes a
 // batch fail [hard case B6].
@@ -25,6 +22,7 @@
 #include "absl/status/statusor.h"
 #include "storage/file_system.h"
 #include "storage/sync.h"
+#include "txn/apply/directory_writer.h"
 #include "txn/apply/file_checksums.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/repository_table.h"
@@ -78,18 +76,18 @@ class Materializer {
   // Makes the symlink of a path, or the directory of a group, again. `row` is the path's newest; none: it is given up.
   absl::Status RepairPath(absl::string_view path, const std::optional<std::string>& row) ABSL_LOCKS_EXCLUDED(mutex_);
   // Moves what is at `path` to lost-found/ and reports it; an empty directory is just removed.
-  absl::Status MoveToLostFound(const storage::StorePath& path) { return ClearObstacle(path); }
+  absl::Status MoveToLostFound(const storage::StorePath& path) { return writer_.ClearObstacle(path); }
   // Removes what CondemnDirectory() took out of the way. May take long; a crash leaves the rest for the next call.
   absl::Status EmptyPendingDelete();
 
   // Returns the result of a sync, after recording a failure in has_failed_sync().
-  absl::Status NoteSync(absl::Status synced);
+  absl::Status NoteSync(absl::Status synced) { return writer_.NoteSync(std::move(synced)); }
   // Whether a sync has failed, for good: a later one that "succeeds" proves nothing about what was written before.
-  bool has_failed_sync() const { return has_failed_sync_.load(std::memory_order_relaxed); }
+  bool has_failed_sync() const { return writer_.has_failed_sync(); }
 
   int64_t batches() const { return batches_.load(std::memory_order_relaxed); }
   // What was moved to lost-found/, for the operator.
-  std::vector<std::string> lost_found() const ABSL_LOCKS_EXCLUDED(reports_mutex_);
+  std::vector<std::string> lost_found() const { return writer_.lost_found(); }
 
  private:
   // Puts every file and directory of the skeleton again: what a crash left of a creation may be torn. Later changes of
@@ -108,9 +106,8 @@ class Materializer {
   // Makes `target` a link to the payload file `source`, or a copy where there can be no link.
   absl::Status LinkPayload(const storage::StorePath& root, const storage::StorePath& source, int64_t bytes,
                            const storage::StorePath& target);
-  absl::StatusOr<std::shared_ptr<const DiskRefs>> WriteRefs(const RepositoryState& repository,
-                                                            const RepositoryState::Batch& batch);
-  absl::Status WriteFiles(const RepositoryState& repository, const RepositoryState::Batch& batch);
+  absl::Status WriteFiles(const RepositoryState& repository, const RepositoryState::Batch& batch,
+                          const refs::RefBackend& backend);
   absl::Status MaterializeRows(wal::Lsn target) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status WritePath(absl::string_view path, const std::string& row);
   // A path that cannot be written must not hold the others back.
@@ -120,28 +117,7 @@ class Materializer {
   absl::Status RemoveLink(absl::string_view path);
   absl::Status RemoveGroupDirectory(absl::string_view path);
 
-  // Replaces `target` by a file of this content; makes parents, clears obstacles below `root`.
-  absl::Status ReplaceFile(const storage::StorePath& root, const storage::StorePath& target,
-                           absl::string_view content, uint32_t permissions);
-  // The same for packed-refs, durable before it has its name.
-  absl::Status ReplacePackedRefs(const storage::StorePath& directory, const std::string& content);
-  // Removes a file and then its parents below `stop` that are empty. Absent is fine.
-  absl::Status RemoveFile(const storage::StorePath& stop, const storage::StorePath& target);
-  // Renames `from` to `target`, with the same care.
-  absl::Status MoveInto(const storage::StorePath& root, const storage::StorePath& from,
-                        const storage::StorePath& target);
-  // The same for a file in staging/, which goes when that fails.
-  absl::Status MoveTemporaryInto(const storage::StorePath& root, const storage::StorePath& temporary,
-                                 const storage::StorePath& target);
-  // Moves whatever is at `path` to lost-found/ and reports it; an empty directory is just removed.
-  absl::Status ClearObstacle(const storage::StorePath& path) ABSL_LOCKS_EXCLUDED(reports_mutex_);
-  absl::Status EnsureDirectory(const storage::StorePath& root, const storage::StorePath& directory);
-  storage::StorePath TemporaryPath();
-  // Returns `status`, after removing the file if that is an error.
-  absl::Status RemoveOnFailure(const storage::StorePath& temporary, absl::Status status);
   void NoteWritten(const RepositoryId& id, absl::string_view path, std::optional<absl::string_view> content);
-  // Whether the checksum of packed-refs may follow an edit. It does not after damage, which would then go unnoticed.
-  absl::StatusOr<bool> IsPackedRefsTrusted(const RepositoryState& repository, const RepositoryState::Batch& batch);
 
   storage::FileSystem* const fs_;
   RepositoryTable* const repositories_;
@@ -152,12 +128,8 @@ class Materializer {
   // One round of MaterializeAll at a time.
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   storage::Mutex pending_delete_mutex_{storage::MutexRank::kLeaf};
-  std::atomic<uint64_t> temporary_count_{0};
   std::atomic<int64_t> batches_{0};
-  std::atomic<bool> has_failed_sync_{false};
-
-  mutable storage::Mutex reports_mutex_{storage::MutexRank::kLeaf};
-  std::vector<std::string> lost_found_ ABSL_GUARDED_BY(reports_mutex_);
+  DirectoryWriter writer_{fs_};
 };
 
 }  // namespace repotxn::txn

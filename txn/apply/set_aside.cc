@@ -55,6 +55,7 @@ std::string EncodeRow(const RepositoryId& repository, const RepositoryState::Cha
   for (const auto& [path, version] : changes.files) {
     manifest.operations.push_back(OperationOf(repository, path, version.state));
   }
+  if (changes.ref_format) manifest.note.ref_formats.push_back({repository, changes.ref_format->state.format});
   return wal::EncodeManifest(manifest);
 }
 
@@ -68,9 +69,10 @@ std::vector<std::pair<std::string, std::string>> EncodeSetAside(const Repository
                                                                 int64_t row_bytes) {
   std::vector<std::pair<std::string, std::string>> rows;
   RepositoryState::Changes part;
+  part.ref_format = changes.ref_format;
   int64_t bytes = 0;
   const auto finish = [&] {
-    if (part.refs.empty() && part.files.empty()) return;
+    if (part.empty()) return;
     rows.emplace_back(absl::StrCat(SetAsidePrefix(repository), absl::Hex(rows.size(), absl::kZeroPad8)),
                       EncodeRow(repository, part, id, now));
     part = RepositoryState::Changes();

@@ -9,6 +9,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/alternates.h"
+#include "objects/git_program.h"
+#include "refs/ref_backend.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
@@ -111,6 +113,9 @@ absl::StatusOr<wal::Lsn> SnapshotMaker::LinkInto(RepositoryState* repository,
 absl::Status SnapshotMaker::LinkAt(RepositoryState* repository, wal::Lsn target,
                                    const storage::StorePath& directory) {
   REPOTXN_RETURN_IF_ERROR(materializer_->MaterializeRepository(repository, target));
+  // Git itself would only report an unknown extension.
+  const refs::RefBackend::Traits& backend = repository->disk_refs()->backend().traits();
+  REPOTXN_RETURN_IF_ERROR(objects::RequireGit(backend.oldest_git, absl::StrCat("the ref format ", RefFormatName(backend.format))));
   // The disk equals `target` until the latch is released.
   return LinkTree(*fs_, repository->directory(), directory, true);
 }

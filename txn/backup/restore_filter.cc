@@ -132,6 +132,7 @@ void RestoreFilter::Apply(wal::DecodedEntry* entry) const {
   std::erase_if(entry->manifest.note.ref_changes, is_other);
   std::erase_if(entry->manifest.note.refs_packed, is_other);
   std::erase_if(entry->manifest.note.objects_removed, is_other);
+  std::erase_if(entry->manifest.note.ref_formats, is_other);
   std::erase_if(entry->dropped, is_other);
 }
 

@@ -74,7 +74,9 @@ absl::Status LoadSetAside(CommittedState& committed, EntryApplier& applier, wal:
     storage::LogWarning(absl::StrCat("repository ", effects.id.ToHex(), " was set aside; reapplying its changes"));
     state->Publish(effects, applied);
     committed.repositories()->MarkDirty(effects.id);
-    if (applier.checksums() != nullptr) applier.checksums()->SetReplayed(effects.id, true);
+    if (applier.checksums() != nullptr) {
+      applier.checksums()->NoteReplayed(effects.id, FileChecksums::Replayed::kPackingsOrDeletions);
+    }
   }
   return absl::OkStatus();
 }

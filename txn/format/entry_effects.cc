@@ -289,6 +289,11 @@ absl::Status ValidateManifest(const wal::Manifest& manifest) {
       if (!ObjectId::FromBytes(oid).ok()) return Malformed("id of a removed object");
     }
   }
+  RepositoryId previous;
+  for (const wal::RefFormatChange& change : manifest.note.ref_formats) {
+    if (!(previous < change.id) || !CheckIsRefFormat(change.format).ok()) return Malformed("change of a ref format");
+    previous = change.id;
+  }
   return refs::VerifyRefOperations(manifest);
 }
 
@@ -325,6 +330,7 @@ absl::StatusOr<EntryEffects> MakeEffects(const wal::Manifest& manifest,
   }
   SortDerived(&effects.derived);
   REPOTXN_RETURN_IF_ERROR(AddRefEffects(manifest, &builder));
+  for (const wal::RefFormatChange& change : manifest.note.ref_formats) builder.Of(change.id).ref_format = change.format;
   effects.repositories = builder.Take();
   effects.keys = CatalogueChanges(manifest);
   return effects;

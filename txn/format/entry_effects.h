@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -16,6 +17,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
+#include "refs/ref_state.h"
 #include "refs/ref_value.h"
 #include "storage/id128.h"
 #include "txn/format/catalogue.h"
@@ -25,18 +27,7 @@ namespace repotxn::txn {
 
 class RepositoryState;
 
-// A ref at one LSN, and where the entry leaves it.
-struct RefState {
-  refs::RefValue value;
-  bool is_packed = false;  // placed in packed-refs instead of a file of its own
-
-  // Of a ref with a file of its own, what an entry before said of its line in packed-refs, which the file hides: written together
-  // or apart, on every node the files become the same. Nothing was said: the line is as it is on disk.
-  enum class Line : uint8_t { kAsOnDisk, kAbsent, kPacked };
-  Line line = Line::kAsOnDisk;
-  std::shared_ptr<const refs::RefValue> packed_line = nullptr;  // of kPacked
-};
-inline int64_t StateBytes(const RefState&) { return 0; }
+using RefState = refs::RefState;
 
 // A file or directory of a repository at one LSN. Content is shared, never copied.
 struct FileState {
@@ -60,6 +51,7 @@ struct RepositoryEffects {
   RepositoryId id;
   std::vector<std::pair<std::string, RefState>> refs;
   std::vector<std::pair<std::string, FileState>> files;
+  std::optional<RefFormat> ref_format = std::nullopt;  // if the entry sets it
 };
 
 // All that a repository borrows from after the entry, in the order of its alternates file.

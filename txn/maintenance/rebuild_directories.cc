@@ -31,7 +31,7 @@ absl::Status DirectoryRebuilder::WriteRepositories(const TransactionId& stamp,
     REPOTXN_ASSIGN_OR_RETURN(RepositoryState::Changes unwritten, WriteRefsAndFiles(id, repository));
     if (repository.is_purged) {
       REPOTXN_RETURN_IF_ERROR(materializer_.ReleaseDirectory(id, repository.released_to, nullptr));
-    } else if (!unwritten.refs.empty() || !unwritten.files.empty()) {
+    } else if (!unwritten.empty()) {
       for (const auto& [key, value] :
            EncodeSetAside(id, std::move(unwritten), stamp, DrawnAt(stamp))) {
         set_aside->Put(key, value);

@@ -152,7 +152,7 @@ storage::MetadataBatch Checkpointer::SetAsideRows(const Behind& behind, wal::Lsn
   for (const std::shared_ptr<RepositoryState>& repository : behind) {
     const RepositoryState::Changes changes = repository->DirtyAt(applied);
     // A snapshot has written it meanwhile.
-    if (changes.refs.empty() && changes.files.empty()) continue;
+    if (changes.empty()) continue;
     now->insert(repository->id());
     for (auto& [key, value] : EncodeSetAside(
              repository->id(), changes, outcomes_->NewTransactionId(), root_->clock()->Now())) {

@@ -133,7 +133,7 @@ absl::Status ReadPutFiles(storage::FileSystem& fs, wal::Lsn at, FoundChanges* fo
         REPOTXN_ASSIGN_OR_RETURN(const FileState old, found->part->live->ReadFile(path, at));
         return old.kind == FileState::Kind::kFile ? *old.content : "";
       };
-      const absl::Status checked = CheckFileWrite(path, content, item.mode, found->part->format, read_old);
+      const absl::Status checked = CheckFileWrite(path, content, item.mode, {found->part->format}, read_old);
       if (!checked.ok() && !absl::IsInvalidArgument(checked)) return checked;
       if (!checked.ok()) {
         foreign->push_back({found->part->id, ForeignKind::kConfiguration, path, std::string(checked.message())});

@@ -22,9 +22,10 @@ absl::Status CheckIsNotReadOnlyMarker(absl::string_view path) {
       absl::StrCat(path, " is reserved for the read-only switch: use `repo read-only`"));
 }
 
-absl::Status CheckConfigWrite(absl::string_view content, ObjectFormat format,
+absl::Status CheckConfigWrite(absl::string_view content, RepositoryFormats formats,
                               objects::ConfigFile file, OldContentReader read_old) {
-  REPOTXN_RETURN_IF_ERROR(objects::CheckConfigIsUsable(content, format, file));
+  REPOTXN_RETURN_IF_ERROR(
+      objects::CheckConfigIsUsable(content, formats.objects, file, formats.refs));
   REPOTXN_ASSIGN_OR_RETURN(const auto config, objects::ParsedConfig::Parse(content));
   REPOTXN_ASSIGN_OR_RETURN(auto faults, objects::FindUnsupportedSettings(config));
   if (faults.empty()) return absl::OkStatus();
@@ -76,7 +77,7 @@ absl::Status CheckIndexFile(absl::string_view content, ObjectFormat format) {
 }  // namespace
 
 absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, uint32_t mode,
-                            ObjectFormat format, OldContentReader read_old) {
+                            RepositoryFormats formats, OldContentReader read_old) {
   REPOTXN_RETURN_IF_ERROR(CheckIsNotReadOnlyMarker(path));
   if ((mode & 0400) == 0)
     return absl::InvalidArgumentError("invalid mode: expected a file that its owner can read");
@@ -85,22 +86,27 @@ absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, u
         "commondir and .git are reserved: they redirect Git to another directory");
   }
   if (path == "config")
-    return CheckConfigWrite(content, format, objects::ConfigFile::kMain, read_old);
+    return CheckConfigWrite(content, formats, objects::ConfigFile::kMain, read_old);
   if (path == "config.worktree")
-    return CheckConfigWrite(content, format, objects::ConfigFile::kWorktree, read_old);
+    return CheckConfigWrite(content, formats, objects::ConfigFile::kWorktree, read_old);
   if (const std::string fault = objects::UnsupportedHookMessage(path);
       !fault.empty() && (mode & 0111) != 0) {
     return absl::InvalidArgumentError(fault);
   }
-  if (path == "shallow") return CheckShallowSyntax(content, format);
+  if (path == "shallow") return CheckShallowSyntax(content, formats.objects);
   if (path == "info/grafts") return CheckHasNoGrafts(content);
-  if (path == "index") return CheckIndexFile(content, format);
+  if (path == "index") return CheckIndexFile(content, formats.objects);
   return absl::OkStatus();
 }
 
-absl::Status CheckFileRemoval(absl::string_view path, ObjectFormat format) {
+absl::Status CheckFileRemoval(absl::string_view path, RepositoryFormats formats) {
   REPOTXN_RETURN_IF_ERROR(CheckIsNotReadOnlyMarker(path));
-  if (path != "config" || format == ObjectFormat::kSha1) return absl::OkStatus();
+  if (path != "config") return absl::OkStatus();
+  if (formats.refs != RefFormat::kFiles) {
+    return absl::FailedPreconditionError(
+        "cannot remove config: without it Git assumes the files ref format");
+  }
+  if (formats.objects == ObjectFormat::kSha1) return absl::OkStatus();
   return absl::FailedPreconditionError(
       "cannot remove config: without it Git assumes the sha1 object format");
 }

@@ -12,8 +12,14 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "storage/object_id.h"
+#include "storage/ref_format.h"
 
 namespace repotxn::txn {
+
+struct RepositoryFormats {
+  ObjectFormat objects = ObjectFormat::kSha1;
+  RefFormat refs = RefFormat::kFiles;
+};
 
 // Returns the content that a write replaces; empty if there is no such file.
 using OldContentReader = absl::FunctionRef<absl::StatusOr<std::string>()>;
@@ -21,10 +27,10 @@ using OldContentReader = absl::FunctionRef<absl::StatusOr<std::string>()>;
 // kInvalidArgument if the file may not have this path, content or mode. A configuration may keep
 // the unsupported settings that it has; `read_old` is called only if `content` has any.
 absl::Status CheckFileWrite(absl::string_view path, absl::string_view content, uint32_t mode,
-                            ObjectFormat format, OldContentReader read_old);
+                            RepositoryFormats formats, OldContentReader read_old);
 
 // kFailedPrecondition if Git needs the file.
-absl::Status CheckFileRemoval(absl::string_view path, ObjectFormat format);
+absl::Status CheckFileRemoval(absl::string_view path, RepositoryFormats formats);
 
 // kFailedPrecondition if Git would misread a directory at `path`.
 absl::Status CheckDirectoryCreation(absl::string_view path);

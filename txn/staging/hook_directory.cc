@@ -208,8 +208,8 @@ class HookCopy final : public HookDirectory {
       return old ? old->content : "";
     };
     const absl::Status allowed =
-        after ? CheckFileWrite(path, after->content, after->mode, format_, read_old)
-              : CheckFileRemoval(path, format_);
+        after ? CheckFileWrite(path, after->content, after->mode, {format_}, read_old)
+              : CheckFileRemoval(path, {format_});
     if (!allowed.ok()) {
       NoteDropped(path, allowed.message(), writes);
       return absl::OkStatus();

@@ -106,6 +106,7 @@ absl::StatusOr<wal::Manifest> BuildManifest(const StoreRoot& root, const StagedC
       removed.id = id;
       for (const ObjectId& oid : repository.removed_objects) removed.oids.emplace_back(oid.bytes());
     }
+    if (repository.ref_format) manifest.note.ref_formats.push_back({id, *repository.ref_format});
     std::vector<wal::RefChange> changed = repository.refs.Changes(id);
     // Refs of a fork go straight to packed-refs: they are many, and alike in many forks. So do those that the next
     // background round would pack anyway.

@@ -42,6 +42,8 @@ struct StagedRepository {
   // Objects that refs pointed to at the snapshot, before this transaction changed them.
   absl::InlinedVector<ObjectId, 1> dropped_tips;
   std::map<std::string, FileState> files;
+  // Set if the entry rewrites the refs in this format.
+  std::optional<RefFormat> ref_format;
   std::shared_ptr<StagedObjects> objects;
   // Operations on the repository as a whole, in the order of their calls.
   std::vector<wal::Operation> operations;

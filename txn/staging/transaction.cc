@@ -16,6 +16,7 @@
 #include "objects/error_detail.h"
 #include "objects/repository_skeleton.h"
 #include "refs/directory_file_rule.h"
+#include "refs/ref_backend.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/ref_selection.h"
@@ -167,6 +168,15 @@ absl::Status StageWithParents(StagedChanges* changes, StagedRepository* reposito
   return absl::OkStatus();
 }
 
+// Only the rules for `config` depend on the ref format, so no other file declares it as read.
+absl::StatusOr<RepositoryFormats> FormatsForFile(StagedChanges* changes, const StagedRepository& repository,
+                                                 absl::string_view path) {
+  RepositoryFormats formats{repository.format()};
+  if (path != "config") return formats;
+  REPOTXN_ASSIGN_OR_RETURN(formats.refs, RefFormatOf(changes, repository));
+  return formats;
+}
+
 // Declares the refs that would block the creation of `name`. The history checks them by itself only for a creation that
 // reaches the commit.
 void DeclareBlockersRead(StagedChanges* changes, const RepositoryId& id, const std::string& name) {
@@ -261,7 +271,7 @@ absl::StatusOr<RefSelection> Transaction::SelectRefs(const RepositoryId& id, std
   absl::StatusOr<RefSelection> selection =
       repository->live != nullptr
           ? repository->live->SelectRefs(prefixes, changes_->snapshot_lsn)
-          : RefSelection{refs::RefList(std::make_shared<const refs::PackedRefs>(repository->format()), prefixes)};
+          : RefSelection{refs::RefList(refs::EmptyRefImage(repository->format()), prefixes)};
   if (!selection.ok()) return selection;
   std::vector<refs::RefList::Override> staged;
   for (const refs::RefName& name : repository->refs.StagedNames()) {
@@ -290,8 +300,8 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     const bool is_named = name == update.name;
     if (is_named && named) return *named;
     auto value = ReadSnapshotRef(changes_.get(), *repository, name);
-    // A damaged file holds no value: writing the ref is what repairs it.
-    if (absl::IsDataLoss(value.status())) value = refs::RefValue::Absent();
+    // A damaged file holds no value: writing the ref is what repairs it. That does not hold for packed-refs or a table.
+    if (absl::IsDataLoss(value.status()) && repository->live->disk_refs() != nullptr) value = refs::RefValue::Absent();
     if (value.ok() && value->is_object()) old_tip = value->oid();
     if (value.ok() && is_named) named = *value;
     return value;
@@ -359,6 +369,7 @@ absl::StatusOr<FileValue> Transaction::ReadFile(const RepositoryId& id, absl::st
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
   REPOTXN_ASSIGN_OR_RETURN(const FileState state,
                            ReadStagedFile(changes_.get(), *repository, std::string(path.data(), path.size())));
   if (state.kind != FileState::Kind::kFile) return absl::NotFoundError("file does not exist");
@@ -374,13 +385,15 @@ absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path
     return absl::InvalidArgumentError("file content is larger than 64 MiB");
   }
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
   const std::string text(path.data(), path.size());
   REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
   if (before.kind == FileState::Kind::kDirectory) {
     return absl::FailedPreconditionError("path is a directory");
   }
   const auto read_old = [&before] { return before.kind == FileState::Kind::kFile ? *before.content : std::string(); };
-  REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, repository->format(), read_old));
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
+  REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, formats, read_old));
   if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, value.content));
   return StageWithParents(changes_.get(), repository, text,
                           FileState{FileState::Kind::kFile, value.mode,
@@ -392,10 +405,12 @@ absl::Status Transaction::RemoveFile(const RepositoryId& id, absl::string_view p
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
   const std::string text(path.data(), path.size());
   REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
   if (before.kind != FileState::Kind::kFile) return absl::NotFoundError("file does not exist");
-  REPOTXN_RETURN_IF_ERROR(CheckFileRemoval(path, repository->format()));
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
+  REPOTXN_RETURN_IF_ERROR(CheckFileRemoval(path, formats));
   if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, ""));
   repository->files[text] = FileState{};
   return absl::OkStatus();
@@ -406,6 +421,7 @@ absl::Status Transaction::MakeDirectory(const RepositoryId& id, absl::string_vie
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
   const std::string text(path.data(), path.size());
   // Not a declared read: making a directory that is there commutes with making it.
   REPOTXN_ASSIGN_OR_RETURN(const FileState before, PeekFile(*changes_, *repository, text));
@@ -421,6 +437,7 @@ absl::Status Transaction::RemoveDirectory(const RepositoryId& id, absl::string_v
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
   const std::string text(path.data(), path.size());
   REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListDirectory(id, path));
@@ -437,6 +454,7 @@ absl::StatusOr<std::vector<std::string>> Transaction::ListDirectory(const Reposi
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   if (!path.empty()) REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
   std::set<std::string> names;
   if (repository->live != nullptr) {
     changes_->reads.directories.push_back({id, std::string(path.data(), path.size())});

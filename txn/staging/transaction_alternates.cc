@@ -108,6 +108,7 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
   REPOTXN_RETURN_IF_ERROR(head.status());
   CreateOptions create;
   create.format = live->format();
+  REPOTXN_ASSIGN_OR_RETURN(create.ref_format, options.ref_format ? *options.ref_format : RefFormatOf(changes_.get(), *original));
   if (head->is_symbolic()) create.head_target = head->target().text();
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
   auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });

@@ -68,6 +68,13 @@ void StagePath(const RepositoryPath& path, const RepositoryId& id, StagedChanges
 // Who begins with the objects of `from` begins where its history is cut.
 absl::Status CopyShallow(Transaction& transaction, const RepositoryId& from, const RepositoryId& to);
 
+// The ref format as the transaction sees it, declared as read.
+absl::StatusOr<RefFormat> RefFormatOf(StagedChanges* changes, const StagedRepository& repository);
+// kInvalidArgument if `path` belongs to the repository's ref backend. Declares the format as read if it matters.
+absl::Status CheckIsNotRefStorage(StagedChanges* changes, const StagedRepository& repository, absl::string_view path);
+// Stages `format`, and `config` edited to declare it. Stages nothing after an error.
+absl::Status StageRefFormat(StagedRepository* repository, const FileValue& config, RefFormat format);
+
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_TRANSACTION_INTERNAL_H_

@@ -4,6 +4,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/repository_skeleton.h"
 #include "storage/status_macros.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/staged_changes.h"
@@ -185,6 +186,7 @@ absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, c
   if (!head.ok() || head->IsHead()) {
     return absl::InvalidArgumentError("invalid HEAD target: expected a ref name under refs/");
   }
+  REPOTXN_RETURN_IF_ERROR(CheckIsRefFormat(options.ref_format));
   REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
   wal::CreateRepository created;
   created.id = storage::NewId<RepositoryId>(*state_->root().random());
@@ -192,9 +194,14 @@ absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, c
   created.partition = partition;
   created.format = options.format;
   created.head_target = options.head_target;
-  StagedRepository& repository = changes_->repositories[created.id];
+  StagedRepository repository;
   repository.id = created.id;
   repository.created = created;
+  // The skeleton has the files format. The first batch converts it.
+  if (options.ref_format != RefFormat::kFiles) {
+    REPOTXN_RETURN_IF_ERROR(StageRefFormat(&repository, {objects::SkeletonConfig(options.format)}, options.ref_format));
+  }
+  changes_->repositories[created.id] = std::move(repository);
   changes_->record->AddPath(created.path);
   return created.id;
 }

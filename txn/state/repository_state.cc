@@ -5,7 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "refs/loose_refs.h"
+#include "refs/ref_backend.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -19,57 +19,17 @@ namespace {
 constexpr absl::Duration kFirstPatience = absl::Milliseconds(200);
 constexpr absl::Duration kLastPatience = absl::Minutes(1);
 
-// Background rounds rewrite a packed-refs of at least this size at a bounded rate,
-constexpr size_t kLargePackedRefsBytes = 1 << 20;
-constexpr double kPackedRefsBytesPerSecond = 16 << 20;
-// unless there is a changed ref for every so many of its lines.
-constexpr size_t kLinesPerChangedRef = 8;
+// Background rounds rewrite a bulk of refs of at least this size at a bounded rate,
+constexpr size_t kLargeBulkBytes = 1 << 20;
+constexpr double kBulkBytesPerSecond = 16 << 20;
+// unless there is a changed ref for every so many of its refs.
+constexpr size_t kBulkRefsPerChangedRef = 8;
 
-// Walks the image's refs whose names begin with `prefix` and are not below `from`, in order, loose over packed.
-// `visit` returns false to stop.
-void WalkImage(const DiskRefs& disk, absl::string_view prefix, absl::string_view from,
-               const std::function<bool(absl::string_view, const refs::RefValue&)>& visit) {
-  const absl::string_view start = std::max(prefix, from);
-  auto loose = disk.loose.lower_bound(std::string(start.data(), start.size()));
-  size_t packed = disk.packed->LowerBound(start);
-  const bool is_any_packed = packed < disk.packed->size() && absl::StartsWith(disk.packed->At(packed).name, prefix);
-  const size_t packed_end = is_any_packed ? disk.packed->PrefixRange(prefix).end : packed;
-  while (true) {
-    const bool has_loose =
-        loose != disk.loose.end() && absl::StartsWith(loose->first, prefix);
-    const bool has_packed = packed < packed_end;
-    if (!has_loose && !has_packed) return;
-    if (has_loose) {
-      const int order = has_packed ? absl::string_view(loose->first).compare(disk.packed->At(packed).name) : -1;
-      if (order <= 0) {
-        if (!visit(loose->first, loose->second)) return;
-        if (order == 0) ++packed;
-        ++loose;
-        continue;
-      }
-    }
-    const refs::PackedRefs::Entry entry = disk.packed->At(packed++);
-    if (!visit(entry.name, entry.value())) return;
-  }
-}
+constexpr const char* kFormatName = "";  // in formats_
 
 // What belongs to refs, objects or Git itself and is no file of the API.
 bool IsHiddenFromListing(absl::string_view directory, absl::string_view name) {
   return directory.empty() && !CheckWritablePath(name).ok();
-}
-
-// The line of packed-refs that a file written over `before` will hide.
-void KeepLine(const RefState& before, RefState* next) {
-  if (next->value.is_absent() || next->is_packed) return;
-  if (before.value.is_absent()) {
-    next->line = RefState::Line::kAbsent;
-  } else if (before.is_packed) {
-    next->line = RefState::Line::kPacked;
-    next->packed_line = std::make_shared<const refs::RefValue>(before.value);
-  } else {
-    next->line = before.line;
-    next->packed_line = before.packed_line;
-  }
 }
 
 }  // namespace
@@ -100,8 +60,8 @@ void RepositoryState::SetFault(absl::Status fault) {
 
 std::optional<ClosedRepository> RepositoryState::AsClosed() const {
   const storage::MutexLock lock(&mutex_);
-  const bool is_at_rest = refs_.empty() && files_.empty() && young_packs_.empty() && fault_.ok() && !owes_directory_work_ &&
-                          unfinished_target_ == wal::Lsn::Zero() && (objects_ == nullptr || objects_.use_count() == 1);
+  const bool is_at_rest = refs_.empty() && files_.empty() && formats_.empty() && young_packs_.empty() && fault_.ok() &&
+                          !owes_directory_work_ && unfinished_target_ == wal::Lsn::Zero() && (objects_ == nullptr || objects_.use_count() == 1);
   if (!is_at_rest) return std::nullopt;
   return ClosedRepository{.partition = partition_,
                           .format = format_,
@@ -133,30 +93,9 @@ absl::Status RepositoryState::ReloadImage() {
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
   // The latch is held: nobody writes the directory meanwhile.
-  auto disk = std::make_shared<DiskRefs>();
-  refs::PackedRefs packed(format_);
-  auto content = storage::ReadFile(*fs_, directory_ / refs::kPackedRefsPath, refs::kPackedRefsBytesMax);
-  if (content.ok()) {
-    REPOTXN_ASSIGN_OR_RETURN(packed, refs::PackedRefs::Parse(*std::move(content), format_));
-  } else if (!absl::IsNotFound(content.status())) {
-    return content.status();
-  }
-  disk->packed = std::make_shared<const refs::PackedRefs>(std::move(packed));
-  REPOTXN_ASSIGN_OR_RETURN(const refs::LooseRefListing listing,
-                           refs::ListLooseRefs(*fs_, directory_, "refs/", format_));
-  for (const refs::NamedRef& ref : listing.refs) disk->loose.emplace(ref.name.text(), ref.value);
-  for (const refs::RefFault& fault : listing.faults) {
-    storage::LogWarning(absl::StrCat("unreadable ref in repository ", id_.ToHex(), ": ",
-                                     fault.status.message()));
-    disk->faults.emplace(fault.name, fault.status);
-  }
-  const auto head = refs::ReadLooseRef(*fs_, directory_, refs::RefName::Head(), format_);
-  if (absl::IsDataLoss(head.status())) {
-    disk->faults.emplace("HEAD", head.status());
-  } else if (!head.ok()) {
-    return head.status();
-  } else if (!head->is_absent()) {
-    disk->loose.emplace("HEAD", *head);
+  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const refs::RefImage> disk, refs::LoadRefImage(*fs_, directory_, format_));
+  for (const auto& [name, fault] : disk->faults()) {
+    storage::LogWarning(absl::StrCat("unreadable ref in repository ", id_.ToHex(), ": ", fault.message()));
   }
   const storage::MutexLock lock(&mutex_);
   disk_ = std::move(disk);
@@ -176,19 +115,14 @@ absl::StatusOr<refs::RefValue> RepositoryState::ReadRef(const refs::RefName& nam
 
 absl::StatusOr<refs::RefValue> RepositoryState::ReadLoadedRef(const refs::RefName& name, wal::Lsn at) const {
   if (const auto* version = refs_.FindAt(name.view(), at)) return version->state.value;
-  const auto loose = disk_->loose.find(name.text());
-  if (loose != disk_->loose.end()) return loose->second;
-  const auto fault = disk_->faults.find(name.text());
-  if (fault != disk_->faults.end()) return fault->second;
-  if (const auto entry = disk_->packed->Find(name.view())) return entry->value();
-  return refs::RefValue::Absent();
+  return disk_->Read(name.text());
 }
 
 absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::string_view prefix,
                                                                      wal::Lsn at) {
   REPOTXN_RETURN_IF_ERROR(EnsureImage());
   std::map<std::string, refs::RefValue> newer;
-  std::shared_ptr<const DiskRefs> disk;
+  std::shared_ptr<const refs::RefImage> disk;
   {
     const storage::MutexLock lock(&mutex_);
     disk = disk_;
@@ -209,14 +143,14 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::stri
     listed.push_back(refs::NamedRef{*std::move(parsed), value});
   };
   auto next = newer.begin();
-  WalkImage(*disk, prefix, "", [&](absl::string_view name, const refs::RefValue& value) {
+  disk->Walk(prefix, "", [&](absl::string_view name, const refs::RefValue& value) {
     for (; next != newer.end() && absl::string_view(next->first) < name; ++next) {
       add(next->first, next->second);
     }
     if (next != newer.end() && absl::string_view(next->first) == name) {
       add(next->first, next->second);
       ++next;
-    } else if (disk->faults.count(std::string(name.data(), name.size())) == 0) {
+    } else if (disk->faults().empty() || !disk->faults().contains(std::string(name))) {
       add(name, value);  // a damaged file hides what is packed
     }
     return true;
@@ -228,7 +162,7 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::stri
 absl::StatusOr<RefSelection> RepositoryState::SelectRefs(const std::vector<std::string>& prefixes, wal::Lsn at) {
   REPOTXN_RETURN_IF_ERROR(EnsureImage());
   std::vector<refs::RefList::Override> loose, unreadable, newer;
-  std::shared_ptr<const DiskRefs> disk;
+  std::shared_ptr<const refs::RefImage> disk;
   wal::Lsn changed;
   const auto for_each_match = [&prefixes](const auto& map, const auto& visit) {
     for (const std::string& prefix : prefixes) {
@@ -245,9 +179,9 @@ absl::StatusOr<RefSelection> RepositoryState::SelectRefs(const std::vector<std::
       if (const auto* version = VersionTable<RefState>::NewestAt(chain, at)) newer.push_back({name, version->state.value});
     });
   }
-  for_each_match(disk->loose, [&](const std::string& name, const refs::RefValue& value) { loose.push_back({name, value}); });
-  for_each_match(disk->faults, [&](const std::string& name, const absl::Status&) { unreadable.push_back({name, {}}); });
-  RefSelection selection{refs::RefList(disk->packed, prefixes), changed, !disk->faults.empty()};
+  for_each_match(disk->singles(), [&](const std::string& name, const refs::RefValue& value) { loose.push_back({name, value}); });
+  for_each_match(disk->faults(), [&](const std::string& name, const absl::Status&) { unreadable.push_back({name, {}}); });
+  RefSelection selection{refs::RefList(disk, prefixes), changed, !disk->faults().empty()};
   selection.refs.Apply(std::move(loose));
   selection.refs.Apply(std::move(unreadable));
   selection.refs.Apply(std::move(newer));
@@ -257,7 +191,7 @@ absl::StatusOr<RefSelection> RepositoryState::SelectRefs(const std::vector<std::
 absl::Status RepositoryState::CheckRefsAreReadable(wal::Lsn at) {
   REPOTXN_RETURN_IF_ERROR(EnsureImage());
   const storage::MutexLock lock(&mutex_);
-  for (const auto& [name, fault] : disk_->faults) {
+  for (const auto& [name, fault] : disk_->faults()) {
     if (absl::IsDataLoss(fault) && refs_.FindAt(name, at) == nullptr) return fault;
   }
   return absl::OkStatus();
@@ -282,7 +216,7 @@ absl::StatusOr<std::optional<std::string>> RepositoryState::NextRefBelow(absl::s
   }
   // By pointer: the analysis does not see that the mutex is held while the visitor runs.
   const VersionTable<RefState>* const newer = &refs_;
-  WalkImage(*disk_, prefix, after, [&](absl::string_view found, const refs::RefValue&) {
+  disk_->Walk(prefix, after, [&](absl::string_view found, const refs::RefValue&) {
     if (found <= after) return true;
     if (best && absl::string_view(*best) <= found) return false;
     if (newer->FindAt(found, at) != nullptr) return true;  // decided by its version, above
@@ -310,6 +244,41 @@ absl::StatusOr<FileState> RepositoryState::ReadFileOnDisk(absl::string_view path
                    std::make_shared<const std::string>(*std::move(content))};
 }
 
+absl::StatusOr<const refs::RefBackend*> RepositoryState::BackendOnDisk() {
+  if (const auto disk = disk_refs()) return &disk->backend();
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
+  return refs::RefBackend::Detect(*fs_, directory_);
+}
+
+absl::StatusOr<RefFormat> RepositoryState::RefFormatAt(wal::Lsn at) {
+  const auto find = [&]() -> std::optional<RefFormat> {
+    const storage::MutexLock lock(&mutex_);
+    if (const auto* version = formats_.FindAt(kFormatName, at)) return version->state.format;
+    return disk_ == nullptr ? std::nullopt : std::optional(disk_->backend().format());
+  };
+  if (const auto format = find()) return *format;
+  REPOTXN_RETURN_IF_ERROR(CheckCreated());
+  const storage::MutexLock latch(&latch_);
+  if (const auto format = find()) return *format;
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, BackendOnDisk());
+  return backend->format();
+}
+
+absl::StatusOr<bool> RepositoryState::HoldsRefStorage(absl::string_view path) {
+  if (refs::RefBackend::OwnerOf(path) == nullptr) return false;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (formats_.has_dirty()) return true;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, BackendOnDisk());
+  return backend->Owns(path);
+}
+
+absl::StatusOr<FileState> RepositoryState::ReadFileUnlessRefStorage(absl::string_view path) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(path));
+  return is_hidden ? FileState{} : ReadFileOnDisk(path);
+}
+
 absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal::Lsn at) {
   const auto find = [&]() -> std::optional<FileState> {
     const storage::MutexLock lock(&mutex_);
@@ -318,7 +287,13 @@ absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal:
   };
   if (auto state = find()) return *std::move(state);
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
-  absl::StatusOr<FileState> on_disk = ReadFileOnDisk(path);
+  absl::StatusOr<FileState> on_disk;
+  if (refs::RefBackend::OwnerOf(path) == nullptr) {
+    on_disk = ReadFileOnDisk(path);
+  } else {
+    const storage::MutexLock latch(&latch_);
+    on_disk = ReadFileUnlessRefStorage(path);
+  }
   // Overwritten meanwhile: the materializer has captured what stood there.
   if (auto state = find()) return *std::move(state);
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
@@ -356,7 +331,10 @@ absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::st
   }
   std::set<std::string> names;
   if (listed.ok()) {
-    for (const storage::DirectoryEntry& entry : *listed) names.insert(entry.name);
+    for (const storage::DirectoryEntry& entry : *listed) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(prefix + entry.name));
+      if (!is_hidden) names.insert(entry.name);
+    }
   }
   std::set<std::string> present, absent;
   {
@@ -455,8 +433,7 @@ absl::Status RepositoryState::CheckCreated() const {
     if (!owes_directory_work_) return absl::OkStatus();
     fault = fault_;
   }
-  const auto head = refs::ReadLooseRef(*fs_, directory_, refs::RefName::Head(), format_);
-  return head.ok() && !head->is_absent() ? absl::OkStatus() : fault;
+  return refs::HasHead(*fs_, directory_, format_) ? absl::OkStatus() : fault;
 }
 
 absl::Status RepositoryState::CheckNotPurged() const {
@@ -507,7 +484,7 @@ int64_t RepositoryState::Publish(const RepositoryEffects& effects, wal::Lsn lsn)
   const storage::MutexLock lock(&mutex_);
   const int64_t before = refs_.bytes() + files_.bytes();
   for (const auto& [name, state] : effects.refs) {
-    refs_.Publish(name, lsn, state, KeepLine);
+    refs_.Publish(name, lsn, state, refs::InheritPackedLine);
     if (!state.is_packed) ++loose_refs_bound_;
   }
   dirty_refs_.store(std::ssize(refs_.dirty()), std::memory_order_relaxed);
@@ -516,6 +493,7 @@ int64_t RepositoryState::Publish(const RepositoryEffects& effects, wal::Lsn lsn)
     const auto* const newest = files_.FindAt(path, lsn);
     files_.Publish(path, lsn, newest == nullptr ? state : state.After(newest->state));
   }
+  if (effects.ref_format) formats_.Publish(kFormatName, lsn, {*effects.ref_format});
   changed_lsn_ = lsn;
   return refs_.bytes() + files_.bytes() - before;
 }
@@ -531,8 +509,7 @@ absl::StatusOr<RepositoryState::Batch> RepositoryState::CollectBatch(wal::Lsn ta
   Batch batch;
   // A snapshot may have been ahead of a round that began before it, and may have failed half way: the disk never goes back.
   batch.target = std::max({target, materialized_lsn_, unfinished_target_});
-  batch.refs = refs_.DirtyAt(batch.target);
-  batch.files = files_.DirtyAt(batch.target);
+  static_cast<Changes&>(batch) = ChangesAt(batch.target);
   batch.disk = disk_;
   batch.is_rewrite = unfinished_target_ != wal::Lsn::Zero();
   unfinished_target_ = batch.target;
@@ -545,7 +522,7 @@ absl::Status RepositoryState::CaptureFileBases(const Batch& batch, wal::Lsn olde
       const storage::MutexLock lock(&mutex_);
       if (!files_.NeedsBase(path, oldest)) continue;
     }
-    absl::StatusOr<FileState> base = ReadFileOnDisk(path);
+    absl::StatusOr<FileState> base = ReadFileUnlessRefStorage(path);
     // No file of ours, and about to be moved away: there was nothing.
     if (absl::IsInvalidArgument(base.status())) base = FileState{};
     REPOTXN_RETURN_IF_ERROR(base.status());
@@ -555,20 +532,19 @@ absl::Status RepositoryState::CaptureFileBases(const Batch& batch, wal::Lsn olde
   return absl::OkStatus();
 }
 
-void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const DiskRefs> disk,
+void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk,
                                   wal::Lsn oldest) {
   const storage::MutexLock lock(&mutex_);
   for (const auto& [name, version] : batch.refs) {
     if (version.lsn > oldest && refs_.NeedsBase(name, oldest)) {
-      RefState base;
-      const auto loose = disk_->loose.find(name);
-      if (loose != disk_->loose.end()) {
-        base.value = loose->second;
-      } else if (const auto entry = disk_->packed->Find(name)) {
-        base.value = entry->value();
-      }
-      refs_.CaptureBase(name, wal::Lsn::Zero(), std::move(base));
+      refs_.CaptureBase(name, wal::Lsn::Zero(), RefState{disk_->Find(name)});
     }
+  }
+  if (batch.ref_format) {
+    if (formats_.NeedsBase(kFormatName, oldest)) formats_.CaptureBase(kFormatName, wal::Lsn::Zero(), {disk_->backend().format()});
+    formats_.Materialized(kFormatName, batch.target, oldest);
+    converted_lsn_ = batch.ref_format->lsn;
+    loose_refs_bound_ = kLooseRefsUnknown;
   }
   disk_ = std::move(disk);
   for (const auto& [name, version] : batch.refs) refs_.Materialized(name, batch.target, oldest);
@@ -585,7 +561,11 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::NewestLooseRefs() {
   std::map<std::string, refs::RefValue> loose;
   {
     const storage::MutexLock lock(&mutex_);
-    loose = disk_->loose;
+    if (formats_.has_dirty() || !disk_->backend().traits().needs_packing) {
+      loose_refs_bound_ = 0;
+      return std::vector<refs::NamedRef>();
+    }
+    loose = disk_->singles();
     for (const auto& dirty : refs_.dirty()) {
       const std::string& name = dirty->first;
       const RefState& newest = dirty->second.back().state;
@@ -615,16 +595,16 @@ int64_t RepositoryState::loose_refs_bound() const {
 bool RepositoryState::ShouldPostponeBatch(absl::Duration now) const {
   const storage::MutexLock lock(&mutex_);
   return now < next_batch_ && fault_.ok() && unfinished_target_ == wal::Lsn::Zero() && !files_.has_dirty() &&
-         refs_.has_dirty() && refs_.dirty().size() * kLinesPerChangedRef < disk_->packed->size();
+         !formats_.has_dirty() && refs_.has_dirty() && refs_.dirty().size() * kBulkRefsPerChangedRef < disk_->bulk_size();
 }
 
-void RepositoryState::NotePackedRefsWritten(size_t bytes, absl::Duration now) {
-  if (bytes < kLargePackedRefsBytes) return;
+void RepositoryState::NoteBulkWritten(size_t bytes, absl::Duration now) {
+  if (bytes < kLargeBulkBytes) return;
   const storage::MutexLock lock(&mutex_);
-  next_batch_ = now + absl::Seconds(static_cast<double>(bytes) / kPackedRefsBytesPerSecond);
+  next_batch_ = now + absl::Seconds(static_cast<double>(bytes) / kBulkBytesPerSecond);
 }
 
-std::shared_ptr<const DiskRefs> RepositoryState::disk_refs() const {
+std::shared_ptr<const refs::RefImage> RepositoryState::disk_refs() const {
   const storage::MutexLock lock(&mutex_);
   return disk_;
 }
@@ -633,12 +613,21 @@ void RepositoryState::Trim(wal::Lsn oldest) {
   const storage::MutexLock lock(&mutex_);
   refs_.TrimClean(oldest);
   files_.TrimClean(oldest);
+  formats_.TrimClean(oldest);
   std::erase_if(young_packs_, [oldest](const auto& pack) { return pack.second.lsn <= oldest; });
 }
 
 RepositoryState::Changes RepositoryState::DirtyAt(wal::Lsn target) const {
   const storage::MutexLock lock(&mutex_);
-  return Changes{refs_.DirtyAt(target), files_.DirtyAt(target)};
+  return ChangesAt(target);
+}
+
+RepositoryState::Changes RepositoryState::ChangesAt(wal::Lsn target) const {
+  Changes changes{refs_.DirtyAt(target), files_.DirtyAt(target)};
+  // A conversion is not repeated because a later one is due: it would remove files that are ordinary ones by then.
+  const auto* const format = formats_.has_dirty() ? formats_.FindAt(kFormatName, target) : nullptr;
+  if (format != nullptr && format->lsn > converted_lsn_) changes.ref_format = *format;
+  return changes;
 }
 
 absl::Status RepositoryState::fault() const {
@@ -661,7 +650,7 @@ void RepositoryState::SetOwesDirectoryWork(bool owes) {
   SetCruft(Cruft::kUnknown);
   if (owes) return;
   // What it could not show before comes with its next batch; without one there is nothing amiss any more.
-  if (!refs_.has_dirty() && !files_.has_dirty()) SetFault(absl::OkStatus());
+  if (!refs_.has_dirty() && !files_.has_dirty() && !formats_.has_dirty()) SetFault(absl::OkStatus());
   next_try_ = absl::ZeroDuration();
 }
 
@@ -672,17 +661,17 @@ bool RepositoryState::IsWorthATry(absl::Duration now) const {
 
 bool RepositoryState::has_dirty() const {
   const storage::MutexLock lock(&mutex_);
-  return refs_.has_dirty() || files_.has_dirty();
+  return refs_.has_dirty() || files_.has_dirty() || formats_.has_dirty();
 }
 
 bool RepositoryState::keeps_versions() const {
   const storage::MutexLock lock(&mutex_);
-  return !refs_.empty() || !files_.empty() || !young_packs_.empty();
+  return !refs_.empty() || !files_.empty() || !formats_.empty() || !young_packs_.empty();
 }
 
 wal::Lsn RepositoryState::next_trim() const {
   const storage::MutexLock lock(&mutex_);
-  wal::Lsn next = std::min(refs_.next_trim(), files_.next_trim());
+  wal::Lsn next = std::min({refs_.next_trim(), files_.next_trim(), formats_.next_trim()});
   for (const auto& [name, pack] : young_packs_) next = std::min(next, pack.lsn);
   return next;
 }

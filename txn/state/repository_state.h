@@ -1,6 +1,6 @@
 // One open repository in memory: its committed refs and files as of any snapshot in use, and what its disk shows.
 //
-// Refs are answered from memory alone: the image of the disk (packed-refs and loose files at one LSN, replaced by the
+// Refs are answered from memory alone: the image of the disk (a refs::RefImage at one LSN, replaced by the
 // materializer at the end of a batch) under the versions that are newer. Image and versions are looked at under one
 // mutex, so a read cannot fall between a version that left and an image that has not come. Files are read overlay, disk,
 // overlay again [hard case A13].
@@ -26,7 +26,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "objects/object_lookup.h"
-#include "refs/packed_refs.h"
+#include "refs/ref_image.h"
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
 #include "storage/file_system.h"
@@ -39,13 +39,11 @@
 
 namespace repotxn::txn {
 
-// The refs that the disk shows at materialized_lsn. Immutable. `loose` holds HEAD too.
-struct DiskRefs {
-  std::shared_ptr<const refs::PackedRefs> packed;
-  std::map<std::string, refs::RefValue> loose;
-  // Files that hold no value: damaged, or torn by a crash and about to be overwritten.
-  std::map<std::string, absl::Status> faults;
+// A repository's ref format, as a version.
+struct RefFormatState {
+  RefFormat format = RefFormat::kFiles;
 };
+inline int64_t StateBytes(const RefFormatState&) { return 0; }
 
 // What has to be known of a repository that is not open: the rest is on disk.
 struct ClosedRepository {
@@ -82,6 +80,8 @@ class RepositoryState {
   absl::StatusOr<std::optional<std::string>> NextRefBelow(absl::string_view name, absl::string_view after,
                                                           wal::Lsn at);
   absl::StatusOr<FileState> ReadFile(absl::string_view path, wal::Lsn at);
+  // Reads no refs, so it also works while they are damaged.
+  absl::StatusOr<RefFormat> RefFormatAt(wal::Lsn at) ABSL_LOCKS_EXCLUDED(mutex_, latch_);
   // The switch of txn/read_only.h. Reads its marker file only if IsKnownWritable() is false.
   absl::StatusOr<bool> IsReadOnly(wal::Lsn at);
   // True if the switch was found off and has not been set since. Takes no lock.
@@ -135,13 +135,17 @@ class RepositoryState {
   struct Changes {
     std::vector<std::pair<std::string, VersionTable<RefState>::Version>> refs;
     std::vector<std::pair<std::string, VersionTable<FileState>::Version>> files;
+    // Set if the refs have to be rewritten in this format.
+    std::optional<VersionTable<RefFormatState>::Version> ref_format = std::nullopt;
+
+    bool empty() const { return refs.empty() && files.empty() && !ref_format; }
   };
   Changes DirtyAt(wal::Lsn target) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // For the materializer, which holds the latch.
   struct Batch : Changes {
     wal::Lsn target;
-    std::shared_ptr<const DiskRefs> disk;
+    std::shared_ptr<const refs::RefImage> disk;
     // The batch before failed half way: the disk may differ from `disk`, so nothing is taken to be there already.
     bool is_rewrite = false;
   };
@@ -153,7 +157,7 @@ class RepositoryState {
   // Captures a file's content from disk before it is overwritten, when a snapshot older than its versions is in use.
   absl::Status CaptureFileBases(const Batch& batch, wal::Lsn oldest) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
   // The disk now equals batch.target and shows `disk`.
-  void FinishBatch(const Batch& batch, std::shared_ptr<const DiskRefs> disk, wal::Lsn oldest)
+  void FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk, wal::Lsn oldest)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
 
   // Why the directory could not be written the last time somebody tried: the repository is *set aside*, and takes no
@@ -166,13 +170,13 @@ class RepositoryState {
   void SetOwesDirectoryWork(bool owes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
   bool IsWorthATry(absl::Duration now) const ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // Whether a background round should leave the changes in memory for now. A batch may rewrite all of packed-refs, so a
-  // large file is rewritten only after a delay in proportion to its size, or once many of its refs have changed.
+  // Whether a background round should leave the changes in memory for now. A batch may rewrite the bulk of the refs, so a
+  // large one is rewritten only after a delay in proportion to its size, or once many of its refs have changed.
   bool ShouldPostponeBatch(absl::Duration now) const ABSL_LOCKS_EXCLUDED(mutex_);
-  // A background round has rewritten packed-refs, which now has `bytes`.
-  void NotePackedRefsWritten(size_t bytes, absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
+  // A background round has written `bytes` of the bulk.
+  void NoteBulkWritten(size_t bytes, absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
   // The refs on disk; null until they are read.
-  std::shared_ptr<const DiskRefs> disk_refs() const ABSL_LOCKS_EXCLUDED(mutex_);
+  std::shared_ptr<const refs::RefImage> disk_refs() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Whether refs are being packed here, and more than `loose_max` changed refs await the next batch. That batch then
   // rewrites packed-refs anyway, so further refs can go straight there.
@@ -182,7 +186,8 @@ class RepositoryState {
   void NoteRefsPacked() { were_refs_packed_.store(true, std::memory_order_relaxed); }
   // An upper bound on the size of NewestLooseRefs().
   int64_t loose_refs_bound() const ABSL_LOCKS_EXCLUDED(mutex_);
-  // Loose object refs of the newest state (HEAD and symbolic refs do not count), and their values.
+  // Loose object refs of the newest state (HEAD and symbolic refs do not count), and their values. None if the
+  // backend needs no packing or is about to change.
   absl::StatusOr<std::vector<refs::NamedRef>> NewestLooseRefs() ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Drops versions that were kept for snapshots below `oldest`.
@@ -211,6 +216,13 @@ class RepositoryState {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void SetCruft(Cruft cruft) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<FileState> ReadFileOnDisk(absl::string_view path);
+  absl::StatusOr<const refs::RefBackend*> BackendOnDisk() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether what the disk has at `path` belongs to a ref backend and is no file of the API. That depends on the format,
+  // and is always so while a conversion is due.
+  absl::StatusOr<bool> HoldsRefStorage(absl::string_view path) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<FileState> ReadFileUnlessRefStorage(absl::string_view path) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
+  Changes ChangesAt(wal::Lsn target) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void SetFault(absl::Status fault) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // Constant after construction.
@@ -237,9 +249,12 @@ class RepositoryState {
   storage::Mutex latch_{storage::MutexRank::kMaterializer};
 
   mutable storage::Mutex mutex_{storage::MutexRank::kOverlay};
-  std::shared_ptr<const DiskRefs> disk_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<const refs::RefImage> disk_ ABSL_GUARDED_BY(mutex_);
   VersionTable<RefState> refs_ ABSL_GUARDED_BY(mutex_);
   VersionTable<FileState> files_ ABSL_GUARDED_BY(mutex_);
+  // Has at most one name. A new format always comes with a version of `config` or with an adoption.
+  VersionTable<RefFormatState> formats_ ABSL_GUARDED_BY(mutex_);
+  wal::Lsn converted_lsn_ ABSL_GUARDED_BY(mutex_);  // of the newest version of formats_ that is on disk
   wal::Lsn changed_lsn_ ABSL_GUARDED_BY(mutex_);
   wal::Lsn materialized_lsn_ ABSL_GUARDED_BY(mutex_);
   // Target of a batch that was begun and not finished, else zero. The disk may show anything up to it, so that only a batch

@@ -29,8 +29,12 @@ FormatLevel FormatLevelOfPath(absl::string_view path) {
   return has_dot_name ? kDotPathFormatLevel : kBaseFormatLevel;
 }
 
+FormatLevel FormatLevelOf(RefFormat format) {
+  return format == RefFormat::kReftable ? kReftableFormatLevel : kBaseFormatLevel;
+}
+
 FormatLevel FormatLevelOf(const Manifest& manifest) {
-  FormatLevel level = kBaseFormatLevel;
+  FormatLevel level = manifest.note.ref_formats.empty() ? kBaseFormatLevel : kReftableFormatLevel;
   for (const Operation& operation : manifest.operations) {
     level = std::max(level, std::visit(OperationLevel{}, operation));
   }

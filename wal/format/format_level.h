@@ -23,10 +23,14 @@ using FormatLevel = uint32_t;
 inline constexpr FormatLevel kBaseFormatLevel = 1;
 // A component of the path of a repository or group may start with a dot.
 inline constexpr FormatLevel kDotPathFormatLevel = 2;
-inline constexpr FormatLevel kNewestFormatLevel = kDotPathFormatLevel;
+// A repository may store its refs as reftables, and an entry may change the ref format.
+inline constexpr FormatLevel kReftableFormatLevel = 3;
+inline constexpr FormatLevel kNewestFormatLevel = kReftableFormatLevel;
 
 // The lowest level that can record the path of a repository or group.
 FormatLevel FormatLevelOfPath(absl::string_view path);
+// The lowest level of a store with a repository in this format.
+FormatLevel FormatLevelOf(RefFormat format);
 // The lowest level that can record the manifest and its effects. Does not allocate.
 FormatLevel FormatLevelOf(const Manifest& manifest);
 

@@ -226,6 +226,12 @@ void Encode(const Note& note, MessageBuffer* out) {
   out->Bytes(M::kOriginFieldNumber, note.origin);
   for (const std::string& option : note.push_options) out->Element(M::kPushOptionsFieldNumber, option);
   out->Number(M::kFencesRequestFieldNumber, note.fences_request ? 1 : 0);
+  for (const RefFormatChange& change : note.ref_formats) {
+    out->Message(M::kRefFormatsFieldNumber, [&] {
+      out->Bytes(pb::RefFormatChange::kIdFieldNumber, change.id.bytes());
+      out->Number(pb::RefFormatChange::kFormatFieldNumber, static_cast<uint32_t>(change.format));
+    });
+  }
 }
 
 // --- Decoding. Takes strings out of the parsed message instead of copying them. ---
@@ -452,6 +458,11 @@ bool Decode(pb::Note* from, Note* note) {
     note->push_options.push_back(std::move(option));
   }
   note->fences_request = from->fences_request();
+  for (const pb::RefFormatChange& change : from->ref_formats()) {
+    RefFormatChange& to = note->ref_formats.emplace_back();
+    if (!Decode(change.id(), &to.id) || (change.format() != 1 && change.format() != 2)) return false;
+    to.format = static_cast<RefFormat>(change.format());
+  }
   return true;
 }
 

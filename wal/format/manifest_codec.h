@@ -23,7 +23,7 @@
 
 namespace repotxn::wal {
 
-// The level at which manifest.proto last gained a field. A manifest carries its own FormatLevelOf().
+// The level of a dropped list. A manifest carries its own FormatLevelOf().
 inline constexpr uint32_t kManifestFormatLevel = 1;
 // Limits of what is decoded; writers stay below them.
 inline constexpr int64_t kManifestBytesMax = 256 << 20;

@@ -1,0 +1,52 @@
+#include "refs/reftable/stubs.h"
+
+#include <string>
+
+#include "absl/strings/ascii.h"
+#include "refs/loose_refs.h"
+#include "refs/reftable/stack.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::refs::reftable {
+namespace {
+
+// Whether an error only says that the path is absent or is not a small regular file.
+bool IsOtherThanStub(const absl::Status& status) {
+  return absl::IsNotFound(status) || absl::IsFailedPrecondition(status) ||
+         absl::IsInvalidArgument(status) || absl::IsOutOfRange(status);
+}
+
+absl::StatusOr<bool> HasKind(storage::FileSystem& fs, const storage::StorePath& path,
+                             storage::FileKind kind) {
+  const absl::StatusOr<storage::FileInfo> info = fs.Stat(path);
+  if (IsOtherThanStub(info.status())) return false;
+  REPOTXN_RETURN_IF_ERROR(info.status());
+  return info->kind == kind;
+}
+
+// Without reftable/, such a file is a stray one in a repository of the files format.
+absl::StatusOr<bool> HasBranchesStub(storage::FileSystem& fs,
+                                     const storage::StorePath& repository) {
+  REPOTXN_ASSIGN_OR_RETURN(
+      const bool is_file, HasKind(fs, repository / kBranchesStubPath, storage::FileKind::kRegular));
+  if (!is_file) return false;
+  return HasKind(fs, repository / kDirectory, storage::FileKind::kDirectory);
+}
+
+}  // namespace
+
+absl::StatusOr<bool> HasStubs(storage::FileSystem& fs, const storage::StorePath& repository) {
+  const auto head = storage::ReadFile(fs, repository / kHeadText, kLooseRefBytesMax);
+  if (!head.ok() && !IsOtherThanStub(head.status())) return head.status();
+  if (head.ok() && absl::StripAsciiWhitespace(*head) == absl::StripAsciiWhitespace(kHeadStub)) {
+    return true;
+  }
+  return HasBranchesStub(fs, repository);
+}
+
+absl::Status RemoveBranchesStub(storage::FileSystem& fs, const storage::StorePath& repository) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_stub, HasBranchesStub(fs, repository));
+  return has_stub ? fs.Remove(repository / kBranchesStubPath) : absl::OkStatus();
+}
+
+}  // namespace repotxn::refs::reftable
