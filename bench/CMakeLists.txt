@@ -22,5 +22,6 @@ foreach(source ${benchmarks})
 endforeach()
 
 target_link_libraries(growth_bench PRIVATE nlohmann_json::nlohmann_json absl::str_format)
+target_link_libraries(reftable_bench PRIVATE repotxn_protocol absl::str_format)
 add_dependencies(growth_bench repotxnd)
 add_dependencies(connections_bench repotxnd)
