@@ -70,7 +70,7 @@ const std::vector<RouteRule>& Rules() {
   using enum Right;
   using enum PrefixRule;
   static const std::vector<RouteRule>* const rules = new std::vector<RouteRule>{
-      {"GET", "repositories", ListRepositories, kRead, kHandler, false, {"prefix", "after", "limit"}},
+      {"GET", "repositories", ListRepositories, kRead, kHandler, false, {"prefix", "after", "limit", "ref_formats"}},
       {"POST", "repositories", CreateRepository, kAdmin, kHandler, true},
       {"GET", "repositories/*", ShowRepository, kRead, kItem},
       {"DELETE", "repositories/*", DeleteRepository, kAdmin, kItem},
@@ -78,6 +78,7 @@ const std::vector<RouteRule>& Rules() {
       {"POST", "purge", PurgeRepository, kAdmin, kHandler, true, {}, OnRepeat::kReplay},
       {"POST", "undelete", UndeleteRepository, kAdmin, kHandler, true},
       {"POST", "repositories/-/move", MoveRepository, kAdmin, kOwner, true},
+      {"POST", "repositories/-/migrate", MigrateRepository, kAdmin, kOwner, true},
       {"GET", "repositories/-/read-only", GetReadOnly, kRead, kOwner},
       {"PUT", "repositories/-/read-only", PutReadOnly, kAdmin, kOwner, true},
       {"POST", "repositories/-/fork", ForkRepository, kAdmin, kOwner, true},

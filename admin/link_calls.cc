@@ -11,16 +11,17 @@ absl::StatusOr<Reply> ForkRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   REPOTXN_ASSIGN_OR_RETURN(const std::string text, fields.String("path"));
   REPOTXN_ASSIGN_OR_RETURN(auto prefixes, fields.OptionalStrings("ref_prefixes"));
+  txn::ForkOptions options;
+  REPOTXN_ASSIGN_OR_RETURN(options.ref_format, ReadRefFormatField(fields));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, text));
-  txn::ForkOptions options;
   if (prefixes) options.ref_prefixes = *std::move(prefixes);
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId source, OpenOwner(matched, transaction));
     return transaction.ForkRepository(source, path, options).status();
   };
   Reply reply = Commit(matched.store, matched.call, body, 201);
-  AddRowAt(matched, path, reply);
+  AddNewRowAt(matched, path, reply);
   return reply;
 }
 

@@ -1,5 +1,7 @@
 // Repositories: create, list, show, delete, bring back, move.
 #include <algorithm>
+#include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -56,6 +58,21 @@ absl::Status CheckDeletedIsCovered(const Matched& matched, const RepositoryId& i
   return absl::c_any_of(rows, is_it) ? absl::OkStatus() : absl::NotFoundError("no deleted repository has this id");
 }
 
+// AddRowAt(). Returns the ref format, if it was added.
+std::optional<RefFormat> AddRowAndRefFormat(const Matched& matched, const txn::RepositoryPath& path, Reply& reply) {
+  if (!reply.ok() || !reply.body.contains("lsn")) return std::nullopt;
+  const auto transaction = BeginRead(matched.store, matched.call);
+  if (!transaction.ok()) return std::nullopt;
+  const absl::StatusOr<RepositoryId> id = (*transaction)->OpenRepository(path);
+  if (!id.ok()) return std::nullopt;
+  const absl::StatusOr<txn::RepositoryInfo> row = (*transaction)->Describe(*id);
+  // A newer row may be that of another repository, which has taken the path since.
+  const auto lsn = reply.body["lsn"].get<uint64_t>();
+  if (!row.ok() || (lsn != 0 && row->version.value() > lsn)) return std::nullopt;
+  AddRow(*row, reply.body);
+  return AddRefFormat(**transaction, *id, reply.body);
+}
+
 }  // namespace
 
 absl::StatusOr<std::vector<txn::RepositoryInfo>> ListCovered(const Matched& matched, const std::string& begins_with,
@@ -83,31 +100,35 @@ void AddRow(const txn::RepositoryInfo& row, Json& body) {
 }
 
 void AddRowAt(const Matched& matched, const txn::RepositoryPath& path, Reply& reply) {
-  if (!reply.ok() || !reply.body.contains("lsn")) return;
-  const auto read = [&]() -> absl::StatusOr<txn::RepositoryInfo> {
-    REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction->OpenRepository(path));
-    return transaction->Describe(id);
-  };
-  const absl::StatusOr<txn::RepositoryInfo> row = read();
-  // A newer row may be that of another repository, which has taken the path since.
-  const auto lsn = reply.body["lsn"].get<uint64_t>();
-  if (row.ok() && (lsn == 0 || row->version.value() <= lsn)) AddRow(*row, reply.body);
+  AddRowAndRefFormat(matched, path, reply);
+}
+
+void AddNewRowAt(const Matched& matched, const txn::RepositoryPath& path, Reply& reply) {
+  const std::optional<RefFormat> format = AddRowAndRefFormat(matched, path, reply);
+  if (format && *format != RefFormat::kFiles) ConvertDirectory(matched, path, *format, reply);
 }
 
 absl::StatusOr<Reply> ListRepositories(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const int limit, LimitOf(matched.call));
   const std::string prefix = QueryOr(matched.call, "prefix", "");
   const std::string after = QueryOr(matched.call, "after", "");
+  const std::string ref_formats = QueryOr(matched.call, "ref_formats", "false");
+  if (ref_formats != "true" && ref_formats != "false") return FieldError("invalid value: expected true or false", "ref_formats");
   // One more than asked for tells whether there is a next page.
   REPOTXN_ASSIGN_OR_RETURN(auto rows, ListCovered(matched, prefix, after, limit + 1));
   Reply reply;
   reply.body["repositories"] = Json::array();
   const bool has_more = rows.size() > static_cast<size_t>(limit);
   if (has_more) rows.resize(static_cast<size_t>(limit));
+  // The catalogue does not have the ref format, so it costs a look at each directory.
+  std::unique_ptr<txn::Transaction> transaction;
+  if (ref_formats == "true") {
+    REPOTXN_ASSIGN_OR_RETURN(transaction, BeginRead(matched.store, matched.call));
+  }
   for (const txn::RepositoryInfo& row : rows) {
     Json item;
     AddRow(row, item);
+    if (transaction != nullptr) AddRefFormat(*transaction, row.id, item);
     reply.body["repositories"].push_back(std::move(item));
   }
   if (has_more) reply.body["next"] = rows.back().path;
@@ -121,6 +142,8 @@ absl::StatusOr<Reply> CreateRepository(const Matched& matched) {
   txn::CreateOptions options;
   REPOTXN_ASSIGN_OR_RETURN(options.head_target, fields.StringOr("head", options.head_target));
   REPOTXN_ASSIGN_OR_RETURN(const bool ensure, fields.BoolOr("ensure", false));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RefFormat> ref_format, ReadRefFormatField(fields));
+  options.ref_format = ref_format.value_or(options.ref_format);
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, text));
   REPOTXN_ASSIGN_OR_RETURN(options.format, ParseObjectFormat(absl::AsciiStrToLower(format)));
@@ -129,7 +152,7 @@ absl::StatusOr<Reply> CreateRepository(const Matched& matched) {
                   : transaction.CreateRepository(path, options).status();
   };
   Reply reply = Commit(matched.store, matched.call, body, 201);
-  AddRowAt(matched, path, reply);
+  AddNewRowAt(matched, path, reply);
   return reply;
 }
 
@@ -143,6 +166,7 @@ absl::StatusOr<Reply> ShowRepository(const Matched& matched) {
                            transaction->ReadRef(id, refs::RefName::Head()));
   Reply reply;
   AddRow(row, reply.body);
+  AddRefFormat(*transaction, id, reply.body);
   SetBytes(reply.body, "head", head.ToString());
   REPOTXN_ASSIGN_OR_RETURN(reply.body["read_only"], txn::IsReadOnly(*transaction, id));
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, transaction->Alternates(id));

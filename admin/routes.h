@@ -5,6 +5,7 @@
 #define REPOTXN_ADMIN_ROUTES_H_
 
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -13,12 +14,14 @@
 #include "absl/strings/string_view.h"
 #include "admin/call.h"
 #include "refs/ref_value.h"
+#include "storage/ref_format.h"
 #include "txn/repository_path.h"
 #include "txn/store.h"
 
 namespace repotxn::admin {
 
 struct BackupHost;
+class JsonFields;
 
 // A call with the parts of its path.
 struct Matched {
@@ -44,6 +47,8 @@ absl::StatusOr<Reply> PurgeRepository(const Matched& matched);
 absl::StatusOr<Reply> MoveRepository(const Matched& matched);
 absl::StatusOr<Reply> GetReadOnly(const Matched& matched);
 absl::StatusOr<Reply> PutReadOnly(const Matched& matched);
+// ref_format_calls.cc
+absl::StatusOr<Reply> MigrateRepository(const Matched& matched);
 // link_calls.cc
 absl::StatusOr<Reply> ForkRepository(const Matched& matched);
 absl::StatusOr<Reply> CreatePool(const Matched& matched);
@@ -107,6 +112,15 @@ absl::StatusOr<RepositoryId> OpenOwner(const Matched& matched, txn::Transaction&
 void AddRow(const txn::RepositoryInfo& row, Json& body);
 // Adds the row of the repository at `path` to a committed reply; leaves it out when it is gone by now.
 void AddRowAt(const Matched& matched, const txn::RepositoryPath& path, Reply& reply);
+// The same for a new repository. One that does not have the skeleton's ref format is converted first.
+void AddNewRowAt(const Matched& matched, const txn::RepositoryPath& path, Reply& reply);
+// The field `ref_format`; nothing if it is absent.
+absl::StatusOr<std::optional<RefFormat>> ReadRefFormatField(JsonFields& fields);
+// Adds `ref_format` to `body` and returns it. It is null if the directory cannot be read, which must not hide the row.
+std::optional<RefFormat> AddRefFormat(txn::Transaction& transaction, const RepositoryId& id, Json& body);
+// For a committed reply: brings this node's directory of the repository to `format` now. A failure only adds `warning`,
+// because the commit stands and the background tries again.
+void ConvertDirectory(const Matched& matched, const txn::RepositoryPath& path, RefFormat format, Reply& reply);
 // "absent", "ref: <name>" or an object id in hex: as RefValue::ToString() writes it.
 absl::StatusOr<refs::RefValue> ParseRefValue(const std::string& text);
 

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
@@ -9,6 +10,7 @@
 #include "absl/strings/str_split.h"
 #include "cli/verb_groups.h"
 #include "storage/object_id.h"
+#include "storage/ref_format.h"
 #include "storage/setting_value.h"
 #include "storage/status_macros.h"
 #include "txn/housekeeping_plan.h"
@@ -59,6 +61,7 @@ CallOr RepoCreate(const Arguments& a) {
   Json body = {{"path", a.Operand(0)}};
   if (a.options.count("object-format") > 0) body["format"] = a.Option("object-format");
   if (a.options.count("head") > 0) body["head"] = a.Option("head");
+  if (a.options.count("ref-format") > 0) body["ref_format"] = a.Option("ref-format");
   call.body = Body(body);
   return call;
 }
@@ -95,8 +98,21 @@ CallOr RepoReadOnly(const Arguments& a) {
 }
 CallOr RepoFork(const Arguments& a) {
   Call call = Of("POST", Repository(a, "fork"), a);
-  call.body = Body({{"path", a.Operand(1)}});
+  Json body = {{"path", a.Operand(1)}};
+  if (a.options.count("ref-format") > 0) body["ref_format"] = a.Option("ref-format");
+  call.body = Body(body);
   return call;
+}
+CallOr RepoMigrate(const Arguments& a) {
+  if (a.options.count("ref-format") == 0) {
+    return absl::InvalidArgumentError("repo migrate needs --ref-format files or --ref-format reftable");
+  }
+  Call call = Of("POST", Repository(a, "migrate"), a);
+  call.body = Body({{"ref_format", a.Option("ref-format")}});
+  return call;
+}
+std::string MigrateHeading(const Json& body) {
+  return body.value("changed", true) ? "" : "the repository already has this ref format; nothing changed\n";
 }
 CallOr RepoPool(const Arguments& a) {
   Call call = Of("POST", Repository(a, "pool"), a);
@@ -343,6 +359,9 @@ absl::Status CheckOption(const std::string& name, std::string& value) {
   if (name == "object-format" && !ParseObjectFormat(value).ok()) {
     return absl::InvalidArgumentError("invalid value for --object-format: expected sha1 or sha256");
   }
+  if (name == "ref-format" && !ParseRefFormat(absl::AsciiStrToLower(value)).ok()) {
+    return absl::InvalidArgumentError("invalid value for --ref-format: expected files or reftable");
+  }
   if (name == "limit" && (!absl::SimpleAtoi(value, &number) || number < 1)) {
     return absl::InvalidArgumentError("invalid value for --limit: expected a positive number");
   }
@@ -366,11 +385,11 @@ VerbGroup BasicVerbs() {
   const std::string id = "request-id";
   std::vector<AdminVerb> verbs = {
       {{{"repo", "create"}, "create a repository and its parent groups",
-        {"PATH"}, 1, {"object-format", "head", id}}, RepoCreate, "", {}, ""},
+        {"PATH"}, 1, {"object-format", "ref-format", "head", id}}, RepoCreate, "", {}, ""},
       {{{"repo", "list"}, "list repositories: id, object format, path",
         {}, 0, {"prefix", "after", "limit"}},
        RepoList, "repositories", {"id", "format", "path"}, "after"},
-      {{{"repo", "show"}, "show a repository: id, format, partition, HEAD, links, refs",
+      {{{"repo", "show"}, "show a repository: id, formats, partition, HEAD, links, refs",
         {"PATH"}, 1, {}}, RepoShow, "", {"id", "path"}, ""},
       {{{"repo", "delete"}, "delete a repository and free its path; prints the id for undelete",
         {"PATH"}, 1, {id}}, RepoDelete, "", {}, ""},
@@ -386,7 +405,9 @@ VerbGroup BasicVerbs() {
       {{{"repo", "read-only"}, "show or set whether a repository refuses all changes",
         {"PATH", "on|off"}, 1, {id}}, RepoReadOnly, "", {}, ""},
       {{{"repo", "fork"}, "create NEW-PATH with the refs of PATH, borrowing its objects",
-        {"PATH", "NEW-PATH"}, 2, {id}}, RepoFork, "", {}, ""},
+        {"PATH", "NEW-PATH"}, 2, {"ref-format", id}}, RepoFork, "", {}, ""},
+      {{{"repo", "migrate"}, "convert a repository's refs to --ref-format; pushes and fetches continue",
+        {"PATH"}, 1, {"ref-format", id}}, RepoMigrate, "", {}, ""},
       {{{"repo", "pool"}, "create a pool with all objects of PATH, and link PATH to it",
         {"PATH", "POOL-PATH"}, 2, {id}}, RepoPool, "", {}, ""},
       {{{"repo", "link"}, "borrow the objects of a pool",
@@ -473,6 +494,7 @@ VerbGroup BasicVerbs() {
   };
   for (AdminVerb& verb : verbs) {
     if (verb.call == HousekeepingStatus) verb.heading = PauseHeading;
+    if (verb.call == RepoMigrate) verb.heading = MigrateHeading;
   }
   return {std::move(verbs)};
 }

@@ -73,7 +73,7 @@ absl::Status ReadAdminVerb(const AdminVerb& verb, const std::vector<std::string>
     }
   }
   if (!command.git_program.empty() && !command.server.empty()) {
-    return Usage("--git-program requires --store");
+    return Usage("--git-program requires --store; to choose a server's Git, start repotxnd with --git-program");
   }
   command.token_file = TakePathOption(options, "token-file");
   command.tls_ca = TakePathOption(options, "tls-ca");

@@ -165,6 +165,10 @@ Json NoteToJson(const wal::Note& note) {
         {{"repository", removed.id.ToHex()}, {"objects", removed.oids.size()}});
   }
   json["fences_request"] = note.fences_request;
+  json["ref_formats"] = Json::array();
+  for (const wal::RefFormatChange& change : note.ref_formats) {
+    json["ref_formats"].push_back({{"repository", change.id.ToHex()}, {"ref_format", std::string(RefFormatName(change.format))}});
+  }
   return json;
 }
 
@@ -184,6 +188,11 @@ std::string Summary(const wal::Manifest& manifest) {
   }
   if (!manifest.note.ref_changes.empty()) {
     absl::StrAppend(&text, text.empty() ? "" : ", ", "refs ", manifest.note.ref_changes.size());
+  }
+  std::map<RefFormat, int> formats;
+  for (const wal::RefFormatChange& change : manifest.note.ref_formats) ++formats[change.format];
+  for (const auto& [format, count] : formats) {
+    absl::StrAppend(&text, text.empty() ? "" : ", ", "ref_format_", RefFormatName(format), " ", count);
   }
   if (manifest.note.fences_request) absl::StrAppend(&text, text.empty() ? "" : ", ", "fence");
   return text.empty() ? "nothing" : text;

@@ -125,6 +125,8 @@ ExitCode ShowReply(const AdminVerb& verb, bool json, const admin::Reply& reply, 
     WriteText(verb, reply.body, out);
   }
   if (is_refusal) Complain(verb, reply.body, err);
+  if (reply.body.contains("warning"))
+    err << "repotxn: warning: " << PrintableValue(reply.body["warning"]) << "\n";
   if (!json && !is_refusal && verb.name() == "consumers list" &&
       reply.body.at("consumers").empty() && storage::IsErrorTerminal()) {
     err << "repotxn: there are no consumers\n";

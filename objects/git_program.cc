@@ -143,17 +143,18 @@ std::string HookSearchPath() { return CurrentProgramChoice().hook_search_path; }
 absl::Status RequireGit(std::pair<int, int> oldest, absl::string_view purpose) {
   if (oldest <= kOldestGit) return absl::OkStatus();
   ProgramChoice choice = CurrentProgramChoice();
-  if (!choice.version) {
+  // Git may have been upgraded since it was found too old, as the error advises.
+  if (!choice.version || *choice.version < oldest) {
     REPOTXN_ASSIGN_OR_RETURN(choice.version, AskForVersion(choice.program));
     SharedProgramChoice& shared = TheProgramChoice();
     const std::lock_guard lock(shared.mutex);
-    if (!shared.choice.version) shared.choice.version = choice.version;
+    if (shared.choice.program == choice.program) shared.choice.version = choice.version;
   }
   if (*choice.version >= oldest) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
       purpose, " needs Git ", oldest.first, ".", oldest.second, " or later, but this is Git ",
       choice.version->first, ".", choice.version->second,
-      ": install a newer Git, or name one with --git-program"));
+      ": upgrade it, or start repotxnd or `repotxn --store` with --git-program"));
 }
 
 absl::StatusOr<bool> IsFsckMessageId(absl::string_view name) {

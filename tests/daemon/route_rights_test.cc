@@ -159,6 +159,8 @@ std::vector<RouteCase> RouteCases() {
       {"purge", kAdmin, kInside, R"(POST /api/purge {"repository":"%"})", 200, remove},
       {"undelete", kAdmin, kInside, R"(POST /api/undelete {"id":"%","path":"$/b"})", 200, remove},
       {"repositories/-/move", kAdmin, kInside, "POST" + r + R"(/-/move {"to":"$/b"})"},
+      {"repositories/-/migrate", kAdmin, kInside,
+       "POST" + r + R"(/-/migrate {"ref_format":"files"})"},
       {"repositories/-/read-only", kRead, kInside, "GET" + r + "/-/read-only"},
       {"repositories/-/read-only", kAdmin, kInside,
        "PUT" + r + R"(/-/read-only {"read_only":true})"},
