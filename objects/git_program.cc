@@ -1,5 +1,6 @@
 #include "objects/git_program.h"
 
+#include <atomic>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -23,6 +24,8 @@ namespace {
 
 constexpr absl::string_view kSystemSearchPath = "/usr/local/bin:/usr/bin:/bin";
 constexpr std::pair<int, int> kOldestGit = {2, 39};
+
+std::atomic<int> git_requirement_waivers = 0;
 
 // Returns `search_path`, with the directory of `git` in front unless a lookup finds it anyway.
 std::string SearchPathLeadingTo(const std::string& git, absl::string_view search_path) {
@@ -140,8 +143,11 @@ std::string GitProgram() { return CurrentProgramChoice().program; }
 std::string GitSearchPath() { return CurrentProgramChoice().git_search_path; }
 std::string HookSearchPath() { return CurrentProgramChoice().hook_search_path; }
 
+GitRequirementWaiver::GitRequirementWaiver() { ++git_requirement_waivers; }
+GitRequirementWaiver::~GitRequirementWaiver() { --git_requirement_waivers; }
+
 absl::Status RequireGit(std::pair<int, int> oldest, absl::string_view purpose) {
-  if (oldest <= kOldestGit) return absl::OkStatus();
+  if (oldest <= kOldestGit || git_requirement_waivers > 0) return absl::OkStatus();
   ProgramChoice choice = CurrentProgramChoice();
   // Git may have been upgraded since it was found too old, as the error advises.
   if (!choice.version || *choice.version < oldest) {

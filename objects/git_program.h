@@ -18,6 +18,16 @@ std::string GitProgram();
 // errors of RunGit().
 absl::Status RequireGit(std::pair<int, int> oldest, absl::string_view purpose);
 
+// While an object of this class exists, RequireGit() succeeds without asking the program. It is for
+// tests of stores on an in-memory file system, in which no Git can run.
+class GitRequirementWaiver {
+ public:
+  GitRequirementWaiver();
+  ~GitRequirementWaiver();
+  GitRequirementWaiver(const GitRequirementWaiver&) = delete;
+  GitRequirementWaiver& operator=(const GitRequirementWaiver&) = delete;
+};
+
 // Whether the program knows `name`, in lower case, as the id of an fsck message. The first call
 // asks the program, and returns the errors of RunGit().
 absl::StatusOr<bool> IsFsckMessageId(absl::string_view name);

@@ -9,6 +9,7 @@
 // Both ways in which the log moves are played: *planned*, the owner hands it over; *by loss*, another node takes it and the owner
 // knows nothing of it. One thread, a sequencer in memory: a pair that fails fails again.
 #include <algorithm>
+#include <cstdlib>
 #include <map>
 #include <memory>
 #include <string>
@@ -54,11 +55,12 @@ Alone RunAlone(const Operation& operation) {
 struct SerialOnNodes {
   std::string told_first, told_second;
   std::string after_first, after_both;
+  RefFormat format = RefFormat::kFiles;  // of the cast
 };
-SerialOnNodes RunSeriallyOnNodes(const Operation& first, const Operation& second) {
+SerialOnNodes RunSeriallyOnNodes(const Operation& first, const Operation& second, RefFormat format = RefFormat::kFiles) {
   World world(3);
   EXPECT_THAT(world.Open(), IsOk());
-  const Cast cast = SetTheStage(world);
+  const Cast cast = SetTheStage(world, format);
   const auto run = [&](const Operation& operation) {
     const auto txn = world.Begin();
     const std::string told = operation.act(cast, *txn);
@@ -66,6 +68,7 @@ SerialOnNodes RunSeriallyOnNodes(const Operation& first, const Operation& second
     return told;
   };
   SerialOnNodes serial;
+  serial.format = format;
   serial.told_first = run(first);
   serial.after_first = NamedState(world);
   serial.told_second = run(second);
@@ -76,15 +79,23 @@ SerialOnNodes RunSeriallyOnNodes(const Operation& first, const Operation& second
 // Two nodes with the cast of every race; node 0 owns the log.
 class TwoNodes {
  public:
-  TwoNodes() : nodes_(2, 3) {
+  explicit TwoNodes(RefFormat format = RefFormat::kFiles) : nodes_(2, 3) {
     EXPECT_THAT(nodes_.Found(), IsOk());
-    cast_ = SetTheStage(world(0));
+    cast_ = SetTheStage(world(0), format);
     EXPECT_THAT(nodes_.FollowAll(), IsOk());
     for (int n = 0; n < 10; ++n) world(1).PutObject(cast_.m, MakeCommit(n));
   }
   World& world(size_t node) { return nodes_.world(node); }
   Replicas& nodes() { return nodes_; }
   const Cast& cast() const { return cast_; }
+
+  // Leaves the cast as it was.
+  void RaiseFormatLevel() {
+    for (const RefFormat format : {cast_.other_format(), cast_.format}) {
+      EXPECT_THAT(world(0).store().Run({}, [&](Transaction& txn) { return txn.SetRefFormat(cast_.b, format); }).status, IsOk());
+    }
+    EXPECT_THAT(nodes_.FollowAll(), IsOk());
+  }
 
   // A transaction that has done `operation` and is not committed.
   struct Open {
@@ -157,7 +168,7 @@ void ExpectOver(const TwoNodes::Open& open, const Operation& operation, absl::St
 
 // `second` begins where the log is, `first` commits where it has gone to, then `second` tries to end.
 void RaceWithTheNextOwner(const Operation& first, const Operation& second, Move move, const SerialOnNodes& serial) {
-  TwoNodes two;
+  TwoNodes two(serial.format);
   const TwoNodes::Open late = two.Begin(0, second);
   const TwoNodes::Open later = two.Begin(0, second);
   two.MoveLog(0, 1, move);
@@ -181,7 +192,9 @@ void RaceWithTheNextOwner(const Operation& first, const Operation& second, Move 
 // `second` begins on a node that follows, `first` commits where the log is, then the log comes to the node of `second`. By loss:
 // nobody was told what became of `first`.
 void RaceWithTheOwnerBefore(const Operation& first, const Operation& second, Move move, const SerialOnNodes& serial) {
-  TwoNodes two;
+  TwoNodes two(serial.format);
+  // The first migration raises the format level with a proposal of its own, which would take the faults meant for the commit.
+  if (absl::StartsWith(first.name, "SetRefFormat")) two.RaiseFormatLevel();
   const TwoNodes::Open late = two.Begin(1, second);
   const TwoNodes::Open winner = two.Begin(0, first);
   const bool is_unanswered = move == Move::kByLoss && RunAlone(first).changes;
@@ -223,6 +236,24 @@ TEST_P(NodeRaceTest, EqualsSerialExecutionWhereverTheLogGoes) {
 }
 INSTANTIATE_TEST_SUITE_P(Race, NodeRaceTest, ::testing::ValuesIn(AllOperations()),
                          [](const auto& parameter) { return parameter.param.name; });
+
+// Each operation on the format meets every fourth operation that reaches the ref backend; with REPOTXN_RACE_ALL=1, all of them.
+TEST(NodeRefFormatRaceTest, EqualsSerialExecutionWhereverTheLogGoes) {
+  const objects::GitRequirementWaiver waiver;
+  const size_t stride = std::getenv("REPOTXN_RACE_ALL") != nullptr ? 1 : REPOTXN_SANITIZED != 0 ? 16 : 4;
+  const std::vector<Operation> others = BackendOperations();
+  size_t offset = 0;
+  unsigned pair = 0;
+  for (const Operation& mine : RefFormatOperations()) {
+    for (size_t i = offset++ % stride; i < others.size(); i += stride, ++pair) {
+      const RefFormat format = (pair & 1) != 0 ? RefFormat::kFiles : RefFormat::kReftable;
+      const Move move = (pair & 2) != 0 ? Move::kPlanned : Move::kByLoss;
+      SCOPED_TRACE(absl::StrCat(mine.name, " and ", others[i].name, " in ", RefFormatName(format)));
+      RaceWithTheNextOwner(others[i], mine, move, RunSeriallyOnNodes(others[i], mine, format));
+      RaceWithTheOwnerBefore(mine, others[i], move, RunSeriallyOnNodes(mine, others[i], format));
+    }
+  }
+}
 
 // What a transaction decides for itself, on nodes that follow and on those that did own the log.
 

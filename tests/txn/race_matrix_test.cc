@@ -5,6 +5,7 @@
 // final state must be those of running one after the other in commit order; when the second is aborted, the state must
 // be that of the first alone, and running them serially must have told the second something else (or it stands in the
 // list of conflicts by design, kByDesign).
+#include <cstdlib>
 #include <string>
 #include <vector>
 
@@ -20,9 +21,9 @@ namespace {
 
 // A store with the cast of every race.
 struct Stage {
-  explicit Stage(uint64_t seed) : world(seed) {
+  explicit Stage(uint64_t seed, RefFormat format = RefFormat::kFiles) : world(seed) {
     EXPECT_THAT(world.Open(SmallOptions()), IsOk());
-    cast = SetTheStage(world);
+    cast = SetTheStage(world, format);
   }
   std::string State() { return NamedState(world); }
   World world;
@@ -99,6 +100,14 @@ constexpr ByDesign kByDesign[] = {
     // A link reads the borrowers of its member, whose chains it makes longer.
     {"ForkRepository", "LinkAlternateBack"},
     {"DeleteBorrower", "LinkAlternateBack"},
+    // The lock on `config` also covers the ref format, which a fork inherits.
+    {"SetRefFormat", "SetRefFormat"},
+    {"SetRefFormatOfPool", "SetRefFormatOfPool"},
+    {"SetRefFormat", "EditConfig"},
+    {"EditConfig", "SetRefFormat"},
+    {"EditConfig", "EditConfig"},
+    {"EditConfig", "ReadRefFormat"},
+    {"SetRefFormatOfPool", "ForkRepository"},
 };
 
 bool IsByDesign(const std::string& first, const std::string& second) {
@@ -153,6 +162,62 @@ TEST_P(RaceMatrixTest, EqualsSerialExecutionInBothOrders) {
 }
 INSTANTIATE_TEST_SUITE_P(Race, RaceMatrixTest, ::testing::ValuesIn(AllOperations()),
                          [](const auto& parameter) { return parameter.param.name; });
+
+// Everything that the clients of a race see, and the state that it leaves apart from the text of `config`.
+std::string RaceTranscript(const Operation& first, const Operation& second, RefFormat format) {
+  Stage stage(3, format);
+  const auto one = stage.world.Begin();
+  const auto two = stage.world.Begin();
+  std::vector<std::string> lines = {first.act(stage.cast, *one), second.act(stage.cast, *two)};
+  for (Transaction* txn : {one.get(), two.get()}) {
+    const txn::CommitResult result = txn->Commit();
+    const auto conflict = locks::ConflictDetailOf(result.status);
+    lines.push_back(absl::StrCat(Text(result.status), result.lsn == wal::Lsn() ? " " : " with an entry ",
+                                 conflict ? conflict->rule_text() : ""));
+  }
+  EXPECT_THAT(stage.world.store().Materialize(), IsOk());
+  for (const absl::string_view line : absl::StrSplit(stage.State(), '\n')) {
+    if (!absl::StartsWith(line, "config ")) lines.emplace_back(line);
+  }
+  return absl::StrJoin(lines, "\n");
+}
+
+// REPOTXN_RACE_ALL=1 races every operation. By default only those that reach the ref backend race.
+class RefFormatRaceTest : public ::testing::Test {
+ protected:
+  static std::vector<Operation> Operations() {
+    if (std::getenv("REPOTXN_RACE_ALL") == nullptr) return BackendOperations();
+    std::vector<Operation> all = AllOperations();
+    for (Operation& operation : RefFormatOperations()) all.push_back(std::move(operation));
+    return all;
+  }
+  bool IsNextPairRaced() { return pairs_++ % (REPOTXN_SANITIZED != 0 ? 7 : 1) == 0; }
+
+ private:
+  const objects::GitRequirementWaiver waiver_;
+  int pairs_ = 0;
+};
+
+TEST_F(RefFormatRaceTest, MigrationsEqualSerialExecution) {
+  for (const Operation& mine : RefFormatOperations()) {
+    for (const Operation& other : Operations()) {
+      if (!IsNextPairRaced()) continue;
+      Race(mine, other);
+      Race(other, mine);
+    }
+  }
+}
+
+TEST_F(RefFormatRaceTest, VerdictsAreTheSameInBothFormats) {
+  const std::vector<Operation> operations = Operations();
+  for (const Operation& first : operations) {
+    for (const Operation& second : operations) {
+      if (!IsNextPairRaced()) continue;
+      EXPECT_EQ(RaceTranscript(first, second, RefFormat::kReftable), RaceTranscript(first, second, RefFormat::kFiles))
+          << first.name << " before " << second.name;
+    }
+  }
+}
 
 }  // namespace
 }  // namespace repotxn::testing

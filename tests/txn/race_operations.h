@@ -19,6 +19,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "objects/git_program.h"
 #include "tests/txn/crash_sweep.h"
 #include "txn/ref_selection.h"
 
@@ -30,11 +31,19 @@ using txn::Transaction;
 // A repository that much happens to, a pool, its borrower, and one that is deleted.
 struct Cast {
   RepositoryId m, p, b, d;
+  RefFormat format = RefFormat::kFiles;  // of these, and of the repositories that operations create
+
+  txn::CreateOptions options() const { return {.ref_format = format}; }
+  RefFormat other_format() const { return format == RefFormat::kFiles ? RefFormat::kReftable : RefFormat::kFiles; }
 };
 
-inline Cast SetTheStage(World& world) {
-  const Cast cast = {world.Create("g/m"), world.Create("g/p"), world.Create("g/b"), world.Create("g/d")};
+// Reftable needs an objects::GitRequirementWaiver or a current Git.
+inline Cast SetTheStage(World& world, RefFormat format = RefFormat::kFiles) {
+  const Cast cast = {world.Create("g/m"), world.Create("g/p"), world.Create("g/b"), world.Create("g/d"), format};
   const txn::CommitResult made = world.store().Run({}, [&](Transaction& txn) -> absl::Status {
+    if (format != RefFormat::kFiles) {
+      for (const RepositoryId& id : {cast.m, cast.p, cast.b, cast.d}) REPOTXN_RETURN_IF_ERROR(txn.SetRefFormat(id, format));
+    }
     REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(cast.m, {.name = Branch("main"), .value = World::At(1)}));
     REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(cast.m, {.name = Branch("old"), .value = World::At(1)}));
     REPOTXN_RETURN_IF_ERROR(txn.PutFile(cast.m, "info/x", {"x", 0644}));
@@ -45,6 +54,10 @@ inline Cast SetTheStage(World& world) {
     return txn.DeleteRepository(cast.d);
   });
   EXPECT_THAT(made.status, IsOk());
+  // Otherwise the races would read these refs from memory and never from a table.
+  if (format != RefFormat::kFiles) {
+    EXPECT_THAT(world.store().Materialize(), IsOk());
+  }
   return cast;
 }
 
@@ -94,14 +107,14 @@ inline Operation Reader(const std::string& name, const Act& act) {
 inline std::vector<Operation> NameSpaceOperations() {
   const auto path = [](const char* text) { return Path(text); };
   return {
-      {"CreateRepository", [=](const Cast&, Transaction& t) { return Told(t.CreateRepository(path("n/r"), {})); }},
+      {"CreateRepository", [=](const Cast& s, Transaction& t) { return Told(t.CreateRepository(path("n/r"), s.options())); }},
       {"CreateRepositoryInGroup",
-       [=](const Cast&, Transaction& t) { return Told(t.CreateRepository(path("e/r"), {})); }},
+       [=](const Cast& s, Transaction& t) { return Told(t.CreateRepository(path("e/r"), s.options())); }},
       {"CreateRepositoryBelow",
-       [=](const Cast&, Transaction& t) { return Told(t.CreateRepository(path("n/r/s"), {})); }},
-      {"EnsureRepository", [=](const Cast&, Transaction& t) { return Told(t.EnsureRepository(path("n/r"), {})); }},
+       [=](const Cast& s, Transaction& t) { return Told(t.CreateRepository(path("n/r/s"), s.options())); }},
+      {"EnsureRepository", [=](const Cast& s, Transaction& t) { return Told(t.EnsureRepository(path("n/r"), s.options())); }},
       Reader("EnsureRepositoryThatIs",
-             [=](const Cast&, Transaction& t) { return Told(t.EnsureRepository(path("g/m"), {})); }),
+             [=](const Cast& s, Transaction& t) { return Told(t.EnsureRepository(path("g/m"), s.options())); }),
       Reader("OpenRepository", [=](const Cast&, Transaction& t) { return Told(t.OpenRepository(path("g/m"))); }),
       Reader("OpenRepositoryThatIsNot",
              [=](const Cast&, Transaction& t) { return Told(t.OpenRepository(path("n/r"))); }),
@@ -238,6 +251,33 @@ inline std::vector<Operation> KeyOperations() {
         return told;
       }),
   };
+}
+
+// Operations on the ref format and on `config`, which declares it. Their results are the same in both formats.
+// They need an objects::GitRequirementWaiver or a current Git, so AllOperations() leaves them out.
+inline std::vector<Operation> RefFormatOperations() {
+  return {
+      Reader("ReadRefFormat", [](const Cast& s, Transaction& t) -> std::string {
+        const auto format = t.ReadRefFormat(s.m);
+        return !format.ok() ? Text(format.status()) : *format == s.format ? "initial" : "migrated";
+      }),
+      {"SetRefFormat", [](const Cast& s, Transaction& t) { return Text(t.SetRefFormat(s.m, s.other_format())); }},
+      {"SetRefFormatOfPool", [](const Cast& s, Transaction& t) { return Text(t.SetRefFormat(s.p, s.other_format())); }},
+      {"EditConfig", [](const Cast& s, Transaction& t) {
+         const auto config = t.ReadFile(s.m, "config");
+         return config.ok() ? Text(t.PutFile(s.m, "config", {"# edited\n" + config->content})) : Text(config.status());
+       }},
+  };
+}
+
+// The operations that reach the ref backend: those on refs, on the format, and on a repository as a whole.
+inline std::vector<Operation> BackendOperations() {
+  std::vector<Operation> all = RefOperations();
+  for (Operation& operation : RefFormatOperations()) all.push_back(std::move(operation));
+  for (Operation& operation : NameSpaceOperations()) {
+    if (operation.name == "DeleteRepository" || operation.name == "ForkRepository") all.push_back(std::move(operation));
+  }
+  return all;
 }
 
 inline std::vector<Operation> AllOperations() {

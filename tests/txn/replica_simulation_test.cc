@@ -5,11 +5,15 @@
 #include <cstdlib>
 #include <iterator>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "absl/strings/numbers.h"
+#include "objects/git_program.h"
+#include "objects/ref_format_config.h"
+#include "refs/ref_backend.h"
 #include "tests/txn/replicas.h"
 
 namespace repotxn::testing {
@@ -28,13 +32,17 @@ struct Attempt {
   int value = 0;
   CommitOutcome outcome = CommitOutcome::kUnknown;
   wal::Lsn lsn;
+  std::optional<RefFormat> format;  // that it also migrates to
 };
 
 class Simulation {
  public:
   int changes() const { return changes_; }
 
-  Simulation(size_t nodes, uint64_t seed) : nodes_(nodes, seed), random_(seed), is_open_(nodes, true) {}
+  int migrations() const { return migrations_; }
+
+  Simulation(size_t nodes, uint64_t seed, bool migrates = false)
+      : nodes_(nodes, seed), random_(seed), is_open_(nodes, true), migrates_(migrates) {}
 
   void Run(int steps) {
     ASSERT_THAT(nodes_.Found(), IsOk());
@@ -78,7 +86,9 @@ class Simulation {
     attempt.branch = absl::StrCat("b", Draw(4));
     attempt.value = static_cast<int>(Draw(10));
     const bool is_large = Draw(5) == 0;
+    if (migrates_ && Draw(2) == 0) attempt.format = Draw(3) == 0 ? RefFormat::kFiles : RefFormat::kReftable;
     const CommitResult result = nodes_.world(node).store().Run({}, [&](txn::Transaction& txn) -> absl::Status {
+      if (attempt.format) REPOTXN_RETURN_IF_ERROR(txn.SetRefFormat(id_, *attempt.format));
       if (is_large) {
         REPOTXN_RETURN_IF_ERROR(txn.PutFile(id_, "description", {.content = std::string(70'000, 'x')}));
       }
@@ -214,6 +224,15 @@ class Simulation {
     std::string expected = "HEAD ref: refs/heads/main\n";
     for (const auto& [branch, value] : refs) absl::StrAppend(&expected, "refs/heads/", branch, " c", value, "\n");
     for (size_t i = 0; i < nodes_.size(); ++i) EXPECT_EQ(nodes_.world(i).Refs(id_), expected) << "node " << i;
+    if (migrates_) {
+      RefFormat format = RefFormat::kFiles;
+      for (const auto& [lsn, attempt] : history) {
+        migrations_ += attempt->format.value_or(format) != format ? 1 : 0;
+        format = attempt->format.value_or(format);
+      }
+      for (size_t i = 0; i < nodes_.size(); ++i) ExpectDirectoryHolds(i, format, expected);
+      return;
+    }
     std::string tree;
     for (size_t i = 0; i < nodes_.size(); ++i) {
       ASSERT_THAT(nodes_.world(i).store().Materialize(), IsOk());
@@ -223,14 +242,37 @@ class Simulation {
     }
   }
 
+  // Each node writes its own tables, so only their content can be compared.
+  void ExpectDirectoryHolds(size_t node, RefFormat format, const std::string& expected) {
+    SCOPED_TRACE(absl::StrCat("node ", node));
+    World& world = nodes_.world(node);
+    ASSERT_THAT(world.store().Materialize(), IsOk());
+    const storage::StorePath directory = txn::layout::RepositoryDirectory(id_);
+    ASSERT_OK_AND_ASSIGN(const auto image, refs::LoadRefImage(world.fs(), directory, ObjectFormat::kSha1));
+    EXPECT_EQ(image->backend().format(), format);
+    std::string found;
+    image->Walk("", "", [&found](absl::string_view name, const refs::RefValue& value) {
+      absl::StrAppend(&found, name, " ", World::Name(value), "\n");
+      return true;
+    });
+    EXPECT_EQ(found, expected);
+    ASSERT_OK_AND_ASSIGN(const std::string config, storage::ReadFile(world.fs(), directory / "config"));
+    ASSERT_OK_AND_ASSIGN(const RefFormat declared, objects::DeclaredRefFormat(config));
+    EXPECT_EQ(declared, format);
+    ASSERT_OK_AND_ASSIGN(const auto damage, world.store().CheckFiles(id_, /*accept=*/false));
+    EXPECT_THAT(damage, ::testing::IsEmpty());
+  }
+
   Replicas nodes_;
   SeededRandom random_;
   RepositoryId id_;
   std::vector<bool> is_open_;
+  const bool migrates_;
   std::set<size_t> needs_copy_;
   std::vector<Attempt> attempts_;
   FaultChances chances_;
   int changes_ = 0;  // of the members
+  int migrations_ = 0;
 };
 
 int64_t Setting(const char* name, int64_t fallback) {
@@ -253,6 +295,20 @@ TEST(ReplicaSimulationTest, KeepsEveryAnswerWhateverHappens) {
     changes += simulation.changes();
   }
   EXPECT_GT(changes, 0) << "no members have changed";
+}
+
+TEST(ReplicaSimulationTest, KeepsEveryAnswerAcrossRefMigrations) {
+  const objects::GitRequirementWaiver waiver;
+  const int64_t alone = Setting("REPOTXN_SIMULATION_SEED", 0);
+  const int64_t last = alone != 0 ? alone : Setting("REPOTXN_SIMULATION_SEEDS", 6);
+  int migrations = 0;
+  for (int64_t seed = std::max<int64_t>(alone, 1); seed <= last && !HasFailure(); ++seed) {
+    SCOPED_TRACE(absl::StrCat("seed ", seed));
+    Simulation simulation(seed % 3 == 0 ? 5 : 3, static_cast<uint64_t>(seed), /*migrates=*/true);
+    simulation.Run(250);
+    migrations += simulation.migrations();
+  }
+  EXPECT_TRUE(alone != 0 || migrations > 0) << "no migration was committed";
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 //
 // The model is the serial oracle: whatever several transactions that were open at the same time did, the store must
 // look as if each had run alone, at its LSN. REPOTXN_HISTORY_TRANSACTIONS sets the number (default: 10,000 for the first seed, 500 for others).
+// Seeds from kFirstMigratingSeed on also read and change the ref format.
 #include <cstdlib>
 #include <map>
 #include <memory>
@@ -14,6 +15,7 @@
 #include "absl/strings/numbers.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "objects/git_program.h"
 #include "tests/txn/crash_sweep.h"
 
 namespace repotxn::testing {
@@ -25,6 +27,7 @@ using txn::Transaction;
 
 constexpr int kRepositories = 20;
 constexpr int kOpenMax = 6;
+constexpr int kFirstMigratingSeed = 9;
 constexpr int kRefs = 8, kHistoryFiles = 4, kKeys = 6;
 
 // A repository as the model has it.
@@ -34,6 +37,7 @@ struct ModelRepository {
   std::map<std::string, std::string> keys;
   std::string path;
   bool is_live = true;
+  RefFormat format = RefFormat::kFiles;
 };
 
 // What one transaction did, to be done again on the model. A step reads the model and gives what it sees.
@@ -74,7 +78,7 @@ class SerialHistoryTest : public ::testing::TestWithParam<int> {
     const RepositoryId id = ids_[r];
     std::string told;
     Step step;
-    switch (Draw(11)) {
+    switch (Draw(GetParam() < kFirstMigratingSeed ? 11 : 13)) {
       case 0:
       case 1: {
         const auto value = txn.ReadRef(id, Branch(ref));
@@ -164,6 +168,22 @@ class SerialHistoryTest : public ::testing::TestWithParam<int> {
         };
         break;
       }
+      case 11: {
+        const auto format = txn.ReadRefFormat(id);
+        told = Told(format.status(), format.ok() ? std::string(RefFormatName(*format)) : "");
+        step = [r](Model& m) { return std::string(m[r].is_live ? RefFormatName(m[r].format) : "NOT_FOUND"); };
+        break;
+      }
+      case 12: {
+        const RefFormat format = n < 6 ? RefFormat::kReftable : RefFormat::kFiles;
+        told = Told(txn.SetRefFormat(id, format), "");
+        step = [r, format](Model& m) -> std::string {
+          if (!m[r].is_live) return "NOT_FOUND";
+          m[r].format = format;
+          return "";
+        };
+        break;
+      }
       default:
         ActOnLife(flight, r, &told, &step);
         break;
@@ -229,6 +249,7 @@ class SerialHistoryTest : public ::testing::TestWithParam<int> {
       }
       EXPECT_EQ(txn->Describe(ids_[r])->path, model.path);
       EXPECT_EQ(*txn->OpenRepository(Path(model.path)), ids_[r]);
+      EXPECT_EQ(*txn->ReadRefFormat(ids_[r]), model.format);
       std::map<std::string, int> refs;
       const auto listed = txn->ListRefs(ids_[r], "refs/heads/");
       ASSERT_THAT(listed, IsOk());
@@ -247,6 +268,7 @@ class SerialHistoryTest : public ::testing::TestWithParam<int> {
     }
   }
 
+  const objects::GitRequirementWaiver waiver_;
   World world_;
   SeededRandom random_;
   txn::StoreOptions options_;
@@ -304,7 +326,7 @@ TEST_P(SerialHistoryTest, LooksAsIfEachTransactionHadRunAlone) {
   RecordProperty("committed", committed_);
   RecordProperty("aborted", aborted_);
 }
-INSTANTIATE_TEST_SUITE_P(Seeds, SerialHistoryTest, ::testing::Range(1, 9));
+INSTANTIATE_TEST_SUITE_P(Seeds, SerialHistoryTest, ::testing::Range(1, kFirstMigratingSeed + 2));
 
 }  // namespace
 }  // namespace repotxn::testing
