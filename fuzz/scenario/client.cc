@@ -15,6 +15,7 @@ namespace {
 
 txn::RepositoryPath PathOf(const std::string& word) { return *txn::RepositoryPath::Parse(word); }
 refs::RefName RefOf(const std::string& word) { return *refs::RefName::Parse(word); }
+RefFormat FormatOf(const std::string& word) { return *ParseRefFormat(word); }
 
 absl::StatusOr<std::string> Done(const absl::Status& status) {
   REPOTXN_RETURN_IF_ERROR(status);
@@ -104,6 +105,10 @@ absl::StatusOr<std::string> Client::Perform(txn::Transaction& txn, bool is_read_
       return Bind(txn.CreateRepository(PathOf(a[1]), {}), &a[0]);
     case kEnsure:
       return Bind(txn.EnsureRepository(PathOf(a[1]), {}), &a[0]);
+    case kCreateAs:
+      return Bind(txn.CreateRepository(PathOf(a[1]), {.ref_format = FormatOf(a[2])}), &a[0]);
+    case kEnsureAs:
+      return Bind(txn.EnsureRepository(PathOf(a[1]), {.ref_format = FormatOf(a[2])}), &a[0]);
     case kEnsureGroup:
       return Done(txn.EnsureGroup(a[0]));
     case kRemoveGroup:
@@ -175,6 +180,13 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       });
     case kFork:
       return Bind(txn.ForkRepository(id, PathOf(a[2]), {}), &a[1]);
+    case kForkAs:
+      return Bind(txn.ForkRepository(id, PathOf(a[2]), {.ref_format = FormatOf(a[3])}), &a[1]);
+    case kRefFormat:
+      return Shown(txn.ReadRefFormat(id),
+                   [](RefFormat format) { return absl::StrCat("ok ", RefFormatName(format)); });
+    case kMigrate:
+      return Done(txn.SetRefFormat(id, FormatOf(a[1])));
     case kPool:
       return Bind(txn.CreatePool(id, PathOf(a[2])), &a[1]);
     case kPush: {
@@ -221,7 +233,10 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     case kReadFile:
       return Shown(txn.ReadFile(id, a[1]), word);
     case kPutFile:
-      return Done(txn.PutFile(id, a[1], FileOf(a[2])));
+      if (a[1] != "config") return Done(txn.PutFile(id, a[1], FileOf(a[2])));
+      // If the format cannot be read, the write fails too, and its error is the result.
+      return Done(
+          txn.PutFile(id, a[1], ConfigOf(a[2], txn.ReadRefFormat(id).value_or(RefFormat::kFiles))));
     case kRemoveFile:
       return Done(txn.RemoveFile(id, a[1]));
     case kMakeDirectory:

@@ -6,6 +6,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
+#include "fuzz/scenario/format_generator.h"
 #include "fuzz/scenario/model.h"
 
 namespace repotxn::scenario {
@@ -206,7 +207,7 @@ class Generator {
   void Remember(const Step& step) {
     const std::vector<std::string>& a = step.arguments;
     for (size_t i = 0; i < a.size(); ++i) used_[InfoOf(step.verb).arguments[i]].push_back(a[i]);
-    if (step.verb == Verb::kFork) links_.push_back({a[1], a[0]});
+    if (step.verb == Verb::kFork || step.verb == Verb::kForkAs) links_.push_back({a[1], a[0]});
     if (step.verb == Verb::kLink || step.verb == Verb::kPool) links_.push_back({a[0], a[1]});
     if (step.verb == Verb::kDelete) deleted_.push_back(a[0]);
   }
@@ -373,6 +374,7 @@ Scenario Generate(uint64_t seed, bool with_git) { return Generator(seed, with_gi
 
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git) {
   Scenario mutated = Generator(seed, with_git).Mutate(std::move(scenario));
+  if (seed % 5 == 0) mutated = WithRefFormats(std::move(mutated), seed);
   return seed % 3 == 0 ? WithAsyncCommits(std::move(mutated), seed) : mutated;
 }
 

@@ -23,6 +23,7 @@ inline constexpr absl::Duration kOutcomeRetention = absl::Hours(24);
 //   path:g/a             "A", or "group"
 //   A:repository         its path, or "(deleted)"
 //   A:file:d/f           the content, or "/" for a directory
+//   A:format             "reftable"; absent for the files format
 //   A:ref:HEAD           an object's name, or the name of another ref
 //   A:key:k              the value; also store:key:k and partition:key:k
 //   A:pools              the repositories that A borrows from, in order
@@ -32,6 +33,12 @@ using Rows = std::map<std::string, std::string>;
 inline constexpr const char* kDeletedRow = "(deleted)";
 inline constexpr const char* kDirectoryRow = "/";
 inline constexpr const char* kGroupRow = "group";
+inline constexpr const char* kFiles = "files";
+inline constexpr const char* kReftable = "reftable";
+// Follows the word for a `config` that declares the reftable format.
+inline constexpr const char* kDeclaresReftable = "+reftable";
+// The word for a `config` that declares the format which its repository does not have.
+inline constexpr const char* kForeignConfig = "foreign";
 
 inline std::string MemberRow(const std::string& pool, const std::string& member) {
   return absl::StrCat("member:", pool, ":", member);

@@ -71,7 +71,7 @@ bool IsValid(Argument argument, const std::string& word) {
       return IsPathOfWords(word);
     case kFile:
     case kDirectory:
-      return IsFileName(word);
+      return IsFileName(word) || word == "reftable/tables.list";
     case kContent:
     case kId:
     case kRequest:
@@ -205,6 +205,7 @@ const ArgumentInfo& InfoOf(Argument argument) {
       {"lose|keep|SEED",
        "lose, keep or a number from 1",
        {"lose", "keep", "1", "2", "3", "4", "5", "6"}},
+      {"files|reftable", nullptr, {"reftable", "files"}},
   };
   return all->at(static_cast<size_t>(argument));
 }
@@ -280,6 +281,11 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kReopen, "reopen", kDriver, {}},
       {kCrash, "crash", kDriver, {kCrashKind}},
       {kCommitAsync, "commit-async", kControl, {}},
+      {kCreateAs, "create-as", kWrite, {kNewRepository, kPath, kFormat}},
+      {kEnsureAs, "ensure-as", kWrite, {kNewRepository, kPath, kFormat}},
+      {kForkAs, "fork-as", kWrite, {kRepository, kNewRepository, kPath, kFormat}},
+      {kRefFormat, "ref-format", kRead, {kRepository}},
+      {kMigrate, "migrate", kWrite, {kRepository, kFormat}},
   };
   return *all;
 }
@@ -340,6 +346,14 @@ std::string Format(const Scenario& scenario) {
 
 bool NeedsGit(const Scenario& scenario) {
   return absl::c_any_of(scenario, [](const Step& step) { return InfoOf(step.verb).needs_git; });
+}
+
+bool TakesFormat(Verb verb) {
+  return absl::c_linear_search(InfoOf(verb).arguments, Argument::kFormat);
+}
+
+bool IsTablePath(const std::string& path) {
+  return path == "reftable" || path.starts_with("reftable/");
 }
 
 }  // namespace repotxn::scenario

@@ -80,6 +80,11 @@ enum class Verb : uint8_t {
   kCrash,
   // The generator does not draw the following, so that seeds keep their scenarios.
   kCommitAsync,
+  kCreateAs,
+  kEnsureAs,
+  kForkAs,
+  kRefFormat,
+  kMigrate,
 };
 
 enum class VerbKind : uint8_t {
@@ -114,6 +119,7 @@ enum class Argument : uint8_t {
   kRequest,
   kDuration,
   kCrashKind,
+  kFormat,
 };
 
 struct ArgumentInfo {
@@ -173,6 +179,10 @@ absl::StatusOr<Scenario> Parse(absl::string_view text);
 std::string Format(const Step& step);
 std::string Format(const Scenario& scenario);
 bool NeedsGit(const Scenario& scenario);
+// Whether the last argument of the operation is a ref format.
+bool TakesFormat(Verb verb);
+// Whether a reftable repository reserves this path.
+bool IsTablePath(const std::string& path);
 
 // Scenarios write the empty string as "-".
 inline std::string OrEmpty(const std::string& word) { return word == "-" ? "" : word; }

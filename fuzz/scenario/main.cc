@@ -6,9 +6,12 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_join.h"
+#include "fuzz/scenario/format_generator.h"
+#include "fuzz/scenario/format_twins.h"
 #include "fuzz/scenario/generator.h"
 #include "fuzz/scenario/minimizer.h"
 #include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/scenario_git.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -20,11 +23,14 @@ constexpr const char* kUsage = R"(usage: repotxn-scenario COMMAND
   minimize FILE              print a smaller scenario that fails in the same way
   generate SEED [--git]      print a random scenario
   explore SEED COUNT [--git] check COUNT random scenarios, from SEED on
+  compare SEED COUNT [--git] run them in both ref formats, and compare every result
   operations                 list the operations
 
 SEED and COUNT are numbers. FILE may be - for standard input.
 --git includes the operations that need a Git process.
 --async makes most commits of a random scenario asynchronous.
+--formats adds reftable repositories and migrations to a random scenario.
+With Git, reftable needs version 2.45 or later; REPOTXN_CURRENT_GIT can name one.
 REPOTXN_PLANT=NAME turns a planted bug on. Exit status: 0 success, 1 finding, 2 bad input.
 )";
 
@@ -50,7 +56,7 @@ int RunCommand(const Scenario& scenario) {
   // Deriving locks for the trace warms caches and renews leases, so the verdict comes from a run
   // without it.
   const auto traced = RunScenario(scenario, &std::cout).finding;
-  const auto [plain, paused_lines, skipped_steps] = RunScenario(scenario);
+  const auto [plain, paused_lines, skipped_steps, results] = RunScenario(scenario);
   if (!plain && !traced) {
     if (skipped_steps > 0) std::cout << "note: " << skipped_steps << " steps were skipped\n";
     for (const Step& step : scenario) {
@@ -75,14 +81,28 @@ int MinimizeCommand(const Scenario& scenario) {
   return 0;
 }
 
-Scenario Draw(uint64_t seed, bool with_git, bool is_async) {
-  return is_async ? WithAsyncCommits(Generate(seed, with_git), seed) : Generate(seed, with_git);
+struct DrawOptions {
+  bool with_git = false;
+  bool is_async = false;
+  bool with_formats = false;
+};
+
+Scenario Draw(uint64_t seed, const DrawOptions& options) {
+  Scenario scenario = Generate(seed, options.with_git);
+  if (options.with_formats) scenario = WithRefFormats(std::move(scenario), seed);
+  return options.is_async ? WithAsyncCommits(std::move(scenario), seed) : scenario;
 }
 
-int ExploreCommand(uint64_t first, uint64_t count, bool with_git, bool is_async) {
+int ExploreCommand(uint64_t first, uint64_t count, const DrawOptions& options, bool compares) {
+  if (options.with_git && (options.with_formats || compares)) {
+    const absl::Status usable = ScenarioGit::CheckHostReadsReftable();
+    if (!usable.ok()) return Fail(usable.message());
+  }
   uint64_t failed = 0;
   for (uint64_t i = 0; i < count; ++i) {
-    if (const auto finding = RunScenario(Draw(first + i, with_git, is_async)).finding) {
+    const Scenario scenario = Draw(first + i, options);
+    if (const auto finding =
+            compares ? CompareRefFormats(scenario) : RunScenario(scenario).finding) {
       std::cout << "seed " << first + i << ": " << Format(*finding) << std::endl;
       ++failed;
     }
@@ -93,8 +113,8 @@ int ExploreCommand(uint64_t first, uint64_t count, bool with_git, bool is_async)
 
 int Main(std::vector<std::string> words) {
   InitializeProcess();
-  const bool with_git = std::erase(words, "--git") > 0;
-  const bool is_async = std::erase(words, "--async") > 0;
+  const DrawOptions options{std::erase(words, "--git") > 0, std::erase(words, "--async") > 0,
+                            std::erase(words, "--formats") > 0};
   const auto is = [&](const char* command, size_t arguments) {
     return words.size() == arguments + 1 && words[0] == command;
   };
@@ -107,10 +127,10 @@ int Main(std::vector<std::string> words) {
     if (!scenario.ok()) return Fail(absl::StrCat(words[1], ": ", scenario.status().message()));
     return words[0] == "run" ? RunCommand(*scenario) : MinimizeCommand(*scenario);
   } else if (is("generate", 1) && absl::SimpleAtoi(words[1], &seed)) {
-    std::cout << Format(Draw(seed, with_git, is_async));
-  } else if (is("explore", 2) && absl::SimpleAtoi(words[1], &seed) &&
+    std::cout << Format(Draw(seed, options));
+  } else if ((is("explore", 2) || is("compare", 2)) && absl::SimpleAtoi(words[1], &seed) &&
              absl::SimpleAtoi(words[2], &count)) {
-    return ExploreCommand(seed, count, with_git, is_async);
+    return ExploreCommand(seed, count, options, words[0] == "compare");
   } else if (is("operations", 0)) {
     for (const VerbInfo& info : AllVerbs())
       std::cout << info.Usage() << (info.needs_git ? "  (needs Git)\n" : "\n");

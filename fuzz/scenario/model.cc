@@ -78,15 +78,23 @@ std::string ModelTransaction::Dispatch(const Context& c) {
   using enum Verb;
   switch (c.call.verb) {
     case kOpen:
-    case kEnsure: {
-      const std::string found = view_.Read("path:" + c.call.arguments.back());
+    case kEnsure:
+    case kEnsureAs: {
+      const std::string found = view_.Read("path:" + c[c.call.verb == kOpen ? 0 : 1]);
       if (!found.empty() && found != kGroupRow && IsLive(found)) return "ok " + found;
-      return c.call.verb == kOpen ? "not-found" : Create(c[0], c[1]);
+      if (c.call.verb == kOpen) return "not-found";
+      return Create(c[0], c[1], c.call.verb == kEnsureAs ? c[2] : kFiles);
     }
     case kDescribe:
       return "ok " + view_.Read(c[0] + ":repository");
     case kCreate:
       return Create(c[0], c[1]);
+    case kCreateAs:
+      return Create(c[0], c[1], c[2]);
+    case kRefFormat:
+      return "ok " + ReadFormat(view_, c[0]);
+    case kMigrate:
+      return Migrate(view_, c[0], c[1]);
     case kDelete:
       return Delete(c[0]);
     case kMove:
@@ -106,6 +114,7 @@ std::string ModelTransaction::Dispatch(const Context& c) {
     case kMembers:
       return NamesResult(LiveMembersOf(view_, c[0]));
     case kFork:
+    case kForkAs:
       return Fork(c);
     case kPool:
       return Pool(c);
@@ -186,11 +195,12 @@ void ModelTransaction::Place(const std::string& repository, const std::string& p
   view_.Put(repository + ":repository", path);
 }
 
-std::string ModelTransaction::Create(const std::string& repository, const std::string& path) {
+std::string ModelTransaction::Create(const std::string& repository, const std::string& path,
+                                     const std::string& format) {
   if (!IsPathFree(view_, path)) return "already-exists";
   Place(repository, path);
   view_.Put(repository + ":ref:HEAD", "refs/heads/main");
-  view_.Put(repository + ":file:config", "default");
+  PutFormat(view_, repository, format);
   return "ok " + repository;
 }
 
@@ -266,10 +276,11 @@ std::string ModelTransaction::Unlink(const std::string& member, const std::strin
 
 std::string ModelTransaction::Fork(const Context& c) {
   if (IsCreatedHere(c[0])) return "refused";
+  const std::string format = c.call.verb == Verb::kForkAs ? c[3] : ReadFormat(view_, c[0]);
   if (!IsPathFree(view_, c[2])) return "already-exists";
   UseObjects(c[0]);
   if (DepthBelow(view_, c[0]) == kChainLinksMax) return "refused";
-  std::string result = Create(c[1], c[2]);
+  std::string result = Create(c[1], c[2], format);
   Link(c[1], c[0]);
   view_.Read(c[0] + ":file:config");  // for hideRefs, which no scenario sets
   for (const auto& [name, value] : c.Take(WithPrefixes(RowsUnder(view_.base(), c[0] + ":ref:"),
@@ -459,7 +470,8 @@ std::string ModelTransaction::ReadAll(const Context& c, const std::string& resul
 
 std::string ModelTransaction::Snapshot(const Context& c) {
   // The call is refused after staged changes.
-  const Rows& shown = c.Take(WithPrefixes(view_.PeekUnder(c[0] + ":"), {"file:", "ref:"}));
+  const Rows& shown =
+      c.Take(WithPrefixes(view_.PeekUnder(c[0] + ":"), {"file:", "format", "ref:"}));
   if (c.call.result == "refused" && writes_ > 0) return "refused";
   snapshot_refs_[c[0]] = RowsUnder(shown, "ref:");
   return c[1] == "whole" ? ReadAll(c, ListResult(shown)) : ListResult(shown);

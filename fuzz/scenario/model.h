@@ -68,7 +68,8 @@ class ModelTransaction {
   bool HasWritten(const std::string& prefix) const;
 
   std::string Dispatch(const Context& c);
-  std::string Create(const std::string& repository, const std::string& path);
+  std::string Create(const std::string& repository, const std::string& path,
+                     const std::string& format = kFiles);
   std::string Delete(const std::string& repository);
   std::string Move(const std::string& repository, const std::string& path);
   std::string Undelete(const Context& c);

@@ -1,6 +1,7 @@
 #include "fuzz/scenario/model_trees.h"
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -67,6 +68,34 @@ void EnsureGroupsAbove(RowView& view, const std::string& path) {
   MakeParents(view, "path:" + path, kGroupRow);
 }
 
+std::string ReadFormat(RowView& view, const std::string& repository) {
+  view.Read(repository + ":file:config");
+  return view.Peek(repository + ":format").empty() ? kFiles : kReftable;
+}
+
+void PutFormat(RowView& view, const std::string& repository, const std::string& format) {
+  const std::string key = repository + ":file:config";
+  const std::string old = view.Peek(key);
+  const std::string word(old.empty() ? "default" : absl::StripSuffix(old, kDeclaresReftable));
+  if (format == kReftable) {
+    view.Put(key, word + kDeclaresReftable);
+    view.Put(repository + ":format", kReftable);
+  } else {
+    view.Put(key, word);
+    view.Erase(repository + ":format");
+  }
+}
+
+std::string Migrate(RowView& view, const std::string& repository, const std::string& format) {
+  if (ReadFormat(view, repository) == format) return "ok";
+  // An ordinary entry of this name must be removed in an earlier transaction.
+  const std::string tables = repository + ":file:reftable";
+  if (format == kReftable && (view.writes().contains(tables) || !view.Read(tables).empty()))
+    return "refused";
+  PutFormat(view, repository, format);
+  return "ok";
+}
+
 std::string ApplyGroupCall(RowView& view, const Call& call) {
   if (call.arguments[0] == "-") return ListResult(view.ReadChildren("path:"));
   const std::string key = "path:" + call.arguments[0];
@@ -82,28 +111,34 @@ std::string ApplyGroupCall(RowView& view, const Call& call) {
 
 std::string ApplyFileCall(RowView& view, const Call& call) {
   const std::string key = call.arguments[0] + ":file:" + OrEmpty(call.arguments[1]);
+  const bool is_config = call.arguments[1] == "config";
+  if (IsTablePath(call.arguments[1]) && ReadFormat(view, call.arguments[0]) == kReftable)
+    return "invalid";
   // Git cannot read a repository in which `config` is a directory.
   const bool is_below_config = call.arguments[1].starts_with("config/");
   if (call.verb == Verb::kMakeDirectory) {
     if (!CanHaveParents(view, key + "/", kDirectoryRow)) return "refused";
-    if (is_below_config || call.arguments[1] == "config") return "refused";
+    if (is_below_config || is_config) return "refused";
     MakeParents(view, key, kDirectoryRow);
     view.Ensure(key, kDirectoryRow);
     return "ok";
   }
   const std::string found = view.Read(key);
   const bool is_file = !found.empty() && found != kDirectoryRow;
+  const bool declares_reftable = is_config && ReadFormat(view, call.arguments[0]) == kReftable;
   switch (call.verb) {
     case Verb::kReadFile:
       return is_file ? "ok " + found : "not-found";
     case Verb::kPutFile:
       if (found == kDirectoryRow || !CanHaveParents(view, key, kDirectoryRow)) return "refused";
       if (is_below_config) return "refused";
+      if (is_config && call.arguments[2] == kForeignConfig) return "invalid";
       MakeParents(view, key, kDirectoryRow);
-      view.Put(key, call.arguments[2]);
+      view.Put(key, call.arguments[2] + (declares_reftable ? kDeclaresReftable : ""));
       return "ok";
     case Verb::kRemoveFile:
       if (!is_file) return "not-found";
+      if (declares_reftable) return "refused";
       ReadParents(view, key);
       view.Erase(key);
       return "ok";

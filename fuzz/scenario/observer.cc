@@ -10,6 +10,7 @@
 #include "absl/strings/str_split.h"
 #include "fuzz/scenario/row_view.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/table_observer.h"
 #include "objects/git_child.h"
 #include "storage/status_macros.h"
 
@@ -50,6 +51,8 @@ class ApiReader {
     const std::string name = names_.NameOf(id);
     REPOTXN_ASSIGN_OR_RETURN(const auto head, txn_.ReadRef(id, refs::RefName::Head()));
     rows_[name + ":ref:HEAD"] = WordOf(head);
+    REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, txn_.ReadRefFormat(id));
+    if (format == RefFormat::kReftable) rows_[name + ":format"] = kReftable;
     REPOTXN_ASSIGN_OR_RETURN(const auto refs, txn_.ListRefs(id, ""));
     for (const auto& [ref, value] : refs) rows_[name + ":ref:" + ref.text()] = WordOf(value);
     REPOTXN_ASSIGN_OR_RETURN(const auto pools, txn_.Alternates(id));
@@ -142,6 +145,26 @@ absl::Status ExpectQuietGit(const std::string& repository,
       absl::StrCat("git ", arguments[0], " in ", repository, ": ", result.errors));
 }
 
+// Symbolic refs are left out, because Git does not list those that dangle.
+absl::Status ExpectGitListsRefs(const std::string& repository, Rows refs) {
+  std::erase_if(refs, [](const auto& ref) { return FindSample(ref.second) == nullptr; });
+  objects::GitCommand command;
+  command.repository = repository;
+  command.arguments = {"for-each-ref", "--include-root-refs",
+                       "--format=%(if)%(symref)%(then)%(else)%(refname) %(objectname)%(end)"};
+  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
+                           objects::RunGit(command, objects::TextSource(""), {}));
+  Rows listed;
+  for (const absl::string_view line : absl::StrSplit(result.output, '\n', absl::SkipEmpty())) {
+    const std::pair<std::string, std::string> ref = absl::StrSplit(line, ' ');
+    listed[ref.first] = SampleName(ref.second);
+  }
+  if (result.exit_code == 0 && listed == refs) return absl::OkStatus();
+  return absl::DataLossError(absl::StrCat("git for-each-ref in ", repository, " lists \"",
+                                          ListResult(listed), "\", expected \"", ListResult(refs),
+                                          "\" ", result.errors));
+}
+
 }  // namespace
 
 absl::StatusOr<Rows> ReadThroughApi(txn::Store& store, const RepositoryNames& names) {
@@ -163,6 +186,13 @@ absl::StatusOr<Rows> ReadBareRepository(storage::FileSystem& fs, const StorePath
   std::map<std::string, FileKind> tree;
   REPOTXN_RETURN_IF_ERROR(ListTree(fs, directory, "", "objects", &tree));
   Rows rows;
+  // Git goes by `config`, so this does too.
+  const auto config = storage::ReadFile(fs, directory / "config");
+  const auto config_info = fs.Stat(directory / "config");
+  if (config.ok() && config_info.ok() &&
+      WordOf(txn::FileValue{*config, config_info->mode}).ends_with(kDeclaresReftable)) {
+    REPOTXN_ASSIGN_OR_RETURN(rows, TakeTables(fs, directory, &tree));
+  }
   for (const auto& [path, kind] : tree) {
     const bool is_ref = path == "HEAD" || path == "refs" || path.starts_with("refs/");
     if (kind == FileKind::kDirectory) {
@@ -223,6 +253,8 @@ absl::Status VerifyWithGit(storage::FileSystem& fs, const Rows& disk) {
     if (rows.empty()) continue;
     REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, StorePath::Parse(rows["repository"]));
     REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs.AbsolutePath(directory));
+    if (rows.contains("format"))
+      REPOTXN_RETURN_IF_ERROR(ExpectGitListsRefs(absolute, RowsUnder(rows, "ref:")));
     std::vector<std::string> walk;
     for (const auto& [key, value] : RowsUnder(rows, "ref:")) {
       if (FindSample(value) != nullptr) walk.push_back(key);

@@ -14,11 +14,12 @@ absl::StatusOr<Rows> ReadThroughApi(txn::Store& store, const RepositoryNames& na
 
 // These parse Git's formats themselves, so that they share no mistakes with the library's readers.
 absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const RepositoryNames& names);
-// The "file:" and "ref:" rows of one bare repository.
+// The "file:", "format" and "ref:" rows of one bare repository.
 absl::StatusOr<Rows> ReadBareRepository(storage::FileSystem& fs,
                                         const storage::StorePath& directory);
 
 // Has stock Git walk all objects of each live repository in `disk` and verify its indexes.
+// In a reftable repository it must also list the same refs.
 absl::Status VerifyWithGit(storage::FileSystem& fs, const Rows& disk);
 
 }  // namespace repotxn::scenario

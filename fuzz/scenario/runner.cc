@@ -9,6 +9,7 @@
 #include "absl/strings/match.h"
 #include "fuzz/scenario/checker.h"
 #include "fuzz/scenario/observer.h"
+#include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/session.h"
 #include "storage/check.h"
@@ -103,6 +104,7 @@ class Runner {
 
   void Conclude(const Step& step, const std::string& result) {
     recorder_.Print(step, result);
+    result_.results[step.line] = result;
     if (result == kSkipped) ++result_.skipped_steps;
     if (step.expected.empty() || step.expected == result) return;
     recorder_.Report({absl::StrCat("unexpected result \"", result, "\""), step.line,
@@ -204,6 +206,7 @@ class Runner {
 }  // namespace
 
 RunResult RunScenario(const Scenario& scenario, std::ostream* trace) {
+  const ScenarioGit git(scenario);
   return Runner(trace).Run(scenario);
 }
 

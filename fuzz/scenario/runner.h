@@ -2,6 +2,7 @@
 #ifndef REPOTXN_FUZZ_SCENARIO_RUNNER_H_
 #define REPOTXN_FUZZ_SCENARIO_RUNNER_H_
 
+#include <map>
 #include <optional>
 #include <ostream>
 #include <set>
@@ -16,6 +17,7 @@ struct RunResult {
   std::optional<Finding> finding;
   std::set<int> paused_lines;  // of the steps that did pause or block
   int skipped_steps = 0;
+  std::map<int, std::string> results;  // of the steps, by line
 };
 
 // Prints each step with its locks and result to `trace`, if given. One run at a time per process.

@@ -3,6 +3,7 @@
 #include <climits>
 
 #include "absl/strings/str_replace.h"
+#include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
 
 namespace repotxn::scenario {
@@ -22,6 +23,11 @@ std::string Session::Perform(const Step& step) {
       return kSkipped;
     }
     call.arguments[i] = *name;
+  }
+  if (TakesFormat(step.verb) && step.arguments.back() == kReftable) {
+    const absl::Status usable = ScenarioGit::CheckReftableIsUsable();
+    recorder_.Explain(usable);
+    if (!usable.ok()) return kSkipped;
   }
   if (step.slot != 0) return PerformInSlot(step.slot, call);
   return info.is_call() ? PerformAlone(call) : PerformOnStore(call);

@@ -63,8 +63,8 @@ std::optional<Finding> CheckObjects(const Rows& rows, const Observation& observa
 bool IsVisibleRow(const std::string& key) {
   const absl::string_view rest = absl::string_view(key).substr(key.find(':'));
   return key.starts_with("path:") || key.starts_with("member:") || rest == ":repository" ||
-         rest == ":pools" || absl::StartsWith(rest, ":file:") || absl::StartsWith(rest, ":ref:") ||
-         absl::StartsWith(rest, ":key:");
+         rest == ":pools" || rest == ":format" || absl::StartsWith(rest, ":file:") ||
+         absl::StartsWith(rest, ":ref:") || absl::StartsWith(rest, ":key:");
 }
 
 std::optional<Finding> CheckObservation(const Rows& model, const Observation& observation) {

@@ -1,14 +1,42 @@
 #include "fuzz/scenario/vocabulary.h"
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "fuzz/scenario/history.h"
 #include "fuzz/scenario/sample_objects.h"
 #include "objects/repository_skeleton.h"
 #include "wal/operation.h"
 
 namespace repotxn::scenario {
+namespace {
+
+// A configuration, split into what it says about the ref format and the rest.
+struct SplitConfig {
+  std::vector<absl::string_view> other_lines;
+  bool is_version_one = false;
+  bool names_reftable = false;
+};
+
+SplitConfig SplitOffFormat(absl::string_view text) {
+  SplitConfig config;
+  for (absl::string_view line : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
+    line = absl::StripAsciiWhitespace(line);
+    if (absl::StartsWith(line, "repositoryformatversion = ")) {
+      config.is_version_one = absl::EndsWith(line, " 1");
+    } else if (absl::EqualsIgnoreCase(line, "refstorage = reftable")) {
+      config.names_reftable = true;
+    } else if (line != "[core]" && line != "[extensions]") {
+      config.other_lines.push_back(line);
+    }
+  }
+  return config;
+}
+
+}  // namespace
 
 std::string RepositoryNames::Bind(const std::string& letter, const RepositoryId& id) {
   if (!names_.contains(id)) {
@@ -59,10 +87,26 @@ txn::FileValue FileOf(const std::string& word) {
   return file;
 }
 
+txn::FileValue ConfigOf(const std::string& word, RefFormat format) {
+  txn::FileValue file = FileOf(word);
+  if ((format == RefFormat::kReftable) != (word == kForeignConfig))
+    file.content +=
+        "\n[core]\n\trepositoryformatversion = 1\n[extensions]\n\trefStorage = reftable\n";
+  return file;
+}
+
 std::string WordOf(const txn::FileValue& file) {
   const std::string& text = file.content;
   std::string word = text.starts_with('#') ? text.substr(1, text.find('\n') - 1) : "default";
-  if (FileOf(word) == file) return word;
+  const txn::FileValue plain = FileOf(word);
+  if (plain == file) return word;
+  // A migration edits `config`, and must keep the rest of it.
+  if (absl::StrContains(text, "repositoryformatversion") && file.mode == plain.mode) {
+    const SplitConfig config = SplitOffFormat(text);
+    if (config.other_lines == SplitOffFormat(plain.content).other_lines &&
+        config.is_version_one == config.names_reftable)
+      return config.names_reftable ? word + kDeclaresReftable : word;
+  }
   return absl::StrCat("(", text.size(), " unexpected bytes, mode ", file.mode, ")");
 }
 

@@ -34,6 +34,8 @@ class RepositoryNames {
 };
 
 txn::FileValue FileOf(const std::string& word);
+// The `config` of that word for a repository of `format`.
+txn::FileValue ConfigOf(const std::string& word, RefFormat format);
 std::string WordOf(const txn::FileValue& file);
 refs::RefValue RefValueOf(const std::string& word);
 std::string WordOf(const refs::RefValue& value);

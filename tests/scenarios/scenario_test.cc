@@ -9,8 +9,11 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
+#include "fuzz/scenario/format_generator.h"
+#include "fuzz/scenario/format_twins.h"
 #include "fuzz/scenario/generator.h"
 #include "fuzz/scenario/runner.h"
+#include "fuzz/scenario/scenario_git.h"
 #include "storage/check.h"
 
 namespace repotxn::scenario {
@@ -60,6 +63,13 @@ std::optional<std::string> Sweep(Scenario scenario) {
   }
 }
 
+void ExpectSameInBothFormats(uint64_t seed, bool with_git) {
+  Scenario scenario = Generate(seed, with_git);
+  if (seed % 3 == 0) scenario = WithRefFormats(std::move(scenario), seed);
+  if (const auto finding = CompareRefFormats(scenario))
+    ADD_FAILURE() << Format(*finding) << "\n" << Format(scenario);
+}
+
 class ConflictScenarioTest : public ::testing::Test {
  protected:
   static void SetUpTestSuite() { InitializeProcess(); }
@@ -104,6 +114,26 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithGit) {
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithAsyncCommits) {
   for (uint64_t seed = 0; seed < 300 && !HasFailure(); ++seed)
     ExpectPasses(WithAsyncCommits(Generate(seed, /*with_git=*/seed % 10 == 0), seed));
+}
+
+TEST_F(ConflictScenarioTest, SeededScenariosPassWithMigrations) {
+  for (uint64_t seed = 0; seed < 300 && !HasFailure(); ++seed) {
+    const Scenario scenario = WithRefFormats(Generate(seed, false), seed);
+    ExpectPasses(seed % 4 == 0 ? WithAsyncCommits(scenario, seed) : scenario);
+  }
+}
+
+TEST_F(ConflictScenarioTest, ResultsAreTheSameInBothRefFormats) {
+  for (uint64_t seed = 0; seed < 150 && !HasFailure(); ++seed) ExpectSameInBothFormats(seed, false);
+}
+
+TEST_F(ConflictScenarioTest, ReftableScenariosPassWithGit) {
+  const absl::Status usable = ScenarioGit::CheckHostReadsReftable();
+  if (!usable.ok()) GTEST_SKIP() << usable.message();
+  for (uint64_t seed = 0; seed < 20 && !HasFailure(); ++seed) {
+    ExpectPasses(WithRefFormats(Generate(seed, true), seed));
+    ExpectSameInBothFormats(seed, true);
+  }
 }
 
 TEST_F(ConflictScenarioTest, RunsAreReproducible) {

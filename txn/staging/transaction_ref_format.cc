@@ -13,6 +13,7 @@
 #include "objects/ref_format_config.h"
 #include "objects/repository_skeleton.h"
 #include "refs/ref_backend.h"
+#include "storage/check.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/staging/staged_changes.h"
@@ -30,7 +31,8 @@ absl::Status CheckOwnDirectoryIsFree(StagedChanges* changes, const StagedReposit
   if (name.empty()) return absl::OkStatus();
   bool is_taken = repository.files.contains(name);
   if (!is_taken && repository.live != nullptr) {
-    changes->reads.files.push_back({repository.id, name});
+    if (!REPOTXN_PLANT("derive.ref_storage_read"))
+      changes->reads.files.push_back({repository.id, name});
     REPOTXN_ASSIGN_OR_RETURN(const FileState file,
                              repository.live->ReadFile(name, changes->snapshot_lsn));
     is_taken = file.kind != FileState::Kind::kAbsent;
@@ -80,7 +82,8 @@ absl::Status StageRefFormat(StagedRepository* repository, const FileValue& confi
 absl::StatusOr<RefFormat> RefFormatOf(StagedChanges* changes, const StagedRepository& repository) {
   if (repository.ref_format) return *repository.ref_format;
   if (repository.live == nullptr) return RefFormat::kFiles;
-  changes->reads.files.push_back({repository.id, "config"});
+  if (!REPOTXN_PLANT("derive.ref_format_read"))
+    changes->reads.files.push_back({repository.id, "config"});
   return repository.live->RefFormatAt(changes->snapshot_lsn);
 }
 
