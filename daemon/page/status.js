@@ -19,6 +19,7 @@
  *     backup: {last: ?{time: string, lsn: number}, archive: ?{lsn: number}},
  *     scrub: {pass_completed_at: ?string, repositories_damaged: number},
  *     cluster: ?{node: string, members: Member[]}}} Status
+ * @typedef {{path: string, id: string, format: string, ref_format: ?string}} Repository
  * @typedef {{x: number, y: ?number}} Point
  */
 
@@ -303,6 +304,24 @@ async function get(route) {
   }
 }
 
+/** Only on request: the server has to look at the directory of each repository. */
+async function showRepositories() {
+  if (!byId("catalogue").hasAttribute("open")) return;
+  const input = /** @type {HTMLInputElement} */ (byId("prefix"));
+  const prefix = input.value;
+  const route = `repositories?ref_formats=true&limit=${ROWS_MAX}&prefix=${encodeURIComponent(prefix)}`;
+  /** @type {{repositories: Repository[], next?: string, problem?: string}} */
+  const answer = await get(route).catch((error) => ({repositories: [], problem: `${error.message}.`}));
+  if (input.value !== prefix) return;
+  setText("repositories-total", answer.next ? `first ${ROWS_MAX}` : "");
+  showTable("repositories", answer.repositories, answer.problem || "None.", [
+    ["Path", (repository) => repository.path, "long"],
+    ["Object format", (repository) => repository.format],
+    ["Ref format", (repository) => repository.ref_format || "unknown"],
+    ["Id", (repository) => repository.id, "id"],
+  ]);
+}
+
 /** When the server last told its status. */
 let updatedAt = "";
 
@@ -335,6 +354,8 @@ async function poll() {
   setTimeout(poll, REFRESH_MS);
 }
 
+byId("catalogue").addEventListener("toggle", showRepositories);
+byId("prefix").addEventListener("input", showRepositories);
 byId("no-plots").hidden = Boolean(Chart);
 for (const plot of document.querySelectorAll(".plot")) plot.toggleAttribute("hidden", !Chart);
 poll();

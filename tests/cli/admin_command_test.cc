@@ -15,6 +15,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
+#include "tests/support/current_git.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
 
@@ -120,6 +121,76 @@ TEST_P(AdminCommandTest, RepositoriesAreMadeMovedDeletedAndBroughtBack) {
   RunJson({"repo", "undelete", made["id"], "c"});
   EXPECT_EQ(Id("c"), made["id"]);
   EXPECT_EQ(Run({"group", "list"}).out, "group  b\nrepository  c\nrepository  taken\n");
+}
+
+TEST_P(AdminCommandTest, RefFormatsAreChosenInheritedAndMigrated) {
+  const testing::CurrentGit git;
+  if (!git.ok()) GTEST_SKIP() << testing::CurrentGit::kMissing;
+  // The directory must have the format as soon as the command returns.
+  const auto expect_format = [&](const json& answer, const std::string& format) {
+    const std::string path = answer.value("path", "");
+    const std::string id = answer.value("id", "");
+    const std::string directory = absl::StrCat(root(), "/repositories/@id/", id.substr(0, 2), "/", id, ".git");
+    EXPECT_TRUE(std::filesystem::exists(directory)) << path;
+    EXPECT_EQ(std::filesystem::exists(directory + "/reftable/tables.list"), format == "reftable") << path;
+    EXPECT_EQ(answer["ref_format"], format) << path;
+    EXPECT_FALSE(answer.contains("warning")) << answer;
+    EXPECT_EQ(RunJson({"repo", "show", path})["ref_format"], format) << path;
+  };
+  expect_format(RunJson({"repo", "create", "plain"}), "files");
+  const json made = RunJson({"repo", "create", "table", "--ref-format", "reftable"});
+  expect_format(made, "reftable");
+  RunJson({"refs", "set", "table", "refs/heads/alias", "ref: refs/heads/main"});
+
+  const json refs = RunJson({"refs", "list", "table"});
+  const json files = RunJson({"file", "list", "plain"});
+  for (const std::string format : {"files", "reftable"}) {
+    const Words migrate = {"repo", "migrate", "table", "--ref-format", format};
+    json moved = RunJson(migrate);
+    EXPECT_EQ(moved["changed"], true);
+    moved["id"] = made["id"];
+    expect_format(moved, format);
+    EXPECT_EQ(RunJson({"refs", "list", "table"}), refs);
+    EXPECT_EQ(RunJson({"file", "list", "table"}), files);
+    EXPECT_EQ(RunJson(migrate)["lsn"], 0);
+    EXPECT_THAT(Run(migrate).out, HasSubstr("nothing changed"));
+  }
+
+  // A repeated request must not undo a later migration.
+  const Words once = {"repo", "migrate", "table", "--ref-format", "files", "--request-id", "once"};
+  const json first = RunJson(once);
+  RunJson({"repo", "migrate", "table", "--ref-format", "reftable"});
+  EXPECT_EQ(RunJson(once)["transaction_id"], first["transaction_id"]);
+  EXPECT_EQ(RunJson({"repo", "show", "table"})["ref_format"], "reftable");
+
+  const std::string config = Run({"file", "get", "table", "config"}).out;
+  RunJson({"file", "put", "table", "config", config + "[receive]\n\tdenyDeletes = true\n"});
+  RunJson({"file", "put", "plain", "reftable/notes", "an ordinary file"});
+  ExpectRefused({{{"repo", "migrate", "absent", "--ref-format", "files"}, "not_found"},
+                 {{"repo", "migrate", "plain", "--ref-format", "reftable"}, "failed_precondition"},
+                 {{"file", "put", "plain", "config", config}, "invalid_argument"},
+                 {{"file", "put", "table", "config", "[core]\n\tbare = true\n"}, "invalid_argument"},
+                 {{"file", "delete", "table", "config"}, "failed_precondition"},
+                 {{"file", "list", "table", "reftable"}, "invalid_argument"},
+                 {{"file", "put", "table", "reftable/tables.list", ""}, "invalid_argument"}});
+  RunJson({"repo", "read-only", "table", "on"});
+  EXPECT_EQ(RunJson({"repo", "migrate", "table", "--ref-format", "files"}, ExitCode::kRefused)["error"]["code"],
+            "permission_denied");
+
+  expect_format(RunJson({"repo", "fork", "table", "inherits"}), "reftable");
+  expect_format(RunJson({"repo", "fork", "table", "down", "--ref-format", "files"}), "files");
+  expect_format(RunJson({"repo", "fork", "plain", "up", "--ref-format=Reftable"}), "reftable");
+}
+
+TEST_P(AdminCommandTest, ARefFormatMustBeGivenAndKnown) {
+  RunJson({"repo", "create", "one"});
+  EXPECT_EQ(RunJson({"repo", "migrate", "one", "--ref-format", "files"})["changed"], false);
+  for (const Words& words : {Words{"repo", "migrate", "one"}, Words{"repo", "create", "two", "--ref-format", "reftables"},
+                             Words{"repo", "fork", "one", "two", "--ref-format", "packed"}}) {
+    const AdminAnswer answer = Run(words);
+    EXPECT_EQ(answer.code, ExitCode::kUsage);
+    EXPECT_THAT(answer.err, ::testing::ContainsRegex("files or.* reftable"));
+  }
 }
 
 TEST_P(AdminCommandTest, RepositoriesAreForkedLinkedAndUnlinked) {

@@ -107,6 +107,7 @@ TEST(CommandLineTest, TakesEveryVerbOfTheAdministrationOnStoreAndServer) {
       arguments.push_back(operand == "NAME" || operand == "REF" ? "refs/heads/x" : "operand");
     }
     if (verb.name() == "refs restore") arguments.emplace_back("--before=1");
+    if (verb.name() == "repo migrate") arguments.emplace_back("--ref-format=files");
     for (const char* where : {"--store=d", "--server=http://localhost:1"}) {
       std::vector<std::string> all = arguments;
       all.emplace_back(where);
