@@ -34,6 +34,9 @@ class RefBackend {
     absl::string_view own_directory;
     // The directories that a repository always has for its refs.
     absl::Span<const absl::string_view> directories;
+    // Whether its files name each other, and an update may remove files that hold other refs. They
+    // are then usable only if all are from the same moment and the same node.
+    bool has_linked_files = false;
   };
 
   // Passes all refs of a repository to its argument, in name order. HEAD is the first.

@@ -210,8 +210,8 @@ class ReftableImage final : public RefImage {
 class ReftableRefBackend final : public RefBackend {
  public:
   const Traits& traits() const override {
-    static constexpr Traits kTraits{
-        RefFormat::kReftable, {2, 45}, false, reftable::kDirectory, kReftableDirectories};
+    static constexpr Traits kTraits{RefFormat::kReftable, {2, 45}, false, reftable::kDirectory,
+                                    kReftableDirectories, true};
     return kTraits;
   }
 

@@ -101,6 +101,7 @@ absl::Status Materializer::WriteFiles(const RepositoryState& repository,
 
 absl::Status Materializer::MaterializeRepository(RepositoryState* repository, wal::Lsn target) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryState::Batch batch, repository->CollectBatch(target));
+  REPOTXN_RETURN_IF_ERROR(copy_views_.BeforeBatch(repository->id(), batch));
   std::shared_ptr<const refs::RefImage> disk = batch.disk;
   LiveRefDirectory directory(&writer_, checksums_, repository);
   REPOTXN_RETURN_IF_ERROR(repository->CaptureFileBases(batch, registry_->OldestReader()));

@@ -22,6 +22,7 @@
 #include "absl/status/statusor.h"
 #include "storage/file_system.h"
 #include "storage/sync.h"
+#include "txn/apply/copy_view.h"
 #include "txn/apply/directory_writer.h"
 #include "txn/apply/file_checksums.h"
 #include "txn/state/repository_state.h"
@@ -85,6 +86,7 @@ class Materializer {
   // Whether a sync has failed, for good: a later one that "succeeds" proves nothing about what was written before.
   bool has_failed_sync() const { return writer_.has_failed_sync(); }
 
+  CopyViews* copy_views() { return &copy_views_; }
   int64_t batches() const { return batches_.load(std::memory_order_relaxed); }
   // What was moved to lost-found/, for the operator.
   std::vector<std::string> lost_found() const { return writer_.lost_found(); }
@@ -130,6 +132,7 @@ class Materializer {
   storage::Mutex pending_delete_mutex_{storage::MutexRank::kLeaf};
   std::atomic<int64_t> batches_{0};
   DirectoryWriter writer_{fs_};
+  CopyViews copy_views_{fs_, repositories_};
 };
 
 }  // namespace repotxn::txn

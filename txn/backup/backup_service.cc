@@ -21,9 +21,9 @@ constexpr absl::Duration kStartingPointRetryDelay = absl::Minutes(10);
 }  // namespace
 
 BackupService::BackupService(StoreRoot* root, CommittedState* state, NodeRole* role,
-                             CommitPipeline* pipeline, Checkpointer* checkpointer,
+                             CopyViews* views, CommitPipeline* pipeline, Checkpointer* checkpointer,
                              ConsumerTable* positions)
-    : source_(root, state, role, pipeline, checkpointer, positions), archiver_(&source_) {}
+    : source_(root, state, role, views, pipeline, checkpointer, positions), archiver_(&source_) {}
 
 void BackupService::Start() {
   // The store has to open even on a full disk, so failures are only logged.

@@ -18,8 +18,8 @@ namespace repotxn::txn {
 
 class BackupService final : public Backups {
  public:
-  BackupService(StoreRoot* root, CommittedState* state, NodeRole* role, CommitPipeline* pipeline,
-                Checkpointer* checkpointer, ConsumerTable* positions);
+  BackupService(StoreRoot* root, CommittedState* state, NodeRole* role, CopyViews* views,
+                CommitPipeline* pipeline, Checkpointer* checkpointer, ConsumerTable* positions);
 
   // Call it before the first checkpoint. Stop() must follow before destruction.
   void Start();

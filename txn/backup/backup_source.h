@@ -8,6 +8,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "storage/sync.h"
+#include "txn/apply/copy_view.h"
 #include "txn/backup.h"
 #include "txn/commit/commit_pipeline.h"
 #include "txn/retention/checkpointer.h"
@@ -33,11 +34,12 @@ class BackupSource {
     StoreId family, incarnation;
   };
 
-  BackupSource(StoreRoot* root, CommittedState* state, NodeRole* role, CommitPipeline* pipeline,
-               Checkpointer* checkpointer, ConsumerTable* positions)
+  BackupSource(StoreRoot* root, CommittedState* state, NodeRole* role, CopyViews* views,
+               CommitPipeline* pipeline, Checkpointer* checkpointer, ConsumerTable* positions)
       : root_(root),
         state_(state),
         role_(role),
+        views_(views),
         pipeline_(pipeline),
         checkpointer_(checkpointer),
         positions_(positions) {}
@@ -57,6 +59,7 @@ class BackupSource {
 
   StoreRoot* root() const { return root_; }
   CommittedState* state() const { return state_; }
+  CopyViews* views() const { return views_; }
   wal::Replicator* log() const { return pipeline_->log(); }
   Checkpointer* checkpointer() const { return checkpointer_; }
   ConsumerTable* positions() const { return positions_; }
@@ -65,6 +68,7 @@ class BackupSource {
   StoreRoot* const root_;
   CommittedState* const state_;
   NodeRole* const role_;
+  CopyViews* const views_;
   CommitPipeline* const pipeline_;
   Checkpointer* const checkpointer_;
   ConsumerTable* const positions_;

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <atomic>
 #include <future>
+#include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -13,6 +15,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/checksum.h"
+#include "refs/ref_storage.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/backup/data_files.h"
@@ -135,14 +138,13 @@ class BackupPass {
     result_.base = source_->checkpointer()->AppliedPosition();
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the store", expected_bytes_));
     REPOTXN_RETURN_IF_ERROR(CopyRows());
-    REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(
-        *store_, layout::Repositories(),
-        [this](const CopiedItem& item, absl::Time modified) { return CopyItem(item, modified); }));
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> damaged, CopyFiles());
     REPOTXN_ASSIGN_OR_RETURN(result_.files, files_.Finish());
     REPOTXN_ASSIGN_OR_RETURN(result_.bulk, bulk_.Finish());
     REPOTXN_ASSIGN_OR_RETURN(const auto missing, FindMissingDirectories());
+    damaged.insert(damaged.end(), missing.begin(), missing.end());
     REPOTXN_RETURN_IF_ERROR(ChooseEnd());
-    REPOTXN_RETURN_IF_ERROR(NoteDamagedRepository(missing));
+    REPOTXN_RETURN_IF_ERROR(NoteDamagedRepository(std::move(damaged)));
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the log"));
     REPOTXN_ASSIGN_OR_RETURN(
         result_.log, data_.AddExtent(0, [this](FrameWriter* out) { return CopyEntries(out); }));
@@ -180,7 +182,34 @@ class BackupPass {
     return absl::OkStatus();
   }
 
-  absl::Status CopyItem(const CopiedItem& found, absl::Time modified) {
+  // Returns the repositories of which a file that holds refs is known to be missing or damaged.
+  absl::StatusOr<std::vector<RepositoryId>> CopyFiles() {
+    const std::shared_ptr<CopyView> view = source_->views()->Open();
+    std::set<RepositoryId> linked;
+    const auto copy = [&](const CopiedItem& item, absl::Time modified) {
+      const RepositoryFile file = SplitRepositoryFile(item.path);
+      if (refs::SuggestsLinkedFiles(file.name, item.kind)) linked.insert(file.id);
+      return CopyItem(*view, item, modified, refs::MayBeRefStorage(file.name));
+    };
+    REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*view, layout::Repositories(), copy));
+    CommittedState* const state = source_->state();
+    std::vector<RepositoryId> damaged;
+    for (const RepositoryId& id : linked) {
+      REPOTXN_RETURN_IF_ERROR(meter_->Add(0));
+      const wal::Lsn at = state->registry()->Enter();
+      const auto row = state->RowOf(id, at);
+      state->registry()->Leave(at);
+      REPOTXN_RETURN_IF_ERROR(row.status());
+      if (!row->has_value()) continue;
+      const absl::Status checked = view->CheckLinkedFiles(id, (*row)->format);
+      if (!absl::IsDataLoss(checked) && !HasVanished(checked)) REPOTXN_RETURN_IF_ERROR(checked);
+      if (!checked.ok()) damaged.push_back(id);
+    }
+    return damaged;
+  }
+
+  absl::Status CopyItem(CopyView& view, const CopiedItem& found, absl::Time modified,
+                        bool holds_refs) {
     Item item{found, 0, {}, false};
     if (found.kind != storage::FileKind::kRegular) {
       item.file.size = 0;
@@ -188,9 +217,9 @@ class BackupPass {
       return Count(0);
     }
     const std::optional<ObjectFormat> format = PackFileFormat(found.path);
-    // A large packed-refs changes little at a time, which suits chunks.
-    const bool is_bulk =
-        format || (found.size >= kBulkFileBytesMin && found.path.Name() != "packed-refs");
+    // Refs are shared only by their content. A large packed-refs changes little at a time, and a
+    // damaged table may be put right without a new size or time.
+    const bool is_bulk = format || (found.size >= kBulkFileBytesMin && !holds_refs);
     // The age of an object decides when it may be pruned.
     if (is_bulk || absl::StrContains(found.path.text(), ".git/objects/")) {
       item.modified_ns = absl::ToUnixNanos(modified);
@@ -200,7 +229,7 @@ class BackupPass {
       REPOTXN_RETURN_IF_ERROR(bulk_.AppendRecord(EncodeItem(item)));
       return Count(found.size);
     }
-    const auto file = store_->OpenForRead(found.path);
+    const auto file = view.OpenForRead(found.path);
     if (HasVanished(file.status())) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(file.status());
     // The name may belong to another file by now. A file is replaced, never changed in place.

@@ -166,8 +166,9 @@ void Store::Impl::Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogT
   checkpointer_ = std::make_unique<Checkpointer>(
       &root_, state_.get(), role_.get(), applier_.get(), payloads_.get(), pipeline_.get(),
       outcomes_.get(), feed_.get(), recovery_report_.entries_redone, std::move(set_aside));
-  backups_ = std::make_unique<BackupService>(&root_, state_.get(), role_.get(), pipeline_.get(),
-                                             checkpointer_.get(), feed_->table());
+  backups_ = std::make_unique<BackupService>(&root_, state_.get(), role_.get(),
+                                             applier_->materializer()->copy_views(),
+                                             pipeline_.get(), checkpointer_.get(), feed_->table());
   maintenance_ = std::make_unique<Maintenance>(&root_, state_.get(), role_.get(), payloads_.get(),
                                                applier_.get(), pipeline_.get(), outcomes_.get(),
                                                transactions_.get(), checkpointer_.get());

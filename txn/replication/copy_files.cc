@@ -6,13 +6,14 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/derived_path.h"
 #include "objects/object_lookup.h"
 #include "objects/pack_index.h"
+#include "refs/ref_error.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/apply/copy_view.h"
 #include "txn/apply/set_aside.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
@@ -21,19 +22,6 @@
 
 namespace repotxn::txn {
 namespace {
-
-struct RepositoryFile {
-  RepositoryId id;
-  std::string name;  // Empty if the path is not inside a repository.
-};
-
-// Splits repositories/@id/<aa>/<id>.git/<name>.
-RepositoryFile SplitRepositoryFile(const storage::StorePath& path) {
-  const std::vector<absl::string_view> parts = absl::StrSplit(path.text(), absl::MaxSplits('/', 4));
-  if (parts.size() < 5 || !path.IsWithin(layout::RepositoryDirectories())) return {};
-  const auto id = RepositoryId::FromHex(absl::StripSuffix(parts[3], ".git"));
-  return id.ok() ? RepositoryFile{*id, std::string(parts[4])} : RepositoryFile();
-}
 
 bool IsPlainRepositoryFile(const RepositoryFile& file) {
   return !file.name.empty() && !objects::IsObjectFile(file.name);
@@ -71,6 +59,7 @@ bool HasObjectsOf(storage::FileSystem& fs, const RepositoryFile& file,
 
 absl::StatusOr<FileCopier::Result> FileCopier::Run(const std::vector<Witness>& witnesses) {
   REPOTXN_ASSIGN_OR_RETURN(std::vector<CopiedItem> items, voters_.front()->List());
+  refs_.AddListing(voters_.front(), /*is_voter=*/true, items);
   for (const CopiedItem& item : std::exchange(items, {})) wanted_.emplace(item.path, item);
   REPOTXN_ASSIGN_OR_RETURN(old_disputes_, Disputes(fs_).List());
   REPOTXN_RETURN_IF_ERROR(LoadDisputes(voters_.front()));
@@ -83,10 +72,24 @@ absl::StatusOr<FileCopier::Result> FileCopier::Run(const std::vector<Witness>& w
   }
   for (CopySession* const node : others_) REPOTXN_RETURN_IF_ERROR(DisputeFilesOnlyOn(node));
   AddMissingPackFiles();
+  std::erase_if(wanted_, [this](const auto& each) { return refs_.Covers(each.first); });
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, layout::Repositories()));
   REPOTXN_RETURN_IF_ERROR(RemoveOthers(layout::Repositories()));
-  // A directory sorts before its contents.
-  for (const auto& [path, item] : wanted_) REPOTXN_RETURN_IF_ERROR(Bring(item));
+  // A directory sorts before its contents. Objects come last, because a witness is not consulted
+  // about them and its session may expire meanwhile.
+  const auto is_object = [](const CopiedItem& item) {
+    return item.kind == storage::FileKind::kRegular &&
+           objects::IsObjectFile(SplitRepositoryFile(item.path).name);
+  };
+  for (const auto& [path, item] : wanted_) {
+    if (!is_object(item)) REPOTXN_RETURN_IF_ERROR(Bring(item));
+  }
+  result_.has_unheld_refs =
+      absl::c_any_of(result_.used, [](const CopySession* node) { return node->was_renewed(); });
+  for (const RepositoryId& id : refs_.repositories()) REPOTXN_RETURN_IF_ERROR(BringRefs(id));
+  for (const auto& [path, item] : wanted_) {
+    if (is_object(item)) REPOTXN_RETURN_IF_ERROR(Bring(item));
+  }
   REPOTXN_RETURN_IF_ERROR(fs_->SyncAll());
   REPOTXN_RETURN_IF_ERROR(PruneBackup());
   for (const RepositoryId& id : old_disputes_) {
@@ -114,8 +117,11 @@ absl::Status FileCopier::Dispute(const RepositoryId& id) {
 
 absl::Status FileCopier::DisputeFilesOnlyOn(CopySession* node) {
   if (options_.is_source_chosen) return absl::OkStatus();
-  for (const CopiedItem& item : node->List().value_or(std::vector<CopiedItem>())) {
+  const std::vector<CopiedItem> items = node->List().value_or(std::vector<CopiedItem>());
+  refs_.AddListing(node, /*is_voter=*/false, items);
+  for (const CopiedItem& item : items) {
     if (item.kind != storage::FileKind::kRegular || wanted_.contains(item.path)) continue;
+    if (refs_.Covers(item.path)) continue;
     const RepositoryFile file = SplitRepositoryFile(item.path);
     if (IsPlainRepositoryFile(file)) REPOTXN_RETURN_IF_ERROR(Dispute(file.id));
   }
@@ -159,6 +165,7 @@ absl::Status FileCopier::AddVoter(CopySession* witness) {
         return absl::OkStatus();
       }));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<CopiedItem> items, witness->List());
+  refs_.AddListing(witness, /*is_voter=*/true, items);
   // The node that packs a repository's loose objects drops all of its own, without a log entry.
   std::set<RepositoryId> packed;
   std::set<RepositoryId> with_loose;
@@ -168,7 +175,7 @@ absl::Status FileCopier::AddVoter(CopySession* witness) {
     if (objects::LooseObjectOfFile(file.name)) with_loose.insert(file.id);
   }
   for (const CopiedItem& item : items) {
-    if (wanted_.contains(item.path)) continue;
+    if (wanted_.contains(item.path) || refs_.Covers(item.path)) continue;
     const RepositoryFile file = SplitRepositoryFile(item.path);
     if (removed.contains(CondemnedKey(file.id, objects::PackOfFile(file.name))) ||
         objects::DerivedKindOf(file.name))
@@ -213,6 +220,7 @@ absl::Status FileCopier::RemoveOthers(const storage::StorePath& directory) {
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory));
   for (const storage::DirectoryEntry& entry : entries) {
     const storage::StorePath path = directory / entry.name;
+    if (refs_.Covers(path)) continue;
     if (entry.kind == storage::FileKind::kDirectory) REPOTXN_RETURN_IF_ERROR(RemoveOthers(path));
     const auto wanted = wanted_.find(path);
     if (wanted != wanted_.end() && wanted->second.kind == entry.kind) continue;
@@ -238,6 +246,27 @@ absl::Status FileCopier::Bring(const CopiedItem& item) {
     REPOTXN_RETURN_IF_ERROR(fs_->Remove(item.path));
   }
   return fs_->Symlink(item.target, item.path);
+}
+
+absl::Status FileCopier::BringRefs(const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const RefCopier::Choice choice, refs_.Choose(id, SourceDecides(id)));
+  if (choice.node != nullptr) result_.used.insert(choice.node);
+  result_.files_sent += choice.files_sent;
+  result_.files_kept += choice.files_kept;
+  if (!choice.damage.ok()) {
+    const auto detail = refs::RefFileDamageDetail(choice.damage);
+    result_.damage[id].push_back(
+        {detail ? detail->file : "HEAD", std::string(choice.damage.message())});
+  }
+  // After an earlier dispute, equal refs may be copies of each other.
+  const bool is_tied = choice.is_tied || (choice.is_opposed && old_disputes_.contains(id));
+  if (is_tied && !(options_.is_source_chosen && choice.node == voters_.front())) {
+    REPOTXN_RETURN_IF_ERROR(Dispute(id));
+  }
+  const bool keeps_old = !choice.equals_own && (!choice.damage.ok() || KeepsPlainFiles(id));
+  return refs_.Install(id, choice, [&](const storage::StorePath& path) {
+    return keeps_old ? MoveToBackup(path) : absl::OkStatus();
+  });
 }
 
 FileCopier::Candidates FileCopier::Rank(const CopiedItem& item, absl::string_view name,

@@ -13,6 +13,7 @@
 //   - A source that the operator chose wins ties, and decides disputes from earlier copies.
 //   - A file that is damaged everywhere is reported. It does not stop the copy.
 //   - Local files that might be the last good copy are moved to `backup` instead of being deleted.
+//   - Refs whose files cannot be mixed come whole from one node (txn/replication/copy_refs.h).
 //
 // Thread-compatible. The pointers must outlive it.
 #ifndef REPOTXN_TXN_COPY_FILES_H_
@@ -25,6 +26,7 @@
 #include <vector>
 
 #include "storage/metadata_store.h"
+#include "txn/replication/copy_refs.h"
 #include "txn/replication/copy_session.h"
 #include "txn/replication/scrub_records.h"
 
@@ -43,7 +45,8 @@ class FileCopier {
         catalogue_(catalogue),
         backup_(std::move(backup)),
         options_(options),
-        voters_{source} {}
+        voters_{source},
+        refs_(fs, catalogue) {}
 
   struct Witness {
     CopySession* session = nullptr;
@@ -54,6 +57,9 @@ class FileCopier {
     int64_t files_kept = 0;
     ScrubRecords::DamageMap damage;
     std::set<CopySession*> used;  // The nodes whose files were taken.
+    // One of them stopped holding its refs before they were all taken. Then a migration on that
+    // node may have spoiled the copy.
+    bool has_unheld_refs = false;
   };
   // Call once. Durable on success. Errors: those of the disk and of the source.
   absl::StatusOr<Result> Run(const std::vector<Witness>& witnesses);
@@ -73,6 +79,7 @@ class FileCopier {
   void AddMissingPackFiles();
   absl::Status RemoveOthers(const storage::StorePath& directory);
   absl::Status Bring(const CopiedItem& item);
+  absl::Status BringRefs(const RepositoryId& id);
   absl::Status BringFile(const CopiedItem& item, bool exists);
   // The nodes to ask for a file, best first, each with its digest if that is known.
   using Candidates = std::vector<std::pair<CopySession*, std::string>>;
@@ -92,6 +99,7 @@ class FileCopier {
   std::set<RepositoryId> new_disputes_;
   std::vector<CopySession*> voters_;  // The source is first.
   std::vector<CopySession*> others_;  // Only good for files that are named after their content.
+  RefCopier refs_;
   std::map<storage::StorePath, CopiedItem> wanted_;
   std::vector<storage::StorePath> backed_up_;
   Result result_;

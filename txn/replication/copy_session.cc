@@ -57,6 +57,7 @@ absl::StatusOr<std::string> CopySession::Call(absl::string_view method, absl::st
   health_ = answer.status();
   if (role_ == Role::kSource || !absl::IsFailedPrecondition(health_) || !Begin().ok())
     return answer;
+  was_renewed_ = true;
   return link_->Call(node_, method, header, {}, reply, kCopyCallTimeout);
 }
 
@@ -74,6 +75,7 @@ absl::StatusOr<std::vector<CopiedItem>> CopySession::List() {
     return absl::OkStatus();
   };
   REPOTXN_RETURN_IF_ERROR(ReadStream(kCopyListMethod, "", CopyStreamReader::OfItems(add)));
+  was_renewed_ = false;
   return items;
 }
 

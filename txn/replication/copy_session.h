@@ -46,6 +46,8 @@ class CopySession {
 
   // Not OK once the node has gone away. All calls then fail at once.
   const absl::Status& health() const { return health_; }
+  // Whether the session has expired since List(). The node then no longer holds the listed refs.
+  bool was_renewed() const { return was_renewed_; }
 
  private:
   absl::StatusOr<std::string> Call(absl::string_view method, absl::string_view header,
@@ -56,6 +58,7 @@ class CopySession {
   wal::PeerLink* const link_;
   const wal::NodeName node_;
   const Role role_;
+  bool was_renewed_ = false;
   wal::FormatLevel format_level_ = wal::kBaseFormatLevel;
   absl::Status health_ = absl::FailedPreconditionError("the copy has not begun");
 };

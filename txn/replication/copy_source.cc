@@ -1,6 +1,7 @@
 // The sending side of txn/replication/store_copy.h.
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -53,9 +54,9 @@ absl::Status CheckReceiverReads(const wal::PeerRequest& request, wal::FormatLeve
 
 }  // namespace
 
-CopySource::CopySource(StoreRoot* root, CommittedState* state, Checkpointer* checkpointer, Replica* replica,
-                       wal::PeerLink* link)
-    : root_(root), state_(state), checkpointer_(checkpointer), replica_(replica), link_(link) {
+CopySource::CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer,
+                       Replica* replica, wal::PeerLink* link)
+    : root_(root), state_(state), views_(views), checkpointer_(checkpointer), replica_(replica), link_(link) {
   link_->Serve(kCopyBeginMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
     return Begin(request);
   });
@@ -73,15 +74,15 @@ CopySource::CopySource(StoreRoot* root, CommittedState* state, Checkpointer* che
     REPOTXN_RETURN_IF_ERROR(SendRows(request.header, reply));
     return std::string();
   });
-  serve(kCopyListMethod, [this](const wal::PeerRequest&, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
-    REPOTXN_RETURN_IF_ERROR(SendList(layout::Repositories(), reply));
+  serve(kCopyListMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
+    REPOTXN_RETURN_IF_ERROR(SendList(request, reply));
     return std::string();
   });
   serve(kCopyDigestMethod, [this](const wal::PeerRequest& request, const wal::ByteSink&) {
-    return ReadThrough(request.header, {});
+    return ReadThrough(request, {});
   });
   serve(kCopyReadMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) {
-    return ReadThrough(request.header, reply);
+    return ReadThrough(request, reply);
   });
 }
 
@@ -101,14 +102,16 @@ absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
   const absl::Status checkpointed = checkpointer_->Checkpoint();
   wal::Lsn released = pinned;
   bool has_released = !checkpointed.ok();
+  std::shared_ptr<CopyView> closed;  // removes its files outside the mutex
   if (checkpointed.ok()) {
     const storage::MutexLock lock(&mutex_);
     const auto [place, is_new] = copies_.try_emplace(request.from);
     if (!is_new) {
       released = place->second.pinned;
       has_released = true;
+      closed = std::move(place->second.view);
     }
-    place->second = Copy{pinned, root_->clock()->Monotonic()};
+    place->second = Copy{pinned, root_->clock()->Monotonic(), nullptr};
   }
   if (has_released) state_->registry()->LeaveDirectory(released);
   REPOTXN_RETURN_IF_ERROR(checkpointed);
@@ -122,6 +125,7 @@ absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
 }
 
 absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
+  std::shared_ptr<CopyView> closed;  // removes its files outside the mutex
   {
     const storage::MutexLock lock(&mutex_);
     const auto found = copies_.find(request.from);
@@ -129,6 +133,7 @@ absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
       return absl::FailedPreconditionError("no copy session is open for this node");
     }
     state_->registry()->LeaveDirectory(found->second.pinned);
+    closed = std::move(found->second.view);
     copies_.erase(found);
   }
   // It may have risen during the copy.
@@ -151,6 +156,7 @@ absl::Status CopySource::Hear(const wal::PeerRequest& request) {
 }
 
 void CopySource::EndSilent() {
+  std::vector<std::shared_ptr<CopyView>> closed;  // remove their files outside the mutex
   const storage::MutexLock lock(&mutex_);
   const absl::Duration now = root_->clock()->Monotonic();
   for (auto copy = copies_.begin(); copy != copies_.end();) {
@@ -159,6 +165,7 @@ void CopySource::EndSilent() {
       continue;
     }
     state_->registry()->LeaveDirectory(copy->second.pinned);
+    closed.push_back(std::move(copy->second.view));
     copy = copies_.erase(copy);
   }
 }
@@ -178,22 +185,38 @@ absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink&
   return gatherer.Pass(1);
 }
 
-absl::Status CopySource::SendList(const storage::StorePath& directory, const wal::ByteSink& reply) {
+absl::Status CopySource::SendList(const wal::PeerRequest& request, const wal::ByteSink& reply) {
+  const std::shared_ptr<CopyView> view = views_->Open();
+  std::shared_ptr<CopyView> closed;  // removes its files outside the mutex
+  {
+    const storage::MutexLock lock(&mutex_);
+    const auto found = copies_.find(request.from);
+    if (found == copies_.end()) return absl::FailedPreconditionError("no copy session is open for this node");
+    closed = std::exchange(found->second.view, view);
+  }
   Gatherer gatherer(reply);
   const auto send = [&gatherer](const CopiedItem& item, absl::Time) {
     AppendCopiedItem(item, gatherer.out());
     return gatherer.Pass();
   };
-  REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*root_->file_system(), directory, send));
+  REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*view, layout::Repositories(), send));
   return gatherer.Pass(1);
 }
 
-absl::StatusOr<std::string> CopySource::ReadThrough(const std::string& text, const wal::ByteSink& reply) {
-  REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, storage::StorePath::Parse(text));
+absl::StatusOr<std::string> CopySource::ReadThrough(const wal::PeerRequest& request, const wal::ByteSink& reply) {
+  REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, storage::StorePath::Parse(request.header));
   if (!path.IsWithin(layout::Repositories())) {
     return absl::InvalidArgumentError("invalid copy request: expected a path under repositories/");
   }
-  REPOTXN_ASSIGN_OR_RETURN(const auto file, root_->file_system()->OpenForRead(path));
+  std::shared_ptr<CopyView> view;
+  {
+    const storage::MutexLock lock(&mutex_);
+    const auto found = copies_.find(request.from);
+    if (found == copies_.end()) return absl::FailedPreconditionError("no copy session is open for this node");
+    view = found->second.view;
+  }
+  // A witness may be asked for single files without a listing.
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, view != nullptr ? view->OpenForRead(path) : root_->file_system()->OpenForRead(path));
   REPOTXN_ASSIGN_OR_RETURN(storage::FileDigest digest, storage::ReadThrough(*file, [&reply](absl::string_view bytes) {
                              return reply ? reply(bytes) : absl::OkStatus();
                            }));

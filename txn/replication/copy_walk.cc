@@ -36,21 +36,21 @@ absl::Status VisitCopiedRows(
 }
 
 absl::Status VisitCopiedItems(
-    storage::FileSystem& fs, const storage::StorePath& directory,
+    CopyView& view, const storage::StorePath& directory,
     absl::FunctionRef<absl::Status(const CopiedItem& item, absl::Time modified)> visit) {
-  const auto entries = fs.List(directory);
+  const auto entries = view.List(directory);
   if (HasVanished(entries.status())) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(entries.status());
   for (const storage::DirectoryEntry& entry : *entries) {
     auto path = directory.Child(entry.name);
     if (!path.ok()) continue;
-    const auto info = fs.Stat(*path);
+    const auto info = view.Stat(*path);
     if (HasVanished(info.status())) continue;
     REPOTXN_RETURN_IF_ERROR(info.status());
     if (info->kind == storage::FileKind::kOther) continue;
     CopiedItem item{info->kind, info->mode, info->size, *std::move(path), ""};
     if (item.kind == storage::FileKind::kSymlink) {
-      auto target = fs.ReadLink(item.path);
+      auto target = view.ReadLink(item.path);
       if (HasVanished(target.status())) continue;
       REPOTXN_ASSIGN_OR_RETURN(item.target, std::move(target));
       item.mode = 0;
@@ -58,7 +58,7 @@ absl::Status VisitCopiedItems(
     }
     REPOTXN_RETURN_IF_ERROR(visit(item, info->modified));
     if (item.kind == storage::FileKind::kDirectory) {
-      REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(fs, item.path, visit));
+      REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(view, item.path, visit));
     }
   }
   return absl::OkStatus();

@@ -1,7 +1,8 @@
 // The rows and files that make up a copy of a store, for another node or for a backup.
 //
 // The store may change during a walk. The result is usable if it follows a checkpoint, the rows are
-// read before the files, and the entries after that checkpoint are replayed over it.
+// read before the view of the files is opened, and the entries after that checkpoint are replayed
+// over it.
 // Thread-safe.
 #ifndef REPOTXN_TXN_REPLICATION_COPY_WALK_H_
 #define REPOTXN_TXN_REPLICATION_COPY_WALK_H_
@@ -12,6 +13,7 @@
 #include "absl/time/time.h"
 #include "storage/file_system.h"
 #include "storage/metadata_store.h"
+#include "txn/apply/copy_view.h"
 #include "txn/replication/copy_stream.h"
 
 namespace repotxn::txn {
@@ -26,7 +28,7 @@ absl::Status VisitCopiedRows(
 
 // Visits everything below `directory`, in the order of IsVisitedBefore(). Skips what disappears.
 absl::Status VisitCopiedItems(
-    storage::FileSystem& fs, const storage::StorePath& directory,
+    CopyView& view, const storage::StorePath& directory,
     absl::FunctionRef<absl::Status(const CopiedItem& item, absl::Time modified)> visit);
 
 // Compares paths component by component.

@@ -33,7 +33,7 @@ Replica::Replica(StoreRoot* root, CommittedState* state, PayloadManager* payload
       role_(role),
       log_(role->log()),
       complete_at_ns_(absl::ToInt64Nanoseconds(root->clock()->Monotonic())) {
-  copy_source_ = std::make_unique<CopySource>(root, state, checkpointer, this, link);
+  copy_source_ = std::make_unique<CopySource>(root, state, applier->materializer()->copy_views(), checkpointer, this, link);
   comparison_ = std::make_unique<ReplicaComparison>(root, state, this, link);
   membership_ = std::make_unique<Membership>(root, state, payloads, checkpointer, this, role->levels(), link);
   role->levels()->Serve();

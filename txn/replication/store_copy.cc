@@ -120,6 +120,9 @@ class Receiver {
       copied_.complete_at = std::max(copied_.complete_at, newest);
       format_level_ = std::max(format_level_, node->format_level());
     }
+    if (files.has_unheld_refs && format_level_ >= wal::kReftableFormatLevel) {
+      return absl::UnavailableError("the copy session on a witness expired while its refs were being copied");
+    }
     return absl::OkStatus();
   }
 

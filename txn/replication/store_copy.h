@@ -9,7 +9,8 @@
 //
 //   source:   begin   checkpoint; what is removed from now on stays on disk until the copy ends; P
 //             rows    of the metadata store, those with the prefix in the header
-//             list    every file, directory and link below repositories/
+//             list    every file, directory and link below repositories/; opens the view (txn/apply/copy_view.h) that the
+//                     next two read through
 //             digest  of one file
 //             read    one file
 //             end     lets go; so does silence for two minutes, or another begin of the same node
@@ -30,6 +31,7 @@
 #include <atomic>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -49,13 +51,16 @@ namespace repotxn::txn {
 
 class Checkpointer;
 class CommittedState;
+class CopyView;
+class CopyViews;
 class Replica;
 class StoreRoot;
 
 // Answers other nodes while the store is open.
 class CopySource {
  public:
-  CopySource(StoreRoot* root, CommittedState* state, Checkpointer* checkpointer, Replica* replica, wal::PeerLink* link);
+  CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer, Replica* replica,
+             wal::PeerLink* link);
   ~CopySource();
   // Lets copies go of which nothing was heard for so long. Now and then.
   void EndSilent() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -66,18 +71,20 @@ class CopySource {
   struct Copy {
     wal::Lsn pinned;
     absl::Duration heard_at;
+    std::shared_ptr<CopyView> view;  // opened by the listing, which follows the rows
   };
   absl::StatusOr<std::string> Begin(const wal::PeerRequest& request) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<std::string> End(const wal::PeerRequest& request) ABSL_LOCKS_EXCLUDED(mutex_);
   // kFailedPrecondition unless the node has begun a copy.
   absl::Status Hear(const wal::PeerRequest& request) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status SendRows(absl::string_view prefix, const wal::ByteSink& reply);
-  absl::Status SendList(const storage::StorePath& directory, const wal::ByteSink& reply);
+  absl::Status SendList(const wal::PeerRequest& request, const wal::ByteSink& reply) ABSL_LOCKS_EXCLUDED(mutex_);
   // Its digest; the bytes go to `reply` when there is one.
-  absl::StatusOr<std::string> ReadThrough(const std::string& path, const wal::ByteSink& reply);
+  absl::StatusOr<std::string> ReadThrough(const wal::PeerRequest& request, const wal::ByteSink& reply) ABSL_LOCKS_EXCLUDED(mutex_);
 
   StoreRoot* const root_;
   CommittedState* const state_;
+  CopyViews* const views_;
   Checkpointer* const checkpointer_;
   Replica* const replica_;
   wal::PeerLink* const link_;

@@ -1,0 +1,197 @@
+#include "txn/apply/copy_view.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "refs/packed_refs.h"
+#include "refs/ref_storage.h"
+#include "storage/check.h"
+#include "storage/errno_status.h"
+#include "storage/log.h"
+#include "storage/random.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn {
+namespace {
+
+absl::Status HoldFile(storage::FileSystem& fs, const storage::StorePath& from,
+                      const storage::StorePath& to) {
+  absl::Status linked = fs.Link(from, to);
+  if (linked.ok() || storage::IsOutOfSpace(linked)) return linked;
+  // Too many links, or a file of another owner.
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(from));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           storage::ReadFile(fs, from, refs::kPackedRefsBytesMax));
+  return storage::WriteFile(fs, to, content, info.mode);
+}
+
+absl::Status HoldEntries(storage::FileSystem& fs, const storage::StorePath& from,
+                         const storage::StorePath& to, bool is_repository) {
+  const auto entries = fs.List(from);
+  // A repository that has lost its directory must not fail the copy of the others.
+  if (absl::IsNotFound(entries.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(entries.status());
+  for (const storage::DirectoryEntry& entry : *entries) {
+    const auto source = from.Child(entry.name);
+    if (!source.ok() || (is_repository && !refs::MayBeRefStorage(entry.name))) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, to.Child(entry.name));
+    if (entry.kind == storage::FileKind::kDirectory) {
+      REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(*source));
+      REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(target, info.mode | 0700));
+      REPOTXN_RETURN_IF_ERROR(HoldEntries(fs, *source, target, /*is_repository=*/false));
+    } else if (entry.kind != storage::FileKind::kOther) {
+      REPOTXN_RETURN_IF_ERROR(HoldFile(fs, *source, target));
+    }
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+RepositoryFile SplitRepositoryFile(const storage::StorePath& path) {
+  const std::vector<absl::string_view> parts = absl::StrSplit(path.text(), absl::MaxSplits('/', 4));
+  if (parts.size() < 5 || !path.IsWithin(layout::RepositoryDirectories())) return {};
+  const auto id = RepositoryId::FromHex(absl::StripSuffix(parts[3], ".git"));
+  return id.ok() ? RepositoryFile{*id, std::string(parts[4])} : RepositoryFile();
+}
+
+CopyView::CopyView(storage::FileSystem* fs)
+    : fs_(fs),
+      root_(layout::Staging() /
+            absl::StrCat("held-refs-", absl::Hex(storage::NextUint64(*storage::SystemRandom())))) {}
+
+CopyView::~CopyView() {
+  if (!has_files_) return;
+  if (const absl::Status removed = storage::RemoveTree(*fs_, root_); !removed.ok()) {
+    storage::LogWarning(
+        absl::StrCat(root_.text(), " stays until the next restart: ", removed.message()));
+  }
+}
+
+absl::Status CopyView::Hold(const RepositoryId& id) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (!failure_.ok() || held_.contains(id)) return absl::OkStatus();
+    has_files_ = true;
+  }
+  const storage::StorePath directory = HeldDirectory(id);
+  absl::Status status = storage::RemoveTree(*fs_, directory);  // An attempt on a full disk.
+  if (status.ok()) status = storage::MakeDirectories(*fs_, directory);
+  if (status.ok()) {
+    status = HoldEntries(*fs_, layout::RepositoryDirectory(id), directory, /*is_repository=*/true);
+  }
+  if (storage::IsOutOfSpace(status)) return status;
+  const storage::MutexLock lock(&mutex_);
+  if (status.ok()) {
+    held_.insert(id);
+  } else {
+    failure_.Update(absl::UnavailableError(absl::StrCat(
+        "cannot keep the refs of repository ", id.ToHex(), " for the copy: ", status.message())));
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<bool> CopyView::IsHeld(const RepositoryId& id) const {
+  const storage::MutexLock lock(&mutex_);
+  REPOTXN_RETURN_IF_ERROR(failure_);
+  return held_.contains(id);
+}
+
+template <typename Read>
+auto CopyView::ReadRefStorage(const RepositoryId& id, Read read) {
+  using Result = decltype(read(root_));
+  absl::StatusOr<bool> is_held = IsHeld(id);
+  if (is_held.ok() && !*is_held) {
+    Result live = read(layout::RepositoryDirectory(id));
+    // A batch holds before it writes, so the result is good unless there is a hold now.
+    is_held = IsHeld(id);
+    if (is_held.ok() && !*is_held) return live;
+  }
+  return is_held.ok() ? read(HeldDirectory(id)) : Result(is_held.status());
+}
+
+template <typename Read>
+auto CopyView::ReadPath(const storage::StorePath& path, Read read) {
+  const RepositoryFile part = SplitRepositoryFile(path);
+  if (!refs::MayBeRefStorage(part.name)) return read(path);
+  return ReadRefStorage(
+      part.id, [&](const storage::StorePath& directory) { return read(directory / part.name); });
+}
+
+absl::StatusOr<std::vector<storage::DirectoryEntry>> CopyView::List(
+    const storage::StorePath& path) {
+  const auto list = [this](const storage::StorePath& place) { return fs_->List(place); };
+  const auto id = RepositoryId::FromHex(absl::StripSuffix(path.Name(), ".git"));
+  if (!id.ok() || !(path == layout::RepositoryDirectory(*id))) return ReadPath(path, list);
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<storage::DirectoryEntry> entries, list(path));
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_held, IsHeld(*id));
+  if (!is_held) return entries;
+  REPOTXN_ASSIGN_OR_RETURN(const auto held, list(HeldDirectory(*id)));
+  std::erase_if(entries, [](const auto& entry) { return refs::MayBeRefStorage(entry.name); });
+  entries.insert(entries.end(), held.begin(), held.end());
+  std::sort(entries.begin(), entries.end(),
+            [](const auto& a, const auto& b) { return a.name < b.name; });
+  return entries;
+}
+
+absl::StatusOr<storage::FileInfo> CopyView::Stat(const storage::StorePath& path) {
+  return ReadPath(path, [this](const storage::StorePath& place) { return fs_->Stat(place); });
+}
+
+absl::StatusOr<std::string> CopyView::ReadLink(const storage::StorePath& path) {
+  return ReadPath(path, [this](const storage::StorePath& place) { return fs_->ReadLink(place); });
+}
+
+absl::StatusOr<std::unique_ptr<storage::ReadableFile>> CopyView::OpenForRead(
+    const storage::StorePath& path) {
+  return ReadPath(path,
+                  [this](const storage::StorePath& place) { return fs_->OpenForRead(place); });
+}
+
+absl::Status CopyView::CheckLinkedFiles(const RepositoryId& id, ObjectFormat format) {
+  return ReadRefStorage(id, [&](const storage::StorePath& directory) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend,
+                             refs::RefBackend::Detect(*fs_, directory));
+    if (!backend->traits().has_linked_files) return absl::OkStatus();
+    return backend->Load(*fs_, directory, format).status();
+  });
+}
+
+std::shared_ptr<CopyView> CopyViews::Open() {
+  auto view = std::make_shared<CopyView>(fs_);
+  {
+    const storage::MutexLock lock(&mutex_);
+    std::erase_if(views_, [](const auto& each) { return each.expired(); });
+    views_.push_back(view);
+  }
+  // A batch that has begun has not seen the view.
+  for (const std::shared_ptr<RepositoryState>& repository : repositories_->All()) {
+    const storage::MutexLock latch(repository->latch());
+  }
+  return view;
+}
+
+absl::Status CopyViews::BeforeBatch(const RepositoryId& id, const RepositoryState::Batch& batch) {
+  const bool removes_unlogged =
+      batch.ref_format || (!batch.refs.empty() && batch.disk->backend().traits().has_linked_files);
+  if (!removes_unlogged || REPOTXN_PLANT("txn.copy_without_hold")) return absl::OkStatus();
+  return BeforeRewrite(id);
+}
+
+absl::Status CopyViews::BeforeRewrite(const RepositoryId& id) {
+  std::vector<std::weak_ptr<CopyView>> views;
+  {
+    const storage::MutexLock lock(&mutex_);
+    views = views_;
+  }
+  for (const std::weak_ptr<CopyView>& each : views) {
+    if (const std::shared_ptr<CopyView> view = each.lock()) REPOTXN_RETURN_IF_ERROR(view->Hold(id));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn
