@@ -45,6 +45,11 @@ void ReplaceSetting(absl::string_view key, absl::string_view setting, std::strin
   if (absl::StripAsciiWhitespace(*line).empty()) line->clear();
 }
 
+// Whether a value on `line` may go on in the next line.
+bool MayContinue(absl::string_view line) {
+  return absl::EndsWith(line, "\\\n") || absl::EndsWith(line, "\\\r\n");
+}
+
 }  // namespace
 
 absl::StatusOr<RefFormat> DeclaredRefFormat(absl::string_view config) {
@@ -71,9 +76,12 @@ absl::StatusOr<std::string> ConfigWithRefFormat(absl::string_view config, RefFor
   }
   // The header that an earlier call added goes with its only setting.
   std::erase(lines, "");
-  if (!lines.empty() && lines.back() == kExtensionsHeader) lines.pop_back();
+  if (lines.size() > 1 && lines.back() == kExtensionsHeader && !MayContinue(lines.end()[-2])) {
+    lines.pop_back();
+  }
   std::string edited = absl::StrJoin(lines, "");
   if (needs_extension) {
+    if (MayContinue(edited)) edited.push_back('\n');
     if (std::none_of(entries.begin(), entries.end(), IsFormatVersionEntry)) {
       absl::StrAppend(&edited, "[core]\n\t", version, "\n");
     }

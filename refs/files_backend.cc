@@ -191,6 +191,7 @@ class FilesRefBackend final : public RefBackend {
       absl::StrAppend(&text, value.oid().ToHex(), " ", name, "\n");
       if (!value.peeled().empty()) absl::StrAppend(&text, "^", value.peeled().ToHex(), "\n");
     }));
+    REPOTXN_RETURN_IF_ERROR(RequireHead(loose));
     REPOTXN_ASSIGN_OR_RETURN(PackedRefs packed, PackedRefs::Parse(std::move(text), format));
     REPOTXN_RETURN_IF_ERROR(WriteAll(directory, packed, loose));
 
@@ -235,6 +236,11 @@ const RefBackend& FilesBackend() {
 std::shared_ptr<const RefImage> ImageOfPackedRefs(PackedRefs packed) {
   return std::make_shared<const FilesImage>(std::make_shared<const PackedRefs>(std::move(packed)),
                                             RefImage::Singles(), RefImage::Faults());
+}
+
+absl::Status RequireHead(const RefImage::Singles& singles) {
+  if (singles.contains("HEAD")) return absl::OkStatus();
+  return absl::DataLossError("cannot change the ref format: HEAD is missing");
 }
 
 absl::Status RemoveLooseRefs(RefDirectory& directory, ObjectFormat format,

@@ -20,6 +20,9 @@ const RefBackend& FilesBackend();
 // An image with only these refs.
 std::shared_ptr<const RefImage> ImageOfPackedRefs(PackedRefs packed);
 
+// For conversions: kDataLoss without HEAD, because the result would not be a repository.
+absl::Status RequireHead(const RefImage::Singles& singles);
+
 // For conversions: removes the files of all loose refs below refs/ except those in `kept`, and sets
 // aside whatever else is there. The stub refs/heads stays. Errors: those of the file system.
 absl::Status RemoveLooseRefs(RefDirectory& directory, ObjectFormat format,

@@ -122,11 +122,20 @@ class ReftableImage final : public RefImage {
  public:
   ReftableImage(Stack stack, std::shared_ptr<const Singles> singles, Faults faults,
                 size_t written_bytes = 0)
-      : RefImage(std::move(singles), std::move(faults), written_bytes), stack_(std::move(stack)) {}
+      : RefImage(std::move(singles), std::move(faults), written_bytes),
+        stack_(std::move(stack)),
+        has_damage_(std::any_of(this->faults().begin(), this->faults().end(),
+                                [](const auto& fault) { return absl::IsDataLoss(fault.second); })) {
+  }
 
   const RefBackend& backend() const override { return ReftableBackend(); }
   ObjectFormat object_format() const override { return stack_.format(); }
-  bool IsPeelingKnown() const override { return true; }
+  // Git does not always store the peeled id of a tag: `git refs migrate` leaves it out.
+  bool IsPeelingKnown() const override {
+    return std::all_of(stack_.tables().begin(), stack_.tables().end(), [](const NamedTable& each) {
+      return reftable::ChecksumInName(each.name).has_value();
+    });
+  }
   size_t bulk_size() const override {
     size_t records = 0;
     for (const NamedTable& each : stack_.tables()) records += each.table->layout().ref_records;
@@ -142,7 +151,7 @@ class ReftableImage final : public RefImage {
     for (MergedCursor cursor(stack_.tables(), prefix); !cursor.done(); cursor.Next()) {
       const Record record = cursor.record();
       if (!absl::StartsWith(record.name, prefix)) break;
-      if (!PointsToObject(record)) continue;
+      if (!IsInBulk(record)) continue;
       char* out = hex.data();
       for (const char byte : record.value) {
         *out++ = kDigits[static_cast<uint8_t>(byte) >> 4];
@@ -190,8 +199,15 @@ class ReftableImage final : public RefImage {
   }
 
  private:
+  // For a record below refs/. A table can hold any bytes as a name, and readers trust the bulk.
+  bool IsInBulk(const Record& record) const {
+    return PointsToObject(record) && !(has_damage_ && faults().contains(std::string(record.name)));
+  }
+
   RefValue FindInBulk(absl::string_view name) const override {
-    return ObjectValueOf(stack_.Find(name), object_format());
+    const Record record = stack_.Find(name);
+    if (!absl::StartsWith(name, kBulkPrefix) || !IsInBulk(record)) return RefValue::Absent();
+    return ObjectValueOf(record, object_format());
   }
 
   void WalkBulk(absl::string_view from, Visitor visit) const override {
@@ -199,12 +215,13 @@ class ReftableImage final : public RefImage {
          cursor.Next()) {
       const Record record = cursor.record();
       if (!absl::StartsWith(record.name, kBulkPrefix)) return;
-      if (!PointsToObject(record)) continue;
+      if (!IsInBulk(record)) continue;
       if (!visit(record.name, ObjectValueOf(record, object_format()))) return;
     }
   }
 
   const Stack stack_;
+  const bool has_damage_;
 };
 
 class ReftableRefBackend final : public RefBackend {
@@ -250,6 +267,7 @@ class ReftableRefBackend final : public RefBackend {
       writer.Add(name, value);
       if (IsSingle(name, value)) singles->emplace(name, value);
     }));
+    REPOTXN_RETURN_IF_ERROR(RequireHead(*singles));
     REPOTXN_ASSIGN_OR_RETURN(Stack stack, Stack(format).With(std::move(writer).Finish()));
     REPOTXN_RETURN_IF_ERROR(WriteAll(directory, stack));
 

@@ -6,7 +6,9 @@
 // therefore always leaves a complete stack, and a damaged one is never a crash's doing. Tables that
 // a crash leaves outside the list are removed by the next batch.
 //
-// Reflogs are not kept: a merge drops the log records of tables that Git wrote.
+// Reflogs are not kept: a merge drops the log records of tables that Git wrote. It also does not
+// add peeled ids that they lack, so a stack from Git has to go through ConvertRefs() before a
+// batch.
 #ifndef REPOTXN_REFS_REFTABLE_BACKEND_H_
 #define REPOTXN_REFS_REFTABLE_BACKEND_H_
 

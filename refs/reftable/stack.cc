@@ -191,6 +191,9 @@ absl::Status Stack::LoadTable(const std::string& name, std::string bytes) {
 }
 
 absl::StatusOr<Stack> Stack::With(std::string bytes) const {
+  if (next_update_index() > kUpdateIndexMax) {
+    return StackDamage(PathOfTable(tables_.back().name), "update index is out of range");
+  }
   Stack next(format_);
   next.tables_ = tables_;
   REPOTXN_ASSIGN_OR_RETURN(next.tables_.emplace_back(), NameNewTable(std::move(bytes), format_));
@@ -216,7 +219,8 @@ size_t Stack::FirstToMerge() const {
   size_t records = 0;
   for (; first > 0; --first) {
     bytes += payload(*tables_[first].table);
-    records += tables_[first].table->layout().ref_records;
+    // Tables without refs must not pile up either.
+    records += std::max<size_t>(tables_[first].table->layout().ref_records, 1);
     const Table& older = *tables_[first - 1].table;
     // Deletions take few bytes, so only their number brings about the merge that removes them.
     if (payload(older) >= kGeometricFactor * bytes &&

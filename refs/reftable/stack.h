@@ -82,7 +82,7 @@ class Stack {
   // table is merged with as many tables below it as it takes to leave each table at least twice as
   // large as the next, in bytes and in records. The result has exactly one new table, its last.
   //
-  // Errors: those of Table::Parse().
+  // Errors: those of Table::Parse(); kDataLoss if Load() would refuse the next update index.
   absl::StatusOr<Stack> With(std::string bytes) const;
 
   // The newest record of `name`, or a deletion if there is none. It points into `name` and the

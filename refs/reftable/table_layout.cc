@@ -53,6 +53,9 @@ class LayoutReader {
     const uint64_t logs = position();
     const uint64_t log_index = position();
     abbreviation_bytes_ = objects_and_length & 31;
+    // In a table with only logs, Git counts the file header as part of the first block. The
+    // specification does not, and Git reads both.
+    if (logs == header_bytes_) position_ = header_bytes_;
     REPOTXN_RETURN_IF_ERROR(ReadSection(kRefBlock, 0, ref_index));
     REPOTXN_RETURN_IF_ERROR(ReadSection(kObjectBlock, objects_and_length >> 5, object_index));
     REPOTXN_RETURN_IF_ERROR(ReadSection(kLogBlock, logs, log_index));
@@ -62,6 +65,7 @@ class LayoutReader {
 
  private:
   static constexpr int kNoBlock = -1;
+  static constexpr size_t kNoRestart = SIZE_MAX;
 
   struct Block {
     size_t position = 0;
@@ -130,6 +134,11 @@ class LayoutReader {
     if (index != (has_index ? blocks_[indexed_].position : 0)) {
       return Broken(position_, "the footer gives another position for the index");
     }
+    for (size_t top = indexed_ + 1; has_index && top < blocks_.size(); ++top) {
+      if (blocks_[top].last_key <= blocks_[top - 1].last_key) {
+        return Broken(position_, "the index is incomplete");
+      }
+    }
     return absl::OkStatus();
   }
 
@@ -148,6 +157,9 @@ class LayoutReader {
       stored = records + consumed;
     } else {
       if (length > rest.size()) return Broken(position_, "block is truncated");
+      if (type != kIndexBlock && block_bytes_ != 0 && length > block_bytes_) {
+        return Broken(position_, "block is longer than the block size");
+      }
       REPOTXN_RETURN_IF_ERROR(ReadRecords(type, rest.substr(0, length), records));
       // Padding is optional, and no block type is NUL.
       if (length < std::min(block_bytes_, rest.size()) && rest[length] == '\0') {
@@ -178,7 +190,7 @@ class LayoutReader {
     while (!input.empty()) {
       const size_t offset = end - input.size();
       const bool is_restart = offset == restart;
-      if (is_restart) restart = restarts.empty() ? end : LoadBigEndian(restarts.Bytes(3));
+      if (is_restart) restart = restarts.empty() ? kNoRestart : LoadBigEndian(restarts.Bytes(3));
       const KeyField field = ReadKeyField(&input);
       if (!input.ok() || field.shared > (is_restart ? 0 : key_.size()) ||
           field.shared + field.suffix.size() > kKeyBytesMax) {
@@ -196,9 +208,7 @@ class LayoutReader {
       if (is_restart) layout_.runs.push_back({static_cast<uint32_t>(position_ + offset), 0});
       layout_.runs.back().end = static_cast<uint32_t>(position_ + end - input.size());
     }
-    if (restart != end || !restarts.empty()) {
-      return Broken(position_, "a restart point is not at a record");
-    }
+    if (restart != kNoRestart) return Broken(position_, "a restart point is not at a record");
     return absl::OkStatus();
   }
 
