@@ -73,6 +73,10 @@ if(TARGET cluster_tests)
       SKIP_REGULAR_EXPRESSION "\\[  SKIPPED \\]")
   endforeach()
 endif()
+# For tests/support/current_git.h.
+if(TARGET refs_tests)
+  target_link_libraries(refs_tests PRIVATE repotxn_objects)
+endif()
 # Sets our writer of manifests beside the generated one.
 if(TARGET wal_tests)
   target_link_libraries(wal_tests PRIVATE repotxn_wal_proto)

@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cstdint>
+#include <ostream>
 #include <string>
 #include <variant>
 #include <vector>
@@ -16,6 +17,14 @@
 #include "storage/id128.h"
 #include "tests/support/status_matchers.h"
 #include "wal/operation.h"
+
+namespace repotxn::refs {
+
+inline void PrintTo(const RefValue& value, std::ostream* out) {
+  *out << value.ToString() << (value.peeled().empty() ? "" : "^") << value.peeled().ToHex();
+}
+
+}  // namespace repotxn::refs
 
 namespace repotxn::testing {
 
