@@ -1,12 +1,38 @@
 // A configuration that a transaction may write must be readable when a push is judged, and must
-// fit only one object format.
+// fit only one object format. A change of its ref format keeps it usable.
 #include <cstdint>
 #include <cstdlib>
+#include <string>
 
 #include "objects/config_rules.h"
+#include "objects/ref_format_config.h"
 #include "objects/served_settings.h"
 #include "protocol/fetch_policy.h"
 #include "protocol/push_policy.h"
+
+namespace {
+
+void CheckRefFormatEdits(absl::string_view text) {
+  using repotxn::ObjectFormat;
+  using repotxn::RefFormat;
+  namespace objects = repotxn::objects;
+  const auto declared = objects::DeclaredRefFormat(text);
+  for (const RefFormat to : {RefFormat::kFiles, RefFormat::kReftable}) {
+    const absl::StatusOr<std::string> edited = objects::ConfigWithRefFormat(text, to);
+    if (!edited.ok()) continue;
+    const auto now = objects::DeclaredRefFormat(*edited);
+    if (!now.ok() || *now != to) std::abort();
+    if (objects::ConfiguredGrace(*edited) != objects::ConfiguredGrace(text)) std::abort();
+    for (const ObjectFormat hash : {ObjectFormat::kSha1, ObjectFormat::kSha256}) {
+      const auto is_usable = [hash](absl::string_view config, RefFormat format) {
+        return objects::CheckConfigIsUsable(config, hash, objects::ConfigFile::kMain, format).ok();
+      };
+      if (declared.ok() && is_usable(text, *declared) && !is_usable(*edited, to)) std::abort();
+    }
+  }
+}
+
+}  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using repotxn::ObjectFormat;
@@ -24,5 +50,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     if (is_writable && !is_served) std::abort();
   }
   if (repotxn::objects::ConfiguredGrace(text) < absl::ZeroDuration()) std::abort();
+  CheckRefFormatEdits(text);
   return 0;
 }
