@@ -287,10 +287,14 @@ class ReftableRefBackend final : public RefBackend {
     const storage::StorePath& path = directory.path();
     REPOTXN_ASSIGN_OR_RETURN(const bool has_stubs, reftable::HasStubs(fs, path));
     if (!has_stubs) {
-      // Left by an interrupted conversion, or ordinary files whose removal is in the log. A stray
-      // file at refs/heads would pass for a stub as soon as reftable/ exists.
-      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs, path / reftable::kDirectory));
+      // A stray file at refs/heads would pass for a stub as soon as reftable/ exists.
       REPOTXN_RETURN_IF_ERROR(directory.MakeDirectory(reftable::kBranchesStubPath));
+      // An interrupted conversion or a redone creation may have replaced the stubs without a sync.
+      // A crash must not bring them back once their tables are gone.
+      REPOTXN_RETURN_IF_ERROR(directory.SyncDirectory("refs"));
+      REPOTXN_RETURN_IF_ERROR(directory.SyncDirectory(""));
+      // Left by an interrupted conversion, or ordinary files whose removal is in the log.
+      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs, path / reftable::kDirectory));
     }
     REPOTXN_RETURN_IF_ERROR(InstallStack(directory, stack, /*is_retry=*/false));
     REPOTXN_RETURN_IF_ERROR(directory.SyncDirectory(reftable::kDirectory));
