@@ -40,7 +40,7 @@ void ConvertDirectory(const Matched& matched, const txn::RepositoryPath& path, R
   const absl::Status converted = matched.store.ReadSnapshot(path).status();
   if (converted.ok() || absl::IsNotFound(converted)) return;
   reply.body["warning"] = CleanLine(
-      absl::StrCat("the change is committed, but the directory could not be converted yet: ",
+      absl::StrCat("the change is committed, but its directory is not ready for Git yet: ",
                    converted.message()));
 }
 
