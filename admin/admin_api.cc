@@ -85,7 +85,7 @@ const std::vector<RouteRule>& Rules() {
       {"POST", "repositories/-/pool", CreatePool, kAdmin, kOwner, true},
       {"POST", "repositories/-/alternates", LinkAlternate, kAdmin, kOwner, true},
       {"DELETE", "repositories/-/alternates", UnlinkAlternate, kAdmin, kOwner, false, {"pool"}},
-      As(kUpload, {"POST", "repositories/-/import", ImportRepository, kAdmin, kOwner, false, {"mode", "lenders"}}),
+      As(kUpload, {"POST", "repositories/-/import", ImportRepository, kAdmin, kOwner, false, {"mode", "lenders", "ref_format"}}),
       As(kDownload, {"GET", "repositories/-/export", ExportRepository, kAdmin, kOwner}),
       {"GET", "groups", ListGroup, kRead, kHandler},
       {"GET", "groups/*", ListGroup, kRead, kHandler},

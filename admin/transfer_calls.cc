@@ -49,6 +49,7 @@ Json ImportReportToJson(const txn::ImportReport& report) {
   if (!report.id.IsZero()) body["id"] = report.id.ToHex();
   if (report.verdict == txn::ImportVerdict::kImported) body["lsn"] = report.lsn.value();
   body["format"] = std::string(ObjectFormatName(report.format));
+  body["ref_format"] = std::string(RefFormatName(report.ref_format));
   body["refs"] = report.refs;
   body["objects"] = report.objects;
   body["lenders"] = report.lenders;
@@ -64,13 +65,15 @@ absl::StatusOr<txn::ImportReport> ImportReportFromJson(const Json& body) {
     const auto verdict = std::find(kImportVerdictNames.begin(), kImportVerdictNames.end(),
                                    body.at("verdict").get<std::string>());
     const auto format = ParseObjectFormat(body.at("format").get<std::string>());
-    if (verdict == kImportVerdictNames.end() || !format.ok()) return malformed;
+    const auto ref_format = ParseRefFormat(body.value("ref_format", "files"));
+    if (verdict == kImportVerdictNames.end() || !format.ok() || !ref_format.ok()) return malformed;
     txn::ImportReport report;
     report.path = body.at("path").get<std::string>();
     report.verdict = static_cast<txn::ImportVerdict>(verdict - kImportVerdictNames.begin());
     report.id = RepositoryId::FromHex(body.value("id", "")).value_or(RepositoryId());
     report.lsn = wal::Lsn(body.value("lsn", uint64_t{0}));
     report.format = *format;
+    report.ref_format = *ref_format;
     report.refs = body.at("refs").get<int64_t>();
     report.objects = body.at("objects").get<int64_t>();
     report.lenders = body.at("lenders").get<std::vector<std::string>>();
@@ -92,6 +95,8 @@ Call ImportCall(const txn::RepositoryPath& path, const txn::ByteSource& stream,
     std::string& list = call.query["lenders"];
     absl::StrAppend(&list, list.empty() ? "" : ",", lender.text());
   }
+  if (options.ref_format)
+    call.query["ref_format"] = std::string(RefFormatName(*options.ref_format));
   call.input = std::cref(stream);
   call.progress = options.progress;
   call.cancellation = options.cancellation;
@@ -112,6 +117,12 @@ absl::StatusOr<Reply> ImportRepository(const Matched& matched) {
   for (const std::string& lender : lenders) {
     REPOTXN_RETURN_IF_ERROR(call.prefix.Check(lender));
     REPOTXN_ASSIGN_OR_RETURN(options.lenders.emplace_back(), txn::RepositoryPath::Parse(lender));
+  }
+  if (call.query.contains("ref_format")) {
+    const absl::StatusOr<RefFormat> format = ParseRefFormat(QueryOr(call, "ref_format", ""));
+    if (!format.ok())
+      return FieldError("invalid ref_format: expected files or reftable", "ref_format");
+    options.ref_format = *format;
   }
   if (!call.input)
     return absl::InvalidArgumentError("expected a repository stream as the request body");

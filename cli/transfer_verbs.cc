@@ -1,10 +1,12 @@
 // `repo import` and `repo export`. The directories are on this machine, also with --server.
 #include <memory>
+#include <optional>
 #include <ostream>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "admin/error_json.h"
@@ -98,11 +100,20 @@ void WriteImportReport(const txn::ImportReport& report, bool is_dry_run, std::os
   out.flush();
 }
 
+// Nothing if the option is absent or invalid.
+std::optional<RefFormat> RefFormatOfImport(const AdminArguments& arguments) {
+  const auto format = ParseRefFormat(absl::AsciiStrToLower(arguments.Option("ref-format")));
+  return format.ok() ? std::optional(*format) : std::nullopt;
+}
+
 absl::StatusOr<admin::Call> CheckImportArguments(const AdminArguments& arguments) {
   if (arguments.Operand(0).empty())
     return absl::InvalidArgumentError("repo import needs a directory");
   if (!arguments.options.contains("tree") && arguments.operands.size() < 2) {
     return absl::InvalidArgumentError("repo import needs a repository path, or --tree");
+  }
+  if (arguments.options.contains("ref-format") && !RefFormatOfImport(arguments)) {
+    return absl::InvalidArgumentError("invalid value for --ref-format: expected files or reftable");
   }
   return admin::Call();
 }
@@ -128,6 +139,7 @@ Outcome RunImportVerb(VerbContext& context) {
   txn::DirectoryImportOptions options;
   options.dry_run = context.arguments().options.contains("dry-run");
   options.follows_all_links = context.arguments().options.contains("follow-links");
+  options.ref_format = RefFormatOfImport(context.arguments());
   options.progress = command.progress;
   options.cancellation = stop.get_token();
   Json reports = Json::array();
@@ -189,7 +201,7 @@ VerbGroup TransferVerbs() {
                        "copy the repository in DIR into the store",
                        {"DIR", "PATH"},
                        1,
-                       {"dry-run", "tree", "follow-links"}},
+                       {"dry-run", "tree", "follow-links", "ref-format"}},
                       CheckImportArguments};
   // Each report has been printed as it came.
   import.write = [](const Json&, std::ostream&){};
@@ -204,7 +216,9 @@ VerbGroup TransferVerbs() {
   return {{std::move(import), std::move(export_verb)},
           {{"tree", "", "import all repositories under DIR, into the group PATH if given"},
            {"follow-links", "",
-            "also copy other files than objects, refs and hooks that are links to the outside"}}};
+            "also copy other files than objects, refs and hooks that are links to the outside"},
+           {"ref-format", "files|reftable",
+            "how the copy stores its refs; by default as the source does"}}};
 }
 
 }  // namespace repotxn::cli

@@ -17,6 +17,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -26,6 +27,7 @@
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "storage/progress.h"
+#include "storage/ref_format.h"
 #include "storage/wait_limit.h"
 #include "txn/adoption_plan.h"
 #include "txn/object_staging.h"
@@ -54,6 +56,9 @@ struct ImportOptions {
   std::function<absl::Status(Transaction&, const RepositoryId&)> also_stage{};
   storage::ProgressCallback progress{};
   storage::CancellationToken cancellation{};
+  // The ref format of the new repository, if it is not to be that of the source. If either is
+  // reftable and Git is older than 2.45, the repository is refused.
+  std::optional<RefFormat> ref_format{};
 };
 
 enum class ImportVerdict : uint8_t {
@@ -80,6 +85,7 @@ struct ImportReport {
   std::vector<AdoptionFinding> refusals;
   // Links that were followed, files that were left out, settings that will have no effect.
   std::vector<AdoptionFinding> notes;
+  RefFormat ref_format = RefFormat::kFiles;  // In the store.
 
   // OK for kImported and kImportable, kFailedPrecondition for kRefused, otherwise kAlreadyExists.
   absl::Status ToStatus() const;
@@ -110,6 +116,7 @@ struct DirectoryImportOptions {
   std::function<void(const ImportReport&)> on_report{};
   storage::ProgressCallback progress{};
   storage::CancellationToken cancellation{};
+  std::optional<RefFormat> ref_format{};  // As in ImportOptions.
 };
 
 // Imports the repository in `directory`, which is bare, a work tree or its `.git`. The copy has the

@@ -125,7 +125,7 @@ TEST_F(AdoptionPlanTest, JudgesTheConfiguration) {
       {"[core]\nbare=false\n", "config: repository is not bare"},
       {"[core]\nworktree=/x\n", "config: repository has a work tree"},
       {"[core]\nrepositoryformatversion=2\n", "config: repository has an unknown format version"},
-      {"[extensions]\nrefstorage=reftable\n", "config: repository needs the extension refstorage"},
+      {"[extensions]\nrefstorage=reftable:///elsewhere\n", "config: repository needs the extension refstorage"},
   };
   for (const auto& [config, reason] : refused) {
     listing_.config = config;

@@ -392,7 +392,7 @@ TEST_F(GitSiteTest, AdoptsFilesOfCurrentGit) {
     git config core.repositoryFormatVersion 1; git config extensions.refStorage files; cd ..
     git init -q --bare --ref-format=reftable table.git)sh"));
   ExpectVerdicts(
-      {{"new.git", "ok", "multi-pack-index.d: incremental"}, {"table.git", "refused", "reftable"}});
+      {{"new.git", "ok", "multi-pack-index.d: incremental"}, {"table.git", "refused", "2.45"}});
 }
 
 }  // namespace

@@ -4,7 +4,7 @@
 //   1. The directory is renamed to its id directory, whose parents are durable first. If we die before, recovery renames it; after, there is nothing left
 //      to rename. It is never copied: at each moment it is whole, at one place or the other.
 //   2. Each path that the entry sets aside is renamed into lost-found/adopt-<id>/, whose directories are synced before. If we die between two of them,
-//      recovery moves the rest; what was moved is not found any more.
+//      recovery moves the rest; what was moved is not found any more. A ref backend's own directory is copied instead.
 //   3. Directories that every repository has are made when they are missing.
 // Giving one back is the reverse, in an order that recovery can repeat: what was set aside goes back into the directory,
 // then the directory gets the name that the entry says. If we die before the rename it is found at its id directory, and
@@ -13,6 +13,7 @@
 // An entry whose directory is at neither place is kDataLoss: somebody took it away, and a new empty one in its place
 // would hide that.
 #include "absl/strings/str_cat.h"
+#include "refs/foreign_refs.h"
 #include "refs/ref_backend.h"
 #include "storage/status_macros.h"
 #include "txn/apply/materializer.h"
@@ -71,7 +72,11 @@ absl::Status Materializer::AdoptRepositoryDirectory(const wal::CreateRepository&
   // What is renamed into a directory that a crash takes away would be in neither.
   if (!created.set_aside.empty()) REPOTXN_RETURN_IF_ERROR(NoteSync(fs_->SyncAll()));
   for (const std::string& path : created.set_aside) {
-    REPOTXN_RETURN_IF_ERROR(SetAside(directory, trash, path));
+    const refs::RefBackend* const owner = refs::RefBackend::OwnerOf(path);
+    const auto note_sync = [this](absl::Status synced) { return NoteSync(std::move(synced)); };
+    REPOTXN_RETURN_IF_ERROR(owner != nullptr && path == owner->traits().own_directory
+                                ? refs::KeepOriginalRefs(*fs_, directory, trash, note_sync)
+                                : SetAside(directory, trash, path));
   }
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, refs::RefBackend::Detect(*fs_, directory));
   for (const absl::string_view name : backend->traits().directories) {
@@ -90,6 +95,8 @@ absl::Status Materializer::PutBack(const storage::StorePath& directory, const st
   for (const storage::DirectoryEntry& entry : *entries) {
     // It may name packs that housekeeping has removed since, which `git fsck` reports as damage.
     if (trash.Name() == "pack" && (entry.name == "multi-pack-index" || entry.name == "multi-pack-index.d")) continue;
+    // The refs that it holds are out of date, and the repository may have another format by now.
+    if (trash.Parent() == layout::LostFound() && refs::RefBackend::OwnerOf(entry.name) != nullptr) continue;
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath from, trash.Child(entry.name));
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath to, directory.Child(entry.name));
     const auto there = fs_->Stat(to);

@@ -14,6 +14,7 @@
 #include "objects/error_detail.h"
 #include "objects/git_child.h"
 #include "objects/served_settings.h"
+#include "refs/foreign_refs.h"
 #include "refs/ref_name.h"
 #include "storage/status_macros.h"
 #include "txn/read_only.h"
@@ -85,7 +86,8 @@ class Planner {
     }
     const size_t refused = plan_.refusals.size();
     for (const objects::ConfigSetting& setting : *settings) JudgeSetting(setting);
-    const absl::Status usable = objects::CheckConfigIsUsable(listing_.config, plan_.format);
+    const absl::Status usable =
+        objects::CheckConfigIsUsable(listing_.config, plan_.format, objects::ConfigFile::kMain, ref_format_);
     if (!usable.ok() && plan_.refusals.size() == refused) Refuse("config", std::string(usable.message()));
     if (plan_.refusals.size() > refused) return;
     const absl::Status judged = JudgeServedSettings();
@@ -118,8 +120,11 @@ class Planner {
     if (!absl::ConsumePrefix(&extension, "extensions.") || extension == "noop") return;
     if (extension == "preciousobjects") return;  // Housekeeping obeys it.
     const auto format = ParseObjectFormat(setting.value);
+    const auto ref_format = ParseRefFormat(setting.value);
     if (extension == "objectformat" && format.ok()) {
       plan_.format = *format;
+    } else if (extension == "refstorage" && ref_format.value_or(RefFormat::kFiles) != RefFormat::kFiles) {
+      ref_format_ = *ref_format;
     } else {
       Refuse("config", absl::StrCat("repository needs the extension ", extension));
     }
@@ -131,8 +136,13 @@ class Planner {
       if (!ObjectId::FromHex(target, plan_.format).ok()) Refuse("HEAD", "HEAD is malformed");
       return;
     }
-    // The placeholder of a reftable repository, which is refused for its configuration.
-    if (absl::EndsWith(target, "refs/heads/.invalid") && !plan_.refusals.empty()) return;
+    // The placeholder of a reftable repository. The survey reads its real HEAD.
+    if (absl::EndsWith(target, "refs/heads/.invalid")) {
+      if (ref_format_ == RefFormat::kFiles && plan_.refusals.empty()) {
+        Refuse("config", refs::DescribeFormatMismatch(ref_format_));
+      }
+      return;
+    }
     const auto name = refs::RefName::Parse(absl::StripAsciiWhitespace(target));
     if (name.ok() && !name->IsHead()) {
       plan_.head_target = name->text();
@@ -166,7 +176,6 @@ class Planner {
     if (path == "commondir" || path == ".git") {
       return Refuse(path, "redirects Git to another directory");
     }
-    if (path == "reftable") return Refuse(path, "reftable is not supported");
     if (absl::StartsWith(path, "worktrees/")) return Refuse(path, "linked work tree");
     if (absl::StartsWith(path, "objects/")) JudgeObjectFile(entry);
   }
@@ -212,6 +221,7 @@ class Planner {
   const absl::Time now_;
   const absl::Duration lock_age_min_;
   AdoptionPlan plan_;
+  RefFormat ref_format_ = RefFormat::kFiles;
   std::string whole_;  // prefix of a directory that is set aside whole
 };
 

@@ -11,8 +11,6 @@ struct RemedyRule {
   absl::string_view remedy;
 };
 
-constexpr absl::string_view kMigrateRefsRemedy =
-    "run `git refs migrate --ref-format=files` in it, with Git 2.46 or later";
 constexpr absl::string_view kFullCloneRemedy =
     "make a full copy with `git clone --mirror` from its origin, and use that";
 constexpr absl::string_view kMissingHistoryRemedy =
@@ -28,8 +26,7 @@ constexpr RemedyRule kRemedyRules[] = {
     {"HTTP alternates", kFullCloneRemedy},
     {"partial clone", kFullCloneRemedy},
     {"repository needs the extension partialclone", kFullCloneRemedy},
-    {"reftable", kMigrateRefsRemedy},
-    {"repository needs the extension refstorage", kMigrateRefsRemedy},
+    {"the ref format", ""},  // The reason has the remedy.
     {"repository needs the extension", "make a plain copy with `git clone --mirror`, and use that"},
     {"redirects Git", "use the repository that this file names"},
     {"linked work tree", "run `git worktree remove` or `git worktree prune` in it"},

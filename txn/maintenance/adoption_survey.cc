@@ -6,7 +6,6 @@
 #include <set>
 #include <utility>
 
-#include "absl/container/flat_hash_set.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -16,12 +15,14 @@
 #include "objects/alternates.h"
 #include "objects/error_detail.h"
 #include "objects/git_child.h"
+#include "objects/git_program.h"
 #include "objects/object_lookup.h"
 #include "objects/object_reader.h"
 #include "objects/pack_index.h"
 #include "objects/parsed_config.h"
-#include "refs/loose_refs.h"
-#include "refs/packed_refs.h"
+#include "objects/ref_format_config.h"
+#include "refs/foreign_refs.h"
+#include "refs/ref_backend.h"
 #include "storage/host_programs.h"
 #include "storage/status_macros.h"
 #include "txn/format/entry_effects.h"
@@ -118,6 +119,8 @@ class Surveyor {
     survey_.report.refusals = std::move(plan.refusals);
     survey_.report.notes = std::move(plan.notes);
     survey_.head_target = std::move(plan.head_target);
+    // The plan has refused any other value.
+    survey_.ref_format = objects::DeclaredRefFormat(listing.config).value_or(RefFormat::kFiles);
     packs_ = std::move(plan.packs);
     if (const auto config = objects::ParsedConfig::Parse(listing.config); config.ok()) {
       JudgeConfiguredPaths(*config, listing);
@@ -188,42 +191,34 @@ class Surveyor {
   }
 
   absl::Status ReadRefs() {
-    const ObjectFormat format = survey_.report.format;
-    auto content = storage::ReadFile(*fs_, survey_.source / refs::kPackedRefsPath, refs::kPackedRefsBytesMax);
-    refs::PackedRefs packed(format);
-    if (content.ok()) {
-      auto parsed = refs::PackedRefs::Parse(*std::move(content), format);
-      if (!parsed.ok()) {
-        Refuse(refs::kPackedRefsPath, parsed.status().message());
-        return absl::OkStatus();
-      }
-      packed = *std::move(parsed);
-    } else if (!absl::IsNotFound(content.status())) {
-      return content.status();
+    REPOTXN_ASSIGN_OR_RETURN(const refs::ForeignRefs read,
+                             refs::ReadForeignRefs(*fs_, survey_.source, survey_.report.format, survey_.ref_format));
+    for (const refs::RefFinding& fault : read.faults) Refuse(fault.name, fault.reason);
+    if (IsRefused()) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto leftovers, refs::FindMigrationLeftovers(*fs_, survey_.source, survey_.ref_format));
+    for (const refs::RefFinding& leftover : leftovers) Refuse(leftover.name, leftover.reason);
+    const refs::RefBackend::Traits& backend = read.image->backend().traits();
+    const absl::Status served =
+        objects::RequireGit(backend.oldest_git, absl::StrCat("the ref format ", RefFormatName(backend.format)));
+    if (!absl::IsFailedPrecondition(served)) REPOTXN_RETURN_IF_ERROR(served);
+    if (!served.ok()) Refuse("", served.message());
+
+    for (const refs::RefFinding& ref : read.dropped) survey_.report.notes.push_back({ref.name, ref.reason});
+    if (read.has_originals) {
+      std::erase_if(survey_.report.set_aside,
+                    [&](const AdoptionFinding& finding) { return read.image->backend().Owns(finding.path); });
+      SetAside(std::string(backend.own_directory), "the original tables, with any reflogs; the refs are in a new table");
     }
-    REPOTXN_ASSIGN_OR_RETURN(const refs::LooseRefListing loose,
-                             refs::ListLooseRefs(*fs_, survey_.source, "refs/", format));
-    for (const refs::RefFault& fault : loose.faults) {
-      if (!absl::EndsWith(fault.name, ".lock")) Refuse(fault.name, fault.status.message());
-    }
-    absl::flat_hash_set<std::string> names;
-    for (const refs::NamedRef& ref : loose.refs) {
-      names.insert(ref.name.text());
-      if (ref.value.is_object()) tips_.emplace_back(ref.name.text(), ref.value.oid());
-    }
-    for (size_t i = 0; i < packed.size(); ++i) {
-      const refs::PackedRefs::Entry entry = packed.At(i);
-      std::string name(entry.name.data(), entry.name.size());
-      if (!names.insert(name).second) continue;
-      tips_.emplace_back(std::move(name), entry.value().oid());
-    }
-    if (names.contains("refs/meta/config")) {
+    read.image->Walk("", "", [this](absl::string_view name, const refs::RefValue& value) {
+      if (value.is_object()) tips_.emplace_back(std::string(name), value.oid());
+      if (name != refs::kHeadText) ++survey_.report.refs;
+      if (name == refs::kHeadText && value.is_symbolic()) survey_.head_target = value.target().text();
+      return true;
+    });
+    if (!read.image->Find("refs/meta/config").is_absent()) {
       survey_.report.notes.push_back({"refs/meta/config", "Gerrit's access rules are not enforced, so every reader "
                                                           "sees all refs; use tokens and transfer.hideRefs"});
     }
-    survey_.report.refs = static_cast<int64_t>(names.size());
-    const auto head = refs::ReadLooseRef(*fs_, survey_.source, refs::RefName::Head(), format);
-    if (head.ok() && head->is_object()) tips_.emplace_back("HEAD", head->oid());
     return absl::OkStatus();
   }
 

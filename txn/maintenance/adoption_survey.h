@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "storage/file_system.h"
+#include "storage/ref_format.h"
 #include "txn/adoption.h"
 
 namespace repotxn::txn {
@@ -27,6 +28,7 @@ struct Survey {
   std::vector<std::string> packs_without_rev;
   // Packs not named pack-<hash>, as new stem -> old stem. They are linked under the new stem, and the old names set aside.
   std::map<std::string, std::string> renamed_packs;
+  RefFormat ref_format = RefFormat::kFiles;
 };
 
 // What stands in the way of the adoption is in report.refusals; the dear steps (content, closure) are left out once

@@ -169,6 +169,8 @@ absl::Status StageAdoptee(Transaction& txn, Adoptee* adoptee) {
   REPOTXN_ASSIGN_OR_RETURN(adoptee->id, txn.CreateRepository(adoptee->path, create));
   StagedRepository& staged = TransactionManager::ChangesOf(txn)->repositories[adoptee->id];
   staged.created->adopted_from = adoptee->source.text();
+  // Its `config` declares the format already. The entry raises the format level, and has the refs rewritten.
+  if (survey.ref_format != create.ref_format) staged.ref_format = survey.ref_format;
   staged.created->set_aside.clear();
   for (const AdoptionFinding& finding : survey.report.set_aside) staged.created->set_aside.push_back(finding.path);
   // Not through PutFile(): adoption keeps settings and hooks that a new write may not add.

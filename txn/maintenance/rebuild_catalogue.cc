@@ -16,6 +16,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "refs/ref_backend.h"
 #include "storage/lock_holders.h"
 #include "storage/status_macros.h"
 #include "txn/commit/outcome_expiry.h"
@@ -88,11 +89,17 @@ std::vector<std::string> NotesOnLosses(wal::Lsn start) {
   return notes;
 }
 
-// Paths that were found on disk have not been through a commit, which would have raised the level.
-absl::Status RaiseLevelForPaths(storage::FileSystem& fs, const RetainedLog& log) {
+// What was found on disk has not been through a commit, which would have raised the level.
+absl::Status RaiseLevelForContent(storage::FileSystem& fs, const RetainedLog& log) {
   const std::string prefix = PathKey("");
   wal::FormatLevel level = wal::kBaseFormatLevel;
   for (const auto& [key, row] : log.rows) {
+    if (absl::string_view bytes = key; row.value && absl::ConsumePrefix(&bytes, "r/")) {
+      REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(bytes));
+      REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend,
+                               refs::RefBackend::Detect(fs, layout::RepositoryDirectory(id)));
+      level = std::max(level, wal::FormatLevelOf(backend->format()));
+    }
     absl::string_view path = key;
     if (!row.value || !absl::ConsumePrefix(&path, prefix)) continue;
     level = std::max(level, wal::FormatLevelOfPath(path));
@@ -174,7 +181,7 @@ absl::Status ReplaceCatalogue(storage::FileSystem& fs, storage::Random& random, 
   REPOTXN_RETURN_IF_ERROR(
       directories.WriteRepositories(DrawTransactionId(random, now), &set_aside));
   REPOTXN_RETURN_IF_ERROR(CompleteRowsFromDisk(&fs, &log, &notes));
-  REPOTXN_RETURN_IF_ERROR(RaiseLevelForPaths(fs, log));
+  REPOTXN_RETURN_IF_ERROR(RaiseLevelForContent(fs, log));
   REPOTXN_RETURN_IF_ERROR(directories.WritePaths());
   REPOTXN_RETURN_IF_ERROR(WriteRebuiltMetadata(fs, log, now, std::move(set_aside)));
   return InstallRebuiltMetadata(fs, std::move(notes));

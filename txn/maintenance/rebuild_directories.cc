@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "objects/repository_skeleton.h"
+#include "refs/ref_backend.h"
 #include "storage/file_digest.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
@@ -16,6 +16,7 @@ namespace repotxn::txn {
 
 absl::Status DirectoryRebuilder::WriteRepositories(const TransactionId& stamp,
                                                    storage::MetadataBatch* set_aside) {
+  std::vector<RepositoryId> present;
   for (const auto& [id, repository] : log_->repositories) {
     if (repository.is_purged && repository.released_to.empty()) {
       REPOTXN_RETURN_IF_ERROR(materializer_.CondemnDirectory(id, nullptr));
@@ -28,6 +29,11 @@ absl::Status DirectoryRebuilder::WriteRepositories(const TransactionId& stamp,
       continue;
     }
     REPOTXN_RETURN_IF_ERROR(WriteObjects(id, repository));
+    present.push_back(id);
+  }
+  // After the objects of all pools, because a change of the ref format peels tags.
+  for (const RepositoryId& id : present) {
+    const LoggedRepository& repository = log_->repositories.at(id);
     REPOTXN_ASSIGN_OR_RETURN(RepositoryState::Changes unwritten, WriteRefsAndFiles(id, repository));
     if (repository.is_purged) {
       REPOTXN_RETURN_IF_ERROR(materializer_.ReleaseDirectory(id, repository.released_to, nullptr));
@@ -52,11 +58,15 @@ absl::StatusOr<bool> DirectoryRebuilder::Create(const RepositoryId& id,
     if (absl::IsDataLoss(adopted)) return false;
     REPOTXN_RETURN_IF_ERROR(adopted);
   }
-  // A backup may have dropped the empty directories of an old repository too. They are the same in
-  // both formats. HEAD and config of a new one are among the logged refs and files.
-  for (const objects::SkeletonEntry& entry : objects::RepositorySkeleton(ObjectFormat::kSha1)) {
-    if (entry.is_directory)
-      REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory / entry.path));
+  // A backup may have dropped the empty directories of an old repository too. HEAD and config of a
+  // new one are among the logged refs and files.
+  for (const absl::string_view name : {"objects/info", "objects/pack"}) {
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory / name));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend,
+                           refs::RefBackend::Detect(*fs_, directory));
+  for (const absl::string_view name : backend->traits().directories) {
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory / name));
   }
   return true;
 }
@@ -126,12 +136,24 @@ absl::Status DirectoryRebuilder::WriteObjects(const RepositoryId& id,
 
 absl::StatusOr<RepositoryState::Changes> DirectoryRebuilder::WriteRefsAndFiles(
     const RepositoryId& id, const LoggedRepository& repository) {
-  RepositoryEffects effects{id, {repository.refs.begin(), repository.refs.end()}, {}};
+  RepositoryEffects effects{
+      id, {repository.refs.begin(), repository.refs.end()}, {}, repository.ref_format};
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend,
+                           refs::RefBackend::Detect(*fs_, layout::RepositoryDirectory(id)));
+  const std::string* config = nullptr;
   for (const auto& [path, file] : repository.files) {
-    if (file.kind != FileState::Kind::kFile || file.content != nullptr)
+    if (path == "config") config = file.content.get();
+    if (file.kind != FileState::Kind::kFile || file.content != nullptr) {
       effects.files.emplace_back(path, file);
+    } else if (refs::RefBackend::OwnerOf(path) != nullptr &&
+               effects.ref_format == backend->format()) {
+      // This ordinary file is newer than the conversion, and a checkpoint covers both. Repeating
+      // the conversion would remove the file's only copy.
+      effects.ref_format.reset();
+    }
   }
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, InferRepositoryRow(*fs_, log_->rows, id));
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row,
+                           InferRepositoryRow(*fs_, log_->rows, id, config));
   const std::shared_ptr<RepositoryState> state = states_.Get(id, row);
   states_.Remove(id);
   RepositoryState* const live = state.get();

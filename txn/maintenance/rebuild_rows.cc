@@ -31,7 +31,8 @@ std::optional<RepositoryId> IdInLastComponent(absl::string_view path) {
 }
 
 absl::StatusOr<ObjectFormat> ObjectFormatOnDisk(storage::FileSystem& fs,
-                                                const storage::StorePath& directory) {
+                                                const storage::StorePath& directory,
+                                                const std::string* logged_config) {
   // Pack names come first, because a transaction can replace or remove the config file.
   const auto packs = fs.List(directory / "objects/pack");
   if (!absl::IsNotFound(packs.status())) REPOTXN_RETURN_IF_ERROR(packs.status());
@@ -41,7 +42,8 @@ absl::StatusOr<ObjectFormat> ObjectFormatOnDisk(storage::FileSystem& fs,
     if (!absl::ConsumePrefix(&name, "pack-") || !absl::ConsumeSuffix(&name, ".pack")) continue;
     if (const auto hash = ObjectId::FromHex(name); hash.ok()) return hash->format();
   }
-  const auto config = storage::ReadFile(fs, directory / "config");
+  const auto config =
+      logged_config != nullptr ? *logged_config : storage::ReadFile(fs, directory / "config");
   if (!absl::IsNotFound(config.status())) REPOTXN_RETURN_IF_ERROR(config.status());
   ObjectFormat format = ObjectFormat::kSha1;
   const auto settings = objects::ParseRepositoryConfig(config.value_or(""));
@@ -288,12 +290,14 @@ class RowRebuilder {
 }  // namespace
 
 absl::StatusOr<RepositoryRow> InferRepositoryRow(storage::FileSystem& fs, const LoggedRows& rows,
-                                                 const RepositoryId& id) {
+                                                 const RepositoryId& id,
+                                                 const std::string* config) {
   const auto logged = rows.find(RepositoryKey(id));
   if (logged != rows.end() && logged->second.value)
     return DecodeRepositoryRow(*logged->second.value);
   RepositoryRow row;
-  REPOTXN_ASSIGN_OR_RETURN(row.format, ObjectFormatOnDisk(fs, layout::RepositoryDirectory(id)));
+  REPOTXN_ASSIGN_OR_RETURN(row.format,
+                           ObjectFormatOnDisk(fs, layout::RepositoryDirectory(id), config));
   return row;
 }
 

@@ -14,8 +14,10 @@
 namespace repotxn::txn {
 
 // The logged row of a repository, or else a row with only the object format of its directory.
+// `config`, if not null, is used in place of that file, which a crash may have torn.
 absl::StatusOr<RepositoryRow> InferRepositoryRow(storage::FileSystem& fs, const LoggedRows& rows,
-                                                 const RepositoryId& id);
+                                                 const RepositoryId& id,
+                                                 const std::string* config = nullptr);
 
 // Gives every repository directory a row in `log`, with its path, groups, links and partition.
 // Where the log and a symlink disagree, the log wins. The directories must be at the log's end.

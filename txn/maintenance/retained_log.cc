@@ -102,6 +102,7 @@ class RetainedLogReader {
   void AddChanges(const EntryEffects& effects, const TransactionId& transaction) {
     for (const RepositoryEffects& changed : effects.repositories) {
       LoggedRepository& repository = Change(changed.id);
+      if (changed.ref_format) repository.ref_format = changed.ref_format;
       for (const auto& [name, state] : changed.refs) repository.refs[name] = state;
       for (const auto& [path, state] : changed.files) {
         const auto [it, is_first] = repository.files.try_emplace(path, state);

@@ -37,6 +37,7 @@ struct LoggedRepository {
   std::optional<std::vector<RepositoryId>> alternates;
   bool is_purged = false;
   std::string released_to;
+  std::optional<RefFormat> ref_format;  // the last that an entry set
 };
 
 struct LoggedRow {

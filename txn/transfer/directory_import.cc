@@ -77,6 +77,7 @@ class RepositorySender {
     request.mode = options_.dry_run ? ImportMode::kDryRun : ImportMode::kImport;
     if (objects == SourceDirectory::Objects::kNone) request.mode = ImportMode::kCheckPath;
     request.lenders = lenders;
+    request.ref_format = options_.ref_format;
     request.cancellation = options_.cancellation;
     for (int attempt = 1;; ++attempt) {
       SourceDirectory source(

@@ -11,7 +11,9 @@
 #include "absl/strings/str_cat.h"
 #include "objects/alternates.h"
 #include "objects/error_detail.h"
+#include "objects/git_program.h"
 #include "objects/served_settings.h"
+#include "refs/ref_backend.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/adoption_remedy.h"
@@ -147,6 +149,7 @@ class StoreImports::Job {
     const absl::Status loaded = unpacked_.Load();
     if (!IsFaultOfImportedRepository(loaded)) REPOTXN_RETURN_IF_ERROR(loaded);
     report_.format = unpacked_.format();
+    report_.ref_format = options_.ref_format.value_or(unpacked_.ref_format());
     report_.refs = loaded.ok() ? std::ssize(unpacked_.refs()) - 1 : 0;
     REPOTXN_RETURN_IF_ERROR(CheckPath());
     if (report_.verdict != ImportVerdict::kImportable || options_.mode == ImportMode::kCheckPath)
@@ -163,7 +166,7 @@ class StoreImports::Job {
         return absl::OkStatus();
       }
     }
-    // The survey explains unreadable refs better, for example those of a reftable repository.
+    // The survey explains unreadable refs better.
     REPOTXN_ASSIGN_OR_RETURN(const AdoptionReport survey, Judge());
     if (report_.verdict == ImportVerdict::kRefused) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(loaded);
@@ -190,6 +193,7 @@ class StoreImports::Job {
         return absl::OkStatus();
       }
       if (is_same) {
+        REPOTXN_ASSIGN_OR_RETURN(report_.ref_format, transaction->ReadRefFormat(*existing));
         report_.verdict = ImportVerdict::kAlreadyThere;
         report_.id = *existing;
         return absl::OkStatus();
@@ -204,19 +208,31 @@ class StoreImports::Job {
       return absl::OkStatus();
     }
     REPOTXN_RETURN_IF_ERROR(free);
-    if (owner_.role_->is_replica()) {
-      // Only the commit may raise the level, because no node can be downgraded afterwards.
-      const absl::Status agreed = static_cast<ReplicaRole*>(owner_.role_)
-                                      ->levels()
-                                      ->CheckMembers(wal::FormatLevelOfPath(path_.text()));
-      if (absl::IsFailedPrecondition(agreed)) {
-        report_.refusals.push_back({"", std::string(agreed.message())});
-        return absl::OkStatus();
-      }
-      REPOTXN_RETURN_IF_ERROR(agreed);
+    const absl::Status supported = CheckIsSupported();
+    if (absl::IsFailedPrecondition(supported)) {
+      report_.verdict = ImportVerdict::kRefused;
+      report_.refusals.push_back({"", std::string(supported.message())});
+      return absl::OkStatus();
     }
+    REPOTXN_RETURN_IF_ERROR(supported);
     report_.verdict = ImportVerdict::kImportable;
     return absl::OkStatus();
+  }
+
+  // kFailedPrecondition if Git or a node of the cluster is too old for the repository.
+  absl::Status CheckIsSupported() const {
+    // Git also has to read the source, to verify it.
+    for (const RefFormat format : {unpacked_.ref_format(), report_.ref_format}) {
+      REPOTXN_RETURN_IF_ERROR(
+          objects::RequireGit(refs::RefBackend::Of(format).traits().oldest_git,
+                              absl::StrCat("the ref format ", RefFormatName(format))));
+    }
+    if (!owner_.role_->is_replica()) return absl::OkStatus();
+    // Only the commit may raise the level, because no node can be downgraded afterwards.
+    return static_cast<ReplicaRole*>(owner_.role_)
+        ->levels()
+        ->CheckMembers(
+            std::max(wal::FormatLevelOfPath(path_.text()), wal::FormatLevelOf(report_.ref_format)));
   }
 
   void RefusePath(absl::string_view why) {
@@ -249,6 +265,7 @@ class StoreImports::Job {
     if (has_all) {
       report_.verdict = ImportVerdict::kAlreadyThere;
       report_.id = lookalike_;
+      REPOTXN_ASSIGN_OR_RETURN(report_.ref_format, transaction->ReadRefFormat(lookalike_));
     } else {
       RefusePath("a repository that lacks some of its objects already exists at this path");
     }
@@ -326,7 +343,10 @@ class StoreImports::Job {
           std::find_if(survey.set_aside.begin(), survey.set_aside.end(),
                        [&name](const AdoptionFinding& finding) { return finding.path == name; });
       const absl::Status writable = CheckWritablePath(name);
-      if (aside != survey.set_aside.end()) {
+      if (refs::RefBackend::Of(unpacked_.ref_format()).Owns(name)) {
+        if (aside == survey.set_aside.end()) continue;
+        report_.notes.push_back({name, "only the refs are copied: reflogs are not used"});
+      } else if (aside != survey.set_aside.end()) {
         report_.notes.push_back({name, absl::StrCat("not copied: ", aside->reason)});
       } else if (!writable.ok()) {
         report_.notes.push_back({name, absl::StrCat("not copied: ", writable.message())});
@@ -383,6 +403,7 @@ class StoreImports::Job {
     transaction.SetActor(options_.actor, options_.origin);
     CreateOptions create;
     create.format = unpacked_.format();
+    create.ref_format = unpacked_.ref_format();
     const refs::RefValue& head = unpacked_.refs().front().value;
     if (head.is_symbolic()) create.head_target = head.target().text();
     REPOTXN_ASSIGN_OR_RETURN(created_, transaction.CreateRepository(path_, create));
@@ -393,6 +414,8 @@ class StoreImports::Job {
       REPOTXN_RETURN_IF_ERROR(StagePacked({pack->pack_name()}, pack, repository));
     }
     REPOTXN_RETURN_IF_ERROR(StageFiles(transaction, repository));
+    // After the files, because it edits `config`.
+    REPOTXN_RETURN_IF_ERROR(transaction.SetRefFormat(created_, report_.ref_format));
     for (const RepositoryId& lender : lenders_) {
       // The commit checks for removals since the packs were staged; this covers the time before.
       REPOTXN_RETURN_IF_ERROR(owner_.state_->CheckNoObjectsRemoved(lender, borrowed_at_));
@@ -490,6 +513,7 @@ absl::StatusOr<ImportReport> StoreImports::Import(const RepositoryPath& path,
   REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
   REPOTXN_RETURN_IF_ERROR(role_->CheckNotOutsideCluster());
   REPOTXN_RETURN_IF_ERROR(root_->space()->CheckNotFull());
+  if (options.ref_format) REPOTXN_RETURN_IF_ERROR(CheckIsRefFormat(*options.ref_format));
   return Job(*this, path, options).Run(stream);
 }
 

@@ -10,6 +10,7 @@
 #include "absl/strings/strip.h"
 #include "objects/big_endian.h"
 #include "refs/packed_refs.h"
+#include "refs/ref_backend.h"
 #include "storage/status_macros.h"
 #include "txn/adoption_plan.h"
 #include "txn/transaction.h"
@@ -152,6 +153,13 @@ absl::Status StreamLimits::AddBytes(int64_t bytes) {
   if (path_ == refs::kPackedRefsPath && file_bytes_ > kStreamPackedRefsBytesMax) {
     return absl::InvalidArgumentError(
         "packed-refs is larger than 256 MiB; push the refs in parts instead");
+  }
+  if (refs::RefBackend::OwnerOf(path_) != nullptr) {
+    table_bytes_ += bytes;
+    if (table_bytes_ <= kStreamPackedRefsBytesMax) return absl::OkStatus();
+    return absl::InvalidArgumentError(
+        "reftable/ is larger than 256 MiB; expire the reflogs and run `git pack-refs`, or push the "
+        "refs in parts instead");
   }
   if (!is_held_in_memory_) return absl::OkStatus();
   held_bytes_ += bytes;

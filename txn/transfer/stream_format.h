@@ -8,6 +8,8 @@
 //   'C'  more content of the last file, at most kStreamChunkBytes
 //   'E'  the end: the SHA-256 of all bytes before this record
 //
+// The refs are in the files of their format, which `config` declares.
+//
 // Paths are relative to the repository. Links cannot be expressed. Below objects/ there may only be
 // loose objects, pack/NAME.{pack,idx,promisor}, the same below borrowed/NUMBER/ for each alternate,
 // and unindexed.pack, which the receiver indexes.
@@ -88,6 +90,7 @@ class StreamLimits {
   int64_t held_entries_ = 0;
   int64_t held_bytes_ = 0;
   int64_t file_bytes_ = 0;
+  int64_t table_bytes_ = 0;
 };
 
 // Writes the files of a stream below `directory`, which must exist and be empty. Syncs nothing.

@@ -21,8 +21,8 @@
 #include "objects/pack_index.h"
 #include "objects/pack_indexer.h"
 #include "objects/quarantine.h"
-#include "refs/loose_refs.h"
-#include "refs/packed_refs.h"
+#include "objects/ref_format_config.h"
+#include "refs/foreign_refs.h"
 #include "storage/status_macros.h"
 #include "txn/adoption_plan.h"
 #include "txn/maintenance/adoption_repairs.h"
@@ -69,6 +69,8 @@ absl::Status UnpackedRepository::Load() {
   AdoptionListing listing;
   listing.config = config_;
   packing_.format = PlanAdoption(listing, absl::UnixEpoch(), absl::ZeroDuration()).format;
+  // The survey reports a config that is malformed or declares an unknown format.
+  ref_format_ = objects::DeclaredRefFormat(config_).value_or(RefFormat::kFiles);
   absl::Status loaded = LoadRefs();
   // A part of the refs could be taken for the whole of another repository.
   if (!loaded.ok()) refs_.clear();
@@ -76,34 +78,23 @@ absl::Status UnpackedRepository::Load() {
 }
 
 absl::Status UnpackedRepository::LoadRefs() {
-  const auto head = refs::ReadLooseRef(*fs_, directory_, refs::RefName::Head(), format());
-  REPOTXN_RETURN_IF_ERROR(DamagedRef("HEAD", head.status()));
-  if (head->is_absent()) return absl::DataLossError("HEAD is missing");
-  refs_ = {{refs::RefName::Head(), *head}};
-  REPOTXN_ASSIGN_OR_RETURN(refs::LooseRefListing loose,
-                           refs::ListLooseRefs(*fs_, directory_, "refs/", format()));
-  for (const refs::RefFault& fault : loose.faults) {
-    if (!absl::EndsWith(fault.name, ".lock")) return DamagedRef(fault.name, fault.status);
+  REPOTXN_ASSIGN_OR_RETURN(const refs::ForeignRefs read,
+                           refs::ReadForeignRefs(*fs_, directory_, format(), ref_format_));
+  if (!read.faults.empty()) {
+    return DamagedRef(read.faults[0].name, absl::DataLossError(read.faults[0].reason));
   }
-  REPOTXN_ASSIGN_OR_RETURN(std::string text,
-                           ReadUnpackedOrEmpty(*fs_, directory_ / refs::kPackedRefsPath));
-  const auto packed = refs::PackedRefs::Parse(std::move(text), format());
-  REPOTXN_RETURN_IF_ERROR(DamagedRef(refs::kPackedRefsPath, packed.status()));
-  refs_.reserve(1 + loose.refs.size() + packed->size());
-  auto next = loose.refs.begin();
-  for (size_t i = 0; i < packed->size(); ++i) {
-    const refs::PackedRefs::Entry entry = packed->At(i);
-    while (next != loose.refs.end() && next->name.view() <= entry.name)
-      refs_.push_back(std::move(*next++));
-    if (refs_.back().name.view() == entry.name) continue;
-    absl::StatusOr<refs::RefName> name = refs::RefName::Parse(entry.name);
-    REPOTXN_RETURN_IF_ERROR(DamagedRef(entry.name, name.status()));
+  refs_.reserve(read.image->singles().size() + read.image->bulk_size());
+  absl::Status status;
+  read.image->Walk("", "", [&](absl::string_view text, const refs::RefValue& value) {
+    absl::StatusOr<refs::RefName> name = refs::RefName::Parse(text);
+    status = DamagedRef(text, name.status());
+    if (!status.ok()) return false;
     // The peeled value is not trusted.
-    refs_.push_back({*std::move(name), refs::RefValue::Object(entry.oid)});
-  }
-  refs_.insert(refs_.end(), std::make_move_iterator(next),
-               std::make_move_iterator(loose.refs.end()));
-  return absl::OkStatus();
+    refs_.push_back(
+        {*std::move(name), value.is_object() ? refs::RefValue::Object(value.oid()) : value});
+    return true;
+  });
+  return status;
 }
 
 absl::Status UnpackedRepository::AdaptConfig() {

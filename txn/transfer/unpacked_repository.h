@@ -18,6 +18,7 @@
 #include "objects/object_packing.h"
 #include "refs/ref_value.h"
 #include "storage/file_system.h"
+#include "storage/ref_format.h"
 
 namespace repotxn::txn {
 
@@ -35,9 +36,10 @@ class UnpackedRepository {
 
   const storage::StorePath& directory() const { return directory_; }
 
-  // Reads the format, refs and `shallow`. Call it first, once the stream has ended.
+  // Reads the formats, refs and `shallow`. Call it first, once the stream has ended.
   absl::Status Load();
   ObjectFormat format() const { return packing_.format; }
+  RefFormat ref_format() const { return ref_format_; }
   // Sorted by name, so HEAD is first.
   const std::vector<refs::NamedRef>& refs() const { return refs_; }
   const std::string& shallow() const { return shallow_; }
@@ -73,6 +75,7 @@ class UnpackedRepository {
   const storage::StorePath borrowed_;
   const storage::StorePath work_;
   objects::ObjectPackingOptions packing_;
+  RefFormat ref_format_ = RefFormat::kFiles;
   std::vector<refs::NamedRef> refs_;
   std::string config_;
   std::string shallow_;
