@@ -26,7 +26,8 @@ constexpr RemedyRule kRemedyRules[] = {
     {"HTTP alternates", kFullCloneRemedy},
     {"partial clone", kFullCloneRemedy},
     {"repository needs the extension partialclone", kFullCloneRemedy},
-    {"the ref format", ""},  // The reason has the remedy.
+    {"the ref format",
+     "or run `git refs migrate --ref-format=files` in it, with Git 2.46 or later"},
     {"repository needs the extension", "make a plain copy with `git clone --mirror`, and use that"},
     {"redirects Git", "use the repository that this file names"},
     {"linked work tree", "run `git worktree remove` or `git worktree prune` in it"},
