@@ -11,6 +11,7 @@
 #include "absl/time/clock.h"
 #include "objects/error_detail.h"
 #include "objects/git_child.h"
+#include "protocol/served_format.h"
 #include "protocol/server_info.h"
 #include "refs/ref_name.h"
 #include "storage/check.h"
@@ -132,6 +133,8 @@ absl::Status PushSession::Prepare() {
 }
 
 absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const RepositoryId& id) {
+  // The push itself may need no Git, but the hooks that follow its commit do.
+  REPOTXN_RETURN_IF_ERROR(CheckRefFormatIsServed(txn, id));
   REPOTXN_ASSIGN_OR_RETURN(policy_, ReadPushPolicy(txn, id));
   if (context_.is_stateless) REPOTXN_RETURN_IF_ERROR(CheckHttpPushes(policy_));
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn.Describe(id));

@@ -14,6 +14,7 @@
 #include "protocol/push_judge.h"
 #include "protocol/push_session.h"
 #include "protocol/ref_completer.h"
+#include "protocol/served_format.h"
 #include "storage/status_macros.h"
 #include "txn/ref_selection.h"
 
@@ -46,6 +47,7 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const txn::Reposito
   if (absl::IsNotFound(id.status()) && options.create_on_push) return shown;
   REPOTXN_RETURN_IF_ERROR(id.status());
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn->Describe(*id));
+  REPOTXN_RETURN_IF_ERROR(CheckRefFormatIsServed(*txn, *id));
   shown.repository = *id;
   shown.format = info.format;
   REPOTXN_ASSIGN_OR_RETURN(shown.policy, ReadPushPolicy(*txn, *id));

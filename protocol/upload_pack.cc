@@ -15,6 +15,7 @@
 #include "protocol/fetch_relay.h"
 #include "protocol/pkt_line.h"
 #include "protocol/pkt_reader.h"
+#include "protocol/served_format.h"
 #include "refs/ref_reader.h"
 #include "storage/child_process.h"
 #include "storage/clock.h"
@@ -141,6 +142,10 @@ absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request
   begin.access = txn::Access::kReadOnly;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, store_->Begin(begin));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, txn->OpenRepository(request.path));
+  // Other errors are damage, which taking the snapshot reports.
+  if (absl::Status served = CheckRefFormatIsServed(*txn, id); absl::IsFailedPrecondition(served)) {
+    return served;
+  }
   absl::StatusOr<objects::ParsedConfig> config = txn::ReadSettings(*txn, id);
   txn.reset();
   auto snapshot = store_->ReadSnapshot(request.path);

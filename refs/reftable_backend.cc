@@ -136,6 +136,7 @@ class ReftableImage final : public RefImage {
       return reftable::ChecksumInName(each.name).has_value();
     });
   }
+  const Stack& stack() const { return stack_; }
   size_t bulk_size() const override {
     size_t records = 0;
     for (const NamedTable& each : stack_.tables()) records += each.table->layout().ref_records;
@@ -323,6 +324,11 @@ class ReftableRefBackend final : public RefBackend {
 const RefBackend& ReftableBackend() {
   static const ReftableRefBackend backend;
   return backend;
+}
+
+const Stack* StackOfImage(const RefImage& image) {
+  const auto* const own = dynamic_cast<const ReftableImage*>(&image);
+  return own != nullptr ? &own->stack() : nullptr;
 }
 
 bool HasChecksumInName(absl::string_view path) {

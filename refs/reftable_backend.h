@@ -17,7 +17,14 @@
 
 namespace repotxn::refs {
 
+namespace reftable {
+class Stack;
+}  // namespace reftable
+
 const RefBackend& ReftableBackend();
+
+// The tables of an image of this backend, or null. They live as long as the image.
+const reftable::Stack* StackOfImage(const RefImage& image);
 
 // Whether `path`, inside a repository, is a table whose name contains its checksum. Loading the
 // refs verifies such a file, so it needs no checksum elsewhere.

@@ -4,12 +4,13 @@
 // and neither is a file that was written again as it was. Directories below refs/ are nobody's.
 //
 // What a transaction can say
-//   refs                 created, updated, deleted, symbolic or not; HEAD set. From loose files and packed-refs.
+//   refs                 created, updated, deleted, symbolic or not; HEAD set. From loose files, packed-refs or reftables.
 //   files                put with their permission bits, removed
 //   directories          made, removed when empty
 //   objects              new loose objects and packs; see txn/staging/captured_objects.h
 // What Git leaves for its own use and nobody misses, ignored at the top of the repository: FETCH_HEAD, COMMIT_EDITMSG,
 // TAG_EDITMSG, NOTES_EDITMSG, EDIT_DESCRIPTION (scratch files); FETCH_HEAD is written in place, so snapshots have none.
+// Reflog records inside reftables are ignored too.
 // Everything else is foreign (ForeignKind): it is reported by name and makes the capture fail; nothing is dropped.
 //
 // Thread-safe: pure functions.
@@ -42,8 +43,10 @@ enum class ForeignKind : uint8_t {
   kAlternates,      // objects/info/alternates was changed
   kWrittenInPlace,  // a file was changed in place and has another hard link, through which it can still change
   kKindChanged,     // a file where a directory was, or the other way round
-  kReservedPath,    // a name that no file of a repository may have, or that snapshots leave out
-  kUnreadableRef,   // a file below refs/, packed-refs, or HEAD that holds no value, or has no ref's name; HEAD removed
+  kReservedPath,    // a name that no file of a repository may have, or that snapshots leave out; in a reftable
+                    // repository, a loose ref, an unlisted table or a ref such as ORIG_HEAD
+  kUnreadableRef,   // a file below refs/, packed-refs, or HEAD that holds no value, or has no ref's name; HEAD removed;
+                    // damaged reftables; a change of the ref format
   kConfiguration,   // a configuration file that Git could not use, or that includes another one
   kTooLarge,        // a file that is larger than a transaction may write
 };
@@ -89,7 +92,7 @@ struct CapturedChanges {
 };
 
 // What differs between two looks at a directory. Whether a replaced file has another content, and a touched ref another
-// value, is for whoever can read them.
+// value, is for whoever can read them. Paths are taken to be those of the files ref format.
 struct DirectoryDifference {
   std::vector<std::string> put_files, removed_files;                   // sorted
   std::vector<std::string> made_directories, removed_directories;      // sorted: parents first

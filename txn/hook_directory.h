@@ -70,7 +70,8 @@ class HookDirectory {
 
 // Stages `writes` for repository `id`. If somebody else has changed one of the refs or files since
 // the hooks saw it, the result is kFailedPrecondition, unless it has the new value already or both
-// only appended to a file. After an error, abort the transaction.
+// only appended to a file. A change of the ref format does not count as a change of `config`. After
+// an error, abort the transaction.
 absl::Status StageHookWrites(Transaction& txn, const RepositoryId& id, const HookWrites& writes);
 
 }  // namespace repotxn::txn

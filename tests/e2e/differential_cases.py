@@ -184,6 +184,15 @@ CASES = {
     "server info of tags": Case(
         "refs/tags/t^{}", [("receive.updateServerInfo", "true")],
         [push(("refs/tags/t", NO_TAGGER)), ("file", "info/refs")]),
+    "peeled tags": Case(
+        "peeled:", [],
+        [push(("refs/tags/t", NO_TAGGER)), FETCH_OFFER, command("ls-refs", "peel", "symrefs"), fetch("include-tag")]),
+    "shallow fetch": Case("shallow-info", [], [fetch("deepen 1"), fetch_v0(TWO, "deepen 1")]),
+    "hooks write refs": Case(
+        "symref-target:refs/heads/new", [("core.logAllRefUpdates", "always")],
+        [push((TOPIC, NEXT), (NEW, NEXT)), LS_REFS],
+        {"update": "git update-ref refs/seen/$1 $3",
+         "post-receive": f"git update-ref -d {TAG}; git symbolic-ref HEAD {NEW}; git pack-refs --all"}),
     "late hooks fail": Case("ok refs/heads/topic", [], [FORWARD], {"post-receive": "exit 1", "post-update": "exit 1"}),
     "hooks outside": Case(
         "hook declined", [("core.hooksPath", "{outside}")], [FORWARD], {**PUSH_HOOKS, "update": "exit 1"}, "{outside}"),

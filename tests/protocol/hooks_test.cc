@@ -9,6 +9,7 @@
 #include "protocol/pkt_line.h"
 #include "protocol/server.h"
 #include "tests/daemon/git_client.h"
+#include "tests/support/current_git.h"
 #include "tests/support/status_matchers.h"
 
 namespace repotxn::protocol {
@@ -100,7 +101,8 @@ class HooksTest : public ::testing::Test {
   }
   std::string Git(const std::string& arguments) {
     const auto snapshot = store_->ReadSnapshot(request_.path);
-    return Shorten(Shell(StrCat("git -C ", (*snapshot)->absolute_path(), " ", arguments)));
+    return Shorten(
+        Shell(StrCat(git_program_, " -C ", (*snapshot)->absolute_path(), " ", arguments)));
   }
   std::string Refs() { return Git("for-each-ref --format='%(objectname) %(refname)'"); }
 
@@ -144,6 +146,7 @@ class HooksTest : public ::testing::Test {
   Request request_ = {Service::kReceivePack, *txn::RepositoryPath::Parse("app"), Version::kV0,
                       "ann", "192.0.2.1"};
   testing::GitClient git_;
+  std::string git_program_ = "git";
   std::map<std::string, std::string> names_;
   std::string pack_;
   ServerOptions options_;
@@ -539,6 +542,127 @@ TEST_F(HooksTest, FsckMessagesArriveAsLines) {
   EXPECT_THAT(Push({"@0 @B refs/heads/b"}).messages,
               AllOf(HasSubstr("missingEmail"), HasSubstr("\nfatal: "), Not(HasSubstr("\\n"))));
 }
+
+// The parameter is the ref format in which "app" begins.
+class HookFormatsTest : public HooksTest, public ::testing::WithParamInterface<RefFormat> {
+ protected:
+  void SetUp() override {
+    if (!current_git_.ok()) GTEST_SKIP() << testing::CurrentGit::kMissing;
+    git_program_ = current_git_.program();
+    HooksTest::SetUp();
+    Configure("[user]\nname = Server\nemail = server@example.org");
+    if (GetParam() != format_) Migrate();
+  }
+
+  void Migrate() {
+    format_ = format_ == RefFormat::kFiles ? RefFormat::kReftable : RefFormat::kFiles;
+    Change([&](txn::Transaction& txn, const RepositoryId& id) {
+      return txn.SetRefFormat(id, format_);
+    });
+  }
+  // Does `rival` after the hooks of the next push have run, before it commits.
+  void BeforeNextCommit(std::function<void()> rival) {
+    rival_ = std::move(rival);
+    options_.push.policy = [this](PendingPush&) {
+      if (rival_) std::exchange(rival_, nullptr)();
+      return absl::OkStatus();
+    };
+    Restart();
+  }
+
+  const testing::CurrentGit current_git_;
+  RefFormat format_ = RefFormat::kFiles;
+  std::function<void()> rival_;
+};
+
+TEST_P(HookFormatsTest, WritesAreKeptAtEveryStage) {
+  // Git would run reference-transaction for the hooks' own updates too.
+  const auto install = [&](const char* name, const char* script) {
+    Install(name, StrCat("export GIT_CONFIG_PARAMETERS=\"'core.hooksPath=/dev/null'\"\n", script));
+  };
+  install("update", R"(git config core.logAllRefUpdates always; git update-ref refs/backup/a $2
+git update-ref refs/backup/b $2; git tag -m note note $3; git pack-refs --all)");
+  // It shares its copy with the update hook, so its writes are collected second.
+  install("reference-transaction", R"([ $1 = prepared ] || exit 0
+git update-ref -d refs/backup/a; git update-ref refs/backup/b @2)");
+  install("post-receive", R"(git symbolic-ref HEAD refs/heads/new; git branch new main
+git -c repack.writeBitmaps=false gc -q)");
+  BeforeNextCommit([&] { SetRef("refs/other", At("@1")); });
+  const Pushed pushed = Push({advance_});
+  EXPECT_EQ(pushed.messages, "");
+  EXPECT_EQ(Git("for-each-ref --format='%(refname) %(*objectname)' refs/tags"),
+            "refs/tags/note @2\n");
+  EXPECT_THAT(Refs(), StartsWith("@2 refs/backup/b\n@2 refs/heads/main\n@2 refs/heads/new\n"
+                                 "@1 refs/other\n"));
+  EXPECT_EQ(Git("symbolic-ref HEAD"), "refs/heads/new\n");
+  EXPECT_EQ(Git("fsck --no-progress"), "");
+}
+
+TEST_P(HookFormatsTest, AMigrationDuringThePushRunsNoHookTwiceAndLosesNoWrite) {
+  Install("update", "echo update; git config --add hooks.seen $1; git update-ref refs/last $3");
+  Install("post-receive", "echo post-receive; git rev-parse --show-ref-format");
+  BeforeNextCommit([&] { Migrate(); });
+  const Pushed pushed = Push({advance_});
+  EXPECT_EQ(pushed.report, "ok refs/heads/main\n");
+  EXPECT_EQ(pushed.messages, StrCat("update\npost-receive\n", RefFormatName(format_), "\n"));
+  EXPECT_EQ(Refs(), "@2 refs/heads/main\n@2 refs/last\n");
+
+  BeforeNextCommit([&] {
+    Migrate();
+    Migrate();
+  });
+  EXPECT_EQ(Push({"@0 @2 refs/heads/b"}).report, "ok refs/heads/b\n");
+  EXPECT_EQ(Git("config --get-all hooks.seen"), "refs/heads/main\nrefs/heads/b\n");
+
+  BeforeNextCommit([&] {
+    Migrate();
+    Put("config", File("config") + "[rival]\nkey = value\n");
+  });
+  EXPECT_THAT(Push({"@0 @2 refs/heads/c"}).report, HasSubstr("a hook wrote config, which changed"));
+  EXPECT_EQ(Git("config rival.key"), "value\n");
+}
+
+TEST_P(HookFormatsTest, AHookThatMigratesItsCopyKeepsNothing) {
+  Install("update", StrCat("git branch made $3; git refs migrate --ref-format=",
+                           format_ == RefFormat::kFiles ? "reftable" : "files"));
+  EXPECT_THAT(Push({advance_}).messages,
+              AllOf(HasSubstr("nothing that the hooks wrote was kept"), HasSubstr("repo migrate")));
+  EXPECT_EQ(Refs(), "@2 refs/heads/main\n");
+  if (format_ != RefFormat::kFiles) Migrate();
+  EXPECT_EQ(File("reftable/tables.list"), "absent");
+
+  Install("update", "mkdir reftable; echo $1 >reftable/x");
+  BeforeNextCommit([&] { Migrate(); });
+  EXPECT_THAT(Push({"@0 @2 refs/heads/b"}).report, HasSubstr("a hook wrote reftable, which"));
+  Migrate();
+  EXPECT_EQ(Push({"@0 @2 refs/heads/b"}).messages, "");
+  EXPECT_EQ(File("reftable/x"), "refs/heads/b\n");
+}
+
+TEST_P(HookFormatsTest, AnOldGitOnTheServerIsNamedToEveryClient) {
+  const std::string old = git_.Tree("old/git");
+  InstallOutside("old/git",
+                 StrCat("#!/bin/sh\ncase \"$*\" in *version) echo git version 2.44.0;;\n",
+                        "*) exec ", git_program_, " \"$@\";; esac\n"));
+  ASSERT_OK(objects::SetGitProgram(old));
+  const bool is_served = format_ == RefFormat::kFiles;
+  for (const Service service : {Service::kUploadPack, Service::kReceivePack}) {
+    for (const Version version : {Version::kV0, Version::kV2}) {
+      StringStream stateless, session("0000");
+      const Request request{service, request_.path, version};
+      const absl::Status status = server_->Advertise(request, stateless).status;
+      EXPECT_EQ(server_->Serve(request, session).status.ok(), is_served);
+      EXPECT_EQ(status.ok(), is_served) << status;
+      if (is_served) continue;
+      EXPECT_THAT(session.output(), AllOf(HasSubstr("ERR the server's Git"), HasSubstr("2.45")));
+      EXPECT_THAT(status.message(), HasSubstr("2.45"));
+    }
+  }
+  EXPECT_EQ(Push({advance_}).result.committed(), is_served);
+}
+
+INSTANTIATE_TEST_SUITE_P(All, HookFormatsTest,
+                         ::testing::Values(RefFormat::kFiles, RefFormat::kReftable));
 
 }  // namespace
 }  // namespace repotxn::protocol

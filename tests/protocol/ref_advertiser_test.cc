@@ -14,6 +14,7 @@
 #include "absl/strings/str_split.h"
 #include "gmock/gmock.h"
 #include "objects/git_child.h"
+#include "objects/ref_format_config.h"
 #include "protocol/pkt_line.h"
 #include "protocol/server.h"
 #include "storage/status_macros.h"
@@ -105,8 +106,17 @@ class RefAdvertiserTest : public ::testing::Test {
       std::ofstream(file) << value << "\n";
     }
   }
+  // The plain repository keeps its format.
+  void Migrate(RefFormat format) {
+    const auto body = [&](txn::Transaction& txn) { return txn.SetRefFormat(id_, format); };
+    ASSERT_OK(store_->Run({}, body).status);
+    ref_format_ = format;
+  }
   void PutBoth(const std::string& file, const std::string& content) {
-    const auto body = [&](txn::Transaction& txn) { return txn.PutFile(id_, file, {content}); };
+    const bool needs_extension = file == "config" && ref_format_ != RefFormat::kFiles;
+    const std::string stored =
+        needs_extension ? objects::ConfigWithRefFormat(content, ref_format_).value() : content;
+    const auto body = [&](txn::Transaction& txn) { return txn.PutFile(id_, file, {stored}); };
     ASSERT_OK(store_->Run({}, body).status);
     std::ofstream(git_.Tree("plain.git/" + file)) << content;
   }
@@ -173,15 +183,17 @@ class RefAdvertiserTest : public ::testing::Test {
   std::unique_ptr<txn::Store> store_;
   std::optional<RefAdvertiser> advertiser_;
   RepositoryId id_;
+  RefFormat ref_format_ = RefFormat::kFiles;
   std::string format_, config_;
   Lines commits_, objects_;
   std::map<std::string, std::string> refs_;
 };
 
-// Whether to use the current Git, and the object format.
+// Whether to use the current Git, the object format, and whether to migrate between ref formats.
 // NOLINTNEXTLINE(cert-msc32-c,cert-msc51-cpp): each test seeds the generator.
-class RandomListingTest : public RefAdvertiserTest,
-                          public ::testing::WithParamInterface<std::tuple<bool, std::string>> {
+class RandomListingTest
+    : public RefAdvertiserTest,
+      public ::testing::WithParamInterface<std::tuple<bool, std::string, bool>> {
  protected:
   bool OneIn(unsigned n) { return random_() % n == 0; }
   std::string Pick(const Lines& choices) { return choices[random_() % choices.size()]; }
@@ -235,7 +247,7 @@ class RandomListingTest : public RefAdvertiserTest,
 };
 
 TEST_P(RandomListingTest, MatchesStockGit) {
-  const auto& [is_current, format] = GetParam();
+  const auto& [is_current, format, migrates] = GetParam();
   const char* const program = is_current ? std::getenv("REPOTXN_CURRENT_GIT") : "git";
   if (program == nullptr) GTEST_SKIP() << "REPOTXN_CURRENT_GIT is not set";
   ASSERT_OK(objects::SetGitProgram(program));
@@ -243,6 +255,7 @@ TEST_P(RandomListingTest, MatchesStockGit) {
   const int seed = GTEST_FLAG_GET(shuffle) ? ::testing::UnitTest::GetInstance()->random_seed() : 0;
   random_.seed(static_cast<unsigned>(4 * seed + (is_current ? 2 : 0) + (format == "sha1" ? 1 : 0)));
   Create(format);
+  if (migrates) Migrate(RefFormat::kReftable);
   for (const char* head : {"refs/tags/nested", "refs/heads/main"}) {
     ASSERT_TRUE(Set("HEAD", absl::StrCat("ref: ", head)));
     WritePlainRefs();
@@ -255,8 +268,11 @@ TEST_P(RandomListingTest, MatchesStockGit) {
     PutBoth("config", settings);
     if (round == 8) PutBoth("shallow", commits_[0] + "\n");
     ExpectSame(std::nullopt);
-    // Leaves refs in packed-refs, in loose files and only in memory.
+    // Leaves refs in packed-refs or tables, in loose files and only in memory.
     for (int i = 0; i < 20; ++i) {
+      if (migrates && i == 10 && (round == 4 || round == 6)) {
+        Migrate(round == 4 ? RefFormat::kFiles : RefFormat::kReftable);
+      }
       ChangeRef();
       if (OneIn(15)) {
         ASSERT_OK(store_->RunBackgroundWork());
@@ -270,8 +286,10 @@ TEST_P(RandomListingTest, MatchesStockGit) {
 }
 
 INSTANTIATE_TEST_SUITE_P(All, RandomListingTest,
-                         ::testing::Combine(::testing::Bool(),
-                                            ::testing::Values("sha1", "sha256")));
+                         ::testing::Combine(::testing::Bool(), ::testing::Values("sha1", "sha256"),
+                                            ::testing::Values(false)));
+INSTANTIATE_TEST_SUITE_P(Reftable, RandomListingTest,
+                         ::testing::Values(std::tuple(true, std::string("sha256"), true)));
 
 TEST_F(RefAdvertiserTest, FollowsSymbolicRefsAsFarAsGit) {
   Create("sha1");

@@ -12,6 +12,7 @@
 #include "protocol/pkt_line.h"
 #include "storage/status_macros.h"
 #include "tests/daemon/git_client.h"
+#include "tests/support/current_git.h"
 #include "tests/support/status_matchers.h"
 
 namespace repotxn::protocol {
@@ -361,6 +362,54 @@ TEST_F(ProtocolTest, FetchSessionSeesOneSnapshot) {
   EXPECT_OK(Serve({.path = fetch_.path, .version = Version::kV2}, client).status);
   EXPECT_THAT(client.output(), HasSubstr(first_));
   EXPECT_THAT(client.output(), Not(HasSubstr(second)));
+}
+
+// The client is the system's Git, which need not know the format.
+TEST_F(ProtocolTest, ForksBorrowAcrossRefFormatsAndSessionsOutliveMigrations) {
+  const testing::CurrentGit current;
+  if (!current.ok()) GTEST_SKIP() << testing::CurrentGit::kMissing;
+  git_.Must("work", {"tag", "-m", "m", "v1"});
+  Succeeds("work", {"push", "host:app", "main", "v1"});
+  const auto migrate = [&](RefFormat format) {
+    Change([&](txn::Transaction& txn) {
+      return txn.SetRefFormat(*txn.OpenRepository(push_.path), format);
+    });
+    EXPECT_OK(store_->Materialize());
+  };
+  for (const auto& [from, to] : {std::pair(RefFormat::kFiles, RefFormat::kReftable),
+                                 std::pair(RefFormat::kReftable, RefFormat::kFiles)}) {
+    const std::string fork(RefFormatName(to));
+    txn::ForkOptions options;
+    options.ref_format = to;
+    Change([&](txn::Transaction& txn) {
+      const RepositoryId source = *txn.OpenRepository(push_.path);
+      return txn.ForkRepository(source, *txn::RepositoryPath::Parse(fork), options).status();
+    });
+    AddCommits("work", 2);
+    Succeeds("work", {"push", "--atomic", "host:" + fork, "main", "main:brief"});
+    Succeeds("work", {"push", "host:" + fork, ":brief"});
+    for (const int version : {0, 2}) {
+      version_ = version;
+      const std::string copy = StrCat(fork, version);
+      Succeeds("", {"clone", "--depth=1", "host:" + fork, copy});
+      Succeeds(copy, {"fetch", "--unshallow"});
+      EXPECT_EQ(Succeeds(copy, {"ls-remote", "--symref", "origin"}),
+                git_.Run("work", {"ls-remote", "--symref", "."}).out);
+      git_.Must(copy, {"fsck", "--strict"});
+    }
+
+    const std::string want = Packet("want " + first_ + "\n");
+    for (const Version version : {Version::kV0, Version::kV2}) {
+      migrate(from);
+      ScriptedClient client(version == Version::kV0 ? StrCat(want, "0000", Packet("done\n"))
+                                                    : StrCat(Packet("command=ls-refs\n"), "0000",
+                                                             Packet("command=fetch\n"), "0001",
+                                                             want, Packet("done\n"), "00000000"));
+      client.on_first_read = [&migrate, format = to] { migrate(format); };
+      EXPECT_OK(Serve({.path = fetch_.path, .version = version}, client).status);
+      EXPECT_THAT(client.output(), ::testing::AllOf(HasSubstr("refs/tags/v1"), HasSubstr("PACK")));
+    }
+  }
 }
 
 // Other clients negotiate without multi_ack, or send more haves in a round than a pipe holds.

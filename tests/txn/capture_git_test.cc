@@ -1,5 +1,10 @@
 #include "txn/capture.h"
 
+#include <cstdlib>
+#include <functional>
+#include <random>
+
+#include "tests/support/current_git.h"
 #include "tests/txn/git_world.h"
 
 namespace repotxn::testing {
@@ -234,6 +239,266 @@ TEST_F(CaptureGitTest, DeepensAShallowRepository) {
 
   EXPECT_THAT(captured.removed_files, ::testing::ElementsAre("shallow"));
   EXPECT_EQ(GitWorld::Git(world_.DirectoryOf(id_), {"rev-list", "--count", "theirs/main"}), "3");
+}
+
+// One repository in each ref format, with the same content.
+class CaptureFormatsTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    if (!git_.ok()) GTEST_SKIP() << CurrentGit::kMissing;
+    plain_ = world_.MakePlain("plain");
+    files_ = world_.Import("files", plain_);
+    tables_ = world_.Import("tables", plain_);
+    Migrate(tables_, RefFormat::kReftable);
+    first_ = world_.Read(files_, "refs/heads/nested/deep");
+    // Enough refs that Git appends to the oldest table instead of merging with it.
+    for (const RepositoryId& id : {files_, tables_}) {
+      const auto body = [&](Transaction& txn) -> absl::Status {
+        for (int i = 0; i < 60; ++i) {
+          REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(id, {.name = Ref(absl::StrCat("refs/pull/", i)), .value = first_}));
+        }
+        return absl::OkStatus();
+      };
+      ASSERT_OK(world_.store().Run({}, body).status);
+    }
+    ASSERT_OK(world_.store().Materialize());
+  }
+
+  void Migrate(const RepositoryId& id, RefFormat format) {
+    ASSERT_OK(world_.store().Run({}, [&](Transaction& txn) { return txn.SetRefFormat(id, format); }).status);
+  }
+  // Begins `txn_` and runs the steps in a write snapshot of it.
+  WriteSnapshot* Play(const RepositoryId& id, const std::vector<GitStep>& steps) {
+    txn_ = world_.store().Begin({}).value();
+    WriteSnapshot* const snapshot = txn_->OpenWriteSnapshot({id}, {}).value();
+    GitWorld::RunIn(*snapshot, id, steps);
+    return snapshot;
+  }
+  absl::Status CaptureAndCommit(WriteSnapshot* snapshot) {
+    REPOTXN_RETURN_IF_ERROR(txn_->Capture(snapshot).status());
+    return txn_->Commit().status;
+  }
+  static GitStep Step(absl::string_view words) { return {absl::StrSplit(words, ' '), "", {}}; }
+  static std::string ShownRefs(const std::string& directory) {
+    return GitWorld::Git(directory, {"for-each-ref", "--include-root-refs",
+                                     "--format=%(refname) %(objectname) %(*objectname) %(symref)"});
+  }
+  std::string StoredRefs(absl::string_view path) {
+    return ShownRefs(world_.store().ReadSnapshot(Path(path)).value()->absolute_path());
+  }
+
+  const CurrentGit git_;
+  GitWorld world_;
+  std::string plain_;
+  RepositoryId files_, tables_;
+  refs::RefValue first_;
+  std::unique_ptr<Transaction> txn_;
+};
+
+// REPOTXN_CAPTURE_ROUNDS lengthens it.
+TEST_F(CaptureFormatsTest, CapturesTheSameChangesAsWithFiles) {
+  const std::string remote = world_.MakePlain("remote", "theirs");
+  std::vector<std::vector<GitStep>> rounds = {
+      {Step("branch -m main trunk"), Step("branch -m nested/deep nested"), Step("tag -m m of-a-tag v1"),
+       Step("notes add -m seen trunk"), Step("symbolic-ref refs/heads/alias refs/heads/trunk"),
+       Step("config x.y z"), Step(absl::StrCat("fetch -q ", remote, " +refs/heads/*:refs/remotes/theirs/*"))},
+      {Step("update-ref -d refs/pull/7"), Step("pack-refs --all"), Step("update-ref --no-deref HEAD feature"),
+       Step("symbolic-ref --delete refs/heads/alias")},
+      {Step("branch brief feature"), Step("pack-refs --all"), Step("branch -D brief")}};
+  const char* const more = std::getenv("REPOTXN_CAPTURE_ROUNDS");
+  std::mt19937 random(20);  // NOLINT(cert-msc32-c,cert-msc51-cpp)
+  for (int64_t n = more != nullptr ? std::strtol(more, nullptr, 10) : 2; n > 0; --n) {
+    rounds.emplace_back();
+    for (int i = 0; i < 6; ++i) {
+      const std::string name = absl::StrCat("refs/pull/", 55 + random() % 10);
+      const std::string choices[] = {absl::StrCat("update-ref --no-deref ", name, " trunk~", random() % 3),
+                                     absl::StrCat("update-ref --no-deref ", name, " of-a-tag"),
+                                     absl::StrCat("update-ref --no-deref -d ", name),
+                                     absl::StrCat("symbolic-ref ", name, " refs/heads/feature"), "pack-refs --all"};
+      rounds.back().push_back(Step(choices[random() % std::size(choices)]));
+    }
+  }
+  const auto described = [](const CapturedChanges& changes) {
+    std::string text = absl::StrCat(changes.new_objects, " ", ::testing::PrintToString(changes.put_files));
+    for (const txn::CapturedRef& ref : changes.refs) {
+      absl::StrAppend(&text, "\n", ref.name.text(), " ", ref.before.ToString(), " ", ref.after.ToString());
+    }
+    return text;
+  };
+  for (size_t round = 0; round < rounds.size(); ++round) {
+    SCOPED_TRACE(round);
+    WriteSnapshot* snapshot = Play(files_, rounds[round]);
+    ASSERT_OK_AND_ASSIGN(const auto expected, txn_->Capture(snapshot));
+    ASSERT_OK(txn_->Commit().status);
+    const std::string shown = StoredRefs("files");
+
+    for (GitStep& step : rounds[round]) {
+      if (round % 2 == 0) step.settings = {"core.logAllRefUpdates=always"};
+    }
+    snapshot = Play(tables_, rounds[round]);
+    EXPECT_EQ(ShownRefs(snapshot->absolute_path(tables_)), shown);
+    ASSERT_OK_AND_ASSIGN(const auto found, txn_->Capture(snapshot));
+    ASSERT_OK(txn_->Commit().status);
+    EXPECT_EQ(described(found[0]), described(expected[0]));
+    if (round < 3) {
+      EXPECT_EQ(found[0].empty(), round == 2);
+    }
+    EXPECT_EQ(StoredRefs("tables"), shown);
+  }
+}
+
+TEST_F(CaptureFormatsTest, ConflictsOnlyOnRefsThatDiffer) {
+  int count = 0;
+  for (const RepositoryId& id : {files_, tables_}) {
+    for (const bool extends : {false, true}) {
+      for (const bool is_same_ref : {false, true}) {
+        const std::string name = absl::StrCat("refs/pull/", ++count), other = absl::StrCat("refs/pull/", ++count);
+        SCOPED_TRACE(name);
+        WriteSnapshot* const snapshot = Play(id, {Step(absl::StrCat("update-ref ", name, " main")), Step("pack-refs --all")});
+        ASSERT_OK(world_.Set(id, is_same_ref ? name : other, refs::RefValue::Absent()).status);
+        ASSERT_OK(world_.store().Materialize());
+        if (extends) {
+          ASSERT_OK(txn_->Extend());
+        }
+        EXPECT_EQ(CaptureAndCommit(snapshot).code(), is_same_ref ? absl::StatusCode::kAborted : absl::StatusCode::kOk);
+        EXPECT_EQ(world_.Read(id, name).is_absent(), is_same_ref);
+        EXPECT_EQ(world_.Read(id, other).is_absent(), !is_same_ref);
+      }
+    }
+  }
+}
+
+TEST_F(CaptureFormatsTest, RefusesACopyWhoseRefsCannotBeTrusted) {
+  namespace fs = std::filesystem;
+  using txn::ForeignKind;
+  // The newest table has an update and a creation, which losing it would take back.
+  const auto body = [&](Transaction& txn) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(tables_, {.name = Branch("feature"), .value = first_}));
+    return txn.UpdateRef(tables_, {.name = Branch("late"), .value = first_});
+  };
+  ASSERT_OK(world_.store().Run({}, body).status);
+  ASSERT_OK(world_.store().Materialize());
+  const std::vector<std::string> names = absl::StrSplit(
+      GitWorld::FileText(world_.DirectoryOf(tables_) + "/reftable/tables.list"), '\n', absl::SkipEmpty());
+  ASSERT_EQ(names.size(), 2u);
+
+  std::string at;
+  const auto git = [&](absl::string_view words) { GitWorld::Git(at, Step(words).arguments); };
+  const auto write = [&](absl::string_view path, const std::string& content) {
+    GitWorld::Write(absl::StrCat(at, "/", path), content);
+  };
+  const auto table = [&](size_t i) { return absl::StrCat(at, "/reftable/", names[i]); };
+  const auto keep_only = [&](size_t i) {
+    write("reftable/tables.list", names[i] + "\n");
+    fs::remove(table(1 - i));
+  };
+  const auto expect = [&](const RepositoryId& id, ForeignKind kind, absl::string_view what,
+                          const std::function<void()>& damage) {
+    SCOPED_TRACE(what);
+    WriteSnapshot* const snapshot = Play(id, {});
+    at = snapshot->absolute_path(id);
+    damage();
+    const auto captured = txn_->Capture(snapshot);
+    ASSERT_THAT(captured, StatusIs(absl::StatusCode::kFailedPrecondition));
+    EXPECT_THAT(txn::ForeignChangesOf(captured.status()),
+                ::testing::ElementsAre(::testing::Field(&txn::ForeignChange::kind, kind)))
+        << captured.status();
+    const wal::Lsn newest = world_.store().committed_lsn();
+    EXPECT_OK(txn_->Commit().status);
+    EXPECT_EQ(world_.store().committed_lsn(), newest);
+  };
+  const ForeignKind unreadable = ForeignKind::kUnreadableRef;
+  expect(tables_, unreadable, "newest table lost", [&] { keep_only(0); });
+  expect(tables_, unreadable, "oldest table lost", [&] { keep_only(1); });
+  expect(tables_, unreadable, "lost, then written and merged", [&] {
+    keep_only(0);
+    git("branch one main");
+    git("branch two main");
+    git("pack-refs");
+  });
+  expect(tables_, unreadable, "list cut", [&] { write("reftable/tables.list", names[0] + "\n"); });
+  expect(tables_, unreadable, "list reversed",
+         [&] { write("reftable/tables.list", absl::StrCat(names[1], "\n", names[0], "\n")); });
+  expect(tables_, unreadable, "list emptied", [&] { write("reftable/tables.list", ""); });
+  expect(tables_, unreadable, "directory removed", [&] { fs::remove_all(at + "/reftable"); });
+  expect(tables_, unreadable, "table removed", [&] { fs::remove(table(1)); });
+  expect(tables_, unreadable, "table truncated", [&] { fs::resize_file(table(0), 100); });
+  const auto misspell = [&] {
+    GitWorld::Write(table(1), absl::StrReplaceAll(GitWorld::FileText(table(1)), {{"late", "lata"}}));
+  };
+  expect(tables_, unreadable, "table edited", misspell);
+  expect(tables_, unreadable, "table edited and merged", [&] {
+    misspell();
+    git("pack-refs");
+  });
+  expect(tables_, unreadable, "HEAD deleted", [&] { git("update-ref --no-deref -d HEAD"); });
+  expect(tables_, unreadable, "HEAD written", [&] { write("HEAD", "ref: refs/heads/feature\n"); });
+  expect(tables_, unreadable, "HEAD removed", [&] { fs::remove(at + "/HEAD"); });
+  expect(tables_, unreadable, "refs removed", [&] { fs::remove_all(at + "/refs"); });
+  expect(tables_, ForeignKind::kReservedPath, "packed-refs", [&] { write("packed-refs", ""); });
+  expect(tables_, ForeignKind::kReservedPath, "loose ref", [&] { write("refs/x", first_.ToString() + "\n"); });
+  expect(tables_, ForeignKind::kReservedPath, "stray file", [&] { write("reftable/x", "x"); });
+  expect(tables_, ForeignKind::kReservedPath, "root ref", [&] { git("update-ref ORIG_HEAD main"); });
+  expect(tables_, ForeignKind::kLockFile, "lock", [&] { write("reftable/tables.list.lock", ""); });
+  expect(tables_, ForeignKind::kConfiguration, "config", [&] { git("config --unset extensions.refStorage"); });
+  expect(files_, unreadable, "migrated", [&] { git("refs migrate --ref-format=reftable"); });
+  expect(files_, unreadable, "half migrated", [&] { git("refs migrate --ref-format=reftable --dry-run"); });
+
+  WriteSnapshot* const snapshot = Play(tables_, {Step("refs migrate --ref-format=files")});
+  EXPECT_THAT(txn_->Capture(snapshot).status().message(), ::testing::HasSubstr("only `repo migrate`"));
+}
+
+TEST_F(CaptureFormatsTest, AMigrationMeanwhileConflictsOnlyWithConfigAndItsOwnDirectory) {
+  RefFormat format = RefFormat::kFiles;
+  const auto migrate_and_commit = [&](WriteSnapshot* snapshot, bool extends) {
+    format = format == RefFormat::kFiles ? RefFormat::kReftable : RefFormat::kFiles;
+    Migrate(files_, format);
+    EXPECT_OK(world_.store().Materialize());
+    if (extends) {
+      EXPECT_OK(txn_->Extend());
+    }
+    return CaptureAndCommit(snapshot).code();
+  };
+  const auto play_with_file = [&] {
+    WriteSnapshot* const snapshot = Play(files_, {});
+    std::filesystem::create_directory(snapshot->absolute_path(files_) + "/reftable");
+    GitWorld::Write(snapshot->absolute_path(files_) + "/reftable/x", "ordinary");
+    return snapshot;
+  };
+  int count = 0;
+  for (const bool extends : {false, true}) {
+    EXPECT_EQ(migrate_and_commit(play_with_file(), extends), absl::StatusCode::kAborted);
+    for (int direction = 0; direction < 2; ++direction) {
+      const std::string name = absl::StrCat("refs/pull/", ++count);
+      WriteSnapshot* const snapshot = Play(files_, {Step(absl::StrCat("update-ref -d ", name))});
+      EXPECT_EQ(migrate_and_commit(snapshot, extends), absl::StatusCode::kOk);
+      EXPECT_TRUE(world_.Read(files_, name).is_absent());
+    }
+    EXPECT_EQ(migrate_and_commit(Play(files_, {Step("config x.y z")}), extends), absl::StatusCode::kAborted);
+  }
+  ASSERT_OK(CaptureAndCommit(play_with_file()));
+  EXPECT_EQ(world_.store().Begin({}).value()->ReadFile(files_, "reftable/x").value().content, "ordinary");
+}
+
+TEST_F(CaptureFormatsTest, FillsANewReftableRepositoryButNotOneThatIsBeingMigrated) {
+  txn_ = world_.store().Begin({}).value();
+  ASSERT_OK(txn_->SetRefFormat(files_, RefFormat::kReftable));
+  EXPECT_THAT(txn_->OpenWriteSnapshot({files_}, {}).status().message(), ::testing::HasSubstr("its ref format"));
+
+  txn_ = world_.store().Begin({}).value();
+  txn::CreateOptions options;
+  options.ref_format = RefFormat::kReftable;
+  ASSERT_OK_AND_ASSIGN(const RepositoryId made, txn_->CreateRepository(Path("new"), options));
+  ASSERT_OK_AND_ASSIGN(WriteSnapshot* const snapshot, txn_->OpenWriteSnapshot({made}, {}));
+  GitWorld::RunIn(*snapshot, made,
+                  {Step(absl::StrCat("fetch -q ", plain_, " +refs/*:refs/*")), Step("config x.y z"),
+                   Step("symbolic-ref HEAD refs/heads/feature")});
+  ASSERT_OK(CaptureAndCommit(snapshot));
+
+  GitWorld::Git(plain_, {"symbolic-ref", "HEAD", "refs/heads/feature"});
+  EXPECT_EQ(StoredRefs("new"), ShownRefs(plain_));
+  EXPECT_EQ(GitWorld::Git(world_.DirectoryOf(made), {"rev-parse", "--show-ref-format"}), "reftable");
+  EXPECT_EQ(GitWorld::Git(world_.DirectoryOf(made), {"config", "x.y"}), "z");
 }
 
 }  // namespace

@@ -9,9 +9,11 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "storage/check.h"
+#include "storage/status_macros.h"
 #include "storage/status_payload.h"
 #include "txn/apply/snapshot_maker.h"
 #include "txn/format/entry_effects.h"
+#include "txn/staging/capture_copy.h"
 
 namespace repotxn::txn {
 namespace {
@@ -41,8 +43,9 @@ bool IsLooseObject(absl::string_view name, size_t hex_size) {
 
 class Differ {
  public:
-  Differ(const DirectoryState& before, const DirectoryState& after, ObjectFormat format)
-      : before_(before), after_(after), hex_size_(format == ObjectFormat::kSha1 ? 40 : 64) {}
+  Differ(const DirectoryState& before, const DirectoryState& after, ObjectFormat format,
+         const refs::RefCopy* refs = nullptr)
+      : before_(before), after_(after), refs_(refs), hex_size_(format == ObjectFormat::kSha1 ? 40 : 64) {}
 
   DirectoryDifference Diff() {
     for (const auto& [path, item] : after_) {
@@ -56,7 +59,15 @@ class Differ {
     return std::move(result_);
   }
 
+  // The paths that `refs` claims and that were created, changed or removed.
+  const std::set<std::string>& claimed() const { return claimed_; }
+
  private:
+  // A lock file is one wherever it is.
+  bool IsClaimed(const std::string& path) const {
+    return refs_ != nullptr && refs_->Claims(path) && !absl::EndsWith(path, ".lock");
+  }
+
   void Report(ForeignKind kind, const std::string& path) {
     result_.foreign.push_back(ForeignChange{RepositoryId(), kind, path});
   }
@@ -64,8 +75,11 @@ class Differ {
   // Something that stands there afterwards; `old` is what stood there before, or null.
   void JudgePresent(const std::string& path, const DirectoryItem* old, const DirectoryItem& item) {
     const bool is_directory = item.kind == FileKind::kDirectory;
+    const bool is_claimed = IsClaimed(path);
+    if (is_claimed && (old == nullptr || !IsUntouched(*old, item))) claimed_.insert(path);
     if (item.kind == FileKind::kSymlink) return Report(ForeignKind::kSymlink, path);
     if (item.kind == FileKind::kOther) return Report(ForeignKind::kSpecialFile, path);
+    if (is_claimed) return;
     if (old != nullptr && old->kind != item.kind) {
       // Where refs live, a file in the place of a directory is a matter of names: a for a/b.
       if (absl::StartsWith(path, "refs/")) return JudgeRefFile(path, is_directory);
@@ -136,6 +150,12 @@ class Differ {
 
   void JudgeRemoved(const std::string& path, const DirectoryItem& item) {
     const bool is_directory = item.kind == FileKind::kDirectory;
+    if (IsClaimed(path)) {
+      claimed_.insert(path);
+      return;
+    }
+    // A hook's earlier look may have found the lock of a table that Git was still writing.
+    if (refs_ != nullptr && refs_->Claims(path)) return;
     if (path == "refs" || path == "objects") return Report(ForeignKind::kReservedPath, path);
     if (path == kAlternates) return Report(ForeignKind::kAlternates, path);
     if (absl::StartsWith(path, kObjects) || IsScratch(path)) return;
@@ -176,7 +196,9 @@ class Differ {
 
   const DirectoryState& before_;
   const DirectoryState& after_;
+  const refs::RefCopy* const refs_;  // may be null
   const size_t hex_size_;
+  std::set<std::string> claimed_;
   std::map<std::string, std::set<std::string>> pack_files_;  // suffixes by stem
   DirectoryDifference result_;
 };
@@ -232,6 +254,31 @@ std::vector<ForeignChange> ForeignChangesOf(const absl::Status& status) {
 DirectoryDifference DiffDirectories(const DirectoryState& before, const DirectoryState& after,
                                     ObjectFormat format) {
   return Differ(before, after, format).Diff();
+}
+
+absl::StatusOr<CopyDifference> DiffCopy(storage::FileSystem& fs, const storage::StorePath& directory,
+                                        ObjectFormat format, const DirectoryState& before,
+                                        const DirectoryState& after, const refs::RefCopy& refs) {
+  Differ differ(before, after, format, &refs);
+  CopyDifference difference;
+  difference.paths = differ.Diff();
+  REPOTXN_ASSIGN_OR_RETURN(refs::RefCopy::Comparison compared, refs.Compare(fs, directory, differ.claimed()));
+  const auto report = [&difference](ForeignKind kind, const std::vector<refs::RefCopy::Finding>& findings) {
+    for (const auto& [path, reason] : findings) {
+      difference.paths.foreign.push_back({RepositoryId(), kind, path, reason});
+    }
+  };
+  if (!compared.damage.empty()) {
+    difference.paths = {};
+    report(ForeignKind::kUnreadableRef, compared.damage);
+    return difference;
+  }
+  report(ForeignKind::kReservedPath, compared.strays);
+  for (refs::RefCopy::Change& change : compared.changes) {
+    difference.refs.push_back({std::move(change.name), std::move(change.before), std::move(change.after)});
+  }
+  difference.next = std::move(compared.next);
+  return difference;
 }
 
 std::vector<CapturedRef> DiffRefs(const RefValues& before, const RefValues& after) {

@@ -1,10 +1,10 @@
 // Transaction::OpenWriteSnapshot and Transaction::Capture: from directories to staged operations.
 //
 // Capturing
-//   1  look at every directory: which paths were touched
+//   1  look at every directory: which paths were touched, and which refs have another value than the children began with
 //   2  if the snapshot moved on since the directories were made, nothing of these may have been written meanwhile; so what
 //      stands at the snapshot is what the children began with
-//   3  compare refs by value and read files; anything foreign in one of the directories ends it here
+//   3  read files; anything foreign in one of the directories ends it here
 //   4  stage: objects, then refs (deletions first, so that a name may make room for another), then files and
 //      directories, as the calls of the API would; the first error puts back what was staged before
 // Payload is sealed last. If we die at any step: nothing was promised; staging/ and snapshots/ are wiped at open, payload
@@ -14,12 +14,17 @@
 #include <optional>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/ref_format_config.h"
+#include "objects/repository_skeleton.h"
+#include "refs/ref_backend.h"
 #include "refs/ref_reader.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/capture.h"
+#include "txn/staging/capture_copy.h"
 #include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/object_stager.h"
@@ -43,10 +48,22 @@ struct FoundChanges {
   CapturedChanges changes;
 };
 
+// Whether the only staged file is the `config` that a new repository gets for its ref format.
+bool HasOnlyInitialConfig(const StagedRepository& repository) {
+  const auto config = repository.files.find("config");
+  if (repository.live != nullptr || !repository.ref_format || repository.files.size() != 1 ||
+      config == repository.files.end() || config->second.kind != FileState::Kind::kFile) {
+    return false;
+  }
+  const auto initial =
+      objects::ConfigWithRefFormat(objects::SkeletonConfig(repository.format()), *repository.ref_format);
+  return initial.ok() && FileValue{*config->second.content, config->second.mode} == FileValue{*initial};
+}
+
 // Its creation is none: the directory then looks as the repository will.
 bool HasStagedChanges(const StagedRepository& repository) {
-  return !repository.refs.empty() || !repository.files.empty() || repository.has_new_objects() ||
-         !repository.operations.empty() || !repository.packs.empty() || repository.is_fork ||
+  return !repository.refs.empty() || (!repository.files.empty() && !HasOnlyInitialConfig(repository)) ||
+         repository.has_new_objects() || !repository.operations.empty() || !repository.packs.empty() || repository.is_fork ||
          repository.alternates.has_value();
 }
 
@@ -133,7 +150,8 @@ absl::Status ReadPutFiles(storage::FileSystem& fs, wal::Lsn at, FoundChanges* fo
         REPOTXN_ASSIGN_OR_RETURN(const FileState old, found->part->live->ReadFile(path, at));
         return old.kind == FileState::Kind::kFile ? *old.content : "";
       };
-      const absl::Status checked = CheckFileWrite(path, content, item.mode, {found->part->format}, read_old);
+      const absl::Status checked =
+          CheckFileWrite(path, content, item.mode, {found->part->format, found->part->refs.format()}, read_old);
       if (!checked.ok() && !absl::IsInvalidArgument(checked)) return checked;
       if (!checked.ok()) {
         foreign->push_back({found->part->id, ForeignKind::kConfiguration, path, std::string(checked.message())});
@@ -144,13 +162,19 @@ absl::Status ReadPutFiles(storage::FileSystem& fs, wal::Lsn at, FoundChanges* fo
   return absl::OkStatus();
 }
 
-// Step 1 for one repository.
-absl::StatusOr<FoundChanges> Look(storage::FileSystem& fs, const WriteDirectories::Part& part) {
+// Step 1 for one repository. `at` is the LSN of the directories, whose history is kept until they are captured.
+absl::StatusOr<FoundChanges> Look(storage::FileSystem& fs, const WriteDirectories::Part& part, wal::Lsn at) {
   FoundChanges found;
   found.part = &part;
   found.changes.id = part.id;
   REPOTXN_ASSIGN_OR_RETURN(found.after, ReadDirectoryState(fs, part.path));
-  found.difference = DiffDirectories(part.before, found.after, part.format);
+  REPOTXN_ASSIGN_OR_RETURN(CopyDifference copy,
+                           DiffCopy(fs, part.path, part.format, part.before, found.after, part.refs));
+  found.difference = std::move(copy.paths);
+  REPOTXN_ASSIGN_OR_RETURN(found.changes.refs,
+                           RefComparison(fs, part, at).Compare(found.difference, &found.difference.foreign));
+  // Only one of the two lists has entries, so the result is sorted.
+  for (CapturedRef& ref : copy.refs) found.changes.refs.push_back(std::move(ref));
   return found;
 }
 
@@ -160,8 +184,13 @@ locks::DeclaredReads Touched(const std::vector<FoundChanges>& all) {
   for (const FoundChanges& found : all) {
     const RepositoryId& id = found.part->id;
     const DirectoryDifference& difference = found.difference;
-    for (const std::string& name : difference.touched_refs) reads.refs.push_back({id, name});
-    if (difference.packed_refs_touched) reads.ref_prefixes.push_back({id, ""});
+    for (const CapturedRef& ref : found.changes.refs) reads.refs.push_back({id, ref.name.text()});
+    // A migration, which always writes `config`, may have reserved such a path since.
+    const auto may_be_reserved = [](const std::string& path) { return refs::RefBackend::OwnerOf(path) != nullptr; };
+    if (absl::c_any_of(difference.put_files, may_be_reserved) ||
+        absl::c_any_of(difference.made_directories, may_be_reserved)) {
+      reads.files.push_back({id, "config"});
+    }
     for (const std::string& path : difference.put_files) reads.files.push_back({id, path});
     for (const std::string& path : difference.removed_files) reads.files.push_back({id, path});
     for (const std::string& path : difference.removed_directories) {
@@ -178,8 +207,6 @@ absl::Status CompareValues(storage::FileSystem& fs, wal::Lsn at, FoundChanges* f
     change.id = found->part->id;
     foreign->push_back(std::move(change));
   }
-  REPOTXN_ASSIGN_OR_RETURN(found->changes.refs,
-                           RefComparison(fs, *found->part, at).Compare(found->difference, foreign));
   REPOTXN_RETURN_IF_ERROR(ReadPutFiles(fs, at, found, foreign));
   found->changes.removed_files = found->difference.removed_files;
   found->changes.made_directories = found->difference.made_directories;
@@ -288,6 +315,10 @@ absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<Reposi
   std::vector<StagedRepository*> repositories;
   for (const RepositoryId& id : ids) {
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+    if (repository->live != nullptr && repository->ref_format) {
+      return absl::FailedPreconditionError(
+          "repository has a staged change of its ref format: commit it before opening a write snapshot");
+    }
     if (HasStagedChanges(*repository)) {
       return absl::FailedPreconditionError(
           "repository has staged changes, which a write snapshot would not include");
@@ -319,7 +350,7 @@ absl::StatusOr<std::vector<CapturedChanges>> Transaction::Capture(WriteSnapshot*
   storage::FileSystem& fs = *state_->file_system();
   std::vector<FoundChanges> all;
   for (const WriteDirectories::Part& part : directories.parts()) {
-    REPOTXN_ASSIGN_OR_RETURN(FoundChanges found, Look(fs, part));
+    REPOTXN_ASSIGN_OR_RETURN(FoundChanges found, Look(fs, part, directories.lsn()));
     all.push_back(std::move(found));
   }
   if (changes_->snapshot_lsn != directories.lsn()) {

@@ -13,6 +13,7 @@
 #include "storage/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/staging/capture_copy.h"
 #include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/private_files.h"
@@ -39,7 +40,7 @@ void NoteForeign(const ForeignChange& change, HookWrites* writes) {
   }
   writes->is_damaged |= kind == ForeignKind::kAlternates || kind == ForeignKind::kUnreadableRef ||
                         kind == ForeignKind::kKindChanged;
-  NoteDropped(change.path, ForeignKindText(kind), writes);
+  NoteDropped(change.path, change.reason.empty() ? ForeignKindText(kind) : change.reason, writes);
 }
 
 class HookCopy final : public HookDirectory {
@@ -79,6 +80,8 @@ class HookCopy final : public HookDirectory {
         CopyTree(fs_, pushed_->directory() / "objects/pack", copy_ / "objects/pack"));
     REPOTXN_RETURN_IF_ERROR(ExtendShallowFile(fs_, copy_, shallow));
     REPOTXN_ASSIGN_OR_RETURN(state_, ReadDirectoryState(fs_, copy_));
+    const auto live_refs = live_ != nullptr ? live_->disk_refs() : nullptr;
+    REPOTXN_ASSIGN_OR_RETURN(refs_, refs::RefCopy::Open(fs_, copy_, format_, live_refs.get()));
     return absl::OkStatus();
   }
 
@@ -105,7 +108,9 @@ class HookCopy final : public HookDirectory {
  private:
   absl::StatusOr<HookWrites> CollectOnce(const TransactionId& id) {
     REPOTXN_ASSIGN_OR_RETURN(DirectoryState state, ReadDirectoryState(fs_, copy_));
-    DirectoryDifference difference = DiffDirectories(state_, state, format_);
+    REPOTXN_ASSIGN_OR_RETURN(CopyDifference copy,
+                             DiffCopy(fs_, copy_, format_, state_, state, refs_));
+    DirectoryDifference& difference = copy.paths;
     HookWrites writes;
     for (const ForeignChange& change : difference.foreign) {
       // Symlinks and special files are listed whether or not they are new.
@@ -133,6 +138,9 @@ class HookCopy final : public HookDirectory {
 
     state_ = std::move(state);
     for (const CapturedRef& ref : writes.refs) collected_refs_[ref.name.text()] = ref.after;
+    // At most one of the two lists has entries, so the result is sorted.
+    for (CapturedRef& ref : copy.refs) writes.refs.push_back(std::move(ref));
+    refs_ = std::move(copy.next);
     for (const HookWrites::File& file : writes.files) collected_files_[file.path] = file.after;
     // Later objects find the pushed ones in the live repository, if the copy has one.
     if (live_ != nullptr) pushed_ = nullptr;
@@ -207,9 +215,10 @@ class HookCopy final : public HookDirectory {
       REPOTXN_ASSIGN_OR_RETURN(const std::optional<FileValue> old, ReadBefore(path));
       return old ? old->content : "";
     };
+    const RepositoryFormats formats{format_, refs_.format()};
     const absl::Status allowed =
-        after ? CheckFileWrite(path, after->content, after->mode, {format_}, read_old)
-              : CheckFileRemoval(path, {format_});
+        after ? CheckFileWrite(path, after->content, after->mode, formats, read_old)
+              : CheckFileRemoval(path, formats);
     if (!allowed.ok()) {
       NoteDropped(path, allowed.message(), writes);
       return absl::OkStatus();
@@ -321,6 +330,7 @@ class HookCopy final : public HookDirectory {
 
   // The copy at the last collection, and its values where they differ from `original_`.
   DirectoryState state_;
+  refs::RefCopy refs_;
   RefValues collected_refs_;
   std::map<std::string, std::optional<FileValue>> collected_files_;
   bool is_damaged_ = false;

@@ -5,6 +5,9 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/ref_format_config.h"
+#include "objects/repository_skeleton.h"
+#include "refs/ref_backend.h"
 #include "storage/status_macros.h"
 #include "txn/hook_directory.h"
 
@@ -34,7 +37,36 @@ bool ExtendsFile(const std::optional<FileValue>& file, const FileValue& start) {
   return file && file->mode == start.mode && absl::StartsWith(file->content, start.content);
 }
 
+// A migration may have reserved a path that was an ordinary one in the hook's copy.
+absl::Status CheckHookPathIsFree(Transaction& txn, const RepositoryId& id,
+                                 const std::string& path) {
+  const refs::RefBackend* const owner = refs::RefBackend::OwnerOf(path);
+  if (owner == nullptr) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, txn.ReadRefFormat(id));
+  return format == owner->format() ? HookWriteConflict(path) : absl::OkStatus();
+}
+
+// Stages a hook's edit of `config`, if migrations are all that has changed the file since.
+absl::Status StageConfigAcrossMigration(Transaction& txn, const RepositoryId& id,
+                                        const HookWrites::File& file, const FileValue& current) {
+  REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, txn.ReadRefFormat(id));
+  const auto migrated = [format](const FileValue& config) -> std::optional<FileValue> {
+    absl::StatusOr<std::string> content = objects::ConfigWithRefFormat(config.content, format);
+    if (!content.ok()) return std::nullopt;
+    return FileValue{*std::move(content), config.mode};
+  };
+  const std::optional<FileValue> now = migrated(current);
+  const std::optional<FileValue> after = file.after ? migrated(*file.after) : std::nullopt;
+  if (!now || !after) return HookWriteConflict(file.path);
+  if (now == after) return absl::OkStatus();
+  // Only a SHA-1 repository can lack the file, and a migration then starts from the skeleton's.
+  const FileValue skeleton{objects::SkeletonConfig(ObjectFormat::kSha1)};
+  if (now != migrated(file.before.value_or(skeleton))) return HookWriteConflict(file.path);
+  return txn.PutFile(id, file.path, *after);
+}
+
 absl::Status StageHookFile(Transaction& txn, const RepositoryId& id, const HookWrites::File& file) {
+  REPOTXN_RETURN_IF_ERROR(CheckHookPathIsFree(txn, id, file.path));
   std::optional<FileValue> current;
   if (absl::StatusOr<FileValue> read = txn.ReadFile(id, file.path); read.ok()) {
     current = *std::move(read);
@@ -51,7 +83,9 @@ absl::Status StageHookFile(Transaction& txn, const RepositoryId& id, const HookW
     current->content.append(file.after->content, file.before->content.size());
     return txn.PutFile(id, file.path, *std::move(current));
   }
-  return current == file.after ? absl::OkStatus() : HookWriteConflict(file.path);
+  if (current == file.after) return absl::OkStatus();
+  if (file.path == "config" && current) return StageConfigAcrossMigration(txn, id, file, *current);
+  return HookWriteConflict(file.path);
 }
 
 }  // namespace
@@ -65,13 +99,16 @@ absl::Status StageHookWrites(Transaction& txn, const RepositoryId& id, const Hoo
     }
   }
   for (const std::string& path : writes.made_directories) {
+    REPOTXN_RETURN_IF_ERROR(CheckHookPathIsFree(txn, id, path));
     REPOTXN_RETURN_IF_ERROR(txn.MakeDirectory(id, path));
   }
   for (const HookWrites::File& file : writes.files) {
     REPOTXN_RETURN_IF_ERROR(StageHookFile(txn, id, file));
   }
   for (size_t i = writes.removed_directories.size(); i-- > 0;) {
-    const absl::Status status = txn.RemoveDirectory(id, writes.removed_directories[i]);
+    const std::string& path = writes.removed_directories[i];
+    absl::Status status = CheckHookPathIsFree(txn, id, path);
+    if (status.ok()) status = txn.RemoveDirectory(id, path);
     // Somebody else has removed it, or put something into it.
     if (!absl::IsNotFound(status) && !absl::IsFailedPrecondition(status)) {
       REPOTXN_RETURN_IF_ERROR(status);

@@ -10,6 +10,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/staging/private_files.h"
+#include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"
 
@@ -67,6 +68,9 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
       }
     }
     REPOTXN_ASSIGN_OR_RETURN(part.before, ReadDirectoryState(*state->file_system(), part.path));
+    const auto live_refs = part.live != nullptr ? part.live->disk_refs() : nullptr;
+    REPOTXN_ASSIGN_OR_RETURN(part.refs,
+                             refs::RefCopy::Open(*state->file_system(), part.path, part.format, live_refs.get()));
   }
   return made;
 }
@@ -100,7 +104,11 @@ absl::Status WriteDirectories::AddPart(const StagedRepository& repository) {
   ids_.push_back(part.id);
   parts_.push_back(part);  // from here on the destructor removes it
   if (part.live != nullptr) return snapshots_->MakeObjectsOnly(*part.live, part.path);
-  return objects::WriteSkeleton(*state_->file_system(), part.path, part.format, part.created_head);
+  storage::FileSystem& fs = *state_->file_system();
+  REPOTXN_RETURN_IF_ERROR(objects::WriteSkeleton(fs, part.path, part.format, part.created_head));
+  if (!repository.ref_format) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(refs::ConvertSkeleton(fs, part.path, part.format, *repository.ref_format));
+  return storage::WriteFile(fs, part.path / "config", *repository.files.at("config").content);
 }
 
 absl::Status WriteDirectories::LinkAtOneLsn(StagedChanges* changes) {

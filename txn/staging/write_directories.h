@@ -17,6 +17,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "refs/ref_copy.h"
 #include "storage/file_system.h"
 #include "txn/directory_state.h"
 #include "txn/state/repository_state.h"
@@ -42,6 +43,7 @@ class WriteDirectories final : public WriteSnapshot {
     storage::StorePath path;
     std::string absolute_path;
     DirectoryState before;
+    refs::RefCopy refs = {};  // at the same moment
   };
 
   // Moves the transaction's snapshot. `repositories` are its own, sorted by id.
