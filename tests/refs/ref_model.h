@@ -40,6 +40,7 @@ inline refs::RefValue LinkTo(const std::string& target) {
 
 inline std::vector<refs::RefWrite> WritesOf(const RefBatch& batch) {
   std::vector<refs::RefWrite> writes;
+  writes.reserve(batch.size());
   for (const auto& [name, state] : batch) writes.push_back({&name, &state});
   return writes;
 }
@@ -90,6 +91,7 @@ class RefGenerator {
       return ObjectId::FromBytes(bytes).value();
     };
     std::vector<refs::RefValue> objects;
+    objects.reserve(12);
     for (int i = 0; i < 12; ++i) {
       objects.push_back(refs::RefValue::Object(id(i), i < 8 ? ObjectId() : id(i - 8)));
     }
