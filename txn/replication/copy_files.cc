@@ -11,6 +11,7 @@
 #include "objects/object_lookup.h"
 #include "objects/pack_index.h"
 #include "refs/ref_error.h"
+#include "refs/ref_storage.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/copy_view.h"
@@ -149,7 +150,10 @@ absl::Status FileCopier::DisputeIfTied(const storage::StorePath& path,
   }
   // After an earlier dispute, equal files may be copies of each other.
   if (old_disputes_.contains(file.id)) same = 1;
-  return same > different ? absl::OkStatus() : Dispute(file.id);
+  if (same > different) return absl::OkStatus();
+  const bool is_harmless = refs::MayBeRefStorage(file.name) &&
+                           refs_.AreRefsEqual(file.id, voters_.size() + others_.size());
+  return is_harmless ? absl::OkStatus() : Dispute(file.id);
 }
 
 absl::Status FileCopier::AddVoter(CopySession* witness) {

@@ -1,6 +1,6 @@
 #include "txn/replication/copy_refs.h"
 
-#include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -128,6 +128,22 @@ absl::StatusOr<std::string> RefCopier::Fetch(const Listing& listing, const Repos
   if (absl::IsNotFound(found)) return found;
   return absl::IsDataLoss(digest.status()) ? digest.status()
                                            : absl::DataLossError(digest.status().message());
+}
+
+bool RefCopier::AreRefsEqual(const RepositoryId& id, size_t nodes) {
+  if (equal_.contains(id)) return true;
+  if (listings_.size() != nodes || !storage::RemoveTree(*fs_, StagedRefVersions()).ok())
+    return false;
+  std::set<std::string> digests;
+  for (const Listing& listing : listings_) {
+    Choice counts;
+    const absl::StatusOr<std::string> digest = Fetch(listing, id, &counts);
+    if (!digest.ok()) return false;
+    digests.insert(*digest);
+    if (digests.size() > 1) return false;
+  }
+  equal_.insert(id);
+  return true;
 }
 
 absl::StatusOr<RefCopier::Choice> RefCopier::Choose(const RepositoryId& id, bool source_decides) {

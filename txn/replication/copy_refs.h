@@ -10,7 +10,6 @@
 #define REPOTXN_TXN_REPLICATION_COPY_REFS_H_
 
 #include <map>
-#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -32,6 +31,10 @@ class RefCopier {
   // The repositories whose refs come whole, and whether `path` is part of those refs.
   const std::set<RepositoryId>& repositories() const { return whole_; }
   bool Covers(const storage::StorePath& path) const;
+
+  // Whether `nodes` nodes have listed the repository, and all have the same sound refs. Their files
+  // may still differ after a migration. Downloads all of them the first time.
+  bool AreRefsEqual(const RepositoryId& id, size_t nodes);
 
   struct Choice {
     CopySession* node = nullptr;  // Null if no voter has the refs.
@@ -68,6 +71,7 @@ class RefCopier {
   storage::MetadataStore* const catalogue_;
   std::vector<Listing> listings_;
   std::set<RepositoryId> whole_;
+  std::set<RepositoryId> equal_;
 };
 
 }  // namespace repotxn::txn
