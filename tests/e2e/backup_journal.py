@@ -16,7 +16,7 @@ HOOK = '#!/bin/sh\necho "committed at LSN ${REPOTXN_LSN:-0}."\n'
 
 
 class Journal:
-    """A state is {"repositories": {path: {"refs", "alternates", "note", "key"}}, "key": value}."""
+    """A state is {"repositories": {path: {"refs", "alternates", "note", "key", "ref_format"}}, "key": value}."""
 
     def __init__(self):
         self.changes, self.lock = {}, threading.Lock()
@@ -50,8 +50,9 @@ class Site:
     repositories = ("team/pool", "ann/fork", "bob/fork", "dan/own")
     forks = repositories[1:3]
 
-    def __init__(self, server, workshop):
+    def __init__(self, server, workshop, has_reftable):
         self.server, self.workshop, self.journal = server, workshop, Journal()
+        self.has_reftable = has_reftable
 
     def url(self, repository):
         return f"{self.server.url}/{repository}.git"
@@ -69,6 +70,16 @@ class Site:
             self.must_push(repository, {"refs/heads/main": tip})
         for fork in self.forks:
             self.reshape("POST", f"repositories/{self.repositories[0]}/-/fork", {"path": fork}, new=fork)
+        self.migrate(self.repositories[3])
+
+    def migrate(self, repository):
+        """Changes the ref format to the other one, if Git reads both."""
+        if not self.has_reftable:
+            return
+        before = self.call("GET", f"repositories/{repository}")["ref_format"]
+        after = {"ref_format": "files" if before == "reftable" else "reftable"}
+        lsn = self.call("POST", f"repositories/{repository}/-/migrate", after)["lsn"]
+        self.journal.note(lsn, lambda state: state["repositories"][repository].update(after))
 
     def push(self, repository, specs):
         code, _, err = self.workshop.git("push", "-q", "--atomic", self.url(repository), *specs, check=False,
@@ -105,12 +116,13 @@ class Site:
         pools = {name: sorted(pool["path"] for pool in self.call("GET", f"repositories/{name}")["alternates"])
                  for name in (new, relinked) if name}
         refs = e2e.remote_refs(self.url(new), self.workshop.env) if new else None
+        ref_format = self.call("GET", f"repositories/{new}")["ref_format"] if new else None
 
         def change(state):
             repositories = state["repositories"]
             before = repositories.pop(gone, {"note": None, "key": None})
             if new:
-                repositories[new] = {**before, "refs": dict(refs)}
+                repositories[new] = {**before, "refs": dict(refs), "ref_format": ref_format}
             for name, paths in pools.items():
                 repositories[name]["alternates"] = paths
         self.journal.note(answer["lsn"], change)
@@ -134,10 +146,12 @@ class Site:
         for number in itertools.count():
             fork, moved, pool = (f"work/{name}{number}" for name in ("fork", "moved", "pool"))
             yield self.reshape("POST", f"repositories/{source}/-/fork", {"path": fork}, new=fork)
+            self.migrate(self.forks[0])
             yield self.put(None, "key", f"store {number}")
             yield self.reshape("DELETE", f"repositories/{fork}/-/alternates?pool={source}", relinked=fork)
             yield self.put(self.repositories[number % 4], "note", f"note {number}")
             yield self.reshape("POST", f"repositories/{fork}/-/pool", {"path": pool}, new=pool, relinked=fork)
+            self.migrate(self.repositories[number % 2])
             yield self.put(self.forks[0], "key", f"key {number}")
             yield self.reshape("POST", f"repositories/{fork}/-/move", {"to": moved}, new=moved, gone=fork)
             yield self.reshape("DELETE", f"repositories/{moved}", gone=moved)
@@ -171,7 +185,8 @@ def read_repositories(store, env):
         lines = (read_or_none(os.path.join(directory, "objects/info/alternates")) or "").split()
         pools = (os.path.realpath(os.path.join(directory, "objects", line, "..")) for line in lines)
         found[path] = {"refs": e2e.local_refs(directory, env), "note": read_or_none(os.path.join(directory, "note")),
-                       "alternates": sorted(directories.get(pool, pool) for pool in pools)}
+                       "alternates": sorted(directories.get(pool, pool) for pool in pools),
+                       "ref_format": "reftable" if os.path.isdir(os.path.join(directory, "reftable")) else "files"}
     return found
 
 
@@ -181,6 +196,6 @@ def compare_repositories(what, found, state):
         e2e.fail(f"{what}: found the repositories {sorted(found)}, expected {sorted(expected)}")
     for path, repository in found.items():
         e2e.same_refs(f"{what}, {path}", repository["refs"], expected[path]["refs"])
-        for field in ("note", "alternates"):
+        for field in ("note", "alternates", "ref_format"):
             if repository[field] != expected[path][field]:
                 e2e.fail(f"{what}, {path}: {field} is {repository[field]!r}, expected {expected[path][field]!r}")
