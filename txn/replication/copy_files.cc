@@ -19,6 +19,7 @@
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 #include "txn/maintenance/damage_scan.h"
+#include "txn/replication/copy_walk.h"
 #include "txn/replication/disputes.h"
 
 namespace repotxn::txn {
@@ -320,7 +321,7 @@ absl::Status FileCopier::BringFile(const CopiedItem& item, bool exists) {
         is_same ? absl::OkStatus() : node->Download(item, *fs_, arrived);
     REPOTXN_RETURN_IF_ERROR(voters_.front()->health());
     // A file that no node has was removed by an entry that this node will apply.
-    if (!absl::IsNotFound(downloaded) && node->health().ok()) failure.Update(downloaded);
+    if (!HasVanished(downloaded) && node->health().ok()) failure.Update(downloaded);
     if (!downloaded.ok()) continue;
     result_.used.insert(node);
     absl::Status verified = is_same ? own : VerifyRepositoryFile(*fs_, arrived, file.name);
