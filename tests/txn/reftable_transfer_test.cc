@@ -362,9 +362,8 @@ TEST_F(ReftableTransferTest, RebuildReplaysMigrationsAtEveryCrash) {
   const bool is_long = IsTransferSweepExhaustive();
   const RepositoryId id = world_.Create("a");
   ASSERT_OK(world_.Set(id, Branch("old"), World::At(9)).status);
-  ASSERT_OK(world_.store().Close());  // drops the log so far
-  world_.Drop();
-  ASSERT_OK(world_.Open(SmallOptions()));
+  // Drops the log so far. The new segment is large enough to retain all that follows.
+  ASSERT_OK(world_.Reopen());
   const auto migrate = [&](RefFormat format) {
     Do([&](txn::Transaction& txn) { return txn.SetRefFormat(id, format); });
   };
@@ -432,8 +431,9 @@ TEST_F(ReftableTransferTest, RebuildReplaysMigrationsAtEveryCrash) {
       steps[step]();
       world_.fs().SetMutationHook({});
     }
-    sweep.images().push_back(
-        {world_.fs().CrashClone({CrashSurvival::kNothing, 0, 0}), "the next step", true});
+    for (const CrashSurvival survival : {CrashSurvival::kNothing, CrashSurvival::kEverything}) {
+      sweep.images().push_back({world_.fs().CrashClone({survival, 0, 0}), "the next step", true});
+    }
     const std::string after = picture(world_);
     for (CrashSweep::Image& image : sweep.images()) {
       SCOPED_TRACE(absl::StrCat("step ", step, ", crash before ", image.when));
