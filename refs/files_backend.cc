@@ -1,5 +1,6 @@
 #include "refs/files_backend.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -236,6 +237,12 @@ const RefBackend& FilesBackend() {
 std::shared_ptr<const RefImage> ImageOfPackedRefs(PackedRefs packed) {
   return std::make_shared<const FilesImage>(std::make_shared<const PackedRefs>(std::move(packed)),
                                             RefImage::Singles(), RefImage::Faults());
+}
+
+bool IsWritten(absl::Span<const RefWrite> writes, absl::string_view name) {
+  const auto write = std::partition_point(
+      writes.begin(), writes.end(), [name](const RefWrite& each) { return *each.name < name; });
+  return write != writes.end() && *write->name == name;
 }
 
 absl::Status RequireHead(const RefImage::Singles& singles) {

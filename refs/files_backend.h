@@ -20,6 +20,9 @@ const RefBackend& FilesBackend();
 // An image with only these refs.
 std::shared_ptr<const RefImage> ImageOfPackedRefs(PackedRefs packed);
 
+// Whether `writes`, which are sorted, include `name`.
+bool IsWritten(absl::Span<const RefWrite> writes, absl::string_view name);
+
 // For conversions: kDataLoss without HEAD, because the result would not be a repository.
 absl::Status RequireHead(const RefImage::Singles& singles);
 

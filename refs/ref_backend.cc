@@ -1,6 +1,5 @@
 #include "refs/ref_backend.h"
 
-#include <algorithm>
 #include <string>
 
 #include "absl/strings/str_cat.h"
@@ -13,12 +12,6 @@
 
 namespace repotxn::refs {
 namespace {
-
-bool IsWritten(absl::Span<const RefWrite> writes, absl::string_view name) {
-  const auto write = std::partition_point(
-      writes.begin(), writes.end(), [name](const RefWrite& each) { return *each.name < name; });
-  return write != writes.end() && *write->name == name;
-}
 
 absl::Status CheckNothingIsLost(const RefImage& from, absl::Span<const RefWrite> writes) {
   for (const auto& [name, fault] : from.faults()) {

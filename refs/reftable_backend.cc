@@ -118,6 +118,42 @@ absl::Status RemoveUnlisted(RefDirectory& directory, const Stack& stack,
   return directory.ForgetChecksums(unlisted);
 }
 
+// Whether `table` has a change that is newer than `stack` and that `writes` do not repeat.
+bool HasUnknownChange(const reftable::Table& table, const Stack& stack,
+                      absl::Span<const RefWrite> writes) {
+  for (reftable::TableCursor cursor(table, ""); !cursor.done(); cursor.Next()) {
+    if (cursor.record().update_index >= stack.next_update_index() &&
+        !IsWritten(writes, cursor.name())) {
+      return true;
+    }
+  }
+  return false;
+}
+
+// A list that has lost its last lines is still valid, and its lost tables look like one that a
+// crash left behind. The changes in such a leftover are replayed in `writes`. Any other newer table
+// may be the only copy of its refs, so it is set aside. Returns whether there was one.
+absl::StatusOr<bool> SetAsideLostTables(RefDirectory& directory, const Stack& stack,
+                                        absl::Span<const RefWrite> writes) {
+  const storage::StorePath tables = directory.path() / reftable::kDirectory;
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, directory.fs().List(tables));
+  bool has_lost = false;
+  for (const storage::DirectoryEntry& entry : entries) {
+    if (entry.kind != storage::FileKind::kRegular || !absl::EndsWith(entry.name, ".ref") ||
+        HasTable(stack, entry.name)) {
+      continue;
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, tables.Child(entry.name));
+    REPOTXN_ASSIGN_OR_RETURN(std::string bytes,
+                             storage::ReadFile(directory.fs(), path, reftable::kTableBytesMax));
+    const auto table = reftable::Table::Parse(std::move(bytes), stack.format());
+    if (!table.ok() || !HasUnknownChange(*table, stack, writes)) continue;
+    REPOTXN_RETURN_IF_ERROR(directory.SetAside(reftable::PathOfTable(entry.name)));
+    has_lost = true;
+  }
+  return has_lost;
+}
+
 class ReftableImage final : public RefImage {
  public:
   ReftableImage(Stack stack, std::shared_ptr<const Singles> singles, Faults faults,
@@ -182,9 +218,13 @@ class ReftableImage final : public RefImage {
     }
     REPOTXN_ASSIGN_OR_RETURN(Stack next, stack_.With(std::move(writer).Finish()));
 
-    // A list that has lost its last lines is still valid. If its checksum says so, the damage stays
-    // visible and the tables that it has lost stay on disk.
+    // The checksum does not follow the edit of a damaged list, or the damage would go unnoticed.
+    // After a crash the list may be newer than its checksum.
     bool is_trusted = directory.replayed() != RefDirectory::Replayed::kNothing;
+    if (const bool is_first_batch = written_bytes() == 0; is_first_batch) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool has_lost, SetAsideLostTables(directory, stack_, writes));
+      is_trusted = is_trusted && !has_lost;
+    }
     if (!is_trusted) {
       REPOTXN_ASSIGN_OR_RETURN(is_trusted,
                                directory.MatchesChecksum(reftable::kListPath, stack_.list()));

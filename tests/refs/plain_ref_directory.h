@@ -56,7 +56,8 @@ class PlainRefDirectory final : public refs::RefDirectory {
   }
   absl::Status SyncAll() override { return fs_.SyncAll(); }
 
-  Replayed replayed() const override { return Replayed::kNothing; }
+  Replayed replayed() const override { return replayed_; }
+  void set_replayed(Replayed replayed) { replayed_ = replayed; }
   absl::StatusOr<bool> MatchesChecksum(absl::string_view name, absl::string_view content) override {
     const auto recorded = recorded_.find(std::string(name));
     return recorded == recorded_.end() || recorded->second == content;
@@ -92,6 +93,7 @@ class PlainRefDirectory final : public refs::RefDirectory {
   const storage::StorePath temporary_ = storage::StorePath::Literal("temporary");
   std::map<std::string, std::string> recorded_;
   std::vector<std::string> set_aside_;
+  Replayed replayed_ = Replayed::kNothing;
 };
 
 }  // namespace repotxn::testing

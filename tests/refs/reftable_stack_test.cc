@@ -226,12 +226,29 @@ TEST_F(ReftableStackTest, BatchOverAShortenedListKeepsTheLostTablesAndTheOldChec
   const std::vector<NamedTable> tables = Tables();
   Put(kListPath, absl::StrCat(tables[0].name, "\n"));
   ASSERT_OK_AND_ASSIGN(image_, Load());
+  // Even when the checksum of the list is expected to be out of date.
+  directory_.set_replayed(RefDirectory::Replayed::kUpdates);
 
-  for (int i = 0; i < 3; ++i) Write(Numbered(50, 90, objects_[0]));
+  Write(Numbered(50, 90, objects_[0]));
 
-  EXPECT_EQ(Read(PathOfTable(tables[1].name)), tables[1].table->bytes());
-  EXPECT_EQ(Read(PathOfTable(tables[2].name)), tables[2].table->bytes());
+  EXPECT_THAT(directory_.set_aside(),
+              ElementsAre(PathOfTable(tables[1].name), PathOfTable(tables[2].name)));
   EXPECT_THAT(directory_.MatchesChecksum(kListPath, Read(kListPath)), IsOkAndHolds(false));
+}
+
+TEST_F(ReftableStackTest, TableWhoseChangesAreReplayedIsALeftover) {
+  WriteThreeTables();
+  const std::vector<NamedTable> tables = Tables();
+  Put(kListPath, absl::StrCat(tables[0].name, "\n", tables[1].name, "\n"));
+  ASSERT_OK_AND_ASSIGN(image_, Load());
+  directory_.set_replayed(RefDirectory::Replayed::kUpdates);
+
+  Write(Numbered(0, 2, objects_[0]));
+
+  EXPECT_THAT(directory_.set_aside(), ElementsAre());
+  EXPECT_THAT(storage::Exists(fs_, directory_.PathOf(PathOfTable(tables[2].name))),
+              IsOkAndHolds(false));
+  EXPECT_THAT(directory_.MatchesChecksum(kListPath, Read(kListPath)), IsOkAndHolds(true));
 }
 
 TEST_F(ReftableStackTest, LinesThatAreLostRepeatedOrSwappedAreDamage) {
