@@ -1,6 +1,8 @@
 #include "txn/apply/empty_directories.h"
 
+#include "absl/strings/match.h"
 #include "objects/repository_skeleton.h"
+#include "refs/ref_backend.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
@@ -18,10 +20,18 @@ absl::Status RestoreDirectoriesOfGroup(storage::FileSystem& fs, absl::string_vie
 
 absl::Status RestoreDirectoriesOfRepository(storage::FileSystem& fs, absl::string_view id_bytes) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(id_bytes));
+  const storage::StorePath repository = layout::RepositoryDirectory(id);
+  const auto make = [&](absl::string_view name) {
+    const absl::Status made = fs.MakeDirectory(repository / name);
+    return absl::IsAlreadyExists(made) ? absl::OkStatus() : made;
+  };
   for (const objects::SkeletonEntry& entry : objects::RepositorySkeleton(ObjectFormat::kSha1)) {
-    if (!entry.is_directory) continue;
-    absl::Status made = fs.MakeDirectory(layout::RepositoryDirectory(id) / entry.path);
-    if (!made.ok() && !absl::IsAlreadyExists(made)) return made;
+    if (!entry.is_directory || absl::StartsWith(entry.path, "refs/")) continue;
+    REPOTXN_RETURN_IF_ERROR(make(entry.path));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto* backend, refs::RefBackend::Detect(fs, repository));
+  for (const absl::string_view name : backend->traits().directories) {
+    REPOTXN_RETURN_IF_ERROR(make(name));
   }
   return absl::OkStatus();
 }

@@ -9,11 +9,13 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "storage/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "storage/status_payload.h"
 #include "txn/apply/payload_recovery.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/apply/released_directory.h"
 #include "txn/format/layout.h"
 #include "txn/history/history_table.h"
@@ -225,11 +227,35 @@ absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFilesOf(RepositorySt
                                                                     wal::Lsn at, bool accept) {
   const storage::MutexLock latch(state->latch());
   REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
+  absl::Status materialized;
   if (state->has_dirty() || !state->fault().ok()) {
-    REPOTXN_RETURN_IF_ERROR(materializer_->MaterializeRepository(state, at));
+    materialized = materializer_->MaterializeRepository(state, at);
   }
-  if (checksums_ == nullptr) return std::vector<std::string>();
-  return checksums_->Check(state->id(), accept);
+  if (!IsSettledAfter(materialized)) return materialized;
+  REPOTXN_ASSIGN_OR_RETURN(
+      std::vector<std::string> damage,
+      DescribeRefStorageDamage(*root_->file_system(), state->directory(), state->format()));
+  if (accept && !damage.empty()) {
+    return absl::DataLossError(
+        absl::StrCat("cannot accept the files: ", absl::StrJoin(damage, "; ")));
+  }
+  if (damage.empty()) REPOTXN_RETURN_IF_ERROR(materialized);
+  if (checksums_ == nullptr) return damage;
+  if (damage.empty()) return checksums_->Check(state->id(), accept);
+  // No file gets its first checksum now: without the stubs, tables pass for ordinary files.
+  REPOTXN_ASSIGN_OR_RETURN(const auto differences, checksums_->Differences(state->id()));
+  for (const auto& [file, difference] : differences) {
+    using Difference = FileChecksums::Difference;
+    const std::string subject = absl::StrCat(file, " ");
+    const auto is_about_file = [&](const std::string& one) { return one.starts_with(subject); };
+    if (difference == Difference::kUnrecorded ||
+        std::any_of(damage.begin(), damage.end(), is_about_file))
+      continue;
+    damage.push_back(absl::StrCat(subject, difference == Difference::kMissing
+                                               ? "is missing"
+                                               : "differs from what was committed"));
+  }
+  return damage;
 }
 
 Materializer::Round EntryApplier::MaterializeUpTo(wal::Lsn target, Materializer::Try which) {

@@ -123,6 +123,14 @@ absl::Status Materializer::MaterializeRepository(RepositoryState* repository, wa
   return absl::OkStatus();
 }
 
+absl::Status Materializer::ReplaceRefs(RepositoryState* repository, const refs::RefBackend& backend,
+                                       refs::RefBackend::Content content) {
+  REPOTXN_RETURN_IF_ERROR(copy_views_.BeforeRewrite(repository->id()));
+  LiveRefDirectory directory(&writer_, checksums_, repository);
+  REPOTXN_RETURN_IF_ERROR(backend.Rewrite(directory, repository->format(), content).status());
+  return directory.SyncAll();
+}
+
 absl::Status Materializer::RemoveLink(absl::string_view path) {
   const storage::StorePath link = layout::RepositoryLink(path);
   const auto info = fs_->Stat(link);

@@ -20,6 +20,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "refs/ref_backend.h"
 #include "storage/file_system.h"
 #include "storage/sync.h"
 #include "txn/apply/copy_view.h"
@@ -56,6 +57,9 @@ class Materializer {
   Round MaterializeAll(wal::Lsn target, absl::Duration now, Try which) ABSL_LOCKS_EXCLUDED(mutex_);
   // Brings one repository to `target` now.
   absl::Status MaterializeRepository(RepositoryState* repository, wal::Lsn target)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(repository->latch());
+  // Makes `content` the refs of the directory, durably, whatever it holds. The caller reloads the image.
+  absl::Status ReplaceRefs(RepositoryState* repository, const refs::RefBackend& backend, refs::RefBackend::Content content)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(repository->latch());
 
   // Directory work of an entry: idempotent, so that recovery can do it again.

@@ -219,9 +219,9 @@ void Store::Impl::Start(const Replication* replication) {
       &state_->condemned(), applier_->materializer(), applier_->checksums());
   std::unique_ptr<PeerRepair> peers;
   if (replication != nullptr) {
-    peers = std::make_unique<PeerRepair>(root_.file_system(), root_.clock(), inspector.get(),
-                                         state_->registry(), applier_->snapshots(),
-                                         state_->publisher(), replica_.get(), replication->link);
+    peers = std::make_unique<PeerRepair>(&root_, inspector.get(), state_->registry(),
+                                         applier_->snapshots(), state_->publisher(), replica_.get(),
+                                         replication->link);
   }
   scrub_ =
       std::make_unique<ScrubWorker>(scrub, root_.file_system(), root_.clock(), state_->metadata(),

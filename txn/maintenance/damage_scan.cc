@@ -11,9 +11,12 @@
 #include "objects/object_lookup.h"
 #include "refs/loose_refs.h"
 #include "refs/packed_refs.h"
+#include "storage/checksum.h"
 #include "storage/file_digest.h"
 #include "storage/status_macros.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/apply/snapshot_maker.h"
+#include "txn/maintenance/ref_content.h"
 
 namespace repotxn::txn {
 namespace {
@@ -44,6 +47,11 @@ absl::StatusOr<std::vector<ObjectId>> ParseTips(absl::string_view name, std::str
   return tips;
 }
 
+absl::StatusOr<bool> IsTipMissing(const ObjectId& tip, objects::ObjectLookup& lookup) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(tip));
+  return !exists && tip != objects::EmptyTree(lookup.format());
+}
+
 absl::Status CheckTipsExist(storage::FileSystem& fs, const storage::StorePath& repository,
                             absl::string_view name, absl::Span<const std::string> files,
                             objects::ObjectLookup& lookup) {
@@ -52,10 +60,11 @@ absl::Status CheckTipsExist(storage::FileSystem& fs, const storage::StorePath& r
   REPOTXN_ASSIGN_OR_RETURN(const auto tips,
                            ParseTips(name, std::move(content), lookup.format(), files));
   for (const ObjectId& tip : tips) {
-    const auto exists = lookup.Exists(tip);
+    const auto missing = IsTipMissing(tip, lookup);
     // A damaged pack is reported under its own name.
-    if (!exists.ok()) return IndicatesDamage(exists.status()) ? absl::OkStatus() : exists.status();
-    if (!*exists && tip != objects::EmptyTree(lookup.format())) {
+    if (!missing.ok())
+      return IndicatesDamage(missing.status()) ? absl::OkStatus() : missing.status();
+    if (*missing) {
       return absl::DataLossError(absl::StrCat("refers to the missing object ", tip.ToHex()));
     }
   }
@@ -106,6 +115,57 @@ absl::Status CollectDamage(absl::string_view name, const absl::Status& status,
   if (!IndicatesDamage(status)) return status;
   damage->push_back({std::string(name), std::string(status.message())});
   return absl::OkStatus();
+}
+
+// Adds the first ref of `image` whose object is missing. `lookup` is null if objects/ is.
+absl::Status CollectMissingTip(storage::FileSystem& fs, const storage::StorePath& repository,
+                               const refs::RefImage& image, objects::ObjectLookup* lookup,
+                               std::vector<FileDamage>* damage) {
+  absl::Status status;
+  image.Walk("", "", [&](absl::string_view name, const refs::RefValue& value) {
+    for (const ObjectId& tip : {value.oid(), value.peeled()}) {
+      if (tip.empty()) continue;
+      const absl::StatusOr<bool> missing = lookup == nullptr ? true : IsTipMissing(tip, *lookup);
+      status = missing.status();
+      if (!status.ok()) return false;
+      if (!*missing) continue;
+      damage->push_back(
+          {refs::FileOfRef(image.backend(), fs, repository, image.object_format(), name),
+           absl::StrCat(name, " refers to the missing object ", tip.ToHex())});
+      return false;
+    }
+    return true;
+  });
+  // A damaged pack is reported under its own name.
+  return IndicatesDamage(status) ? absl::OkStatus() : status;
+}
+
+void CollectRefFiles(const std::vector<refs::RefFileDamage>& found,
+                     std::vector<FileDamage>* damage) {
+  for (const refs::RefFileDamage& one : found) {
+    const auto is_named = [&](const FileDamage& other) { return other.file == one.file; };
+    if (std::any_of(damage->begin(), damage->end(), is_named)) continue;
+    damage->push_back({one.file, absl::StrCat("file ", one.rule)});
+  }
+}
+
+// An unreadable HEAD is reported when it is checked as a file.
+absl::StatusOr<const refs::RefBackend*> BackendForScan(storage::FileSystem& fs,
+                                                       const storage::StorePath& repository) {
+  auto backend = refs::RefBackend::Detect(fs, repository);
+  return IndicatesDamage(backend.status()) ? nullptr : backend;
+}
+
+absl::StatusOr<Inventory> DigestFiles(storage::FileSystem& fs, const storage::StorePath& repository,
+                                      const std::vector<std::string>& names) {
+  Inventory inventory;
+  for (const std::string& name : names) {
+    const auto digest =
+        objects::IsObjectFile(name) ? std::string() : Sha256OfFile(fs, repository / name);
+    if (!digest.ok() && !IndicatesDamage(digest.status())) return digest.status();
+    inventory.emplace(name, digest.value_or(kUnreadableItem));
+  }
+  return inventory;
 }
 
 }  // namespace
@@ -164,7 +224,7 @@ absl::Status VerifyRepositoryFile(storage::FileSystem& fs, const storage::StoreP
 absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem& fs,
                                                              const storage::StorePath& repository,
                                                              ObjectFormat format,
-                                                             PackFilter is_live) {
+                                                             PackFilter is_live, bool is_settled) {
   const auto names = ListRepositoryFiles(fs, repository, is_live);
   if (IndicatesDamage(names.status()))
     return std::vector<FileDamage>{{".", std::string(names.status().message())}};
@@ -172,9 +232,14 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
   std::vector<FileDamage> damage = FindMissingFiles(*names, format);
   const auto lookup = objects::ObjectLookup::Open(&fs, repository / "objects", {.format = format});
   REPOTXN_RETURN_IF_ERROR(CollectDamage(kAlternatesFile, lookup.status(), &damage));
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, BackendForScan(fs, repository));
+  const bool skips_refs = backend != nullptr && backend->traits().has_linked_files;
   for (const std::string& name : *names) {
     absl::Status status;
-    if (name == objects::kCommitGraphChain) {
+    if (skips_refs && refs::IsRefStorage(*backend, name)) {
+      // Only an I/O error, for which loading the refs would not name the file.
+      status = Sha256OfFile(fs, repository / name).status();
+    } else if (name == objects::kCommitGraphChain) {
       status = CheckLayersExist(fs, repository);
     } else if (HoldsRefs(name) && lookup.ok()) {
       status = CheckTipsExist(fs, repository, name, *names, **lookup);
@@ -184,6 +249,21 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
       status = VerifyRepositoryFile(fs, repository / name, name);
     }
     REPOTXN_RETURN_IF_ERROR(CollectDamage(name, status, &damage));
+  }
+  if (backend == nullptr) {
+    if (damage.empty()) damage.push_back({"HEAD", "cannot read the ref format"});
+    return damage;
+  }
+  const auto report = CheckRefStorage(*backend, fs, repository, format);
+  if (!report.ok()) {
+    if (damage.empty()) REPOTXN_RETURN_IF_ERROR(CollectDamage(".", report.status(), &damage));
+    return damage;
+  }
+  CollectRefFiles(report->of_refs, &damage);
+  if (is_settled) CollectRefFiles(report->of_markers, &damage);
+  if (report->image != nullptr && (lookup.ok() || absl::IsNotFound(lookup.status()))) {
+    REPOTXN_RETURN_IF_ERROR(CollectMissingTip(fs, repository, *report->image,
+                                              lookup.ok() ? lookup->get() : nullptr, &damage));
   }
   return damage;
 }
@@ -207,13 +287,20 @@ absl::StatusOr<std::vector<FileDamage>> FindChecksumDamage(storage::FileSystem& 
 absl::StatusOr<Inventory> TakeInventory(storage::FileSystem& fs,
                                         const storage::StorePath& repository, PackFilter is_live) {
   REPOTXN_ASSIGN_OR_RETURN(const auto names, ListRepositoryFiles(fs, repository, is_live));
-  Inventory inventory;
-  for (const std::string& name : names) {
-    const auto digest =
-        objects::IsObjectFile(name) ? std::string() : Sha256OfFile(fs, repository / name);
-    if (!digest.ok() && !IndicatesDamage(digest.status())) return digest.status();
-    inventory.emplace(name, digest.value_or("unreadable"));
-  }
+  return DigestFiles(fs, repository, names);
+}
+
+absl::StatusOr<Inventory> TakeInventoryByContent(storage::FileSystem& fs,
+                                                 const storage::StorePath& repository,
+                                                 ObjectFormat format, PackFilter is_live) {
+  REPOTXN_ASSIGN_OR_RETURN(auto names, ListRepositoryFiles(fs, repository, is_live));
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* backend, BackendForScan(fs, repository));
+  if (backend == nullptr) backend = &refs::RefBackend::Of(RefFormat::kFiles);
+  std::erase_if(names, [&](const std::string& name) { return refs::IsRefStorage(*backend, name); });
+  REPOTXN_ASSIGN_OR_RETURN(Inventory inventory, DigestFiles(fs, repository, names));
+  const absl::StatusOr<std::string> content = ReadRefContent(fs, repository, format);
+  if (!content.ok() && !IndicatesDamage(content.status())) return content.status();
+  inventory.emplace(kRefsItem, content.ok() ? storage::Sha256(*content) : kUnreadableItem);
   return inventory;
 }
 

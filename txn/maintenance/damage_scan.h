@@ -36,11 +36,12 @@ absl::Status VerifyRepositoryFile(storage::FileSystem& fs, const storage::StoreP
                                   absl::string_view name, const objects::ReadPacer& pacer = {});
 
 // Finds missing files, unparsable refs and config, and refs to missing objects. Does not read
-// packs.
+// packs. Unless the directory `is_settled`, it may be between two ref formats.
 absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem& fs,
                                                              const storage::StorePath& repository,
                                                              ObjectFormat format,
-                                                             PackFilter is_live);
+                                                             PackFilter is_live,
+                                                             bool is_settled = true);
 
 // Reads every object file. Files that disappear meanwhile are skipped.
 absl::StatusOr<std::vector<FileDamage>> FindChecksumDamage(storage::FileSystem& fs,
@@ -52,6 +53,16 @@ absl::StatusOr<std::vector<FileDamage>> FindChecksumDamage(storage::FileSystem& 
 using Inventory = std::map<std::string, std::string>;
 absl::StatusOr<Inventory> TakeInventory(storage::FileSystem& fs,
                                         const storage::StorePath& repository, PackFilter is_live);
+
+// The same, except that the files of the refs are replaced by one item, kRefsItem. Its digest is
+// that of ReadRefContent().
+inline constexpr const char* kRefsItem = "refs";
+absl::StatusOr<Inventory> TakeInventoryByContent(storage::FileSystem& fs,
+                                                 const storage::StorePath& repository,
+                                                 ObjectFormat format, PackFilter is_live);
+
+// The digest of an item that is damaged.
+inline constexpr const char* kUnreadableItem = "unreadable";
 
 absl::StatusOr<std::string> Sha256OfFile(storage::FileSystem& fs, const storage::StorePath& path);
 

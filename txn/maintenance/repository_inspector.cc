@@ -3,6 +3,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
 #include "storage/status_macros.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn {
@@ -68,10 +69,11 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::CheckStructure(
   REPOTXN_ASSIGN_OR_RETURN(const auto state, Open(id));
   REPOTXN_RETURN_IF_ERROR(
       ReadLatched(state.get(), [&](wal::Lsn, const absl::Status& materialized, PackFilter is_live) {
-        damage = FindStructuralDamage(*fs_, directory, row.format, is_live);
+        damage = FindStructuralDamage(*fs_, directory, row.format, is_live,
+                                      IsSettledAfter(materialized));
         if (!damage.ok() || checksums_ == nullptr) return damage.status();
         // A batch that failed half way leaves files without their checksums.
-        if (!materialized.ok() && !absl::IsDataLoss(materialized)) return absl::OkStatus();
+        if (!IsSettledAfter(materialized)) return absl::OkStatus();
         return AddChangedFiles(id, &*damage);
       }));
   return damage;
@@ -94,20 +96,28 @@ absl::Status RepositoryInspector::AddChangedFiles(const RepositoryId& id,
   return checksums_->Check(id, /*accept=*/false).status();
 }
 
-absl::StatusOr<Inventory> RepositoryInspector::QuickInventory(const RepositoryId& id) {
+absl::StatusOr<Inventory> RepositoryInspector::QuickInventory(const RepositoryId& id, Refs refs) {
   const auto is_live = [&](absl::string_view pack) { return !condemned_->Contains(id, pack); };
-  return TakeInventory(*fs_, layout::RepositoryDirectory(id), is_live);
+  const storage::StorePath directory = layout::RepositoryDirectory(id);
+  if (refs == Refs::kByFile) return TakeInventory(*fs_, directory, is_live);
+  // A follower that lags may not know the repository yet. Its inventory is empty in either format.
+  const ObjectFormat format = RowOf(id).value_or(RepositoryRow()).format;
+  return TakeInventoryByContent(*fs_, directory, format, is_live);
 }
 
 absl::StatusOr<RepositoryInspector::ExactInventory> RepositoryInspector::TakeExactInventory(
-    RepositoryState* state) {
+    RepositoryState* state, Refs refs) {
   ExactInventory inventory;
   REPOTXN_RETURN_IF_ERROR(ReadLatched(
       state,
       [&](wal::Lsn lsn, const absl::Status& materialized, PackFilter is_live) -> absl::Status {
         inventory.lsn = lsn;
         inventory.materialized = materialized;
-        REPOTXN_ASSIGN_OR_RETURN(inventory.files, TakeInventory(*fs_, state->directory(), is_live));
+        REPOTXN_ASSIGN_OR_RETURN(
+            inventory.files,
+            refs == Refs::kByFile
+                ? TakeInventory(*fs_, state->directory(), is_live)
+                : TakeInventoryByContent(*fs_, state->directory(), state->format(), is_live));
         return absl::OkStatus();
       }));
   return inventory;

@@ -47,15 +47,20 @@ class RepositoryInspector {
                                                          const objects::ReadPacer& pacer);
   absl::StatusOr<std::vector<FileDamage>> CheckStructure(const RepositoryId& id);
 
+  // How an inventory describes the refs: see TakeInventory() and TakeInventoryByContent().
+  enum class Refs : uint8_t { kByFile, kByContent };
+
   // Whatever is on disk now. It may lag behind the log or mix several states.
-  absl::StatusOr<Inventory> QuickInventory(const RepositoryId& id);
+  absl::StatusOr<Inventory> QuickInventory(const RepositoryId& id, Refs refs);
 
   struct ExactInventory {
     Inventory files;
     wal::Lsn lsn;
     absl::Status materialized;  // Not OK if the directory could not be brought up to `lsn`.
   };
-  absl::StatusOr<ExactInventory> TakeExactInventory(RepositoryState* state);
+  absl::StatusOr<ExactInventory> TakeExactInventory(RepositoryState* state, Refs refs);
+
+  Materializer* materializer() const { return materializer_; }
 
  private:
   // Adds the files that differ from their recorded checksums. Requires the latch.

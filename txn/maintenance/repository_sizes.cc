@@ -9,6 +9,7 @@
 #include "absl/strings/strip.h"
 #include "objects/cruft_times.h"
 #include "objects/object_set.h"
+#include "refs/ref_backend.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
@@ -24,7 +25,10 @@ constexpr int kRefDepthMax = 64;
 // What is gone meanwhile is an empty directory.
 absl::StatusOr<std::vector<storage::DirectoryEntry>> ListIfThere(storage::FileSystem& fs, const StorePath& path) {
   auto entries = fs.List(path);
-  if (absl::IsNotFound(entries.status())) return std::vector<storage::DirectoryEntry>();
+  // A migration replaces refs/heads with a file.
+  if (absl::IsNotFound(entries.status()) || absl::IsFailedPrecondition(entries.status())) {
+    return std::vector<storage::DirectoryEntry>();
+  }
   return entries;
 }
 
@@ -104,7 +108,10 @@ absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const
     ++sizes.loose_objects;
     return absl::OkStatus();
   }));
-  REPOTXN_RETURN_IF_ERROR(CountFiles(fs, directory / "refs", loose_refs_max, 0, &sizes.loose_refs));
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, refs::RefBackend::Detect(fs, directory));
+  if (backend->traits().needs_packing) {
+    REPOTXN_RETURN_IF_ERROR(CountFiles(fs, directory / "refs", loose_refs_max, 0, &sizes.loose_refs));
+  }
   std::vector<absl::Time> added;
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfThere(fs, object_directory / "pack"));
   for (const storage::DirectoryEntry& entry : entries) {

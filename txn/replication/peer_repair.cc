@@ -1,6 +1,7 @@
 #include "txn/replication/peer_repair.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -9,12 +10,14 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/object_lookup.h"
+#include "refs/ref_storage.h"
 #include "storage/check.h"
 #include "storage/checksum.h"
 #include "storage/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/maintenance/ref_content.h"
 #include "txn/replication/copy_stream.h"
 #include "txn/replication/disputes.h"
 #include "wal/format/byte_order.h"
@@ -26,6 +29,13 @@ namespace {
 constexpr absl::string_view kScrubDigestMethod = "scrub.digest";
 constexpr absl::string_view kScrubListMethod = "scrub.list";
 constexpr absl::string_view kScrubReadMethod = "scrub.read";
+constexpr absl::string_view kScrubContentDigestMethod = "scrub.digest3";
+constexpr absl::string_view kScrubContentListMethod = "scrub.list3";
+constexpr absl::string_view kScrubRefsMethod = "scrub.refs";
+constexpr absl::string_view kScrubMethods[] = {kScrubDigestMethod,      kScrubListMethod,
+                                               kScrubReadMethod,        kScrubContentDigestMethod,
+                                               kScrubContentListMethod, kScrubRefsMethod};
+constexpr size_t kScrubRefsPieceBytes = 1 << 20;
 constexpr absl::Duration kScrubDigestTimeout = absl::Seconds(3);
 constexpr absl::Duration kScrubTransferTimeout = absl::Seconds(30);
 constexpr absl::Duration kScrubCatchUpTimeout = absl::Seconds(2);
@@ -80,6 +90,7 @@ struct PeerRepair::PeerListing {
 
 struct PeerRepair::Attempt {
   std::shared_ptr<RepositoryState> state;
+  Refs refs = Refs::kByFile;
   RepositoryInspector::ExactInventory own;
   std::vector<RepositoryId> alternates;
   std::vector<PeerListing> peers;
@@ -94,6 +105,13 @@ struct PeerRepair::Attempt {
     return absl::c_count_if(peers,
                             [&](const PeerListing& peer) { return peer.files.contains(name); });
   }
+  bool IsKnownBad(const std::vector<FileDamage>& damage, const std::string& name) const {
+    if (refs == Refs::kByFile || name != kRefsItem) return NamesFile(damage, name);
+    return own.files.at(name) == kUnreadableItem ||
+           absl::c_any_of(damage, [&](const FileDamage& one) {
+             return refs::MayBeRefStorage(one.file) && !own.files.contains(one.file);
+           });
+  }
   int64_t VotesFor(const Inventory& files) const {
     return absl::c_count_if(peers, [&](const PeerListing& peer) {
       return peer.is_undamaged && DifferentPlainFiles(peer.files, files).empty();
@@ -101,26 +119,26 @@ struct PeerRepair::Attempt {
   }
 };
 
-PeerRepair::PeerRepair(storage::FileSystem* fs, storage::Clock* clock,
-                       RepositoryInspector* inspector, SnapshotRegistry* registry,
+PeerRepair::PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
                        SnapshotMaker* snapshots, Publisher* publisher, Replica* replica,
                        wal::PeerLink* link)
-    : fs_(fs),
-      clock_(clock),
+    : root_(root),
+      fs_(root->file_system()),
+      clock_(root->clock()),
       inspector_(inspector),
       registry_(registry),
       snapshots_(snapshots),
       publisher_(publisher),
       replica_(replica),
       link_(link) {
-  for (const absl::string_view method : {kScrubDigestMethod, kScrubListMethod, kScrubReadMethod}) {
+  for (const absl::string_view method : kScrubMethods) {
     link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&,
                                 const wal::ByteSink& reply) { return Answer(request, reply); });
   }
 }
 
 PeerRepair::~PeerRepair() {
-  for (const absl::string_view method : {kScrubDigestMethod, kScrubListMethod, kScrubReadMethod}) {
+  for (const absl::string_view method : kScrubMethods) {
     link_->Serve(method, nullptr);
   }
 }
@@ -131,13 +149,21 @@ absl::StatusOr<std::string> PeerRepair::Answer(const wal::PeerRequest& request,
   REPOTXN_ASSIGN_OR_RETURN(const auto id,
                            RepositoryId::FromBytes(header.substr(0, RepositoryId::kBytes)));
   const absl::string_view argument = header.substr(RepositoryId::kBytes);
-  if (request.method == kScrubDigestMethod) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
-    return is_disputed ? std::string() : QuickDigest(id);
+  const Refs refs =
+      request.method == kScrubContentDigestMethod || request.method == kScrubContentListMethod
+          ? Refs::kByContent
+          : Refs::kByFile;
+  if (request.method == kScrubRefsMethod) {
+    REPOTXN_RETURN_IF_ERROR(AnswerRefs(id, reply));
+    return std::string();
   }
-  if (request.method == kScrubListMethod) {
+  if (request.method == kScrubDigestMethod || request.method == kScrubContentDigestMethod) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
+    return is_disputed ? std::string() : QuickDigest(id, refs);
+  }
+  if (request.method == kScrubListMethod || request.method == kScrubContentListMethod) {
     if (argument.size() != 8) return absl::InvalidArgumentError("invalid request: expected an LSN");
-    return AnswerList(id, wal::Lsn(wal::Load64(argument, 0)), reply);
+    return AnswerList(id, wal::Lsn(wal::Load64(argument, 0)), refs, reply);
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto path, layout::RepositoryDirectory(id).Child(argument));
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_->Stat(path));
@@ -149,23 +175,42 @@ absl::StatusOr<std::string> PeerRepair::Answer(const wal::PeerRequest& request,
 }
 
 absl::StatusOr<std::string> PeerRepair::AnswerList(const RepositoryId& id, wal::Lsn at_least,
-                                                   const wal::ByteSink& reply) {
+                                                   Refs refs, const wal::ByteSink& reply) {
   REPOTXN_RETURN_IF_ERROR(CatchUp(at_least));
   REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_->Open(id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, inspector_->TakeExactInventory(state.get()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, inspector_->TakeExactInventory(state.get(), refs));
   REPOTXN_RETURN_IF_ERROR(inventory.materialized);
   const wal::LogPosition position = publisher_->committed_position();
   REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_->CheckStructure(id));
   REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
-  const bool is_undamaged = !is_disputed && absl::c_all_of(damage, [](const FileDamage& one) {
-    return objects::IsObjectFile(one.file);
-  });
+  const bool has_refs = refs == Refs::kByFile || inventory.files.at(kRefsItem) != kUnreadableItem;
+  const bool is_undamaged =
+      !is_disputed && has_refs &&
+      absl::c_all_of(damage, [](const FileDamage& one) { return objects::IsObjectFile(one.file); });
   REPOTXN_RETURN_IF_ERROR(reply(EncodeInventory(inventory.files)));
   return absl::StrCat(is_undamaged ? "1" : "0", wal::EncodeReplicaPosition(position));
 }
 
-absl::StatusOr<std::string> PeerRepair::QuickDigest(const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const Inventory inventory, inspector_->QuickInventory(id));
+absl::Status PeerRepair::AnswerRefs(const RepositoryId& id, const wal::ByteSink& reply) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_->Open(id));
+  absl::StatusOr<std::string> content;
+  {
+    const storage::MutexLock latch(state->latch());
+    content = ReadRefContent(*fs_, state->directory(), state->format());
+  }
+  REPOTXN_RETURN_IF_ERROR(content.status());
+  for (size_t at = 0; at < content->size(); at += kScrubRefsPieceBytes) {
+    REPOTXN_RETURN_IF_ERROR(reply(absl::string_view(*content).substr(at, kScrubRefsPieceBytes)));
+  }
+  return absl::OkStatus();
+}
+
+PeerRepair::Refs PeerRepair::HowRefsAreCompared() const {
+  return root_->format_level() >= wal::kReftableFormatLevel ? Refs::kByContent : Refs::kByFile;
+}
+
+absl::StatusOr<std::string> PeerRepair::QuickDigest(const RepositoryId& id, Refs refs) {
+  REPOTXN_ASSIGN_OR_RETURN(const Inventory inventory, inspector_->QuickInventory(id, refs));
   return storage::Sha256(EncodeInventory(inventory));
 }
 
@@ -205,6 +250,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   }
   if (!record) return absl::UnavailableError("store has no replicas yet");
   Attempt attempt;
+  attempt.refs = HowRefsAreCompared();
   attempt.majority = static_cast<int64_t>(record->majority());
   attempt.own_vote = record->HasReplica(log->self()) ? 1 : 0;
   attempt.other_replicas = std::ssize(record->replicas) - attempt.own_vote;
@@ -212,14 +258,15 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   if (attempt.is_disputed && attempt.other_replicas > 0) attempt.own_vote = 0;
 
   // The usual case ends here, after one small call and without a lock on any node.
-  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, QuickDigest(id));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, QuickDigest(id, attempt.refs));
+  const absl::string_view method =
+      attempt.refs == Refs::kByFile ? kScrubDigestMethod : kScrubContentDigestMethod;
   int64_t agreeing = attempt.own_vote;
   std::vector<wal::NodeName> reachable;
   for (const wal::NodeName& node : record->replicas) {
     if (node != log->self()) {
       REPOTXN_RETURN_IF_ERROR(pacer(0));
-      const auto theirs =
-          link_->Call(node, kScrubDigestMethod, id.bytes(), {}, {}, kScrubDigestTimeout);
+      const auto theirs = link_->Call(node, method, id.bytes(), {}, {}, kScrubDigestTimeout);
       if (theirs.ok()) reachable.push_back(node);
       if (theirs.ok() && *theirs == digest) ++agreeing;
     }
@@ -240,7 +287,9 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   attempt.pacer = pacer;
   REPOTXN_ASSIGN_OR_RETURN(attempt.state, inspector_->Open(id));
   REPOTXN_ASSIGN_OR_RETURN(attempt.alternates, inspector_->AlternatesOf(id));
-  REPOTXN_ASSIGN_OR_RETURN(attempt.own, inspector_->TakeExactInventory(attempt.state.get()));
+  REPOTXN_ASSIGN_OR_RETURN(attempt.own,
+                           inspector_->TakeExactInventory(attempt.state.get(), attempt.refs));
+  if (HowRefsAreCompared() != attempt.refs) return absl::AbortedError("format level has risen");
   absl::Status refusal;
   for (const wal::NodeName& node : reachable) {
     auto listing = AskForListing(node, attempt);
@@ -270,8 +319,10 @@ absl::StatusOr<PeerRepair::PeerListing> PeerRepair::AskForListing(const wal::Nod
   std::string header(attempt.state->id().bytes());
   wal::Append64(attempt.own.lsn.value(), &header);
   const wal::ByteSink feed = [&](absl::string_view bytes) { return reader.Feed(bytes); };
-  REPOTXN_ASSIGN_OR_RETURN(const std::string answer, link_->Call(node, kScrubListMethod, header, {},
-                                                                 feed, kScrubTransferTimeout));
+  const absl::string_view method =
+      attempt.refs == Refs::kByFile ? kScrubListMethod : kScrubContentListMethod;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string answer,
+                           link_->Call(node, method, header, {}, feed, kScrubTransferTimeout));
   REPOTXN_RETURN_IF_ERROR(reader.Finish());
   listing.is_undamaged = absl::StartsWith(answer, "1");
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition theirs,
@@ -398,7 +449,7 @@ absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result
   std::vector<std::string> names;
   for (const std::string& name : DifferentPlainFiles(attempt.own.files, source->files)) {
     const bool is_known_bad =
-        votes == voters && NamesFile(damage, name) && source->files.contains(name);
+        votes == voters && attempt.IsKnownBad(damage, name) && source->files.contains(name);
     if (votes >= attempt.majority || is_known_bad) {
       names.push_back(name);
     } else {
@@ -406,6 +457,11 @@ absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result
     }
   }
   if (names.empty()) return absl::UnavailableError("no majority of the nodes has the same files");
+  // All refs come from a minority, not only the damaged ones. That must not give it another vote.
+  if (votes < attempt.majority && attempt.refs == Refs::kByContent &&
+      absl::c_linear_search(names, kRefsItem)) {
+    REPOTXN_RETURN_IF_ERROR(Disputes(fs_).Add(attempt.state->id()));
+  }
   absl::Status replaced = ReplacePlainFiles(attempt, *source, names);
   snapshots_->Invalidate(attempt.state->id());
   for (const std::string& name : names) {
@@ -420,30 +476,51 @@ absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result
 }
 
 absl::Status PeerRepair::ReplacePlainFiles(const Attempt& attempt, const PeerListing& source,
-                                           const std::vector<std::string>& names) {
+                                           std::vector<std::string> names) {
+  RepositoryState* const state = attempt.state.get();
+  std::string content;
+  const refs::RefBackend* backend = nullptr;  // Set if all refs are replaced.
+  if (attempt.refs == Refs::kByContent && absl::c_linear_search(names, kRefsItem)) {
+    REPOTXN_ASSIGN_OR_RETURN(content, FetchRefs(attempt, source));
+    REPOTXN_ASSIGN_OR_RETURN(backend, BackendOfRefContent(content));
+    // Rewriting the refs clears the directories of all backends, ordinary files included.
+    std::erase_if(names, refs::MayBeRefStorage);
+    for (const auto& [name, digest] : source.files) {
+      if (refs::RefBackend::OwnerOf(name) != nullptr) names.push_back(name);
+    }
+  }
   for (const std::string& name : names) {
     if (source.files.contains(name))
       REPOTXN_RETURN_IF_ERROR(Fetch(attempt, source, name, attempt.scratch / "plain" / name));
   }
-  RepositoryState* const state = attempt.state.get();
-  // The majority can be wrong, so the files that it replaces are kept.
-  const storage::StorePath kept =
-      layout::LostFound() / absl::StrCat("repair-", state->id().ToHex(), "-",
-                                         absl::ToUnixMicros(clock_->Now()), "-", attempts_.load());
   const auto replace = [&]() -> absl::Status {
+    state->latch()->AssertHeld();
+    REPOTXN_ASSIGN_OR_RETURN(
+        std::vector<std::string> kept,
+        ListRepositoryFiles(*fs_, state->directory(), [](absl::string_view) { return false; }));
+    std::erase_if(kept, [&](const std::string& name) {
+      return !(backend != nullptr && refs::MayBeRefStorage(name)) &&
+             !absl::c_linear_search(names, name);
+    });
+    // The majority can be wrong, so the files that it replaces are kept.
+    REPOTXN_RETURN_IF_ERROR(KeepFiles(attempt, kept));
     for (const std::string& name : names) {
-      if (!attempt.own.files.contains(name)) continue;
+      if (!attempt.own.files.contains(name) || source.files.contains(name)) continue;
       const storage::StorePath path = state->directory() / name;
-      REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath backup, kept.Child(name));
-      REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, backup.Parent()));
-      REPOTXN_RETURN_IF_ERROR(fs_->Link(path, backup));
-      REPOTXN_RETURN_IF_ERROR(SyncAncestors(*fs_, backup));
-      if (source.files.contains(name)) continue;
       REPOTXN_RETURN_IF_ERROR(fs_->Remove(path));
       REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(path.Parent()));
     }
-    for (const absl::string_view directory :
-         {"objects/info", "objects/pack", "refs/heads", "refs/tags"}) {
+    for (const absl::string_view directory : {"objects/info", "objects/pack"}) {
+      REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, state->directory() / directory));
+    }
+    if (backend != nullptr) {
+      REPOTXN_RETURN_IF_ERROR(inspector_->materializer()->ReplaceRefs(
+          state, *backend,
+          [&](auto add) { return VisitRefContent(content, state->format(), add); }));
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto* present,
+                             refs::RefBackend::Detect(*fs_, state->directory()));
+    for (const absl::string_view directory : present->traits().directories) {
       REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, state->directory() / directory));
     }
     for (const std::string& name : names) {
@@ -459,6 +536,37 @@ absl::Status PeerRepair::ReplacePlainFiles(const Attempt& attempt, const PeerLis
   state->DropObjectLookup();
   status.Update(state->ReloadImage());
   return status;
+}
+
+absl::Status PeerRepair::KeepFiles(const Attempt& attempt, const std::vector<std::string>& names) {
+  const storage::StorePath kept =
+      layout::LostFound() / absl::StrCat("repair-", attempt.state->id().ToHex(), "-",
+                                         absl::ToUnixMicros(clock_->Now()), "-", attempts_.load());
+  std::map<std::string, storage::StorePath> last_by_directory;
+  for (const std::string& name : names) {
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath backup, kept.Child(name));
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, backup.Parent()));
+    REPOTXN_RETURN_IF_ERROR(fs_->Link(attempt.state->directory() / name, backup));
+    last_by_directory.insert_or_assign(backup.Parent().text(), backup);
+  }
+  for (const auto& [directory, backup] : last_by_directory) {
+    REPOTXN_RETURN_IF_ERROR(SyncAncestors(*fs_, backup));
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> PeerRepair::FetchRefs(const Attempt& attempt, const PeerListing& peer) {
+  std::string content;
+  const wal::ByteSink append = [&](absl::string_view bytes) {
+    absl::StrAppend(&content, bytes);
+    return attempt.pacer(0);
+  };
+  REPOTXN_RETURN_IF_ERROR(link_
+                              ->Call(peer.node, kScrubRefsMethod, attempt.state->id().bytes(), {},
+                                     append, kScrubTransferTimeout)
+                              .status());
+  if (storage::Sha256(content) == peer.files.at(kRefsItem)) return content;
+  return absl::AbortedError("refs changed on the other node");
 }
 
 absl::Status PeerRepair::CheckUnchanged(const Attempt& attempt) {

@@ -17,6 +17,12 @@
 //   scrub.list     id, LSN          inventory (copy_stream.h)        undamaged (1 byte), position
 //   scrub.read     id, file name    content                          mode (4 bytes)
 //
+// From format level 3 on, equal refs can lie in different files. All refs are then one item of the
+// inventory, and are replaced together. The level of the node that asks decides:
+//
+//   scrub.digest3, scrub.list3      as above, for TakeInventoryByContent()
+//   scrub.refs     id               ref_content.h
+//
 // A new file is verified and synced before it is renamed into place. A crash leaves some files
 // repaired and the others for the next scrub.
 //
@@ -33,15 +39,15 @@
 #include "txn/maintenance/repository_inspector.h"
 #include "txn/replica.h"
 #include "txn/state/publisher.h"
+#include "txn/state/store_root.h"
 #include "wal/peer_link.h"
 
 namespace repotxn::txn {
 
 class PeerRepair {
  public:
-  PeerRepair(storage::FileSystem* fs, storage::Clock* clock, RepositoryInspector* inspector,
-             SnapshotRegistry* registry, SnapshotMaker* snapshots, Publisher* publisher,
-             Replica* replica, wal::PeerLink* link);
+  PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
+             SnapshotMaker* snapshots, Publisher* publisher, Replica* replica, wal::PeerLink* link);
   ~PeerRepair();
 
   struct Result {
@@ -56,11 +62,14 @@ class PeerRepair {
  private:
   struct PeerListing;
   struct Attempt;
+  using Refs = RepositoryInspector::Refs;
 
   absl::StatusOr<std::string> Answer(const wal::PeerRequest& request, const wal::ByteSink& reply);
-  absl::StatusOr<std::string> AnswerList(const RepositoryId& id, wal::Lsn at_least,
+  absl::StatusOr<std::string> AnswerList(const RepositoryId& id, wal::Lsn at_least, Refs refs,
                                          const wal::ByteSink& reply);
-  absl::StatusOr<std::string> QuickDigest(const RepositoryId& id);
+  absl::StatusOr<std::string> QuickDigest(const RepositoryId& id, Refs refs);
+  absl::Status AnswerRefs(const RepositoryId& id, const wal::ByteSink& reply);
+  Refs HowRefsAreCompared() const;
   absl::Status CatchUp(wal::Lsn lsn);
 
   absl::Status CompareAndRepair(const RepositoryId& id, const std::vector<FileDamage>& damage,
@@ -73,13 +82,18 @@ class PeerRepair {
   absl::Status RestoreObjectFile(const Attempt& attempt, const std::string& name);
   absl::Status RepairPlainFiles(const Attempt& attempt, Result* result);
   absl::Status ReplacePlainFiles(const Attempt& attempt, const PeerListing& source,
-                                 const std::vector<std::string>& names);
+                                 std::vector<std::string> names);
+  // Links the named files of the repository into lost-found/, durably.
+  absl::Status KeepFiles(const Attempt& attempt, const std::vector<std::string>& names);
   // kAborted if a commit has changed the plain files since the attempt began.
   absl::Status CheckUnchanged(const Attempt& attempt);
   // Writes a verified, synced copy of the peer's file to `to`.
   absl::Status Fetch(const Attempt& attempt, const PeerListing& peer, const std::string& name,
                      const storage::StorePath& to);
+  // The peer's refs, verified against its listing.
+  absl::StatusOr<std::string> FetchRefs(const Attempt& attempt, const PeerListing& peer);
 
+  const StoreRoot* const root_;
   storage::FileSystem* const fs_;
   storage::Clock* const clock_;
   RepositoryInspector* const inspector_;

@@ -7,12 +7,14 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/pack_list.h"
+#include "refs/ref_error.h"
 #include "storage/checksum.h"
 #include "storage/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/state/committed_state.h"
 #include "wal/format/byte_order.h"
+#include "wal/format/format_level.h"
 
 namespace repotxn::txn {
 namespace {
@@ -29,8 +31,18 @@ void Add(std::string name, absl::string_view value, std::vector<DigestedItem>* i
 }
 
 absl::Status AddRefs(RepositoryState* live, wal::Lsn at, std::vector<DigestedItem>* items) {
-  REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue head, live->ReadRef(refs::RefName::Head(), at));
-  Add("HEAD", head.ToString(), items);
+  REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, live->RefFormatAt(at));
+  // A node of the first release must compute the same digest for every repository that it can have.
+  const bool is_new_format = wal::FormatLevelOf(format) > wal::kBaseFormatLevel;
+  if (is_new_format) Add("refs", RefFormatName(format), items);
+  const absl::StatusOr<refs::RefValue> head = live->ReadRef(refs::RefName::Head(), at);
+  if (is_new_format && refs::RefFileDamageDetail(head.status())) {
+    // Unlike an error, a difference names the repository and the node.
+    Add("HEAD", head.status().message(), items);
+    return absl::OkStatus();
+  }
+  REPOTXN_RETURN_IF_ERROR(head.status());
+  Add("HEAD", head->ToString(), items);
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> refs, live->ListRefs("", at));
   for (const refs::NamedRef& ref : refs) Add(ref.name.text(), ref.value.ToString(), items);
   return absl::OkStatus();

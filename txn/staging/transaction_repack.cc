@@ -15,6 +15,7 @@
 #include "objects/repack.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
 #include "txn/history/history_roots.h"
 #include "txn/staging/borrower_needs.h"
@@ -48,16 +49,27 @@ absl::Status CheckNothingIsKept(storage::FileSystem& fs, const storage::StorePat
 }
 
 // The objects of a ref that the disk has lost look unreachable, and must be there when the ref is restored.
-absl::Status CheckNoRefIsLost(EntryApplier& applier, const RepositoryId& id) {
-  const auto findings = applier.CheckFiles(id, /*accept=*/false);
-  if (absl::IsNotFound(findings.status())) return absl::OkStatus();  // purged meanwhile
+absl::Status CheckNoRefIsLost(storage::FileSystem& fs, EntryApplier& applier, RepositoryState* live, wal::Lsn at) {
+  const auto damaged = [live](absl::string_view finding) {
+    return absl::DataLossError(
+        absl::StrCat("cannot prune objects while repository ", live->id().ToHex(), " is damaged: ", finding));
+  };
+  const auto findings = applier.CheckFilesOf(live, at, /*accept=*/false);
+  if (!live->CheckNotPurged().ok()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(findings.status());
+  const storage::MutexLock latch(live->latch());
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, refs::RefBackend::Detect(fs, live->directory()));
   for (const std::string& finding : *findings) {
-    if (!finding.starts_with("refs/") && !finding.starts_with("packed-refs ") && !finding.starts_with("HEAD ")) continue;
-    return absl::DataLossError(absl::StrCat("cannot prune objects while repository ", id.ToHex(),
-                                            " is damaged: ", finding));
+    if (refs::IsRefStorage(*backend, finding.substr(0, finding.find(' '))) ||
+        absl::StartsWith(finding, kWrongDeclaredFormat)) {
+      return damaged(finding);
+    }
   }
-  return absl::OkStatus();
+  if (applier.checksums() != nullptr || !live->CheckNotPurged().ok()) return absl::OkStatus();
+  // A node of a cluster has no checksums that would show these.
+  if (!refs::HasHead(fs, live->directory(), live->format())) return damaged("HEAD is missing");
+  REPOTXN_ASSIGN_OR_RETURN(const auto unused, refs::FindUnusedNewerRefs(*backend, fs, live->directory(), live->format()));
+  return unused ? damaged(absl::StrCat(*unused, " has newer refs and is not in use")) : absl::OkStatus();
 }
 
 // Whether history is cut in the repository or one that it borrows from; that it is not stays so until the commit.
@@ -152,7 +164,9 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), id, repacked.status()));
   objects::RepackedObjects& packed = *repacked;
   if (!packed.expired.empty()) {
-    for (const auto& [user, watched] : removal->watched) REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(*applier_, user));
+    for (const auto& [user, watched] : removal->watched) {
+      REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(fs, *applier_, watched.live.get(), changes_->snapshot_lsn));
+    }
   }
   Repack result;
   result.packs_before = static_cast<int64_t>(request.packs.size());

@@ -11,6 +11,7 @@
 #include "objects/object_set.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
 #include "txn/verify/catalogue_check.h"
 #include "txn/verify/layout_check.h"
@@ -153,6 +154,7 @@ absl::Status OpenStoreVerifier::VerifyRepository(const RepositoryId& id) {
     if (!row) return absl::OkStatus();  // Purged meanwhile.
     RepositoryInfo info;
     info.id = id;
+    info.format = row->format;
     info.path = row->is_removed() ? DeletedName(row->path, id) : row->path;
 
     const storage::StorePath target = snapshots_->NewPath();
@@ -187,11 +189,13 @@ absl::StatusOr<OpenStoreVerifier::Copy> OpenStoreVerifier::MakeCopy(
   std::optional<ScopedSnapshot> snapshot;
   Findings of_files;
   absl::Status status;
+  bool are_refs_intact = true;
   {
     // The snapshot is taken under the latch, so that the disk cannot be ahead of it.
     const storage::MutexLock latch(repository->latch());
     snapshot.emplace(state_->registry());
     status = snapshots_->LinkAt(repository.get(), snapshot->lsn(), target);
+    if (IsSettledAfter(status)) are_refs_intact = CheckRefFiles(*fs_, info, copy.findings);
     status.Update(CheckRepositoryFiles(*fs_, info, of_files, [&](absl::string_view pack) {
       return !state_->condemned().Contains(info.id, pack) &&
              repository->HadPackAt(pack, snapshot->lsn()).value_or(false);
@@ -219,6 +223,7 @@ absl::StatusOr<OpenStoreVerifier::Copy> OpenStoreVerifier::MakeCopy(
     return copy;
   }
   copy.findings.Merge(of_files, info.id);
+  if (!are_refs_intact && IsSettledAfter(status)) return copy;
   REPOTXN_RETURN_IF_ERROR(ReportFailure(status, CheckNameFor(row), info.path, copy.findings));
   if (status.ok()) copy.listing = *std::move(listing);
   return copy;

@@ -1,5 +1,6 @@
 #include "txn/verify/repository_check.h"
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <utility>
@@ -12,7 +13,9 @@
 #include "absl/strings/strip.h"
 #include "objects/alternates.h"
 #include "objects/git_child.h"
+#include "objects/git_program.h"
 #include "storage/status_macros.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
 #include "txn/maintenance/adoption_survey.h"
 
@@ -109,6 +112,13 @@ absl::StatusOr<std::string> ListingOfTransaction(txn::Store& store,
   return RefListing(head, refs);
 }
 
+// Git itself would only report an unknown extension.
+absl::Status CheckGitReadsFormat(storage::FileSystem& fs, const storage::StorePath& repository) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto* backend, refs::RefBackend::Detect(fs, repository));
+  return objects::RequireGit(backend->traits().oldest_git,
+                             absl::StrCat("the ref format ", RefFormatName(backend->format())));
+}
+
 std::map<std::string, std::string> ByName(const std::string& listing) {
   std::map<std::string, std::string> values;
   for (const absl::string_view line : absl::StrSplit(listing, '\n', absl::SkipEmpty())) {
@@ -193,6 +203,17 @@ void CheckChecksums(txn::Store& store, const txn::RepositoryInfo& row, bool acce
   }
 }
 
+bool CheckRefFiles(storage::FileSystem& fs, const txn::RepositoryInfo& row, Findings& findings) {
+  const auto damage = DescribeRefStorageDamage(fs, txn::layout::RepositoryDirectory(row.id), row.format);
+  const std::vector<std::string> texts =
+      damage.ok() ? *damage : std::vector<std::string>{std::string(damage.status().message())};
+  for (const std::string& text : texts) {
+    const auto mentions = [&](const Finding& finding) { return absl::StrContains(finding.text, text); };
+    if (std::none_of(findings.list().begin(), findings.list().end(), mentions)) findings.Add("refs", row.path, text);
+  }
+  return texts.empty();
+}
+
 absl::Status CheckCopyWithGit(const std::string& directory, const std::string& path, const std::string& listing,
                               const storage::CancellationToken& cancellation, Findings& findings) {
   // Git reads nothing but the copy, so it need not hold the store's lock.
@@ -212,6 +233,8 @@ absl::Status CheckRepository(storage::FileSystem& fs, txn::Store& store,
                              const txn::RepositoryInfo& row,
                              const storage::CancellationToken& cancellation, Findings& findings) {
   REPOTXN_RETURN_IF_ERROR(CheckRepositoryFiles(fs, row, findings));
+  if (!CheckRefFiles(fs, row, findings)) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(CheckGitReadsFormat(fs, txn::layout::RepositoryDirectory(row.id)));
   REPOTXN_ASSIGN_OR_RETURN(std::string absolute,
                            fs.AbsolutePath(txn::layout::RepositoryDirectory(row.id)));
   const GitRunner git(std::move(absolute), store.lock_descriptor(), cancellation);
@@ -236,6 +259,8 @@ absl::Status CheckDeletedRepository(storage::FileSystem& fs, txn::Store& store,
     return absl::OkStatus();
   }
   REPOTXN_RETURN_IF_ERROR(CheckRepositoryFiles(fs, row, findings));
+  if (!CheckRefFiles(fs, row, findings)) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(CheckGitReadsFormat(fs, directory));
   REPOTXN_ASSIGN_OR_RETURN(std::string absolute, fs.AbsolutePath(directory));
   return CheckFsck(GitRunner(std::move(absolute), store.lock_descriptor(), cancellation), row.path, findings);
 }

@@ -27,6 +27,10 @@ absl::Status CheckRepositoryFiles(storage::FileSystem& fs, const txn::Repository
 // Compares refs and files with their checksums.
 void CheckChecksums(txn::Store& store, const txn::RepositoryInfo& row, bool accept, Findings& findings);
 
+// Checks the ref format and, where refs can only be read together, their files. Returns whether Git
+// can read the refs. Damage that `findings` mention already is not added again.
+bool CheckRefFiles(storage::FileSystem& fs, const txn::RepositoryInfo& row, Findings& findings);
+
 // HEAD and the refs, in the form that CompareRefListings() takes.
 std::string RefListing(const refs::RefValue& head,
                        const std::vector<std::pair<refs::RefName, refs::RefValue>>& refs);
