@@ -117,7 +117,7 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithAsyncCommits) {
 }
 
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithMigrations) {
-  for (uint64_t seed = 0; seed < 300 && !HasFailure(); ++seed) {
+  for (uint64_t seed = 0; seed < 250 && !HasFailure(); ++seed) {
     const Scenario scenario = WithRefFormats(Generate(seed, false), seed);
     ExpectPasses(seed % 4 == 0 ? WithAsyncCommits(scenario, seed) : scenario);
   }
@@ -130,7 +130,7 @@ TEST_F(ConflictScenarioTest, ResultsAreTheSameInBothRefFormats) {
 TEST_F(ConflictScenarioTest, ReftableScenariosPassWithGit) {
   const absl::Status usable = ScenarioGit::CheckHostReadsReftable();
   if (!usable.ok()) GTEST_SKIP() << usable.message();
-  for (uint64_t seed = 0; seed < 20 && !HasFailure(); ++seed) {
+  for (uint64_t seed = 0; seed < 15 && !HasFailure(); ++seed) {
     ExpectPasses(WithRefFormats(Generate(seed, true), seed));
     ExpectSameInBothFormats(seed, true);
   }

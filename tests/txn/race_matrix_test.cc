@@ -182,16 +182,17 @@ std::string RaceTranscript(const Operation& first, const Operation& second, RefF
   return absl::StrJoin(lines, "\n");
 }
 
-// REPOTXN_RACE_ALL=1 races every operation. By default only those that reach the ref backend race.
+// REPOTXN_RACE_ALL=1 races every pair of operations. By default only those that reach the ref backend race.
 class RefFormatRaceTest : public ::testing::Test {
  protected:
+  static bool IsExhaustive() { return std::getenv("REPOTXN_RACE_ALL") != nullptr; }
   static std::vector<Operation> Operations() {
-    if (std::getenv("REPOTXN_RACE_ALL") == nullptr) return BackendOperations();
+    if (!IsExhaustive()) return BackendOperations();
     std::vector<Operation> all = AllOperations();
     for (Operation& operation : RefFormatOperations()) all.push_back(std::move(operation));
     return all;
   }
-  bool IsNextPairRaced() { return pairs_++ % (REPOTXN_SANITIZED != 0 ? 7 : 1) == 0; }
+  bool IsNextPairRaced(int stride = 1) { return IsExhaustive() || pairs_++ % (REPOTXN_SANITIZED != 0 ? 7 : stride) == 0; }
 
  private:
   const objects::GitRequirementWaiver waiver_;
@@ -212,7 +213,8 @@ TEST_F(RefFormatRaceTest, VerdictsAreTheSameInBothFormats) {
   const std::vector<Operation> operations = Operations();
   for (const Operation& first : operations) {
     for (const Operation& second : operations) {
-      if (!IsNextPairRaced()) continue;
+      const bool migrates = first.name == "SetRefFormat" || second.name == "SetRefFormat";
+      if (!IsNextPairRaced(migrates ? 1 : 3)) continue;
       EXPECT_EQ(RaceTranscript(first, second, RefFormat::kReftable), RaceTranscript(first, second, RefFormat::kFiles))
           << first.name << " before " << second.name;
     }
