@@ -6,6 +6,7 @@
 #include "absl/strings/strip.h"
 #include "refs/files_backend.h"
 #include "refs/loose_refs.h"
+#include "refs/reftable/stack.h"
 #include "refs/reftable/stubs.h"
 #include "refs/reftable_backend.h"
 #include "storage/status_macros.h"
@@ -45,7 +46,12 @@ absl::StatusOr<std::shared_ptr<const RefImage>> LoadRefImage(storage::FileSystem
                                                              const storage::StorePath& repository,
                                                              ObjectFormat format) {
   REPOTXN_ASSIGN_OR_RETURN(const RefBackend* const backend, RefBackend::Detect(fs, repository));
-  return backend->Load(fs, repository, format);
+  REPOTXN_ASSIGN_OR_RETURN(auto image, backend->Load(fs, repository, format));
+  const std::string head(kHeadText);
+  if (image->singles().contains(head) || image->faults().contains(head)) return image;
+  // A reftable repository without both stubs must not pass for an empty one and take updates.
+  if (!fs.Stat(repository / reftable::kListPath).ok()) return image;
+  return reftable::StackDamage(kHeadText, "file is missing, and reftable/ has a list of tables");
 }
 
 std::shared_ptr<const RefImage> EmptyRefImage(ObjectFormat format) {

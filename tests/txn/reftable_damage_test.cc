@@ -87,15 +87,30 @@ TEST_F(ReftableDamageTest, FindsEveryFlippedByteOfATable) {
 }
 
 TEST_F(ReftableDamageTest, AShortenedListStaysNamedUntilItIsAccepted) {
-  const std::string lost = disk().Tables().back();
+  const std::string lost = disk().Read(disk().Tables().back());
   disk().DropLastListedTable();
   ASSERT_OK(world_.Reopen());
   ExpectNamed(kTableListFile);
   ASSERT_OK(world_.Set(id_, Branch("next"), World::At(2)).status);
   ExpectNamed(kTableListFile);
-  EXPECT_TRUE(disk().Files().contains(lost));
+  ASSERT_OK_AND_ASSIGN(const auto kept, world_.fs().List(txn::layout::LostFound()));
+  ASSERT_EQ(kept.size(), 1u);
+  EXPECT_EQ(storage::ReadFile(world_.fs(), txn::layout::LostFound() / kept[0].name).value(), lost);
   ASSERT_OK(store().CheckFiles(id_, /*accept=*/true));
   ExpectSound();
+}
+
+TEST_F(ReftableDamageTest, WithoutBothStubsTheRepositoryDoesNotLookEmpty) {
+  const auto files = disk().Files();
+  for (const char* stub : {"HEAD", "refs/heads"}) disk().Remove(stub);
+  ASSERT_OK(world_.Reopen());
+  EXPECT_THAT(world_.Begin()->ListRefs(id_, ""), StatusIs(absl::StatusCode::kDataLoss));
+  EXPECT_FALSE(world_.Set(id_, Branch("main"), World::At(2)).committed());
+  EXPECT_THAT(ScrubFindings(store()), HasSubstr("r HEAD: file is missing"));
+  EXPECT_THAT(Checked(), HasSubstr("HEAD is missing"));
+  for (const char* stub : {"HEAD", "refs/heads"}) disk().Write(stub, files.at(stub));
+  ExpectSound();
+  EXPECT_EQ(world_.Read(id_, Branch("main")), World::At(1));
 }
 
 TEST_F(ReftableDamageTest, AnOperatorCanGiveUpADamagedTable) {
