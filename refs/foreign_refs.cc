@@ -10,6 +10,7 @@
 #include "refs/loose_refs.h"
 #include "refs/packed_refs.h"
 #include "refs/ref_backend.h"
+#include "refs/ref_copy.h"
 #include "refs/ref_error.h"
 #include "refs/reftable/stack.h"
 #include "refs/reftable/stubs.h"
@@ -137,10 +138,14 @@ absl::StatusOr<std::vector<RefFinding>> FindMigrationLeftovers(storage::FileSyst
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(repository));
   for (const storage::DirectoryEntry& entry : entries) {
     // Git deletes the old refs before it moves the new ones out of this directory.
-    if (entry.kind == storage::FileKind::kDirectory &&
-        absl::StartsWith(entry.name, "ref_migration.")) {
-      add(entry.name);
-    }
+    if (entry.kind != storage::FileKind::kDirectory || !IsMigrationDirectory(entry.name)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath directory, repository.Child(entry.name));
+    REPOTXN_ASSIGN_OR_RETURN(const auto inside, fs.List(directory));
+    const auto holds_refs = [](const storage::DirectoryEntry& each) {
+      return each.name == kHeadText || each.name == "refs" || each.name == kPackedRefsPath ||
+             each.name == reftable::kDirectory;
+    };
+    if (absl::c_any_of(inside, holds_refs)) add(entry.name);
   }
   const absl::string_view other =
       declared == RefFormat::kFiles ? reftable::kListPath : kPackedRefsPath;

@@ -338,9 +338,6 @@ absl::StatusOr<RefCopy> RefCopy::Open(storage::FileSystem& fs, const storage::St
 
 bool RefCopy::Claims(absl::string_view path) const {
   const absl::string_view top = path.substr(0, path.find('/'));
-  if (absl::StartsWith(top, kMigrationPrefix)) {
-    return top.size() == kMigrationPrefix.size() + kMigrationSuffixBytes && top != path;
-  }
   if (tables_ == nullptr) return false;
   return top == kHeadText || top == "refs" || top == kPackedRefsPath || top == reftable::kDirectory;
 }
@@ -362,6 +359,11 @@ absl::StatusOr<RefCopy::Comparison> RefCopy::Compare(storage::FileSystem& fs,
     REPOTXN_RETURN_IF_ERROR(tables_->Compare(fs, directory, touched, &result));
   }
   return result;
+}
+
+bool IsMigrationDirectory(absl::string_view name) {
+  return absl::StartsWith(name, kMigrationPrefix) &&
+         name.size() == kMigrationPrefix.size() + kMigrationSuffixBytes;
 }
 
 absl::Status ConvertSkeleton(storage::FileSystem& fs, const storage::StorePath& directory,

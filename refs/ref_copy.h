@@ -51,7 +51,8 @@ class RefCopy {
   bool Claims(absl::string_view path) const;
 
   // Compares this state with `directory`. `touched` are the claimed paths that were created,
-  // changed or removed since. The cost depends only on the tables that were added or removed.
+  // changed or removed since, and the paths below each new IsMigrationDirectory(). The cost depends
+  // only on the tables that were added or removed.
   //
   // Errors: those of the file system.
   absl::StatusOr<Comparison> Compare(storage::FileSystem& fs, const storage::StorePath& directory,
@@ -74,6 +75,9 @@ struct RefCopy::Comparison {
   // The state that was found.
   RefCopy next;
 };
+
+// Whether `git refs migrate` may give this name to the directory where it builds the new format.
+bool IsMigrationDirectory(absl::string_view name);
 
 // Converts the refs of a repository skeleton to `to`. `config` is left to the caller, and nothing
 // is synced. Errors: those of the file system.

@@ -448,6 +448,22 @@ TEST_F(CaptureFormatsTest, RefusesACopyWhoseRefsCannotBeTrusted) {
   EXPECT_THAT(txn_->Capture(snapshot).status().message(), ::testing::HasSubstr("only `repo migrate`"));
 }
 
+TEST_F(CaptureFormatsTest, AStoredDirectoryNamedLikeAMigrationIsOrdinary) {
+  for (const RepositoryId& id : {files_, tables_}) {
+    ASSERT_OK(world_.Put(id, "ref_migration.aB3dE9/HEAD", "left by a dry run").status);
+    WriteSnapshot* snapshot = Play(id, {});
+    GitWorld::Write(snapshot->absolute_path(id) + "/ref_migration.aB3dE9/note", "obsolete");
+    ASSERT_OK(CaptureAndCommit(snapshot));
+    EXPECT_OK(world_.store().Begin({}).value()->ReadFile(id, "ref_migration.aB3dE9/note").status());
+
+    snapshot = Play(id, {});
+    std::filesystem::remove_all(snapshot->absolute_path(id) + "/ref_migration.aB3dE9");
+    ASSERT_OK(CaptureAndCommit(snapshot));
+    EXPECT_THAT(world_.store().Begin({}).value()->ReadFile(id, "ref_migration.aB3dE9/HEAD"),
+                StatusIs(absl::StatusCode::kNotFound));
+  }
+}
+
 TEST_F(CaptureFormatsTest, AMigrationMeanwhileConflictsOnlyWithConfigAndItsOwnDirectory) {
   RefFormat format = RefFormat::kFiles;
   const auto migrate_and_commit = [&](WriteSnapshot* snapshot, bool extends) {

@@ -65,7 +65,11 @@ class Differ {
  private:
   // A lock file is one wherever it is.
   bool IsClaimed(const std::string& path) const {
-    return refs_ != nullptr && refs_->Claims(path) && !absl::EndsWith(path, ".lock");
+    if (refs_ == nullptr || absl::EndsWith(path, ".lock")) return false;
+    if (refs_->Claims(path)) return true;
+    // Git never migrates in a directory that exists already, so such a one holds ordinary files.
+    const absl::string_view top = absl::string_view(path).substr(0, path.find('/'));
+    return top != path && refs::IsMigrationDirectory(top) && !before_.contains(std::string(top));
   }
 
   void Report(ForeignKind kind, const std::string& path) {
