@@ -9,11 +9,13 @@
 #include <utility>
 #include <vector>
 
+#include "objects/ref_format_config.h"
 #include "objects/repository_skeleton.h"
 #include "refs/ref_backend.h"
 #include "refs/reftable/table_writer.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/support/current_git.h"
+#include "tests/support/fault_file_system.h"
 #include "tests/txn/crash_sweep.h"
 #include "tests/txn/replicas.h"
 #include "txn/import.h"
@@ -291,6 +293,21 @@ TEST_F(ReftableTransferTest, AdoptionAndImportRefuseWhatCouldLoseRefs) {
   }
 }
 
+TEST_F(ReftableTransferTest, AdoptionAcceptsDirectoriesThatHoldNoRefsOfAMigration) {
+  TableSource source(&world_.fs(), "incoming/a.git");
+  source.Remove("reftable");
+  source.Remove("refs/heads");
+  source.Put("config", objects::SkeletonConfig(ObjectFormat::kSha1));
+  source.Put("HEAD", "ref: refs/heads/trunk\n");
+  source.Put("refs/heads/trunk", World::At(1).oid().ToHex() + "\n");
+  source.Put("ref_migration.notes/HEAD", "Git does not choose this name");
+  source.Put("ref_migration.backup/plan.txt", "Git does not write this file");
+  ASSERT_OK(world_.fs().MakeDirectory(
+      storage::StorePath::Literal("incoming/a.git/ref_migration.aB3dE9")));
+  ASSERT_OK_AND_ASSIGN(const txn::AdoptionReport report, Adopt(world_));
+  EXPECT_EQ(world_.Refs(report.id), "HEAD ref: refs/heads/trunk\nrefs/heads/trunk c1\n");
+}
+
 TEST_F(ReftableTransferTest, ImportRaisesTheLevelOfAClusterOnlyForAReftableRepository) {
   TableSource source(&host_, "site/a.git");
   Replicas cluster(3);
@@ -445,6 +462,59 @@ TEST_F(ReftableTransferTest, RebuildReplaysMigrationsAtEveryCrash) {
       ASSERT_THAT(rebuilt.store().Reconcile({}).value().found, ::testing::IsEmpty());
     }
     before = after;
+  }
+}
+
+TEST_F(ReftableTransferTest, RebuildReconcilesConfigWithAMigrationThatWasSetAside) {
+  const auto check = [](RefFormat from, RefFormat to, const char* stuck, bool edits_config) {
+    SCOPED_TRACE(absl::StrCat("to ", RefFormatName(to), ", ", stuck, ", edit: ", edits_config));
+    World world;
+    ASSERT_OK(world.Open(SmallOptions()));
+    const RepositoryId id = world.Create("a");
+    const auto migrate = [&](RefFormat format) {
+      const auto body = [&](txn::Transaction& txn) { return txn.SetRefFormat(id, format); };
+      return world.store().Run({}, body).status;
+    };
+    ASSERT_OK(migrate(from));
+    ASSERT_OK(world.Set(id, Branch("old"), World::At(9)).status);
+    ASSERT_OK(world.store().Close());
+    const storage::StorePath directory = txn::layout::RepositoryDirectory(id);
+    FaultFileSystem faulty(&world.fs());
+    faulty.AddRule({.operation = FileOperation::kRename,
+                    .path_prefix = directory.text(),
+                    .path_suffix = stuck,
+                    .status = absl::PermissionDeniedError("stuck"),
+                    .is_sticky = true});
+    ASSERT_OK(world.OpenOn(&faulty, SmallOptions()));
+    EXPECT_OK(migrate(to));
+    // From here on only meta/ has the migration.
+    EXPECT_OK(world.store().Close());
+    ASSERT_OK(world.OpenOn(&faulty, SmallOptions()));
+    const auto edit = [&](txn::Transaction& txn) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(txn::FileValue config, txn.ReadFile(id, "config"));
+      config.content += "[x]\n\ty = z\n";
+      return txn.PutFile(id, "config", std::move(config));
+    };
+    if (edits_config) {
+      EXPECT_OK(world.store().Run({}, edit).status);
+    }
+    EXPECT_GT(faulty.fault_count(), 0);
+    world.CrashAndKeep({CrashSurvival::kEverything, 0, 0});
+
+    ASSERT_OK(LoseMetaAndRebuild(world));
+    const RefFormat kept = edits_config || absl::EndsWith(stuck, "config") ? to : from;
+    const std::string config = storage::ReadFile(world.fs(), directory / "config").value();
+    EXPECT_EQ(objects::DeclaredRefFormat(config).value(), kept);
+    EXPECT_EQ(absl::StrContains(config, "y = z"), edits_config);
+    EXPECT_EQ(
+        DirectoryRefsOf(world.fs(), directory),
+        absl::StrCat(RefFormatName(kept), "\nHEAD ref: refs/heads/main\nrefs/heads/old c9\n"));
+  };
+  for (const bool edits_config : {false, true}) {
+    check(RefFormat::kFiles, RefFormat::kReftable, "/tables.list", edits_config);
+    check(RefFormat::kFiles, RefFormat::kReftable, "/config", edits_config);
+    check(RefFormat::kReftable, RefFormat::kFiles, "/packed-refs", edits_config);
+    check(RefFormat::kReftable, RefFormat::kFiles, "/config", edits_config);
   }
 }
 

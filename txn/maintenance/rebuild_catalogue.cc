@@ -182,6 +182,7 @@ absl::Status ReplaceCatalogue(storage::FileSystem& fs, storage::Random& random, 
       directories.WriteRepositories(DrawTransactionId(random, now), &set_aside));
   REPOTXN_RETURN_IF_ERROR(CompleteRowsFromDisk(&fs, &log, &notes));
   REPOTXN_RETURN_IF_ERROR(RaiseLevelForContent(fs, log));
+  REPOTXN_RETURN_IF_ERROR(directories.AlignConfigs());
   REPOTXN_RETURN_IF_ERROR(directories.WritePaths());
   REPOTXN_RETURN_IF_ERROR(WriteRebuiltMetadata(fs, log, now, std::move(set_aside)));
   return InstallRebuiltMetadata(fs, std::move(notes));

@@ -1,9 +1,11 @@
 #include "txn/maintenance/rebuild_directories.h"
 
+#include <memory>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "objects/ref_format_config.h"
 #include "refs/ref_backend.h"
 #include "storage/file_digest.h"
 #include "storage/status_macros.h"
@@ -11,6 +13,7 @@
 #include "txn/format/layout.h"
 #include "txn/format/transaction_id.h"
 #include "txn/maintenance/rebuild_rows.h"
+#include "txn/state/stored_level.h"
 
 namespace repotxn::txn {
 
@@ -134,6 +137,19 @@ absl::Status DirectoryRebuilder::WriteObjects(const RepositoryId& id,
                                : absl::OkStatus();
 }
 
+absl::StatusOr<std::optional<RefFormat>> DirectoryRebuilder::ContradictedFormat(
+    const RepositoryId& id, const refs::RefBackend& backend, const std::string& config) {
+  const RefFormat declared = objects::DeclaredRefFormat(config).value_or(backend.format());
+  if (declared == backend.format()) return std::optional<RefFormat>();
+  REPOTXN_ASSIGN_OR_RETURN(const wal::FormatLevel level, ReadStoredLevel(*fs_));
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row,
+                           InferRepositoryRow(*fs_, log_->rows, id, &config));
+  // A directory without HEAD is damaged, and may only seem to have the other format.
+  const bool is_explained = level >= wal::FormatLevelOf(declared) &&
+                            refs::HasHead(*fs_, layout::RepositoryDirectory(id), row.format);
+  return is_explained ? std::optional(declared) : std::nullopt;
+}
+
 absl::StatusOr<RepositoryState::Changes> DirectoryRebuilder::WriteRefsAndFiles(
     const RepositoryId& id, const LoggedRepository& repository) {
   RepositoryEffects effects{
@@ -152,6 +168,10 @@ absl::StatusOr<RepositoryState::Changes> DirectoryRebuilder::WriteRefsAndFiles(
       effects.ref_format.reset();
     }
   }
+  if (!repository.ref_format && config != nullptr) {
+    // The file is all that is left of a migration that was set aside before the log begins.
+    REPOTXN_ASSIGN_OR_RETURN(effects.ref_format, ContradictedFormat(id, *backend, *config));
+  }
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row,
                            InferRepositoryRow(*fs_, log_->rows, id, config));
   const std::shared_ptr<RepositoryState> state = states_.Get(id, row);
@@ -167,6 +187,37 @@ absl::StatusOr<RepositoryState::Changes> DirectoryRebuilder::WriteRefsAndFiles(
     REPOTXN_RETURN_IF_ERROR(written);
   }
   return live->DirtyAt(log_->end.lsn);
+}
+
+absl::Status DirectoryRebuilder::AlignConfigs() {
+  for (const auto& [key, row] : log_->rows) {
+    absl::string_view bytes = key;
+    if (!row.value || !absl::ConsumePrefix(&bytes, "r/")) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(bytes));
+    const storage::StorePath directory = layout::RepositoryDirectory(id);
+    const auto info = fs_->Stat(directory / "config");
+    if (absl::IsNotFound(info.status())) continue;
+    REPOTXN_RETURN_IF_ERROR(info.status());
+    if (info->kind != storage::FileKind::kRegular) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const std::string config,
+                             storage::ReadFile(*fs_, directory / "config"));
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend,
+                             refs::RefBackend::Detect(*fs_, directory));
+    REPOTXN_ASSIGN_OR_RETURN(const auto declared, ContradictedFormat(id, *backend, config));
+    if (!declared) continue;
+    absl::StatusOr<std::string> edited = objects::ConfigWithRefFormat(config, backend->format());
+    LoggedRepository change;
+    if (edited.ok()) {
+      change.files["config"] = {FileState::Kind::kFile, info->mode & 0777,
+                                std::make_shared<const std::string>(*std::move(edited))};
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto unwritten, WriteRefsAndFiles(id, change));
+    if (change.files.empty() || !unwritten.empty()) {
+      notes_->push_back(absl::StrCat("damaged: ", directory.text(), "/config does not declare ",
+                                     "its ref format, ", RefFormatName(backend->format())));
+    }
+  }
+  return absl::OkStatus();
 }
 
 absl::Status DirectoryRebuilder::WritePaths() {

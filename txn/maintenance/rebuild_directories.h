@@ -6,9 +6,11 @@
 #define REPOTXN_TXN_REBUILD_DIRECTORIES_H_
 
 #include <atomic>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "refs/ref_backend.h"
 #include "txn/apply/materializer.h"
 #include "txn/maintenance/retained_log.h"
 #include "wal/log/payload_store.h"
@@ -23,6 +25,9 @@ class DirectoryRebuilder {
 
   // Changes that cannot be written are added to `set_aside` (txn/apply/set_aside.h) under `stamp`.
   absl::Status WriteRepositories(const TransactionId& stamp, storage::MetadataBatch* set_aside);
+  // Makes each `config` declare the ref format of its directory. They differ if a repository was
+  // set aside in the middle of a migration that the log no longer has. The rows must be complete.
+  absl::Status AlignConfigs();
   // Makes the symlinks and group directories match the "p/" rows.
   absl::Status WritePaths();
 
@@ -34,6 +39,11 @@ class DirectoryRebuilder {
   absl::StatusOr<bool> WritePack(const LoggedOperation<wal::AddPack>& logged);
   absl::StatusOr<bool> RestorePayload(const TransactionId& id, const wal::PayloadFile& file);
   absl::StatusOr<bool> Matches(const storage::StorePath& path, const wal::PayloadFile& file);
+  // The ref format that `config` declares, if the directory has another and a lost migration can
+  // be the reason.
+  absl::StatusOr<std::optional<RefFormat>> ContradictedFormat(const RepositoryId& id,
+                                                              const refs::RefBackend& backend,
+                                                              const std::string& config);
   // Returns what a damaged file kept from being written.
   absl::StatusOr<RepositoryState::Changes> WriteRefsAndFiles(const RepositoryId& id,
                                                              const LoggedRepository& repository);
