@@ -250,7 +250,10 @@ std::string SettingFault(const ConfigEntry& entry, ObjectFormat format) {
 
 // The same for extensions.refStorage. Git 2.39 refuses even the value "files".
 std::string RefFormatFault(absl::string_view value, RefFormat format) {
-  if (format != RefFormat::kFiles && value == RefFormatName(format)) return "";
+  if (value == RefFormatName(format)) {
+    if (format != RefFormat::kFiles) return "";
+    return "extensions.refstorage is not supported for the files format: leave it out";
+  }
   return absl::StrCat("extensions.refstorage is not supported with this value: the ref format is ",
                       RefFormatName(format), ", and only `repo migrate` changes it");
 }
