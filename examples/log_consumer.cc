@@ -46,6 +46,9 @@ absl::Status Print(const txn::ConsumedEntry& entry) {
     std::cout << Name(change.kind) << " "
               << (change.path.empty() ? change.repository.ToHex() : change.path) << "\n";
   }
+  for (const txn::ConsumedRefFormatChange& change : entry.ref_format_changes) {
+    std::cout << "ref format " << RefFormatName(change.format) << "\n";
+  }
   for (const txn::ConsumedRefChange& change : entry.ref_changes) {
     std::cout << "ref " << change.ref << " " << change.new_value.ToString() << "\n";
   }

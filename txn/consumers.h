@@ -49,6 +49,7 @@
 #include "absl/time/time.h"
 #include "refs/ref_value.h"
 #include "storage/id128.h"
+#include "storage/ref_format.h"
 #include "txn/transaction.h"
 #include "wal/lsn.h"
 
@@ -151,6 +152,15 @@ struct ConsumedKeyChange {
   std::optional<std::string> value{};  // Unset: deleted. It may be absent already.
 };
 
+// A repository stores its refs in `format` from this entry on. A new or adopted repository has one unless its format is
+// kFiles. No ref changes through it; the new `config` of a migration is a file change of the same entry.
+struct ConsumedRefFormatChange {
+  RepositoryId repository{};
+  RefFormat format = RefFormat::kFiles;
+
+  friend bool operator==(const ConsumedRefFormatChange&, const ConsumedRefFormatChange&) = default;
+};
+
 // One committed transaction. Those of the store's own, which pack refs and change no value, are delivered too, without
 // changes, so that LSNs are dense.
 struct ConsumedEntry {
@@ -164,6 +174,7 @@ struct ConsumedEntry {
   std::vector<ConsumedCatalogueChange> catalogue_changes{};
   std::vector<ConsumedFileChange> file_changes{};
   std::vector<ConsumedKeyChange> key_changes{};
+  std::vector<ConsumedRefFormatChange> ref_format_changes{};
 };
 
 struct ConsumerInfo {

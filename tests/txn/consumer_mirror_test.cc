@@ -4,6 +4,7 @@
 #include <random>
 #include <set>
 
+#include "objects/git_program.h"
 #include "storage/status_macros.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/replicas.h"
@@ -36,6 +37,7 @@ StoreFacts ReadStoreFacts(txn::Store& store) {
     spaces.push_back(txn::KeySpace::OfRepository(info.id));
     facts[id] = info.path;
     facts[id + " kind"] = absl::StrCat(static_cast<int>(info.format), " ", info.partition);
+    facts[id + " refs in"] = std::string(RefFormatName(reader->ReadRefFormat(info.id).value()));
     facts[id + " ref HEAD"] = reader->ReadRef(info.id, Ref("HEAD")).value().ToString();
     const auto all = reader->ListRefs(info.id, "").value();
     for (const auto& [name, value] : all) facts[id + " ref " + name.text()] = value.ToString();
@@ -99,6 +101,9 @@ class ConsumedMirror {
     if (entry.lsn <= applied_) return;  // A crash lost the acknowledgement.
     applied_ = entry.lsn;
     for (const auto& change : entry.catalogue_changes) Apply(change);
+    for (const auto& change : entry.ref_format_changes) {
+      facts_[change.repository.ToHex() + " refs in"] = std::string(RefFormatName(change.format));
+    }
     for (const auto& change : entry.file_changes) Apply(change);
     for (const auto& change : entry.ref_changes) {
       const std::string name = change.repository.ToHex() + " ref " + change.ref;
@@ -134,6 +139,7 @@ class ConsumedMirror {
       case Kind::kAdopted:
         facts_[id] = change.path;
         facts_[id + " kind"] = absl::StrCat(static_cast<int>(change.format), " ", change.partition);
+        facts_[id + " refs in"] = "files";
         facts_[id + " ref HEAD"] = "ref: " + change.head_target;
         break;
       case Kind::kUndeleted:
@@ -312,6 +318,31 @@ TEST(ConsumerMirrorTest, EqualsAStoreOnDisk) {
   }
   if (MirrorSeed() == 1) {
     EXPECT_THAT(mirror.kinds(), ::testing::SizeIs(10)) << "expected all kinds but adoption";
+  }
+}
+
+TEST(ConsumerMirrorTest, FollowsRefFormats) {
+  const objects::GitRequirementWaiver waiver;
+  World world;
+  ASSERT_THAT(world.Open(), IsOk());
+  ASSERT_THAT(world.store().CreateConsumer("mirror", {}), IsOk());
+  const RepositoryId id = world.Create("r");
+  ConsumedMirror mirror;
+  const auto expect_mirrored = [&](absl::FunctionRef<absl::Status(txn::Transaction&)> body) {
+    ASSERT_THAT(world.store().Run({}, body).status, IsOk());
+    mirror.CatchUp(world.store());
+    EXPECT_EQ(mirror.Visible(), ReadStoreFacts(world.store()));
+  };
+  for (const RefFormat format : {RefFormat::kReftable, RefFormat::kFiles}) {
+    const std::string name(RefFormatName(format));
+    expect_mirrored([&](txn::Transaction& txn) { return txn.SetRefFormat(id, format); });
+    EXPECT_EQ(mirror.Visible()[id.ToHex() + " refs in"], name);
+    expect_mirrored([&](txn::Transaction& txn) {
+      return txn.ForkRepository(id, Path(name + "-fork"), {}).status();
+    });
+    expect_mirrored([&](txn::Transaction& txn) {
+      return txn.CreateRepository(Path(name), {.ref_format = format}).status();
+    });
   }
 }
 

@@ -44,7 +44,7 @@ int64_t BytesOf(const ConsumedEntry& entry) {
   for (const auto& change : entry.file_changes) bytes += change.path.size() + (change.content ? change.content->size() : 0);
   for (const auto& change : entry.key_changes) bytes += change.key.size() + (change.value ? change.value->size() : 0);
   const size_t items = 1 + entry.catalogue_changes.size() + entry.ref_changes.size() + entry.file_changes.size() +
-                       entry.key_changes.size();
+                       entry.key_changes.size() + entry.ref_format_changes.size();
   return static_cast<int64_t>(bytes) + kEntryOverheadBytes * static_cast<int64_t>(items);
 }
 
@@ -209,6 +209,9 @@ absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry
   consumed.push_options = manifest.note.push_options;
   consumed.repository_changes = RepositoryChangesOf(manifest);
   consumed.catalogue_changes = DecodeCatalogueChanges(manifest);
+  for (const wal::RefFormatChange& change : manifest.note.ref_formats) {
+    consumed.ref_format_changes.push_back({change.id, change.format});
+  }
   const auto read = [&](const wal::PayloadFile& file) -> absl::StatusOr<std::optional<std::string>> {
     if (!large_files) return std::nullopt;
     auto content = payloads_->store()->Read(entry.transaction_id, file);
