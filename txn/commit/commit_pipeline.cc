@@ -126,18 +126,20 @@ absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
   return unknown_repository;
 }
 
+absl::Status CommitPipeline::RequireFormatLevel(wal::FormatLevel level) {
+  if (level <= wal::kBaseFormatLevel) return absl::OkStatus();
+  // A node that cannot commit must not raise anything.
+  REPOTXN_RETURN_IF_ERROR(refusal());
+  REPOTXN_RETURN_IF_ERROR(role_->AgreeOnFormatLevel(level));
+  return root_->RaiseFormatLevel(level);
+}
+
 absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
                                              const locks::DeclaredReads& reads,
                                              std::shared_ptr<TransactionPayload>* payload,
                                              PendingCommit* commit) {
   if (absl::Status valid = ValidateManifest(manifest); !valid.ok()) {
     return absl::InternalError(absl::StrCat("staged a malformed manifest: ", valid.message()));
-  }
-  if (const wal::FormatLevel level = wal::FormatLevelOf(manifest); level > wal::kBaseFormatLevel) {
-    // A node that cannot commit must not raise anything.
-    REPOTXN_RETURN_IF_ERROR(refusal());
-    REPOTXN_RETURN_IF_ERROR(role_->AgreeOnFormatLevel(level));
-    REPOTXN_RETURN_IF_ERROR(root_->RaiseFormatLevel(level));
   }
   auto prepared = wal::PrepareEntry(manifest);
   if (absl::IsResourceExhausted(prepared.status())) {
@@ -180,6 +182,7 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
                                        std::unique_ptr<PendingCommit> commit) {
   auto payload = payloads_->Of(manifest.transaction_id);
   const auto prepare = [&]() -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(RequireFormatLevel(wal::FormatLevelOf(manifest)));
     REPOTXN_RETURN_IF_ERROR(
         PrepareManifest(manifest, locks::DeclaredReads(), &payload, commit.get()));
     REPOTXN_ASSIGN_OR_RETURN(commit->effects, MakeEffects(manifest, nullptr));

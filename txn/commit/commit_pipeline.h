@@ -34,10 +34,12 @@ class CommitPipeline {
   // Derives the locks of `manifest` and `reads` at the snapshot of `commit`, by partition.
   absl::Status SplitFootprint(const wal::Manifest& manifest, const locks::DeclaredReads& reads,
                               PendingCommit* commit);
-  // The same; also raises the store to the entry's format level, encodes the entry and makes its
-  // payload durable. A null `*payload` means none; it is created if the manifest needs it.
+  // The same; also encodes the entry and makes its payload durable. A null `*payload` means none;
+  // it is created if the manifest needs it.
   absl::Status PrepareManifest(const wal::Manifest& manifest, const locks::DeclaredReads& reads,
                                std::shared_ptr<TransactionPayload>* payload, PendingCommit* commit);
+  // Raises the format level of the store, and of its cluster, before an entry of `level` is logged.
+  absl::Status RequireFormatLevel(wal::FormatLevel level);
   // Both return kAborted with the conflict if a locked key was written after the snapshot.
   absl::Status CheckFootprint(const PendingCommit& check);
   absl::Status CheckReadsSince(const locks::DeclaredReads& reads, wal::Lsn since);

@@ -148,6 +148,7 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
   auto manifest = BuildManifest(*root_, *changes, cleanup->payload.get());
   if (!manifest.ok()) return NotCommitted(changes->id, manifest.status());
   cleanup->file_bytes = LargeFileBytes(*manifest);
+  const wal::FormatLevel level = wal::FormatLevelOf(*manifest);
   const absl::Status prepared = Prepare(*changes, *manifest, &cleanup->payload, commit);
   *manifest = {};  // It can be large, and the commit may have to wait.
   for (const wal::CreateRepository& operation : commit->effects.created)
@@ -174,6 +175,13 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
       return refuse(absl::AbortedError("other transactions are queued for a contended key"));
     }
   }
+  // The level never falls, so a commit that has already lost a conflict must not raise it.
+  if (level > root_->format_level()) {
+    if (absl::Status unopposed = pipeline_->CheckFootprint(*commit); !unopposed.ok())
+      return refuse(std::move(unopposed));
+  }
+  if (absl::Status raised = pipeline_->RequireFormatLevel(level); !raised.ok())
+    return refuse(std::move(raised));
   pipeline_->AwaitPackMerge(commit->effects, changes->limit);
   ObjectLooks looks(state_, pipeline_, intents_, changes, commit);
   absl::Status reserved;
