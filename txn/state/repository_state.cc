@@ -264,18 +264,20 @@ absl::StatusOr<RefFormat> RepositoryState::RefFormatAt(wal::Lsn at) {
   return backend->format();
 }
 
-absl::StatusOr<bool> RepositoryState::HoldsRefStorage(absl::string_view path) {
+absl::StatusOr<bool> RepositoryState::HoldsRefStorage(absl::string_view path, wal::Lsn at) {
   if (refs::RefBackend::OwnerOf(path) == nullptr) return false;
   {
     const storage::MutexLock lock(&mutex_);
-    if (formats_.has_dirty()) return true;
+    // After a crash, the conversion may have begun in an earlier process.
+    const auto* const format = formats_.FindAt(kFormatName, at);
+    if (is_converting_ || (format != nullptr && format->lsn > converted_lsn_)) return true;
   }
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, BackendOnDisk());
   return backend->Owns(path);
 }
 
-absl::StatusOr<FileState> RepositoryState::ReadFileUnlessRefStorage(absl::string_view path) {
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(path));
+absl::StatusOr<FileState> RepositoryState::ReadFileUnlessRefStorage(absl::string_view path, wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(path, at));
   return is_hidden ? FileState{} : ReadFileOnDisk(path);
 }
 
@@ -292,7 +294,7 @@ absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal:
     on_disk = ReadFileOnDisk(path);
   } else {
     const storage::MutexLock latch(&latch_);
-    on_disk = ReadFileUnlessRefStorage(path);
+    on_disk = ReadFileUnlessRefStorage(path, at);
   }
   // Overwritten meanwhile: the materializer has captured what stood there.
   if (auto state = find()) return *std::move(state);
@@ -332,7 +334,7 @@ absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::st
   std::set<std::string> names;
   if (listed.ok()) {
     for (const storage::DirectoryEntry& entry : *listed) {
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(prefix + entry.name));
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(prefix + entry.name, at));
       if (!is_hidden) names.insert(entry.name);
     }
   }
@@ -522,12 +524,16 @@ absl::Status RepositoryState::CaptureFileBases(const Batch& batch, wal::Lsn olde
       const storage::MutexLock lock(&mutex_);
       if (!files_.NeedsBase(path, oldest)) continue;
     }
-    absl::StatusOr<FileState> base = ReadFileUnlessRefStorage(path);
+    absl::StatusOr<FileState> base = ReadFileUnlessRefStorage(path, oldest);
     // No file of ours, and about to be moved away: there was nothing.
     if (absl::IsInvalidArgument(base.status())) base = FileState{};
     REPOTXN_RETURN_IF_ERROR(base.status());
     const storage::MutexLock lock(&mutex_);
     files_.CaptureBase(path, wal::Lsn::Zero(), *std::move(base));
+  }
+  if (batch.ref_format) {
+    const storage::MutexLock lock(&mutex_);
+    is_converting_ = true;
   }
   return absl::OkStatus();
 }
@@ -544,6 +550,7 @@ void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const refs
     if (formats_.NeedsBase(kFormatName, oldest)) formats_.CaptureBase(kFormatName, wal::Lsn::Zero(), {disk_->backend().format()});
     formats_.Materialized(kFormatName, batch.target, oldest);
     converted_lsn_ = batch.ref_format->lsn;
+    is_converting_ = false;
     loose_refs_bound_ = kLooseRefsUnknown;
   }
   disk_ = std::move(disk);

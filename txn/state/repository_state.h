@@ -218,10 +218,10 @@ class RepositoryState {
   absl::StatusOr<FileState> ReadFileOnDisk(absl::string_view path);
   absl::StatusOr<const refs::RefBackend*> BackendOnDisk() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether what the disk has at `path` belongs to a ref backend and is no file of the API. That depends on the format,
-  // and is always so while a conversion is due.
-  absl::StatusOr<bool> HoldsRefStorage(absl::string_view path) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_)
+  // and is always so during a conversion and for a reader at `at` who sees a migration that is not yet on disk.
+  absl::StatusOr<bool> HoldsRefStorage(absl::string_view path, wal::Lsn at) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_)
       ABSL_LOCKS_EXCLUDED(mutex_);
-  absl::StatusOr<FileState> ReadFileUnlessRefStorage(absl::string_view path) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
+  absl::StatusOr<FileState> ReadFileUnlessRefStorage(absl::string_view path, wal::Lsn at) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
   Changes ChangesAt(wal::Lsn target) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void SetFault(absl::Status fault) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -255,6 +255,7 @@ class RepositoryState {
   // Has at most one name. A new format always comes with a version of `config` or with an adoption.
   VersionTable<RefFormatState> formats_ ABSL_GUARDED_BY(mutex_);
   wal::Lsn converted_lsn_ ABSL_GUARDED_BY(mutex_);  // of the newest version of formats_ that is on disk
+  bool is_converting_ ABSL_GUARDED_BY(mutex_) = false;  // a conversion has begun and its batch has not finished
   wal::Lsn changed_lsn_ ABSL_GUARDED_BY(mutex_);
   wal::Lsn materialized_lsn_ ABSL_GUARDED_BY(mutex_);
   // Target of a batch that was begun and not finished, else zero. The disk may show anything up to it, so that only a batch
