@@ -13,8 +13,10 @@
 #include "objects/ref_format_config.h"
 #include "objects/repository_skeleton.h"
 #include "refs/ref_backend.h"
+#include "refs/ref_error.h"
 #include "storage/check.h"
 #include "storage/status_macros.h"
+#include "storage/status_payload.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
@@ -45,7 +47,13 @@ absl::Status CheckOwnDirectoryIsFree(StagedChanges* changes, const StagedReposit
 
 // A conversion would drop a damaged ref, and give damaged content a new checksum.
 absl::Status CheckRefsAreSound(EntryApplier& applier, RepositoryState* live, wal::Lsn at) {
-  REPOTXN_RETURN_IF_ERROR(live->CheckRefsAreReadable(at));
+  const absl::Status readable = live->CheckRefsAreReadable(at);
+  if (const auto detail = refs::RefFileDamageDetail(readable)) {
+    const std::string message =
+        absl::StrCat("cannot change the ref format: ", detail->file, " is damaged: ", detail->rule);
+    return storage::WithPayloadsOf(absl::DataLossError(message), readable);
+  }
+  REPOTXN_RETURN_IF_ERROR(readable);
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue head, live->ReadRef(refs::RefName::Head(), at));
   if (head.is_absent()) return absl::DataLossError("cannot change the ref format: HEAD is missing");
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> damage,
