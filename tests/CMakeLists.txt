@@ -103,6 +103,16 @@ if(TARGET txn_tests)
     DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
     PROPERTIES TIMEOUT 300 LABELS txn ENVIRONMENT REPOTXN_TEST_SMALL_PACKS=off)
 endif()
+# Transactions behave the same in both ref formats.
+if(TARGET txn_tests)
+  set(format_neutral TransactionTest.* OutcomeTest.* RefHistoryTest.* RepositoryLifeTest.* ReadOnlyTest.*
+    RecoveryTest.* ConcurrencyTest.* CommitCrashTest.ConvergesWhereverMaterializingDies)
+  list(JOIN format_neutral ":" format_neutral)
+  gtest_discover_tests(txn_tests TEST_PREFIX Reftable. TEST_LIST txn_tests_with_reftable
+    TEST_FILTER "${format_neutral}-${unsupported}"
+    DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
+    PROPERTIES TIMEOUT 300 LABELS txn ENVIRONMENT REPOTXN_TEST_REF_FORMAT=reftable)
+endif()
 if(TARGET daemon_tests AND TARGET repotxnd)
   add_dependencies(daemon_tests repotxnd)
 endif()

@@ -21,6 +21,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "storage/checksum.h"
+#include "tests/txn/ref_layout.h"
 #include "tests/txn/world.h"
 
 namespace repotxn::testing {
@@ -42,7 +43,8 @@ class CrashSweep {
     bool is_acknowledged = false;
   };
 
-  explicit CrashSweep(MemoryFileSystem* fs) : fs_(fs) {}
+  // Of all pairs of a call and a kind of crash, takes every `stride`-th.
+  explicit CrashSweep(MemoryFileSystem* fs, int64_t stride = 1) : fs_(fs), stride_(stride) {}
 
   // Runs `act`, cloning before each mutating call and once after the last.
   void Record(const std::function<void()>& act) {
@@ -63,7 +65,9 @@ class CrashSweep {
  private:
   void Clone(const std::string& when) {
     const std::lock_guard<std::mutex> lock(mutex_);
+    int64_t number = fs_->mutation_count() * std::ssize(CrashKinds());
     for (const CrashOptions& kind : CrashKinds()) {
+      if (++number % stride_ != 0) continue;
       auto clone = fs_->CrashClone(kind);
       // Not SHA-256: this also runs on the threads of RocksDB, which outlive the cleanup of OpenSSL.
       if (!seen_.insert({is_acknowledged_, std::string(storage::Xxh3Wide(clone->DumpTree()).view())}).second) continue;
@@ -74,6 +78,7 @@ class CrashSweep {
   }
 
   MemoryFileSystem* const fs_;
+  const int64_t stride_;
   std::mutex mutex_;
   bool is_acknowledged_ = false;
   std::set<std::pair<bool, std::string>> seen_;
@@ -153,19 +158,28 @@ inline std::string Visible(World& world) {
   return text;
 }
 
-// The repositories on disk, byte for byte, without link counts (payload files share inodes for a while).
+// The repositories on disk, byte for byte, without link counts (payload files share inodes for a while). Reftables depend on
+// how entries were batched, so their refs stand in for them.
 inline std::string OnDisk(World& world) {
   std::vector<std::string> lines = absl::StrSplit(world.fs().DumpTree(txn::layout::Repositories()), '\n');
+  std::erase_if(lines, [](const std::string& line) { return absl::StrContains(line, ".git/reftable/0x"); });
   for (std::string& line : lines) {
+    if (const size_t list = line.find("/reftable/tables.list"); list != std::string::npos) {
+      const size_t begin = line.find(txn::layout::Repositories().text());
+      line = ShowRefTexts(RefTextsOnDisk(world.fs(), *storage::StorePath::Parse(line.substr(begin, list - begin))));
+    }
     const size_t links = line.find(" links ");
     if (links != std::string::npos) line.erase(links, line.find(" xxh3 ") - links);
   }
   return absl::StrJoin(lines, "\n");
 }
 
+// A further check of a recovered store. Returns what is wrong, or "".
+using RecoveryCheck = std::function<std::string(World&)>;
+
 // What is wrong with what a crash left; empty when nothing.
 inline std::string Fault(CrashSweep::Image& image, const std::string& before, const std::string& after,
-                         const TransactionId& id) {
+                         const TransactionId& id, const RecoveryCheck& check = nullptr) {
   World world(7);
   world.owned_fs() = std::move(image.fs);
   if (absl::Status opened = world.Open(SmallOptions()); !opened.ok()) {
@@ -185,11 +199,13 @@ inline std::string Fault(CrashSweep::Image& image, const std::string& before, co
     if (!is_after && outcome.outcome != txn::CommitOutcome::kNotCommitted) return "outcome is not known";
   }
   if (absl::Status status = world.store().Materialize(); !status.ok()) return status.ToString();
+  if (std::string fault = check ? check(world) : ""; !fault.empty()) return fault;
   const std::string disk = OnDisk(world);
   // Once more, with nothing synced since: the same again.
   world.CrashAndKeep({CrashSurvival::kRandom, 21, 0});
   if (absl::Status opened = world.Open(SmallOptions()); !opened.ok()) return opened.ToString();
   if (Visible(world) != seen) return "another state after a second crash";
+  if (std::string fault = check ? check(world) : ""; !fault.empty()) return absl::StrCat("after a second crash: ", fault);
   if (absl::Status status = world.store().Close(); !status.ok()) return status.ToString();
   if (OnDisk(world) != disk) return absl::StrCat("differs on disk:\n", disk, "\nand\n", OnDisk(world));
   const auto payload = world.fs().List(txn::layout::Payload());
@@ -198,10 +214,10 @@ inline std::string Fault(CrashSweep::Image& image, const std::string& before, co
 }
 // The first fault among all images, or "".
 inline std::string FirstFault(CrashSweep& sweep, const std::string& before, const std::string& after,
-                              const TransactionId& id = {}) {
+                              const TransactionId& id = {}, const RecoveryCheck& check = nullptr) {
   for (CrashSweep::Image& image : sweep.images()) {
     const std::string when = image.when;
-    if (std::string fault = Fault(image, before, after, id); !fault.empty()) {
+    if (std::string fault = Fault(image, before, after, id, check); !fault.empty()) {
       return absl::StrCat("crash before ", when, ": ", fault);
     }
   }

@@ -8,6 +8,7 @@
 #include "storage/errno_status.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/support/fault_file_system.h"
+#include "tests/txn/ref_layout.h"
 #include "tests/txn/world.h"
 
 namespace repotxn::testing {
@@ -23,14 +24,16 @@ class SweptStore {
     bool is_lasting = false;  // Until the step and a background round have ended.
   };
 
-  SweptStore() = default;
+  enum class Workload : uint8_t { kMixed, kRefFormats };
+
+  explicit SweptStore(Workload workload) : workload_(workload) {}
   SweptStore(const SweptStore&) = delete;
   SweptStore& operator=(const SweptStore&) = delete;
   ~SweptStore() { world_.Drop(); }
 
   // Returns the final state, or what went wrong.
   absl::StatusOr<std::string> Run(const std::optional<Fault>& fault) {
-    const std::vector<Step> steps = Workload();
+    const std::vector<Step> steps = workload_ == Workload::kMixed ? MixedSteps() : RefFormatSteps();
     for (step_ = 0; step_ < steps.size(); ++step_) {
       const int64_t before = fs_->TotalCallCount();
       const absl::Status status =
@@ -166,7 +169,7 @@ class SweptStore {
     return status;
   }
 
-  std::vector<Step> Workload() {
+  std::vector<Step> MixedSteps() {
     const Step open = [this] { return Open(); };
     const Step background = [this] { return store().RunBackgroundWork(); };
     const Step checkpoint = [this] { return store().Checkpoint(); };
@@ -213,6 +216,54 @@ class SweptStore {
     };
   }
 
+  Step Migrate(const std::string& path, RefFormat format) {
+    return In(path, [format](auto& txn, auto id) { return txn.SetRefFormat(id, format); });
+  }
+
+  Step SetRef(const std::string& path, const std::string& name, const refs::RefValue& value) {
+    return In(path, [name, value](txn::Transaction& txn, const RepositoryId& id) {
+      return txn.UpdateRef(id, {.name = Ref(name), .value = value, .no_deref = true});
+    });
+  }
+
+  std::vector<Step> RefFormatSteps() {
+    const Step open = [this] { return Open(); };
+    const Step background = [this] { return store().RunBackgroundWork(); };
+    const Step checkpoint = [this] { return store().Checkpoint(); };
+    return {
+        open,
+        Push("a", "one", 100),
+        Push("a", "two", 110),
+        Put("a", "reftable/old", 10),
+        background,
+        Push("a", "loose", 120),
+        SetRef("a", "HEAD", refs::RefValue::Symbolic(Branch("other"))),
+        checkpoint,
+        In("a", [](auto& txn, auto id) { return txn.RemoveFile(id, "reftable/old"); }),
+        In("a", [](auto& txn, auto id) { return txn.RemoveDirectory(id, "reftable"); }),
+        Migrate("a", RefFormat::kReftable),
+        SetRef("a", "refs/tags/one", {}),
+        checkpoint,
+        In("a", [](auto& txn, auto id) { return txn.ForkRepository(id, Path("f"), {}).status(); }),
+        Push("a", "three", 130),
+        background,
+        SetRef("a", "refs/tags/two", {}),
+        SetRef("f", "refs/tags/loose", {}),
+        checkpoint,
+        Migrate("a", RefFormat::kFiles),
+        Put("a", "reftable/new", 10),
+        background,
+        Migrate("f", RefFormat::kFiles),
+        Migrate("f", RefFormat::kReftable),
+        [this] { return Crash(CrashSurvival::kEverything); },
+        open,
+        background,
+        Push("f", "last", 200),
+        [this] { return Close(); },
+        open,
+    };
+  }
+
   static absl::Status AppendFiles(txn::Transaction& txn, const RepositoryId& id,
                                   const std::string& directory, std::string* text) {
     REPOTXN_ASSIGN_OR_RETURN(const auto names, txn.ListDirectory(id, directory));
@@ -227,6 +278,10 @@ class SweptStore {
 
   // Without ids, which depend on the number of attempts.
   absl::StatusOr<std::string> State() {
+    if (workload_ == Workload::kRefFormats) {
+      const std::string fault = StoreLayoutFault(world_);
+      if (!fault.empty()) return absl::DataLossError(fault);
+    }
     REPOTXN_ASSIGN_OR_RETURN(const auto deleted, store().ListDeletedRepositories());
     REPOTXN_ASSIGN_OR_RETURN(const auto displaced, world_.fs().List(txn::layout::LostFound()));
     std::string text = absl::StrCat(deleted.size(), " deleted, ", displaced.size(), " displaced, ",
@@ -249,6 +304,7 @@ class SweptStore {
     return text;
   }
 
+  const Workload workload_;
   World world_;
   std::unique_ptr<FaultFileSystem> fs_ = std::make_unique<FaultFileSystem>(&world_.fs());
   size_t step_ = 0;
@@ -257,25 +313,22 @@ class SweptStore {
   bool was_restarted_ = false;
 };
 
-class FaultSweepTest : public ::testing::TestWithParam<int> {};
-
-TEST_P(FaultSweepTest, LosesNothingAndResumes) {
-  int64_t stride = 199;
+void SweepFaults(SweptStore::Workload workload, int error, int64_t stride) {
   if (const char* const text = std::getenv("REPOTXN_FAULT_STRIDE")) {
     ASSERT_TRUE(absl::SimpleAtoi(text, &stride) && stride > 0);
   }
-  SweptStore reference;
+  SweptStore reference(workload);
   ASSERT_OK_AND_ASSIGN(const std::string expected, reference.Run(std::nullopt));
   ASSERT_THAT(expected, ::testing::HasSubstr("refs/tags/last"));
-  int64_t number = GetParam();
+  int64_t number = error;
   int runs = 0;
   int restarts = 0;
   for (size_t step = 0; step < reference.calls().size(); ++step) {
     for (int64_t call = 1; call <= reference.calls()[step]; ++call) {
       for (const bool is_lasting : {false, true}) {
         if (++number % stride != 0) continue;
-        SweptStore store;
-        const absl::StatusOr<std::string> state = store.Run({{step, call, GetParam(), is_lasting}});
+        SweptStore store(workload);
+        const absl::StatusOr<std::string> state = store.Run({{step, call, error, is_lasting}});
         EXPECT_TRUE(state.ok() && *state == expected)
             << "fault in step " << step << ", call " << call << (is_lasting ? ", lasting: " : ": ")
             << store.failed_call() << ": " << (state.ok() ? *state : state.status().ToString());
@@ -285,6 +338,18 @@ TEST_P(FaultSweepTest, LosesNothingAndResumes) {
     }
   }
   std::cout << runs << " faults, " << restarts << " restarts after a failed sync\n";
+}
+
+class FaultSweepTest : public ::testing::TestWithParam<int> {};
+
+TEST_P(FaultSweepTest, LosesNothingAndResumes) {
+  SweepFaults(SweptStore::Workload::kMixed, GetParam(), 199);
+}
+
+TEST_P(FaultSweepTest, LosesNothingAcrossMigrations) {
+  const CurrentGit git;
+  if (!git.ok()) GTEST_SKIP() << CurrentGit::kMissing;
+  SweepFaults(SweptStore::Workload::kRefFormats, GetParam(), 397);
 }
 
 INSTANTIATE_TEST_SUITE_P(Errors, FaultSweepTest, ::testing::Values(ENOSPC, EIO, EMFILE));

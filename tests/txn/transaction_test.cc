@@ -52,6 +52,7 @@ TEST_F(TransactionTest, KeepsNamesThatAreNotUtf8ByteForByte) {
   ASSERT_THAT(world_.Reopen(), IsOk());
 
   EXPECT_EQ(world_.Refs(id_), "HEAD ref: refs/heads/main\n");
+  if (World::ChosenRefFormat() != RefFormat::kFiles) return;
   EXPECT_THAT(world_.fs().Stat(txn::layout::RepositoryDirectory(id_) / "refs/heads/\xff\xfe"),
               StatusIs(absl::StatusCode::kNotFound));
 }

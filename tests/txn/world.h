@@ -17,10 +17,12 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/git_program.h"
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
 #include "storage/file_system.h"
 #include "storage/log.h"
+#include "tests/support/current_git.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/scripted_clock.h"
 #include "tests/support/seeded_random.h"
@@ -67,7 +69,23 @@ inline txn::RepositoryPath Path(absl::string_view path) { return *txn::Repositor
 
 class World {
  public:
-  explicit World(uint64_t seed = 1) : random_(seed) { storage::SetLogLevel(storage::LogLevel::kNone); }
+  explicit World(uint64_t seed = 1) : random_(seed) {
+    storage::SetLogLevel(storage::LogLevel::kNone);
+    RequireGitForRefFormat();
+  }
+
+  // The ref format of the repositories that tests create: reftable with REPOTXN_TEST_REF_FORMAT=reftable.
+  static RefFormat ChosenRefFormat() {
+    const char* const name = std::getenv("REPOTXN_TEST_REF_FORMAT");
+    return name == nullptr ? RefFormat::kFiles : ParseRefFormat(name).value();
+  }
+  // Selects a Git that reads that format, or skips the test.
+  static void RequireGitForRefFormat() {
+    if (ChosenRefFormat() == RefFormat::kFiles) return;
+    const char* const program = std::getenv("REPOTXN_CURRENT_GIT");
+    if (program != nullptr && (objects::GitProgram() == program || objects::SetGitProgram(program).ok())) return;
+    GTEST_SKIP() << CurrentGit::kMissing;
+  }
 
   // Options that make everything happen when the test says so.
   static txn::StoreOptions Options() {
@@ -120,7 +138,7 @@ class World {
   RepositoryId Create(absl::string_view path) {
     RepositoryId id;
     const auto result = store_->Run({}, [&](txn::Transaction& txn) -> absl::Status {
-      auto created = txn.CreateRepository(Path(path), {});
+      auto created = txn.CreateRepository(Path(path), {.ref_format = ChosenRefFormat()});
       if (created.ok()) id = *created;
       return created.status();
     });
