@@ -102,7 +102,9 @@ TEST_F(RefFormatTest, RefsSurviveMigrationsInBothDirections) {
     for (int i = 0; i < 40; ++i, ++step) {
       Update(absl::StrCat("refs/heads/b", step * 7 % 23),
              step % 5 == 0 ? refs::RefValue::Absent() : World::At(step % 10));
-      if (step % 3 == 0) ASSERT_OK(world_.store().Materialize());
+      if (step % 3 == 0) {
+        ASSERT_OK(world_.store().Materialize());
+      }
     }
     ExpectDirectoryHoldsModel(format);
   }
@@ -124,7 +126,9 @@ TEST_F(RefFormatTest, OldSnapshotsKeepTheirViewAcrossConversions) {
     ASSERT_OK(Migrate(n % 2 == 1 ? RefFormat::kReftable : RefFormat::kFiles));
     Update(absl::StrCat("refs/heads/b", n), World::At(n));
     Update("HEAD", refs::RefValue::Symbolic(Branch(absl::StrCat("b", n))));
-    if (n == 4) ASSERT_OK(Put("reftable/notes", "later"));
+    if (n == 4) {
+      ASSERT_OK(Put("reftable/notes", "later"));
+    }
     ASSERT_OK(world_.store().Checkpoint());
   }
   for (const View& view : views) {
@@ -162,7 +166,9 @@ TEST_F(RefFormatTest, LogsPackingsOnlyForFiles) {
     ASSERT_OK(Migrate(format));
     for (int n = 0; n < 2 * World::Options().loose_refs_max; ++n) {
       Update(absl::StrCat("refs/heads/b", n), World::At(format == RefFormat::kFiles ? 1 : 2));
-      if (n % 8 == 7) ASSERT_OK(world_.store().RunBackgroundWork());
+      if (n % 8 == 7) {
+        ASSERT_OK(world_.store().RunBackgroundWork());
+      }
     }
     EXPECT_EQ(world_.store().Metrics().ref_packings > 0, format == RefFormat::kFiles);
   }
