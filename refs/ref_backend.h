@@ -63,8 +63,8 @@ class RefBackend {
 
   // Makes `content` the refs of the directory, in this format, and removes what other backends have
   // left there. The directory may be in any format, or half converted. After an error or a crash it
-  // loads with its old refs or with `content`, and the call can be repeated. `config` is left to
-  // the caller.
+  // loads with its old refs or with `content`, or with a mix of the two if it goes from files to
+  // files. The call can then be repeated. `config` is left to the caller.
   virtual absl::StatusOr<std::shared_ptr<const RefImage>> Rewrite(RefDirectory& directory,
                                                                   ObjectFormat format,
                                                                   Content content) const = 0;
