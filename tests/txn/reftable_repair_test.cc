@@ -302,6 +302,66 @@ TEST_F(ReftableRepairTest, RepairDoesNotUndoAConcurrentCommit) {
   ExpectDiskHoldsModel(0, RefFormat::kReftable);
 }
 
+TEST_F(ReftableRepairTest, ABatchAfterAFailedRepairStartsFromWhatIsOnDisk) {
+  for (const RefFormat format : {RefFormat::kFiles, RefFormat::kReftable}) {
+    SCOPED_TRACE(RefFormatName(format));
+    ASSERT_OK(MigrateTo(store(0), id_, format));
+    Settle();
+    Set("refs/heads/main", World::At(static_cast<int>(format) + 2));
+    Settle();
+    disk(2).Injure("HEAD", Injury::kFlip);
+    // The node runs out of descriptors when it has rewritten the refs, so it cannot load them.
+    fs(2).SetMutationHook([&](int64_t, absl::string_view op, const storage::StorePath&) {
+      if (op != "sync-all") return;
+      nodes_.faulty(2).AddRule(
+          {.operation = FileOperation::kOpenForRead,
+           .path_suffix = format == RefFormat::kFiles ? "packed-refs" : ".list",
+           .status = absl::ResourceExhaustedError("EMFILE"),
+           .is_sticky = true});
+    });
+    const auto failed = store(2).Scrub({});
+    EXPECT_TRUE(!failed.ok() || failed->files_repaired == 0);
+    fs(2).SetMutationHook({});
+    nodes_.faulty(2).ClearRules();
+    Set(absl::StrCat("refs/heads/many/", static_cast<int>(format)), refs::RefValue::Absent());
+    Settle();
+    ExpectDiskHoldsModel(2, format);
+    nodes_.world(2).clock().Advance(absl::Seconds(1));
+  }
+}
+
+TEST_F(ReftableRepairTest, ALostTagObjectIsNoDifferenceInTheRefs) {
+  ASSERT_OK(MigrateTo(store(0), id_, RefFormat::kFiles));
+  Settle();
+  Set("refs/tags/loose", tag_);
+  Settle();
+  const auto before = disk(2).Files();
+  disk(2).Injure(absl::StrCat("objects/", tag_.oid().ToHex().insert(2, "/")), Injury::kFlip);
+  const txn::ScrubReport report = store(2).Scrub({}).value();
+  EXPECT_THAT(report.damaged, ::testing::IsEmpty());
+  EXPECT_EQ(report.files_repaired, 1);
+  EXPECT_EQ(disk(2).Files(), before);
+}
+
+TEST_F(ReftableRepairTest, AListingWithoutRefsIsRefused) {
+  disk(2).Injure(disk(2).Tables().front(), Injury::kFlip);
+  const auto before = disk(2).Files();
+  std::string header(id_.bytes());
+  wal::Append64(store(0).committed_lsn().value(), &header);
+  const wal::ByteSink drop = [](absl::string_view) { return absl::OkStatus(); };
+  ASSERT_OK_AND_ASSIGN(
+      const std::string answer,
+      nodes_.link(1)->Call(Node(0), "scrub.list3", header, {}, drop, absl::Seconds(10)));
+  for (const size_t node : {size_t{0}, size_t{1}}) {
+    nodes_.link(node)->Serve("scrub.list3", [answer](const wal::PeerRequest&,
+                                                     const wal::ByteSource&, const wal::ByteSink&) {
+      return absl::StatusOr<std::string>(answer);
+    });
+  }
+  EXPECT_NE(ScrubFindings(store(2)), "");
+  EXPECT_EQ(disk(2).Files(), before);
+}
+
 // Runs `work` on node 2, and then restarts that node from what a power failure at each step leaves.
 class ReftableRepairCrashTest : public ReftableRepairTest {
  protected:

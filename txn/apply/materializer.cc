@@ -100,6 +100,7 @@ absl::Status Materializer::WriteFiles(const RepositoryState& repository,
 }
 
 absl::Status Materializer::MaterializeRepository(RepositoryState* repository, wal::Lsn target) {
+  if (HasStaleImage(repository->id())) REPOTXN_RETURN_IF_ERROR(ReloadRefs(repository));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryState::Batch batch, repository->CollectBatch(target));
   REPOTXN_RETURN_IF_ERROR(copy_views_.BeforeBatch(repository->id(), batch));
   std::shared_ptr<const refs::RefImage> disk = batch.disk;
@@ -129,6 +130,20 @@ absl::Status Materializer::ReplaceRefs(RepositoryState* repository, const refs::
   LiveRefDirectory directory(&writer_, checksums_, repository);
   REPOTXN_RETURN_IF_ERROR(backend.Rewrite(directory, repository->format(), content).status());
   return directory.SyncAll();
+}
+
+absl::Status Materializer::ReloadRefs(RepositoryState* repository) {
+  absl::Status status = repository->ReloadImage();
+  const storage::MutexLock lock(&stale_mutex_);
+  if (status.ok()) stale_images_.erase(repository->id());
+  // Refs that are still damaged have not been replaced.
+  if (!status.ok() && !absl::IsDataLoss(status)) stale_images_.insert(repository->id());
+  return status;
+}
+
+bool Materializer::HasStaleImage(const RepositoryId& id) {
+  const storage::MutexLock lock(&stale_mutex_);
+  return stale_images_.contains(id);
 }
 
 absl::Status Materializer::RemoveLink(absl::string_view path) {

@@ -14,6 +14,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -58,9 +59,13 @@ class Materializer {
   // Brings one repository to `target` now.
   absl::Status MaterializeRepository(RepositoryState* repository, wal::Lsn target)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(repository->latch());
-  // Makes `content` the refs of the directory, durably, whatever it holds. The caller reloads the image.
+  // Makes `content` the refs of the directory, durably, whatever it holds. Follow it with ReloadRefs().
   absl::Status ReplaceRefs(RepositoryState* repository, const refs::RefBackend& backend, refs::RefBackend::Content content)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(repository->latch());
+  // Loads the image again after a repair. If the disk cannot be read, no batch is written until it can: one that edits
+  // the old image would undo the repair and lose refs.
+  absl::Status ReloadRefs(RepositoryState* repository) ABSL_EXCLUSIVE_LOCKS_REQUIRED(repository->latch())
+      ABSL_LOCKS_EXCLUDED(stale_mutex_);
 
   // Directory work of an entry: idempotent, so that recovery can do it again.
   absl::Status CreateRepositoryDirectory(const wal::CreateRepository& created);
@@ -123,6 +128,7 @@ class Materializer {
   absl::Status RemoveLink(absl::string_view path);
   absl::Status RemoveGroupDirectory(absl::string_view path);
 
+  bool HasStaleImage(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(stale_mutex_);
   void NoteWritten(const RepositoryId& id, absl::string_view path, std::optional<absl::string_view> content);
 
   storage::FileSystem* const fs_;
@@ -134,6 +140,8 @@ class Materializer {
   // One round of MaterializeAll at a time.
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   storage::Mutex pending_delete_mutex_{storage::MutexRank::kLeaf};
+  storage::Mutex stale_mutex_{storage::MutexRank::kLeaf};
+  std::set<RepositoryId> stale_images_ ABSL_GUARDED_BY(stale_mutex_);
   std::atomic<int64_t> batches_{0};
   DirectoryWriter writer_{fs_};
   CopyViews copy_views_{fs_, repositories_};

@@ -303,7 +303,16 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   REPOTXN_RETURN_IF_ERROR(inspector_->RowOf(id).status());
 
   // Objects first, since refs need them.
+  const size_t repaired_before = result->repaired.size();
   absl::Status status = RepairObjectFiles(attempt, damage, result);
+  const auto has_other_refs = [&](const PeerListing& peer) {
+    return peer.files.at(kRefsItem) != attempt.own.files.at(kRefsItem);
+  };
+  // The digest covers peeled ids, which were unknown for a tag whose object was damaged.
+  if (status.ok() && attempt.refs == Refs::kByContent &&
+      result->repaired.size() > repaired_before && absl::c_any_of(attempt.peers, has_other_refs)) {
+    return absl::AbortedError("objects were repaired after the refs had been compared");
+  }
   status.Update(RepairPlainFiles(attempt, result));
   return status;
 }
@@ -324,6 +333,9 @@ absl::StatusOr<PeerRepair::PeerListing> PeerRepair::AskForListing(const wal::Nod
   REPOTXN_ASSIGN_OR_RETURN(const std::string answer,
                            link_->Call(node, method, header, {}, feed, kScrubTransferTimeout));
   REPOTXN_RETURN_IF_ERROR(reader.Finish());
+  if (attempt.refs == Refs::kByContent && !listing.files.contains(kRefsItem)) {
+    return absl::DataLossError("invalid response: expected a digest of the refs");
+  }
   listing.is_undamaged = absl::StartsWith(answer, "1");
   REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition theirs,
                            wal::DecodeReplicaPosition(absl::ClippedSubstr(answer, 1)));
@@ -534,7 +546,7 @@ absl::Status PeerRepair::ReplacePlainFiles(const Attempt& attempt, const PeerLis
   REPOTXN_RETURN_IF_ERROR(CheckUnchanged(attempt));
   absl::Status status = replace();
   state->DropObjectLookup();
-  status.Update(state->ReloadImage());
+  status.Update(inspector_->materializer()->ReloadRefs(state));
   return status;
 }
 
