@@ -66,7 +66,10 @@ absl::StatusOr<Reply> PutFile(const Matched& matched) {
 absl::StatusOr<Reply> DeleteFile(const Matched& matched) {
   return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
-    return transaction.RemoveFile(id, matched.item);
+    const absl::Status removed = transaction.RemoveFile(id, matched.item);
+    if (!absl::IsNotFound(removed)) return removed;
+    // Writing a file creates its parents, and no other call removes them.
+    return transaction.RemoveDirectory(id, matched.item).ok() ? absl::OkStatus() : removed;
   });
 }
 

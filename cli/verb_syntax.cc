@@ -81,8 +81,8 @@ const std::vector<admin::OptionSpec>& CommonVerbOptions() {
       {"peer", "ADDRESS", "refuse unless the node reports this peer address"},
       {"prefix", "PREFIX", "list only names that start with PREFIX"},
       {"ref-format", "files|reftable",
-       "how refs are stored; reftable needs Git 2.45. The default is files, or for a fork its "
-       "source's"},
+       "how refs are stored; reftable needs Git 2.45. For `create` the default is files, for "
+       "`fork` and `import` the source's format"},
       {"repository", "PATH", "use the keys of a repository, not those of the store"},
       {"request", "ID", "look up a request id instead of a transaction; needs --issued-at"},
       {"request-id", "ID", "a command repeated with the same id is applied only once"},

@@ -295,6 +295,11 @@ TEST_F(RestTest, KeepsFilesOfARepository) {
                  {"GET", files + "/absent", "", 404, "not_found"},
                  {"DELETE", files + "/absent", "", 404, "not_found"}});
   Must("DELETE", files + "/hooks/update");
+  Must("PUT", files + "/notes/a", R"({"content": "a"})");
+  ExpectRefused({{"DELETE", files + "/notes", "", 404, "not_found"}});
+  Must("DELETE", files + "/notes/a");
+  Must("DELETE", files + "/notes");
+  ExpectRefused({{"DELETE", files + "/notes", "", 404, "not_found"}});
   EXPECT_EQ(Get(files + "/hooks/update").status, 404);
 }
 

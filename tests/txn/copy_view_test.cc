@@ -241,8 +241,12 @@ class Sweep {
     EXPECT_GT(runs_, std::ssize(cases_) / 2);
     std::vector<std::string> differences;
     for (const auto& [hex, each] : cases_) {
-      if (each.reads < each.read) EXPECT_LT(each.reads, reads_max_);
-      if (each.read == reads_max_) EXPECT_LT(each.reads, each.read) << "the sweep is too short";
+      if (each.reads < each.read) {
+        EXPECT_LT(each.reads, reads_max_);
+      }
+      if (each.read == reads_max_) {
+        EXPECT_LT(each.reads, each.read) << "the sweep is too short";
+      }
       const std::string found = each.model.Found(fs);
       if (found == each.model.Expected()) continue;
       differences.push_back(absl::StrCat(each.steps, " at read ", each.read, ": ", found));
@@ -421,7 +425,9 @@ TEST_F(ReftableBackupTest, EachLsnHasItsFormatAndLevel) {
   for (const char* const steps : {"m", "d.", "m", "u", "m."}) {
     model.Run(steps);
     states[world_.store().committed_lsn()] = model.Expected();
-    if (states.size() == 3) ASSERT_OK(Backup());
+    if (states.size() == 3) {
+      ASSERT_OK(Backup());
+    }
   }
   ASSERT_OK(world_.store().backups()->ArchiveNow());
   git_.reset();  // A restore of the store needs no current Git.

@@ -58,7 +58,9 @@ class ReftableRepairTest : public ::testing::Test {
     ASSERT_OK(fs(node).SyncAll());
     nodes_.Crash(node);
     ASSERT_OK(nodes_.Open(node));
-    if (node == owner_) ASSERT_OK(nodes_.replica(node).TakeOver());
+    if (node == owner_) {
+      ASSERT_OK(nodes_.replica(node).TakeOver());
+    }
   }
   // Gives the node a sound stack in which `main` has another value.
   void PlantWrongRef(size_t node) {
@@ -142,7 +144,9 @@ TEST_F(ReftableRepairTest, NodesThatBatchDifferentlyNeverDiffer) {
       // Node 0 writes each commit, node 1 some, and node 2 a whole round at once.
       ASSERT_OK(nodes_.FollowAll());
       ASSERT_OK(store(0).Materialize());
-      if (random() % 3 == 0) ASSERT_OK(store(1).Materialize());
+      if (random() % 3 == 0) {
+        ASSERT_OK(store(1).Materialize());
+      }
     }
     if (round % 4 == 3) {
       owner_ = (owner_ + 1) % 3;

@@ -214,8 +214,9 @@ TEST_F(ReftableTransferTest, UnadoptGivesBackTheNewestRefsInEitherFormat) {
       World after(7);
       after.owned_fs() = std::move(sweep.images()[i].fs);
       ASSERT_OK(after.Open(SmallOptions()));
-      if (after.Begin()->OpenRepository(Path("a")).ok())
+      if (after.Begin()->OpenRepository(Path("a")).ok()) {
         ASSERT_OK(after.store().Unadopt(id, "incoming/a.git"));
+      }
       ASSERT_EQ(
           DirectoryRefsOf(after.fs(), incoming),
           absl::StrCat(RefFormatName(format),
@@ -458,7 +459,9 @@ TEST_F(ReftableTransferTest, RebuildReplaysMigrationsAtEveryCrash) {
       rebuilt.owned_fs() = std::move(image.fs);
       ASSERT_OK(LoseMetaAndRebuild(rebuilt));
       const std::string seen = picture(rebuilt);
-      if (image.is_acknowledged || seen != before) ASSERT_EQ(seen, after);
+      if (image.is_acknowledged || seen != before) {
+        ASSERT_EQ(seen, after);
+      }
       ASSERT_THAT(rebuilt.store().Reconcile({}).value().found, ::testing::IsEmpty());
     }
     before = after;

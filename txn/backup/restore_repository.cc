@@ -50,8 +50,13 @@ class ScratchStoreRepository final : public BackedUpRepository {
     REPOTXN_ASSIGN_OR_RETURN(store_, Store::Open(scratch_->store_path(), idle));
     REPOTXN_RETURN_IF_ERROR(ReadKeys(path));
     const BackupControl& control = options.source.control;
-    REPOTXN_ASSIGN_OR_RETURN(export_,
-                             OpenExport(*store_, path, {control.progress, control.cancellation}));
+    auto opened = OpenExport(*store_, path, {control.progress, control.cancellation});
+    if (absl::IsDataLoss(opened.status())) {
+      return absl::DataLossError(absl::StrCat("the repository is damaged in backup ",
+                                              report_.backup, ": ", opened.status().message(),
+                                              "; choose an older backup with --backup"));
+    }
+    REPOTXN_ASSIGN_OR_RETURN(export_, std::move(opened));
     return absl::OkStatus();
   }
 

@@ -63,6 +63,8 @@ wal::Lsn RefPacker::PackCrowdedRepositories() {
   // Without a log that takes entries, or while closing, files are written as they are.
   if (pipeline_->refusal().ok() && !pipeline_->committer()->is_draining()) {
     for (const auto& repository : state_->repositories()->Dirty()) {
+      // Its fault has been logged, and it takes no commits.
+      if (!repository->fault().ok()) continue;
       // One that cannot be packed must not stand in the way of the others.
       // Aborted: the next round looks again.
       const absl::Status packed =

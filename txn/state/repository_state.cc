@@ -95,6 +95,8 @@ absl::Status RepositoryState::ReloadImage() {
   // The latch is held: nobody writes the directory meanwhile.
   REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const refs::RefImage> disk, refs::LoadRefImage(*fs_, directory_, format_));
   for (const auto& [name, fault] : disk->faults()) {
+    // Tables from Git may hold names such as ORIG_HEAD, which a store does not keep.
+    if (!absl::IsDataLoss(fault) && !absl::StartsWith(name, "refs/")) continue;
     storage::LogWarning(absl::StrCat("unreadable ref in repository ", id_.ToHex(), ": ", fault.message()));
   }
   const storage::MutexLock lock(&mutex_);
