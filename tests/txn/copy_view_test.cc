@@ -478,6 +478,27 @@ TEST_F(ReftableBackupTest, OneRepositoryComesBackInItsFormatOfThatTime) {
   }
 }
 
+TEST_F(ReftableBackupTest, RestoreOfADamagedRepositoryNamesTheBackup) {
+  GitStore from, to;
+  const RepositoryId id = from.Create("app");
+  ASSERT_OK(
+      from.Do([&](txn::Transaction& txn) { return txn.SetRefFormat(id, RefFormat::kReftable); }));
+  ASSERT_OK(from.store().Checkpoint());
+  from.git().Run("rm -f store/repositories/app.git/reftable/*.ref");
+  const std::string directory = from.git().path() + "/backups";
+  ASSERT_THAT(from.store().backups()->Create(directory, {}), StatusIs(absl::StatusCode::kDataLoss));
+
+  txn::RestoreRepositoryOptions options;
+  options.source.only_repository = "app";
+  options.scratch_directory = to.git().path() + "/store/staging";
+  const absl::Status status =
+      txn::RestoreRepository(to.store(), directory, Path("app"), options).status();
+
+  EXPECT_THAT(status, StatusIs(absl::StatusCode::kDataLoss));
+  EXPECT_THAT(std::string(status.message()),
+              ::testing::ContainsRegex("damaged in backup .*reftable/.*an older backup"));
+}
+
 // Node 0 is the owner and has the hook. Node 2 receives the copy.
 class ReftableCopyTest : public NeedsCurrentGit {
  protected:

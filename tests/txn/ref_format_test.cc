@@ -296,6 +296,15 @@ TEST_F(RefFormatTest, DamagedTableAffectsOnlyItsRepository) {
     expect_damage(Migrate(RefFormat::kFiles));
     EXPECT_OK(world_.Set(other, Branch("main"), World::At(round)).status);
     EXPECT_OK(world_.store().RunBackgroundWork());
+    // The fault is logged when it is found, and not again in every round.
+    std::string logged;
+    storage::SetLogSink(
+        [&logged](storage::LogLevel, absl::string_view line) { absl::StrAppend(&logged, line); });
+    storage::SetLogLevel(storage::LogLevel::kWarning);
+    EXPECT_OK(world_.store().RunBackgroundWork());
+    storage::SetLogLevel(storage::LogLevel::kNone);
+    storage::SetLogSink({});
+    EXPECT_EQ(logged, "");
     EXPECT_OK(world_.store().Checkpoint());
     EXPECT_OK(world_.store().Health());
     ASSERT_OK(world_.Reopen());
