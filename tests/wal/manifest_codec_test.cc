@@ -5,6 +5,7 @@
 
 #include "tests/support/seeded_random.h"
 #include "tests/wal/wal_fixtures.h"
+#include "wal/format/format_level.h"
 #include "wal/format/manifest.pb.h"
 
 namespace repotxn::wal {
@@ -169,8 +170,8 @@ TEST(ManifestCodecTest, FormatLevelRisesWithTheFields) {
   const google::protobuf::FileDescriptor* file = pb::Manifest::descriptor()->file();
   int fields = 0;
   for (int i = 0; i < file->message_type_count(); ++i) fields += file->message_type(i)->field_count();
-  const std::vector<int> fields_by_level = {0, 112};
-  EXPECT_EQ(fields, fields_by_level.at(kManifestFormatLevel)) << "a new field needs a new level and a stored sample";
+  const std::vector<int> fields_by_level = {0, 112, 112, 115};
+  EXPECT_EQ(fields, fields_by_level.at(kNewestFormatLevel)) << "a new field needs a new level and a stored sample";
 }
 
 TEST(ManifestCodecTest, RefusesEmptyOperationUnknownFieldAndSpeltOutDefault) {

@@ -175,8 +175,9 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
       return refuse(absl::AbortedError("other transactions are queued for a contended key"));
     }
   }
-  // The level never falls, so a commit that has already lost a conflict must not raise it.
-  if (level > root_->format_level()) {
+  // The level never falls, so a commit that has already lost a conflict must not raise it. A
+  // follower is refused below; its dry run would report a conflict instead.
+  if (level > root_->format_level() && pipeline_->refusal().ok()) {
     if (absl::Status unopposed = pipeline_->CheckFootprint(*commit); !unopposed.ok())
       return refuse(std::move(unopposed));
   }
