@@ -129,6 +129,7 @@ int64_t LocalReplicator::BytesAbove(Lsn lsn) const {
     if (segment.last_lsn <= lsn) continue;
     const uint64_t first = segment.header.first_lsn.value();
     const uint64_t entries = segment.last_lsn.value() - first + 1;
+    if (entries == 0) continue;  // A segment that was just begun has nothing to apportion.
     const uint64_t above = segment.last_lsn.value() - std::max(lsn.value(), first - 1);
     const double share = static_cast<double>(above) / static_cast<double>(entries);
     bytes += static_cast<int64_t>(static_cast<double>(segment.used_bytes) * share);
