@@ -53,7 +53,7 @@ absl::Status DirectoryWriter::ClearObstacle(const storage::StorePath& path) {
 absl::Status DirectoryWriter::EnsureDirectory(const storage::StorePath& root,
                                               const storage::StorePath& directory) {
   for (int i = 0; i < kObstaclesMax; ++i) {
-    const absl::Status made = storage::MakeDirectories(*fs_, directory);
+    absl::Status made = storage::MakeDirectories(*fs_, directory);
     if (made.ok() || !IsObstructed(made)) return made;
     // Find the component that is no directory.
     storage::StorePath at = directory;
