@@ -34,7 +34,7 @@ absl::Status DirectoryWriter::ClearObstacle(const storage::StorePath& path) {
     if (absl::Status removed = fs_->RemoveDirectory(path); !IsObstructed(removed)) return removed;
   }
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, layout::LostFound()));
-  for (int i = 0;; ++i) {
+  while (true) {
     const storage::StorePath kept =
         layout::LostFound() /
         absl::StrCat(path.Name().empty() ? "root" : path.Name(), ".", NextNumber());

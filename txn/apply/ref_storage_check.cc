@@ -1,6 +1,7 @@
 #include "txn/apply/ref_storage_check.h"
 
 #include "absl/strings/str_cat.h"
+#include "objects/git_program.h"
 #include "objects/ref_format_config.h"
 #include "storage/status_macros.h"
 
@@ -19,7 +20,7 @@ absl::StatusOr<std::string> FaultOfDeclaredFormat(storage::FileSystem& fs,
   }
   const absl::StatusOr<RefFormat> declared = objects::DeclaredRefFormat(config.value_or(""));
   // Git's default needs no declaration, so other checks judge such a config.
-  const RefFormat understood = declared.ok() ? *declared : objects::DeclaredRefFormat("").value();
+  const RefFormat understood = declared.value_or(RefFormat::kFiles);
   if (understood == actual) return std::string();
   if (!status.ok()) return std::string("is missing");
   if (!declared.ok()) return absl::StrCat("is damaged: ", declared.status().message());
@@ -52,6 +53,11 @@ absl::StatusOr<std::vector<std::string>> DescribeRefStorageDamage(
     }
   }
   return sentences;
+}
+
+absl::Status RequireGitFor(RefFormat format) {
+  return objects::RequireGit(refs::RefBackend::Of(format).traits().oldest_git,
+                             absl::StrCat("the ref format ", RefFormatName(format)));
 }
 
 }  // namespace repotxn::txn

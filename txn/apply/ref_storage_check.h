@@ -28,6 +28,10 @@ absl::StatusOr<refs::RefStorageReport> CheckRefStorage(const refs::RefBackend& b
 absl::StatusOr<std::vector<std::string>> DescribeRefStorageDamage(
     storage::FileSystem& fs, const storage::StorePath& repository, ObjectFormat format);
 
+// kFailedPrecondition, naming the version needed, if the store's Git cannot read `format`. Git
+// itself would only report an unknown extension. Otherwise as objects::RequireGit().
+absl::Status RequireGitFor(RefFormat format);
+
 // How the sentence about a `config` with another format begins.
 inline constexpr absl::string_view kWrongDeclaredFormat = "config declares ";
 

@@ -12,6 +12,7 @@
 #include "objects/git_program.h"
 #include "refs/ref_backend.h"
 #include "storage/status_macros.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn {
@@ -113,9 +114,7 @@ absl::StatusOr<wal::Lsn> SnapshotMaker::LinkInto(RepositoryState* repository,
 absl::Status SnapshotMaker::LinkAt(RepositoryState* repository, wal::Lsn target,
                                    const storage::StorePath& directory) {
   REPOTXN_RETURN_IF_ERROR(materializer_->MaterializeRepository(repository, target));
-  // Git itself would only report an unknown extension.
-  const refs::RefBackend::Traits& backend = repository->disk_refs()->backend().traits();
-  REPOTXN_RETURN_IF_ERROR(objects::RequireGit(backend.oldest_git, absl::StrCat("the ref format ", RefFormatName(backend.format))));
+  REPOTXN_RETURN_IF_ERROR(RequireGitFor(repository->disk_refs()->backend().format()));
   // The disk equals `target` until the latch is released.
   return LinkTree(*fs_, repository->directory(), directory, true);
 }

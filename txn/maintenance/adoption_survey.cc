@@ -25,6 +25,7 @@
 #include "refs/ref_backend.h"
 #include "storage/host_programs.h"
 #include "storage/status_macros.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/format/entry_effects.h"
 #include "txn/maintenance/adoption_notes.h"
 
@@ -198,8 +199,7 @@ class Surveyor {
     REPOTXN_ASSIGN_OR_RETURN(const auto leftovers, refs::FindMigrationLeftovers(*fs_, survey_.source, survey_.ref_format));
     for (const refs::RefFinding& leftover : leftovers) Refuse(leftover.name, leftover.reason);
     const refs::RefBackend::Traits& backend = read.image->backend().traits();
-    const absl::Status served =
-        objects::RequireGit(backend.oldest_git, absl::StrCat("the ref format ", RefFormatName(backend.format)));
+    const absl::Status served = RequireGitFor(backend.format);
     if (!absl::IsFailedPrecondition(served)) REPOTXN_RETURN_IF_ERROR(served);
     if (!served.ok()) Refuse("", served.message());
 

@@ -18,6 +18,7 @@
 #include "storage/status_macros.h"
 #include "storage/status_payload.h"
 #include "txn/apply/entry_applier.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/transaction.h"
@@ -67,9 +68,7 @@ absl::Status CheckRefsAreSound(EntryApplier& applier, RepositoryState* live, wal
 
 absl::Status StageRefFormat(StagedRepository* repository, const FileValue& config,
                             RefFormat format) {
-  const refs::RefBackend& backend = refs::RefBackend::Of(format);
-  REPOTXN_RETURN_IF_ERROR(objects::RequireGit(
-      backend.traits().oldest_git, absl::StrCat("the ref format ", RefFormatName(format))));
+  REPOTXN_RETURN_IF_ERROR(RequireGitFor(format));
   REPOTXN_ASSIGN_OR_RETURN(std::string edited,
                            objects::ConfigWithRefFormat(config.content, format));
   // Git ignores unknown extensions only in a repository of version 0.

@@ -17,6 +17,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/adoption_remedy.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
 #include "txn/maintenance/adoption_survey.h"
@@ -223,9 +224,7 @@ class StoreImports::Job {
   absl::Status CheckIsSupported() const {
     // Git also has to read the source, to verify it.
     for (const RefFormat format : {unpacked_.ref_format(), report_.ref_format}) {
-      REPOTXN_RETURN_IF_ERROR(
-          objects::RequireGit(refs::RefBackend::Of(format).traits().oldest_git,
-                              absl::StrCat("the ref format ", RefFormatName(format))));
+      REPOTXN_RETURN_IF_ERROR(RequireGitFor(format));
     }
     if (!owner_.role_->is_replica()) return absl::OkStatus();
     // Only the commit may raise the level, because no node can be downgraded afterwards.

@@ -112,11 +112,9 @@ absl::StatusOr<std::string> ListingOfTransaction(txn::Store& store,
   return RefListing(head, refs);
 }
 
-// Git itself would only report an unknown extension.
 absl::Status CheckGitReadsFormat(storage::FileSystem& fs, const storage::StorePath& repository) {
   REPOTXN_ASSIGN_OR_RETURN(const auto* backend, refs::RefBackend::Detect(fs, repository));
-  return objects::RequireGit(backend->traits().oldest_git,
-                             absl::StrCat("the ref format ", RefFormatName(backend->format())));
+  return RequireGitFor(backend->format());
 }
 
 std::map<std::string, std::string> ByName(const std::string& listing) {
