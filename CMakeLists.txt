@@ -1,9 +1,9 @@
 # repotxn: ACID transactions for Git-hosting storage daemons.
 #
-# One library a folder, in the order of the floor plan (docs/architecture.md): a folder links and includes only
-# what stands above it in this list. Sources are all *.cc of a folder, tests all tests/<folder>/*_test.cc.
+# One library a folder, in the order of the floor plan (docs/internals/architecture.md): a folder links and includes only
+# what stands above it in this list. Sources are all *.cc of a folder, tests all *_test.cc below tests/<folder>.
 cmake_minimum_required(VERSION 3.25)
-project(repotxn VERSION 0.1.0 LANGUAGES CXX)
+project(repotxn VERSION 0.2.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -50,14 +50,15 @@ endif()
 include(cmake/headers.cmake)
 include(cmake/repotxn.cmake)
 
-repotxn_library(storage LINK absl::status absl::statusor absl::strings absl::str_format absl::time
+repotxn_library(storage ALSO compat
+  LINK absl::status absl::statusor absl::strings absl::str_format absl::time
   absl::synchronization absl::flat_hash_map absl::flat_hash_set absl::btree absl::span absl::cleanup
   absl::random_random Boost::filesystem RocksDB::rocksdb-shared spdlog::spdlog xxhash::xxhash OpenSSL::Crypto)
 repotxn_library(wal DEPS storage LINK protobuf::libprotobuf PROTO format/manifest.proto)
 repotxn_library(locks DEPS wal)
 repotxn_library(refs DEPS locks LINK ZLIB::ZLIB)
 repotxn_library(objects DEPS locks LINK ZLIB::ZLIB PkgConfig::libdeflate libgit2::libgit2)
-repotxn_library(txn DEPS refs objects)
+repotxn_library(txn ALSO services DEPS refs objects)
 # The commit path. In a unity build GCC uses up its default inlining budget before it reaches calls
 # as small as a string move or Mutex::Lock.
 foreach(folder storage wal locks refs txn)
@@ -78,7 +79,7 @@ if(REPOTXN_PROGRAMS)
   find_package(CLI11 2.1 REQUIRED)
   target_link_libraries(repotxn_admin PRIVATE CLI11::CLI11)
   # The only file that includes CLI11, which is slow to compile.
-  set_source_files_properties(admin/arguments.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
+  set_source_files_properties(admin/base/arguments.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
     SKIP_PRECOMPILE_HEADERS ON)
   repotxn_library(cli DEPS admin http)
   repotxn_program(repotxn cli)

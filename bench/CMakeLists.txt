@@ -3,8 +3,7 @@ file(GLOB benchmarks CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_bench.cc)
 find_package(benchmark REQUIRED)
 
 # What the programs share: rounds, peers, fixtures.
-file(GLOB shared CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)
-list(FILTER shared EXCLUDE REGEX "_bench\\.cc$")
+file(GLOB shared CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/*.cc)
 # An etcd for three_nodes comes from the tests.
 add_library(repotxn_bench STATIC ${shared}
   ${CMAKE_SOURCE_DIR}/tests/support/etcd_cluster.cc ${CMAKE_SOURCE_DIR}/tests/support/temp_directory.cc)

@@ -12,12 +12,12 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "bench/git_peer.h"
-#include "bench/git_server.h"
-#include "bench/http_client.h"
-#include "bench/load.h"
-#include "bench/prepared_push.h"
-#include "bench/program.h"
+#include "bench/support/git_peer.h"
+#include "bench/support/git_server.h"
+#include "bench/support/http_client.h"
+#include "bench/support/load.h"
+#include "bench/support/prepared_push.h"
+#include "bench/support/program.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
 

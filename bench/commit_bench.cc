@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "bench/committers.h"
-#include "bench/program.h"
-#include "bench/rocks_peer.h"
+#include "bench/support/committers.h"
+#include "bench/support/program.h"
+#include "bench/support/rocks_peer.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {

@@ -3,7 +3,7 @@
 //
 // Counted in the thread that commits, from begin to answer, with nobody beside it and no background
 // work: numbers of the code, the same on every machine but for the time. Allocations are calls of
-// operator new, which this program replaces. Mutexes are those of storage/sync.h: each passes a
+// operator new, which this program replaces. Mutexes are those of storage/base/sync.h: each passes a
 // scheduling point when it is acquired and one when it is released, and a hook counts them; nothing
 // is compiled into the store for it. Nobody waits here, so that half the points are acquisitions.
 //
@@ -25,13 +25,13 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "bench/bench_store.h"
-#include "bench/load.h"
-#include "bench/program.h"
+#include "bench/support/bench_store.h"
+#include "bench/support/load.h"
+#include "bench/support/program.h"
 #include "refs/ref_name.h"
+#include "storage/base/sync.h"
 #include "storage/child_process.h"
 #include "storage/status_macros.h"
-#include "storage/sync.h"
 
 namespace repotxn::bench {
 namespace {

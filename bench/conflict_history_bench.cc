@@ -16,7 +16,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
-#include "bench/program.h"
+#include "bench/support/program.h"
 #include "locks/conflict_history.h"
 #include "locks/footprint.h"
 

@@ -18,10 +18,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/synchronization/notification.h"
 #include "absl/time/clock.h"
-#include "bench/bench_store.h"
-#include "bench/load.h"
-#include "bench/program.h"
-#include "bench/rocks_peer.h"
+#include "bench/support/bench_store.h"
+#include "bench/support/load.h"
+#include "bench/support/program.h"
+#include "bench/support/rocks_peer.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {

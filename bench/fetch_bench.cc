@@ -13,11 +13,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/time/clock.h"
-#include "bench/git_server.h"
-#include "bench/http_client.h"
-#include "bench/load.h"
-#include "bench/prepared_push.h"
-#include "bench/program.h"
+#include "bench/support/git_server.h"
+#include "bench/support/http_client.h"
+#include "bench/support/load.h"
+#include "bench/support/prepared_push.h"
+#include "bench/support/program.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {

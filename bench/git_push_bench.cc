@@ -12,10 +12,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "bench/git_peer.h"
-#include "bench/git_server.h"
-#include "bench/load.h"
-#include "bench/program.h"
+#include "bench/support/git_peer.h"
+#include "bench/support/git_server.h"
+#include "bench/support/load.h"
+#include "bench/support/program.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {

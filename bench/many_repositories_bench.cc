@@ -12,11 +12,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "bench/bench_store.h"
-#include "bench/git_peer.h"
-#include "bench/heap.h"
-#include "bench/load.h"
-#include "bench/program.h"
+#include "bench/support/bench_store.h"
+#include "bench/support/git_peer.h"
+#include "bench/support/heap.h"
+#include "bench/support/load.h"
+#include "bench/support/program.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {

@@ -10,10 +10,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "bench/disk.h"
-#include "bench/load.h"
-#include "bench/many_refs.h"
-#include "bench/program.h"
+#include "bench/support/disk.h"
+#include "bench/support/load.h"
+#include "bench/support/many_refs.h"
+#include "bench/support/program.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {

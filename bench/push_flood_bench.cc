@@ -3,7 +3,7 @@
 //
 // The pushes (fewer where they take longer than four minutes) go straight into the store, by
 // sixteen threads, before the first round: pack and ref as push_bench sends them, without HTTP.
-// Meanwhile packs are counted. Snapshots (bench/snapshots.h) are taken of that repository and of
+// Meanwhile packs are counted. Snapshots (bench/support/snapshots.h) are taken of that repository and of
 // one that got a single push. Afterwards stock Git must find all refs and pass `git fsck`.
 #include <algorithm>
 #include <atomic>
@@ -16,11 +16,11 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "bench/bench_store.h"
-#include "bench/load.h"
-#include "bench/prepared_push.h"
-#include "bench/program.h"
-#include "bench/snapshots.h"
+#include "bench/support/bench_store.h"
+#include "bench/support/load.h"
+#include "bench/support/prepared_push.h"
+#include "bench/support/program.h"
+#include "bench/support/snapshots.h"
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
 #include "storage/status_macros.h"

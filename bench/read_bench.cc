@@ -10,8 +10,8 @@
 #include <memory>
 #include <string>
 
-#include "bench/bench_store.h"
-#include "bench/program.h"
+#include "bench/support/bench_store.h"
+#include "bench/support/program.h"
 #include "refs/ref_name.h"
 #include "storage/status_macros.h"
 

@@ -12,10 +12,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "bench/async_load.h"
-#include "bench/bench_store.h"
-#include "bench/load.h"
-#include "bench/program.h"
+#include "bench/support/async_load.h"
+#include "bench/support/bench_store.h"
+#include "bench/support/load.h"
+#include "bench/support/program.h"
 #include "storage/status_macros.h"
 #include "txn/ref_history.h"
 

@@ -1,7 +1,7 @@
 // What does a directory for a Git child cost, beside 100 to 100,000 object files, and beside 10 and
 // 1,000 loose refs?
 //
-// Snapshots to write in and to read from, as bench/snapshots.h takes them, of repositories of one
+// Snapshots to write in and to read from, as bench/support/snapshots.h takes them, of repositories of one
 // store, by one thread. Beside them stands what a snapshot of hard links takes: the same repository
 // linked file by file, and removed. Refs stay loose, and packs are not merged meanwhile.
 #include <algorithm>
@@ -12,12 +12,12 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "bench/bench_store.h"
-#include "bench/git_object.h"
-#include "bench/load.h"
-#include "bench/many_refs.h"
-#include "bench/program.h"
-#include "bench/snapshots.h"
+#include "bench/support/bench_store.h"
+#include "bench/support/git_object.h"
+#include "bench/support/load.h"
+#include "bench/support/many_refs.h"
+#include "bench/support/program.h"
+#include "bench/support/snapshots.h"
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
 #include "storage/status_macros.h"

@@ -4,8 +4,8 @@
 // it is there, and how far it was behind is told (committers.h).
 #include <memory>
 
-#include "bench/committers.h"
-#include "bench/program.h"
+#include "bench/support/committers.h"
+#include "bench/support/program.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::bench {

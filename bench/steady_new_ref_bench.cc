@@ -1,5 +1,5 @@
 // 64 committers for half a minute on end, a new ref every time: steady_group.h.
-#include "bench/steady_group.h"
+#include "bench/support/steady_group.h"
 
 namespace repotxn::bench {
 namespace {

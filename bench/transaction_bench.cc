@@ -13,11 +13,11 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "bench/bench_store.h"
-#include "bench/disk.h"
-#include "bench/git_peer.h"
-#include "bench/load.h"
-#include "bench/program.h"
+#include "bench/support/bench_store.h"
+#include "bench/support/disk.h"
+#include "bench/support/git_peer.h"
+#include "bench/support/load.h"
+#include "bench/support/program.h"
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
 #include "storage/status_macros.h"

@@ -3,9 +3,9 @@
 #include <string>
 #include <vector>
 
-#include "cli/commands.h"
-#include "cli/interruption.h"
-#include "storage/standard_streams.h"
+#include "cli/base/interruption.h"
+#include "cli/verbs/commands.h"
+#include "storage/os/standard_streams.h"
 
 int main(int argc, char** argv) {
   using repotxn::cli::ExitCode;

@@ -6,7 +6,7 @@
 // A node that has been started with an empty disk copies the store and follows; it counts for nothing until it is added. One that comes
 // back under its old name with another disk is put in the place of the old one by the owner, when it has everything.
 //
-// Changes are made by the node that owns the log (txn/membership.h). All of them may be asked for again: what is done already is OK.
+// Changes are made by the node that owns the log (services/membership.h). All of them may be asked for again: what is done already is OK.
 //
 // Thread-safe.
 #ifndef REPOTXN_CLUSTER_MEMBERS_H_
@@ -20,10 +20,10 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "cluster/grpc_peer_link.h"
 #include "cluster/node_options.h"
-#include "storage/sync.h"
-#include "txn/replica.h"
+#include "cluster/peers/grpc_peer_link.h"
+#include "services/replica.h"
+#include "storage/base/sync.h"
 #include "wal/node_name.h"
 #include "wal/replicated/replica_rows.h"
 #include "wal/sequencer.h"

@@ -3,15 +3,15 @@
 //
 // What it does by itself:
 //   * announces its addresses under a lease, and learns those of new nodes (cluster/members.h);
-//   * replaces an owner whose announcement has lapsed, when it comes first; one whose process is gone at once (cluster/owner_watch.h);
+//   * replaces an owner whose announcement has lapsed, when it comes first; one whose process is gone at once (cluster/peers/owner_watch.h);
 //   * follows what the owner commits; after it has lost ownership, or the sequencer was away, it follows again, and takes the log
 //     back when nobody else has it;
 //   * founds the store's rows when there are none: the first of `nodes` by name does, once all are there;
 //   * gives the log up when it reaches no majority of the replicas for a lease, and takes it only when it does: who can talk to the
 //     sequencer alone could commit nothing that has payload;
-//   * hands the log over when a local fault makes it refuse writes, and leaves it to healthier nodes (cluster/fault_watch.h);
+//   * hands the log over when a local fault makes it refuse writes, and leaves it to healthier nodes (cluster/health/fault_watch.h);
 //   * asks to be restarted when its store has stopped after an I/O error and the disk works again;
-//   * bounds its use of etcd (cluster/etcd_upkeep.h), and removes payload that nobody will commit;
+//   * bounds its use of etcd (cluster/health/etcd_upkeep.h), and removes payload that nobody will commit;
 //   * begins with a copy of another node's store when it has none, its own is too damaged to open, or it was away for longer
 //     than the log is kept;
 //   * follows also when it is no member of the store, or not yet; it says so, and takes no writes.
@@ -32,12 +32,12 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "cluster/damage_reports.h"
+#include "cluster/health/damage_reports.h"
+#include "cluster/health/recovery.h"
 #include "cluster/members.h"
 #include "cluster/node_options.h"
 #include "cluster/read_index.h"
-#include "cluster/recovery.h"
-#include "txn/replica.h"
+#include "services/replica.h"
 #include "txn/store.h"
 
 namespace repotxn::cluster {

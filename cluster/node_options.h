@@ -14,7 +14,7 @@
 // from them, and addresses that stand here hold (cluster/members.h).
 //
 // Without certificates everything is on loopback. Unknown and duplicate fields are refused. Comments and other
-// encodings are accepted (cluster/json_file.h), field names ignore letter case, and a FILE may start with ~.
+// encodings are accepted (cluster/base/json_file.h), field names ignore letter case, and a FILE may start with ~.
 //
 // Thread-compatible.
 #ifndef REPOTXN_CLUSTER_NODE_OPTIONS_H_
@@ -27,7 +27,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "cluster/etcd_usage.h"
+#include "cluster/etcd/etcd_usage.h"
 #include "storage/id128.h"
 #include "wal/node_name.h"
 

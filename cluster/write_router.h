@@ -20,8 +20,8 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "cluster/node.h"
-#include "cluster/write_drain.h"
-#include "cluster/write_gate.h"
+#include "cluster/node/write_drain.h"
+#include "cluster/node/write_gate.h"
 #include "wal/node_name.h"
 
 namespace repotxn::cluster {
@@ -88,8 +88,8 @@ class WriteRouter {
   absl::StatusOr<Handover> HandOver(const wal::NodeName& to = {},
                                     absl::Duration drain_timeout = kDrainTimeout);
   // The same without a time limit. It waits for other handovers and for slow writes
-  // (cluster/write_drain.h) until `keep_waiting` returns an error, and then returns that. The wait
-  // also ends, with kUnavailable, when this node loses the log or HandOverToStop() is called.
+  // (cluster/node/write_drain.h) until `keep_waiting` returns an error, and then returns that. The
+  // wait also ends, with kUnavailable, when this node loses the log or HandOverToStop() is called.
   absl::StatusOr<Handover> HandOverWhenIdle(const wal::NodeName& to, KeepWaiting keep_waiting);
 
   // Whether a handover failed in the transfer itself. It may have stopped writes for a lease, so do

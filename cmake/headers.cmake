@@ -2,7 +2,7 @@
 # parent project and the examples all use that directory.
 #
 # The copies include each other by relative path, so an application's own storage/clock.h cannot
-# replace ours.
+# replace ours. A header that has moved in the sources keeps its path here (compat/installed_headers.txt).
 
 set(repotxn_include_dir ${PROJECT_BINARY_DIR}/include)
 
@@ -19,11 +19,14 @@ function(repotxn_include_headers target scope)
     $<BUILD_INTERFACE:$<$<NOT:${internal}>:${repotxn_include_dir}>>)
 endfunction()
 
-# Sets `name` to the entries of cmake/<name>.txt.
-function(repotxn_read_header_list name)
-  set(path ${PROJECT_SOURCE_DIR}/cmake/${name}.txt)
+# Sets `name` to the entries of <folder>/<name>.txt.
+function(repotxn_read_header_list folder name)
+  set(path ${PROJECT_SOURCE_DIR}/${folder}/${name}.txt)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
   file(STRINGS ${path} ${name} REGEX "^[^#]")
+  if(NOT REPOTXN_CLUSTER)
+    list(FILTER ${name} EXCLUDE REGEX "^cluster/")
+  endif()
   return(PROPAGATE ${name})
 endfunction()
 
@@ -39,47 +42,63 @@ function(repotxn_write_header header text)
   endif()
 endfunction()
 
-# Copies one header and sets `includes` to the headers of this project that it includes.
-function(repotxn_copy_header header)
-  set(directive "#include \"((storage|wal|locks|refs|objects|txn|protocol|cluster)/[^\"]+)\"")
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${header})
-  file(READ ${PROJECT_SOURCE_DIR}/${header} text)
-  string(REGEX MATCHALL "\n${directive}" includes "${text}")
-  list(TRANSFORM includes REPLACE "\n${directive}" "\\1")
+# Sets `variable` to the path at which a header is installed: that of its release, or else its own.
+macro(repotxn_installed_path variable source)
+  set(${variable} ${source})
+  if(DEFINED installed_path_${source})
+    set(${variable} ${installed_path_${source}})
+  endif()
+endmacro()
 
-  cmake_path(GET header PARENT_PATH directory)
+# Copies the header `source` to `path` and sets `includes` to the sources that it includes.
+function(repotxn_copy_header source path)
+  set(directive "\n#include \"((storage|wal|locks|refs|objects|txn|services|protocol|cluster|compat)/[^\"]+)\"")
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${source})
+  file(READ ${PROJECT_SOURCE_DIR}/${source} text)
+  string(REGEX MATCHALL "${directive}" includes "${text}")
+  list(TRANSFORM includes REPLACE "${directive}" "\\1")
+
+  cmake_path(GET path PARENT_PATH directory)
   string(REGEX REPLACE "[^/]+" ".." top ${directory})
-  string(REGEX REPLACE "\n${directive}" "\n#include \"${top}/\\1\"" text "${text}")
-  repotxn_write_header(${header} "${text}")
+  foreach(included ${includes})
+    repotxn_installed_path(target ${included})
+    string(REPLACE "\n#include \"${included}\"" "\n#include \"${top}/${target}\"" text "${text}")
+  endforeach()
+  repotxn_write_header(${path} "${text}")
   return(PROPAGATE includes)
 endfunction()
 
 function(repotxn_stage_headers)
-  repotxn_read_header_list(public_headers)
-  repotxn_read_header_list(released_headers)
-  repotxn_read_header_list(moved_headers)
-  if(NOT REPOTXN_CLUSTER)
-    list(FILTER public_headers EXCLUDE REGEX "^cluster/")
-  endif()
+  repotxn_read_header_list(cmake public_headers)
+  repotxn_read_header_list(compat installed_headers)
 
   configure_file(${PROJECT_SOURCE_DIR}/cmake/version.h.in ${repotxn_include_dir}/repotxn/version.h @ONLY)
   set(staged version.h)
 
-  set(pending ${public_headers} ${released_headers} ${moved_headers})
+  set(pending ${public_headers})
+  foreach(row ${installed_headers})
+    string(REPLACE " " ";" row ${row})
+    list(GET row 0 path)
+    list(GET row -1 source)
+    if(DEFINED installed_path_${source})
+      repotxn_write_header(${path}
+        "// Generated forwarding header.\n#include \"../${installed_path_${source}}\"\n")
+      list(APPEND staged ${path})
+    else()
+      set(installed_path_${source} ${path})
+      list(APPEND pending ${source})
+    endif()
+  endforeach()
+
   while(pending)
-    list(POP_BACK pending header)
-    if(NOT header IN_LIST staged)
-      repotxn_copy_header(${header})
-      list(APPEND staged ${header})
+    list(POP_BACK pending source)
+    repotxn_installed_path(path ${source})
+    if(NOT path IN_LIST staged)
+      repotxn_copy_header(${source} ${path})
+      list(APPEND staged ${path})
       list(APPEND pending ${includes})
     endif()
   endwhile()
-
-  foreach(header ${moved_headers})
-    string(REGEX REPLACE "/.*/" "/" old_path ${header})
-    repotxn_write_header(${old_path} "// Generated forwarding header.\n#include \"../${header}\"\n")
-    list(APPEND staged ${old_path})
-  endforeach()
 
   file(GLOB_RECURSE stale RELATIVE ${repotxn_include_dir}/repotxn ${repotxn_include_dir}/repotxn/*.h)
   list(REMOVE_ITEM stale ${staged})

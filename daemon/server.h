@@ -1,6 +1,6 @@
 // The Git server: a store, its protocols, and the routes to them.
 //
-// routing.h lists the routes, and docs/access.md the rights that they need.
+// routing.h lists the routes, and docs/server/access.md the rights that they need.
 //
 // Thread-safe.
 #ifndef REPOTXN_DAEMON_SERVER_H_
@@ -12,7 +12,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "daemon/server_options.h"
+#include "daemon/options/server_options.h"
 
 namespace repotxn::daemon {
 

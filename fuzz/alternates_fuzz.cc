@@ -2,8 +2,8 @@
 #include <cstdint>
 #include <string>
 
-#include "objects/alternates.h"
-#include "storage/check.h"
+#include "objects/read/alternates.h"
+#include "storage/base/check.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using repotxn::storage::StorePath;

@@ -5,8 +5,8 @@
 #include <string>
 #include <utility>
 
-#include "txn/backup/backup_format.h"
-#include "txn/backup/entry_stream.h"
+#include "services/backup/backup_format.h"
+#include "services/backup/entry_stream.h"
 #include "txn/format/layout.h"
 
 namespace {

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "admin/call_stream.h"
+#include "admin/base/call_stream.h"
 
 namespace repotxn::admin {
 namespace {

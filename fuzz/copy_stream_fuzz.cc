@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "txn/replication/copy_stream.h"
+#include "services/scan/copy_stream.h"
 
 namespace {
 

@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <string>
 
-#include "objects/cruft_times.h"
-#include "storage/check.h"
+#include "objects/format/cruft_times.h"
+#include "storage/base/check.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace repotxn::objects;

@@ -2,9 +2,9 @@
 #include <cstdint>
 #include <cstdlib>
 
-#include "objects/pack_file.h"
-#include "protocol/delta_encoder.h"
-#include "protocol/fetch_request.h"
+#include "objects/format/pack_file.h"
+#include "protocol/fetch/delta_encoder.h"
+#include "protocol/fetch/fetch_request.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using repotxn::ObjectFormat;

@@ -4,11 +4,11 @@
 #include <cstdlib>
 #include <string>
 
-#include "objects/config_rules.h"
-#include "objects/ref_format_config.h"
-#include "objects/served_settings.h"
-#include "protocol/fetch_policy.h"
-#include "protocol/push_policy.h"
+#include "objects/config/config_rules.h"
+#include "objects/config/ref_format_config.h"
+#include "objects/config/served_settings.h"
+#include "protocol/fetch/fetch_policy.h"
+#include "protocol/push/push_policy.h"
 
 namespace {
 

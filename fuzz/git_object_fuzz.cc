@@ -4,11 +4,11 @@
 #include <string>
 
 #include "objects/git_objects.h"
-#include "objects/object_links.h"
-#include "objects/object_rules.h"
-#include "objects/revision.h"
-#include "objects/special_files.h"
-#include "storage/check.h"
+#include "objects/read/object_links.h"
+#include "objects/read/revision.h"
+#include "objects/write/object_rules.h"
+#include "objects/write/special_files.h"
+#include "storage/base/check.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace repotxn::objects;

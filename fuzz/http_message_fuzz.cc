@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "daemon/gzip_body.h"
+#include "daemon/http/gzip_body.h"
 #include "http/message_parser.h"
 #include "http/url.h"
 

@@ -4,8 +4,8 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "protocol/ls_refs_request.h"
-#include "protocol/pkt_line.h"
+#include "protocol/fetch/ls_refs_request.h"
+#include "protocol/wire/pkt_line.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   namespace protocol = repotxn::protocol;

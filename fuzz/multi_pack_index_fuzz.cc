@@ -2,9 +2,9 @@
 #include <cstdint>
 #include <string>
 
-#include "objects/multi_pack_index.h"
-#include "objects/trailing_checksum.h"
-#include "storage/check.h"
+#include "objects/format/multi_pack_index.h"
+#include "objects/format/trailing_checksum.h"
+#include "storage/base/check.h"
 #include "tests/objects/text_file.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

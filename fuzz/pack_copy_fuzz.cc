@@ -4,9 +4,9 @@
 #include <memory>
 #include <string>
 
-#include "objects/object_reader.h"
-#include "objects/pack_copy.h"
-#include "storage/check.h"
+#include "objects/read/object_reader.h"
+#include "objects/repack/pack_copy.h"
+#include "storage/base/check.h"
 #include "tests/objects/open_indexed_pack.h"
 
 namespace {

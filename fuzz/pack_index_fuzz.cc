@@ -3,8 +3,8 @@
 #include <memory>
 #include <string>
 
-#include "objects/pack_index.h"
-#include "storage/check.h"
+#include "objects/format/pack_index.h"
+#include "storage/base/check.h"
 #include "tests/objects/text_file.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

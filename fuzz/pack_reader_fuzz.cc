@@ -5,7 +5,7 @@
 #include <string>
 
 #include "objects/git_child.h"
-#include "protocol/pack_reader.h"
+#include "protocol/push/pack_reader.h"
 
 namespace {
 

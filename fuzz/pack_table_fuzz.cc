@@ -4,9 +4,9 @@
 #include <memory>
 #include <string>
 
-#include "objects/pack_table.h"
-#include "objects/reachability.h"
-#include "storage/check.h"
+#include "objects/read/pack_table.h"
+#include "objects/read/reachability.h"
+#include "storage/base/check.h"
 #include "tests/objects/text_file.h"
 
 namespace {

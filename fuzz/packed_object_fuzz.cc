@@ -4,8 +4,8 @@
 #include <memory>
 #include <string>
 
-#include "objects/object_reader.h"
-#include "storage/check.h"
+#include "objects/read/object_reader.h"
+#include "storage/base/check.h"
 #include "tests/objects/text_file.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

@@ -5,13 +5,13 @@
 #include <string>
 #include <vector>
 
-#include "daemon/pkt_line.h"
+#include "protocol/wire/pkt_line.h"
 
 namespace {
 
-using repotxn::daemon::Pkt;
-using repotxn::daemon::PktDecoder;
-using repotxn::daemon::PktKind;
+using repotxn::protocol::Pkt;
+using repotxn::protocol::PktDecoder;
+using repotxn::protocol::PktKind;
 
 void Require(bool holds) {
   if (!holds) std::abort();
@@ -30,10 +30,10 @@ bool Drain(PktDecoder& decoder, std::vector<Pkt>* pkts) {
 size_t EncodedBytes(const Pkt& pkt) {
   std::string bytes;
   switch (pkt.kind) {
-    case PktKind::kData: repotxn::daemon::AppendPkt(pkt.payload, &bytes); break;
-    case PktKind::kFlush: repotxn::daemon::AppendFlush(&bytes); break;
-    case PktKind::kDelimiter: repotxn::daemon::AppendDelimiter(&bytes); break;
-    case PktKind::kResponseEnd: repotxn::daemon::AppendResponseEnd(&bytes); break;
+    case PktKind::kData: repotxn::protocol::AppendPkt(pkt.payload, &bytes); break;
+    case PktKind::kFlush: repotxn::protocol::AppendFlush(&bytes); break;
+    case PktKind::kDelimiter: repotxn::protocol::AppendDelimiter(&bytes); break;
+    case PktKind::kResponseEnd: repotxn::protocol::AppendResponseEnd(&bytes); break;
   }
   PktDecoder decoder;
   decoder.Feed(bytes);

@@ -3,7 +3,7 @@
 #include <cstdlib>
 
 #include "absl/time/time.h"
-#include "admin/point_in_time.h"
+#include "admin/base/point_in_time.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using repotxn::admin::ParsePointInTime;

@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <string>
 
-#include "protocol/proc_receive.h"
+#include "protocol/hooks/proc_receive.h"
 
 namespace {
 

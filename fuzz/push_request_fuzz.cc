@@ -5,14 +5,14 @@
 #include <set>
 #include <string>
 
-#include "daemon/push_request.h"
+#include "protocol/push/push_request.h"
 
 namespace {
 
-using repotxn::daemon::PushCommand;
-using repotxn::daemon::PushRequest;
-using repotxn::daemon::PushRequestLimits;
-using repotxn::daemon::PushRequestParser;
+using repotxn::protocol::PushCommand;
+using repotxn::protocol::PushRequest;
+using repotxn::protocol::PushRequestLimits;
+using repotxn::protocol::PushRequestParser;
 
 void Require(bool holds) {
   if (!holds) std::abort();

@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <cstdlib>
 
+#include "services/intake/stream_format.h"
 #include "tests/support/memory_file_system.h"
-#include "txn/transfer/stream_format.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const absl::string_view stream(reinterpret_cast<const char*>(data), size);

@@ -4,8 +4,8 @@
 #include <cstdlib>
 #include <string>
 
-#include "txn/backup/restored_keys.h"
-#include "txn/replication/copy_stream.h"
+#include "services/backup/restored_keys.h"
+#include "services/scan/copy_stream.h"
 
 // The first byte is the size of the pieces.
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

@@ -1,7 +1,7 @@
 // Any text is either refused with a line number, or is a scenario that survives formatting.
 #include "absl/strings/match.h"
 #include "fuzz/scenario/language.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using repotxn::scenario::Parse;

@@ -4,10 +4,10 @@
 #include <memory>
 #include <string>
 
-#include "objects/checksum.h"
-#include "objects/object_hash.h"
-#include "objects/small_pack.h"
-#include "storage/check.h"
+#include "objects/format/checksum.h"
+#include "objects/format/object_hash.h"
+#include "objects/write/small_pack.h"
+#include "storage/base/check.h"
 #include "tests/objects/open_indexed_pack.h"
 
 namespace {

@@ -5,7 +5,7 @@
 
 #include "absl/strings/cord.h"
 #include "locks/verdict.h"
-#include "storage/status_payload.h"
+#include "storage/base/status_payload.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   namespace locks = repotxn::locks;

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "storage/setting_value.h"
-#include "storage/text_file.h"
+#include "storage/text/setting_value.h"
+#include "storage/text/text_file.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   namespace storage = repotxn::storage;

@@ -10,7 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "http/message_parser.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::http {
 namespace {

@@ -6,7 +6,7 @@
 #include "locks/key_history.h"
 #include "locks/path_history.h"
 #include "locks/ref_history.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::locks {
 namespace {

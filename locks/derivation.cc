@@ -6,7 +6,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::locks {
 namespace {

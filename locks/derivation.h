@@ -1,7 +1,7 @@
 // Derives the locks of a transaction from what it writes and what it declared to have read.
 //
 // Pure: the same manifest, reads and facts give the same locks, on every node and at every retry. The rules are the
-// tables of docs/invariants.md. The ones that hold for all of it:
+// tables of docs/internals/invariants.md. The ones that hold for all of it:
 //
 //  * every operation and read inside a repository holds S entry(root of its id), so that it meets a deletion or move
 //    (X subtree(root));

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::locks {
 namespace {

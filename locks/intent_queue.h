@@ -30,7 +30,7 @@
 #include "absl/container/btree_map.h"
 #include "locks/footprint.h"
 #include "locks/lock_key.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "storage/wait_limit.h"
 
 namespace repotxn::locks {

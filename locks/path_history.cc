@@ -1,6 +1,6 @@
 #include "locks/path_history.h"
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::locks {
 namespace {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::locks {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/match.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::locks {
 namespace {

@@ -6,8 +6,8 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "storage/check.h"
-#include "storage/status_payload.h"
+#include "storage/base/check.h"
+#include "storage/base/status_payload.h"
 
 namespace repotxn::locks {
 namespace {

@@ -28,7 +28,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
-#include "storage/descriptor.h"
+#include "storage/os/descriptor.h"
 #include "storage/wait_limit.h"
 
 namespace repotxn::objects {

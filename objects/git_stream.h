@@ -33,7 +33,7 @@
 #include "absl/types/span.h"
 #include "objects/git_child.h"
 #include "storage/child_process.h"
-#include "storage/descriptor.h"
+#include "storage/os/descriptor.h"
 
 namespace repotxn::objects {
 

@@ -1,4 +1,4 @@
-// Serves Git pushes and fetches for a store, over any transport. See docs/protocol.md.
+// Serves Git pushes and fetches for a store, over any transport. See docs/library/protocol.md.
 //
 // A push is one transaction, and is durable before the client is told that a ref was accepted. If
 // the client hangs up before the end of its pack, nothing changes; after it, the push goes on.

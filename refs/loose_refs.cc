@@ -16,7 +16,7 @@
 
 #include "absl/strings/match.h"
 #include "refs/ref_error.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {

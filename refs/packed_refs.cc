@@ -32,7 +32,7 @@
 #include "absl/strings/match.h"
 #include "refs/ref_error.h"
 #include "refs/ref_name.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {

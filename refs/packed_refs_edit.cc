@@ -6,7 +6,7 @@
 #include "absl/status/status.h"
 #include "refs/packed_refs.h"
 #include "refs/ref_name.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {

@@ -5,7 +5,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "storage/status_payload.h"
+#include "storage/base/status_payload.h"
 
 namespace repotxn::refs {
 namespace {

@@ -4,7 +4,7 @@
 #include <iterator>
 
 #include "absl/strings/match.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::refs {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "refs/ref_error.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::refs {
 namespace {

@@ -16,7 +16,7 @@
 #include "refs/packed_refs.h"
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {

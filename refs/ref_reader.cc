@@ -9,7 +9,7 @@
 #include "refs/ref_backend.h"
 #include "refs/ref_error.h"
 #include "refs/reftable/stack.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {

@@ -5,7 +5,7 @@
 
 #include "absl/status/status.h"
 #include "refs/ref_error.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {

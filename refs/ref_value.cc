@@ -1,7 +1,7 @@
 #include "refs/ref_value.h"
 
 #include "absl/status/status.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::refs {
 namespace {

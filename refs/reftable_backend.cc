@@ -15,7 +15,7 @@
 #include "refs/reftable/stack.h"
 #include "refs/reftable/stubs.h"
 #include "refs/reftable/table_writer.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {

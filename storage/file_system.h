@@ -10,7 +10,7 @@
 //     (or SyncAll); a rename is atomic: old or new, never half;
 //   * syncing a file does not make its name durable, syncing a directory does not make file contents durable.
 //
-// Errors, for every call: errno is translated at the call site (storage/errno_status.h) with operation and StorePath,
+// Errors, for every call: errno is translated at the call site (storage/base/errno_status.h) with operation and StorePath,
 // never the absolute path. kNotFound ENOENT; kAlreadyExists EEXIST; kResourceExhausted ENOSPC EDQUOT EMFILE ENFILE
 // EMLINK; kFailedPrecondition ENOTEMPTY ENOTDIR EISDIR EXDEV; kInvalidArgument ELOOP (a symlink in the way) ENAMETOOLONG;
 // kPermissionDenied EACCES EPERM EROFS; everything else kUnavailable. EINTR and short transfers are handled inside.
@@ -30,7 +30,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "absl/types/span.h"
-#include "storage/store_path.h"
+#include "storage/base/store_path.h"
 
 namespace repotxn::storage {
 
@@ -151,7 +151,7 @@ class FileSystem {
   virtual absl::StatusOr<std::string> AbsolutePath(const StorePath& path) = 0;
 };
 
-// Whole small files and trees, composed of the calls above (storage/file_util.cc).
+// Whole small files and trees, composed of the calls above (storage/fs/file_util.cc).
 
 // kOutOfRange when larger than `bytes_max`.
 absl::StatusOr<std::string> ReadFile(FileSystem& fs, const StorePath& path, int64_t bytes_max = 1 << 30);

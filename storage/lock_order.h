@@ -5,7 +5,7 @@
 namespace repotxn::storage {
 
 // For main(), before there are threads. The search runs at every acquisition, under one spin lock of the whole process; our mutexes are
-// acquired in the order of their ranks (storage/sync.h), which the tests check.
+// acquired in the order of their ranks (storage/base/sync.h), which the tests check.
 void TrustLockOrder();
 
 }  // namespace repotxn::storage

@@ -17,8 +17,8 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "storage/base/sync.h"
 #include "storage/clock.h"
-#include "storage/sync.h"
 
 namespace repotxn::storage {
 

@@ -3,7 +3,7 @@
 // The directory lies below the store's root (in a directory of the operator's own, such as `incoming/`), on the same file
 // system, and nobody writes to it any more: an adoption is a rename, whatever its size. In order
 //   1. Survey: the directory is listed and judged (txn/adoption_plan.h), its refs are read, each object is hashed
-//      (`git fsck`) and its closure walked (objects/closure_walk.h). Nothing is changed; a dry run ends here.
+//      (`git fsck`) and its closure walked (objects/write/closure_walk.h). Nothing is changed; a dry run ends here.
 //   2. Staging: when packs hold objects with missing children, the others are copied to a new pack; a pack without a
 //      reverse index gets one. They are payload files, as of any transaction.
 //   3. Commit: one transaction registers path, id and links. It names the directory and what is set aside. If we die
@@ -29,7 +29,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "objects/closure_walk.h"
+#include "objects/write/closure_walk.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "storage/progress.h"
@@ -74,7 +74,7 @@ struct AdoptionReport {
   std::vector<ObjectId> open_objects;
   // Directories that it borrows from, below the store's root, in order.
   std::vector<std::string> borrows_from;
-  // Settings and hooks that are kept but will not act as they did (docs/git-settings.md).
+  // Settings and hooks that are kept but will not act as they did (docs/reference/git-settings.md).
   std::vector<AdoptionFinding> notes = {};
 
   bool is_adopted() const { return !id.IsZero(); }

@@ -9,7 +9,7 @@
 //                Also when it had borrowers at the last one, and that is longer ago than the grace.
 //   indexes      packs were rewritten by a merge or a repack; packs_added_max packs are younger than the indexes, or one has
 //                been for indexes_interval. Store::PlanHousekeeping() puts it off while a large multi-pack-index covers nearly
-//                all objects (docs/housekeeping.md).
+//                all objects (docs/server/housekeeping.md).
 //
 // Thread-compatible.
 #ifndef REPOTXN_TXN_HOUSEKEEPING_PLAN_H_

@@ -7,7 +7,7 @@
 // A change is listed once its commit is visible and is as durable as that commit. The history
 // belongs to the repository's id, so it follows moves and undeletion and ends with a purge. Changes
 // expire after StoreOptions::ref_history_retention. Each node of a cluster records the entries that
-// it applies. See docs/ref-history.md.
+// it applies. See docs/server/backup.md.
 //
 // Errors of Log() and StageRestore():
 //   kFailedPrecondition  the history is turned off.

@@ -1,5 +1,5 @@
 // Reads and writes the Git objects of one repository in a transaction, without a subprocess.
-// Obtained from Transaction::Objects(). See docs/objects.md.
+// Obtained from Transaction::Objects(). See docs/library/objects.md.
 //
 // Reads see the repository, its pools, and what the transaction has staged or written. An object
 // that was read is a dependency of the commit, as with Transaction::ObjectExists().

@@ -3,7 +3,7 @@
 #define REPOTXN_TXN_REPOSITORY_SETTINGS_H_
 
 #include "absl/status/statusor.h"
-#include "objects/parsed_config.h"
+#include "objects/config/parsed_config.h"
 #include "storage/id128.h"
 #include "txn/transaction.h"
 

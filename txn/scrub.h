@@ -1,4 +1,4 @@
-// Requests to the scrubber and its results. See docs/scrubbing.md.
+// Requests to the scrubber and its results. See docs/server/housekeeping.md.
 //
 // Everything here describes one node's disk. Value types; thread-compatible.
 #ifndef REPOTXN_TXN_SCRUB_H_

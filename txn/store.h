@@ -33,11 +33,11 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "storage/base/time_histogram.h"
 #include "storage/clock.h"
 #include "storage/file_system.h"
-#include "storage/metadata_store.h"
+#include "storage/kv/metadata_store.h"
 #include "storage/random.h"
-#include "storage/time_histogram.h"
 #include "storage/wait_limit.h"
 #include "txn/adoption.h"
 #include "txn/consumers.h"
@@ -77,9 +77,9 @@ struct StoreOptions {
   // After so many packs were added to a repository its packs are merged (Transaction::MergePacks) in the background;
   // 0: never. With it a repository has about twice as many packs at most, however many pushes it gets.
   int packs_added_max = 16;
-  // Packs of at most so many bytes are indexed in this process, without a Git child, when they are plain (objects/small_pack.h).
+  // Packs of at most so many bytes are indexed in this process, without a Git child, when they are plain (objects/write/small_pack.h).
   // Each push under way may take about 40 MiB of memory. Small packs that hold 16 times as much together are merged
-  // without a child as well (objects/pack_copy.h). [0, 2^24]; 0: children do all of it.
+  // without a child as well (objects/repack/pack_copy.h). [0, 2^24]; 0: children do all of it.
   int64_t small_pack_bytes_max = 1 << 20;
   // What the background keeps in order, and when; rules in txn/housekeeping_plan.h. Period of the rounds over all
   // repositories, the first one after the opening; zero: none.
@@ -131,7 +131,7 @@ struct StoreOptions {
   // Disk space that is held back so that reads, deletions and checkpoints work on a full disk. At most a quarter of the free
   // space is taken. 0: none, and writes are attempted until they fail.
   int64_t reserve_bytes = 32 << 20;
-  // The background verifies every repository once in this time (docs/scrubbing.md); zero: only Store::Scrub() does.
+  // The background verifies every repository once in this time (docs/server/housekeeping.md); zero: only Store::Scrub() does.
   absl::Duration scrub_interval = absl::Hours(7 * 24);
   // The most that it reads. Positive.
   int64_t scrub_bytes_per_second = 16 << 20;
@@ -139,7 +139,7 @@ struct StoreOptions {
   absl::Duration ref_history_retention = absl::Hours(90 * 24);
   // How long after such a change housekeeping keeps the objects that it names. Unset: unreachable_grace.
   std::optional<absl::Duration> ref_history_objects_kept{};
-  // The absolute path of a backup directory to which every log entry is copied (txn/backup.h); empty: none.
+  // The absolute path of a backup directory to which every log entry is copied (services/backup.h); empty: none.
   std::string archive_directory{};
   // The longest that a committed entry waits for that copy while the directory is writable. Positive.
   absl::Duration archive_interval = absl::Seconds(10);
@@ -147,7 +147,7 @@ struct StoreOptions {
   int64_t archive_lag_bytes_max = int64_t{16} << 30;
 };
 
-// What makes a store one of several replicas (txn/replica.h). All must outlive it.
+// What makes a store one of several replicas (services/replica.h). All must outlive it.
 struct Replication {
   StoreId store;  // the same on every node
   wal::NodeName self;
@@ -388,8 +388,8 @@ class Store {
   Replica* replica();
   // Parts of the store with headers of their own. Never null; they live as long as the store.
   Activity* activity();       // txn/activity.h
-  Backups* backups();         // txn/backup.h
-  Imports* imports();         // txn/import.h
+  Backups* backups();         // services/backup.h
+  Imports* imports();         // services/import.h
   RefHistory* ref_history();  // txn/ref_history.h
 
   wal::Lsn committed_lsn() const;
@@ -400,7 +400,7 @@ class Store {
   // kFailedPrecondition if this is the directory of a cluster node, opened without `Replication`. It can be read, and every commit
   // that changes something is refused with this status.
   absl::Status CheckNotOutsideCluster() const;
-  // LSNs of different incarnations do not compare. A store restored from a backup (txn/backup.h) has a new one; a
+  // LSNs of different incarnations do not compare. A store restored from a backup (services/backup.h) has a new one; a
   // plain copy of the directory keeps it.
   StoreId incarnation() const;
   StoreMetrics Metrics() const;

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "objects/object_lookup.h"
+#include "objects/read/object_lookup.h"
 #include "txn/repository_objects.h"
 #include "txn/transaction.h"
 

@@ -1,6 +1,6 @@
 // Verification compares a store's log, catalogue and repositories with each other and with what
 // stock Git reads. It repairs nothing. Use VerifyStore() for a closed store and Store::Verify() for
-// an open one. See docs/verifying.md.
+// an open one. See docs/server/troubleshooting.md.
 //
 // The functions are thread-safe. The structs are plain values.
 #ifndef REPOTXN_TXN_VERIFY_H_

@@ -12,7 +12,7 @@
 #include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/session.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
 #include "tests/support/seeded_random.h"

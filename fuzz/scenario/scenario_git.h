@@ -10,7 +10,7 @@
 
 #include "absl/status/status.h"
 #include "fuzz/scenario/language.h"
-#include "objects/git_program.h"
+#include "objects/child/git_program.h"
 #include "tests/support/current_git.h"
 
 namespace repotxn::scenario {

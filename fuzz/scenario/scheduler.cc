@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::scenario {
 namespace {

@@ -1,4 +1,4 @@
-// Interleaves calls deterministically through the hook in storage/sync.h.
+// Interleaves calls deterministically through the hook in storage/base/sync.h.
 //
 // A task that is to pause gets a thread of its own, but only one thread runs at any time. A task
 // pauses just before it acquires a mutex. When the driver would block on a paused task, the paused
@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "fuzz/scenario/language.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 
 namespace repotxn::scenario {
 

@@ -8,7 +8,7 @@
 #include "absl/strings/str_split.h"
 #include "fuzz/scenario/history.h"
 #include "fuzz/scenario/sample_objects.h"
-#include "objects/repository_skeleton.h"
+#include "objects/write/repository_skeleton.h"
 #include "wal/operation.h"
 
 namespace repotxn::scenario {

@@ -14,10 +14,10 @@
 #include "refs/ref_error.h"
 #include "refs/ref_name.h"
 #include "refs/reftable/table_writer.h"
-#include "storage/check.h"
-#include "storage/checksum.h"
+#include "storage/base/check.h"
+#include "storage/base/checksum.h"
+#include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
-#include "storage/status_payload.h"
 
 namespace repotxn::refs::reftable {
 namespace {

@@ -6,7 +6,7 @@
 
 #include <string>
 
-#include "cluster/grpc_peer_link.h"
+#include "cluster/peers/grpc_peer_link.h"
 #include "gtest/gtest.h"
 #include "tests/refs/run_program.h"
 #include "tests/support/temp_directory.h"

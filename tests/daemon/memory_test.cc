@@ -3,15 +3,18 @@
 #include <string>
 #include <vector>
 
-#include "daemon/metrics.h"
-#include "daemon/pinned_snapshots.h"
-#include "daemon/recent_changes.h"
+#include "daemon/base/metrics.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "protocol/fetch/pinned_snapshots.h"
+#include "protocol/push/recent_changes.h"
 #include "tests/support/scripted_clock.h"
 
 namespace repotxn::daemon {
 namespace {
+
+using protocol::PinnedSnapshots;
+using protocol::RecentChanges;
 
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;

@@ -11,7 +11,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "storage/child_process.h"
-#include "storage/descriptor.h"
+#include "storage/os/descriptor.h"
 #include "tests/daemon/served_store.h"
 
 namespace repotxn::daemon {

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "gtest/gtest.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "tests/locks/history_script.h"
 #include "tests/support/sanitizers.h"
 

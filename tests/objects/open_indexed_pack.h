@@ -5,9 +5,9 @@
 #include <memory>
 #include <utility>
 
-#include "objects/indexed_pack.h"
-#include "objects/object_reader.h"
-#include "storage/check.h"
+#include "objects/format/indexed_pack.h"
+#include "objects/read/object_reader.h"
+#include "storage/base/check.h"
 #include "tests/objects/text_file.h"
 
 namespace repotxn::testing {

@@ -14,7 +14,7 @@
 #include "fuzz/scenario/generator.h"
 #include "fuzz/scenario/runner.h"
 #include "fuzz/scenario/scenario_git.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -177,7 +177,7 @@ TEST_F(ConflictScenarioTest, MutationsStayValidAndReachEveryOperation) {
     ASSERT_EQ(Format(scenario), text);
     for (const Step& step : scenario) verbs.insert(step.verb);
   }
-  const std::string manual = TextOf("docs/fuzzing.md");
+  const std::string manual = TextOf("docs/internals/testing.md");
   for (const VerbInfo& info : AllVerbs()) {
     EXPECT_TRUE(verbs.contains(info.verb)) << info.name;
     EXPECT_TRUE(absl::StrContains(manual, absl::StrCat("`", info.name))) << info.name;

@@ -16,7 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "storage/clock.h"
-#include "storage/descriptor.h"
+#include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
 #include "tests/daemon/raw_http.h"
 

@@ -21,7 +21,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "storage/file_system.h"
 
 namespace repotxn::testing {

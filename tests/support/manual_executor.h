@@ -10,8 +10,8 @@
 #include <utility>
 
 #include "absl/base/thread_annotations.h"
-#include "storage/sync.h"
-#include "storage/executor.h"
+#include "compat/executor.h"
+#include "storage/base/sync.h"
 
 namespace repotxn::testing {
 

@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/errno_status.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "tests/support/memory_tree.h"
 

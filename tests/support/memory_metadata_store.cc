@@ -3,7 +3,7 @@
 #include <atomic>
 #include <utility>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::testing {

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "storage/metadata_store.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
+#include "storage/kv/metadata_store.h"
 
 namespace repotxn::testing {
 

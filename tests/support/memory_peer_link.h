@@ -27,7 +27,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
 #include "wal/transfer/peer_handlers.h"

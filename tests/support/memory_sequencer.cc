@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
 #include "wal/replicated/proposal_check.h"

@@ -29,7 +29,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "tests/support/seeded_random.h"
 #include "wal/sequencer.h"
 

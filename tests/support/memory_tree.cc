@@ -9,9 +9,9 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
-#include "storage/checksum.h"
-#include "storage/critical_section.h"
-#include "storage/errno_status.h"
+#include "storage/base/checksum.h"
+#include "storage/base/critical_section.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "tests/support/memory_crash.h"
 

@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "tests/support/memory_file_system.h"
 #include "tests/support/seeded_random.h"
 

@@ -6,7 +6,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/time/time.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 
 namespace repotxn::testing {
 

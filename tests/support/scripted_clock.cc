@@ -1,6 +1,6 @@
 #include "tests/support/scripted_clock.h"
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::testing {
 

@@ -5,8 +5,8 @@
 #define REPOTXN_TESTS_SUPPORT_SCRIPTED_CLOCK_H_
 
 #include "absl/base/thread_annotations.h"
-#include "storage/sync.h"
 #include "absl/time/time.h"
+#include "storage/base/sync.h"
 #include "storage/clock.h"
 
 namespace repotxn::testing {

@@ -8,7 +8,7 @@
 #include <cstdint>
 
 #include "absl/base/thread_annotations.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "storage/random.h"
 
 namespace repotxn::testing {

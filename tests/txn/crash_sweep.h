@@ -20,7 +20,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "storage/checksum.h"
+#include "storage/base/checksum.h"
 #include "tests/txn/ref_layout.h"
 #include "tests/txn/world.h"
 

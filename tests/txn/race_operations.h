@@ -19,7 +19,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
-#include "objects/git_program.h"
+#include "objects/child/git_program.h"
 #include "tests/txn/crash_sweep.h"
 #include "txn/ref_selection.h"
 

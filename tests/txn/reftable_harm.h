@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "absl/strings/str_split.h"
+#include "services/scan/damage_scan.h"
 #include "tests/txn/world.h"
-#include "txn/maintenance/damage_scan.h"
 #include "txn/scrub.h"
 
 namespace repotxn::testing {

@@ -9,12 +9,12 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "services/replica.h"
+#include "services/store_copy.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/memory_sequencer.h"
 #include "tests/txn/world.h"
-#include "txn/replica.h"
-#include "txn/store_copy.h"
 
 namespace repotxn::testing {
 

@@ -17,7 +17,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "objects/git_program.h"
+#include "objects/child/git_program.h"
 #include "refs/ref_name.h"
 #include "refs/ref_value.h"
 #include "storage/file_system.h"

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "storage/checksum.h"
+#include "storage/base/checksum.h"
 #include "tests/wal/wal_fixtures.h"
 
 namespace repotxn::wal {

@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "storage/check.h"
-#include "storage/checksum.h"
+#include "storage/base/check.h"
+#include "storage/base/checksum.h"
 #include "storage/log.h"
 #include "tests/wal/wal_fixtures.h"
 #include "wal/log/payload_store.h"

@@ -7,7 +7,7 @@
 #include <thread>
 #include <vector>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "tests/support/scripted_clock.h"
 #include "tests/wal/wal_fixtures.h"
 #include "wal/format/segment.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "storage/checksum.h"
+#include "storage/base/checksum.h"
 #include "tests/wal/wal_fixtures.h"
 
 namespace repotxn::wal {

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "tests/support/memory_peer_link.h"
 #include "tests/support/notification.h"
 #include "tests/wal/wal_fixtures.h"

@@ -12,7 +12,7 @@
 #include <cstdint>
 #include <utility>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "tests/wal/payload_quorum_state.h"
 
 namespace repotxn::wal::payload_quorum {

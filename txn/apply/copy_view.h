@@ -17,8 +17,8 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
+#include "storage/base/sync.h"
 #include "storage/file_system.h"
-#include "storage/sync.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/repository_table.h"
 

@@ -3,7 +3,7 @@
 #include <memory>
 
 #include "absl/strings/str_cat.h"
-#include "storage/errno_status.h"
+#include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"

@@ -14,8 +14,8 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
+#include "storage/base/sync.h"
 #include "storage/file_system.h"
-#include "storage/sync.h"
 
 namespace repotxn::txn {
 

@@ -1,7 +1,7 @@
 #include "txn/apply/empty_directories.h"
 
 #include "absl/strings/match.h"
-#include "objects/repository_skeleton.h"
+#include "objects/write/repository_skeleton.h"
 #include "refs/ref_backend.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"

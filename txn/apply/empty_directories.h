@@ -3,7 +3,7 @@
 #define REPOTXN_TXN_EMPTY_DIRECTORIES_H_
 
 #include "storage/file_system.h"
-#include "storage/metadata_store.h"
+#include "storage/kv/metadata_store.h"
 
 namespace repotxn::txn {
 

@@ -6,7 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "refs/reftable_backend.h"
-#include "storage/checksum.h"
+#include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"

@@ -18,10 +18,10 @@
 #include <vector>
 
 #include "refs/ref_directory.h"
+#include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "storage/id128.h"
-#include "storage/metadata_store.h"
-#include "storage/sync.h"
+#include "storage/kv/metadata_store.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {

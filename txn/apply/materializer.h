@@ -22,8 +22,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "refs/ref_backend.h"
+#include "storage/base/sync.h"
 #include "storage/file_system.h"
-#include "storage/sync.h"
 #include "txn/apply/copy_view.h"
 #include "txn/apply/directory_writer.h"
 #include "txn/apply/file_checksums.h"
@@ -74,7 +74,7 @@ class Materializer {
   void DiscardSkeleton(const RepositoryId& id);
   absl::Status LinkPack(const wal::AddPack& pack, const TransactionId& transaction_id, absl::Time created_at);
   // Puts or removes a file that Git derives. If we die between any two of an entry, a reader finds each name's file there,
-  // old or new (objects/derived_path.h), and recovery does all of them again.
+  // old or new (objects/format/derived_path.h), and recovery does all of them again.
   absl::Status ReplaceDerived(const wal::ReplaceDerived& derived, const TransactionId& transaction_id);
   // Replaces the alternates file of a repository; without any it is removed.
   absl::Status WriteAlternates(const ChangedAlternates& changed);

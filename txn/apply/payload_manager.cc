@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
 #include "wal/format/manifest_codec.h"

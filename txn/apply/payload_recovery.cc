@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "storage/file_digest.h"
+#include "storage/fs/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"

@@ -1,8 +1,8 @@
 #include "txn/apply/ref_storage_check.h"
 
 #include "absl/strings/str_cat.h"
-#include "objects/git_program.h"
-#include "objects/ref_format_config.h"
+#include "objects/child/git_program.h"
+#include "objects/config/ref_format_config.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {

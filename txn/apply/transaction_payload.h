@@ -18,7 +18,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "wal/log/payload_store.h"
 
 namespace repotxn::txn {

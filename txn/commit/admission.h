@@ -27,7 +27,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/status.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "storage/wait_limit.h"
 #include "wal/operation.h"
 

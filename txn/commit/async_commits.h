@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "storage/wait_limit.h"
 #include "txn/commit/committer.h"
 #include "txn/outcome.h"

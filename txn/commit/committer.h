@@ -37,9 +37,9 @@
 
 #include "absl/status/status.h"
 #include "locks/footprint.h"
+#include "storage/base/sync.h"
+#include "storage/base/time_histogram.h"
 #include "storage/clock.h"
-#include "storage/sync.h"
-#include "storage/time_histogram.h"
 #include "storage/wait_limit.h"
 #include "txn/commit/admission.h"
 #include "txn/commit/conflict_log.h"

@@ -18,8 +18,8 @@
 #include "absl/time/time.h"
 #include "locks/lock_key.h"
 #include "locks/verdict.h"
+#include "storage/base/sync.h"
 #include "storage/id128.h"
-#include "storage/sync.h"
 #include "txn/state/transaction_record.h"
 #include "wal/lsn.h"
 

@@ -12,9 +12,9 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "storage/base/sync.h"
 #include "storage/id128.h"
-#include "storage/metadata_store.h"
-#include "storage/sync.h"
+#include "storage/kv/metadata_store.h"
 
 namespace repotxn::txn {
 

@@ -17,8 +17,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "storage/base/sync.h"
 #include "storage/id128.h"
-#include "storage/sync.h"
 #include "txn/state/transaction_record.h"
 
 namespace repotxn::txn {

@@ -13,9 +13,9 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "storage/base/sync.h"
 #include "storage/clock.h"
-#include "storage/metadata_store.h"
-#include "storage/sync.h"
+#include "storage/kv/metadata_store.h"
 #include "txn/commit/empty_commits.h"
 #include "txn/commit/live_transactions.h"
 #include "txn/state/row_space.h"

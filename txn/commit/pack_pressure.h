@@ -12,7 +12,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/functional/function_ref.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "storage/wait_limit.h"
 
 namespace repotxn::txn {

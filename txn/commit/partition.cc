@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::txn {
 namespace {

@@ -18,7 +18,7 @@
 #include "absl/container/btree_set.h"
 #include "absl/container/flat_hash_map.h"
 #include "locks/conflict_history.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "wal/lsn.h"
 #include "wal/operation.h"
 

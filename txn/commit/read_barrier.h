@@ -13,7 +13,7 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 
 namespace repotxn::txn {
 

@@ -18,7 +18,7 @@
 //   h/...                     the ref history, without the LSN prefix (txn/history/history_row.h)
 //   m/positions               applied position and consumers (wal/log/positions.h)
 //   m/large-files/<consumer>  empty value: this consumer of this node has ConsumerStart::large_files
-//   m/shared/...              this node's copy of replicated consumers and settings (txn/replication/shared_table.cc)
+//   m/shared/...              this node's copy of replicated consumers and settings (services/shared/shared_table.cc)
 //   m/forgotten               how far outcomes have been forgotten
 //
 // Thread-compatible.

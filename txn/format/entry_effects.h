@@ -66,7 +66,7 @@ struct EntryEffects {
   // Directory work, done after the entry is durable and before it is published.
   std::vector<wal::CreateRepository> created;
   std::vector<wal::AddPack> packs;
-  // In the order in which they are done, whatever the manifest's (objects/derived_path.h).
+  // In the order in which they are done, whatever the manifest's (objects/format/derived_path.h).
   std::vector<wal::ReplaceDerived> derived;
   std::vector<ChangedAlternates> alternates;
   // Condemned when the entry is published; no directory work.

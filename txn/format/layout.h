@@ -9,13 +9,13 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "storage/base/store_path.h"
 #include "storage/id128.h"
-#include "storage/store_path.h"
 
 namespace repotxn::txn::layout {
 
 inline storage::StorePath StoreFile() { return storage::StorePath::Literal("STORE"); }
-// Whose disk it is, of a store on several nodes (cluster/disk_name.h).
+// Whose disk it is, of a store on several nodes (cluster/etcd/disk_name.h).
 inline storage::StorePath NodeFile() { return storage::StorePath::Literal("NODE"); }
 // The etcd prefix of the node's cluster, unless that is the default.
 inline storage::StorePath EtcdPrefixFile() { return storage::StorePath::Literal("ETCD_PREFIX"); }

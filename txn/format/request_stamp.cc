@@ -3,7 +3,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "storage/checksum.h"
+#include "storage/base/checksum.h"
 
 namespace repotxn::txn {
 namespace {

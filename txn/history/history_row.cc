@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "absl/types/span.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
 

@@ -7,7 +7,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/ascii.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/retention/entry_changes.h"
 #include "txn/retention/log_holds.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
 #include "txn/retention/log_holds.h"

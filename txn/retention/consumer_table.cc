@@ -5,7 +5,7 @@
 
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"

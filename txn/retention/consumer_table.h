@@ -30,8 +30,8 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "storage/metadata_store.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
+#include "storage/kv/metadata_store.h"
 #include "wal/log/positions.h"
 #include "wal/log/replicator.h"
 

@@ -5,7 +5,7 @@
 #include <set>
 #include <utility>
 
-#include "objects/repository_skeleton.h"
+#include "objects/write/repository_skeleton.h"
 #include "refs/ref_operations.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"

@@ -5,8 +5,8 @@
 #include <set>
 #include <string>
 
-#include "objects/object_links.h"
-#include "objects/object_set.h"
+#include "objects/read/object_links.h"
+#include "objects/read/object_set.h"
 #include "storage/status_macros.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"

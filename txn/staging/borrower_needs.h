@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "storage/base/store_path.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
-#include "storage/store_path.h"
 #include "txn/staging/object_looks.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"

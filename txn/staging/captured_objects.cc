@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "objects/pack_index.h"
+#include "objects/format/pack_index.h"
 #include "storage/child_process.h"
-#include "storage/descriptor.h"
+#include "storage/os/descriptor.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "absl/strings/match.h"
-#include "objects/derived_path.h"
-#include "objects/multi_pack_index.h"
+#include "objects/format/derived_path.h"
+#include "objects/format/multi_pack_index.h"
 #include "storage/status_macros.h"
 #include "txn/staging/object_stager.h"
 #include "txn/state/committed_state.h"

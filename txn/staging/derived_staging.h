@@ -1,4 +1,4 @@
-// Stages changes of the files that Git derives from objects and refs (objects/derived_path.h): private to txn/.
+// Stages changes of the files that Git derives from objects and refs (objects/format/derived_path.h): private to txn/.
 //
 // A removal of packs or objects takes along, in its own entry, what would go on naming them: Git believes a commit-graph
 // about commits that are gone, and fails on a multi-pack-index whose packs are. Each function reads what is on disk now,
@@ -15,7 +15,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
-#include "objects/derived_files.h"
+#include "objects/repack/derived_files.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/state/committed_state.h"

@@ -5,9 +5,9 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "objects/config_rules.h"
-#include "objects/served_settings.h"
-#include "storage/checksum.h"
+#include "objects/config/config_rules.h"
+#include "objects/config/served_settings.h"
+#include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 #include "txn/read_only.h"
 

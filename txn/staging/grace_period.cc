@@ -5,11 +5,11 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "objects/config_rules.h"
-#include "objects/object_packing.h"
+#include "objects/config/config_rules.h"
+#include "objects/repack/object_packing.h"
+#include "storage/base/status_payload.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
-#include "storage/status_payload.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/transaction_internal.h"

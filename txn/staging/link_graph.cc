@@ -2,8 +2,8 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "objects/alternates.h"
-#include "storage/check.h"
+#include "objects/read/alternates.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/state/committed_state.h"

@@ -34,7 +34,7 @@ class LinkGraph {
   absl::StatusOr<std::set<RepositoryId>> Borrowers(const RepositoryId& pool, Deleted deleted);
 
   // Checks that `id` and its live borrowers can still be opened if `id` borrows from `pools`.
-  // kFailedPrecondition: a cycle, or a limit of objects/alternates.h is exceeded.
+  // kFailedPrecondition: a cycle, or a limit of objects/read/alternates.h is exceeded.
   absl::Status CheckLimits(const RepositoryId& id, const std::vector<RepositoryId>& pools);
 
  private:

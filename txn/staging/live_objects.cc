@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "objects/pack_list.h"
+#include "objects/read/pack_list.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/state/committed_state.h"

@@ -11,8 +11,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "objects/object_packing.h"
-#include "objects/pack_index.h"
+#include "objects/format/pack_index.h"
+#include "objects/repack/object_packing.h"
 #include "storage/id128.h"
 #include "storage/object_id.h"
 #include "storage/wait_limit.h"
@@ -26,7 +26,7 @@ namespace repotxn::txn {
 objects::ObjectPackingOptions PackingOptions(const CommittedState& committed, ObjectFormat format,
                                              const storage::WaitLimit& limit = {});
 
-// Packs of a repository ("pack-<hex>"), sorted, as they stood at one moment (objects/pack_list.h). Removed ones are left out.
+// Packs of a repository ("pack-<hex>"), sorted, as they stood at one moment (objects/read/pack_list.h). Removed ones are left out.
 absl::StatusOr<std::vector<std::string>> ListPacks(const CommittedState& committed, const RepositoryId& id);
 
 // The packs as they were at `at`, a snapshot in use. kAborted when one of them was removed since: whoever packs them anew, or

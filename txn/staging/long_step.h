@@ -17,8 +17,8 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "storage/base/sync.h"
 #include "storage/status_macros.h"
-#include "storage/sync.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/snapshot_registry.h"

@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "absl/status/statusor.h"
-#include "objects/indexed_pack.h"
+#include "objects/format/indexed_pack.h"
 #include "txn/apply/payload_manager.h"
 #include "txn/staging/staged_objects.h"
 #include "txn/state/committed_state.h"

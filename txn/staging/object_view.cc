@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "objects/error_detail.h"
-#include "objects/input_errors.h"
+#include "objects/format/input_errors.h"
 #include "storage/status_macros.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/transaction_internal.h"

@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "objects/object_graph.h"
-#include "objects/object_links.h"
-#include "objects/object_lookup.h"
+#include "objects/read/object_graph.h"
+#include "objects/read/object_links.h"
+#include "objects/read/object_lookup.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/state/committed_state.h"
 

@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "objects/object_links.h"
-#include "objects/object_set.h"
+#include "objects/read/object_links.h"
+#include "objects/read/object_set.h"
 #include "storage/status_macros.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "objects/object_lookup.h"
+#include "objects/read/object_lookup.h"
 #include "storage/clock.h"
 #include "storage/file_system.h"
 #include "txn/apply/snapshot_maker.h"
@@ -72,7 +72,7 @@ class StagedObjects final : public ObjectStaging {
   absl::Status StageIndexedPack(absl::string_view name, absl::string_view pack, absl::string_view index,
                                 absl::string_view reverse_index);
 
-  // The directory, an object snapshot (objects/quarantine.h) once it is made.
+  // The directory, an object snapshot (objects/write/quarantine.h) once it is made.
   const storage::StorePath& directory() const { return directory_; }
   bool is_directory_made() const { return is_directory_made_; }
   // Stages the pack `name` ("pack-…"), which somebody wrote to objects/pack of the directory and knows to be sound; with its

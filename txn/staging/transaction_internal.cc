@@ -5,7 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "storage/metadata_store.h"
+#include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/commit/outcome_table.h"
 #include "txn/format/layout.h"

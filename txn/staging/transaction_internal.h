@@ -11,7 +11,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "objects/object_lookup.h"
+#include "objects/read/object_lookup.h"
 #include "txn/commit/outcome_table.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/state/committed_state.h"

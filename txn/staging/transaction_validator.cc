@@ -5,7 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/staging/long_step.h"
 #include "txn/staging/manifest_builder.h"

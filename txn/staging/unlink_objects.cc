@@ -5,12 +5,12 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "objects/alternates.h"
-#include "objects/borrowed_objects.h"
-#include "objects/object_set.h"
-#include "objects/pack_links.h"
-#include "objects/pack_list.h"
-#include "storage/check.h"
+#include "objects/read/alternates.h"
+#include "objects/read/object_set.h"
+#include "objects/read/pack_links.h"
+#include "objects/read/pack_list.h"
+#include "objects/repack/borrowed_objects.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/staging/borrower_needs.h"
 #include "txn/staging/link_graph.h"

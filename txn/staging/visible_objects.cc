@@ -3,9 +3,9 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "objects/object_set.h"
-#include "objects/pack_links.h"
-#include "objects/pack_list.h"
+#include "objects/read/object_set.h"
+#include "objects/read/pack_links.h"
+#include "objects/read/pack_list.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/staging/link_graph.h"

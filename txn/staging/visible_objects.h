@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "objects/object_lookup.h"
+#include "objects/read/object_lookup.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"

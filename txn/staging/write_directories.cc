@@ -5,8 +5,8 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "objects/repository_skeleton.h"
-#include "storage/check.h"
+#include "objects/write/repository_skeleton.h"
+#include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/staging/private_files.h"

@@ -5,8 +5,8 @@
 #include <variant>
 #include <vector>
 
-#include "objects/pending_objects.h"
-#include "storage/check.h"
+#include "objects/read/pending_objects.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {

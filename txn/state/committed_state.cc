@@ -12,7 +12,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "locks/derivation.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "storage/metadata_store.h"
+#include "storage/kv/metadata_store.h"
 #include "txn/state/condemned_files.h"
 #include "txn/state/publisher.h"
 #include "txn/state/repository_table.h"

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "storage/errno_status.h"
+#include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"

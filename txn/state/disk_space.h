@@ -10,9 +10,9 @@
 #include <atomic>
 #include <cstdint>
 
+#include "storage/base/sync.h"
 #include "storage/clock.h"
 #include "storage/file_system.h"
-#include "storage/sync.h"
 
 namespace repotxn::txn {
 

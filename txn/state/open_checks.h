@@ -8,7 +8,7 @@
 #include <string>
 
 #include "storage/file_system.h"
-#include "storage/metadata_store.h"
+#include "storage/kv/metadata_store.h"
 #include "wal/format/entry_codec.h"
 
 namespace repotxn::txn {

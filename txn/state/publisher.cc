@@ -1,6 +1,6 @@
 #include "txn/state/publisher.h"
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::txn {
 

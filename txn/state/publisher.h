@@ -26,7 +26,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "locks/footprint.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "storage/wait_limit.h"
 #include "txn/format/entry_effects.h"
 #include "txn/outcome.h"

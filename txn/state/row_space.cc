@@ -5,7 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {

@@ -30,8 +30,8 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
+#include "storage/base/sync.h"
 #include "storage/id128.h"
-#include "storage/sync.h"
 #include "txn/state/transaction_life.h"
 #include "wal/lsn.h"
 

@@ -8,7 +8,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "storage/lock_holders.h"
+#include "storage/os/lock_holders.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"

@@ -5,7 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/types/span.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::txn {
 

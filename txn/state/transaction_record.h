@@ -17,8 +17,8 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "storage/base/sync.h"
 #include "storage/id128.h"
-#include "storage/sync.h"
 #include "storage/wait_limit.h"
 
 namespace repotxn::txn {

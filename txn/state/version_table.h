@@ -25,7 +25,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/string_view.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {

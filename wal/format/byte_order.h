@@ -11,7 +11,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::wal {
 

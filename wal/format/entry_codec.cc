@@ -3,8 +3,8 @@
 #include <cstring>
 
 #include "absl/strings/escaping.h"
-#include "storage/check.h"
-#include "storage/checksum.h"
+#include "storage/base/check.h"
+#include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
 #include "wal/format/manifest_codec.h"

@@ -4,8 +4,8 @@
 
 #include "google/protobuf/arena.h"
 #include "google/protobuf/unknown_field_set.h"
-#include "storage/check.h"
-#include "storage/checksum.h"
+#include "storage/base/check.h"
+#include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 #include "wal/format/format_level.h"
 #include "wal/format/manifest.pb.h"

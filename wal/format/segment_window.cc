@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
 

@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "storage/check.h"
-#include "storage/errno_status.h"
+#include "storage/base/check.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "wal/log/local_replicator.h"
 

@@ -5,7 +5,7 @@
 #include <stop_token>
 #include <utility>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "wal/format/segment.h"
 #include "wal/log/group_pacer.h"

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "storage/check.h"
-#include "storage/checksum.h"
-#include "storage/file_digest.h"
+#include "storage/base/check.h"
+#include "storage/base/checksum.h"
+#include "storage/fs/file_digest.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::wal {

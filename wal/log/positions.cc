@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "storage/checksum.h"
+#include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 #include "wal/format/byte_order.h"
 

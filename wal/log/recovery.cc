@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "wal/format/segment_window.h"

@@ -11,7 +11,7 @@
 #include <deque>
 
 #include "absl/base/thread_annotations.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "wal/format/entry_codec.h"
 #include "wal/lsn.h"
 

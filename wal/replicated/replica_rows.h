@@ -9,7 +9,7 @@
 //   log/<lsn>        an entry, 16 hex digits, so that their order is that of the LSNs
 //   position/<node>  what the node holds durably outside the log: LSN, chain [A20]
 //   node/<node>      its addresses, while it lives; a hint
-//   shared/...       consumers and settings (txn/replication/shared_row.h)
+//   shared/...       consumers and settings (services/shared/shared_row.h)
 //   format-level     the format level that every replica was raised to, in decimal; absent: unknown
 //   claim            random bytes of the newest claim that wrote any, by which its sender recognizes it
 //   barrier          written for nothing but to be told whether one may write

@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "storage/check.h"
+#include "storage/base/check.h"
 
 namespace repotxn::wal {
 namespace {

@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "wal/replicated/sequenced_replicator.h"
 #include "wal/replicated/sequenced_turn.h"

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "wal/format/manifest_codec.h"
 #include "wal/replicated/sequenced_replicator.h"

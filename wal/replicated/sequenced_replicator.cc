@@ -6,7 +6,7 @@
 #include <iterator>
 #include <utility>
 
-#include "storage/check.h"
+#include "storage/base/check.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
 #include "wal/format/segment.h"

@@ -40,7 +40,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "wal/log/local_replicator.h"
 #include "wal/log/payload_store.h"
 #include "wal/log/replicator.h"

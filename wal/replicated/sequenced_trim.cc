@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/metadata_store.h"
+#include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "wal/replicated/sequenced_replicator.h"
 

@@ -4,8 +4,8 @@
 #include <cerrno>
 
 #include "absl/strings/str_cat.h"
-#include "storage/check.h"
-#include "storage/errno_status.h"
+#include "storage/base/check.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::wal {

@@ -40,10 +40,10 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
-#include "storage/checksum.h"
+#include "storage/base/checksum.h"
+#include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "storage/id128.h"
-#include "storage/sync.h"
 #include "wal/log/payload_store.h"
 #include "wal/transfer/payload_message.h"
 

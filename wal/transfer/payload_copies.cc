@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
+#include "storage/base/steady_cond_var.h"
 #include "storage/status_macros.h"
-#include "storage/steady_cond_var.h"
 #include "wal/transfer/payload_message.h"
 #include "wal/transfer/payload_reader.h"
 

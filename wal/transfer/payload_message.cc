@@ -1,7 +1,7 @@
 #include "wal/transfer/payload_message.h"
 
-#include "storage/check.h"
-#include "storage/checksum.h"
+#include "storage/base/check.h"
+#include "storage/base/checksum.h"
 #include "wal/format/byte_order.h"
 
 namespace repotxn::wal {

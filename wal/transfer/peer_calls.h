@@ -15,8 +15,8 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "storage/base/sync.h"
 #include "storage/id128.h"
-#include "storage/sync.h"
 #include "wal/node_name.h"
 
 namespace repotxn::wal {

@@ -13,7 +13,7 @@
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "storage/sync.h"
+#include "storage/base/sync.h"
 #include "wal/peer_link.h"
 
 namespace repotxn::wal {

@@ -1,0 +1,21 @@
+// The results of services/backup.h as the HTTP API shows them. Times and positions are exact, so
+// that each can be given back as the point to restore.
+//
+// Pure and thread-safe.
+#ifndef REPOTXN_ADMIN_BACKUP_JSON_H_
+#define REPOTXN_ADMIN_BACKUP_JSON_H_
+
+#include "admin/base/call.h"
+#include "services/backup.h"
+
+namespace repotxn::admin {
+
+Json BackupResultJson(const txn::BackupInfo& backup);
+Json BackupResultJson(const txn::BackupListing& listing);
+Json BackupResultJson(const txn::BackupVerifyReport& report);
+Json BackupResultJson(const txn::PruneBackupsReport& report);
+Json BackupResultJson(const txn::RestoreReport& report);
+
+}  // namespace repotxn::admin
+
+#endif  // REPOTXN_ADMIN_BACKUP_JSON_H_

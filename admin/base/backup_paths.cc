@@ -1,0 +1,133 @@
+#include "admin/base/backup_paths.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "objects/error_detail.h"
+#include "storage/base/store_path.h"
+#include "storage/posix_file_system.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::admin {
+namespace {
+
+using BackupPathParts = std::vector<std::string>;
+
+BackupPathParts SplitBackupPath(const std::string& path) {
+  BackupPathParts parts = absl::StrSplit(path, '/', absl::SkipEmpty());
+  std::erase(parts, ".");
+  return parts;
+}
+
+std::string JoinBackupPath(const BackupPathParts& parts) {
+  return absl::StrCat("/", absl::StrJoin(parts, "/"));
+}
+
+std::optional<std::string> ExistingRealPath(const std::string& path) {
+  const std::unique_ptr<char, decltype(&std::free)> real(realpath(path.c_str(), nullptr),
+                                                         &std::free);
+  return real != nullptr ? std::optional<std::string>(real.get()) : std::nullopt;
+}
+
+absl::StatusOr<std::string> AbsoluteBackupPath(const std::string& path) {
+  if (absl::StartsWith(path, "/")) return path;
+  const std::optional<std::string> here = ExistingRealPath(".");
+  if (!here) return absl::UnavailableError("the current directory cannot be read");
+  return absl::StrCat(*here, "/", path);
+}
+
+// Resolves the links and ".." of an absolute path whose end need not exist.
+BackupPathParts RealBackupPath(const std::string& path) {
+  BackupPathParts real;
+  for (const std::string& part : SplitBackupPath(path)) {
+    if (part != "..") {
+      real.push_back(part);
+    } else if (!real.empty()) {
+      real.pop_back();
+    }
+    if (const auto found = ExistingRealPath(JoinBackupPath(real))) real = SplitBackupPath(*found);
+  }
+  return real;
+}
+
+bool IsBackupPathWithin(const BackupPathParts& path, const BackupPathParts& ancestor) {
+  return path.size() >= ancestor.size() &&
+         std::equal(ancestor.begin(), ancestor.end(), path.begin());
+}
+
+absl::Status CheckNoLinkBelow(const std::string& root, const storage::StorePath& path) {
+  const auto fs = storage::OpenPosixFileSystem(root);
+  if (!fs.ok()) return absl::IsNotFound(fs.status()) ? absl::OkStatus() : fs.status();
+  // Stat() refuses a link on the way, and reports one at the end.
+  const absl::StatusOr<storage::FileInfo> info = (*fs)->Stat(path);
+  if (info.ok() ? info->kind == storage::FileKind::kSymlink
+                : absl::IsInvalidArgument(info.status())) {
+    return absl::InvalidArgumentError(
+        "the path has a symbolic link: expected a directory below the server's --backup-directory");
+  }
+  return absl::IsNotFound(info.status()) ? absl::OkStatus() : info.status();
+}
+
+}  // namespace
+
+BackupPaths BackupPaths::Anywhere() {
+  BackupPaths paths;
+  paths.is_unlimited_ = true;
+  return paths;
+}
+
+absl::StatusOr<BackupPaths> BackupPaths::Below(const std::string& root, const std::string& store) {
+  BackupPaths paths;
+  REPOTXN_ASSIGN_OR_RETURN(paths.root_, AbsoluteBackupPath(root));
+  REPOTXN_ASSIGN_OR_RETURN(paths.store_, AbsoluteBackupPath(store));
+  if (IsBackupPathWithin(RealBackupPath(paths.root_), RealBackupPath(paths.store_))) {
+    return absl::InvalidArgumentError(
+        "the directory is inside the store: expected one outside it, best on another disk");
+  }
+  return paths;
+}
+
+absl::StatusOr<std::string> BackupPaths::Resolve(const std::string& name,
+                                                 const std::string& field) const {
+  absl::StatusOr<std::string> path =
+      is_unlimited_ ? AbsoluteBackupPath(name) : ResolveBelowRoot(name);
+  if (path.ok()) return path;
+  return objects::WithDetail(path.status(), "field", field);
+}
+
+absl::StatusOr<std::string> BackupPaths::ResolveBelowRoot(const std::string& name) const {
+  if (root_.empty()) {
+    return absl::FailedPreconditionError(
+        "the server has no backup directory: start it with --backup-directory DIR");
+  }
+  const absl::Status outside = absl::InvalidArgumentError(
+      absl::StrCat("the path is not allowed: expected the server's --backup-directory, ", root_,
+                   ", or a path below it without \"..\""));
+  const BackupPathParts real_root = RealBackupPath(root_);
+  BackupPathParts parts = SplitBackupPath(name);
+  if (absl::StartsWith(name, "/")) {
+    const BackupPathParts given_root = SplitBackupPath(root_);
+    const BackupPathParts& start = IsBackupPathWithin(parts, given_root) ? given_root : real_root;
+    if (!IsBackupPathWithin(parts, start)) return outside;
+    parts.erase(parts.begin(), parts.begin() + std::ssize(start));
+  }
+  const auto relative = storage::StorePath::Parse(absl::StrJoin(parts, "/"));
+  if (!relative.ok()) return outside;
+  if (!parts.empty()) {
+    REPOTXN_RETURN_IF_ERROR(CheckNoLinkBelow(JoinBackupPath(real_root), *relative));
+  }
+  parts.insert(parts.begin(), real_root.begin(), real_root.end());
+  if (IsBackupPathWithin(parts, RealBackupPath(store_))) {
+    return absl::InvalidArgumentError("the path is inside the store: expected one outside it");
+  }
+  return JoinBackupPath(parts);
+}
+
+}  // namespace repotxn::admin

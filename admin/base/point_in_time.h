@@ -1,0 +1,51 @@
+// Parses TIME|LSN, the argument that names a point in the history of a store.
+//
+//   57                           an LSN
+//   <32 hex digits>.57           an LSN of that incarnation (admin/base/position.h)
+//   2026-03-01T14:30:00.25Z      RFC 3339; also a space for "T", no seconds, "+0100", "+01" or
+//   "UTC" 2026-03-01 14:30             a local time 2026-03-01                   the start of that
+//   local day
+//   @1772375400.25               seconds since 1970
+//   2 hours ago, 2h, 1d 12h, now relative to the present
+//
+// All functions are thread-safe.
+#ifndef REPOTXN_ADMIN_POINT_IN_TIME_H_
+#define REPOTXN_ADMIN_POINT_IN_TIME_H_
+
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "absl/time/time.h"
+#include "storage/id128.h"
+#include "wal/lsn.h"
+
+namespace repotxn::admin {
+
+// Exactly one of `lsn` and `time` is set.
+struct PointInTime {
+  std::optional<wal::Lsn> lsn{};
+  std::optional<absl::Time> time{};      // in the years 1970 to 2261, in whole nanoseconds
+  std::optional<StoreId> incarnation{};  // only with `lsn`
+
+  // kFailedPrecondition if the point names an incarnation other than `actual`.
+  absl::Status CheckIncarnation(const StoreId& actual) const;
+  // A text that parses to this point at any time and in any time zone.
+  std::string ToString() const;
+
+  friend bool operator==(const PointInTime&, const PointInTime&) = default;
+};
+
+// Returns kInvalidArgument for malformed text and for a local time that `local` skips or repeats.
+// Without `local`, as on a server, which does not know the caller's zone, local times are refused.
+absl::StatusOr<PointInTime> ParsePointInTime(absl::string_view text, absl::Time now,
+                                             std::optional<absl::TimeZone> local = std::nullopt);
+
+// For a command line: parses `text` with this machine's clock and time zone and returns ToString().
+absl::StatusOr<std::string> ResolvePointInTime(absl::string_view text);
+
+}  // namespace repotxn::admin
+
+#endif  // REPOTXN_ADMIN_POINT_IN_TIME_H_

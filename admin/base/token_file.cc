@@ -1,0 +1,390 @@
+#include "admin/base/token_file.h"
+
+#include <algorithm>
+#include <initializer_list>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "absl/types/span.h"
+#include "storage/status_macros.h"
+#include "storage/text/text_file.h"
+
+namespace repotxn::admin {
+namespace {
+
+constexpr size_t kTokenBytesMin = 16;
+// Punctuation that is common within a single name or token.
+constexpr absl::string_view kJoiners = "-_./+@";
+constexpr absl::string_view kTokenBlanks = " \t";
+
+struct TokenWord {
+  std::string text;
+  // A quoted word is never a comment, and is exempt from guesses about what was meant.
+  bool is_quoted = false;
+
+  bool has_stray_quote() const { return !is_quoted && (text[0] == '"' || text[0] == '\''); }
+  bool starts_comment() const {
+    return !is_quoted && (text[0] == '#' || text == ";" || text == "//");
+  }
+};
+
+using TokenWords = absl::Span<const TokenWord>;
+
+struct TokenLine {
+  int number = 0;
+  std::vector<TokenWord> words;
+};
+
+// The words of a line by their role. Null if absent.
+struct TokenFields {
+  const TokenWord* name = nullptr;
+  const TokenWord* right = nullptr;
+  const TokenWord* prefix = nullptr;
+  TokenWords comment;
+};
+
+absl::Status MalformedTokenLine(absl::string_view cause) {
+  return absl::InvalidArgumentError(absl::StrCat(
+      cause, "; expected `token [name] ro|push|admin [prefix/]`, separated by spaces"));
+}
+
+absl::Status InTokenFile(absl::string_view file_name, absl::string_view message) {
+  return absl::InvalidArgumentError(
+      absl::StrCat("token file", file_name.empty() ? "" : " ", file_name, ", ", message));
+}
+
+absl::Status InTokenLine(absl::string_view file_name, int number, absl::string_view cause) {
+  return InTokenFile(file_name, absl::StrCat("line ", number, ": ", cause));
+}
+
+std::optional<Right> RightNamed(absl::string_view word) {
+  if (absl::EqualsIgnoreCase(word, "ro")) return Right::kRead;
+  if (absl::EqualsIgnoreCase(word, "push")) return Right::kPush;
+  if (absl::EqualsIgnoreCase(word, "admin") || absl::EqualsIgnoreCase(word, "rw")) {
+    return Right::kAdmin;
+  }
+  return std::nullopt;
+}
+
+// Removes the first word from `text`, which starts with one.
+TokenWord TakeTokenWord(absl::string_view& text) {
+  const bool opens = text[0] == '"' || text[0] == '\'';
+  const size_t close = opens ? text.find(text[0], 1) : absl::string_view::npos;
+  if (close != absl::string_view::npos &&
+      (close + 1 == text.size() || absl::StrContains(" \t#", text[close + 1]))) {
+    TokenWord word = {std::string(text.substr(1, close - 1)), true};
+    text.remove_prefix(close + 1);
+    return word;
+  }
+  absl::string_view word = text.substr(0, text.find_first_of(kTokenBlanks));
+  // Tokens and names may contain '#', but a right ends there.
+  if (const absl::string_view head = word.substr(0, word.find('#')); RightNamed(head)) word = head;
+  text.remove_prefix(word.size());
+  return {std::string(word), false};
+}
+
+// Returns the lines that are neither blank nor comments. There is at least one.
+absl::StatusOr<std::vector<TokenLine>> SplitTokenLines(absl::string_view file,
+                                                       absl::string_view file_name) {
+  const absl::StatusOr<std::vector<storage::TextLine>> decoded = storage::DecodeTextLines(file);
+  if (!decoded.ok()) return InTokenFile(file_name, decoded.status().message());
+  std::vector<TokenLine> lines;
+  for (const storage::TextLine& source : *decoded) {
+    TokenLine line;
+    line.number = source.number;
+    for (absl::string_view text = source.text; !text.empty();) {
+      line.words.push_back(TakeTokenWord(text));
+      text.remove_prefix(std::min(text.find_first_not_of(kTokenBlanks), text.size()));
+    }
+    if (!line.words.front().starts_comment()) lines.push_back(std::move(line));
+  }
+  if (!lines.empty()) return lines;
+  return absl::InvalidArgumentError(absl::StrCat(
+      "the token file ", file_name, file_name.empty() ? "" : " ", "contains no token"));
+}
+
+// Returns the length of the non-ASCII space or punctuation mark that starts `text`, or 0.
+size_t UnicodeSeparatorBytes(absl::string_view text) {
+  if (text.size() >= 2 && text.front() == '\xc2') return 2;  // U+0080 to U+00BF
+  // U+2000 to U+303F, and U+FEC0 to U+FF3F (byte order mark, full-width punctuation).
+  for (const absl::string_view prefix : {"\xe2", "\xe3\x80", "\xef\xbb", "\xef\xbc"}) {
+    if (text.size() >= 3 && absl::StartsWith(text, prefix)) return 3;
+  }
+  return 0;
+}
+
+// Splits `word` at punctuation and lowercases the parts. Characters in `ignored` are dropped
+// without splitting.
+std::vector<std::string> SplitAtPunctuation(absl::string_view word, absl::string_view ignored) {
+  std::string spaced;
+  bool follows_ascii = true;
+  while (!word.empty()) {
+    const auto byte = static_cast<unsigned char>(word.front());
+    const size_t separator_bytes = UnicodeSeparatorBytes(word);
+    // After ASCII these bytes cannot be UTF-8. They are punctuation in Windows-1252.
+    const bool is_separator = separator_bytes > 0 || (follows_ascii && byte >= 0x80 && byte < 0xc0);
+    follows_ascii = absl::ascii_isascii(byte);
+    if (!is_separator && (absl::ascii_isalnum(byte) || !absl::ascii_isascii(byte))) {
+      spaced.push_back(absl::ascii_tolower(byte));
+    } else if (!absl::StrContains(ignored, word.front())) {
+      spaced.push_back(' ');
+    }
+    word.remove_prefix(std::max<size_t>(separator_bytes, 1));
+  }
+  return absl::StrSplit(spaced, ' ', absl::SkipEmpty());
+}
+
+bool HasAnyWord(const std::vector<std::string>& words,
+                std::initializer_list<absl::string_view> wanted) {
+  return std::find_first_of(words.begin(), words.end(), wanted.begin(), wanted.end()) !=
+         words.end();
+}
+
+// True for names such as "read-only", "r/o", "alice,ro" and "ci-ro".
+bool NameSuggestsReadOnly(absl::string_view name) {
+  if (absl::StrContains(name, '@')) absl::ConsumeSuffix(&name, ".ro");  // A mail domain.
+  return HasAnyWord(SplitAtPunctuation(name, ""), {"ro", "read", "readonly"}) ||
+         HasAnyWord(SplitAtPunctuation(name, kJoiners),
+                    {"r", "ro", "r0", "rd", "rx", "ronly", "rdonly", "reader", "readable", "view",
+                     "viewer", "viewonly", "pull", "pullonly", "fetch", "fetchonly", "cloneonly",
+                     "nowrite", "nopush"});
+}
+
+// True for words such as "push-only", "alice,push" and "#push". A name such as "ci-push" says what
+// the token is for, and is common in files without rights.
+bool SuggestsPushOnly(absl::string_view word) {
+  return HasAnyWord(SplitAtPunctuation(word, kJoiners), {"push", "pushonly"});
+}
+
+bool SuggestsPrefix(absl::string_view word) {
+  return absl::EndsWith(word, "/") || absl::EndsWith(word, "/*") ||
+         absl::StartsWithIgnoreCase(word, "prefix=");
+}
+
+// True if fields are joined to the token with the wrong separator, as in "TOKEN:alice:ro".
+bool TokenContainsRight(absl::string_view token) {
+  std::vector<std::string> parts = SplitAtPunctuation(token, kJoiners);
+  if (!parts.empty()) parts.erase(parts.begin());
+  return HasAnyWord(parts, {"ro", "read", "readonly", "push", "admin"}) ||
+         (!parts.empty() && parts.back() == "rw");
+}
+
+// True for the first word of "TOKEN, alice, ro", but not for a password full of punctuation.
+bool TokenEndsWithSeparator(absl::string_view token) {
+  const auto is_plain = [](char c) {
+    return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '=' ||
+           absl::StrContains(kJoiners, c);
+  };
+  return absl::StrContains(",;:", token.back()) &&
+         std::all_of(token.begin(), token.end() - 1, is_plain);
+}
+
+// True if `word` has a long run of letters and digits that is unlikely to be part of a name.
+bool LooksGenerated(absl::string_view word) {
+  const auto class_of = [](char c) { return c <= '9' ? 0 : c <= 'Z' ? 1 : 2; };
+  int length = 0;
+  int digits = 0;
+  int class_changes = 0;
+  for (size_t i = 0; i < word.size(); ++i) {
+    if (!absl::ascii_isalnum(static_cast<unsigned char>(word[i]))) {
+      length = digits = class_changes = 0;
+      continue;
+    }
+    if (length++ > 0 && class_of(word[i]) != class_of(word[i - 1])) ++class_changes;
+    if (class_of(word[i]) == 0) ++digits;
+    if (length >= 12 && (digits >= 9 || (digits > 0 && class_changes >= 7))) {
+      return word.size() >= kTokenBytesMin;
+    }
+  }
+  return false;
+}
+
+bool LooksLikeWords(absl::string_view word) {
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+  return std::count_if(word.begin(), word.end(), is_digit) <= 4 && !LooksGenerated(word);
+}
+
+// True for a comment, section heading or ruler in the syntax of some other file format.
+bool LooksLikeComment(absl::string_view word) {
+  if (absl::StartsWith(word, "//")) {
+    // One in 4,096 random Base64 tokens starts with two slashes.
+    std::string decoded;
+    if (word.size() % 4 != 0 || !absl::Base64Unescape(word, &decoded)) return true;
+  }
+  return word.front() == ';' || absl::StartsWith(word, "/*") || absl::StartsWith(word, "<!--") ||
+         (word.front() == '[' && word.back() == ']') || SplitAtPunctuation(word, "").empty();
+}
+
+absl::Status CheckTokenWord(const TokenLine& line) {
+  const TokenWord& word = line.words.front();
+  const absl::string_view token = word.text;
+  if (!word.is_quoted && LooksLikeComment(token)) {
+    return absl::InvalidArgumentError("expected a token, or a comment that starts with '#'");
+  }
+  if (UnicodeSeparatorBytes(token) > 0) {
+    return absl::InvalidArgumentError(
+        "the token starts with a non-ASCII punctuation mark; expected plain quotes or none");
+  }
+  if (token.find_first_of(kTokenBlanks) != absl::string_view::npos) {
+    return MalformedTokenLine("the quoted token contains a space");
+  }
+  if (token.size() < kTokenBytesMin) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("token is too short: expected at least ", kTokenBytesMin, " bytes"));
+  }
+  if (!word.is_quoted && line.words.size() > 1 && TokenEndsWithSeparator(token)) {
+    return MalformedTokenLine("the token ends with a separator (quote it if that is part of it)");
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<TokenFields> AssignTokenFields(TokenWords words) {
+  // In "TOKEN #7 ro" the second word is a name. As a comment it would leave the right admin.
+  const bool has_hash_name =
+      words.size() > 2 && RightNamed(words[2].text) &&
+      (words.size() == 3 || words[3].starts_comment() || absl::StrContains(words[3].text, '/'));
+  size_t end = has_hash_name ? 3 : 1;
+  while (end < words.size() && !words[end].starts_comment()) ++end;
+  TokenFields fields;
+  fields.comment = words.subspan(end);
+  words = words.first(end);
+  for (const TokenWord& word : words) {
+    if (word.has_stray_quote())
+      return MalformedTokenLine("a quote is not closed at the end of a word");
+  }
+  words.remove_prefix(1);
+  const size_t count = words.size();
+  if (count >= 2 && RightNamed(words[count - 2].text) && !RightNamed(words.back().text)) {
+    // Without the slash, a name after the right would pass for a prefix.
+    if (!absl::StrContains(words.back().text, '/')) {
+      return MalformedTokenLine("the word after the right has no slash, so it is no prefix");
+    }
+    fields.prefix = &words.back();
+    words.remove_suffix(1);
+  }
+  if (!words.empty() && RightNamed(words.back().text)) {
+    fields.right = &words.back();
+    words.remove_suffix(1);
+  }
+  for (size_t i = 0; i + 2 < words.size(); ++i) {
+    if (RightNamed(words[i].text) && absl::StrContains(words[i + 1].text, '/')) {
+      return MalformedTokenLine("too many words after the right (a token has at most one prefix)");
+    }
+  }
+  if (words.size() > 1) {
+    return MalformedTokenLine(fields.right == nullptr
+                                  ? "the right is missing or unknown"
+                                  : "too many words (quote a name that has spaces)");
+  }
+  if (!words.empty()) fields.name = &words.front();
+  return fields;
+}
+
+// Refuses a line that gets the right admin by default although it seems to ask for less.
+absl::Status CheckDefaultRightIsMeant(const TokenWord& token, const TokenFields& fields) {
+  if (!token.is_quoted && TokenContainsRight(token.text)) {
+    return MalformedTokenLine("the token seems to contain a right");
+  }
+  std::vector<absl::string_view> words;
+  if (fields.name != nullptr) words.push_back(fields.name->text);
+  for (const TokenWord& word : fields.comment) words.push_back(word.text);
+  for (const absl::string_view word : words) {
+    if (NameSuggestsReadOnly(word)) {
+      return MalformedTokenLine("the line looks read-only but would allow writes");
+    }
+    if (SuggestsPushOnly(word) || SuggestsPrefix(word)) {
+      return MalformedTokenLine("the line looks restricted but would allow everything");
+    }
+  }
+  return absl::OkStatus();
+}
+
+// Refuses a name that may be a misplaced token, right or prefix.
+absl::Status CheckTokenName(const TokenWord& token, const TokenFields& fields) {
+  if (fields.name == nullptr || fields.name->is_quoted) return absl::OkStatus();
+  const std::string& name = fields.name->text;
+  if (LooksGenerated(name) && LooksLikeWords(token.text)) {
+    return MalformedTokenLine("the second word looks like the token (quote it if it is the name)");
+  }
+  if (fields.right == nullptr) return absl::OkStatus();
+  const bool is_rw = absl::EqualsIgnoreCase(fields.right->text, "rw");
+  const bool is_ro = RightNamed(fields.right->text) == Right::kRead;
+  // "push rw" is not ambiguous: files that use rw predate the right push.
+  const std::optional<Right> other = RightNamed(name);
+  if (other && other < RightNamed(fields.right->text) && !(is_rw && other == Right::kPush)) {
+    return MalformedTokenLine("the line has two rights (quote the first if it is the name)");
+  }
+  // For the same reason a name such as "ci/deploy" is accepted with ro and rw.
+  const bool may_be_prefix =
+      SuggestsPrefix(name) || (absl::StrContains(name, '/') && !is_ro && !is_rw);
+  if (fields.prefix == nullptr && may_be_prefix) {
+    return MalformedTokenLine("the name looks like a prefix (quote it if it is the name)");
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<PathPrefix> ParsePrefixWord(absl::string_view word) {
+  absl::ConsumePrefix(&word, "/");
+  if (!absl::ConsumeSuffix(&word, "/*")) absl::ConsumeSuffix(&word, "/");
+  absl::StatusOr<PathPrefix> prefix = PathPrefix::Parse(word);
+  if (prefix.ok()) return prefix;
+  return absl::InvalidArgumentError(
+      absl::StrCat("expected a prefix such as team/ or team/app: ", prefix.status().message()));
+}
+
+absl::StatusOr<TokenEntry> ParseTokenLine(const TokenLine& line) {
+  const TokenWord& token = line.words.front();
+  REPOTXN_ASSIGN_OR_RETURN(const TokenFields fields, AssignTokenFields(line.words));
+  REPOTXN_RETURN_IF_ERROR(CheckTokenWord(line));
+  REPOTXN_RETURN_IF_ERROR(CheckTokenName(token, fields));
+  TokenEntry entry;
+  entry.token = token.text;
+  entry.line = line.number;
+  if (fields.name != nullptr) entry.name = fields.name->text;
+  const std::string right = fields.right == nullptr ? "rw" : fields.right->text;
+  entry.right = RightNamed(right).value_or(Right::kNone);
+  entry.is_implicit_admin = absl::EqualsIgnoreCase(right, "rw");
+  if (fields.prefix != nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(entry.prefix, ParsePrefixWord(fields.prefix->text));
+  }
+  // In "TOKEN admin" the word may be meant as the name or as the right, so it serves as both.
+  const bool is_only_admin =
+      fields.name == nullptr && fields.prefix == nullptr && absl::EqualsIgnoreCase(right, "admin");
+  if (is_only_admin) entry.name = right;
+  if (fields.right == nullptr) REPOTXN_RETURN_IF_ERROR(CheckDefaultRightIsMeant(token, fields));
+  return entry;
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<TokenEntry>> ParseTokenFile(absl::string_view text,
+                                                       absl::string_view file_name) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<TokenLine> lines, SplitTokenLines(text, file_name));
+  std::vector<TokenEntry> entries;
+  std::map<std::string, int> first_lines;
+  for (const TokenLine& line : lines) {
+    absl::StatusOr<TokenEntry> entry = ParseTokenLine(line);
+    if (!entry.ok()) return InTokenLine(file_name, line.number, entry.status().message());
+    const auto [first, is_new] = first_lines.emplace(entry->token, line.number);
+    if (!is_new) {
+      return InTokenLine(file_name, line.number,
+                         absl::StrCat("the token is already on line ", first->second));
+    }
+    entries.push_back(*std::move(entry));
+  }
+  return entries;
+}
+
+absl::StatusOr<std::string> FirstToken(absl::string_view text, absl::string_view file_name) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<TokenLine> lines, SplitTokenLines(text, file_name));
+  return lines.front().words.front().text;
+}
+
+}  // namespace repotxn::admin

@@ -1,0 +1,203 @@
+#include "admin/routes/activity_calls.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/time/clock.h"
+#include "absl/time/time.h"
+#include "services/backup.h"
+#include "storage/status_macros.h"
+#include "txn/activity.h"
+
+namespace repotxn::admin {
+namespace {
+
+// How long a request with a deadline works on measuring the store.
+constexpr absl::Duration kDiskUsagePatience = absl::Milliseconds(500);
+constexpr int kContendedKeysShown = 10;
+
+std::string ActivityTime(absl::Time time) {
+  return absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ", time, absl::UTCTimeZone());
+}
+
+// Rounded to microseconds, which keeps the text short.
+double ActivitySeconds(absl::Duration duration) {
+  return static_cast<double>(absl::ToInt64Microseconds(duration)) / 1e6;
+}
+
+// Tells whose memory the reply describes: a follower has none of the owner's activity.
+Reply ActivityReply(txn::Store& store) {
+  Reply reply;
+  reply.body["from_owner"] = store.activity()->is_owner();
+  return reply;
+}
+
+Json ConflictKeyJson(const txn::ConflictKey& key) {
+  if (key.kind.empty()) return nullptr;
+  Json json = {{"kind", key.kind}, {"repository", key.repository}};
+  SetBytes(json, "name", key.name);
+  return json;
+}
+
+Json ConflictPartyJson(const TransactionId& id, const std::string& actor, const char* lsn_field,
+                       wal::Lsn lsn) {
+  if (id.IsZero()) return nullptr;
+  Json json = {{"id", id.ToHex()}};
+  SetBytes(json, "actor", actor);
+  json[lsn_field] = lsn.value();
+  return json;
+}
+
+Json DiskStatusJson(const Matched& matched) {
+  txn::Activity& activity = *matched.store.activity();
+  Json json = {{"free_bytes", nullptr}, {"used_bytes", nullptr}};
+  if (const auto free = activity.FreeBytes(); free.ok()) json["free_bytes"] = *free;
+  // A store that is open for one command has no later chance to finish.
+  const auto measured = activity.MeasureDisk(matched.call.deadline == absl::InfiniteFuture()
+                                                 ? absl::InfiniteDuration()
+                                                 : kDiskUsagePatience);
+  if (!measured.ok()) {
+    json["problem"] = std::string(measured.status().message());
+  } else if (const std::optional<txn::DiskUsage>& usage = *measured) {
+    json["used_bytes"] = usage->total();
+    json["repositories_bytes"] = usage->repositories;
+    json["log_bytes"] = usage->log;
+    json["metadata_bytes"] = usage->metadata;
+    json["other_bytes"] = usage->other;
+    json["measured_at"] = ActivityTime(usage->measured_at);
+  }
+  return json;
+}
+
+Json LastBackupJson(const txn::BackupStatus& status) {
+  Json json = {{"last", nullptr}, {"running", status.backups_running}, {"archive", nullptr}};
+  if (const auto& last = status.last_backup) {
+    json["last"] = {{"id", last->id},
+                    {"time", ActivityTime(last->time)},
+                    {"lsn", last->lsn.value()},
+                    {"bytes", last->bytes}};
+  }
+  if (status.is_archiving) {
+    json["archive"] = {{"lsn", status.archived_lsn.value()},
+                       {"lag_entries", status.archive_lag_entries}};
+  }
+  return json;
+}
+
+}  // namespace
+
+absl::StatusOr<Reply> ShowStoreStatus(const Matched& matched) {
+  txn::Store& store = matched.store;
+  const std::vector<txn::HealthReason> reasons = txn::CheckHealth(store);
+  Reply reply;
+  Json& body = reply.body;
+  body["healthy"] = absl::c_all_of(reasons, [](const auto& reason) { return reason.is_warning; });
+  body["reasons"] = Json::array();
+  for (const txn::HealthReason& reason : reasons) {
+    body["reasons"].push_back({{"severity", reason.is_warning ? "warning" : "error"},
+                               {"code", reason.code},
+                               {"message", reason.message}});
+  }
+  const txn::StoreMetrics metrics = store.Metrics();
+  body["time"] = ActivityTime(absl::Now());
+  body["incarnation"] = store.incarnation().ToHex();
+  body["committed_lsn"] = metrics.committed_lsn;
+  body["materialized_lsn"] = metrics.materialized_lsn;
+  body["applied_lsn"] = metrics.applied_lsn;
+  body["oldest_snapshot_lsn"] = metrics.oldest_snapshot_lsn;
+  body["commits"] = metrics.commits;
+  body["conflicts"] = metrics.conflicts;
+  body["open_transactions"] = store.activity()->OpenTransactions().size();
+  body["disk"] = DiskStatusJson(matched);
+  body["backup"] = LastBackupJson(store.backups()->Status());
+  const txn::ScrubOverview scrub = store.ScrubStatus();
+  body["scrub"] = {
+      {"pass_completed_at",
+       scrub.pass_completed_at ? Json(ActivityTime(*scrub.pass_completed_at)) : Json()},
+      {"repositories_damaged", scrub.repositories_damaged}};
+  body["cluster"] = nullptr;  // A cluster node fills it in.
+  return reply;
+}
+
+absl::StatusOr<Reply> ShowActivity(const Matched& matched) {
+  Reply reply = ActivityReply(matched.store);
+  Json samples = Json::array();
+  for (const txn::ActivitySample& sample : matched.store.activity()->Samples()) {
+    Json json = {{"time", ActivityTime(sample.end)},
+                 {"seconds", ActivitySeconds(sample.length)},
+                 {"commits", sample.commits},
+                 {"conflicts", sample.conflicts}};
+    if (sample.commits > 0) {
+      json["latency_seconds"] = {{"mean", ActivitySeconds(sample.latency_mean)},
+                                 {"p50", ActivitySeconds(sample.latency_median)},
+                                 {"p99", ActivitySeconds(sample.latency_p99)}};
+    }
+    samples.push_back(std::move(json));
+  }
+  reply.body["samples"] = std::move(samples);
+  return reply;
+}
+
+absl::StatusOr<Reply> ListConflicts(const Matched& matched) {
+  REPOTXN_ASSIGN_OR_RETURN(const int limit, LimitOf(matched.call));
+  txn::Activity& activity = *matched.store.activity();
+  Json conflicts = Json::array();
+  for (const txn::Conflict& conflict : activity.RecentConflicts(limit)) {
+    conflicts.push_back({{"time", ActivityTime(conflict.time)},
+                         {"rule", std::string(locks::ConflictRuleText(conflict.rule))},
+                         {"key", ConflictKeyJson(conflict.key)},
+                         {"loser", ConflictPartyJson(conflict.loser, conflict.loser_actor,
+                                                     "snapshot_lsn", conflict.snapshot_lsn)},
+                         {"winner", ConflictPartyJson(conflict.winner, conflict.winner_actor, "lsn",
+                                                      conflict.winner_lsn)}});
+  }
+  Json contended = Json::array();
+  for (const txn::ContendedKey& key : activity.ContendedKeys(kContendedKeysShown)) {
+    contended.push_back({{"key", ConflictKeyJson(key.key)},
+                         {"conflicts", key.conflicts},
+                         {"last_time", ActivityTime(key.last_time)}});
+  }
+  Reply reply = ActivityReply(matched.store);
+  reply.body["conflicts"] = std::move(conflicts);
+  reply.body["contended_keys"] = std::move(contended);
+  return reply;
+}
+
+absl::StatusOr<Reply> ListOpenTransactions(const Matched& matched) {
+  REPOTXN_ASSIGN_OR_RETURN(const int limit, LimitOf(matched.call));
+  std::vector<txn::OpenTransaction> all = matched.store.activity()->OpenTransactions();
+  Reply reply = ActivityReply(matched.store);
+  reply.body["total"] = all.size();
+  all.resize(std::min(all.size(), static_cast<size_t>(limit)));
+  Json list = Json::array();
+  for (const txn::OpenTransaction& open : all) {
+    Json json = {{"id", open.id.ToHex()}};
+    SetBytes(json, "actor", open.actor);
+    SetBytes(json, "origin", open.origin);
+    json["state"] = open.state;
+    json["access"] = open.is_read_only ? "read" : "write";
+    json["age_seconds"] = ActivitySeconds(open.age);
+    json["idle_seconds"] = ActivitySeconds(open.idle);
+    json["snapshot_lsn"] = open.snapshot_lsn ? Json(open.snapshot_lsn->value()) : Json();
+    json["repositories"] = open.repositories;
+    json["more_repositories"] = open.has_more_repositories;
+    list.push_back(std::move(json));
+  }
+  reply.body["transactions"] = std::move(list);
+  return reply;
+}
+
+absl::StatusOr<Reply> AbortOpenTransaction(const Matched& matched) {
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionId id, TransactionId::FromHex(matched.owner));
+  REPOTXN_RETURN_IF_ERROR(matched.store.activity()->Abort(id, matched.call.actor));
+  Reply reply;
+  reply.body = {{"id", id.ToHex()}, {"aborted", true}};
+  return reply;
+}
+
+}  // namespace repotxn::admin

@@ -1,0 +1,312 @@
+#include "admin/routes/backup_calls.h"
+
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "admin/base/backup_json.h"
+#include "admin/base/json_fields.h"
+#include "admin/base/point_in_time.h"
+#include "admin/base/position.h"
+#include "admin/routes/routes.h"
+#include "objects/error_detail.h"
+#include "services/backup.h"
+#include "services/restore_repository.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+#include "storage/text/setting_value.h"
+
+namespace repotxn::admin {
+namespace {
+
+txn::BackupControl BackupControlOf(const Call& call) { return {call.progress, call.cancellation}; }
+
+// Every field is optional, so the body is too.
+absl::StatusOr<JsonFields> BackupFieldsOf(const Call& call) {
+  return JsonFields::Parse(call.body.empty() ? "{}" : call.body);
+}
+
+absl::StatusOr<std::string> ExistingBackupDirectory(const BackupHost& host,
+                                                    const std::string& name) {
+  REPOTXN_ASSIGN_OR_RETURN(std::string directory, host.paths.Resolve(name, "directory"));
+  if (storage::IsPathPresent(directory)) return directory;
+  return objects::WithDetail(
+      absl::NotFoundError(absl::StrCat("the backup directory ", directory, " does not exist")),
+      "field", "directory");
+}
+
+// Reads "directory", which must be the last field to be read.
+absl::StatusOr<std::string> FinishWithBackupDirectory(const BackupHost& host, JsonFields& fields) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string name, fields.StringOr("directory", ""));
+  REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  return ExistingBackupDirectory(host, name);
+}
+
+template <typename Result>
+absl::StatusOr<Reply> BackupReply(const absl::StatusOr<Result>& result, int status = 200) {
+  if (!result.ok()) return result.status();
+  return Reply{status, BackupResultJson(*result)};
+}
+
+absl::StatusOr<txn::RestoreOptions> RestorePointOf(JsonFields& fields, const Call& call) {
+  txn::RestoreOptions options;
+  options.control = BackupControlOf(call);
+  REPOTXN_ASSIGN_OR_RETURN(options.backup, fields.StringOr("backup", ""));
+  // An LSN may be written as a number.
+  const absl::StatusOr<std::optional<int64_t>> number = fields.OptionalInteger("at");
+  if (number.ok() && !*number) return options;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text,
+                           number.ok() ? absl::StrCat(**number) : fields.String("at"));
+  const absl::StatusOr<PointInTime> point = ParsePointInTime(text, absl::Now());
+  if (!point.ok()) return FieldError(point.status().message(), "at");
+  options.lsn = point->lsn;
+  options.time = point->time;
+  options.incarnation = point->incarnation;
+  return options;
+}
+
+// A node that lags, or whose cluster is down, is still worth backing up.
+Json CatchUpWithCluster(const BackupHost& host) {
+  if (!host.catch_up || host.catch_up()) return Json::array();
+  return Json::array({"this node may lack the newest commits of its cluster"});
+}
+
+// Makes the last few seconds restorable. A failure is a warning, since the older entries may be all
+// that is needed.
+void ArchiveOrWarn(txn::Store& store, Json& warnings) {
+  if (const absl::Status archived = store.backups()->ArchiveNow(); !archived.ok()) {
+    warnings.push_back(
+        absl::StrCat("the newest entries are not in the archive: ", archived.message()));
+  }
+}
+
+Json CatchUpArchive(txn::Store* store, const BackupHost& host) {
+  if (store == nullptr || !store->backups()->Status().is_archiving) return Json::array();
+  Json warnings = CatchUpWithCluster(host);
+  ArchiveOrWarn(*store, warnings);
+  return warnings;
+}
+
+// Whether `name` is the server's --backup-directory itself.
+bool IsBackupRoot(const BackupHost& host, const std::string& name) {
+  const absl::StatusOr<std::string> root = host.paths.Resolve("", "directory");
+  return root.ok() && root == host.paths.Resolve(name, "directory");
+}
+
+absl::StatusOr<txn::BackupVerifyReport> VerifyBackupDirectory(const BackupHost& host,
+                                                              const Call& call,
+                                                              const std::string& name) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, ExistingBackupDirectory(host, name));
+  REPOTXN_ASSIGN_OR_RETURN(txn::BackupVerifyReport report,
+                           txn::VerifyBackups(directory, BackupControlOf(call)));
+  // A copy that stopped early, or a disk that is not mounted, must not pass.
+  if (report.ok() && report.listing.backups.empty()) {
+    report.findings.push_back({".", "the directory holds no backup", {}, {}});
+  }
+  return report;
+}
+
+std::string BackupVerifyError(const absl::StatusOr<txn::BackupVerifyReport>& report) {
+  if (!report.ok()) return std::string(report.status().message());
+  if (report->ok()) return "";
+  const txn::BackupFinding& first = report->findings.front();
+  return absl::StrCat(first.file, ": ", first.problem, "; problems: ", report->findings.size());
+}
+
+Reply RestoredRepositoryReply(const txn::Store& store, const txn::ImportReport& report) {
+  Json notes = Json::array();
+  for (const txn::AdoptionFinding& note : report.notes) {
+    notes.push_back(absl::StrCat(note.path, note.path.empty() ? "" : ": ", note.reason));
+  }
+  return {201,
+          {{"outcome", "committed"},
+           {"path", report.path},
+           {"id", report.id.ToHex()},
+           {"lsn", report.lsn.value()},
+           {"position", PositionText(store.incarnation(), report.lsn)},
+           {"refs", report.refs},
+           {"objects", report.objects},
+           {"notes", notes}}};
+}
+
+Reply WithRestoreSource(Reply reply, const txn::RestoreReport& source) {
+  if (!reply.ok()) return reply;
+  reply.body["source"] = BackupResultJson(source);
+  reply.body["source"].erase("incarnation");  // That of the scratch store.
+  return reply;
+}
+
+absl::StatusOr<Reply> RestoreRepositoryOnOwner(const BackupHost& host, const Call& call,
+                                               const std::string& directory,
+                                               const txn::RepositoryPath& path,
+                                               const txn::RestoreRepositoryOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto repository,
+                           txn::BackedUpRepository::Open(directory, options));
+  Call upload = call;
+  upload.path = "backups/receive";
+  upload.query = {{"path", path.text()}};
+  upload.body.clear();
+  upload.request_id.clear();
+  // The receiver sees only a stream that breaks off.
+  absl::Status read_error;
+  upload.input = [&read_error, source = repository->source()](absl::Span<char> out) {
+    absl::StatusOr<size_t> size = source(out);
+    read_error.Update(size.status());
+    return size;
+  };
+  absl::StatusOr<Reply> reply = host.send_to_owner(upload);
+  REPOTXN_RETURN_IF_ERROR(read_error);
+  REPOTXN_RETURN_IF_ERROR(reply.status());
+  if (reply->status == 404) {
+    return absl::FailedPreconditionError(
+        "the server that commits cannot restore a repository: expected a newer version");
+  }
+  return WithRestoreSource(*std::move(reply), repository->report());
+}
+
+absl::StatusOr<Reply> RestoreOneRepository(txn::Store* store, const BackupHost& host,
+                                           const Call& call, const std::string& directory,
+                                           const txn::RepositoryPath& path,
+                                           const txn::RestoreOptions& point) {
+  const txn::RestoreRepositoryOptions options = {point, host.scratch_directory, call.actor,
+                                                 call.origin};
+  if (host.send_to_owner) {
+    if (store != nullptr) REPOTXN_RETURN_IF_ERROR(txn::CheckRestorePathIsFree(*store, path));
+    return RestoreRepositoryOnOwner(host, call, directory, path, options);
+  }
+  REPOTXN_DCHECK(store != nullptr);
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RestoreRepositoryReport report,
+                           txn::RestoreRepository(*store, directory, path, options));
+  return WithRestoreSource(RestoredRepositoryReply(*store, report.imported), report.source);
+}
+
+absl::Status WithRestoreRemedy(const absl::Status& status) {
+  if (!absl::IsAlreadyExists(status)) return status;
+  return absl::AlreadyExistsError(absl::StrCat(
+      status.message(), "; restore beside it with --to NEW-PATH, or move it away first"));
+}
+
+}  // namespace
+
+absl::StatusOr<Reply> ServeBackupCreate(txn::Store* store, const BackupHost& host,
+                                        const Call& call) {
+  REPOTXN_DCHECK(store != nullptr);
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string name, fields.StringOr("directory", ""));
+  REPOTXN_ASSIGN_OR_RETURN(const bool full, fields.BoolOr("full", false));
+  REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, host.paths.Resolve(name, "directory"));
+  Json warnings = CatchUpWithCluster(host);
+  REPOTXN_ASSIGN_OR_RETURN(
+      Reply reply,
+      BackupReply(store->backups()->Create(directory, {full, BackupControlOf(call)}), 201));
+  if (store->backups()->Status().is_archiving) {
+    // A copy of the directory that is made next then has every entry up to the backup.
+    ArchiveOrWarn(*store, warnings);
+    if (!IsBackupRoot(host, name)) {
+      warnings.push_back("the archive extends only the backups in --backup-directory itself");
+    }
+  }
+  reply.body["directory"] = directory;
+  reply.body["warnings"] = std::move(warnings);
+  return reply;
+}
+
+absl::StatusOr<Reply> ServeBackupList(txn::Store* /*store*/, const BackupHost& host,
+                                      const Call& call) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory,
+                           ExistingBackupDirectory(host, QueryOr(call, "directory", "")));
+  return BackupReply(txn::ListBackups(directory));
+}
+
+absl::StatusOr<Reply> ServeBackupVerify(txn::Store* store, const BackupHost& host,
+                                        const Call& call) {
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string name, fields.StringOr("directory", ""));
+  REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  const auto report = VerifyBackupDirectory(host, call, name);
+  // A run that was cancelled, or turned away by pruning, says nothing about the directory.
+  const bool has_verdict =
+      !absl::IsCancelled(report.status()) && !absl::IsUnavailable(report.status());
+  if (store != nullptr && has_verdict && IsBackupRoot(host, name)) {
+    store->backups()->NoteVerification(BackupVerifyError(report));
+  }
+  return BackupReply(report);
+}
+
+absl::StatusOr<Reply> ServeBackupPrune(txn::Store* store, const BackupHost& host,
+                                       const Call& call) {
+  txn::PruneBackupsOptions options;
+  options.control = BackupControlOf(call);
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
+  REPOTXN_ASSIGN_OR_RETURN(options.dry_run, fields.BoolOr("dry_run", false));
+  REPOTXN_ASSIGN_OR_RETURN(const auto keep, fields.OptionalInteger("keep"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto seconds, fields.OptionalInteger("keep_seconds"));
+  if (keep && (*keep < 1 || *keep > std::numeric_limits<int>::max())) {
+    return FieldError("invalid number of backups: expected a positive number", "keep");
+  }
+  if (seconds && *seconds < 0) {
+    return FieldError("invalid time: expected zero or more seconds", "keep_seconds");
+  }
+  if (keep) options.keep_last = static_cast<int>(*keep);
+  if (seconds) options.keep_since = absl::Now() - absl::Seconds(*seconds);
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FinishWithBackupDirectory(host, fields));
+  // A server that has restarted on an empty disk must not prune the backups of the lost store.
+  if (store != nullptr) REPOTXN_RETURN_IF_ERROR(store->backups()->CheckOwnsDirectory(directory));
+  REPOTXN_ASSIGN_OR_RETURN(Reply reply, BackupReply(txn::PruneBackups(directory, options)));
+  reply.body["dry_run"] = options.dry_run;
+  return reply;
+}
+
+absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& host,
+                                         const Call& call) {
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
+  REPOTXN_ASSIGN_OR_RETURN(txn::RestoreOptions point, RestorePointOf(fields, call));
+  REPOTXN_ASSIGN_OR_RETURN(const auto target, fields.OptionalString("target"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto repository, fields.OptionalString("repository"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto to, fields.OptionalString("to"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FinishWithBackupDirectory(host, fields));
+  if (target.has_value() == repository.has_value() || (to && !repository)) {
+    return FieldError("expected either target, or repository and optionally to", "target");
+  }
+  const Json warnings = CatchUpArchive(store, host);
+  if (target) {
+    const absl::StatusOr<std::string> root = host.paths.Resolve(*target, "target");
+    if (!root.ok()) {
+      return FieldError(absl::StrCat(root.status().message(),
+                                     "; to restore elsewhere, run repotxn without --server"),
+                        "target");
+    }
+    REPOTXN_ASSIGN_OR_RETURN(Reply reply,
+                             BackupReply(txn::RestoreBackup(directory, *root, point), 201));
+    reply.body["target"] = *root;
+    for (const Json& warning : warnings) reply.body["warnings"].push_back(warning);
+    return reply;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(to.value_or(*repository)));
+  point.only_repository = *repository;
+  absl::StatusOr<Reply> reply = RestoreOneRepository(store, host, call, directory, path, point);
+  if (!reply.ok()) return WithRestoreRemedy(reply.status());
+  if (!reply->ok()) return reply;
+  for (const Json& warning : warnings) reply->body["source"]["warnings"].push_back(warning);
+  return reply;
+}
+
+absl::StatusOr<Reply> ServeBackupReceive(txn::Store* store, const BackupHost& /*host*/,
+                                         const Call& call) {
+  REPOTXN_DCHECK(store != nullptr);
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(QueryOr(call, "path", "")));
+  if (!call.input) return absl::InvalidArgumentError("missing request body");
+  const txn::ImportOptions options = {.actor = call.actor,
+                                      .origin = call.origin,
+                                      .progress = call.progress,
+                                      .cancellation = call.cancellation};
+  const auto report = txn::ImportBackedUpRepository(*store, path, call.input, options);
+  if (!report.ok()) return WithRestoreRemedy(report.status());
+  return RestoredRepositoryReply(*store, *report);
+}
+
+}  // namespace repotxn::admin

@@ -1,0 +1,137 @@
+#include "admin/routes/commit_reply.h"
+
+#include <optional>
+#include <string>
+
+#include "absl/strings/cord.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+#include "absl/types/optional.h"
+#include "admin/base/bounded_json.h"
+#include "admin/base/error_json.h"
+#include "admin/base/position.h"
+#include "locks/verdict.h"
+#include "storage/base/checksum.h"
+#include "txn/format/request_stamp.h"
+
+namespace repotxn::admin {
+namespace {
+
+// What a replay finds wrong is the doing of whoever the attempt before lost against: that is told too.
+absl::Status WithConflict(absl::Status status, const absl::Status& previous) {
+  const absl::optional<absl::Cord> payload = previous.GetPayload(locks::kConflictPayloadUrl);
+  if (!status.ok() && payload && !status.GetPayload(locks::kConflictPayloadUrl)) {
+    status.SetPayload(locks::kConflictPayloadUrl, *payload);
+  }
+  return status;
+}
+
+// The call without the spacing and field order of its body. Stored fingerprints depend on this encoding.
+std::string CanonicalRequest(const Call& call) {
+  std::string text;
+  const auto add = [&text](const std::string& field) { absl::StrAppend(&text, field.size(), ":", field); };
+  add(call.method);
+  add(call.path);
+  constexpr size_t kBodyDepthMax = 16;
+  const absl::StatusOr<Json> body = ParseBoundedJson(call.body, kBodyDepthMax);
+  add(body.ok() ? nlohmann::json(*body).dump() : call.body);
+  for (const auto& [name, value] : call.query) {
+    add(name);
+    add(value);
+  }
+  return text;
+}
+
+// Store::Run under the call's request id. Nothing if a different call has committed under that id.
+std::optional<txn::CommitResult> RunCall(txn::Store& store, const Call& call,
+                                         absl::FunctionRef<absl::Status(txn::Transaction&)> body) {
+  txn::RunOptions options;
+  options.begin.request_id = StoredRequestId(call.prefix, call.request_id);
+  options.begin.deadline = call.deadline;
+  const auto attempt = [&](txn::Transaction& transaction) {
+    transaction.SetActor(call.actor, call.origin);
+    return WithConflict(body(transaction), transaction.previous_conflict());
+  };
+  if (call.request_id.empty()) return store.Run(options, attempt);
+  const std::string request = CanonicalRequest(call);
+  options.begin.transaction_id = txn::StampRequest(store.NewTransactionId(), call.request_id, request);
+  txn::CommitResult result = store.Run(options, attempt);
+  if (result.committed() && txn::IsStampOfOtherRequest(result.transaction_id, call.request_id, request)) return std::nullopt;
+  return result;
+}
+
+Reply KeyReusedReply() {
+  txn::CommitResult refused;
+  refused.status = absl::FailedPreconditionError(
+      "Idempotency-Key was already used for a different request: expected the same request or a new key");
+  return ResultReply(refused, 200);
+}
+
+}  // namespace
+
+std::string StoredRequestId(const PathPrefix& prefix, const std::string& request_id) {
+  // The store refuses a longer id, with or without a prefix.
+  constexpr size_t kRequestIdBytesMax = 200;
+  if (prefix.is_whole_store() || request_id.empty() || request_id.size() > kRequestIdBytesMax) return request_id;
+  // Hashed, because the two together may exceed that limit.
+  return absl::StrCat("prefix:", absl::BytesToHexString(storage::Sha256(absl::StrCat(prefix.path(), ":", request_id))));
+}
+
+Reply ResultReply(const txn::CommitResult& result, int committed_status) {
+  Reply reply;
+  reply.status = committed_status;
+  const bool is_unknown = result.outcome == txn::CommitOutcome::kUnknown;
+  if (!result.committed()) {
+    reply =
+        ErrorReply(result.status.ok() ? absl::InternalError("commit failed without an error status")
+                                      : result.status);
+  }
+  if (is_unknown) {
+    const bool waits = absl::IsDeadlineExceeded(result.status) || absl::IsCancelled(result.status);
+    reply.status = waits ? 202 : 503;
+  }
+  reply.body["outcome"] = txn::CommitOutcomeName(result.outcome);
+  if (!result.transaction_id.IsZero()) {
+    reply.body["transaction_id"] = result.transaction_id.ToHex();
+    if (is_unknown) {
+      reply.body["ask"] = absl::StrCat("/api/transactions/", result.transaction_id.ToHex());
+    }
+  }
+  if (result.committed()) reply.body["lsn"] = result.lsn.value();
+  return reply;
+}
+
+Reply Commit(txn::Store& store, const Call& call,
+             absl::FunctionRef<absl::Status(txn::Transaction&)> body, int committed_status) {
+  const std::optional<txn::CommitResult> ran = RunCall(store, call, body);
+  if (!ran) return KeyReusedReply();
+  const txn::CommitResult& result = *ran;
+  Reply reply = ResultReply(result, committed_status);
+  if (result.committed()) {
+    // What changed nothing has seen something, too.
+    const wal::Lsn seen = result.lsn > wal::Lsn::Zero() ? result.lsn : store.committed_lsn();
+    reply.body["position"] = PositionText(store.incarnation(), seen);
+  }
+  return reply;
+}
+
+Reply RunWithRequestId(txn::Store& store, const Call& call, OnRepeat on_repeat, absl::FunctionRef<Reply()> action) {
+  if (call.request_id.empty()) return action();
+  // A body that fails looks the id up without recording it.
+  const auto earlier = RunCall(store, call, [](txn::Transaction&) { return absl::CancelledError(); });
+  if (!earlier) return KeyReusedReply();
+  if (on_repeat == OnRepeat::kReplay && !absl::IsCancelled(earlier->status)) return ResultReply(*earlier, 200);
+  Reply reply = action();
+  // The work is done, so the reply is true whether or not the id can be recorded.
+  if (reply.ok()) RunCall(store, call, [](txn::Transaction&) { return absl::OkStatus(); });
+  return reply;
+}
+
+absl::StatusOr<std::unique_ptr<txn::Transaction>> BeginRead(txn::Store& store, const Call& call) {
+  txn::BeginOptions begin;
+  begin.access = txn::Access::kReadOnly;
+  begin.deadline = call.deadline;
+  return store.Begin(begin);
+}
+
+}  // namespace repotxn::admin

@@ -1,0 +1,83 @@
+#include "admin/routes/node_calls.h"
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "admin/base/json_fields.h"
+#include "services/replica.h"
+#include "storage/status_macros.h"
+#include "txn/consumers.h"
+#include "wal/replicated/sequenced_replicator.h"
+
+namespace repotxn::admin {
+namespace {
+
+Json VerifyFindingsToJson(const std::vector<txn::VerifyFinding>& findings) {
+  Json list = Json::array();
+  for (const txn::VerifyFinding& finding : findings) {
+    Json item;
+    item["check"] = finding.check;
+    SetBytes(item, "subject", finding.subject);
+    SetBytes(item, "text", finding.text);
+    list.push_back(std::move(item));
+  }
+  return list;
+}
+
+// Behind a balancer, the client does not know which node answers.
+Reply ReplyFromThisNode(txn::Store& store, Json body) {
+  if (store.replica() != nullptr) body["node"] = store.replica()->log()->self().plain().text();
+  return {200, std::move(body)};
+}
+
+}  // namespace
+
+Json VerifyReportToJson(const txn::VerifyReport& report) {
+  Json document;
+  document["ok"] = report.is_healthy();
+  document["findings"] = VerifyFindingsToJson(report.findings);
+  document["notes"] = VerifyFindingsToJson(report.notes);
+  Json looked = Json::object();
+  for (const auto& [check, count] : report.examined) looked[check] = count;
+  document["looked_at"] = std::move(looked);
+  return document;
+}
+
+absl::StatusOr<Reply> VerifyNode(const Matched& matched) {
+  const Call& call = matched.call;
+  txn::VerifyOptions options;
+  if (const auto path = call.query.find("repository"); path != call.query.end()) {
+    REPOTXN_ASSIGN_OR_RETURN(options.repository, txn::RepositoryPath::Parse(path->second));
+  }
+  const std::string accept = QueryOr(call, "accept_files", "false");
+  if (accept != "true" && accept != "false") {
+    return FieldError("invalid parameter: expected true or false", "accept_files");
+  }
+  options.accept_files = accept == "true";
+  options.cancellation = call.cancellation;
+  options.progress = call.progress;
+  REPOTXN_ASSIGN_OR_RETURN(const txn::VerifyReport report, matched.store.Verify(options));
+  // Accepted checksums become durable with a checkpoint.
+  if (options.accept_files) REPOTXN_RETURN_IF_ERROR(matched.store.Checkpoint());
+  return ReplyFromThisNode(matched.store, VerifyReportToJson(report));
+}
+
+absl::StatusOr<Reply> ListLogConsumers(const Matched& matched) {
+  Json list = Json::array();
+  for (const txn::ConsumerInfo& consumer : matched.store.ListConsumers()) {
+    list.push_back({{"name", consumer.name},
+                    {"acknowledged_lsn", consumer.acknowledged.value()},
+                    {"dropped", consumer.is_dropped},
+                    {"lag_entries", consumer.lag_entries},
+                    {"lag_bytes", consumer.lag_bytes}});
+  }
+  return ReplyFromThisNode(matched.store, {{"consumers", std::move(list)}});
+}
+
+absl::StatusOr<Reply> DropLogConsumer(const Matched& matched) {
+  REPOTXN_RETURN_IF_ERROR(matched.store.DropConsumer(matched.item));
+  return ReplyFromThisNode(matched.store, {{"ok", true}, {"name", matched.item}});
+}
+
+}  // namespace repotxn::admin

@@ -1,0 +1,73 @@
+#include "bench/support/load.h"
+
+#include <algorithm>
+#include <atomic>
+#include <latch>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "absl/time/clock.h"
+
+namespace repotxn::bench {
+
+LoadResult RunLoad(int threads, absl::Duration duration, const Work& work, int64_t count_max) {
+  std::atomic<int64_t> begun{0};
+  std::atomic<bool> must_stop{false};
+  std::vector<int64_t> done(static_cast<size_t>(threads));
+  std::vector<absl::Status> statuses(static_cast<size_t>(threads));
+  std::latch ready(threads + 1);
+  std::vector<std::thread> running;
+  absl::Time deadline;
+  for (int thread = 0; thread < threads; ++thread) {
+    running.emplace_back([&, thread] {
+      ready.arrive_and_wait();
+      const auto index = static_cast<size_t>(thread);
+      int64_t number = 0;
+      while (!must_stop && absl::Now() < deadline && begun.fetch_add(1) < count_max) {
+        statuses[index] = work(thread, number++);
+        if (!statuses[index].ok()) must_stop = true;
+      }
+      done[index] = number;
+    });
+  }
+  const absl::Time start = absl::Now();
+  deadline = start + duration;
+  ready.arrive_and_wait();
+  for (std::thread& thread : running) thread.join();
+  LoadResult result{.done = 0, .elapsed = absl::Now() - start};
+  for (const absl::Status& status : statuses) result.status.Update(status);
+  for (const int64_t number : done) result.done += number;
+  const auto [fewest, most] = std::minmax_element(done.begin(), done.end());
+  result.fewest = *fewest;
+  result.most = *most;
+  return result;
+}
+
+absl::Status WarmUp(int threads, const Work& work) {
+  return RunLoad(threads, absl::Milliseconds(100), work).status;
+}
+
+void AddTo(LoadResult* result, const std::function<absl::Status()>& last) {
+  if (!result->status.ok()) return;
+  const absl::Time start = absl::Now();
+  result->status = last();
+  result->elapsed += absl::Now() - start;
+}
+
+void Register(const std::string& name, Measure measure) {
+  const auto run = [measure = std::move(measure)](benchmark::State& state) {
+    for (auto _ : state) {
+      const LoadResult result = measure(state);
+      if (!result.status.ok()) return state.SkipWithError(result.status.ToString().c_str());
+      state.SetIterationTime(absl::ToDoubleSeconds(result.elapsed));
+      state.SetItemsProcessed(result.done);
+    }
+  };
+  benchmark::RegisterBenchmark(name.c_str(), run)
+      ->Iterations(1)
+      ->UseManualTime()
+      ->Unit(benchmark::kMillisecond);
+}
+
+}  // namespace repotxn::bench

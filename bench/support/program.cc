@@ -1,0 +1,43 @@
+#include "bench/support/program.h"
+
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+
+#include "absl/strings/str_cat.h"
+#include "storage/log.h"
+
+namespace repotxn::bench {
+
+std::string Program::Directory(absl::string_view name) const {
+  return absl::StrCat(options_.directory, "/", name);
+}
+
+absl::Duration Program::Length(double full, double quick) const {
+  return absl::Seconds(options_.seconds > 0 ? options_.seconds : options_.quick ? quick : full);
+}
+
+Options OptionsOfProgram(int* argc, char** argv, bool needs_directory) {
+  Options options = ParseOptions(argc, argv);
+  if (needs_directory && options.directory.empty()) {
+    std::fprintf(stderr, "%s: give --dir DIR on a journaled file system\n",
+                 program_invocation_short_name);
+    std::exit(2);
+  }
+  storage::SetLogLevel(storage::LogLevel::kError);
+  return options;
+}
+
+int RunProgram(Program* program, const Options& options) {
+  const auto fail = [](const absl::Status& status) {
+    std::fprintf(stderr, "%s: %s\n", program_invocation_short_name, status.ToString().c_str());
+    return 1;
+  };
+  const auto questions = program->Prepare();
+  if (!questions.ok()) return fail(questions.status());
+  const int code = RunRounds(options, *questions);
+  const absl::Status finished = program->Finish();
+  return finished.ok() ? code : fail(finished);
+}
+
+}  // namespace repotxn::bench

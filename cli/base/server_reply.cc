@@ -1,0 +1,95 @@
+#include "cli/base/server_reply.h"
+
+#include <array>
+#include <string>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/cord.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "admin/base/bounded_json.h"
+#include "admin/base/error_json.h"
+
+namespace repotxn::cli {
+namespace {
+
+constexpr size_t kAnswerDepthMax = 32;
+constexpr size_t kQuotedResponseBytesMax = 400;
+constexpr absl::string_view kUnknownOutcomePayload = "repotxn/outcome";
+
+// Parts of the plain-text 503 responses with which a server turns a request away unserved.
+constexpr std::array<absl::string_view, 6> kTurnedAwayTexts = {
+    "the server is stopping", "too many requests of this kind", "no thread is available",
+    "nothing was written",    "not a member of the cluster",    ", try again\n"};
+
+bool MayChangeStore(const admin::Call& call) {
+  if (call.path == "verify") return call.query.contains("accept_files");
+  return call.method != "GET" && call.path != "cluster/verify" && call.path != "backups/verify";
+}
+
+// The title of an HTML page, or else the start of the text.
+std::string QuoteResponse(absl::string_view text) {
+  if (const size_t title = text.find("<title>"); title != absl::string_view::npos) {
+    text.remove_prefix(title + std::size("<title>") - 1);
+    text = text.substr(0, text.find('<'));
+  }
+  text = absl::StripAsciiWhitespace(text).substr(0, kQuotedResponseBytesMax);
+  return text.empty() ? "no reason given" : std::string(text);
+}
+
+// Gateways have JSON errors too, but not of this shape.
+bool HasServerError(const admin::Json& body) {
+  const admin::Json error = body.value("error", admin::Json());
+  return error.is_object() && error.value("code", admin::Json()).is_string() &&
+         error.contains("detail");
+}
+
+}  // namespace
+
+absl::StatusOr<admin::Reply> InterpretResponse(const admin::Call& call, int status,
+                                               absl::string_view body) {
+  absl::StatusOr<admin::Json> json = admin::ParseBoundedJson(body, kAnswerDepthMax);
+  if (json.ok() && json->is_object() &&
+      (status < 300 || HasServerError(*json) || json->contains("outcome") ||
+       (status < 500 && json->contains("error")))) {
+    return admin::Reply{status, *std::move(json)};
+  }
+  const std::string text =
+      !json.ok() && absl::StartsWith(body, "{")
+          ? absl::StrCat("cannot read the server's response: ", json.status().message())
+          : QuoteResponse(body);
+  const bool is_turned_away = status == 503 && absl::c_any_of(kTurnedAwayTexts, [&](auto part) {
+                                return absl::StrContains(body, part);
+                              });
+  // 408 and 499 are timeouts of a proxy.
+  const bool is_refusal = status >= 300 && status < 499 && status != 408;
+  if (!is_refusal && !is_turned_away) {
+    return NoReplyError(call, absl::StrCat("HTTP status ", status, ": ", text));
+  }
+  const absl::StatusCode code = status == 401   ? absl::StatusCode::kUnauthenticated
+                                : status == 403 ? absl::StatusCode::kPermissionDenied
+                                                : absl::StatusCode::kUnavailable;
+  return admin::Reply{status, admin::ErrorReply(absl::Status(code, text)).body};
+}
+
+absl::Status NoReplyError(const admin::Call& call, absl::string_view cause) {
+  absl::Status error =
+      call.cancellation.stop_requested()
+          ? absl::CancelledError("stopped waiting for the server")
+          : absl::UnavailableError(absl::StrCat("no response from the server: ", cause));
+  if (!MayChangeStore(call)) return error;
+  error = absl::UnavailableError(
+      absl::StrCat(error.message(), "; the command may have taken effect: ",
+                   call.request_id.empty() ? "check before you repeat it"
+                                           : "repeat it with the same request id"));
+  error.SetPayload(kUnknownOutcomePayload, absl::Cord("unknown"));
+  return error;
+}
+
+bool IsOutcomeUnknown(const absl::Status& error) {
+  return error.GetPayload(kUnknownOutcomePayload).has_value();
+}
+
+}  // namespace repotxn::cli

@@ -1,0 +1,527 @@
+#include "cli/verbs/admin_verbs.h"
+
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "cli/verbs/verb_groups.h"
+#include "storage/object_id.h"
+#include "storage/ref_format.h"
+#include "storage/status_macros.h"
+#include "storage/text/setting_value.h"
+#include "txn/housekeeping_plan.h"
+#include "txn/repository_path.h"
+
+namespace repotxn::cli {
+namespace {
+
+using admin::Call;
+using admin::Json;
+using Arguments = AdminArguments;
+using CallOr = absl::StatusOr<Call>;
+
+constexpr int64_t kGraceDaysMax = 36'500;
+
+std::string Body(const Json& json) { return admin::JsonText(json); }
+
+// Bytes as a field of a body: what is not UTF-8 travels as hex.
+Json BytesField(const std::string& name, const std::string& bytes) {
+  Json field;
+  admin::SetBytes(field, name, bytes);
+  if (field.contains(name + "_hex")) field.erase(name);
+  return field;
+}
+
+// Copies options that were given into the query.
+void Query(const Arguments& arguments, const std::vector<std::string>& names, Call& call) {
+  for (const std::string& name : names) {
+    const auto found = arguments.options.find(name);
+    if (found != arguments.options.end()) call.query[name] = found->second;
+  }
+}
+
+Call Of(const std::string& method, const std::string& path, const Arguments& arguments) {
+  Call call;
+  call.method = method;
+  call.path = path;
+  call.request_id = arguments.Option("request-id");
+  return call;
+}
+
+std::string Repository(const Arguments& arguments, absl::string_view part = "") {
+  return absl::StrCat("repositories/", arguments.Operand(0), part.empty() ? "" : "/-/", part);
+}
+
+CallOr RepoCreate(const Arguments& a) {
+  Call call = Of("POST", "repositories", a);
+  Json body = {{"path", a.Operand(0)}};
+  if (a.options.count("object-format") > 0) body["format"] = a.Option("object-format");
+  if (a.options.count("head") > 0) body["head"] = a.Option("head");
+  if (a.options.count("ref-format") > 0) body["ref_format"] = a.Option("ref-format");
+  call.body = Body(body);
+  return call;
+}
+CallOr RepoList(const Arguments& a) {
+  Call call = Of("GET", "repositories", a);
+  Query(a, {"prefix", "after", "limit"}, call);
+  return call;
+}
+CallOr RepoShow(const Arguments& a) { return Of("GET", Repository(a), a); }
+CallOr RepoDelete(const Arguments& a) { return Of("DELETE", Repository(a), a); }
+CallOr RepoUndelete(const Arguments& a) {
+  Call call = Of("POST", "undelete", a);
+  call.body = Body({{"id", a.Operand(0)}, {"path", a.Operand(1)}});
+  return call;
+}
+CallOr RepoDeleted(const Arguments& a) { return Of("GET", "deleted", a); }
+CallOr RepoPurge(const Arguments& a) {
+  Call call = Of("POST", "purge", a);
+  call.body = Body({{"repository", a.Operand(0)}});
+  return call;
+}
+CallOr RepoMove(const Arguments& a) {
+  Call call = Of("POST", Repository(a, "move"), a);
+  call.body = Body({{"to", a.Operand(1)}});
+  return call;
+}
+CallOr RepoReadOnly(const Arguments& a) {
+  if (a.operands.size() < 2) return Of("GET", Repository(a, "read-only"), a);
+  Call call = Of("PUT", Repository(a, "read-only"), a);
+  // The route refuses any other word.
+  const bool is_state = a.Operand(1) == "on" || a.Operand(1) == "off";
+  call.body = Body({{"read_only", is_state ? Json(a.Operand(1) == "on") : Json()}});
+  return call;
+}
+CallOr RepoFork(const Arguments& a) {
+  Call call = Of("POST", Repository(a, "fork"), a);
+  Json body = {{"path", a.Operand(1)}};
+  if (a.options.count("ref-format") > 0) body["ref_format"] = a.Option("ref-format");
+  call.body = Body(body);
+  return call;
+}
+CallOr RepoMigrate(const Arguments& a) {
+  if (a.options.count("ref-format") == 0) {
+    return absl::InvalidArgumentError("repo migrate needs --ref-format files or --ref-format reftable");
+  }
+  Call call = Of("POST", Repository(a, "migrate"), a);
+  call.body = Body({{"ref_format", a.Option("ref-format")}});
+  return call;
+}
+std::string MigrateHeading(const Json& body) {
+  return body.value("changed", true) ? "" : "the repository already has this ref format; nothing changed\n";
+}
+CallOr RepoPool(const Arguments& a) {
+  Call call = Of("POST", Repository(a, "pool"), a);
+  call.body = Body({{"path", a.Operand(1)}});
+  return call;
+}
+CallOr RepoLink(const Arguments& a) {
+  Call call = Of("POST", Repository(a, "alternates"), a);
+  call.body = Body({{"pool", a.Operand(1)}});
+  return call;
+}
+CallOr RepoUnlink(const Arguments& a) {
+  Call call = Of("DELETE", Repository(a, "alternates"), a);
+  call.query["pool"] = a.Operand(1);
+  return call;
+}
+
+// Address of a ref of a repository.
+CallOr RefCall(const std::string& method, const Arguments& a) {
+  if (!absl::StartsWith(a.Operand(1), "refs/")) {
+    return absl::InvalidArgumentError(
+        "invalid ref name: expected a full name such as refs/heads/main");
+  }
+  return Of(method, Repository(a, a.Operand(1)), a);
+}
+// "value" and, from --old, "expected".
+std::string ValueBody(const std::string& value, const Arguments& a) {
+  Json body = {{"value", value}};
+  if (a.options.count("old") > 0) body["expected"] = a.Option("old");
+  return Body(body);
+}
+CallOr RefsList(const Arguments& a) {
+  Call call = Of("GET", Repository(a, "refs"), a);
+  Query(a, {"prefix", "after", "limit"}, call);
+  return call;
+}
+CallOr RefsGet(const Arguments& a) { return RefCall("GET", a); }
+CallOr RefsSet(const Arguments& a) {
+  REPOTXN_ASSIGN_OR_RETURN(Call call, RefCall("PUT", a));
+  call.body = ValueBody(a.Operand(2), a);
+  return call;
+}
+CallOr RefsDelete(const Arguments& a) {
+  REPOTXN_ASSIGN_OR_RETURN(Call call, RefCall("DELETE", a));
+  if (a.options.count("old") > 0) call.query["expected"] = a.Option("old");
+  return call;
+}
+CallOr HeadGet(const Arguments& a) { return Of("GET", Repository(a, "head"), a); }
+CallOr HeadSet(const Arguments& a) {
+  Call call = Of("PUT", Repository(a, "head"), a);
+  const std::string& value = a.operands[1];
+  call.body = ValueBody(absl::StartsWith(value, "refs/") ? "ref: " + value : value, a);
+  return call;
+}
+
+// Address of a file of a repository.
+Call FileCall(const std::string& method, const Arguments& a) {
+  return Of(method, Repository(a, absl::StrCat("files/", a.Operand(1))), a);
+}
+CallOr FileList(const Arguments& a) {
+  Call call = Of("GET", Repository(a, "files"), a);
+  if (a.operands.size() > 1) call.query["below"] = a.Operand(1);
+  return call;
+}
+CallOr FileGet(const Arguments& a) { return FileCall("GET", a); }
+CallOr FilePut(const Arguments& a) {
+  if ((a.operands.size() > 2) == (a.options.count(std::string(kContentOf)) > 0)) {
+    return absl::InvalidArgumentError("file put needs exactly one of CONTENT and --content-of LOCAL-FILE");
+  }
+  Call call = FileCall("PUT", a);
+  Json body = BytesField("content", a.Operand(2));
+  if (a.options.count("mode") > 0) body["mode"] = a.Option("mode");
+  call.body = Body(body);
+  return call;
+}
+CallOr FileDelete(const Arguments& a) { return FileCall("DELETE", a); }
+
+CallOr GroupList(const Arguments& a) {
+  return Of("GET", a.operands.empty() ? "groups" : "groups/" + a.Operand(0), a);
+}
+CallOr GroupRemove(const Arguments& a) { return Of("DELETE", "groups/" + a.Operand(0), a); }
+
+// Keys of the store, of --partition N, or of --repository PATH.
+CallOr KeyCall(const std::string& method, const Arguments& a) {
+  const bool of_partition = a.options.count("partition") > 0;
+  const bool of_repository = a.options.count("repository") > 0;
+  if (of_partition && of_repository) {
+    return absl::InvalidArgumentError("--partition and --repository are mutually exclusive");
+  }
+  std::string path = "keys";
+  if (of_partition) path = absl::StrCat("partitions/", a.Option("partition"), "/-/keys");
+  if (of_repository) path = absl::StrCat("repositories/", a.Option("repository"), "/-/keys");
+  Call call = Of(method, path, a);
+  if (!a.operands.empty()) call.query["key"] = a.Operand(0);
+  return call;
+}
+CallOr KeyGet(const Arguments& a) { return KeyCall("GET", a); }
+CallOr KeyPut(const Arguments& a) {
+  REPOTXN_ASSIGN_OR_RETURN(Call call, KeyCall("PUT", a));
+  call.body = Body(BytesField("value", a.Operand(1)));
+  return call;
+}
+CallOr KeyDelete(const Arguments& a) { return KeyCall("DELETE", a); }
+CallOr KeyList(const Arguments& a) {
+  REPOTXN_ASSIGN_OR_RETURN(Call call, KeyCall("GET", a));
+  Query(a, {"first", "end", "limit"}, call);
+  return call;
+}
+CallOr OutcomeCall(const Arguments& a) {
+  const bool by_request = a.options.count("request") > 0;
+  if (by_request == !a.operands.empty()) {
+    return absl::InvalidArgumentError("outcome takes a transaction id, or --request and --issued-at");
+  }
+  if (!by_request) return Of("GET", "transactions/" + a.Operand(0), a);
+  Call call = Of("GET", "requests", a);
+  call.query = {{"id", a.Option("request")}, {"issued_at", a.Option("issued-at")}};
+  return call;
+}
+
+// "now", or a time such as 36h, 90m or 14d; in seconds.
+absl::StatusOr<int64_t> ReadGrace(const std::string& text) {
+  if (absl::EqualsIgnoreCase(text, "now")) return 0;
+  const absl::StatusOr<absl::Duration> grace =
+      storage::ParseTimeSpan(text, absl::Hours(24) * kGraceDaysMax, storage::BareNumber::kRefused);
+  if (grace.ok()) return absl::ToInt64Seconds(absl::Ceil(*grace, absl::Seconds(1)));
+  return absl::InvalidArgumentError(
+      absl::StrCat("invalid value for --expire: ", grace.status().message(), ", or now"));
+}
+// Housekeeping of one repository, or of all.
+Call HousekeepingCall(const std::string& method, const Arguments& a) {
+  return Of(method, a.operands.empty() ? "housekeeping" : Repository(a, "housekeeping"), a);
+}
+CallOr HousekeepingPlan(const Arguments& a) {
+  Call call = HousekeepingCall("GET", a);
+  if (a.operands.empty()) call.query["look"] = "true";
+  return call;
+}
+CallOr HousekeepingStatus(const Arguments& a) { return HousekeepingCall("GET", a); }
+std::string PauseHeading(const Json& body) {
+  const bool is_paused = body.value("status", body).value("paused", false);
+  return is_paused ? "housekeeping is paused; `housekeeping resume` restarts it\n" : "";
+}
+CallOr HousekeepingRun(const Arguments& a) {
+  Json body = Json::object();
+  if (a.operands.empty()) body["run"] = true;
+  if (a.options.count("all") > 0) body["all"] = true;
+  if (a.options.count("task") > 0) {
+    if (body.contains("all")) {
+      return absl::InvalidArgumentError("--all and --task are mutually exclusive");
+    }
+    const std::vector<std::string> tasks = absl::StrSplit(a.Option("task"), ',');
+    for (const std::string& task : tasks) REPOTXN_RETURN_IF_ERROR(txn::ParseHousekeepingTask(task).status());
+    body["tasks"] = tasks;
+  }
+  if (a.options.count("expire") > 0) {
+    REPOTXN_ASSIGN_OR_RETURN(body["grace_seconds"], ReadGrace(a.Option("expire")));
+  }
+  Call call = HousekeepingCall("POST", a);
+  call.body = Body(body);
+  return call;
+}
+CallOr PauseCall(const Arguments& a, bool is_paused) {
+  Call call = Of("POST", "housekeeping", a);
+  call.body = Body({{"paused", is_paused}});
+  return call;
+}
+CallOr HousekeepingPause(const Arguments& a) { return PauseCall(a, true); }
+CallOr HousekeepingResume(const Arguments& a) { return PauseCall(a, false); }
+
+Call ScrubCall(const std::string& method, const Arguments& a) {
+  Call call = Of(method, "scrub", a);
+  if (!a.operands.empty()) call.query["repository"] = a.Operand(0);
+  return call;
+}
+CallOr ScrubRun(const Arguments& a) { return ScrubCall("POST", a); }
+CallOr ScrubStatus(const Arguments& a) { return ScrubCall("GET", a); }
+
+// Nodes of a replicated store; only a server knows them.
+CallOr ClusterStatus(const Arguments& a) { return Of("GET", "cluster/status", a); }
+CallOr ClusterMembers(const Arguments& a) { return Of("GET", "cluster", a); }
+CallOr ClusterTransfer(const Arguments& a) {
+  Call call = Of("POST", "cluster/transfer", a);
+  call.body = Body({{"to", a.Operand(0)}});
+  return call;
+}
+// Nodes that are gone for good.
+Json WithoutNodes(const Arguments& a) {
+  Json body = Json::object();
+  if (a.options.count("without") > 0) body["without"] = std::vector<std::string>(absl::StrSplit(a.Option("without"), ','));
+  return body;
+}
+CallOr ClusterRestore(const Arguments& a) {
+  Call call = Of("POST", "cluster/restore", a);
+  call.body = Body(WithoutNodes(a));
+  return call;
+}
+CallOr ClusterAcceptLoss(const Arguments& a) {
+  Call call = Of("POST", "cluster/accept-loss", a);
+  Json body = WithoutNodes(a);
+  if (a.options.count("confirm") > 0) body["confirm"] = a.Option("confirm");
+  call.body = Body(body);
+  return call;
+}
+CallOr ClusterVerify(const Arguments& a) { return Of("POST", "cluster/verify", a); }
+CallOr ClusterRepair(const Arguments& a) {
+  Call call = Of("POST", "cluster/repair", a);
+  Json body = {{"node", a.Operand(0)}};
+  if (a.options.count("from") > 0) body["from"] = a.Option("from");
+  call.body = Body(body);
+  return call;
+}
+Call MemberCall(const std::string& verb, const Arguments& a, Json more = Json::object()) {
+  Call call = Of("POST", absl::StrCat("cluster/", verb), a);
+  more["node"] = a.Operand(0);
+  call.body = Body(more);
+  return call;
+}
+CallOr ClusterAdd(const Arguments& a) {
+  Json addresses = Json::object();
+  for (const char* const name : {"peer", "url"}) {
+    if (a.options.count(name) > 0) addresses[name] = a.Option(name);
+  }
+  return MemberCall("add", a, addresses);
+}
+CallOr ClusterRemove(const Arguments& a) { return MemberCall("remove", a); }
+CallOr ClusterReplace(const Arguments& a) {
+  return MemberCall("replace", a, {{"by", a.Operand(a.operands.size() - 1)}});
+}
+CallOr ClusterDrain(const Arguments& a) { return MemberCall("drain", a); }
+CallOr ClusterUndrain(const Arguments& a) { return MemberCall("undrain", a); }
+
+bool IsPath(const std::string& operand) { return absl::EndsWith(operand, "PATH"); }
+
+// A repository path as it stands in a URL.
+absl::StatusOr<std::string> ReadPath(const std::string& text) {
+  const auto path = txn::RepositoryPath::ParseUrl(text);
+  if (path.ok()) return path->text();
+  return absl::InvalidArgumentError(
+      absl::StrCat("invalid repository path: ", text, ": ", path.status().message()));
+}
+
+absl::Status CheckOption(const std::string& name, std::string& value) {
+  int number = 0;
+  if (name == "object-format" && !ParseObjectFormat(value).ok()) {
+    return absl::InvalidArgumentError("invalid value for --object-format: expected sha1 or sha256");
+  }
+  if (name == "ref-format" && !ParseRefFormat(absl::AsciiStrToLower(value)).ok()) {
+    return absl::InvalidArgumentError("invalid value for --ref-format: expected files or reftable");
+  }
+  if (name == "limit" && (!absl::SimpleAtoi(value, &number) || number < 1)) {
+    return absl::InvalidArgumentError("invalid value for --limit: expected a positive number");
+  }
+  if (name == "repository") {
+    REPOTXN_ASSIGN_OR_RETURN(value, ReadPath(value));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+std::string AdminArguments::Operand(size_t index) const {
+  return index < operands.size() ? operands[index] : "";
+}
+std::string AdminArguments::Option(const std::string& name) const {
+  const auto found = options.find(name);
+  return found == options.end() ? "" : found->second;
+}
+
+VerbGroup BasicVerbs() {
+  const std::string id = "request-id";
+  std::vector<AdminVerb> verbs = {
+      {{{"repo", "create"}, "create a repository and its parent groups",
+        {"PATH"}, 1, {"object-format", "ref-format", "head", id}}, RepoCreate, "", {}, ""},
+      {{{"repo", "list"}, "list repositories: id, object format, path",
+        {}, 0, {"prefix", "after", "limit"}},
+       RepoList, "repositories", {"id", "format", "path"}, "after"},
+      {{{"repo", "show"}, "show a repository: id, formats, partition, HEAD, links, refs",
+        {"PATH"}, 1, {}}, RepoShow, "", {"id", "path"}, ""},
+      {{{"repo", "delete"}, "delete a repository and free its path; prints the id for undelete",
+        {"PATH"}, 1, {id}}, RepoDelete, "", {}, ""},
+      {{{"repo", "undelete"}, "restore a deleted repository; `repo deleted` lists the ids",
+        {"ID", "PATH"}, 2, {id}}, RepoUndelete, "", {}, ""},
+      {{{"repo", "deleted"}, "list the deleted repositories that can still be restored",
+        {}, 0, {}}, RepoDeleted, "repositories", {"id", "path"}, ""},
+      {{{"repo", "purge"},
+        "permanently remove a deleted repository, given by id or former path, and free its space",
+        {"ID"}, 1, {id}}, RepoPurge, "", {}, ""},
+      {{{"repo", "move"}, "rename a repository",
+        {"PATH", "NEW-PATH"}, 2, {id}}, RepoMove, "", {}, ""},
+      {{{"repo", "read-only"}, "show or set whether a repository refuses all changes",
+        {"PATH", "on|off"}, 1, {id}}, RepoReadOnly, "", {}, ""},
+      {{{"repo", "fork"}, "create NEW-PATH with the refs of PATH, borrowing its objects",
+        {"PATH", "NEW-PATH"}, 2, {"ref-format", id}}, RepoFork, "", {}, ""},
+      {{{"repo", "migrate"}, "convert a repository's refs to --ref-format; pushes and fetches continue",
+        {"PATH"}, 1, {"ref-format", id}}, RepoMigrate, "", {}, ""},
+      {{{"repo", "pool"}, "create a pool with all objects of PATH, and link PATH to it",
+        {"PATH", "POOL-PATH"}, 2, {id}}, RepoPool, "", {}, ""},
+      {{{"repo", "link"}, "borrow the objects of a pool",
+        {"PATH", "POOL-PATH"}, 2, {id}}, RepoLink, "", {}, ""},
+      {{{"repo", "unlink"}, "copy the borrowed objects and stop borrowing from the pool",
+        {"PATH", "POOL-PATH"}, 2, {id}}, RepoUnlink, "", {}, ""},
+      {{{"refs", "list"}, "list refs: value, name",
+        {"PATH"}, 1, {"prefix", "after", "limit"}}, RefsList, "refs", {"value", "name"}, "after"},
+      {{{"refs", "get"}, "show a ref", {"PATH", "NAME"}, 2, {}}, RefsGet, "", {}, ""},
+      {{{"refs", "set"}, "set a ref; VALUE is an object id, 'ref: NAME', or 'absent'",
+        {"PATH", "NAME", "VALUE"}, 3, {"old", id}}, RefsSet, "", {}, ""},
+      {{{"refs", "delete"}, "delete a ref",
+        {"PATH", "NAME"}, 2, {"old", id}}, RefsDelete, "", {}, ""},
+      {{{"head", "get"}, "show HEAD", {"PATH"}, 1, {}}, HeadGet, "", {}, ""},
+      {{{"head", "set"}, "point HEAD at a ref or an object id",
+        {"PATH", "TARGET"}, 2, {"old", id}}, HeadSet, "", {}, ""},
+      {{{"file", "list"}, "list files other than refs and objects, such as config and hooks",
+        {"PATH", "DIRECTORY"}, 1, {}}, FileList, "entries", {"name"}, ""},
+      {{{"file", "get"}, "print a file's exact content",
+        {"PATH", "FILE"}, 2, {}}, FileGet, "", {}, "", "content"},
+      {{{"file", "put"}, "write a file from CONTENT or --content-of",
+        {"PATH", "FILE", "CONTENT"}, 2, {std::string(kContentOf), "mode", id}},
+       FilePut, "", {}, ""},
+      {{{"file", "delete"}, "delete a file", {"PATH", "FILE"}, 2, {id}}, FileDelete, "", {}, ""},
+      {{{"group", "list"}, "list the groups and repositories in a group",
+        {"GROUP"}, 0, {}}, GroupList, "entries", {"kind", "name"}, ""},
+      {{{"group", "remove"}, "remove an empty group", {"GROUP"}, 1, {id}}, GroupRemove, "", {}, ""},
+      {{{"key", "get"}, "show a key of the store, a partition or a repository",
+        {"KEY"}, 1, {"partition", "repository"}}, KeyGet, "", {}, ""},
+      {{{"key", "put"}, "set a key",
+        {"KEY", "VALUE"}, 2, {"partition", "repository", id}}, KeyPut, "", {}, ""},
+      {{{"key", "delete"}, "delete a key",
+        {"KEY"}, 1, {"partition", "repository", id}}, KeyDelete, "", {}, ""},
+      {{{"key", "list"}, "list keys and their values",
+        {}, 0, {"partition", "repository", "first", "end", "limit"}},
+       KeyList, "keys", {"key", "value"}, "first"},
+      {{{"housekeeping", "plan"}, "show the tasks that one or all repositories need, and why",
+        {"PATH"}, 0, {}}, HousekeepingPlan, "plan", {"path", "task", "reason"}, ""},
+      {{{"housekeeping", "run"}, "run the needed tasks, all tasks, or the named ones",
+        {"PATH"}, 0, {"all", "task", "expire"}},
+       HousekeepingRun, "tasks", {"path", "task", "outcome", "message"}, ""},
+      {{{"housekeeping", "status"}, "show pending and running tasks and the last result of each",
+        {"PATH"}, 0, {}},
+       HousekeepingStatus, "/status/tasks", {"path", "task", "outcome", "started_at", "needed_since", "reason", "message"}, ""},
+      {{{"housekeeping", "pause"}, "pause background tasks until resume; a single node also resumes at a restart",
+        {}, 0, {}}, HousekeepingPause, "", {}, ""},
+      {{{"housekeeping", "resume"}, "resume background tasks",
+        {}, 0, {}}, HousekeepingResume, "", {}, ""},
+      {{{"scrub", "run"}, "verify checksums now; a cluster node also repairs itself from its peers",
+        {"PATH"}, 0, {}}, ScrubRun, "", {}, "", "summary"},
+      {{{"scrub", "status"}, "show known damage and the time of the last verification",
+        {"PATH"}, 0, {}}, ScrubStatus, "", {}, "", "summary"},
+      {{{"cluster", "status"}, "show current risks and the state of each node and of the log",
+        {}, 0, {}},
+       ClusterStatus, "", {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries", "format_level"}, ""},
+      {{{"cluster", "members"}, "list the nodes, their liveness and progress, and the log owner",
+        {}, 0, {}},
+       ClusterMembers, "members", {"name", "role", "alive", "applied_lsn", "lag", "url"}, ""},
+      {{{"cluster", "transfer"}, "transfer log ownership to NODE without failing pushes",
+        {"NODE"}, 1, {}}, ClusterTransfer, "", {}, ""},
+      {{{"cluster", "add"}, "add a running node as a member once it has caught up",
+        {"NODE"}, 1, {"peer", "url"}}, ClusterAdd, "", {}, ""},
+      {{{"cluster", "remove"}, "remove a member; it can then be stopped",
+        {"NODE"}, 1, {}}, ClusterRemove, "", {}, ""},
+      {{{"cluster", "replace"},
+        "remove NODE and add NEW-NODE in one step; omit NEW-NODE if NODE has a new disk",
+        {"NODE", "NEW-NODE"}, 1, {}}, ClusterReplace, "", {}, ""},
+      {{{"cluster", "drain"}, "forbid log ownership; reports whether NODE can be stopped",
+        {"NODE"}, 1, {}}, ClusterDrain, "", {}, ""},
+      {{{"cluster", "undrain"}, "allow log ownership again",
+        {"NODE"}, 1, {}}, ClusterUndrain, "", {}, ""},
+      {{{"cluster", "restore"}, "update etcd from the nodes after it was restored from a backup",
+        {}, 0, {"without"}}, ClusterRestore, "", {}, ""},
+      {{{"cluster", "accept-loss"},
+        "continue without permanently lost nodes and the data only they had",
+        {}, 0, {"without", "confirm"}}, ClusterAcceptLoss, "", {}, "", "summary"},
+      {{{"cluster", "verify"}, "compare all nodes; reports the first file that differs, and where",
+        {}, 0, {}}, ClusterVerify, "", {}, "", "summary"},
+      {{{"cluster", "repair"}, "rebuild NODE from another node's store, copying only what differs",
+        {"NODE"}, 1, {"from"}}, ClusterRepair, "", {}, ""},
+      {{{"outcome"},
+        "show the outcome of a transaction or request; an id reported as not committed can no longer commit",
+        {"ID"}, 0, {"request", "issued-at"}}, OutcomeCall, "", {}, ""},
+  };
+  for (AdminVerb& verb : verbs) {
+    if (verb.call == HousekeepingStatus) verb.heading = PauseHeading;
+    if (verb.call == RepoMigrate) verb.heading = MigrateHeading;
+  }
+  return {std::move(verbs)};
+}
+
+const AdminVerb* FindAdminVerb(const std::vector<std::string>& words) {
+  for (const AdminVerb& verb : AdminVerbs()) {
+    if (verb.Starts(words)) return &verb;
+  }
+  return nullptr;
+}
+
+absl::StatusOr<AdminArguments> ReadAdminArguments(
+    const AdminVerb& verb, const std::vector<std::string>& words,
+    const std::map<std::string, std::string>& options) {
+  AdminArguments arguments;
+  arguments.operands.assign(words.begin() + static_cast<std::ptrdiff_t>(verb.words.size()),
+                            words.end());
+  REPOTXN_RETURN_IF_ERROR(verb.Check(arguments.operands, options));
+  for (size_t i = 0; i < arguments.operands.size(); ++i) {
+    if (!IsPath(verb.operands[i])) continue;
+    REPOTXN_ASSIGN_OR_RETURN(arguments.operands[i], ReadPath(arguments.operands[i]));
+  }
+  arguments.options = options;
+  for (auto& [option, value] : arguments.options) {
+    REPOTXN_RETURN_IF_ERROR(CheckOption(option, value));
+  }
+  return arguments;
+}
+
+}  // namespace repotxn::cli

@@ -1,0 +1,79 @@
+// The verbs of `repotxn` that are calls of the administration (admin/routes/admin_api.h): the same on a store
+// that is opened for the length of one command (--store) and on a server (--server).
+//
+// A table: words, operands and options of each verb, the call that it becomes, and which columns of
+// the answer people are shown. With --json they get the answer itself.
+//
+// Pure. Thread-compatible.
+#ifndef REPOTXN_CLI_ADMIN_VERBS_H_
+#define REPOTXN_CLI_ADMIN_VERBS_H_
+
+#include <cstdint>
+#include <map>
+#include <ostream>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "admin/base/call.h"
+#include "cli/base/verb_syntax.h"
+
+namespace repotxn::cli {
+
+// Names a local file whose content stands for the last operand; whoever runs the verb reads it.
+inline constexpr absl::string_view kContentOf = "content-of";
+
+// Operands and options of a verb as they were typed, and judged.
+struct AdminArguments {
+  std::vector<std::string> operands;
+  std::map<std::string, std::string> options;  // by name without dashes
+
+  // Empty when absent.
+  std::string Operand(size_t index) const;
+  std::string Option(const std::string& name) const;
+};
+
+class VerbContext;
+struct Outcome;
+
+// Which of --store and --server a verb needs.
+enum class VerbTarget : uint8_t {
+  kStoreOrServer,
+  kOptional,  // It also runs with neither.
+};
+
+struct AdminVerb : VerbSyntax {
+  // Also called when the command line is parsed, to find usage errors. May be null if `run` is set.
+  absl::StatusOr<admin::Call> (*call)(const AdminArguments& arguments) = nullptr;
+  // Of an answer that is a list: its field (or a JSON pointer to it; "tasks" where there is none), and the columns of a
+  // line. One that is called path is left out where an item has none.
+  std::string list = {};
+  std::vector<std::string> columns = {};
+  // Parameter that asks for the next page; empty when there are no pages.
+  std::string page = {};
+  // Field of the answer that people are shown, as its bytes and alone; empty for every field.
+  std::string shown = {};
+  // If set, it prints the answer for people in place of `list`, `columns` and `shown`.
+  void (*write)(const admin::Json& body, std::ostream& out) = nullptr;
+  // If set, it runs the verb in place of sending `call` (cli/verbs/verb_context.h).
+  Outcome (*run)(VerbContext& context) = nullptr;
+  VerbTarget target = VerbTarget::kStoreOrServer;
+  // If set, its text is printed for people before the answer.
+  std::string (*heading)(const admin::Json& body) = nullptr;
+  // Filled in from the verb's group (cli/verbs/verb_groups.h).
+  std::vector<admin::OptionSpec> own_options = {};
+};
+
+const std::vector<AdminVerb>& AdminVerbs();
+// The verb that `words` begin with; null when there is none.
+const AdminVerb* FindAdminVerb(const std::vector<std::string>& words);
+
+// Judges operands and options. kInvalidArgument with a sentence for people.
+absl::StatusOr<AdminArguments> ReadAdminArguments(const AdminVerb& verb,
+                                                  const std::vector<std::string>& words,
+                                                  const std::map<std::string, std::string>& options);
+
+}  // namespace repotxn::cli
+
+#endif  // REPOTXN_CLI_ADMIN_VERBS_H_

@@ -1,0 +1,255 @@
+// The `backup` verbs. With --server their directories are the server's; otherwise the handlers of
+// the routes run in this process, and open the store only if they need it.
+#include <cstdint>
+#include <cstdlib>
+#include <limits>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "admin/base/error_json.h"
+#include "admin/base/point_in_time.h"
+#include "admin/routes/backup_calls.h"
+#include "cli/base/answer.h"
+#include "cli/verbs/backup_text.h"
+#include "cli/verbs/verb_context.h"
+#include "cli/verbs/verb_groups.h"
+#include "storage/status_macros.h"
+#include "storage/text/setting_value.h"
+#include "txn/format/layout.h"
+#include "txn/repository_path.h"
+
+namespace repotxn::cli {
+namespace {
+
+absl::Status BadBackupOption(absl::string_view name, const absl::Status& cause) {
+  return absl::InvalidArgumentError(
+      absl::StrCat("invalid value for --", name, ": ", cause.message()));
+}
+
+absl::StatusOr<admin::Call> BackupPost(const std::string& path, const AdminArguments& arguments,
+                                       Json body) {
+  if (!arguments.operands.empty()) body["directory"] = arguments.Operand(0);
+  for (const std::string& operand : arguments.operands) {
+    Json probe;
+    SetBytes(probe, "name", operand);
+    if (operand.empty() || probe.contains("name_hex")) {
+      return absl::InvalidArgumentError("invalid directory: expected a path in UTF-8");
+    }
+  }
+  admin::Call call;
+  call.method = "POST";
+  call.path = path;
+  call.body = admin::JsonText(body);
+  return call;
+}
+
+absl::StatusOr<admin::Call> BackupCreateCall(const AdminArguments& arguments) {
+  return BackupPost("backups", arguments, {{"full", arguments.options.contains("full")}});
+}
+
+absl::StatusOr<admin::Call> BackupListCall(const AdminArguments& arguments) {
+  admin::Call call;
+  call.path = "backups";
+  if (!arguments.operands.empty()) call.query["directory"] = arguments.Operand(0);
+  return call;
+}
+
+absl::StatusOr<admin::Call> BackupVerifyCall(const AdminArguments& arguments) {
+  return BackupPost("backups/verify", arguments, Json::object());
+}
+
+absl::StatusOr<admin::Call> BackupPruneCall(const AdminArguments& arguments) {
+  Json body = {{"dry_run", arguments.options.contains("dry-run")}};
+  if (arguments.options.contains("keep")) {
+    const auto count =
+        storage::ParseCount(arguments.Option("keep"), 1, std::numeric_limits<int>::max());
+    if (!count.ok()) return BadBackupOption("keep", count.status());
+    body["keep"] = *count;
+  }
+  if (arguments.options.contains("keep-within")) {
+    const auto span = storage::ParseTimeSpan(
+        arguments.Option("keep-within"), absl::Hours(24 * 36'500), storage::BareNumber::kRefused);
+    if (!span.ok()) return BadBackupOption("keep-within", span.status());
+    body["keep_seconds"] = absl::ToInt64Seconds(absl::Ceil(*span, absl::Seconds(1)));
+  }
+  return BackupPost("backups/prune", arguments, std::move(body));
+}
+
+absl::StatusOr<admin::Call> BackupRestoreCall(const AdminArguments& arguments) {
+  Json body = Json::object();
+  for (const char* const name : {"backup", "repository"}) {
+    if (arguments.options.contains(name)) body[name] = arguments.Option(name);
+  }
+  if (arguments.options.contains("at")) {
+    const auto point = admin::ResolvePointInTime(arguments.Option("at"));
+    if (!point.ok()) return BadBackupOption("at", point.status());
+    body["at"] = *point;
+  }
+  if (arguments.options.contains("to")) {
+    if (!body.contains("repository")) {
+      return absl::InvalidArgumentError(
+          "--to requires --repository; write `DIR TARGET` for a store");
+    }
+    const auto path = txn::RepositoryPath::ParseUrl(arguments.Option("to"));
+    if (!path.ok()) return BadBackupOption("to", path.status());
+    body["to"] = path->text();
+  }
+  if (arguments.operands.size() > 1) {
+    if (body.contains("repository")) {
+      return absl::InvalidArgumentError(
+          "--repository takes no TARGET: give the store with --server or --store, and a new path "
+          "with --to");
+    }
+    body["target"] = arguments.Operand(1);
+  }
+  return BackupPost("backups/restore", arguments, std::move(body));
+}
+
+Outcome BackupUsageError(absl::string_view message) {
+  return {ExitCode::kUsage, absl::InvalidArgumentError(message)};
+}
+
+absl::StatusOr<admin::Reply> ServeBackupHere(const VerbContext& context, admin::BackupRoute route,
+                                             txn::Store* store, admin::BackupHost host,
+                                             admin::Call call) {
+  host.paths = admin::BackupPaths::Anywhere();
+  call.progress = context.command().progress;
+  call.cancellation = context.command().cancellation;
+  absl::StatusOr<admin::Reply> reply = route(store, host, call);
+  return reply.ok() ? *std::move(reply) : admin::ErrorReply(reply.status());
+}
+
+Outcome RunBackupCall(VerbContext& context, const AdminArguments& arguments,
+                      admin::BackupRoute route, bool needs_store) {
+  const AdminVerb& verb = *context.command().admin;
+  absl::StatusOr<admin::Call> call = verb.call(arguments);
+  if (!call.ok()) return {ExitCode::kUsage, call.status()};
+  if (!context.command().server.empty()) return context.Show(context.Send(*std::move(call)));
+  if (arguments.Operand(0).empty()) {
+    return BackupUsageError(absl::StrCat(verb.name(), " needs DIR, the backup directory"));
+  }
+  const absl::StatusOr<txn::Store*> store = needs_store ? context.OpenStore() : nullptr;
+  if (!store.ok()) return context.Show(store.status());
+  admin::BackupHost host;
+  host.scratch_directory = absl::StrCat(context.root(), "/", txn::layout::Staging().text());
+  return context.Show(ServeBackupHere(context, route, *store, host, *std::move(call)));
+}
+
+template <admin::BackupRoute kRoute, bool kNeedsStore = false>
+Outcome RunBackupVerb(VerbContext& context) {
+  return RunBackupCall(context, context.arguments(), kRoute, kNeedsStore);
+}
+
+// Uses the directory of this machine if the server does not have it or may not read it.
+Outcome RestoreRepositoryToServer(VerbContext& context) {
+  const absl::StatusOr<admin::Call> call = BackupRestoreCall(context.arguments());
+  if (!call.ok()) return {ExitCode::kUsage, call.status()};
+  const absl::StatusOr<admin::Reply> reply = context.Send(*call);
+  const std::string directory = context.arguments().Operand(0);
+  if (!reply.ok() || directory.empty() || !storage::IsPathPresent(directory) ||
+      reply->body.value(Json::json_pointer("/error/detail/field"), "") != "directory") {
+    return context.Show(reply);
+  }
+  context.err() << "repotxn: the server cannot use " << Printable(directory)
+                << "; reading it on this machine\n";
+  const char* const temporary = std::getenv("TMPDIR");
+  absl::Status unreached;
+  admin::BackupHost host;
+  host.scratch_directory = temporary != nullptr && *temporary != '\0' ? temporary : "/var/tmp";
+  bool is_unreadable = false;
+  host.send_to_owner = [&](admin::Call upload) {
+    upload.input = [&, input = std::move(upload.input)](absl::Span<char> out) {
+      absl::StatusOr<size_t> size = input(out);
+      is_unreadable |= !size.ok();
+      return size;
+    };
+    absl::StatusOr<admin::Reply> received = context.Send(std::move(upload));
+    if (!is_unreadable) unreached = received.status();
+    return received;
+  };
+  const auto restored = ServeBackupHere(context, admin::ServeBackupRestore, nullptr, host, *call);
+  return context.Show(unreached.ok() ? restored : unreached);
+}
+
+Outcome RunBackupRestore(VerbContext& context) {
+  const CommandLine& command = context.command();
+  AdminArguments arguments = context.arguments();
+  if (arguments.options.contains("repository")) {
+    if (!command.server.empty()) return RestoreRepositoryToServer(context);
+    if (command.store.empty()) return BackupUsageError("--repository needs --server or --store");
+    return RunBackupCall(context, arguments, admin::ServeBackupRestore, /*needs_store=*/true);
+  }
+  if (!command.store.empty()) {
+    if (arguments.operands.size() > 1) {
+      return BackupUsageError("backup restore takes either TARGET or --store, not both");
+    }
+    arguments.operands.push_back(context.root());
+  }
+  if (arguments.operands.size() < 2) {
+    return BackupUsageError(
+        "backup restore needs the backup directory DIR and the new store TARGET, or --repository");
+  }
+  return RunBackupCall(context, arguments, admin::ServeBackupRestore, /*needs_store=*/false);
+}
+
+AdminVerb BackupVerb(VerbSyntax syntax, decltype(AdminVerb::call) call,
+                     decltype(AdminVerb::write) write, decltype(AdminVerb::run) run,
+                     VerbTarget target = VerbTarget::kOptional) {
+  AdminVerb verb = {std::move(syntax)};
+  verb.call = call;
+  verb.write = write;
+  verb.run = run;
+  verb.target = target;
+  return verb;
+}
+
+}  // namespace
+
+VerbGroup BackupVerbs() {
+  std::vector<AdminVerb> verbs = {
+      BackupVerb({{"backup", "create"},
+                  "write a backup to DIR; with --server, to its --backup-directory or below",
+                  {"DIR"},
+                  0,
+                  {"full"}},
+                 BackupCreateCall, WriteBackupCreated,
+                 RunBackupVerb<admin::ServeBackupCreate, /*kNeedsStore=*/true>,
+                 VerbTarget::kStoreOrServer),
+      BackupVerb({{"backup", "list"},
+                  "list the backups in DIR and the restorable LSNs and times",
+                  {"DIR"},
+                  0,
+                  {}},
+                 BackupListCall, WriteBackupListing, RunBackupVerb<admin::ServeBackupList>),
+      BackupVerb({{"backup", "verify"},
+                  "check every byte of the backups and the archive in DIR",
+                  {"DIR"},
+                  0,
+                  {}},
+                 BackupVerifyCall, WriteBackupFindings, RunBackupVerb<admin::ServeBackupVerify>),
+      BackupVerb({{"backup", "restore"},
+                  "restore the store to the new directory TARGET, or one --repository into a store",
+                  {"DIR", "TARGET"},
+                  0,
+                  {"at", "backup", "repository", "to"}},
+                 BackupRestoreCall, WriteBackupRestored, RunBackupRestore),
+      BackupVerb({{"backup", "prune"},
+                  "remove old backups and the data that only they need",
+                  {"DIR"},
+                  0,
+                  {"keep", "keep-within", "dry-run"}},
+                 BackupPruneCall, WriteBackupsPruned, RunBackupVerb<admin::ServeBackupPrune>),
+  };
+  return {std::move(verbs),
+          {{"at", "TIME|LSN", "the point to restore (the newest)"},
+           {"backup", "ID", "the backup to restore, or with --at to start from"},
+           {"full", "", "copy everything again and share no data with earlier backups"},
+           {"keep", "N", "keep the newest N backups"},
+           {"keep-within", "TIME", "keep what is needed to restore the last TIME, such as 30d"},
+           {"repository", "PATH", "restore only the repository that had this path"},
+           {"to", "NEW-PATH", "give the restored repository another path"}}};
+}
+
+}  // namespace repotxn::cli

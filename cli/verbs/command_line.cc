@@ -1,0 +1,222 @@
+#include "cli/verbs/command_line.h"
+
+#include <cstddef>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/string_view.h"
+#include "admin/base/arguments.h"
+#include "cli/verbs/help.h"
+#include "cli/verbs/node_verbs.h"
+#include "storage/status_macros.h"
+#include "storage/text/setting_value.h"
+
+namespace repotxn::cli {
+namespace {
+
+constexpr absl::string_view kVersion = "0.1.0";
+
+absl::Status Usage(absl::string_view text) { return absl::InvalidArgumentError(text); }
+
+// By name without dashes. A flag has an empty value, and no other option has.
+using GivenOptions = std::map<std::string, std::string>;
+
+std::vector<admin::OptionSpec> AllOptions() {
+  std::vector<admin::OptionSpec> all = GlobalOptions();
+  all.insert(all.end(), VerbOptions().begin(), VerbOptions().end());
+  return all;
+}
+
+absl::StatusOr<GivenOptions> SingleValues(const std::vector<admin::OptionSpec>& known,
+                                          const admin::ParsedArguments& parsed) {
+  GivenOptions given;
+  for (const admin::OptionSpec& option : known) {
+    const auto found = parsed.options.find(option.name);
+    if (found == parsed.options.end()) continue;
+    std::string& value = given[option.name];
+    if (option.value_name.empty()) continue;
+    if (found->second.size() > 1) return Usage(absl::StrCat("--", option.name, " is given twice"));
+    value = found->second.front();
+    if (value.empty()) {
+      return Usage(absl::StrCat("--", option.name, " needs a value that is not empty"));
+    }
+  }
+  return given;
+}
+
+// Removes an option and returns its value, or "" if it was not given.
+std::string TakeOption(GivenOptions& options, const std::string& name) {
+  auto node = options.extract(name);
+  return node.empty() ? "" : std::move(node.mapped());
+}
+
+// A shell does not expand the ~ in --store=~/git.
+std::string TakePathOption(GivenOptions& options, const std::string& name) {
+  return storage::ExpandHomeUnlessPresent(TakeOption(options, name));
+}
+
+absl::Status ReadAdminVerb(const AdminVerb& verb, const std::vector<std::string>& words,
+                           GivenOptions options, CommandLine& command) {
+  command.verb = Verb::kAdmin;
+  command.admin = &verb;
+  if (command.store.empty() && command.server.empty() && verb.target != VerbTarget::kOptional) {
+    return Usage("--store is missing (or --server)");
+  }
+  for (const char* const name : {"token-file", "tls-ca"}) {
+    if (options.contains(name) && command.server.empty()) {
+      return Usage(absl::StrCat("--", name, " requires --server"));
+    }
+  }
+  if (!command.git_program.empty() && !command.server.empty()) {
+    return Usage("--git-program requires --store; to choose a server's Git, start repotxnd with --git-program");
+  }
+  command.token_file = TakePathOption(options, "token-file");
+  command.tls_ca = TakePathOption(options, "tls-ca");
+  REPOTXN_ASSIGN_OR_RETURN(command.arguments, ReadAdminArguments(verb, words, options));
+  // What only the call's own reading can find.
+  return verb.call == nullptr ? absl::OkStatus() : verb.call(command.arguments).status();
+}
+
+absl::Status ReadLogBounds(const std::string& lsn, const std::string& limit, CommandLine& command) {
+  if (!lsn.empty() && (!absl::SimpleAtoi(lsn, &command.from_lsn) || command.from_lsn == 0)) {
+    return Usage(absl::StrCat("invalid LSN ", lsn, ": expected a positive number"));
+  }
+  if (!limit.empty() && (!absl::SimpleAtoi(limit, &command.limit) || command.limit == 0)) {
+    return Usage("invalid value for --limit: expected a positive number");
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ReadStoreOperand(const std::string& name, const std::string& text,
+                              CommandLine& command) {
+  if (name == "LSN") {
+    return text.empty() ? Usage("log show needs an LSN") : ReadLogBounds(text, "", command);
+  }
+  if (name != "PATH") {
+    (name == "NAME" ? command.consumer : command.directory) = text;
+    return absl::OkStatus();
+  }
+  auto path = txn::RepositoryPath::ParseUrl(text);
+  if (!path.ok()) {
+    return Usage(absl::StrCat("invalid repository path: ", text, ": ", path.status().message()));
+  }
+  command.repository = *std::move(path);
+  command.has_repository = true;
+  return absl::OkStatus();
+}
+
+absl::Status ReadStoreVerb(const StoreVerb& verb, const std::vector<std::string>& words,
+                           GivenOptions options, CommandLine& command) {
+  command.verb = verb.verb;
+  if (command.store.empty()) return Usage("--store is missing");
+  if (verb.verb == Verb::kLogList || verb.verb == Verb::kLogShow) {
+    // Accepted for compatibility; these verbs change nothing.
+    options.erase("dry-run");
+    options.erase("tree");
+  }
+  const std::vector<std::string> operands(
+      words.begin() + static_cast<std::ptrdiff_t>(verb.words.size()), words.end());
+  REPOTXN_RETURN_IF_ERROR(verb.Check(operands, options));
+  command.dry_run = options.contains("dry-run");
+  command.tree = options.contains("tree");
+  command.accept_files = options.contains("accept-files");
+  for (size_t i = 0; i < operands.size(); ++i) {
+    REPOTXN_RETURN_IF_ERROR(ReadStoreOperand(verb.operands[i], operands[i], command));
+  }
+  if (verb.verb == Verb::kAdopt && !command.tree && !command.has_repository) {
+    return Usage("adopt needs a repository path");
+  }
+  if (verb.verb != Verb::kLogList) return absl::OkStatus();
+  command.from_lsn = 1;
+  return ReadLogBounds(options["from"], options["limit"], command);
+}
+
+absl::Status ReadVerb(const std::vector<std::string>& words, GivenOptions options,
+                      CommandLine& command) {
+  if (words.empty()) return Usage("no command given");
+  command.store = TakePathOption(options, "store");
+  command.server = TakeOption(options, "server");
+  command.git_program = TakePathOption(options, "git-program");
+  if (!command.store.empty() && !command.server.empty()) {
+    return Usage("--store and --server are mutually exclusive");
+  }
+  if (const AdminVerb* verb = FindAdminVerb(words); verb != nullptr) {
+    return ReadAdminVerb(*verb, words, std::move(options), command);
+  }
+  for (const StoreVerb& verb : StoreVerbs()) {
+    if (!verb.Starts(words)) continue;
+    const AdminVerb* const on_server = AdminFormOf(verb.verb);
+    if (on_server != nullptr && command.store.empty()) {
+      return ReadAdminVerb(*on_server, words, std::move(options), command);
+    }
+    return ReadStoreVerb(verb, words, std::move(options), command);
+  }
+  return Usage(absl::StrCat("unknown command ", absl::StrJoin(words, " ")));
+}
+
+}  // namespace
+
+const std::vector<StoreVerb>& StoreVerbs() {
+  static const auto* const verbs = new std::vector<StoreVerb>{
+      {{{"init"}, "create an empty store at DIR", {}, 0, {}}, Verb::kInit},
+      {{{"adopt"}, "move the bare repository SOURCE, a directory under DIR, into the store",
+        {"SOURCE", "PATH"}, 1, {"dry-run", "tree"}}, Verb::kAdopt},
+      {{{"unadopt"}, "move a repository out of the store to TARGET, under DIR",
+        {"TARGET", "PATH"}, 2, {}}, Verb::kUnadopt},
+      {{{"reconcile"}, "compare the catalogue with the disk and fix differences where possible",
+        {}, 0, {"dry-run"}}, Verb::kReconcile},
+      {{{"log", "verify"}, "check every write-ahead log entry without opening the store",
+        {}, 0, {}}, Verb::kLogVerify},
+      {{{"log", "list"}, "list log entries: LSN, transaction, size, summary",
+        {}, 0, {"from", "limit"}}, Verb::kLogList},
+      {{{"log", "show"}, "decode one log entry", {"LSN"}, 1, {}}, Verb::kLogShow},
+      {{{"recover"}, "open the store, replay its log and close it cleanly", {}, 0, {}},
+       Verb::kRecover},
+      {{{"rebuild-catalogue"},
+        "rebuild a lost or damaged meta/ from the directories and the log; prints what could not "
+        "be recovered", {}, 0, {}}, Verb::kRebuildCatalogue},
+      {{{"verify"},
+        "check the store or one repository: log, catalogue, leftover files, git fsck, "
+        "refs (compared with Git), file checksums", {"PATH"}, 0, {"accept-files"}}, Verb::kVerify},
+      {{{"consumers", "list"}, "list log consumers with their position and lag", {}, 0, {}},
+       Verb::kConsumersList},
+      {{{"consumers", "drop"}, "remove a consumer; its unacknowledged entries are never delivered",
+        {"NAME"}, 1, {}}, Verb::kConsumersDrop},
+  };
+  return *verbs;
+}
+
+absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arguments) {
+  const std::vector<admin::OptionSpec> known = AllOptions();
+  REPOTXN_ASSIGN_OR_RETURN(const admin::ParsedArguments parsed,
+                           admin::ParseArguments(known, arguments));
+  REPOTXN_ASSIGN_OR_RETURN(GivenOptions options, SingleValues(known, parsed));
+  const std::vector<std::string>& words = parsed.words;
+  const bool is_help_verb = !words.empty() && words.front() == "help";
+
+  CommandLine command;
+  command.json = options.erase("json") > 0;
+  if (options.contains("version") && !options.contains("help")) {
+    command.verb = Verb::kVersion;
+  } else if (options.contains("help") || is_help_verb) {
+    command.verb = Verb::kHelp;
+    command.topic.assign(words.begin() + (is_help_verb ? 1 : 0), words.end());
+    if (!options.contains("help") && !HelpFor(command.topic)) {
+      return Usage(absl::StrCat("unknown command ", absl::StrJoin(command.topic, " ")));
+    }
+  } else {
+    REPOTXN_RETURN_IF_ERROR(ReadVerb(words, std::move(options), command));
+  }
+  return command;
+}
+
+std::string UsageText() { return HelpFor({}).value_or(""); }
+
+std::string VersionText() { return absl::StrCat("repotxn ", kVersion, "\n"); }
+
+}  // namespace repotxn::cli

@@ -1,0 +1,122 @@
+#include "cluster/health/log_retention.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "cluster/health/recovery.h"
+#include "services/replica/membership.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::cluster {
+namespace {
+
+constexpr int kMeasuredBatchesPerRound = 32;
+constexpr uint64_t kMeasuredRowsPerBatchMax = 128;
+// A later round picks up slower answers.
+constexpr std::chrono::milliseconds kCheckpointWait(100);
+
+}  // namespace
+
+absl::StatusOr<bool> LogRetention::Enforce(int64_t limit, bool is_full,
+                                           const storage::CancellationToken& stop) {
+  // An idle store needs no requests.
+  const int64_t appended = log_->sizes().bytes_appended();
+  if (settled_at_ == appended && !is_full && log_->sizes().bytes() <= limit / 2) return true;
+  settled_at_.reset();
+
+  absl::StatusOr<wal::LogPosition> trim = log_->FinishTrim();
+  if (absl::IsResourceExhausted(trim.status())) {
+    is_full = true;
+    trim = log_->ReadTrim();
+  }
+  REPOTXN_RETURN_IF_ERROR(trim.status());
+  const absl::StatusOr<bool> measured = Measure(trim->lsn, stop);
+  if (absl::IsCancelled(measured.status())) return measured.status();
+
+  const auto record = log_->record();
+  // A follower stands in for an owner that is absent, or of a release without a limit in bytes.
+  const int64_t threshold = log_->is_owner() || is_full ? limit / 2 : limit + limit / 2;
+  // Rows that could not be measured may be of any size.
+  const bool is_due = !measured.ok() || log_->sizes().bytes() > threshold;
+  if (!is_due || !record || !record->HasReplica(log_->self())) {
+    REPOTXN_RETURN_IF_ERROR(measured.status());
+    if (*measured && !is_full) settled_at_ = appended;
+    return settled_at_.has_value();
+  }
+  CollectCheckpoints(*record, limit / 4);
+  if (stop.stop_requested()) return absl::CancelledError("the node is stopping");
+  REPOTXN_RETURN_IF_ERROR(Trim(limit));
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_measured, measured);
+  return is_measured && !is_full && log_->sizes().bytes() <= limit;
+}
+
+absl::StatusOr<bool> LogRetention::Measure(wal::Lsn trimmed,
+                                           const storage::CancellationToken& stop) {
+  for (int i = 0; i < kMeasuredBatchesPerRound; ++i) {
+    if (stop.stop_requested()) return absl::CancelledError("the node is stopping");
+    absl::StatusOr<bool> is_complete = log_->MeasureRowsAbove(trimmed, rows_per_batch_);
+    if (!is_complete.ok()) rows_per_batch_ = std::max<uint64_t>(rows_per_batch_ / 4, 1);
+    if (is_complete.value_or(true)) return is_complete;
+  }
+  rows_per_batch_ = std::min(2 * rows_per_batch_, kMeasuredRowsPerBatchMax);
+  return false;
+}
+
+std::optional<wal::ReplicaView> LogRetention::CheckpointOn(const wal::NodeName& node,
+                                                           int64_t bytes_max) const {
+  const bool is_self = node == log_->self();
+  const auto look = [&] { return is_self ? store_->replica()->View() : AskForView(link_, node); };
+  std::optional<wal::ReplicaView> view = look();
+  if (!view || log_->sizes().BytesAbove(view->applied.lsn) <= bytes_max) return view;
+  const absl::Status taken =
+      is_self ? store_->Checkpoint() : txn::AskForCheckpoint(link_, node, log_->head().position);
+  return taken.ok() ? look() : view;
+}
+
+void LogRetention::CollectCheckpoints(const wal::ReplicaRecord& record, int64_t bytes_max) {
+  for (const wal::NodeName& node : record.replicas) {
+    if (running_.contains(node)) continue;
+    running_[node] =
+        std::async(calls_, [this, node, bytes_max] { return CheckpointOn(node, bytes_max); });
+  }
+  const auto deadline = std::chrono::steady_clock::now() + kCheckpointWait;
+  for (auto call = running_.begin(); call != running_.end();) {
+    if (call->second.wait_until(deadline) == std::future_status::timeout) {
+      ++call;
+      continue;
+    }
+    views_.erase(call->first);
+    if (auto view = call->second.get()) views_.emplace(call->first, *std::move(view));
+    call = running_.erase(call);
+  }
+}
+
+absl::Status LogRetention::Trim(int64_t limit) {
+  // Read after the views, so that a node that is ahead of the rows proves a restore from a backup.
+  REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, log_->ReadRows());
+  if (!rows.record || !rows.trim) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<wal::ReplicaPosition> positions, log_->ReadPositions());
+  std::erase_if(views_, [&](const auto& view) { return !rows.record->HasReplica(view.first); });
+  for (const auto& [node, view] : views_) {
+    if (wal::IsAheadOf(rows, view)) return absl::OkStatus();
+    std::erase_if(positions, [&name = node](const auto& told) { return told.node == name; });
+    positions.push_back({node, view.applied});
+  }
+  REPOTXN_ASSIGN_OR_RETURN(
+      positions, log_->WithoutDiverged(*rows.record, rows.trim->lsn, std::move(positions)));
+
+  const wal::LogSizes& sizes = log_->sizes();
+  wal::LogPosition target = wal::TrimTarget(*rows.record, positions, /*force=*/false);
+  if (sizes.BytesAbove(target.lsn) > limit) {
+    // The newest rows stay, so that a node that lags a little does not have to copy the store.
+    wal::LogPosition forced = sizes.OldestWithin(limit - limit / 4);
+    const wal::LogPosition majority = wal::TrimTarget(*rows.record, positions, /*force=*/true);
+    if (majority.lsn < forced.lsn) forced = majority;
+    if (forced.lsn > target.lsn) target = forced;
+  }
+  const absl::Status trimmed = log_->TrimTo(*rows.record, *rows.trim, target);
+  return absl::IsAborted(trimmed) ? absl::OkStatus() : trimmed;
+}
+
+}  // namespace repotxn::cluster

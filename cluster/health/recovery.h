@@ -1,0 +1,91 @@
+// What a node does when the sequencer or other nodes have lost something: sees it, keeps everybody from making it worse, and carries
+// out what an operator decides.
+//
+// Thread-safe. Lifetime: replica, link and file system must outlive it.
+#ifndef REPOTXN_CLUSTER_RECOVERY_H_
+#define REPOTXN_CLUSTER_RECOVERY_H_
+
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "cluster/health/risks.h"
+#include "cluster/members.h"
+#include "services/log_restore.h"
+#include "services/replica.h"
+#include "services/replica_comparison.h"
+#include "storage/file_system.h"
+#include "wal/node_name.h"
+#include "wal/peer_link.h"
+#include "wal/replicated/replica_rows.h"
+#include "wal/replicated/restore_plan.h"
+
+namespace repotxn::cluster {
+
+// What `node` says of its log, when it answers. Not of this node.
+std::optional<wal::ReplicaView> AskForView(wal::PeerLink* link, const wal::NodeName& node);
+
+// `others` in the order in which their stores are to be copied: the one that the operator wants (txn::WantedSource()), then who has the
+// newest entries.
+absl::StatusOr<std::vector<wal::NodeName>> CopySources(storage::FileSystem* file_system, wal::PeerLink* link,
+                                                       const std::vector<wal::NodeName>& others);
+
+class Recovery {
+ public:
+  // Answers other nodes from now on. `configured`: the nodes of the store when nobody remembers any others. `begin_again`: the node is
+  // to be stopped and opened again, with a copy of another one's store.
+  Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system, std::vector<wal::NodeName> configured,
+           std::function<void()> begin_again);
+  ~Recovery();
+
+  // Before this node takes the log over: whether a majority of the replicas, as it finds them now, agrees that the sequencer knows
+  // everything. kFailedPrecondition, kUnavailable: wal::CheckMayOwn().
+  absl::Status CheckMayOwn(const wal::ReplicaRecord& record) { return CheckMayOwn(record, {}); }
+  // The same. The replicas in `responsive` are asked first.
+  absl::Status CheckMayOwn(const wal::ReplicaRecord& record, const std::vector<wal::NodeName>& responsive);
+  // The same for founding a store that the sequencer does not know: wal::CheckMayFound().
+  absl::Status CheckMayFound();
+  // Of the owner, now and then: it need not wait for its next group to hear that the sequencer was restored. kFailedPrecondition: it
+  // was, and this node owns the log no more.
+  absl::Status CheckStillOwns();
+
+  // The views, rows and payload copies of a survey. Asks the nodes in turn. kUnavailable. Node::TakeSurvey() fills in the other
+  // fields too, and works without the sequencer.
+  absl::StatusOr<Survey> Look();
+
+  // What an operator does; the contracts are those of txn/.
+  absl::StatusOr<txn::RestoredLog> Restore(const std::vector<wal::NodeName>& without) { return restore_.Run(Nodes(), without); }
+  absl::StatusOr<txn::AcceptedLoss> AcceptLoss(const std::vector<wal::NodeName>& gone, absl::string_view confirmed) {
+    return restore_.AcceptLoss(Nodes(), gone, confirmed);
+  }
+  absl::StatusOr<txn::ComparedReplicas> Compare() { return replica_->Compare(Nodes()); }
+  // Has `node` begin again with a copy of the store of `from`, or of the node that has the newest; only what differs travels. Returns
+  // when it knows of that. kFailedPrecondition: it owns the log. kUnavailable: it does not answer.
+  absl::Status Repair(const wal::NodeName& node, const wal::NodeName& from);
+
+  // The newest replicas that this node remembers, and the nodes that run and are no members.
+  std::vector<wal::NodeName> NodesAndOthers() const;
+  // The node that an operator means. kNotFound, with the known names.
+  absl::StatusOr<wal::NodeName> Find(absl::string_view name) const;
+
+ private:
+  // Of the newest replicas that this node remembers.
+  std::vector<wal::NodeName> Nodes() const;
+  // Those that answer, this node among them, until there are `wanted`; `last` is asked last.
+  wal::ReplicaViews Views(std::vector<wal::NodeName> nodes, size_t wanted, const wal::NodeName& last);
+
+  txn::Replica* const replica_;
+  const Members* const members_;
+  wal::PeerLink* const link_;
+  storage::FileSystem* const file_system_;
+  const std::vector<wal::NodeName> configured_;
+  const std::function<void()> begin_again_;
+  txn::LogRestore restore_;
+};
+
+}  // namespace repotxn::cluster
+
+#endif  // REPOTXN_CLUSTER_RECOVERY_H_

@@ -1,0 +1,161 @@
+#include "cluster/health/risks.h"
+
+#include <algorithm>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
+
+namespace repotxn::cluster {
+namespace {
+
+// A cluster works with an etcd that takes a third of the lease. This warns before that.
+constexpr int kSlowEtcdPartsOfLease = 5;
+// For a node that does not tell for how long it has been behind.
+constexpr uint64_t kLaggingEntries = 1000;
+
+// Null if the node did not answer.
+const NodeReport* FindReport(const Survey& survey, const wal::NodeName& node) {
+  const auto found = survey.reports.find(node);
+  return found == survey.reports.end() ? nullptr : &found->second;
+}
+
+bool Answers(const Survey& survey, const wal::NodeName& node) {
+  return survey.views.contains(node) || survey.reports.contains(node);
+}
+
+// Nodes of earlier releases make no probes, and do not tell whether they own the log.
+bool HasProbed(const NodeReport* report) {
+  return report != nullptr && (report->etcd_latency_ms || !report->etcd_error.empty());
+}
+
+void AddEtcdRisks(const Survey& survey, std::vector<std::string>* risks) {
+  for (const auto& [node, report] : survey.reports) {
+    const absl::Duration latency = absl::Milliseconds(report.etcd_latency_ms.value_or(0));
+    if (!report.etcd_error.empty()) {
+      risks->push_back(absl::StrCat("etcd is unreachable from node ", node.text(), ", or too slow: ", absl::CHexEscape(report.etcd_error)));
+    } else if (latency * kSlowEtcdPartsOfLease > survey.lease) {
+      risks->push_back(absl::StrCat("etcd is slow: it answered node ", node.text(), " in ", absl::FormatDuration(latency),
+                                    "; the lease of ", absl::FormatDuration(survey.lease), " allows at most ",
+                                    absl::FormatDuration(absl::Trunc(survey.lease / 3, absl::Milliseconds(1)))));
+    }
+  }
+  for (const MemberStatus& member : survey.members) {
+    if (!member.is_replica || member.is_alive || !Answers(survey, member.name) || HasProbed(FindReport(survey, member.name))) continue;
+    risks->push_back(absl::StrCat("node ", member.name.text(), " holds no lease in etcd, and may not reach it"));
+  }
+}
+
+void AddOwnerRisks(const Survey& survey, std::vector<std::string>* risks) {
+  const wal::NodeName& owner = survey.rows.record->owner;
+  const NodeReport* const report = FindReport(survey, owner);
+  if (owner.IsNone()) {
+    risks->emplace_back("no node owns the log");
+  } else if (!Answers(survey, owner)) {
+    risks->push_back(absl::StrCat("no owner is reachable: node ", survey.self.text(), " cannot reach node ", owner.text(),
+                                  ", which owned the log last"));
+  } else if (HasProbed(report) && !report->is_owner) {
+    risks->push_back(absl::StrCat("no node owns the log: node ", owner.text(), " is named as the owner but does not commit"));
+  }
+}
+
+void AddNodeRisks(const Survey& survey, const wal::NodeName& node, std::vector<std::string>* risks) {
+  const auto add = [&](const auto&... words) { risks->push_back(absl::StrCat("node ", node.text(), " ", words...)); };
+  const NodeReport* const found = FindReport(survey, node);
+  const NodeReport report = found != nullptr ? *found : NodeReport();
+  if (!report.fault.empty()) add(absl::CHexEscape(report.fault));
+  if (!report.weakness.empty()) add(absl::CHexEscape(report.weakness));
+  if (!report.not_following.empty() && report.fault.empty() && report.etcd_error.empty()) {
+    add("does not follow the log: ", absl::CHexEscape(report.not_following));
+  }
+  for (const wal::NodeName& other : report.unreachable) {
+    if (!Answers(survey, other)) continue;
+    const bool is_owner = survey.rows.record && survey.rows.record->owner == other;
+    add("cannot reach ", is_owner ? "the owner, " : "", "node ", other.text());
+  }
+  const auto view = survey.views.find(node);
+  if (view == survey.views.end() || !survey.rows.head || view->second.committed.lsn >= survey.rows.head->position.lsn) return;
+  const uint64_t missing = survey.rows.head->position.lsn.value() - view->second.committed.lsn.value();
+  const bool lags = report.behind_ms ? absl::Milliseconds(*report.behind_ms) > survey.lease : missing > kLaggingEntries;
+  if (lags) add("lags ", missing, " entries behind the log");
+}
+
+// Before initialization, or after the sequencer has lost its rows.
+void AddRisksWithoutRecord(const Survey& survey, std::vector<std::string>* risks) {
+  risks->emplace_back(survey.are_rows_remembered ? "no node that answers knows the members of the cluster"
+                                                 : "the cluster is not initialized: the store has no replicas yet, or the sequencer has lost them");
+  for (const MemberStatus& member : survey.members) {
+    if (!Answers(survey, member.name)) risks->push_back(absl::StrCat("node ", member.name.text(), " does not answer"));
+    AddNodeRisks(survey, member.name, risks);
+  }
+}
+
+}  // namespace
+
+std::optional<size_t> LeastPayloadCopies(const wal::ReplicaRecord& record, const wal::ReplicaViews& views,
+                                         absl::Span<const PayloadRow> rows) {
+  std::optional<size_t> least;
+  for (const PayloadRow& row : rows) {
+    const auto has_it = [&](const wal::NodeName& node) {
+      const auto view = views.find(node);
+      const bool has_acknowledged = std::find(row.holders.begin(), row.holders.end(), node) != row.holders.end();
+      return view != views.end() && (has_acknowledged || view->second.committed.lsn >= row.lsn);
+    };
+    const auto copies = static_cast<size_t>(std::count_if(record.replicas.begin(), record.replicas.end(), has_it));
+    if (!least || copies < *least) least = copies;
+  }
+  return least;
+}
+
+std::vector<std::string> RisksOf(const Survey& survey) {
+  std::vector<std::string> risks;
+  AddEtcdRisks(survey, &risks);
+  if (!survey.rows.record) {
+    AddRisksWithoutRecord(survey, &risks);
+    return risks;
+  }
+  const wal::ReplicaRecord& record = *survey.rows.record;
+  const auto answers = [&survey](const wal::NodeName& node) { return survey.views.contains(node); };
+  const auto answering = std::count_if(record.replicas.begin(), record.replicas.end(), answers);
+  const absl::Status may_own = wal::CheckMayOwn(survey.rows, survey.views);
+  if ((absl::IsUnavailable(may_own) || survey.are_rows_remembered) && static_cast<size_t>(answering) < record.majority()) {
+    risks.emplace_back("no majority of the nodes answers: nothing can be written");
+  } else if (!may_own.ok() && !survey.are_rows_remembered) {
+    risks.emplace_back(may_own.message());
+  }
+  if (survey.payload_copies_min && *survey.payload_copies_min < record.majority()) {
+    risks.push_back(absl::StrCat("committed payload is on ", *survey.payload_copies_min,
+                                 " of the nodes that answer, and no other"));
+  }
+  const wal::Lsn trim = survey.rows.trim ? survey.rows.trim->lsn : wal::Lsn::Zero();
+  for (const wal::NodeName& node : record.replicas) {
+    const auto view = survey.views.find(node);
+    if (view == survey.views.end()) {
+      risks.push_back(absl::StrCat("node ", node.text(), " does not answer"));
+    } else if (view->second.committed.lsn < trim) {
+      risks.push_back(absl::StrCat("node ", node.text(), " was away for longer than the log is kept, and needs a copy"));
+    }
+    AddNodeRisks(survey, node, &risks);
+  }
+  AddOwnerRisks(survey, &risks);
+  return risks;
+}
+
+bool IsWritable(const Survey& survey) {
+  if (!survey.rows.record) return false;
+  const wal::ReplicaRecord& record = *survey.rows.record;
+  if (!survey.are_rows_remembered && absl::IsFailedPrecondition(wal::CheckMayOwn(survey.rows, survey.views))) return false;
+  const NodeReport* const owner = FindReport(survey, record.owner);
+  if (owner == nullptr || owner->refuses_all_writes) return false;
+  const auto holds_lease = [&](const MemberStatus& member) { return member.is_owner && member.is_alive; };
+  const bool commits = HasProbed(owner) ? owner->is_owner && owner->etcd_error.empty()
+                                        : !survey.are_rows_remembered && absl::c_any_of(survey.members, holds_lease);
+  const auto stores_payload = [&](const wal::NodeName& node) {
+    const NodeReport* const report = FindReport(survey, node);
+    const bool is_reached = HasProbed(owner) ? !absl::c_linear_search(owner->unreachable, node) : report != nullptr;
+    return is_reached && (report == nullptr || !report->refuses_all_writes);
+  };
+  return commits && static_cast<size_t>(absl::c_count_if(record.replicas, stores_payload)) >= record.majority();
+}
+
+}  // namespace repotxn::cluster

@@ -1,0 +1,284 @@
+#include "cluster/members.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "storage/kv/metadata_store.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::cluster {
+namespace {
+
+constexpr absl::Duration kMemberTimeout = absl::Seconds(2);
+
+// What is done is what was asked for.
+absl::Status DoneOr(const absl::Status& changed) { return absl::IsAlreadyExists(changed) ? absl::OkStatus() : changed; }
+
+absl::Status Refused(const wal::NodeName& node, absl::string_view why) {
+  return absl::FailedPreconditionError(absl::StrCat("node ", node.text(), " ", why));
+}
+
+absl::StatusOr<wal::NodeName> FindIn(const wal::ReplicaRecord& record, const wal::NodeName& node) {
+  for (const wal::NodeName& replica : record.replicas) {
+    if (replica == node || replica.plain() == node) return replica;
+  }
+  return absl::NotFoundError(absl::StrCat("no member is named ", node.text(), "; the members are ", PlainNames(record.replicas)));
+}
+
+}  // namespace
+
+std::string PlainNames(const std::vector<wal::NodeName>& nodes) {
+  std::set<std::string> names;
+  for (const wal::NodeName& node : nodes) names.insert(node.plain().text());
+  return absl::StrJoin(names, ", ");
+}
+
+Members::Members(const NodeOptions& options, wal::NodeName self, wal::Sequencer* sequencer, GrpcPeerLink* link)
+    : options_(options), self_(std::move(self)), keys_(options.store), sequencer_(sequencer), link_(link) {}
+
+absl::Status Members::Announce() {
+  const NodeAddresses& own = options_.nodes.at(options_.self);
+  return sequencer_->Announce(keys_.node(self_), absl::StrCat(own.peer, " ", own.url), options_.lease);
+}
+
+absl::Status Members::Withdraw() { return sequencer_->Withdraw(keys_.node(self_)); }
+
+absl::StatusOr<std::map<std::string, std::string>> Members::RowsBelow(const std::string& prefix, absl::Duration timeout) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({prefix, storage::PrefixEnd(prefix), 0}, timeout));
+  std::map<std::string, std::string> named;
+  for (const wal::SequencerRow& row : rows) named[row.key.substr(prefix.size())] = row.value;
+  return named;
+}
+
+absl::Status Members::Learn() { return Learn(kMemberTimeout); }
+
+absl::Status Members::Learn(absl::Duration timeout) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, RowsBelow(keys_.nodes(), timeout));
+  std::map<wal::NodeName, NodeAddresses> announced;
+  GrpcPeerLink::Addresses peers;
+  for (const auto& [text, value] : rows) {
+    const auto name = wal::NodeName::Parse(text);
+    const std::pair<std::string, std::string> addresses = absl::StrSplit(value, absl::MaxSplits(' ', 1));
+    if (!name.ok()) continue;
+    announced[*name] = {addresses.first, addresses.second};
+    peers[name->plain()] = addresses.first;
+  }
+  GrpcPeerLink::Addresses configured;
+  for (const auto& [name, addresses] : options_.nodes) configured[name] = peers[name] = addresses.peer;
+  {
+    const storage::MutexLock lock(&mutex_);
+    announced_ = std::move(announced);
+  }
+  // One that says nonsense of itself is not to cut off the others.
+  return link_->SetPeers(peers).ok() ? absl::OkStatus() : link_->SetPeers(configured);
+}
+
+std::optional<NodeAddresses> Members::AddressesOf(const wal::NodeName& node) const {
+  if (const auto known = options_.nodes.find(node.plain()); known != options_.nodes.end()) return known->second;
+  const storage::MutexLock lock(&mutex_);
+  const auto told = announced_.find(node);
+  return told == announced_.end() ? std::nullopt : std::make_optional(told->second);
+}
+
+std::vector<wal::NodeName> Members::Announced() const {
+  const storage::MutexLock lock(&mutex_);
+  std::vector<wal::NodeName> names;
+  for (const auto& [name, addresses] : announced_) names.push_back(name);
+  return names;
+}
+
+bool Members::IsAlive(const wal::NodeName& node) const {
+  const storage::MutexLock lock(&mutex_);
+  return announced_.contains(node);
+}
+
+absl::StatusOr<std::vector<MemberStatus>> Members::List(const std::optional<wal::ReplicaRecord>& record) {
+  REPOTXN_RETURN_IF_ERROR(Learn());
+  REPOTXN_ASSIGN_OR_RETURN(const Positions positions, ReadPositions(kMemberTimeout));
+  return Describe(record, positions);
+}
+
+absl::StatusOr<Members::Positions> Members::ReadPositions(absl::Duration timeout) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, RowsBelow(keys_.positions(), timeout));
+  Positions positions;
+  for (const auto& [name, value] : rows) {
+    REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, wal::DecodeReplicaPosition(value));
+    positions[name] = position.lsn;
+  }
+  return positions;
+}
+
+std::vector<MemberStatus> Members::Describe(const std::optional<wal::ReplicaRecord>& record, const Positions& positions) const {
+  std::vector<wal::NodeName> names;
+  if (record) names = record->replicas;
+  {
+    const storage::MutexLock lock(&mutex_);
+    for (const auto& [name, addresses] : announced_) {
+      if (!record || !record->HasReplica(name)) names.push_back(name);
+    }
+  }
+  for (const auto& [name, addresses] : options_.nodes) {
+    const bool is_known = std::any_of(names.begin(), names.end(), [&name = name](const auto& one) { return one.plain() == name; });
+    if (!is_known) names.push_back(name);
+  }
+  std::vector<MemberStatus> members;
+  for (const wal::NodeName& name : names) {
+    MemberStatus member{.name = name, .addresses = AddressesOf(name).value_or(NodeAddresses()), .applied_lsn = std::nullopt};
+    member.is_alive = IsAlive(name);
+    member.is_replica = record && record->HasReplica(name);
+    member.is_owner = record && record->owner == name;
+    member.is_drained = record && record->IsDrained(name);
+    if (const auto told = positions.find(name.text()); told != positions.end()) member.applied_lsn = told->second;
+    members.push_back(std::move(member));
+  }
+  return members;
+}
+
+absl::StatusOr<wal::ReplicaRecord> Members::Record() {
+  REPOTXN_RETURN_IF_ERROR(Learn());
+  REPOTXN_ASSIGN_OR_RETURN(auto record, replica_->log()->ReadRecord());
+  if (!record) return absl::UnavailableError("cluster is not initialized yet");
+  return *std::move(record);
+}
+
+absl::StatusOr<wal::NodeName> Members::Find(const wal::NodeName& node) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
+  return FindIn(record, node);
+}
+
+std::optional<wal::NodeName> Members::FindJoining(const wal::ReplicaRecord& record, const wal::NodeName& node) const {
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [name, addresses] : announced_) {
+    if ((name == node || name.plain() == node) && !record.HasReplica(name)) return name;
+  }
+  return std::nullopt;
+}
+
+absl::Status Members::Add(const wal::NodeName& node, const NodeAddresses& expected) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
+  const auto joining = FindJoining(record, node);
+  const auto member = FindIn(record, node);
+  if (member.ok() && joining) {
+    return Refused(node, "is already a member with a different disk: use `cluster replace`");
+  }
+  if (!member.ok() && !joining) {
+    return NotRunning(record, node, "is not running: start it first, with a configuration that names it and this store");
+  }
+  const NodeAddresses told = AddressesOf(joining ? *joining : *member).value_or(NodeAddresses());
+  if (!expected.peer.empty() && expected.peer != told.peer) {
+    return Refused(node, absl::StrCat("reports a different peer address: ", told.peer));
+  }
+  if (!expected.url.empty() && expected.url != told.url) {
+    return Refused(node, absl::StrCat("reports a different URL: ", told.url));
+  }
+  return member.ok() ? absl::OkStatus() : DoneOr(replica_->ChangeMembers({*joining, {}}));
+}
+
+absl::Status Members::NotRunning(const wal::ReplicaRecord& record, const wal::NodeName& node, absl::string_view why) const {
+  std::vector<wal::NodeName> joining = Announced();
+  std::erase_if(joining, [&record](const wal::NodeName& name) { return record.HasReplica(name); });
+  return Refused(node, absl::StrCat(why, "; the members are ", PlainNames(record.replicas),
+                                    joining.empty() ? "" : "; waiting to join: ", PlainNames(joining)));
+}
+
+std::string Members::FormerKey(const wal::NodeName& node) const {
+  return absl::StrCat(absl::StripSuffix(keys_.nodes(), "node/"), "former/", node.plain().text());
+}
+
+absl::StatusOr<std::optional<std::string>> Members::SuccessorOf(const wal::NodeName& node) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({FormerKey(node), "", 0}, kMemberTimeout));
+  if (rows.empty()) return std::optional<std::string>();
+  return std::optional(rows.front().value);
+}
+
+absl::StatusOr<bool> Members::IsFormer(const wal::NodeName& node) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
+  if (FindIn(record, node.plain()).ok()) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const auto successor, SuccessorOf(node));
+  return successor.has_value();
+}
+
+absl::Status Members::Dismiss(const wal::MemberChange& change) {
+  // The row is ignored while the node is a member, so it may stay if the change fails.
+  wal::Proposal note;
+  note.changes = {{FormerKey(change.leaves), change.joins.plain().text(), ""}};
+  REPOTXN_RETURN_IF_ERROR(sequencer_->Propose(note, kMemberTimeout).status());
+  return DoneOr(replica_->ChangeMembers(change));
+}
+
+absl::Status Members::Remove(const wal::NodeName& node) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
+  const auto member = FindIn(record, node);
+  if (member.ok()) return Dismiss({{}, *member});
+  if (FindIn(record, node.plain()).ok()) return member.status();  // With another disk.
+  REPOTXN_ASSIGN_OR_RETURN(const auto successor, SuccessorOf(node));
+  return successor ? absl::OkStatus() : member.status();
+}
+
+absl::StatusOr<std::optional<wal::MemberChange>> Members::PlanReplace(const wal::NodeName& node, const wal::NodeName& by) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
+  const std::optional<wal::MemberChange> done;
+  const auto joining = FindJoining(record, by);
+  const auto member = FindIn(record, node);
+  const auto successor = FindIn(record, by);
+  if (!member.ok()) {
+    if (joining || !successor.ok()) return member.status();
+    REPOTXN_ASSIGN_OR_RETURN(const auto replaced_by, SuccessorOf(node));
+    // The owner replaces a node's lost disk by itself, without leaving a row.
+    const bool is_done = node.plain() == by.plain() || replaced_by == by.plain().text();
+    if (is_done) return done;
+    return member.status();
+  }
+  if (!joining) {
+    if (node == by && IsAlive(*member)) return done;
+    return NotRunning(record, by, "is not running or is already a member: start a node with an empty disk first");
+  }
+  if (node != by && successor.ok()) {
+    return Refused(
+        by, "is already a member with a different disk: run `cluster replace` on it alone first");
+  }
+  return std::optional(wal::MemberChange{*joining, *member});
+}
+
+absl::Status Members::Replace(const wal::NodeName& node, const wal::NodeName& by) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto change, PlanReplace(node, by));
+  return change ? Dismiss(*change) : absl::OkStatus();
+}
+
+absl::Status Members::SetDrained(const wal::NodeName& node, bool is_drained) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName member, Find(node));
+  return DoneOr(replica_->SetDrained(member, is_drained));
+}
+
+absl::Status Members::CheckMayStop(const wal::NodeName& node) {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName member, Find(node));
+  return replica_->CheckCanDoWithout(member);
+}
+
+absl::Status Members::TidyUp() {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
+  for (const wal::NodeName& member : record.replicas) {
+    const auto reborn = IsAlive(member) ? std::nullopt : FindJoining(record, member.plain());
+    if (!reborn) continue;
+    const absl::Status replaced = replica_->ChangeMembers({*reborn, member});
+    storage::LogInfo(
+        absl::StrCat("node ", member.plain().text(), " lost its disk and ",
+                     replaced.ok() ? "has rejoined"
+                                   : absl::StrCat("has not rejoined yet: ", replaced.message())));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto positions, RowsBelow(keys_.positions(), kMemberTimeout));
+  for (const auto& [text, position] : positions) {
+    const auto name = wal::NodeName::Parse(text);
+    if (!name.ok() || record.HasReplica(*name) || IsAlive(*name)) continue;
+    REPOTXN_RETURN_IF_ERROR(replica_->log()->HoldLogFor(*name, std::nullopt));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::cluster

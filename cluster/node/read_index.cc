@@ -1,0 +1,343 @@
+#include "cluster/read_index.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <thread>
+#include <utility>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "cluster/base/timeouts.h"
+#include "cluster/health/recovery.h"
+#include "services/replica.h"
+#include "storage/base/steady_cond_var.h"
+#include "storage/base/sync.h"
+#include "storage/clock.h"
+#include "storage/status_macros.h"
+#include "wal/replicated/replica_rows.h"
+
+namespace repotxn::cluster {
+namespace {
+
+// The reply is an LSN in decimal, after kUnconfirmedMark if the node has no etcd.
+constexpr absl::string_view kReadIndexMethod = "node.read_index";
+constexpr absl::string_view kUnconfirmedMark = "?";
+
+// How long etcd may take before the other nodes are asked as well.
+constexpr absl::Duration kAskPeersAfter = absl::Milliseconds(250);
+constexpr absl::Duration kSourceRetryPause = absl::Milliseconds(50);
+// A call that overruns its timeout by more than this was probably suspended with the process.
+constexpr absl::Duration kCallOverrunMax = absl::Milliseconds(250);
+// An entry normally arrives through the follower's watch within this time.
+constexpr absl::Duration kPullAfter = absl::Milliseconds(10);
+
+absl::Duration ReadClock() { return storage::Clock::System()->Monotonic(); }
+
+// A call that one thread repeats on demand. Rounds are numbered from 1.
+struct IndexSource {
+  std::function<absl::StatusOr<ReadPoint>()> ask;
+  absl::Duration timeout;
+  uint64_t wanted = 0, started = 0, finished = 0, answered = 0;
+  ReadPoint answer;  // Of the round `answered`.
+  // Renewed by each failure. It expires, so that a resumed process does not trust an old verdict.
+  absl::Duration down_until = -absl::InfiniteDuration();
+  storage::SteadyCondVar asked;
+  std::thread thread;
+
+  bool IsDown() const { return ReadClock() < down_until; }
+};
+
+}  // namespace
+
+class ReadIndex::Impl {
+ public:
+  Impl(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
+       std::vector<wal::NodeName> nodes, absl::Duration lease)
+      : store_(store),
+        replica_(store->replica()),
+        sequencer_(sequencer),
+        link_(link),
+        nodes_(std::move(nodes)),
+        timeouts_(lease),
+        // A latency of a third of the lease is not an outage.
+        etcd_timeout_(std::min(lease, kDefaultLease) / 2 + absl::Milliseconds(100)) {
+    etcd_.ask = [this] { return ReadHead(); };
+    etcd_.timeout = etcd_timeout_;
+    puller_.ask = [this] { return Pull(); };
+    link_->Serve(kReadIndexMethod, [this](const wal::PeerRequest&, const wal::ByteSource&,
+                                          const wal::ByteSink&) { return AnswerPeer(); });
+  }
+
+  ~Impl() {
+    Stop();
+    if (etcd_.thread.joinable()) etcd_.thread.join();
+    for (auto& [name, peer] : peers_) {
+      if (peer.thread.joinable()) peer.thread.join();
+    }
+  }
+
+  void Stop() {
+    {
+      const storage::MutexLock lock(&mutex_);
+      if (std::exchange(is_stopped_, true)) return;
+      etcd_.asked.SignalAll();
+      puller_.asked.SignalAll();
+      for (auto& [name, peer] : peers_) peer.asked.SignalAll();
+      finished_.SignalAll();
+    }
+    link_->Serve(kReadIndexMethod, nullptr);
+    if (puller_.thread.joinable()) puller_.thread.join();
+  }
+
+  absl::StatusOr<ReadPoint> Locate(absl::Duration timeout) {
+    const absl::Duration begun = ReadClock();
+    const std::vector<wal::NodeName> names = Peers();
+    const wal::Lsn local = store_->committed_lsn();
+    const storage::MutexLock lock(&mutex_);
+    const Ticket own = TicketFor(&etcd_);
+    std::vector<Ticket> others;
+    others.reserve(names.size());
+    for (const wal::NodeName& name : names) others.push_back(TicketFor(PeerSource(name)));
+    while (!is_stopped_) {
+      if (own.IsAnswered()) return etcd_.answer;
+      Request(own);
+      const absl::Duration waited = ReadClock() - begun;
+      const bool asks_peers = etcd_.IsDown() || waited >= kAskPeersAfter;
+      if (asks_peers) {
+        if (std::optional<ReadPoint> point = PollPeers(others, local)) return *point;
+      }
+      if (waited >= timeout) break;
+      finished_.WaitFor(&mutex_,
+                        (asks_peers ? timeout : std::min(timeout, kAskPeersAfter)) - waited);
+    }
+    return Unconfirmed();
+  }
+
+  absl::StatusOr<ReadPoint> Confirm(absl::Duration timeout) {
+    const absl::Duration until = ReadClock() + timeout;
+    do {
+      REPOTXN_ASSIGN_OR_RETURN(ReadPoint point, Locate(until - ReadClock()));
+      if (point.is_confirmed) return point;
+      const storage::MutexLock lock(&mutex_);
+      Pause(&finished_);
+    } while (ReadClock() < until);
+    return Unconfirmed();
+  }
+
+  bool AwaitApplied(wal::Lsn lsn, absl::Duration timeout) {
+    const absl::Duration until = ReadClock() + timeout;
+    for (absl::Duration step = kPullAfter; store_->committed_lsn() < lsn;
+         step = kSourceRetryPause) {
+      const absl::Duration left = until - ReadClock();
+      if (left <= absl::ZeroDuration()) return false;
+      txn::BeginOptions begin;
+      begin.access = txn::Access::kReadOnly;
+      begin.at_least = lsn;
+      begin.deadline = storage::Clock::System()->Now() + std::min(left, step);
+      if (!absl::IsDeadlineExceeded(store_->Begin(begin).status())) break;
+      if (!CanCatchUp()) continue;
+      const storage::MutexLock lock(&mutex_);
+      if (is_stopped_) break;
+      Request(TicketFor(&puller_));
+    }
+    return store_->committed_lsn() >= lsn;
+  }
+
+  bool CanCatchUp() const {
+    if (replica_->is_stalled() || !store_->Health().ok()) return false;
+    const storage::MutexLock lock(&mutex_);
+    return !etcd_.IsDown();
+  }
+
+  std::vector<wal::NodeName> Peers() const {
+    const auto record = replica_->log()->record();
+    std::vector<wal::NodeName> names = record ? record->replicas : nodes_;
+    const wal::NodeName self = replica_->log()->self().plain();
+    std::erase_if(names, [&](const wal::NodeName& name) { return name.plain() == self; });
+    if (!record) return names;
+    std::stable_partition(names.begin(), names.end(),
+                          [&](const wal::NodeName& name) { return name == record->owner; });
+    return names;
+  }
+
+ private:
+  // The first round of a source that starts after a call.
+  struct Ticket {
+    IndexSource* source;
+    uint64_t round;
+
+    bool IsAnswered() const { return source->answered >= round; }
+  };
+
+  static Ticket TicketFor(IndexSource* source) { return {source, source->started + 1}; }
+
+  static absl::Status Unconfirmed() {
+    return absl::UnavailableError("cannot confirm the newest entry: etcd does not answer");
+  }
+
+  // Makes sure that a round that can answer `ticket` is running or will run.
+  void Request(const Ticket& ticket) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    IndexSource* const source = ticket.source;
+    if (source->started >= ticket.round && source->started > source->finished) return;
+    source->wanted = source->started + 1;
+    if (!source->thread.joinable()) source->thread = std::thread([this, source] { Run(source); });
+    source->asked.SignalAll();
+  }
+
+  // No value: an answer is still to come.
+  std::optional<ReadPoint> PollPeers(const std::vector<Ticket>& tickets, wal::Lsn local)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    ReadPoint newest = {.lsn = local, .is_isolated = !tickets.empty()};
+    bool is_final = etcd_.IsDown();
+    for (const Ticket& ticket : tickets) {
+      if (!ticket.IsAnswered()) {
+        Request(ticket);
+        is_final = is_final && ticket.source->IsDown();
+        continue;
+      }
+      const ReadPoint& answer = ticket.source->answer;
+      if (answer.is_confirmed) return answer;
+      if (answer.lsn > newest.lsn) newest = answer;
+      newest.is_isolated = false;
+    }
+    return is_final ? std::optional(newest) : std::nullopt;
+  }
+
+  IndexSource* PeerSource(const wal::NodeName& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (const auto known = peers_.find(name); known != peers_.end()) return &known->second;
+    IndexSource* const peer = &peers_[name];
+    peer->ask = [this, name] { return AskPeer(name); };
+    peer->timeout = PeerTimeout();
+    return peer;
+  }
+
+  // The node may have to finish one read of etcd before it starts ours.
+  absl::Duration PeerTimeout() const { return 2 * etcd_timeout_; }
+
+  void Pause(storage::SteadyCondVar* condition) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    const absl::Duration until = ReadClock() + kSourceRetryPause;
+    while (!is_stopped_ && ReadClock() < until) condition->WaitFor(&mutex_, until - ReadClock());
+  }
+
+  void Run(IndexSource* source) {
+    const storage::MutexLock lock(&mutex_);
+    bool was_suspended = false;
+    while (!is_stopped_) {
+      // During an outage it keeps trying, so that callers need not wait to learn of the end.
+      const bool retries = source != &puller_ && source->IsDown() && etcd_.IsDown();
+      if (source->wanted <= source->started && !retries) {
+        source->asked.Wait(&mutex_);
+        continue;
+      }
+      const uint64_t round = ++source->started;
+      const absl::Duration begun = ReadClock();
+      mutex_.Unlock();
+      const absl::StatusOr<ReadPoint> answer = source->ask();
+      mutex_.Lock();
+      source->finished = round;
+      const absl::Duration round_max = timeouts_.Stretch(source->timeout) + kCallOverrunMax;
+      was_suspended = !answer.ok() && !was_suspended && ReadClock() - begun > round_max;
+      if (answer.ok()) {
+        source->answered = round;
+        source->answer = *answer;
+        source->down_until = -absl::InfiniteDuration();
+      } else if (!was_suspended) {
+        source->down_until = ReadClock() + kSourceRetryPause + round_max;
+      }
+      finished_.SignalAll();
+      if (!answer.ok()) Pause(&source->asked);
+    }
+  }
+
+  absl::StatusOr<ReadPoint> ReadHead() {
+    const wal::Lsn local = store_->committed_lsn();
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto rows, sequencer_->Read({replica_->log()->keys().head(), "", 0}, etcd_timeout_));
+    wal::LogHead head;
+    if (!rows.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(head, wal::DecodeHead(rows.front().value));
+    }
+    // After a restore from a backup, only the nodes know the newest entry.
+    if (head.position.lsn < local) return absl::DataLossError("etcd is behind this node");
+    return ReadPoint{.lsn = head.position.lsn, .is_confirmed = true};
+  }
+
+  absl::StatusOr<ReadPoint> Pull() {
+    REPOTXN_RETURN_IF_ERROR(replica_->Follow().status());
+    return ReadPoint();
+  }
+
+  absl::StatusOr<ReadPoint> AskPeer(const wal::NodeName& name) {
+    const auto reply = link_->Call(name, kReadIndexMethod, "", {}, {}, PeerTimeout());
+    if (absl::IsUnimplemented(reply.status())) {
+      // An older node tells only how far it is.
+      if (const auto view = AskForView(link_, name)) {
+        return ReadPoint{.lsn = view->committed.lsn, .source = name};
+      }
+    }
+    if (!reply.ok()) return reply.status();
+    absl::string_view text = *reply;
+    const bool is_confirmed = !absl::ConsumePrefix(&text, kUnconfirmedMark);
+    uint64_t lsn = 0;
+    if (!absl::SimpleAtoi(text, &lsn)) {
+      return absl::DataLossError("invalid response from a node: expected an LSN");
+    }
+    return ReadPoint{.lsn = wal::Lsn(lsn), .is_confirmed = is_confirmed, .source = name};
+  }
+
+  absl::StatusOr<std::string> AnswerPeer() {
+    const wal::Lsn local = store_->committed_lsn();
+    const storage::MutexLock lock(&mutex_);
+    const Ticket ticket = TicketFor(&etcd_);
+    while (!is_stopped_) {
+      if (ticket.IsAnswered()) return absl::StrCat(etcd_.answer.lsn.value());
+      if (etcd_.IsDown()) return absl::StrCat(kUnconfirmedMark, local.value());
+      Request(ticket);
+      finished_.Wait(&mutex_);
+    }
+    return absl::UnavailableError("the node is stopping");
+  }
+
+  txn::Store* const store_;
+  txn::Replica* const replica_;
+  wal::Sequencer* const sequencer_;
+  wal::PeerLink* const link_;
+  const std::vector<wal::NodeName> nodes_;
+  const Timeouts timeouts_;
+  // Before the sequencer extends it for a long lease.
+  const absl::Duration etcd_timeout_;
+
+  // Also guards the sources, whose threads start only while is_stopped_ is false.
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  storage::SteadyCondVar finished_;
+  bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  IndexSource etcd_;
+  // Reads the log for a waiting reader. Fetching a payload can outlast that reader's timeout.
+  IndexSource puller_;
+  std::map<wal::NodeName, IndexSource> peers_;
+};
+
+ReadIndex::ReadIndex(txn::Store* store, wal::Sequencer* sequencer, wal::PeerLink* link,
+                     std::vector<wal::NodeName> nodes, absl::Duration lease)
+    : impl_(std::make_unique<Impl>(store, sequencer, link, std::move(nodes), lease)) {}
+ReadIndex::~ReadIndex() = default;
+
+absl::StatusOr<ReadPoint> ReadIndex::Locate(absl::Duration timeout) {
+  return impl_->Locate(timeout);
+}
+absl::StatusOr<ReadPoint> ReadIndex::Confirm(absl::Duration timeout) {
+  return impl_->Confirm(timeout);
+}
+bool ReadIndex::AwaitApplied(wal::Lsn lsn, absl::Duration timeout) {
+  return impl_->AwaitApplied(lsn, timeout);
+}
+bool ReadIndex::CanCatchUp() const { return impl_->CanCatchUp(); }
+std::vector<wal::NodeName> ReadIndex::Peers() const { return impl_->Peers(); }
+void ReadIndex::Stop() { impl_->Stop(); }
+
+}  // namespace repotxn::cluster

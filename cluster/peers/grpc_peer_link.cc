@@ -1,0 +1,460 @@
+#include "cluster/peers/grpc_peer_link.h"
+
+#include <grpcpp/grpcpp.h>
+
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <stop_token>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "cluster/base/pem.h"
+#include "cluster/peer.grpc.pb.h"
+#include "storage/base/sync.h"
+#include "storage/os/address_probe.h"
+#include "storage/os/port_probe.h"
+#include "storage/status_macros.h"
+#include "wal/transfer/peer_handlers.h"
+
+namespace repotxn::cluster {
+namespace {
+
+using wal::ByteSink;
+using wal::ByteSource;
+using wal::NodeName;
+
+// A head with a header and a chunk, with room for the rest of a part.
+constexpr int kPartBytesMax = static_cast<int>(wal::kPeerHeaderBytesMax + wal::kPeerChunkBytesMax) + (64 << 10);
+// What one stream may have under way before its reader takes it: enough for 1 GB/s at 2 ms, little enough for many
+// streams.
+constexpr int kWindowBytes = 2 << 20;
+// Between two attempts to connect. A node that starts again is found within a moment.
+constexpr int kReconnectMsMin = 50;
+constexpr int kReconnectMsMax = 250;
+
+bool IsLoopback(absl::string_view address) {
+  return absl::StartsWith(address, "127.0.0.1:") || absl::StartsWith(address, "[::1]:");
+}
+
+// --- A call to another node, driven by its caller's thread ---
+
+class OutgoingCall {
+ public:
+  OutgoingCall(const ByteSource& body, const ByteSink& reply, absl::Duration timeout)
+      : body_(body), reply_(reply), timeout_(timeout) {}
+
+  absl::StatusOr<std::string> Run(pb::Peer::Stub* stub, pb::CallHead head, const Timeouts& timeouts) {
+    timeout_ = timeouts.Stretch(timeout_);
+    // The first part takes the beginning of the call along.
+    context_.set_initial_metadata_corked(true);
+    stream_ = stub->PrepareAsyncCall(&context_, &queue_);
+    stream_->StartCall(nullptr);
+    *sent_.mutable_head() = std::move(head);
+    Send();
+    Read();
+    while (under_way_ > 0) HandleNext();
+    queue_.Shutdown();
+    return Outcome();
+  }
+
+  // From any thread.
+  void CallOff() { context_.TryCancel(); }
+
+  // After Run().
+  bool was_answered() const { return answer_.has_value(); }
+  // How long it had waited in vain when it gave up; zero if it did not time out.
+  absl::Duration silence() const { return has_timed_out_ ? timeout_ : absl::ZeroDuration(); }
+
+ private:
+  enum Event : intptr_t { kWrite = 1, kRead, kFinish };
+  static void* Tag(Event event) { return reinterpret_cast<void*>(event); }  // NOLINT(performance-no-int-to-ptr)
+
+  void Read() {
+    ++under_way_;
+    stream_->Read(&received_, Tag(kRead));
+  }
+
+  void HandleNext() {
+    void* tag = nullptr;
+    bool ok = false;
+    const gpr_timespec deadline = gpr_time_add(
+        gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_micros(absl::ToInt64Microseconds(timeout_), GPR_TIMESPAN));
+    if (queue_.AsyncNext(&tag, &ok, deadline) == grpc::CompletionQueue::TIMEOUT) {
+      has_timed_out_ = true;
+      Abort(absl::UnavailableError("timed out waiting for the node"));
+      queue_.Next(&tag, &ok);
+    }
+    --under_way_;
+    if (tag == Tag(kWrite) && ok && !sent_.last()) {
+      sent_.Clear();
+      Send();
+    }
+    if (tag != Tag(kRead)) return;
+    if (ok) {
+      Receive();
+      Read();
+    } else {
+      ++under_way_;
+      stream_->Finish(&status_, Tag(kFinish));
+    }
+  }
+
+  // Adds the next bytes of the body to `sent_` and sends it.
+  void Send() {
+    absl::StatusOr<std::string> chunk = body_ ? body_() : std::string();
+    if (!chunk.ok()) return Abort(chunk.status());
+    sent_.set_last(chunk->empty());
+    sent_.set_chunk(*std::move(chunk));
+    ++under_way_;
+    stream_->Write(sent_, Tag(kWrite));
+  }
+
+  void Receive() {
+    if (!received_.chunk().empty()) {
+      const absl::Status taken = reply_ ? reply_(received_.chunk())
+                                        : absl::InvalidArgumentError("the node sent an unexpected stream");
+      if (!taken.ok()) Abort(taken);
+    }
+    if (received_.has_head()) answer_ = std::move(*received_.mutable_head());
+  }
+
+  void Abort(absl::Status error) {
+    if (error_.ok()) error_ = std::move(error);
+    context_.TryCancel();
+  }
+
+  absl::StatusOr<std::string> Outcome() {
+    if (!error_.ok()) return error_;
+    if (!answer_.has_value()) return absl::UnavailableError(status_.error_message());
+    if (answer_->code() == 0) return std::move(*answer_->mutable_header());
+    return absl::Status(static_cast<absl::StatusCode>(answer_->code()), answer_->message());
+  }
+
+  const ByteSource& body_;
+  const ByteSink& reply_;
+  absl::Duration timeout_;
+  bool has_timed_out_ = false;
+  grpc::ClientContext context_;
+  grpc::CompletionQueue queue_;
+  std::unique_ptr<grpc::ClientAsyncReaderWriter<pb::CallPart, pb::CallPart>> stream_;
+  int under_way_ = 0;  // operations whose event has not come
+  pb::CallPart sent_;
+  pb::CallPart received_;
+  std::optional<pb::CallHead> answer_;
+  absl::Status error_;
+  grpc::Status status_;
+};
+
+// --- Calls of other nodes, each on a thread of the server ---
+
+class Answering final : public pb::Peer::Service {
+ public:
+  // `is_proved`: callers have certificates.
+  Answering(NodeName name, bool is_proved, std::string etcd_prefix)
+      : name_(std::move(name)), is_proved_(is_proved), etcd_prefix_(std::move(etcd_prefix)) {}
+
+  const std::string& etcd_prefix() const { return etcd_prefix_; }
+
+  wal::PeerHandlers& handlers() { return handlers_; }
+
+  grpc::Status Call(grpc::ServerContext* context,
+                    grpc::ServerReaderWriter<pb::CallPart, pb::CallPart>* stream) override {
+    pb::CallPart part;
+    if (!stream->Read(&part)) return grpc::Status::CANCELLED;
+    const absl::StatusOr<std::string> answer = Answer(context, stream, &part);
+    pb::CallPart last;
+    pb::CallHead& head = *last.mutable_head();
+    head.set_code(static_cast<int>(answer.status().code()));
+    if (answer.ok()) {
+      head.set_header(*answer);
+    } else {
+      head.set_message(std::string(answer.status().message()));
+    }
+    return stream->Write(last) ? grpc::Status::OK : grpc::Status::CANCELLED;
+  }
+
+ private:
+  // `part`: the first one of the request.
+  absl::StatusOr<std::string> Answer(grpc::ServerContext* context,
+                                     grpc::ServerReaderWriter<pb::CallPart, pb::CallPart>* stream,
+                                     pb::CallPart* part) {
+    wal::PeerRequest request;
+    REPOTXN_ASSIGN_OR_RETURN(request.from, CallerOf(*context, part->head().from()));
+    if (part->head().to() != name_.text()) {
+      return absl::UnavailableError("the node's disk has been replaced");
+    }
+    if (part->head().etcd_prefix() != etcd_prefix_) {
+      return absl::UnavailableError("the two nodes have different etcd prefixes in their cluster files");
+    }
+    request.method = std::move(*part->mutable_head()->mutable_method());
+    request.header = std::move(*part->mutable_head()->mutable_header());
+    bool is_unread = true;
+    const ByteSource body = [&]() -> absl::StatusOr<std::string> {
+      if (!is_unread && part->last()) return std::string();
+      if (!is_unread && !stream->Read(part)) {
+        return absl::UnavailableError("the caller disconnected");
+      }
+      is_unread = false;
+      return std::move(*part->mutable_chunk());
+    };
+    const ByteSink reply = [&](absl::string_view bytes) {
+      pb::CallPart sent;
+      for (; !bytes.empty(); bytes.remove_prefix(sent.chunk().size())) {
+        sent.set_chunk(std::string(bytes.substr(0, wal::kPeerChunkBytesMax)));
+        if (!stream->Write(sent)) return absl::UnavailableError("the caller disconnected");
+      }
+      return absl::OkStatus();
+    };
+    absl::StatusOr<std::string> answer = handlers_.Answer(request, body, reply, [context] { context->TryCancel(); });
+    if (answer.ok() && answer->size() > wal::kPeerHeaderBytesMax) return absl::InternalError("reply is too long");
+    return answer;
+  }
+
+  absl::StatusOr<NodeName> CallerOf(const grpc::ServerContext& context, const std::string& claimed) const {
+    REPOTXN_ASSIGN_OR_RETURN(NodeName name, NodeName::Parse(claimed));
+    if (!is_proved_) return name;
+    const std::vector<grpc::string_ref> proved =
+        context.auth_context()->FindPropertyValues(GRPC_PEER_DNS_PROPERTY_NAME);
+    if (std::find(proved.begin(), proved.end(), name.plain().text()) != proved.end()) return name;
+    return absl::PermissionDeniedError("the caller's certificate does not match its node name");
+  }
+
+  const NodeName name_;
+  const bool is_proved_;
+  const std::string etcd_prefix_;
+  wal::PeerHandlers handlers_;
+};
+
+}  // namespace
+
+class GrpcPeerLink::Impl {
+ public:
+  explicit Impl(const Options& options)
+      : name_(options.name),
+        is_proved_(!options.certificates.is_empty()),
+        timeouts_(options.lease),
+        answering_(name_, is_proved_, options.etcd_prefix) {}
+
+  absl::Status Listen(const Options& options, const Certificates& pem) {
+    if (storage::ProbePort(options.listen_address) == storage::PortState::kInUse) {
+      return absl::UnavailableError(
+          absl::StrCat("cannot listen on ", options.listen_address, ": the address is already in use"));
+    }
+    const int silence_ms = static_cast<int>(absl::ToInt64Milliseconds(std::max(options.silence_max, options.lease)));
+    grpc::ServerBuilder builder;
+    builder.AddListeningPort(options.listen_address, ServerCredentials(pem), &port_);
+    builder.RegisterService(&answering_);
+    builder.SetMaxReceiveMessageSize(kPartBytesMax);
+    // One thread waits for calls, the others answer.
+    builder.SetSyncServerOption(grpc::ServerBuilder::NUM_CQS, 1);
+    builder.SetSyncServerOption(grpc::ServerBuilder::MIN_POLLERS, 1);
+    builder.SetSyncServerOption(grpc::ServerBuilder::MAX_POLLERS, 1);
+    builder.SetResourceQuota(grpc::ResourceQuota("peers").SetMaxThreads(options.calls_max + 1));
+    for (const auto& [name, value] : StreamLimits()) builder.AddChannelArgument(name, value);
+    builder.AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);
+    builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, silence_ms / 4);
+    builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, silence_ms - silence_ms / 4);
+    builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
+    server_ = builder.BuildAndStart();
+    if (server_ != nullptr && port_ > 0) return absl::OkStatus();
+    return absl::UnavailableError(
+        "cannot listen: the address is in use, or the certificate does not match the key");
+  }
+
+  void SetCertificates(const Certificates& pem) {
+    if (!is_proved_) {
+      credentials_ = grpc::InsecureChannelCredentials();
+      return;
+    }
+    credentials_ = grpc::SslCredentials({pem.authority, pem.key, pem.certificate});
+  }
+
+  int port() const { return port_; }
+  wal::PeerHandlers& handlers() { return answering_.handlers(); }
+
+  absl::Status SetPeers(const Addresses& addresses) ABSL_LOCKS_EXCLUDED(mutex_) {
+    for (const auto& [name, address] : addresses) {
+      if (!is_proved_ && !IsLoopback(address)) {
+        return absl::InvalidArgumentError(
+            "peer addresses other than loopback require TLS certificates");
+      }
+    }
+    const storage::MutexLock lock(&mutex_);
+    std::map<NodeName, std::shared_ptr<Node>> nodes;
+    for (const auto& [name, address] : addresses) {
+      const auto known = nodes_.find(name);
+      nodes[name] = known != nodes_.end() && known->second->address == address ? known->second : Connect(name, address);
+    }
+    nodes_.swap(nodes);
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<std::string> Call(const NodeName& to, pb::CallHead head, OutgoingCall* call)
+      ABSL_LOCKS_EXCLUDED(mutex_) {
+    std::shared_ptr<Node> node;
+    {
+      const storage::MutexLock lock(&mutex_);
+      if (is_stopped_) return absl::UnavailableError("this node's link is stopped");
+      const auto known = nodes_.find(to.plain());
+      if (known == nodes_.end()) return absl::NotFoundError("unknown node");
+      node = known->second;
+      calls_.insert(call);
+    }
+    head.set_from(name_.text());
+    head.set_to(to.text());
+    head.set_etcd_prefix(answering_.etcd_prefix());
+    const bool was_connected = node->channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY;
+    const uint64_t answers_before = node->answers;
+    absl::StatusOr<std::string> answer = call->Run(node->stub.get(), std::move(head), timeouts_);
+    if (call->was_answered()) ++node->answers;
+    const bool is_silent = was_connected && node->answers == answers_before && call->silence() >= timeouts_.round_trip();
+    const storage::MutexLock lock(&mutex_);
+    calls_.erase(call);
+    if (const auto known = nodes_.find(to.plain()); is_silent && known != nodes_.end() && known->second == node) {
+      known->second = Connect(known->first, node->address);
+    }
+    return answer;
+  }
+
+  bool IsGone(const NodeName& name, absl::Duration timeout) ABSL_LOCKS_EXCLUDED(mutex_) {
+    std::string address;
+    {
+      const storage::MutexLock lock(&mutex_);
+      const auto known = nodes_.find(name.plain());
+      if (known == nodes_.end()) return false;
+      address = known->second->address;
+    }
+    return storage::ProbeAddress(address, timeouts_.Stretch(timeout)) == storage::Presence::kRefused;
+  }
+
+  void Stop() ABSL_LOCKS_EXCLUDED(mutex_) {
+    {
+      const storage::MutexLock lock(&mutex_);
+      is_stopped_ = true;
+      for (OutgoingCall* call : calls_) call->CallOff();
+    }
+    // Nobody is given time to finish: whoever needs an answer asks again.
+    if (server_ != nullptr) server_->Shutdown(gpr_now(GPR_CLOCK_REALTIME));
+  }
+
+ private:
+  struct Node {
+    std::string address;
+    std::shared_ptr<grpc::Channel> channel;
+    std::unique_ptr<pb::Peer::Stub> stub;
+    std::atomic<uint64_t> answers = 0;
+  };
+
+  // A window of a fixed size: one that grows with the line would have no bound.
+  static std::map<std::string, int> StreamLimits() {
+    return {{GRPC_ARG_HTTP2_BDP_PROBE, 0},
+            {GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, kWindowBytes},
+            {GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0},
+            {GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0}};
+  }
+
+  std::shared_ptr<grpc::ServerCredentials> ServerCredentials(const Certificates& pem) const {
+    if (!is_proved_) return grpc::InsecureServerCredentials();
+    grpc::SslServerCredentialsOptions options(GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY);
+    options.pem_root_certs = pem.authority;
+    options.pem_key_cert_pairs.push_back({pem.key, pem.certificate});
+    return grpc::SslServerCredentials(options);
+  }
+
+  // Nothing is sent before the first call.
+  std::shared_ptr<Node> Connect(const NodeName& name, const std::string& address) const {
+    grpc::ChannelArguments arguments;
+    for (const auto& [argument, value] : StreamLimits()) arguments.SetInt(argument, value);
+    arguments.SetMaxReceiveMessageSize(kPartBytesMax);
+    arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+    // Straight to this address, once: no proxy of the environment, no configuration out of the DNS, no second try
+    // behind our back.
+    arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+    arguments.SetInt(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);
+    arguments.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
+    arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, kReconnectMsMin);
+    // Despite its name, this limits an attempt to connect.
+    arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, static_cast<int>(absl::ToInt64Milliseconds(timeouts_.connect())));
+    arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, kReconnectMsMax);
+    // The name that the server's certificate must have, whatever the address is.
+    if (is_proved_) arguments.SetSslTargetNameOverride(name.text());
+    auto node = std::make_shared<Node>();
+    node->address = address;
+    node->channel = grpc::CreateCustomChannel(address, credentials_, arguments);
+    node->stub = pb::Peer::NewStub(node->channel);
+    return node;
+  }
+
+  const NodeName name_;
+  const bool is_proved_;
+  const Timeouts timeouts_;
+  std::shared_ptr<grpc::ChannelCredentials> credentials_;
+  Answering answering_;
+  int port_ = 0;
+  std::unique_ptr<grpc::Server> server_;
+
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  std::map<NodeName, std::shared_ptr<Node>> nodes_ ABSL_GUARDED_BY(mutex_);
+  std::set<OutgoingCall*> calls_ ABSL_GUARDED_BY(mutex_);
+};
+
+absl::StatusOr<std::unique_ptr<GrpcPeerLink>> GrpcPeerLink::Create(Options options) {
+  const bool is_in_range = !options.name.IsNone() && options.calls_max >= 1 && options.calls_max <= 4096 &&
+                           options.silence_max >= absl::Seconds(8) && options.silence_max <= absl::Hours(1);
+  if (!is_in_range) return absl::InvalidArgumentError("a peer link option is out of range");
+  Certificates pem;
+  if (!options.certificates.is_empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(pem.authority, LoadPem(options.certificates.authority));
+    REPOTXN_ASSIGN_OR_RETURN(pem.certificate, LoadPem(options.certificates.certificate));
+    REPOTXN_ASSIGN_OR_RETURN(pem.key, LoadPem(options.certificates.key));
+  } else if (!IsLoopback(options.listen_address)) {
+    return absl::InvalidArgumentError(
+        "peer addresses other than loopback require TLS certificates");
+  }
+  auto impl = std::make_unique<Impl>(options);
+  impl->SetCertificates(pem);
+  REPOTXN_RETURN_IF_ERROR(impl->SetPeers(options.peers));
+  impl->handlers().Set(kLinkHelloMethod,
+                       [](const wal::PeerRequest&, const ByteSource&, const ByteSink&) { return std::string(); });
+  REPOTXN_RETURN_IF_ERROR(impl->Listen(options, pem));
+  return std::unique_ptr<GrpcPeerLink>(new GrpcPeerLink(std::move(impl)));
+}
+
+GrpcPeerLink::GrpcPeerLink(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+GrpcPeerLink::~GrpcPeerLink() { impl_->Stop(); }
+
+int GrpcPeerLink::port() const { return impl_->port(); }
+absl::Status GrpcPeerLink::SetPeers(const Addresses& peers) { return impl_->SetPeers(peers); }
+void GrpcPeerLink::Stop() { impl_->Stop(); }
+
+absl::StatusOr<std::string> GrpcPeerLink::Call(const NodeName& node, absl::string_view method, absl::string_view header,
+                                               const ByteSource& body, const ByteSink& reply,
+                                               absl::Duration timeout) {
+  return CallUnlessCancelled(node, method, header, body, reply, timeout, {});
+}
+
+absl::StatusOr<std::string> GrpcPeerLink::CallUnlessCancelled(const NodeName& node, absl::string_view method,
+                                                              absl::string_view header, const ByteSource& body,
+                                                              const ByteSink& reply, absl::Duration timeout,
+                                                              const storage::CancellationToken& cancellation) {
+  if (header.size() > wal::kPeerHeaderBytesMax) return absl::InvalidArgumentError("header is too long");
+  pb::CallHead head;
+  head.set_method(std::string(method));
+  head.set_header(std::string(header));
+  OutgoingCall call(body, reply, timeout);
+  const std::stop_callback cancel(cancellation, [&call] { call.CallOff(); });
+  return impl_->Call(node, std::move(head), &call);
+}
+
+bool GrpcPeerLink::IsGone(const NodeName& node, absl::Duration timeout) { return impl_->IsGone(node, timeout); }
+
+void GrpcPeerLink::Serve(absl::string_view method, Handler handler) {
+  impl_->handlers().Set(method, std::move(handler));
+}
+
+}  // namespace repotxn::cluster

@@ -1,0 +1,104 @@
+// Calls between nodes over gRPC (cluster/peer.proto), with certificates on both sides.
+//
+// Who is who. Both ends show a certificate of the cluster's own CA, whose subject alternative name (DNS) is the name of
+// the node: a caller is refused unless the name that it gives stands there, and it talks only to a server that has the
+// name it means. The CA must sign nothing but nodes: whoever has a certificate of it may read and stage payload.
+//
+// Without certificates anybody on the machine may say that he is a node. The link then listens on and talks to loopback
+// only, 127.0.0.1 and [::1]. For trials.
+//
+// Bounded: a call keeps the thread of its caller, or one of at most `calls_max` here; a stream has at most a few MiB
+// under way, then it waits. What is above is refused, and the caller gets kUnavailable.
+//
+// Timeouts are stretched for the lease (cluster/base/timeouts.h). A connection that stays silent for a round trip is not used for new
+// calls, because after a partition TCP can take many seconds to recover.
+//
+// Thread-safe. Lifetime: must outlive the calls to others that are made with it.
+#ifndef REPOTXN_CLUSTER_GRPC_PEER_LINK_H_
+#define REPOTXN_CLUSTER_GRPC_PEER_LINK_H_
+
+#include <map>
+#include <memory>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "absl/time/time.h"
+#include "cluster/base/timeouts.h"
+#include "storage/wait_limit.h"
+#include "wal/node_name.h"
+#include "wal/peer_link.h"
+
+namespace repotxn::cluster {
+
+// Succeeds for as long as a link listens. Release 0.1.0 lacks it, which tells such a node from one that does not serve
+// another method because it is starting or stopping.
+inline constexpr absl::string_view kLinkHelloMethod = "link.hello";
+
+class GrpcPeerLink final : public wal::PeerLink {
+ public:
+  // "host:port" of each node.
+  using Addresses = std::map<wal::NodeName, std::string>;
+
+  // Each a PEM text or the path of a file with one. Read once: new ones need a new link.
+  struct Certificates {
+    std::string authority;    // that signed the certificates of all nodes
+    std::string certificate;  // this node's, with intermediate ones behind it
+    std::string key;
+
+    bool is_empty() const { return authority.empty() && certificate.empty() && key.empty(); }
+  };
+
+  struct Options {
+    wal::NodeName name;  // of this node
+    // Port 0: any that is free.
+    std::string listen_address = "127.0.0.1:0";
+    Addresses peers = {};
+    Certificates certificates = {};
+    // Calls of other nodes that are answered at once. Range [1, 4096].
+    int calls_max = 64;
+    // A caller whose machine says nothing at all for this long is gone. At least 8 s: one that is busy with what it got
+    // answers within 5 s that it is alive.
+    absl::Duration silence_max = absl::Seconds(10);
+    absl::Duration lease = kDefaultLease;
+    // Empty for the default. A caller with another one does not share this node's log, and gets kUnavailable.
+    std::string etcd_prefix = {};
+  };
+
+  // Listens. kInvalidArgument: an option is out of range, or needs certificates; kNotFound: a certificate's file cannot
+  // be read; kUnavailable: the address is taken, or certificate and key do not fit.
+  static absl::StatusOr<std::unique_ptr<GrpcPeerLink>> Create(Options options);
+  // As Stop().
+  ~GrpcPeerLink() override;
+
+  int port() const;
+  // Replaces the addresses. Calls under way go on; those to nodes that are left out are the last. kInvalidArgument: not
+  // loopback, and there are no certificates; nothing was changed.
+  absl::Status SetPeers(const Addresses& peers);
+
+  // Ends all calls in both directions and waits for the handlers, whose streams fail at once. Every later call gives
+  // kUnavailable.
+  void Stop();
+
+  absl::StatusOr<std::string> Call(const wal::NodeName& node, absl::string_view method, absl::string_view header,
+                                   const wal::ByteSource& body, const wal::ByteSink& reply,
+                                   absl::Duration timeout) override;
+  // Like Call(). A stop request ends it with kUnavailable, as soon as neither `body` nor `reply` is running.
+  absl::StatusOr<std::string> CallUnlessCancelled(const wal::NodeName& node, absl::string_view method,
+                                                  absl::string_view header, const wal::ByteSource& body,
+                                                  const wal::ByteSink& reply, absl::Duration timeout,
+                                                  const storage::CancellationToken& cancellation);
+  bool IsGone(const wal::NodeName& node, absl::Duration timeout) override;
+  void Serve(absl::string_view method, Handler handler) override;
+
+ private:
+  class Impl;
+  explicit GrpcPeerLink(std::unique_ptr<Impl> impl);
+
+  const std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace repotxn::cluster
+
+#endif  // REPOTXN_CLUSTER_GRPC_PEER_LINK_H_

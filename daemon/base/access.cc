@@ -1,0 +1,101 @@
+#include "daemon/base/access.h"
+
+#include <fstream>
+#include <sstream>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "admin/base/token_file.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::daemon {
+namespace {
+
+// The secret that a client presented; empty when there is none.
+std::string PresentedToken(absl::string_view authorization) {
+  const size_t blank = authorization.find(' ');
+  if (blank == absl::string_view::npos) return "";
+  const absl::string_view scheme = authorization.substr(0, blank);
+  const absl::string_view value = absl::StripAsciiWhitespace(authorization.substr(blank));
+  if (absl::EqualsIgnoreCase(scheme, "bearer")) return std::string(value.data(), value.size());
+  std::string pair;
+  if (!absl::EqualsIgnoreCase(scheme, "basic") || !absl::Base64Unescape(value, &pair)) return "";
+  const size_t colon = pair.find(':');
+  return colon == std::string::npos ? "" : pair.substr(colon + 1);
+}
+
+}  // namespace
+
+AccessList AccessList::Open() {
+  AccessList list;
+  list.is_open_ = true;
+  return list;
+}
+
+absl::StatusOr<AccessList> AccessList::Parse(absl::string_view text) {
+  AccessList list;
+  REPOTXN_ASSIGN_OR_RETURN(list.tokens_, admin::ParseTokenFile(text));
+  return list;
+}
+
+absl::StatusOr<AccessList> AccessList::Load(const std::string& file) {
+  std::ifstream stream(file, std::ios::binary);
+  std::ostringstream text;
+  if (!stream || !(text << stream.rdbuf())) {
+    return absl::NotFoundError(absl::StrCat("the token file ", file, " cannot be read, or is empty"));
+  }
+  AccessList list;
+  REPOTXN_ASSIGN_OR_RETURN(list.tokens_, admin::ParseTokenFile(text.str(), file));
+  return list;
+}
+
+std::string AccessList::Warning() const {
+  std::vector<int> lines;
+  for (const admin::TokenEntry& token : tokens_) {
+    if (token.is_implicit_admin) lines.push_back(token.line);
+  }
+  if (lines.empty()) return "";
+  return absl::StrCat(lines.size() == 1 ? "line " : "lines ", absl::StrJoin(lines, ", "),
+                      ": rw, or no right, means admin, which can install hooks and so run code on "
+                      "the server; write push or admin instead");
+}
+
+Caller AccessList::Judge(absl::string_view authorization) const {
+  if (is_open_) return Caller{Right::kAdmin, ""};
+  const std::string presented = PresentedToken(authorization);
+  // All tokens are compared, so that the time does not tell which one was near.
+  Caller caller;
+  for (const admin::TokenEntry& token : tokens_) {
+    if (EqualInConstantTime(token.token, presented)) caller = Caller{token.right, token.name, token.prefix};
+  }
+  return caller;
+}
+
+bool EqualInConstantTime(absl::string_view a, absl::string_view b) {
+  if (a.size() != b.size()) return false;
+  volatile unsigned char difference = 0;
+  for (size_t i = 0; i < a.size(); ++i) {
+    difference = static_cast<unsigned char>(difference | (a[i] ^ b[i]));
+  }
+  return difference == 0;
+}
+
+bool IsLoopback(absl::string_view host) {
+  if (host == "::1" || absl::EqualsIgnoreCase(host, "localhost")) return true;
+  const std::vector<absl::string_view> parts = absl::StrSplit(host, '.');
+  if (parts.size() != 4 || parts[0] != "127") return false;
+  for (const absl::string_view part : parts) {
+    int value = 0;
+    // Digits only: a resolver takes what is no plain address for a name.
+    if (part.find_first_not_of("0123456789") != absl::string_view::npos) return false;
+    if (part.size() > 3 || !absl::SimpleAtoi(part, &value) || value < 0 || value > 255) return false;
+  }
+  return true;
+}
+
+}  // namespace repotxn::daemon

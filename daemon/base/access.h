@@ -1,0 +1,59 @@
+// The tokens of a file, and what each permits. docs/server/access.md describes the format.
+//
+// A client sends its token as `Authorization: Bearer <token>` or as the password of HTTP Basic,
+// whose user name is ignored.
+//
+// Without a token file everybody may do everything; the server then binds to loopback only.
+//
+// Tokens are compared in constant time, and are never logged.
+// Thread-compatible; constant once made.
+#ifndef REPOTXN_DAEMON_ACCESS_H_
+#define REPOTXN_DAEMON_ACCESS_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "admin/base/permission.h"
+#include "admin/base/token_file.h"
+
+namespace repotxn::daemon {
+
+using admin::Right;
+
+struct Caller {
+  Right right = Right::kNone;
+  std::string name;  // of the token; empty without one
+  admin::PathPrefix prefix = {};
+};
+
+class AccessList {
+ public:
+  // Everybody has the right admin.
+  static AccessList Open();
+  // Errors: those of admin::ParseTokenFile().
+  static absl::StatusOr<AccessList> Parse(absl::string_view text);
+  // Reads the file; kNotFound when it cannot be read.
+  static absl::StatusOr<AccessList> Load(const std::string& file);
+
+  // What the value of an Authorization header (empty: none) allows.
+  Caller Judge(absl::string_view authorization) const;
+  bool is_open() const { return is_open_; }
+  // Names the lines that have the right admin without saying so. Empty if there are none.
+  std::string Warning() const;
+
+ private:
+  bool is_open_ = false;
+  std::vector<admin::TokenEntry> tokens_;
+};
+
+// Whether both are equal, in a time that depends on the lengths only.
+bool EqualInConstantTime(absl::string_view a, absl::string_view b);
+
+// Whether `host` names this machine only: 127.0.0.0/8, ::1, localhost.
+bool IsLoopback(absl::string_view host);
+
+}  // namespace repotxn::daemon
+
+#endif  // REPOTXN_DAEMON_ACCESS_H_

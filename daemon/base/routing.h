@@ -1,0 +1,78 @@
+// Decides which handler a request goes to and what it requires of a token.
+//
+//   /<path>.git/info/refs?service=git-upload-pack|git-receive-pack
+//   /<path>.git/git-upload-pack, /<path>.git/git-receive-pack      the suffix .git is optional
+//   /healthz, /readyz, /readyz/read, /metrics
+//   /, /-/<file>                                                   the status page
+//   /api/...                                                       the table in
+//   admin/routes/admin_api.cc
+//
+// Pure and thread-safe.
+#ifndef REPOTXN_DAEMON_ROUTING_H_
+#define REPOTXN_DAEMON_ROUTING_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "admin/base/permission.h"
+#include "daemon/base/metrics.h"
+#include "daemon/http/http_message.h"
+
+namespace repotxn::daemon {
+
+inline constexpr absl::string_view kRestPrefix = "/api/";
+// The status page's other files are below this path, with which no repository's URL can start.
+inline constexpr absl::string_view kPageFilesPrefix = "/-/";
+
+// The defaults describe an unknown route.
+struct Route {
+  RequestKind kind = RequestKind::kOther;
+  admin::Right needs = admin::Right::kAdmin;
+  // Refused to a token with a path prefix.
+  bool is_store_wide = true;
+  // A fetch or its advertisement.
+  bool is_upload = false;
+  // The status page or one of its files.
+  bool is_page = false;
+  // GET /api/status.
+  bool is_status = false;
+  // Handled by ClusterApi, which does its own forwarding.
+  bool is_cluster = false;
+  // In a cluster, it is forwarded to the node that owns the log.
+  bool runs_on_owner = false;
+  // It reads the store, and its handler changes nothing.
+  bool is_read = false;
+  // It describes the node that is asked, so no other node can answer it.
+  bool is_node_local = false;
+  // It describes work that the owner does, so the owner answers it if it can.
+  bool prefers_owner = false;
+  // It may take any time, and its request or response may be a stream (daemon/routes/long_call.h).
+  bool is_long = false;
+  // Its body is not JSON, and is read while it arrives.
+  bool streams_body = false;
+  // The repository that the URL names, or empty. Not validated. For a Git route it is as in the
+  // URL, with the leading slash and any ".git".
+  std::string repository;
+
+  bool is_git() const {
+    return kind == RequestKind::kAdvertise || kind == RequestKind::kFetch ||
+           kind == RequestKind::kPush;
+  }
+};
+
+Route RouteOf(const HttpRequest& request);
+
+// Returns kInvalidArgument if the path has an encoded slash, backslash or NUL. A proxy would split
+// such a path into other components than the server does.
+absl::Status CheckNoEncodedSeparator(const HttpRequest& request);
+
+// Returns whether an advertisement is requested for a service of the smart HTTP protocol.
+bool NamesGitService(const HttpRequest& request);
+
+// Returns the name of every route, such as "POST /*/git-upload-pack" or "GET /api/groups/*".
+std::vector<std::string> RouteNames();
+
+}  // namespace repotxn::daemon
+
+#endif  // REPOTXN_DAEMON_ROUTING_H_

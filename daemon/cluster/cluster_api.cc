@@ -1,0 +1,142 @@
+#include "daemon/cluster/cluster_api.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "admin/base/call.h"
+#include "daemon/base/error_reply.h"
+#include "daemon/base/metrics.h"
+#include "daemon/cluster/cluster_status.h"
+#include "storage/clock.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/activity.h"
+
+namespace repotxn::daemon {
+namespace {
+
+using admin::Json;
+
+constexpr absl::Duration kForwardingLogPeriod = absl::Minutes(1);
+
+void ReplyJsonText(const Json& json, ResponseWriter& out) {
+  out.Reply(200, "application/json", admin::JsonText(json));
+}
+
+}  // namespace
+
+ClusterApi::ClusterApi(cluster::Node* node, absl::Duration idle_timeout, http::TlsContext::Shared tls)
+    : node_(node),
+      forwarder_(node, idle_timeout, std::move(tls)),
+      recovery_(node),
+      router_(node) {}
+
+void ClusterApi::Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
+  const bool is_get = request.method == "GET" || request.method == "HEAD";
+  const bool asks_others = request.path == absl::StrCat(kClusterPrefix, "/status");
+  if (is_get && (request.path == kClusterPrefix || asks_others)) return ShowStatus(asks_others, out);
+  absl::string_view verb = request.path;
+  if (request.method == "POST" && absl::ConsumePrefix(&verb, absl::StrCat(kClusterPrefix, "/"))) {
+    if (verb == "transfer") return Transfer(request, body, out);
+    if (IsMemberVerb(verb)) return ChangeMembers(verb, request, body, out);
+  }
+  if (recovery_.Handle(request, body, out)) return;
+  ReplyJsonError(absl::NotFoundError("no such endpoint"), out);
+}
+
+void ClusterApi::ShowStatus(bool asks_others, ResponseWriter& out) {
+  const absl::StatusOr<Json> json = asks_others ? ClusterStatusJson(node_) : ClusterMembersJson(node_);
+  json.ok() ? ReplyJsonText(*json, out) : ReplyJsonError(json.status(), out);
+}
+
+void ClusterApi::GiveLogAway(absl::Duration patience) {
+  // Writes that old nodes have forwarded must be recognized while the server stops.
+  if (node_->is_owner()) forwarder_.ProbeMembers();
+  const absl::Status moved = router_.HandOverToStop(patience);
+  if (!moved.ok()) storage::LogWarning(absl::StrCat("handover before shutdown failed: ", moved.message()));
+}
+
+cluster::ForwardResult ClusterApi::Forward(const cluster::OwnerAddress& owner, const HttpRequest& request,
+                                           const BodyReader& body, ResponseWriter& out, absl::Status* failure) {
+  *failure = forwarder_.SendToOwner(owner.node, request, body, out);
+  if (absl::IsFailedPrecondition(*failure)) return cluster::ForwardResult::kGiveUp;
+  if (!failure->ok()) return cluster::ForwardResult::kUnreachable;
+  forwarded_.fetch_add(1, std::memory_order_relaxed);
+  return cluster::ForwardResult::kSent;
+}
+
+absl::Status ClusterApi::ExplainUnrouted(const absl::Status& failure) {
+  const wal::NodeName owner = node_->owner();
+  if (owner.IsNone() || failure.ok()) return absl::UnavailableError("no node owns the store now");
+  const std::string message =
+      absl::StrCat("cannot forward the write to the owner, node ", owner.plain().text(), ": ", failure.message());
+  bool is_due = false;
+  {
+    const storage::MutexLock lock(&mutex_);
+    const absl::Duration now = storage::Clock::System()->Monotonic();
+    is_due = now - failure_logged_at_ >= kForwardingLogPeriod;
+    if (is_due) failure_logged_at_ = now;
+  }
+  if (is_due) storage::LogWarning(message);
+  return absl::UnavailableError(message);
+}
+
+absl::Status ClusterApi::ForwardToOwner(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
+                                        const std::function<void()>& serve) {
+  absl::Status failure;
+  const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out, &failure); };
+  return router_.RunOnOwner(serve, forward).ok() ? absl::OkStatus() : ExplainUnrouted(failure);
+}
+
+void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
+                       const std::function<void()>& serve) {
+  absl::Status failure;
+  const absl::Duration arrived = storage::Clock::System()->Monotonic();
+  // A write that has waited for a hand-over or an owner must not commit long after its client has given up.
+  const auto refuse_if_abandoned = [&] {
+    out.SetHeld(false);
+    if (out.client_state() == ClientState::kWaiting || storage::Clock::System()->Monotonic() - arrived < kLongHold) return false;
+    out.notes().detail = "the client left while the write was held back";
+    out.Reply(503, "text/plain", "the connection was closed while the write was held back; nothing was written\n",
+              {{"Retry-After", "1"}});
+    return true;
+  };
+  const auto serve_if_wanted = [&] {
+    if (!refuse_if_abandoned()) serve();
+  };
+  const auto forward = [&](const cluster::OwnerAddress& owner) {
+    // This node was the owner when the push arrived, and cannot abort it once it is forwarded.
+    if (const absl::Status ended = request.transaction ? request.transaction->End() : absl::OkStatus(); !ended.ok()) {
+      ReplyTextError(ended, out);
+      return cluster::ForwardResult::kSent;
+    }
+    return refuse_if_abandoned() ? cluster::ForwardResult::kSent : Forward(owner, request, body, out, &failure);
+  };
+  out.SetHeld(true);
+  const absl::Status routed = router_.Write(request.path, serve_if_wanted, forward);
+  if (routed.ok()) return;
+  if (absl::IsFailedPrecondition(routed)) {
+    return out.Reply(503, "text/plain",
+                     "this node is not a member of the cluster; use another node\n",
+                     {{"Retry-After", "5"}});
+  }
+  if (!failure.ok()) out.notes().detail = absl::StrCat("forwarding failed: ", failure.message());
+  out.Reply(503, "text/plain", absl::StrCat(ExplainUnrouted(failure).message(), ", try again\n"), {{"Retry-After", "1"}});
+}
+
+void ClusterApi::AppendMetrics(std::string* out) const {
+  const txn::ReplicaStatus status = node_->store()->replica()->Status();
+  ClusterMetrics metrics;
+  metrics.is_owner = status.refusal.ok();
+  metrics.follows = node_->Health().ok();
+  metrics.epoch = status.record ? status.record->epoch : 0;
+  metrics.forwarded_writes = forwarded_.load(std::memory_order_relaxed);
+  metrics.replica = node_->store()->replica()->Metrics();
+  AppendClusterMetrics(metrics, out);
+  AppendEtcdMetrics(node_->LastEtcdUsage(), out);
+}
+
+}  // namespace repotxn::daemon

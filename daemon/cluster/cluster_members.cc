@@ -1,0 +1,167 @@
+// ClusterApi: nodes come and go, and the log changes hands.
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "admin/base/bounded_json.h"
+#include "admin/base/json_fields.h"
+#include "daemon/base/error_reply.h"
+#include "daemon/cluster/cluster_api.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::daemon {
+namespace {
+
+using admin::Json;
+
+constexpr int kRoutingsMax = 3;
+
+struct MemberRequest {
+  wal::NodeName node;
+  wal::NodeName by;                 // of a replacement
+  cluster::NodeAddresses expected;  // of a new member
+};
+
+absl::StatusOr<MemberRequest> ReadMemberRequest(absl::string_view verb, absl::string_view text) {
+  REPOTXN_ASSIGN_OR_RETURN(admin::JsonFields fields, admin::JsonFields::Parse(text));
+  MemberRequest request;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string node, fields.String("node"));
+  REPOTXN_ASSIGN_OR_RETURN(request.node, wal::NodeName::Parse(node));
+  if (verb == "replace") {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string by, fields.StringOr("by", node));
+    REPOTXN_ASSIGN_OR_RETURN(request.by, wal::NodeName::Parse(by));
+  }
+  if (verb == "add") {
+    REPOTXN_ASSIGN_OR_RETURN(request.expected.peer, fields.StringOr("peer", ""));
+    REPOTXN_ASSIGN_OR_RETURN(request.expected.url, fields.StringOr("url", ""));
+  }
+  REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  return request;
+}
+
+absl::StatusOr<Json> Change(absl::string_view verb, const MemberRequest& request, cluster::Node* node) {
+  cluster::Members* const members = node->members();
+  Json done = {{"node", request.node.text()}};
+  if (verb == "add") {
+    REPOTXN_RETURN_IF_ERROR(members->Add(request.node, request.expected));
+    done["member"] = true;
+  } else if (verb == "remove") {
+    REPOTXN_RETURN_IF_ERROR(members->Remove(request.node));
+    DropEventsFileOf(request.node, node);
+    done["member"] = false;
+  } else if (verb == "replace") {
+    REPOTXN_RETURN_IF_ERROR(members->Replace(request.node, request.by));
+    DropEventsFileOf(request.node, node);
+    done["by"] = request.by.text();
+  } else {
+    const bool is_drained = verb == "drain";
+    REPOTXN_RETURN_IF_ERROR(members->SetDrained(request.node, is_drained));
+    done["drained"] = is_drained;
+    if (!is_drained) return done;
+    const absl::Status may_stop = members->CheckMayStop(request.node);
+    done["may_stop"] = may_stop.ok();
+    if (!may_stop.ok()) done["reason"] = std::string(may_stop.message().data(), may_stop.message().size());
+  }
+  return done;
+}
+
+absl::StatusOr<wal::NodeName> ReadTransferTarget(absl::string_view text) {
+  REPOTXN_ASSIGN_OR_RETURN(const Json json, admin::ParseBoundedJson(text, admin::JsonFields::kDepthMax));
+  if (!json.is_object() || !json.contains("to") || !json["to"].is_string()) {
+    return absl::InvalidArgumentError("invalid body: expected {\"to\": NODE}");
+  }
+  return wal::NodeName::Parse(json["to"].get<std::string>());
+}
+
+// Whether the change takes this node out of service. Refuses unknown names before anything changes.
+absl::StatusOr<bool> MakesOwnerLeave(absl::string_view verb, const MemberRequest& request, cluster::Members* members) {
+  if (verb == "add" || verb == "undrain" || request.node.plain() != members->self().plain()) return false;
+  if (verb != "replace") {
+    REPOTXN_RETURN_IF_ERROR(members->Find(request.node).status());
+    return true;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto change, members->PlanReplace(request.node, request.by));
+  return change.has_value();
+}
+
+// Whether a hand-over should go on waiting for slow writes.
+absl::Status CheckStillWanted(const HttpRequest& request, ResponseWriter& out) {
+  if (out.client_state() != ClientState::kWaiting) return absl::CancelledError("the client has left, or the server is stopping");
+  if (absl::Now() < request.deadline) return absl::OkStatus();
+  return absl::UnavailableError("cannot hand over: writes were still running when the request timed out");
+}
+
+// Returns false, without a reply, if the request failed because something else moved the log meanwhile.
+bool ReplyUnlessMoved(const absl::StatusOr<Json>& answer, const cluster::Node& node, ResponseWriter& out) {
+  if (absl::IsUnavailable(answer.status()) && !node.is_owner() && !cluster::WriteRouter::IsFailedTransfer(answer.status())) {
+    return false;
+  }
+  answer.ok() ? out.Reply(200, "application/json", admin::JsonText(*answer)) : ReplyJsonError(answer.status(), out);
+  return true;
+}
+
+}  // namespace
+
+void DropEventsFileOf(const wal::NodeName& former, cluster::Node* node) {
+  const bool is_self = former.plain() == node->members()->self().plain();
+  const std::string name = is_self ? "events-file" : absl::StrCat("events-file-", former.plain().text());
+  // Another node's consumer may be too new to be listed here. DropConsumer() asks etcd.
+  if (is_self && std::ranges::count(node->store()->ListConsumers(), name, &txn::ConsumerInfo::name) == 0) return;
+  const absl::StatusOr<bool> is_former = node->members()->IsFormer(former);
+  const absl::Status dropped = is_former.value_or(false) ? node->store()->DropConsumer(name) : is_former.status();
+  if (dropped.ok() || absl::IsNotFound(dropped)) return;
+  storage::LogWarning(absl::StrCat("cannot drop consumer ", name, " of a removed node: ", dropped.message()));
+}
+
+bool ClusterApi::IsMemberVerb(absl::string_view verb) {
+  return verb == "add" || verb == "remove" || verb == "replace" || verb == "drain" || verb == "undrain";
+}
+
+void ClusterApi::ChangeMembers(absl::string_view verb, const HttpRequest& request, const BodyReader& body,
+                               ResponseWriter& out) {
+  const absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);
+  if (!text.ok()) return ReplyJsonError(text.status(), out);
+  const auto wanted = ReadMemberRequest(verb, *text);
+  if (!wanted.ok()) return ReplyJsonError(wanted.status(), out);
+  ServeOnOwner(request, *text, out, [&] {
+    const absl::StatusOr<bool> leaves = MakesOwnerLeave(verb, *wanted, node_->members());
+    if (!leaves.ok()) return ReplyUnlessMoved(leaves.status(), *node_, out);
+    if (!*leaves) return ReplyUnlessMoved(Change(verb, *wanted, node_), *node_, out);
+    // Who is to go hands the log over first, unless it is in vain; the next owner does the rest.
+    const absl::Status moved = router_.HandOverToDepart(verb == "drain" ? cluster::Departure::kDrain : cluster::Departure::kRemove,
+                                                        [&] { return CheckStillWanted(request, out); });
+    return !moved.ok() && ReplyUnlessMoved(moved, *node_, out);
+  });
+}
+
+void ClusterApi::Transfer(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
+  const absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);
+  if (!text.ok()) return ReplyJsonError(text.status(), out);
+  const auto name = ReadTransferTarget(*text);
+  if (!name.ok()) return ReplyJsonError(name.status(), out);
+  // Here too, so that an unknown name is refused even while there is no owner.
+  const auto to = node_->members()->Find(*name);
+  if (!to.ok()) return ReplyJsonError(to.status(), out);
+  ServeOnOwner(request, *text, out, [&] {
+    const auto handover = router_.HandOverWhenIdle(*to, [&] { return CheckStillWanted(request, out); });
+    if (!handover.ok()) return ReplyUnlessMoved(handover.status(), *node_, out);
+    const Json done = {{"owner", to->plain().text()}, {"writes_held_back_ms", absl::ToDoubleMilliseconds(handover->pause)}};
+    return ReplyUnlessMoved(done, *node_, out);
+  });
+}
+
+void ClusterApi::ServeOnOwner(const HttpRequest& request, const std::string& text, ResponseWriter& out,
+                              const std::function<bool()>& serve) {
+  for (int i = 0; i < kRoutingsMax; ++i) {
+    bool is_answered = true;
+    const absl::Status routed = ForwardToOwner(request, TextBody(text), out, [&] { is_answered = serve(); });
+    if (!routed.ok()) return ReplyJsonError(routed, out);
+    if (is_answered) return;
+  }
+  ReplyJsonError(absl::UnavailableError("ownership keeps changing; try again"), out);
+}
+
+}  // namespace repotxn::daemon

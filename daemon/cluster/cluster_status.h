@@ -1,0 +1,19 @@
+// The JSON of GET /api/cluster and GET /api/cluster/status. Thread-safe.
+#ifndef REPOTXN_DAEMON_CLUSTER_STATUS_H_
+#define REPOTXN_DAEMON_CLUSTER_STATUS_H_
+
+#include "absl/status/statusor.h"
+#include "admin/base/call.h"
+#include "cluster/node.h"
+
+namespace repotxn::daemon {
+
+// What etcd says about the nodes. kUnavailable if it does not answer.
+absl::StatusOr<admin::Json> ClusterMembersJson(cluster::Node* node);
+
+// The same with what the nodes say themselves, and the risks. Whatever does not answer is a risk.
+admin::Json ClusterStatusJson(cluster::Node* node);
+
+}  // namespace repotxn::daemon
+
+#endif  // REPOTXN_DAEMON_CLUSTER_STATUS_H_

@@ -1,0 +1,84 @@
+// Passes a client's request to another node, and the response back as it arrives.
+//
+// Requests are forwarded and not redirected, because Git follows no redirect after the first
+// request of a push. They go through the tunnel (daemon/cluster/tunnel.h), or to the `url` of a node that
+// is too old to have one. A probe comes first, so that the body stays unread until the node is
+// known to answer.
+//
+// Thread-safe.
+#ifndef REPOTXN_DAEMON_FORWARDER_H_
+#define REPOTXN_DAEMON_FORWARDER_H_
+
+#include <atomic>
+#include <set>
+#include <string>
+#include <thread>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "cluster/node.h"
+#include "daemon/http/http_message.h"
+#include "http/tls_context.h"
+#include "storage/base/sync.h"
+#include "wal/node_name.h"
+
+namespace repotxn::daemon {
+
+// How long a probe waits. A round trip of a third of the lease is not a failure.
+absl::Duration ForwardProbeTimeout(absl::Duration lease);
+
+class Forwarder {
+ public:
+  // `node` must outlive it. `write_timeout` and `tls` are as in UrlTarget.
+  Forwarder(cluster::Node* node, absl::Duration write_timeout, http::TlsContext::Shared tls);
+  ~Forwarder();
+
+  // Returns OK once the client has a response. If the node fails under way, that response is cut
+  // off, or is a 503 that reports an unknown outcome. After an error `out` is untouched and the
+  // request may be sent elsewhere; only the body of a delegated read may have been consumed.
+  //
+  // The call is given up if the response has not begun by `start_by`. A delegated read never goes
+  // to an old node, which lacks newer routes and ignores newer restrictions.
+  //
+  // Errors: kFailedPrecondition a retry cannot help; any other, the node was not reached.
+  absl::Status Send(const wal::NodeName& node, const HttpRequest& request, const BodyReader& body,
+                    ResponseWriter& out, absl::Time start_by);
+  // Like Send(). If only another member reaches the owner, the request goes through that one. The
+  // call ends soon after a silent owner has been replaced.
+  absl::Status SendToOwner(const wal::NodeName& owner, const HttpRequest& request,
+                           const BodyReader& body, ResponseWriter& out);
+
+  // Whether another node has sent the request. Old nodes say so in the header Repotxn-Forwarded,
+  // which counts only if it names a node that is known to be old. Does not block.
+  bool IsForwarded(const HttpRequest& request) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Finds out which members are old.
+  void ProbeMembers();
+
+ private:
+  struct Call;
+
+  absl::Status Run(const wal::NodeName& node, bool is_owner, const HttpRequest& request,
+                   const BodyReader& body, ResponseWriter& out, absl::Time start_by)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status Transmit(Call& call, const HttpRequest& request, const BodyReader& body);
+  absl::Status Probe(Call& call, const wal::NodeName& node) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The request as the next node is to get it.
+  HttpRequest NextHop(const HttpRequest& request);
+  // Cancels calls whose client has left, or whose node is silent and no longer the owner.
+  void Watch() ABSL_LOCKS_EXCLUDED(mutex_);
+
+  cluster::Node* const node_;
+  const absl::Duration write_timeout_;
+  const http::TlsContext::Shared tls_;
+
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  std::set<Call*> calls_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::string> old_nodes_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<bool> is_stopping_{false};
+  std::thread watcher_;
+};
+
+}  // namespace repotxn::daemon
+
+#endif  // REPOTXN_DAEMON_FORWARDER_H_

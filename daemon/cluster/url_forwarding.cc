@@ -1,0 +1,93 @@
+#include "daemon/cluster/url_forwarding.h"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <stop_token>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "http/client.h"
+
+namespace repotxn::daemon {
+namespace {
+
+constexpr absl::Duration kUrlConnectTimeout = absl::Seconds(1);
+
+// The headers that do not describe one connection or the framing of the body on it.
+HeaderList EndToEndHeaders(const std::map<std::string, std::string>& headers) {
+  constexpr std::array<absl::string_view, 9> kHopByHop = {
+      "connection", "content-length",    "expect", "host", "keep-alive", "te",
+      "trailer",    "transfer-encoding", "upgrade"};
+  HeaderList passed;
+  for (const auto& [name, value] : headers) {
+    if (std::find(kHopByHop.begin(), kHopByHop.end(), name) != kHopByHop.end()) continue;
+    // The parser has lowered the name, and a client may expect the usual spelling.
+    std::string spelled = name;
+    for (size_t i = 0; i < name.size(); ++i) {
+      if (i > 0 && name[i - 1] != '-') continue;
+      spelled[i] = absl::ascii_toupper(static_cast<unsigned char>(name[i]));
+    }
+    passed.emplace_back(std::move(spelled), value);
+  }
+  return passed;
+}
+
+}  // namespace
+
+ForwardOutcome ForwardToUrl(const UrlTarget& target, const HttpRequest& request,
+                            const BodyReader& body, ResponseWriter& out,
+                            const storage::CancellationToken& cancellation) {
+  absl::StatusOr<http::Url> url = http::ParseUrl(target.url);
+  if (!url.ok()) return {absl::FailedPreconditionError("the node has no valid url")};
+  http::Client client(*std::move(url), {.connect_timeout = kUrlConnectTimeout,
+                                        .write_timeout = target.write_timeout,
+                                        .read_timeout = absl::InfiniteDuration(),
+                                        .tls = target.tls});
+  const std::stop_callback cancel(cancellation, [&client] { client.Cancel(); });
+  // The server answers HEAD as it does GET, and the client's connection drops the body.
+  http::ClientRequest sent = {.method = request.method == "HEAD" ? "GET" : request.method,
+                              .target = request.raw_target,
+                              .headers = EndToEndHeaders(request.headers),
+                              .deadline = request.deadline};
+  absl::Status body_error;
+  if (request.has_body) {
+    sent.body_source = [&](absl::Span<char> buffer) {
+      absl::StatusOr<size_t> size = body(buffer);
+      body_error = size.status();
+      return size;
+    };
+  }
+  sent.response_sink = [&](const http::Head& head, absl::string_view bytes) {
+    if (!out.is_started()) {
+      HeaderList headers = EndToEndHeaders(head.headers);
+      if (head.content_length) {
+        headers.emplace_back("Content-Length", absl::StrCat(*head.content_length));
+      }
+      out.Start(head.status, "", headers);
+    }
+    return out.Write(bytes);
+  };
+  const absl::Status status = client.Send(sent).status();
+  if (!body_error.ok()) {
+    out.Reply(absl::IsResourceExhausted(body_error) ? 413 : 400, "text/plain",
+              absl::StrCat(body_error.message(), "\n"));
+    return {absl::OkStatus()};
+  }
+  if (absl::StrContains(status.message(), "certificate verify failed")) {
+    return {absl::UnavailableError(
+        absl::StrCat(status.message(), " (check the forwarding node's --tls-ca)"))};
+  }
+  return {status, client.may_have_sent()};
+}
+
+void ReportUnknownOutcome(ResponseWriter& out) {
+  if (out.is_started()) return out.Abort();
+  out.Reply(503, "text/plain",
+            "the node that owns the store did not respond; the outcome is not known\n",
+            {{"Retry-After", "1"}});
+}
+
+}  // namespace repotxn::daemon

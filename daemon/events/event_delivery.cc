@@ -1,0 +1,159 @@
+#include "daemon/events/event_delivery.h"
+
+#include <algorithm>
+#include <csignal>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "storage/base/check.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::daemon {
+namespace {
+
+constexpr absl::Duration kClaimPeriod = absl::Milliseconds(250);
+// Another node can replace the consumer, and an interrupt that was meant for the old one is then lost.
+constexpr absl::Duration kGroupWaitMax = absl::Seconds(1);
+
+bool IsAcknowledged(const txn::Store& store, const std::string& name, wal::Lsn lsn) {
+  return std::ranges::any_of(store.ListConsumers(), [&](const txn::ConsumerInfo& consumer) {
+    return consumer.name == name && consumer.acknowledged >= lsn;
+  });
+}
+
+}  // namespace
+
+absl::Duration BackoffAfter(int failures, const EventDeliveryOptions& options) {
+  absl::Duration backoff = options.backoff_first;
+  for (int n = 1; n < failures && backoff < options.backoff_max; ++n) backoff *= 2;
+  return std::min(backoff, options.backoff_max);
+}
+
+absl::StatusOr<std::unique_ptr<EventDelivery>> EventDelivery::Start(txn::Store* store, storage::Clock* clock,
+                                                                    const std::string& name,
+                                                                    std::unique_ptr<EventSink> sink,
+                                                                    const EventDeliveryOptions& options) {
+  REPOTXN_RETURN_IF_ERROR(store->JoinConsumer(name, options.group.empty() ? name : options.group));
+  std::unique_ptr<EventDelivery> delivery(new EventDelivery(store, clock, name, std::move(sink), options));
+  delivery->thread_ = std::thread([raw = delivery.get()] { raw->Run(); });
+  return delivery;
+}
+
+void EventDelivery::Stop() {
+  {
+    const storage::MutexLock lock(&mutex_);
+    is_stopping_ = true;
+    stopping_.SignalAll();
+  }
+  if (!thread_.joinable()) return;
+  sink_->Cancel();
+  // Removed meanwhile: then its wait has ended too.
+  if (absl::Status status = store_->InterruptConsumer(name_); !status.ok() && !absl::IsNotFound(status)) {
+    storage::LogWarning(absl::StrCat("event delivery: ", status.message()));
+  }
+  thread_.join();
+  store_->ReleaseConsumer(name_);
+}
+
+void EventDelivery::RestartIfRemoved() {
+  if (IsAcknowledged(*store_, name_, wal::Lsn::Zero())) return;
+  if (const absl::Status joined = Join(); !joined.ok()) {
+    // The thread keeps trying.
+    storage::LogWarning(absl::StrCat("cannot register the consumer ", name_, " again: ", joined.message()));
+  }
+  const storage::MutexLock lock(&mutex_);
+  is_restarted_ = true;
+  stopping_.SignalAll();
+}
+
+bool EventDelivery::TakeRestart() {
+  const storage::MutexLock lock(&mutex_);
+  return std::exchange(is_restarted_, false);
+}
+
+bool EventDelivery::is_stopping() {
+  const storage::MutexLock lock(&mutex_);
+  return is_stopping_;
+}
+
+void EventDelivery::Run() {
+  // A receiver may be gone when the HTTP library writes to it: that is an error of the call, no end of the process.
+  sigset_t pipe;
+  sigemptyset(&pipe);
+  sigaddset(&pipe, SIGPIPE);
+  pthread_sigmask(SIG_BLOCK, &pipe, nullptr);
+  absl::Status status;
+  while (status.ok() && !is_stopping()) {
+    status = DeliverBatch();
+    if (absl::IsCancelled(status)) status = absl::OkStatus();
+    if (status.ok()) reported_ = status;
+    // The consumer was removed, dropped for its lag, or replaced.
+    const bool can_resume = absl::IsNotFound(status) || absl::IsOutOfRange(status) || absl::IsFailedPrecondition(status);
+    if (!status.ok() && (can_resume || !options_.group.empty())) AwaitRetry(std::exchange(status, absl::OkStatus()));
+  }
+  if (!status.ok()) {
+    storage::LogError(absl::StrCat("event delivery to ", name_, " stopped: ", status.message()));
+  }
+}
+
+void EventDelivery::AwaitRetry(const absl::Status& status) {
+  if (!absl::IsFailedPrecondition(status)) {
+    if (std::exchange(reported_, status).code() != status.code()) {
+      const std::string text = absl::StrCat("event delivery to ", name_, " is suspended: ", status.message());
+      absl::IsUnavailable(status) || absl::IsNotFound(status) ? storage::LogWarning(text) : storage::LogError(text);
+    }
+    store_->ReleaseConsumer(name_);
+  }
+  if (!Pause(kClaimPeriod) || !absl::IsNotFound(status)) return;
+  // After a failure the next batch fails too, and comes here again.
+  const absl::Status joined = Join();
+  if (std::exchange(has_joined_, joined.ok()) && !joined.ok()) {
+    storage::LogWarning(absl::StrCat("cannot register the consumer ", name_, " again: ", joined.message()));
+  }
+}
+
+absl::Status EventDelivery::DeliverBatch() {
+  TakeRestart();
+  REPOTXN_RETURN_IF_ERROR(Claim());
+  const absl::Duration wait = options_.group.empty() ? absl::InfiniteDuration() : kGroupWaitMax;
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<txn::ConsumedEntry> entries, store_->NextEntries(name_, {.wait = wait}));
+  if (!entries.empty() && REPOTXN_PLANT("daemon.acknowledge_before_delivery")) {
+    REPOTXN_RETURN_IF_ERROR(store_->AcknowledgeEntries(name_, entries.back().lsn));
+  }
+  for (const txn::ConsumedEntry& entry : entries) {
+    if (!entry.ref_changes.empty()) REPOTXN_RETURN_IF_ERROR(DeliverUntilDone(entry));
+    REPOTXN_RETURN_IF_ERROR(store_->AcknowledgeEntries(name_, entry.lsn));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status EventDelivery::DeliverUntilDone(const txn::ConsumedEntry& entry) {
+  if (std::exchange(failing_lsn_, entry.lsn) != entry.lsn) failures_ = 0;
+  while (!is_stopping() && !TakeRestart()) {
+    REPOTXN_RETURN_IF_ERROR(Claim());
+    // Another node may have had the claim since the batch was read.
+    if (!options_.group.empty() && IsAcknowledged(*store_, name_, entry.lsn)) return absl::OkStatus();
+    const absl::Status status = sink_->Deliver(entry);
+    if (status.ok()) return absl::OkStatus();
+    if (is_stopping()) break;
+    storage::LogWarning(absl::StrCat("cannot deliver the event at LSN ", entry.lsn.value(), " to ",
+                                     name_, " yet: ", status.message()));
+    // Another node may be able to reach the receiver.
+    const bool yields = ++failures_ > 1 && !options_.group.empty();
+    if (yields) store_->ReleaseConsumer(name_);
+    if (!Pause(BackoffAfter(failures_, options_)) || yields) break;
+  }
+  return absl::CancelledError("delivery was interrupted");
+}
+
+bool EventDelivery::Pause(absl::Duration time) {
+  const absl::Duration until = clock_->Monotonic() + time;
+  const storage::MutexLock lock(&mutex_);
+  while (!is_stopping_ && !is_restarted_ && clock_->Monotonic() < until) {
+    if (stopping_.WaitFor(&mutex_, until - clock_->Monotonic())) break;
+  }
+  return !is_stopping_;
+}
+
+}  // namespace repotxn::daemon

@@ -1,0 +1,99 @@
+// Carries committed entries from a consumer of the store to one sink, in order, at least once.
+//
+// One thread: next entries, deliver each, acknowledge each. A delivery that fails is tried again after 1, 2, 4 ... 60 s, for
+// ever: order would be lost otherwise. Meanwhile the consumer holds the log back up to its limit; beyond it the store drops
+// it, which is logged, and nothing more is delivered until the operator has removed it (`repotxn consumers drop`). A consumer
+// that was removed is created again, and delivery goes on with the entries after that.
+// Entries that change no ref are acknowledged and not told.
+//
+// In a cluster, the nodes of a group take turns (Store::ClaimConsumer()). One that fails repeatedly lets the others try during
+// its backoff. Delivery resumes by itself when a dropped consumer is created again on any node.
+//
+// If we die between delivery and acknowledgement, the entry is delivered again.
+//
+// Thread-safe. Lifetime: store and clock outlive it; it is stopped before the store is closed.
+#ifndef REPOTXN_DAEMON_EVENT_DELIVERY_H_
+#define REPOTXN_DAEMON_EVENT_DELIVERY_H_
+
+#include <memory>
+#include <string>
+#include <thread>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "daemon/events/event_sink.h"
+#include "storage/base/steady_cond_var.h"
+#include "storage/base/sync.h"
+#include "storage/clock.h"
+#include "txn/store.h"
+
+namespace repotxn::daemon {
+
+struct EventDeliveryOptions {
+  absl::Duration backoff_first = absl::Seconds(1);
+  absl::Duration backoff_max = absl::Seconds(60);
+  // For a cluster node: the group whose position it shares (Store::JoinConsumer()), and the lease of its claim.
+  std::string group = {};
+  absl::Duration lease = absl::Seconds(3);
+};
+
+// Time to wait after so many failures in a row (1 or more).
+absl::Duration BackoffAfter(int failures, const EventDeliveryOptions& options);
+
+class EventDelivery {
+ public:
+  // Makes the consumer `name` when there is none, from now on, and starts.
+  static absl::StatusOr<std::unique_ptr<EventDelivery>> Start(txn::Store* store, storage::Clock* clock,
+                                                              const std::string& name,
+                                                              std::unique_ptr<EventSink> sink,
+                                                              const EventDeliveryOptions& options);
+  ~EventDelivery() { Stop(); }
+
+  // Breaks off what is under way; it is delivered again at the next start. Idempotent.
+  void Stop() ABSL_LOCKS_EXCLUDED(mutex_);
+  // If the consumer has been removed, creates it again before it returns, and gives up the entries of the old one.
+  void RestartIfRemoved() ABSL_LOCKS_EXCLUDED(mutex_);
+
+ private:
+  EventDelivery(txn::Store* store, storage::Clock* clock, const std::string& name, std::unique_ptr<EventSink> sink,
+                const EventDeliveryOptions& options)
+      : store_(store), clock_(clock), name_(name), options_(options), sink_(std::move(sink)) {}
+
+  void Run();
+  absl::Status DeliverBatch();
+  // kCancelled if it was stopped, or the batch has to be read again.
+  absl::Status DeliverUntilDone(const txn::ConsumedEntry& entry);
+  absl::Status Claim() { return store_->ClaimConsumer(name_, options_.lease); }
+  absl::Status Join() { return store_->JoinConsumer(name_, options_.group.empty() ? name_ : options_.group); }
+  // Waits after `status` has ended a batch.
+  void AwaitRetry(const absl::Status& status);
+  // Ends early after a restart. False: stopped.
+  bool Pause(absl::Duration time) ABSL_LOCKS_EXCLUDED(mutex_);
+  bool is_stopping() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether RestartIfRemoved() has replaced the consumer since the last call.
+  bool TakeRestart() ABSL_LOCKS_EXCLUDED(mutex_);
+
+  txn::Store* const store_;
+  storage::Clock* const clock_;
+  const std::string name_;
+  const EventDeliveryOptions options_;
+  const std::unique_ptr<EventSink> sink_;
+
+  // Of the thread.
+  wal::Lsn failing_lsn_;
+  int failures_ = 0;
+  absl::Status reported_;
+  bool has_joined_ = true;  // Whether the latest attempt to register again succeeded.
+
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  storage::SteadyCondVar stopping_;
+  bool is_stopping_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_restarted_ ABSL_GUARDED_BY(mutex_) = false;
+  std::thread thread_;
+};
+
+}  // namespace repotxn::daemon
+
+#endif  // REPOTXN_DAEMON_EVENT_DELIVERY_H_

@@ -1,0 +1,281 @@
+#include "daemon/routes/request_handler.h"
+
+#include <algorithm>
+#include <limits>
+#include <system_error>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "daemon/base/error_reply.h"
+#include "daemon/cluster/forwarder.h"
+#include "daemon/http/read_ahead.h"
+#include "daemon/routes/status_page.h"
+#include "storage/base/errno_status.h"
+#include "storage/clock.h"
+#include "txn/activity.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::daemon {
+namespace {
+
+enum Lane : uint8_t {
+  kGeneralLane,
+  kPushLane,
+  kFetchLane,
+  kForwardLane,
+  kProbeLane,
+  kDenialLane,
+  kDelegatedLane,
+  kLongLane
+};
+constexpr int kProbesMax = 8;
+constexpr int kDenialsMax = 2;
+constexpr int kLongCallsMax = 32;
+
+// Passes a handler's answer on and remembers its status for the metrics.
+class WatchedWriter final : public ResponseFilter {
+ public:
+  using ResponseFilter::ResponseFilter;
+  void Start(int status, absl::string_view content_type, const HeaderList& headers) override {
+    status_ = status;
+    ResponseFilter::Start(status, content_type, headers);
+  }
+  void Reply(int status, absl::string_view content_type, absl::string_view body,
+             const HeaderList& headers) override {
+    status_ = status;
+    ResponseFilter::Reply(status, content_type, body, headers);
+  }
+  int status() const { return status_; }
+
+ private:
+  int status_ = 500;
+};
+
+ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
+  ReceivePackOptions receive;
+  receive.create_on_push = options.create_on_push;
+  receive.pack_bytes_max = options.body_bytes_max;
+  receive.hook_timeout = options.hook_timeout;
+  receive.hooks_directory = options.hooks_directory;
+  return receive;
+}
+ReceivePack::FailureObserver FailureObserverOf(cluster::Node* node) {
+  if (node == nullptr) return nullptr;
+  return [node](const absl::Status& failure, int64_t bytes) {
+    node->NoteWriteFailure(failure, bytes);
+  };
+}
+UploadPackOptions UploadOptions(const ServerOptions& options) {
+  UploadPackOptions upload;
+  upload.pin_duration = options.pin_duration;
+  upload.cache_bytes_max = options.pack_cache_bytes_max;
+  return upload;
+}
+
+admin::BackupHost BackupHostOf(const ServerOptions& options, cluster::Node* node) {
+  admin::BackupHost host;
+  if (options.backup_directory.empty()) return host;
+  // Server::Start() has refused a directory inside the store.
+  host.paths = admin::BackupPaths::Below(options.backup_directory, options.store)
+                   .value_or(admin::BackupPaths());
+  host.scratch_directory = absl::StrCat(options.store, "/", txn::layout::Staging().text());
+  if (node == nullptr) return host;
+  host.catch_up = [node] {
+    const absl::Duration patience = node->options().lease;
+    const absl::StatusOr<cluster::ReadPoint> point = node->reads()->Locate(patience);
+    return point.ok() && node->reads()->AwaitApplied(point->lsn, patience) && point->is_confirmed;
+  };
+  return host;
+}
+
+std::string RepositoryForLog(const Route& route) {
+  if (!route.is_git()) return route.repository;
+  const auto path = txn::RepositoryPath::ParseUrl(route.repository);
+  return path.ok() ? path->text() : "";
+}
+
+// A forwarded push is counted by the owner, and 401 is how a client learns to send its token.
+bool IsRefusal(const RequestNotes& notes, int status) {
+  if (notes.result.empty()) return status >= 400 && status != 401;
+  return notes.result == kResultRefused || notes.result == kResultPartial;
+}
+
+}  // namespace
+
+RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* authorizer,
+                               txn::Store* store, cluster::Node* node, ClusterApi* cluster,
+                               std::function<void(std::string*)> append_metrics)
+    : authorizer_(authorizer),
+      store_(store),
+      node_(node),
+      cluster_(cluster),
+      store_directory_(options.store),
+      append_metrics_(std::move(append_metrics)),
+      reads_(store, node, cluster != nullptr ? cluster->forwarder() : nullptr, options.local_reads),
+      rest_(store, BackupHostOf(options, node), cluster),
+      receive_pack_(store, ReceiveOptions(options), FailureObserverOf(node)),
+      upload_pack_(store, storage::Clock::System(), UploadOptions(options)) {}
+
+std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
+  return {{.running_max = options.pushes_max},
+          {.running_max = options.fetches_max},
+          // After a handover forwarded writes can come back, and must then find a free thread.
+          {.running_max = std::max(1, options.connections_max / 2)},
+          {.running_max = kProbesMax, .is_reserved = true},
+          {.running_max = kDenialsMax, .is_reserved = true},
+          // Two nodes whose own reads wait for each other must still be able to answer.
+          {.running_max = options.fetches_max, .is_reserved = true},
+          // Calls that run for hours must not take the threads of pushes.
+          {.running_max = kLongCallsMax, .is_reserved = true}};
+}
+
+Admission RequestHandler::Admit(const HttpRequest& request) const {
+  const Route route = RouteOf(request);
+  // A client without a token can use neither the spool nor the shared threads.
+  const Authorization authorization = authorizer_->Authorize(request, route);
+  if (!authorization.status.ok()) {
+    return {.lane = kDenialLane, .drops_body = true};
+  }
+  if (route.kind == RequestKind::kProbe) return {.lane = kProbeLane, .drops_body = true};
+  Admission admission = {kGeneralLane, admin::kBodyBytesMax};
+  if (route.is_git() && route.is_upload) {
+    admission = {kFetchLane, static_cast<int64_t>(UploadPackOptions().request_bytes_max)};
+  } else if (route.is_git()) {
+    admission = {kPushLane, std::numeric_limits<int64_t>::max()};
+  } else if (route.is_long) {
+    admission = {.lane = kLongLane,
+                 .buffered_bytes = route.streams_body ? 0 : admission.buffered_bytes,
+                 .is_long = true,
+                 // An upload is written to disk as it arrives, and stops when space is low.
+                 .limits_own_body = route.streams_body};
+  }
+  if (route.kind == RequestKind::kPush && (node_ == nullptr || node_->is_owner())) {
+    if (const auto path = txn::RepositoryPath::ParseUrl(route.repository); path.ok()) {
+      admission.transaction =
+          store_->activity()->Track(authorization.caller.name, request.peer, *path);
+    }
+  }
+  if (node_ == nullptr) return admission;
+  if (request.is_delegated && !route.is_long) admission.lane = kDelegatedLane;
+  if (route.runs_on_owner && !node_->is_owner()) admission.lane = kForwardLane;
+  admission.watches_client = route.runs_on_owner || route.is_cluster;
+  // The sender has not heard of the handover yet, and can no longer send the body elsewhere.
+  admission.runs_while_stopping =
+      !request.is_delegated && cluster_->forwarder()->IsForwarded(request);
+  return admission;
+}
+
+void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,
+                            ResponseWriter& response) {
+  const absl::Time begun = absl::Now();
+  const Route route = RouteOf(request);
+  WatchedWriter out(&response);
+  requests_.Begin();
+  const Authorization authorization = authorizer_->Authorize(request, route);
+  const Caller& caller = authorization.caller;
+  out.notes().user = caller.name;
+  out.notes().repository = RepositoryForLog(route);
+  if (!authorization.status.ok()) {
+    out.notes().detail = std::string(authorization.status.message());
+    ReplyDenied(authorization.status, out);
+  } else if (cluster_ != nullptr && route.is_cluster) {
+    cluster_->Handle(request, body, out);
+  } else if (cluster_ != nullptr && route.runs_on_owner) {
+    // New slow uploads would keep a planned hand-over waiting for ever.
+    const BodyReader whole =
+        ReadAhead(body, store_directory_, [this] { return cluster_->is_handing_over(); });
+    cluster_->Write(request, whole, out, [&] { Serve(route, caller, request, whole, out); });
+  } else {
+    Serve(route, caller, request, body, out);
+  }
+  if (route.kind == RequestKind::kPush && IsRefusal(out.notes(), out.status()))
+    requests_.CountRefusedPush();
+  requests_.End(route.kind, out.status(), absl::Now() - begun);
+}
+
+void RequestHandler::Serve(const Route& route, const Caller& caller, const HttpRequest& request,
+                           const BodyReader& body, ResponseWriter& out) {
+  const auto dispatch = [&](const BodyReader& input, ResponseWriter& output) {
+    Dispatch(route, caller, request, input, output);
+  };
+  if (!route.is_read) return dispatch(body, out);
+  if (const absl::Status read = reads_.Serve(route, request, body, out, dispatch); !read.ok()) {
+    route.kind == RequestKind::kRest ? ReplyJsonError(read, out) : ReplyTextError(read, out);
+  }
+}
+
+void RequestHandler::Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
+                              const BodyReader& body, ResponseWriter& out) {
+  if (route.kind == RequestKind::kProbe) return Probe(request, out);
+  if (route.is_page) return ServeStatusPage(request, out);
+  if (route.is_status && node_ != nullptr) return ServeNodeStatus(node_, request, out);
+  if (route.kind == RequestKind::kOther)
+    return ReplyTextError(absl::NotFoundError("no such endpoint"), out);
+  if (const absl::Status url = CheckNoEncodedSeparator(request); !url.ok())
+    return ReplyTextError(url, out);
+  route.is_git() ? Git(route, caller, request, body, out)
+                 : rest_.Handle(caller, request, body, out);
+}
+
+void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
+  if (request.path == "/healthz") return out.Reply(200, "text/plain", "alive\n");
+  if (request.path == "/readyz/read") {
+    const absl::Status ready = reads_.Readiness();
+    return ready.ok() ? out.Reply(200, "text/plain", "ready\n") : ReplyTextError(ready, out);
+  }
+  if (request.path == "/readyz") {
+    if (const absl::Status ready = store_->Readiness(); !ready.ok()) {
+      // The probe needs no token, so it does not show messages, which may name repositories.
+      const int error = storage::ErrnoOf(ready);
+      const std::string cause =
+          error == 0 ? "" : absl::StrCat(": ", std::generic_category().message(error));
+      return out.Reply(503, "text/plain",
+                       absl::StrCat("the store is not accepting writes", cause, "\n"),
+                       {{"Retry-After", "5"}});
+    }
+    if (node_ != nullptr && !node_->is_member()) {
+      return out.Reply(503, "text/plain", "the node is not a member of the cluster\n",
+                       {{"Retry-After", "5"}});
+    }
+    // A node that does not follow would show old refs as new ones, and forward to nobody.
+    if (node_ != nullptr && !node_->Health().ok()) {
+      return out.Reply(503, "text/plain", "the node is not following the log\n",
+                       {{"Retry-After", "1"}});
+    }
+    if (node_ != nullptr && !node_->CheckFit().ok()) {
+      return out.Reply(503, "text/plain", "the node has a local fault or too little disk space\n",
+                       {{"Retry-After", "5"}});
+    }
+    return out.Reply(200, "text/plain", "ready\n");
+  }
+  std::string text;
+  requests_.AppendText(&text);
+  append_metrics_(&text);
+  AppendFetchMetrics(upload_pack_.Metrics(), &text);
+  AppendStoreMetrics(store_->Metrics(), &text);
+  AppendScrubMetrics(store_->ScrubStatus(), &text);
+  AppendBackupMetrics(store_->backups()->Status(), &text);
+  AppendConsumerMetrics(store_->ListConsumers(), &text);
+  reads_.AppendMetrics(&text);
+  if (cluster_ != nullptr) cluster_->AppendMetrics(&text);
+  out.Reply(200, "text/plain; version=0.0.4", text);
+}
+
+void RequestHandler::Git(const Route& route, const Caller& caller, const HttpRequest& request,
+                         const BodyReader& body, ResponseWriter& out) {
+  if (route.kind == RequestKind::kAdvertise && !NamesGitService(request)) {
+    return out.Reply(403, "text/plain", "only the smart HTTP protocol is supported\n");
+  }
+  const auto path = txn::RepositoryPath::ParseUrl(route.repository);
+  if (!path.ok()) return ReplyTextError(path.status(), out);
+  if (route.kind == RequestKind::kAdvertise) {
+    route.is_upload ? upload_pack_.Advertise(*path, request, out)
+                    : receive_pack_.Advertise(*path, request, out);
+  } else {
+    route.is_upload ? upload_pack_.Serve(*path, request, body, out)
+                    : receive_pack_.Push(*path, caller.name, request, body, out);
+  }
+}
+
+}  // namespace repotxn::daemon

@@ -1,0 +1,73 @@
+// Answers the HTTP requests of a server: authorizes each one and passes it to the Git protocol, the
+// JSON API, the cluster or the probes. Thread-safe.
+#ifndef REPOTXN_DAEMON_REQUEST_HANDLER_H_
+#define REPOTXN_DAEMON_REQUEST_HANDLER_H_
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "cluster/node.h"
+#include "daemon/base/authorizer.h"
+#include "daemon/base/metrics.h"
+#include "daemon/base/routing.h"
+#include "daemon/cluster/cluster_api.h"
+#include "daemon/cluster/read_router.h"
+#include "daemon/http/http_server.h"
+#include "daemon/options/server_options.h"
+#include "daemon/routes/receive_pack.h"
+#include "daemon/routes/rest.h"
+#include "daemon/routes/upload_pack.h"
+#include "txn/store.h"
+
+namespace repotxn::daemon {
+
+class RequestHandler {
+ public:
+  // `node` and `cluster` are null outside a cluster. The pointers must outlive the handler.
+  // `append_metrics` adds those of the HTTP server to /metrics.
+  RequestHandler(const ServerOptions& options, const Authorizer* authorizer, txn::Store* store,
+                 cluster::Node* node, ClusterApi* cluster,
+                 std::function<void(std::string*)> append_metrics);
+
+  // The lanes that Admit() refers to.
+  static std::vector<LaneLimits> Lanes(const ServerOptions& options);
+  // Does not block.
+  Admission Admit(const HttpRequest& request) const;
+  void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& response);
+  // Does not block.
+  void NoteFinished(const FinishedRequest& finished) { reads_.NoteFinished(finished); }
+
+  void CancelLongCalls() { rest_.CancelLongCalls(); }
+  // Releases what is kept for clients and for hooks. Call it before the store closes.
+  void Shutdown() {
+    receive_pack_.Shutdown();
+    upload_pack_.DropPins();
+  }
+
+ private:
+  // Answers a request that need not go to the owner, or has reached it.
+  void Serve(const Route& route, const Caller& caller, const HttpRequest& request,
+             const BodyReader& body, ResponseWriter& out);
+  void Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
+                const BodyReader& body, ResponseWriter& out);
+  void Probe(const HttpRequest& request, ResponseWriter& out);
+  void Git(const Route& route, const Caller& caller, const HttpRequest& request,
+           const BodyReader& body, ResponseWriter& out);
+
+  const Authorizer* const authorizer_;
+  txn::Store* const store_;
+  cluster::Node* const node_;
+  ClusterApi* const cluster_;
+  const std::string store_directory_;
+  const std::function<void(std::string*)> append_metrics_;
+  ReadRouter reads_;
+  RestApi rest_;
+  ReceivePack receive_pack_;
+  UploadPack upload_pack_;
+  RequestMetrics requests_;
+};
+
+}  // namespace repotxn::daemon
+
+#endif  // REPOTXN_DAEMON_REQUEST_HANDLER_H_

@@ -1,0 +1,255 @@
+#include "objects/config/parsed_config.h"
+
+#include <git2.h>
+
+#include <mutex>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "objects/config/config_rules.h"
+#include "objects/error_detail.h"
+#include "storage/base/checksum.h"
+#include "storage/os/host_paths.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::objects {
+namespace {
+
+using SettingList = std::vector<ParsedConfig::Setting>;
+
+// Each key repeats its section's name, so a short text can have very long keys.
+constexpr size_t kConfigKeyBytesMax = 16 << 20;
+
+// Every push and fetch reads its repository's configuration, and most repositories have the same.
+class ParsedConfigCache {
+ public:
+  std::shared_ptr<const SettingList> Find(absl::string_view text) {
+    const std::lock_guard lock(mutex_);
+    const auto found = by_text_.find(text);
+    return found == by_text_.end() ? nullptr : found->second;
+  }
+
+  void Add(absl::string_view text, const std::shared_ptr<const SettingList>& settings) {
+    size_t bytes = text.size();
+    for (const ParsedConfig::Setting& setting : *settings) {
+      bytes += sizeof(setting) + setting.key.size() + (setting.value ? setting.value->size() : 0);
+    }
+    const std::lock_guard lock(mutex_);
+    if (bytes_ + bytes > kBytesMax) {
+      by_text_.clear();
+      bytes_ = 0;
+    }
+    if (by_text_.emplace(text, settings).second) bytes_ += bytes;
+  }
+
+ private:
+  static constexpr size_t kBytesMax = 8 << 20;
+
+  std::mutex mutex_;
+  absl::flat_hash_map<std::string, std::shared_ptr<const SettingList>> by_text_;
+  size_t bytes_ = 0;
+};
+
+// libgit2 opens the file that an `include` section names, and has no switch against it. It does not
+// recognize the section once its name starts with a mark. The mark is a word that the text does
+// not hold, so it can be removed from every key and value again.
+struct MaskedParse {
+  std::string mark;
+  SettingList settings;
+};
+
+std::string MarkAbsentFrom(absl::string_view text) {
+  return "z" + absl::BytesToHexString(storage::Sha256(text)).substr(0, 32);
+}
+
+int AddLibgit2Setting(const git_config_entry* entry, void* payload) {
+  auto& parse = *static_cast<MaskedParse*>(payload);
+  const auto unmask = [&](const char* text) {
+    return absl::StrReplaceAll(text, {{parse.mark, ""}});
+  };
+  parse.settings.push_back({unmask(entry->name), std::nullopt});
+  if (entry->value != nullptr) parse.settings.back().value = unmask(entry->value);
+  return 0;
+}
+
+absl::StatusOr<SettingList> ParseWithLibgit2(absl::string_view text) {
+  static const bool is_ready = git_libgit2_init() > 0;
+  if (!is_ready) return absl::InternalError("cannot initialize libgit2");
+  MaskedParse parse{MarkAbsentFrom(text), {}};
+  std::string masked;
+  for (size_t i = 0; i < text.size(); ++i) {
+    masked.push_back(text[i]);
+    if (text[i] == '[' && absl::StartsWithIgnoreCase(text.substr(i + 1), "include")) {
+      masked += parse.mark;
+    }
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const storage::MemoryFile file, storage::MakeMemoryFile(masked));
+  git_config* config = nullptr;
+  const bool is_read = git_config_open_ondisk(&config, file.path.c_str()) == 0 &&
+                       git_config_foreach(config, AddLibgit2Setting, &parse) == 0;
+  git_config_free(config);
+  if (is_read) return std::move(parse.settings);
+  const git_error* const error = git_error_last();
+  if (error != nullptr && error->klass == GIT_ERROR_CONFIG) {
+    return absl::InvalidArgumentError(
+        "malformed configuration: expected syntax that libgit2 reads");
+  }
+  return absl::ResourceExhaustedError("not enough memory or descriptors to read the configuration");
+}
+
+}  // namespace
+
+absl::StatusOr<ParsedConfig> ParsedConfig::Parse(absl::string_view text) {
+  static auto* const cache = new ParsedConfigCache;
+  ParsedConfig config;
+  config.settings_ = cache->Find(text);
+  if (config.settings_ != nullptr) return config;
+
+  // Git children read the same file, and libgit2 accepts some syntax that they refuse.
+  const absl::StatusOr<CheckedConfig> checked = CheckConfigSyntax(text);
+  if (!checked.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("malformed configuration in line ", ErrorDetail(checked.status(), "line")));
+  }
+  if (checked->key_bytes > kConfigKeyBytesMax) {
+    return absl::InvalidArgumentError(
+        "configuration is too large: expected at most 16 MiB of keys");
+  }
+  // Unlike Git, libgit2 continues a value across blank lines, where it could swallow a protection.
+  REPOTXN_ASSIGN_OR_RETURN(SettingList settings, ParseWithLibgit2(checked->joined_text));
+  // libgit2 also ends at a NUL byte, and takes a file that it cannot find for an empty one.
+  if (settings.size() != checked->settings) {
+    return absl::InvalidArgumentError(
+        "malformed configuration: libgit2 and Git read it differently");
+  }
+  config.settings_ = std::make_shared<const SettingList>(std::move(settings));
+  cache->Add(text, config.settings_);
+  return config;
+}
+
+ParsedConfig ParsedConfig::FromListing(absl::string_view listing) {
+  SettingList settings;
+  for (const absl::string_view record : absl::StrSplit(listing, '\0', absl::SkipEmpty())) {
+    const size_t end = record.find('\n');
+    settings.push_back({std::string(record.substr(0, end)), std::nullopt});
+    if (end != absl::string_view::npos) settings.back().value = std::string(record.substr(end + 1));
+  }
+  ParsedConfig config;
+  config.settings_ = std::make_shared<const SettingList>(std::move(settings));
+  return config;
+}
+
+absl::Span<const ParsedConfig::Setting> ParsedConfig::settings() const {
+  if (settings_ == nullptr) return {};
+  return *settings_;
+}
+
+bool ParsedConfig::Has(absl::string_view key) const {
+  return absl::c_any_of(settings(), [key](const Setting& setting) { return key == setting.key; });
+}
+
+absl::StatusOr<bool> ParsedConfig::Bool(absl::string_view key, bool fallback) const {
+  bool value = fallback;
+  for (const Setting& setting : settings()) {
+    if (key != setting.key) continue;
+    REPOTXN_ASSIGN_OR_RETURN(value, BoolOf(setting));
+  }
+  return value;
+}
+
+absl::StatusOr<int64_t> ParsedConfig::Number(absl::string_view key, int64_t fallback) const {
+  int64_t value = fallback;
+  for (const Setting& setting : settings()) {
+    if (key != setting.key) continue;
+    const auto number = ConfigNumber(setting.value.value_or(""), -kConfigSizeMax, kConfigSizeMax);
+    if (!number) return InvalidSetting(setting, "a number");
+    value = *number;
+  }
+  return value;
+}
+
+absl::StatusOr<std::vector<std::string>> ParsedConfig::HiddenRefs(absl::string_view section) const {
+  const std::string key = absl::StrCat(section, ".hiderefs");
+  std::vector<std::string> patterns;
+  for (const Setting& setting : settings()) {
+    if (setting.key != key && setting.key != "transfer.hiderefs") continue;
+    REPOTXN_ASSIGN_OR_RETURN(std::string pattern, TextOf(setting));
+    patterns.push_back(std::move(pattern));
+  }
+  return patterns;
+}
+
+absl::Status ParsedConfig::CheckIsComplete() const {
+  for (const Setting& setting : settings()) {
+    if (setting.key == "include.path" || setting.key.starts_with("includeif.")) {
+      return absl::FailedPreconditionError(
+          "include.path and includeIf are not supported: copy the included settings into the "
+          "repository's config");
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status InvalidSetting(const ParsedConfig::Setting& setting, absl::string_view expected) {
+  return absl::FailedPreconditionError(
+      absl::StrCat("invalid value of ", absl::CHexEscape(setting.key.substr(0, 100)),
+                   " in the repository's config: expected ", expected));
+}
+
+absl::StatusOr<bool> BoolOf(const ParsedConfig::Setting& setting) {
+  const std::optional<bool> value = ConfigBool(setting.value.value_or("true"));
+  if (!value) return InvalidSetting(setting, "a boolean");
+  return *value;
+}
+
+absl::StatusOr<std::string> TextOf(const ParsedConfig::Setting& setting) {
+  if (!setting.value) return InvalidSetting(setting, "a value");
+  return *setting.value;
+}
+
+absl::StatusOr<std::string> FsckSeverityOf(const ParsedConfig::Setting& setting) {
+  std::string severity = setting.value.value_or("");
+  if (severity == "error" || severity == "warn" || severity == "ignore") return severity;
+  return InvalidSetting(setting, "error, warn or ignore");
+}
+
+absl::StatusOr<std::string> PathOf(const ParsedConfig::Setting& setting) {
+  REPOTXN_ASSIGN_OR_RETURN(std::string path, TextOf(setting));
+  if (path.starts_with("%(prefix)/") || path.starts_with(":(optional)")) {
+    return InvalidSetting(setting, "a path without %(prefix) or :(optional)");
+  }
+  if (path.starts_with('/')) return path;
+  if (!path.starts_with('~')) {
+    if (!absl::StrContains(absl::StrCat("/", path, "/"), "/../")) return path;
+    return InvalidSetting(setting, "an absolute path, or one inside the repository");
+  }
+  const std::string first = path.substr(0, path.find('/'));
+  const std::optional<std::string> home = storage::HomeDirectoryOf(first.substr(1));
+  if (!home) return InvalidSetting(setting, "a path; ~user must name an existing user");
+  return *home + path.substr(first.size());
+}
+
+bool IsRefAtOrBelow(absl::string_view name, absl::string_view prefix) {
+  while (absl::EndsWith(prefix, "/")) prefix.remove_suffix(1);
+  return absl::ConsumePrefix(&name, prefix) && (name.empty() || name.front() == '/');
+}
+
+bool IsRefHidden(absl::Span<const std::string> patterns, absl::string_view name) {
+  bool is_hidden = false;
+  for (absl::string_view pattern : patterns) {
+    const bool shows = absl::ConsumePrefix(&pattern, "!");
+    // '^' matches the name with its namespace, and no namespace is ever set.
+    absl::ConsumePrefix(&pattern, "^");
+    if (IsRefAtOrBelow(name, pattern)) is_hidden = !shows;
+  }
+  return is_hidden;
+}
+
+}  // namespace repotxn::objects

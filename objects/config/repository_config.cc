@@ -1,0 +1,253 @@
+// The part of git_child.h that judges text: a repository's configuration, a child's standard error.
+#include <algorithm>
+#include <cctype>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "objects/config/config_rules.h"
+#include "objects/error_detail.h"
+#include "objects/git_child.h"
+
+namespace repotxn::objects {
+namespace {
+
+constexpr size_t kErrorLineBytesMax = 200;
+// Each entry copies its section name. Git knows none this long, so a longer one is cut.
+constexpr size_t kSectionBytesMax = 256;
+constexpr int kEnd = -1;
+
+// Walks a configuration file: sections and keys, case folded; values are read over.
+class ConfigScanner {
+ public:
+  explicit ConfigScanner(absl::string_view text, const ConfigVisitor* visit = nullptr)
+      : text_(text), visit_(visit) {
+    // A byte order mark is skipped, as Git does.
+    if (absl::StartsWith(text_, "\xef\xbb\xbf")) at_ = 3;
+  }
+
+  absl::Status Scan(bool checks_only_syntax = false) {
+    for (int c = Next(); c != kEnd; c = Next()) {
+      bool is_sound = true;
+      if (c == '#' || c == ';') {
+        SkipLine();
+      } else if (c == '[') {
+        is_sound = ScanSection();
+        if (is_sound && !checks_only_syntax && (section_ == "include" || section_ == "includeif")) {
+          return Fault(absl::FailedPreconditionError("configuration includes another file"));
+        }
+      } else if (!IsBlank(c) && c != '\n') {
+        is_sound = ScanKey(c);
+        if (is_sound && !checks_only_syntax && IsRefusedKey()) {
+          return Fault(absl::FailedPreconditionError("configuration has an unsupported setting"));
+        }
+        is_sound = is_sound && ScanValue();
+        if (is_sound && visit_ != nullptr) {
+          (*visit_)(subsection_, {section_, has_subsection_, key_, value_, has_value_, line_});
+        }
+      }
+      if (!is_sound) return Fault(absl::InvalidArgumentError("configuration is malformed"));
+    }
+    return absl::OkStatus();
+  }
+
+  // After Scan(): the text with each value on one line and without leading blanks.
+  std::string JoinedText() const {
+    std::string joined;
+    size_t from = 0;
+    for (const auto& [begin, end] : omitted_) {
+      absl::StrAppend(&joined, text_.substr(from, begin - from));
+      from = end;
+    }
+    absl::StrAppend(&joined, text_.substr(from));
+    return joined;
+  }
+
+ private:
+  static bool IsBlank(int c) {
+    return c == ' ' || c == '\t' || c == '\r';
+  }
+  static bool IsKeyByte(int c) { return c != kEnd && (absl::ascii_isalnum(Byte(c)) || c == '-'); }
+  static unsigned char Byte(int c) { return static_cast<unsigned char>(c); }
+
+  absl::Status Fault(absl::Status status) const {
+    return WithDetail(std::move(status), "line", absl::StrCat(line_));
+  }
+
+  int Peek() const {
+    if (at_ >= text_.size()) return kEnd;
+    if (text_[at_] == '\r' && at_ + 1 < text_.size() && text_[at_ + 1] == '\n') return '\n';
+    return Byte(text_[at_]);
+  }
+  int Next() {
+    // The line of what was returned last, so that a fault names the line it is on.
+    if (is_line_over_) ++line_;
+    const int c = Peek();
+    is_line_over_ = c == '\n';
+    if (c == kEnd) return c;
+    at_ += text_[at_] == '\r' && c == '\n' ? 2 : 1;
+    return c;
+  }
+
+  void SkipLine() {
+    while (Peek() != kEnd && Next() != '\n') {
+    }
+  }
+
+  // Behind '['. Of `[a.b]`, the old form, the part before the dot is the section.
+  bool ScanSection() {
+    section_.clear();
+    int c = Next();
+    for (; IsKeyByte(c) || c == '.'; c = Next()) {
+      section_.push_back(static_cast<char>(absl::ascii_tolower(Byte(c))));
+    }
+    if (section_.empty()) return false;
+    has_subsection_ = c != ']' || absl::StrContains(section_, '.');
+    const size_t dot = section_.find('.');
+    subsection_ = dot == std::string::npos ? "" : section_.substr(dot + 1);
+    section_ = section_.substr(0, std::min(dot, kSectionBytesMax));
+    if (c == ']') return true;
+    if (!IsBlank(c)) return false;
+    while (IsBlank(c)) c = Next();
+    if (c != '"') return false;
+    if (dot != std::string::npos) subsection_.push_back('.');
+    for (c = Next(); c != '"'; c = Next()) {
+      if (c == '\\') c = Next();
+      if (c == kEnd || c == '\n') return false;
+      subsection_.push_back(static_cast<char>(c));
+    }
+    return Next() == ']';
+  }
+
+  bool ScanKey(int first) {
+    key_.clear();
+    if (section_.empty() || !absl::ascii_isalpha(Byte(first))) return false;
+    key_.push_back(static_cast<char>(absl::ascii_tolower(Byte(first))));
+    while (IsKeyByte(Peek())) key_.push_back(static_cast<char>(absl::ascii_tolower(Byte(Next()))));
+    return true;
+  }
+
+  // Fills value_: without quotes, with escapes undone, without blanks at both ends; "true" when
+  // there is no '='.
+  bool ScanValue() {
+    value_ = "true";
+    while (Peek() == ' ' || Peek() == '\t') Next();
+    has_value_ = Peek() != kEnd && Peek() != '\n';
+    if (!has_value_) return true;
+    if (Next() != '=') return false;
+    value_.clear();
+    size_t kept = 0;  // bytes of value_ that are no blanks at its end
+    bool is_quoted = false;
+    for (int c = Next(); c != kEnd && c != '\n'; c = Next()) {
+      if (!is_quoted && (c == '#' || c == ';')) {
+        SkipLine();
+        break;
+      }
+      if (!IsBlank(c)) kept = value_.size();
+      if (c == '"') {
+        is_quoted = !is_quoted;
+        continue;
+      }
+      if (!is_quoted && IsBlank(c)) {
+        if (value_.empty()) omitted_.emplace_back(at_ - 1, at_);
+        if (!value_.empty()) value_.push_back(' ');
+        continue;
+      }
+      if (c == '\\') {
+        const size_t backslash = at_ - 1;
+        c = Next();
+        if (c == '\n') omitted_.emplace_back(backslash, at_);
+        if (c == kEnd || !absl::StrContains("\ntbn\"\\", static_cast<char>(c))) return false;
+        if (c == '\n') continue;
+        c = c == 't' ? '\t' : c == 'b' ? '\b' : c == 'n' ? '\n' : c;
+      }
+      value_.push_back(static_cast<char>(c));
+      kept = value_.size();
+    }
+    value_.resize(kept);
+    return !is_quoted;
+  }
+
+  bool IsRefusedKey() const {
+    // Promisor repositories are not supported: a missing object is taken for one to be fetched.
+    if (section_ == "extensions") return key_ == "partialclone";
+    if (section_ == "remote") return key_ == "promisor" || key_ == "partialclonefilter";
+    // Cannot be switched off from outside: any value that is set is run.
+    return section_ == "core" && key_ == "alternaterefscommand";
+  }
+
+  const absl::string_view text_;
+  size_t at_ = 0;
+  int line_ = 1;
+  bool is_line_over_ = false;
+  std::string section_;
+  std::string subsection_;
+  std::string key_;
+  std::string value_;
+  std::vector<std::pair<size_t, size_t>> omitted_;  // ranges that JoinedText() leaves out
+  bool has_subsection_ = false;
+  bool has_value_ = false;
+  const ConfigVisitor* const visit_;
+};
+
+}  // namespace
+
+absl::Status CheckRepositoryConfig(absl::string_view text) { return ConfigScanner(text).Scan(); }
+
+absl::Status VisitConfigEntries(absl::string_view text, const ConfigVisitor& visit) {
+  return ConfigScanner(text, &visit).Scan();
+}
+
+absl::StatusOr<CheckedConfig> CheckConfigSyntax(absl::string_view text) {
+  CheckedConfig checked;
+  const ConfigVisitor add = [&](absl::string_view subsection, const ConfigEntry& entry) {
+    // The real length of a section name that was cut is at most that of the text.
+    const size_t section = entry.section.size() == kSectionBytesMax ? text.size() : entry.section.size();
+    ++checked.settings;
+    checked.key_bytes += section + subsection.size() + entry.key.size();
+  };
+  ConfigScanner scanner(text, &add);
+  if (absl::Status scanned = scanner.Scan(/*checks_only_syntax=*/true); !scanned.ok()) return scanned;
+  checked.joined_text = scanner.JoinedText();
+  return checked;
+}
+
+absl::StatusOr<std::vector<ConfigEntry>> ParseConfigEntries(absl::string_view text) {
+  std::vector<ConfigEntry> entries;
+  const auto add = [&entries](absl::string_view, const ConfigEntry& entry) { entries.push_back(entry); };
+  if (absl::Status scanned = VisitConfigEntries(text, add); !scanned.ok()) return scanned;
+  return entries;
+}
+
+absl::StatusOr<std::vector<ConfigSetting>> ParseRepositoryConfig(absl::string_view text) {
+  const auto entries = ParseConfigEntries(text);
+  if (!entries.ok()) return entries.status();
+  std::vector<ConfigSetting> settings;
+  for (const ConfigEntry& entry : *entries) settings.push_back({absl::StrCat(entry.section, ".", entry.key), entry.value});
+  return settings;
+}
+
+std::string SanitisedErrors(absl::string_view errors, int lines_max,
+                            absl::string_view private_prefix) {
+  std::string result;
+  int lines = 0;
+  for (const absl::string_view line : absl::StrSplit(errors, '\n', absl::SkipEmpty())) {
+    if (lines++ >= lines_max) break;
+    std::string text(line.data(), line.size());
+    for (size_t at = 0; !private_prefix.empty();) {
+      at = text.find(private_prefix.data(), at, private_prefix.size());
+      if (at == std::string::npos) break;
+      text.erase(at, private_prefix.size());
+    }
+    for (char& c : text) {
+      if (absl::ascii_iscntrl(static_cast<unsigned char>(c))) c = '?';
+    }
+    absl::StrAppend(&result, text.substr(0, kErrorLineBytesMax), "\n");
+  }
+  return result;
+}
+
+}  // namespace repotxn::objects

@@ -1,0 +1,73 @@
+// Finds the entries of one tree in another, the reference, in a single pass. If either tree is
+// unsorted or the reference is malformed, it only finds fewer of them.
+//
+// Thread-compatible. The reference must outlive the cursor.
+#ifndef REPOTXN_OBJECTS_REFERENCE_CURSOR_H_
+#define REPOTXN_OBJECTS_REFERENCE_CURSOR_H_
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+
+#include "absl/strings/match.h"
+#include "absl/strings/string_view.h"
+#include "objects/format/raw_tree_entry.h"
+
+namespace repotxn::objects {
+
+class ReferenceCursor {
+ public:
+  ReferenceCursor(absl::string_view tree, ObjectFormat format) : rest_(tree), format_(format) {}
+
+  // Advances past the name of `entry`, and returns whether the tree has the same entry.
+  bool Consume(const RawTreeEntry& entry) {
+    // Entries delimit themselves, so equal bytes at a boundary are an equal entry.
+    while (!absl::StartsWith(rest_, entry.bytes)) {
+      if (!ParseNext() || !SortsBefore(next_, entry)) return false;
+      Skip(next_.bytes.size());
+    }
+    Skip(entry.bytes.size());
+    return true;
+  }
+
+  // Reads to the end, and returns whether the whole tree is well-formed.
+  bool Finish() {
+    while (ParseNext()) Skip(next_.bytes.size());
+    return is_well_formed_;
+  }
+
+ private:
+  // Git's order, in which the name of a directory ends in a slash.
+  static bool SortsBefore(const RawTreeEntry& a, const RawTreeEntry& b) {
+    const size_t common = std::min(a.name.size(), b.name.size());
+    const int order = a.name.substr(0, common).compare(b.name.substr(0, common));
+    if (order != 0) return order < 0;
+    const auto next = [common](const RawTreeEntry& entry) {
+      if (common < entry.name.size()) return static_cast<uint8_t>(entry.name[common]);
+      return static_cast<uint8_t>(entry.is_tree() ? '/' : '\0');
+    };
+    return next(a) < next(b);
+  }
+
+  bool ParseNext() {
+    if (next_.bytes.empty() && !rest_.empty() &&
+        (!ParseRawTreeEntry(rest_, format_, &next_) || next_.name.empty())) {
+      is_well_formed_ = false;
+      rest_ = {};
+    }
+    return !rest_.empty();
+  }
+  void Skip(size_t bytes) {
+    rest_.remove_prefix(bytes);
+    next_.bytes = {};
+  }
+
+  absl::string_view rest_;  // Starts at an entry.
+  const ObjectFormat format_;
+  RawTreeEntry next_;  // That entry, once it is parsed.
+  bool is_well_formed_ = true;
+};
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_REFERENCE_CURSOR_H_

@@ -1,0 +1,41 @@
+#include "objects/format/whole_zlib.h"
+
+#include <libdeflate.h>
+
+#include <memory>
+
+namespace repotxn::objects {
+namespace {
+
+struct FreeCodec {
+  void operator()(libdeflate_compressor* codec) const { libdeflate_free_compressor(codec); }
+  void operator()(libdeflate_decompressor* codec) const { libdeflate_free_decompressor(codec); }
+};
+
+}  // namespace
+
+std::optional<std::string> InflateWhole(absl::string_view input, size_t size, size_t* used) {
+  // Reuse keeps the tables of the fixed Huffman code, which most small deltas use.
+  thread_local const std::unique_ptr<libdeflate_decompressor, FreeCodec> codec(
+      libdeflate_alloc_decompressor());
+  if (codec == nullptr) return std::nullopt;
+  std::string out(size, '\0');
+  const libdeflate_result result = libdeflate_zlib_decompress_ex(
+      codec.get(), input.data(), input.size(), out.data(), size, used, nullptr);
+  if (result != LIBDEFLATE_SUCCESS) return std::nullopt;
+  return out;
+}
+
+bool AppendDeflated(absl::string_view bytes, std::string* out) {
+  const std::unique_ptr<libdeflate_compressor, FreeCodec> codec(libdeflate_alloc_compressor(1));
+  if (codec == nullptr) return false;
+  const size_t before = out->size();
+  const size_t room = libdeflate_zlib_compress_bound(codec.get(), bytes.size());
+  out->resize(before + room);
+  const size_t size =
+      libdeflate_zlib_compress(codec.get(), bytes.data(), bytes.size(), out->data() + before, room);
+  out->resize(before + size);
+  return size > 0;
+}
+
+}  // namespace repotxn::objects

@@ -1,0 +1,220 @@
+#include "objects/git_objects.h"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "objects/format/input_errors.h"
+#include "objects/read/object_reader.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::objects {
+namespace {
+
+// A header of two bytes takes 64 in memory. An object of 1 MiB, the write limit, has fewer.
+constexpr size_t kObjectHeadersMax = 1 << 19;
+
+using TextPair = std::pair<absl::string_view, absl::string_view>;
+
+TextPair SplitOnce(absl::string_view text, char separator) {
+  return absl::StrSplit(text, absl::MaxSplits(separator, 1));
+}
+
+bool HasNulOrAnyOf(absl::string_view text, absl::string_view bytes) {
+  return absl::StrContains(text, '\0') || text.find_first_of(bytes) != absl::string_view::npos;
+}
+
+// Returns the message. The first `link_lines` lines have been parsed already.
+absl::StatusOr<std::string> SplitHeaders(absl::string_view content, size_t link_lines,
+                                         std::vector<ExtraHeader>* headers) {
+  for (size_t i = 0; i < link_lines; ++i) content = SplitOnce(content, '\n').second;
+  while (!content.empty()) {
+    const auto [line, rest] = SplitOnce(content, '\n');
+    content = rest;
+    if (line.empty()) break;
+    const auto [name, value] = SplitOnce(line, ' ');
+    if (name.empty() && !headers->empty()) {
+      absl::StrAppend(&headers->back().value, "\n", value);
+    } else if (headers->size() == kObjectHeadersMax) {
+      return absl::OutOfRangeError(
+          absl::StrCat("object has too many headers: expected at most ", kObjectHeadersMax));
+    } else {
+      headers->push_back({std::string(name), std::string(value)});
+    }
+  }
+  return std::string(content);
+}
+
+std::optional<std::string> TakeHeader(absl::string_view name, std::vector<ExtraHeader>* headers) {
+  const auto found =
+      absl::c_find_if(*headers, [name](const ExtraHeader& each) { return each.name == name; });
+  if (found == headers->end()) return std::nullopt;
+  std::string first_line(SplitOnce(found->value, '\n').first);
+  headers->erase(found);
+  return first_line;
+}
+
+Identity ParseIdentity(absl::string_view line) {
+  const auto [name, rest] = SplitOnce(line, '<');
+  Identity identity{std::string(absl::StripTrailingAsciiWhitespace(name)),
+                    std::string(SplitOnce(rest, '>').first)};
+  // Some tools wrote two addresses. The date follows the last one.
+  const size_t close = rest.rfind('>');
+  if (close == absl::string_view::npos) return identity;
+  const auto [time, zone] = SplitOnce(absl::StripAsciiWhitespace(rest.substr(close + 1)), ' ');
+  if (!absl::SimpleAtoi(time, &identity.time)) identity.time = 0;
+  if (!zone.empty()) identity.timezone = std::string(absl::StripAsciiWhitespace(zone));
+  return identity;
+}
+
+absl::Status AppendIdentity(const std::string& role, const Identity& who, std::string* out) {
+  if (who.name.empty() || HasNulOrAnyOf(who.name, "<>\n"))
+    return InvalidInput(role + " name", who.name, "nonempty text without <, >, newline or NUL");
+  if (HasNulOrAnyOf(who.email, "<>\n"))
+    return InvalidInput(role + " email", who.email, "text without <, >, newline or NUL");
+  if (HasNulOrAnyOf(who.timezone, "<> \n"))
+    return InvalidInput(role + " timezone", who.timezone, "+hhmm or -hhmm");
+  absl::StrAppend(out, role, " ", who.name, " <", who.email, "> ", who.time, " ", who.timezone,
+                  "\n");
+  return absl::OkStatus();
+}
+
+absl::Status AppendExtraHeaders(const std::vector<ExtraHeader>& headers, std::string* out) {
+  static constexpr absl::string_view kStandard[] = {"tree",   "parent", "author", "committer",
+                                                    "object", "type",   "tag",    "tagger"};
+  for (const auto& [name, value] : headers) {
+    if (name.empty() || HasNulOrAnyOf(name, " \n") || absl::c_linear_search(kStandard, name))
+      return InvalidInput("extra header name", name, "one word that is not a standard header");
+    absl::StrAppend(out, name, value.empty() ? "" : " ",
+                    absl::StrReplaceAll(value, {{"\n", "\n "}}), "\n");
+  }
+  return absl::OkStatus();
+}
+
+EntryMode NormalizeMode(uint32_t mode) {
+  switch (mode & 0170000) {
+    case 0100000:
+      return (mode & 0100) != 0 ? EntryMode::kExecutable : EntryMode::kFile;
+    case 0040000:
+      return EntryMode::kDirectory;
+    case 0120000:
+      return EntryMode::kSymlink;
+    default:
+      return EntryMode::kSubmodule;
+  }
+}
+
+// Git sorts a directory as if its name ended in a slash.
+bool PrecedesInTree(const TreeEntry& a, const TreeEntry& b) {
+  const size_t common = std::min(a.name.size(), b.name.size());
+  if (const int order = a.name.compare(0, common, b.name, 0, common); order != 0) return order < 0;
+  const auto next_byte = [common](const TreeEntry& entry) -> int {
+    if (entry.name.size() > common) return static_cast<unsigned char>(entry.name[common]);
+    return entry.mode == EntryMode::kDirectory ? '/' : 0;
+  };
+  return next_byte(a) < next_byte(b);
+}
+
+}  // namespace
+
+TreeEdit TreeEdit::Put(std::string path, std::string content, std::optional<EntryMode> mode) {
+  return {.kind = Kind::kPut, .path = std::move(path), .content = std::move(content), .mode = mode};
+}
+
+TreeEdit TreeEdit::Set(std::string path, const ObjectId& oid, EntryMode mode) {
+  return {.kind = Kind::kSet, .path = std::move(path), .oid = oid, .mode = mode};
+}
+
+TreeEdit TreeEdit::Remove(std::string path) {
+  return {.kind = Kind::kRemove, .path = std::move(path)};
+}
+
+absl::StatusOr<Commit> ParseCommit(absl::string_view content, ObjectFormat format) {
+  Commit commit;
+  REPOTXN_ASSIGN_OR_RETURN(commit.parents, ParseCommitParents(content, format));
+  const absl::string_view tree = absl::StripPrefix(SplitOnce(content, '\n').first, "tree ");
+  REPOTXN_ASSIGN_OR_RETURN(commit.tree, ObjectId::FromHex(tree, format));
+  REPOTXN_ASSIGN_OR_RETURN(commit.message,
+                           SplitHeaders(content, 1 + commit.parents.size(), &commit.extra_headers));
+  commit.author = ParseIdentity(TakeHeader("author", &commit.extra_headers).value_or(""));
+  commit.committer = ParseIdentity(TakeHeader("committer", &commit.extra_headers).value_or(""));
+  return commit;
+}
+
+absl::StatusOr<Tag> ParseTag(absl::string_view content, ObjectFormat format) {
+  REPOTXN_ASSIGN_OR_RETURN(const TagTarget target, ParseTagTarget(content, format));
+  Tag tag{target.oid, target.type};
+  REPOTXN_ASSIGN_OR_RETURN(tag.message, SplitHeaders(content, 2, &tag.extra_headers));
+  tag.name = TakeHeader("tag", &tag.extra_headers).value_or("");
+  if (const auto line = TakeHeader("tagger", &tag.extra_headers)) tag.tagger = ParseIdentity(*line);
+  return tag;
+}
+
+absl::StatusOr<std::vector<TreeEntry>> ParseTree(absl::string_view content, ObjectFormat format) {
+  const size_t id_bytes = ObjectIdBytes(format);
+  std::vector<TreeEntry> entries;
+  while (!content.empty()) {
+    const auto [head, rest] = SplitOnce(content, '\0');
+    const auto [digits, name] = SplitOnce(head, ' ');
+    uint32_t mode = 0;
+    const auto [end, error] = std::from_chars(digits.begin(), digits.end(), mode, 8);
+    if (error != std::errc() || end != digits.end() || name.empty() || rest.size() < id_bytes)
+      return absl::DataLossError("tree is malformed");
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromBytes(rest.substr(0, id_bytes)));
+    entries.push_back({std::string(name), NormalizeMode(mode), oid});
+    content = rest.substr(id_bytes);
+  }
+  return entries;
+}
+
+absl::StatusOr<std::string> FormatCommit(const Commit& commit, ObjectFormat format) {
+  REPOTXN_RETURN_IF_ERROR(CheckInputId("tree", commit.tree, format));
+  std::string out = absl::StrCat("tree ", commit.tree.ToHex(), "\n");
+  for (const ObjectId& parent : commit.parents) {
+    REPOTXN_RETURN_IF_ERROR(CheckInputId("parent", parent, format));
+    absl::StrAppend(&out, "parent ", parent.ToHex(), "\n");
+  }
+  REPOTXN_RETURN_IF_ERROR(AppendIdentity("author", commit.author, &out));
+  REPOTXN_RETURN_IF_ERROR(AppendIdentity("committer", commit.committer, &out));
+  REPOTXN_RETURN_IF_ERROR(AppendExtraHeaders(commit.extra_headers, &out));
+  return absl::StrCat(out, "\n", commit.message);
+}
+
+absl::StatusOr<std::string> FormatTag(const Tag& tag, ObjectFormat format) {
+  REPOTXN_RETURN_IF_ERROR(CheckInputId("tag target", tag.target, format));
+  if (HasNulOrAnyOf(tag.name, "\n")) return InvalidInput("tag name", tag.name, "one line");
+  std::string out = absl::StrCat("object ", tag.target.ToHex(), "\ntype ",
+                                 ObjectTypeName(tag.target_type), "\ntag ", tag.name, "\n");
+  if (tag.tagger) REPOTXN_RETURN_IF_ERROR(AppendIdentity("tagger", *tag.tagger, &out));
+  REPOTXN_RETURN_IF_ERROR(AppendExtraHeaders(tag.extra_headers, &out));
+  return absl::StrCat(out, "\n", tag.message);
+}
+
+absl::StatusOr<std::string> FormatTree(std::vector<TreeEntry> entries, ObjectFormat format) {
+  for (const TreeEntry& entry : entries) {
+    if (entry.name.empty() || HasNulOrAnyOf(entry.name, "/"))
+      return InvalidInput("tree entry name", entry.name, "a nonempty name without / or NUL");
+    REPOTXN_RETURN_IF_ERROR(CheckInputId("tree entry id", entry.oid, format));
+    if (const auto mode = static_cast<uint32_t>(entry.mode); NormalizeMode(mode) != entry.mode) {
+      return InvalidInput("tree entry mode", absl::StrFormat("%o", mode),
+                          "100644, 100755, 120000, 160000 or 40000");
+    }
+  }
+  absl::c_sort(entries, PrecedesInTree);
+  std::string out;
+  for (const TreeEntry& entry : entries) {
+    absl::StrAppendFormat(&out, "%o %s%c%s", static_cast<uint32_t>(entry.mode), entry.name, '\0',
+                          entry.oid.bytes());
+  }
+  return out;
+}
+
+}  // namespace repotxn::objects

@@ -1,0 +1,398 @@
+#include "objects/read/object_lookup.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "objects/error_detail.h"
+#include "objects/read/alternates.h"
+#include "objects/read/pending_objects.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::objects {
+namespace {
+
+// Looks for one object while the packs change under them.
+constexpr int kLooksMax = 100;
+
+using storage::StorePath;
+
+// A miss in one file or directory. A status without a message allocates nothing.
+absl::Status NotHere() { return absl::Status(absl::StatusCode::kNotFound, ""); }
+
+// The first fault is what the caller sees when no copy is sound; absence is no fault.
+void Remember(const absl::Status& status, absl::Status* fault) {
+  if (fault->ok() && !status.ok() && !absl::IsNotFound(status)) *fault = status;
+}
+
+// Whether a search ends with this result of a visit.
+bool IsFinal(const absl::Status& status) { return status.ok() || absl::IsOutOfRange(status); }
+
+}  // namespace
+
+ObjectLookup::ObjectLookup(storage::FileSystem* fs, StorePath objects, Options options)
+    : fs_(fs),
+      objects_(std::move(objects)),
+      options_(std::move(options)),
+      open_packs_(options_.open_packs != nullptr ? options_.open_packs
+                                                 : std::make_shared<OpenPacks>(OpenPacks::Limits())) {}
+
+ObjectLookup::~ObjectLookup() {
+  const DirectoryList directories = Directories();
+  if (directories.empty()) return;
+  for (const auto& listed : directories.front()->packs) open_packs_->Drop(listed->stem);
+}
+
+absl::StatusOr<std::shared_ptr<ObjectLookup>> ObjectLookup::Open(storage::FileSystem* fs,
+                                                                 const StorePath& objects,
+                                                                 Options options) {
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs->Stat(objects));
+  if (info.kind != storage::FileKind::kDirectory) {
+    return WithDetail(absl::NotFoundError("no such object directory"), "path", objects.text());
+  }
+  std::shared_ptr<ObjectLookup> lookup(new ObjectLookup(fs, objects, std::move(options)));
+  REPOTXN_RETURN_IF_ERROR(lookup->Refresh().status());
+  return lookup;
+}
+
+std::shared_ptr<ObjectLookup> ObjectLookup::WithQuarantine(std::shared_ptr<ObjectLookup> live,
+                                                           storage::FileSystem* fs,
+                                                           const StorePath& quarantine,
+                                                           Options options) {
+  if (live != nullptr) options.format = live->format();
+  std::shared_ptr<ObjectLookup> lookup(new ObjectLookup(fs, quarantine, std::move(options)));
+  lookup->live_ = std::move(live);
+  lookup->follows_alternates_ = false;
+  return lookup;
+}
+
+std::shared_ptr<ObjectLookup> ObjectLookup::WithPending(std::shared_ptr<ObjectLookup> live,
+                                                        std::shared_ptr<const PendingObjects> pending,
+                                                        ObjectFormat format) {
+  auto lookup = WithQuarantine(std::move(live), nullptr, StorePath(), {.format = format});
+  lookup->pending_ = std::move(pending);
+  return lookup;
+}
+
+absl::Status ObjectLookup::CheckFormat(const ObjectId& oid) const {
+  if (!oid.empty() && oid.format() == options_.format) return absl::OkStatus();
+  return WithDetail(absl::InvalidArgumentError("object id has the wrong object format"), "oid",
+                    oid.ToHex());
+}
+
+absl::StatusOr<bool> ObjectLookup::Exists(const ObjectId& oid) {
+  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
+  if (oid == EmptyTree(options_.format)) return true;
+  const absl::Status visited = Visit(oid, kLooksMax, [](const Found&) { return absl::OkStatus(); });
+  if (absl::IsNotFound(visited)) return false;
+  if (!visited.ok()) return visited;
+  return true;
+}
+
+absl::StatusOr<bool> ObjectLookup::IsCruft(const ObjectId& oid) {
+  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
+  std::string times;
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, kLooksMax, [&times](const Found& found) {
+    if (found.pack != nullptr) times = absl::StrCat(absl::StripSuffix(found.file.text(), ".pack"), ".mtimes");
+    return absl::OkStatus();
+  }));
+  if (times.empty()) return false;
+  // Not cached: a pack can become a cruft pack under the same name.
+  REPOTXN_ASSIGN_OR_RETURN(const StorePath path, StorePath::Parse(times));
+  return storage::Exists(*fs_, path);
+}
+
+absl::StatusOr<ObjectInfo> ObjectLookup::Info(const ObjectId& oid) {
+  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
+  ObjectInfo info{ObjectType::kTree, 0};
+  if (oid == EmptyTree(options_.format)) return info;
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, kLooksMax, [this, &info](const Found& found) -> absl::Status {
+    if (found.pending != nullptr) {
+      info = {found.pending->type, std::ssize(found.pending->content)};
+      return absl::OkStatus();
+    }
+    auto read =
+        found.pack != nullptr ? found.pack->Info(found.offset) : LooseObjectInfo(*fs_, found.file);
+    if (read.ok()) info = *read;
+    return read.status();
+  }));
+  return info;
+}
+
+absl::StatusOr<ObjectType> ObjectLookup::Type(const ObjectId& oid) {
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectInfo info, Info(oid));
+  return info.type;
+}
+
+absl::StatusOr<ObjectContent> ObjectLookup::Read(const ObjectId& oid) { return ReadAtMost(oid, options_.content_bytes_max); }
+
+absl::StatusOr<ObjectContent> ObjectLookup::ReadAtMost(const ObjectId& oid, int64_t bytes_max) {
+  return ReadAfter(oid, kLooksMax, bytes_max);
+}
+
+absl::StatusOr<ObjectContent> ObjectLookup::ReadWithStream(const ObjectId& oid, int64_t bytes_max, std::string* stream) {
+  stream->clear();
+  return ReadAfter(oid, kLooksMax, bytes_max, stream);
+}
+
+absl::StatusOr<ObjectContent> ObjectLookup::ReadListed(const ObjectId& oid) {
+  return ReadAfter(oid, 1, options_.content_bytes_max);
+}
+
+absl::StatusOr<ObjectContent> ObjectLookup::ReadAfter(const ObjectId& oid, int looks_max, int64_t bytes_max,
+                                                      std::string* stream) {
+  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
+  ObjectContent object{ObjectType::kTree, ""};
+  if (oid == EmptyTree(options_.format)) return object;
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, looks_max, [this, bytes_max, stream, &object](const Found& found) {
+    if (found.pending != nullptr) {
+      if (std::ssize(found.pending->content) > bytes_max) return absl::OutOfRangeError("object is too large");
+      object = *found.pending;
+      return absl::OkStatus();
+    }
+    auto read = found.pack != nullptr ? found.pack->ReadWithStream(found.offset, bytes_max, stream)
+                                      : ReadLooseObject(*fs_, found.file, bytes_max);
+    if (read.ok()) object = *std::move(read);
+    return read.status();
+  }));
+  return object;
+}
+
+absl::StatusOr<std::pair<std::shared_ptr<const Pack>, int64_t>> ObjectLookup::Locate(const ObjectId& oid) {
+  REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
+  std::pair<std::shared_ptr<const Pack>, int64_t> place;
+  if (oid == EmptyTree(options_.format)) return place;
+  REPOTXN_RETURN_IF_ERROR(Visit(oid, 1, [&place](const Found& found) {
+    place = {found.pack, found.offset};
+    return absl::OkStatus();
+  }));
+  return place;
+}
+
+absl::StatusOr<ObjectLookup::Peeled> ObjectLookup::Peel(const ObjectId& oid) {
+  Peeled peeled;
+  peeled.oid = oid;
+  REPOTXN_ASSIGN_OR_RETURN(peeled.type, Type(oid));
+  while (peeled.type == ObjectType::kTag) {
+    if (peeled.tags++ >= kTagChainMax) {
+      return WithDetail(absl::ResourceExhaustedError("chain of tags is too long"), "oid",
+                        oid.ToHex());
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectContent tag, Read(peeled.oid));
+    const auto target = ParseTagTarget(tag.content, options_.format);
+    if (!target.ok()) return WithDetail(target.status(), "oid", peeled.oid.ToHex());
+    REPOTXN_ASSIGN_OR_RETURN(peeled.type, Type(target->oid));
+    if (peeled.type != target->type) {
+      return WithDetail(absl::DataLossError("tag declares the wrong type for its target"), "oid",
+                        peeled.oid.ToHex());
+    }
+    peeled.oid = target->oid;
+  }
+  return peeled;
+}
+
+absl::StatusOr<std::vector<ObjectId>> ObjectLookup::CommitParents(const ObjectId& oid) {
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectType type, Type(oid));
+  if (type != ObjectType::kCommit) {
+    return WithDetail(absl::FailedPreconditionError("object is not a commit"), "oid", oid.ToHex());
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectContent commit, Read(oid));
+  auto parents = ParseCommitParents(commit.content, options_.format);
+  if (!parents.ok()) return WithDetail(parents.status(), "oid", oid.ToHex());
+  return parents;
+}
+
+absl::Status ObjectLookup::Visit(const ObjectId& oid, int looks_max, const Visitor& visit) {
+  if (pending_ != nullptr) {
+    if (const ObjectContent* object = pending_->Find(oid)) return visit({nullptr, 0, objects_, object});
+  }
+  absl::Status fault;
+  // First with the packs as they were last listed; a miss is believed only after a new look. When a condemned pack has the
+  // object, another that was linked since may have it too: then the new look has to say the same twice.
+  DirectoryList before;
+  for (int look = 0; fs_ != nullptr && look < looks_max; ++look) {
+    DirectoryList directories;
+    if (look > 0) {
+      REPOTXN_ASSIGN_OR_RETURN(directories, Refresh());
+    } else {
+      directories = Directories();
+    }
+    fault = absl::OkStatus();
+    bool is_in_condemned = false;
+    for (const auto& directory : directories) {
+      const absl::Status visited = VisitDirectory(*directory, oid, visit, &is_in_condemned);
+      if (IsFinal(visited)) return visited;
+      Remember(visited, &fault);
+    }
+    if (look > 0 && (!is_in_condemned || AreAlike(before, directories))) break;
+    before = std::move(directories);
+  }
+  if (live_ != nullptr) {
+    const absl::Status visited = live_->Visit(oid, looks_max, visit);
+    if (IsFinal(visited)) return visited;
+    Remember(visited, &fault);
+  }
+  if (!fault.ok()) return fault;
+  return WithDetail(absl::NotFoundError("no such object"), "oid", oid.ToHex());
+}
+
+bool ObjectLookup::AreAlike(const DirectoryList& a, const DirectoryList& b) {
+  return std::equal(a.begin(), a.end(), b.begin(), b.end(), [](const auto& one, const auto& other) {
+    return one->path == other->path &&
+           std::equal(one->packs.begin(), one->packs.end(), other->packs.begin(), other->packs.end(),
+                      [](const auto& pack, const auto& same) { return pack->name == same->name; });
+  });
+}
+
+absl::Status ObjectLookup::VisitDirectory(const Directory& directory, const ObjectId& oid,
+                                          const Visitor& visit, bool* is_in_condemned) {
+  absl::Status fault;
+  for (const auto& listed : directory.packs) {
+    const absl::Status visited = VisitPack(directory, *listed, oid, visit, is_in_condemned);
+    if (IsFinal(visited)) return visited;
+    Remember(visited, &fault);
+  }
+  const absl::Status visited = VisitLoose(directory, oid, visit);
+  if (IsFinal(visited)) return visited;
+  Remember(visited, &fault);
+  return fault.ok() ? NotHere() : fault;
+}
+
+absl::Status ObjectLookup::VisitPack(const Directory& directory, const ListedPack& listed,
+                                     const ObjectId& oid, const Visitor& visit,
+                                     bool* is_in_condemned) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<const Pack> pack, UsePack(directory, listed));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> offset, pack->index().Find(oid));
+  if (!offset) return NotHere();
+  if (IsCondemned(listed.file)) {
+    *is_in_condemned = true;
+    return NotHere();
+  }
+  // A handle outlives its name; only what still has one counts.
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_its_names, pack->HasItsNames());
+  if (!has_its_names) {
+    open_packs_->Drop(listed.stem);  // whoever opens it again notes the names anew
+    REPOTXN_RETURN_IF_ERROR(fs_->Stat(listed.file).status());
+  }
+  return visit({pack, *offset, listed.file});
+}
+
+absl::Status ObjectLookup::VisitLoose(const Directory& directory, const ObjectId& oid,
+                                      const Visitor& visit) {
+  const StorePath file = directory.path / LooseObjectName(oid);
+  const auto info = fs_->Stat(file);
+  if (!info.ok()) return info.status();
+  if (info->kind != storage::FileKind::kRegular) {
+    return Damaged("loose object is not a regular file", file.text(), 0);
+  }
+  if (IsCondemned(file)) return NotHere();
+  return visit({nullptr, 0, file});
+}
+
+bool ObjectLookup::IsCondemned(const StorePath& file) const {
+  if (REPOTXN_PLANT("lookup answers from condemned files")) return false;
+  return options_.is_condemned && options_.is_condemned(file);  // I1
+}
+
+absl::StatusOr<std::shared_ptr<const Pack>> ObjectLookup::UsePack(const Directory& directory,
+                                                                  const ListedPack& listed) {
+  if (auto open = open_packs_->Find(listed.stem)) return open;
+  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<const Pack> pack,
+                           Pack::Open(*fs_, directory.path / "pack", listed.name, options_.format));
+  open_packs_->Keep(listed.stem, pack);
+  return pack;
+}
+
+absl::StatusOr<std::shared_ptr<const ObjectLookup::ListedPack>> ObjectLookup::Listed(
+    const StorePath& objects, absl::string_view name) {
+  auto listed = std::make_shared<ListedPack>();
+  listed->name = std::string(name.data(), name.size());
+  REPOTXN_ASSIGN_OR_RETURN(listed->stem, objects.Child(absl::StrCat("pack/", name)));
+  REPOTXN_ASSIGN_OR_RETURN(listed->file, objects.Child(absl::StrCat("pack/", name, ".pack")));
+  return std::shared_ptr<const ListedPack>(std::move(listed));
+}
+
+ObjectLookup::DirectoryList ObjectLookup::Directories() const {
+  storage::MutexLock lock(&mutex_);
+  return directories_;
+}
+
+absl::StatusOr<std::shared_ptr<const ObjectLookup::Directory>> ObjectLookup::ListPacks(
+    const StorePath& path) {
+  auto directory = std::make_shared<Directory>();
+  directory->path = path;
+  const auto entries = fs_->List(path / "pack");
+  if (absl::IsNotFound(entries.status())) return std::shared_ptr<const Directory>(directory);
+  if (!entries.ok()) return entries.status();
+  const auto has = [&entries](const std::string& name) {
+    return std::binary_search(entries->begin(), entries->end(), storage::DirectoryEntry{name, {}},
+                              [](const auto& a, const auto& b) { return a.name < b.name; });
+  };
+  for (const storage::DirectoryEntry& entry : *entries) {
+    // The index comes last, so a pack without one is not finished yet.
+    if (!absl::EndsWith(entry.name, ".idx")) continue;
+    const std::string name = entry.name.substr(0, entry.name.size() - 4);
+    if (!has(name + ".pack")) continue;
+    REPOTXN_ASSIGN_OR_RETURN(auto listed, Listed(path, name));
+    directory->packs.push_back(std::move(listed));
+  }
+  return std::shared_ptr<const Directory>(directory);
+}
+
+absl::StatusOr<ObjectLookup::DirectoryList> ObjectLookup::Refresh() {
+  std::vector<StorePath> paths = {objects_};
+  if (follows_alternates_) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<StorePath> chain, ResolveChain(*fs_, objects_));
+    paths.insert(paths.end(), chain.begin(), chain.end());
+  }
+  DirectoryList directories;
+  for (const StorePath& path : paths) {
+    REPOTXN_ASSIGN_OR_RETURN(auto directory, ListPacks(path));
+    directories.push_back(std::move(directory));
+  }
+  storage::MutexLock lock(&mutex_);
+  directories_ = directories;
+  return directories;
+}
+
+void ObjectLookup::NotePackAdded(absl::string_view name) {
+  auto listed = Listed(objects_, name);
+  if (!listed.ok()) return;  // no name of a pack: nothing that a listing would find
+  storage::MutexLock lock(&mutex_);
+  if (directories_.empty()) return;
+  auto directory = std::make_shared<Directory>(*directories_.front());
+  auto& packs = directory->packs;
+  const auto is_it = [name](const auto& pack) { return absl::string_view(pack->name) == name; };
+  if (std::any_of(packs.begin(), packs.end(), is_it)) return;
+  // In front: what was just added is asked for soon.
+  packs.insert(packs.begin(), *std::move(listed));
+  directories_.front() = std::move(directory);
+}
+
+void ObjectLookup::NotePackRemoved(absl::string_view name) {
+  {
+    storage::MutexLock lock(&mutex_);
+    if (directories_.empty()) return;
+    auto directory = std::make_shared<Directory>(*directories_.front());
+    auto& packs = directory->packs;
+    const auto is_it = [name](const auto& pack) { return absl::string_view(pack->name) == name; };
+    packs.erase(std::remove_if(packs.begin(), packs.end(), is_it), packs.end());
+    directories_.front() = std::move(directory);
+  }
+  const auto stem = objects_.Child(absl::StrCat("pack/", name));
+  if (stem.ok()) open_packs_->Drop(*stem);
+}
+
+absl::Status ObjectLookup::NoteAlternatesChanged() { return Refresh().status(); }
+
+std::vector<StorePath> ObjectLookup::alternates() const {
+  const DirectoryList directories = Directories();
+  std::vector<StorePath> paths;
+  for (size_t i = 1; i < directories.size(); ++i) paths.push_back(directories[i]->path);
+  return paths;
+}
+
+}  // namespace repotxn::objects

@@ -1,0 +1,67 @@
+// The packs that are open now, of all repositories of a store: handles and indexes, least recently used first out.
+//
+// One bound for the store, because descriptors and memory belong to the process: a server has many repositories, each
+// with packs of its own, and more of them than it may open files. A busy repository gets what idle ones do not use.
+//
+// Keyed by path below the store's root, without suffix (…/objects/pack/pack-x). Whoever removes a pack drops it here;
+// a handle that somebody still uses lives on until he lets it go.
+//
+// Invariant I1: at most `packs` are kept, with at most `index_bytes` of indexes in memory; the newest one always.
+//
+// Thread-safe; the latch is a leaf, held for an instant, never over input or output.
+#ifndef REPOTXN_OBJECTS_OPEN_PACKS_H_
+#define REPOTXN_OBJECTS_OPEN_PACKS_H_
+
+#include <cstdint>
+#include <list>
+#include <memory>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "objects/read/object_reader.h"
+#include "storage/base/store_path.h"
+#include "storage/base/sync.h"
+
+namespace repotxn::objects {
+
+class OpenPacks {
+ public:
+  struct Limits {
+    // A pack takes one descriptor, two when its index is not held in memory. At least 1.
+    int64_t packs = 64;
+    int64_t index_bytes = int64_t{256} << 20;
+  };
+  // What a store may keep: half of the descriptors that the process may have.
+  static Limits LimitsOfProcess();
+
+  explicit OpenPacks(Limits limits) : limits_(limits) {}
+  OpenPacks(const OpenPacks&) = delete;
+  OpenPacks& operator=(const OpenPacks&) = delete;
+
+  // The open pack, or null.
+  std::shared_ptr<const Pack> Find(const storage::StorePath& stem) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Keeps it, in the place of another of that name, and closes those for which there is no more room.
+  void Keep(const storage::StorePath& stem, std::shared_ptr<const Pack> pack) ABSL_LOCKS_EXCLUDED(mutex_);
+  void Drop(const storage::StorePath& stem) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  int64_t size() const ABSL_LOCKS_EXCLUDED(mutex_);
+
+ private:
+  struct Kept {
+    storage::StorePath stem;
+    std::shared_ptr<const Pack> pack;
+  };
+  using UseOrder = std::list<Kept>;
+  // Moves a pack to `out`, to be closed after the latch is released.
+  void TakeOut(UseOrder::iterator kept, UseOrder* out) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  const Limits limits_;
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  UseOrder packs_ ABSL_GUARDED_BY(mutex_);  // the one used last in front
+  absl::flat_hash_map<storage::StorePath, UseOrder::iterator> places_ ABSL_GUARDED_BY(mutex_);
+  int64_t index_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+};
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_OPEN_PACKS_H_

@@ -1,0 +1,49 @@
+#include "objects/read/pending_objects.h"
+
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "objects/format/big_endian.h"
+#include "objects/format/zlib_stream.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::objects {
+
+void PendingObjects::Add(const ObjectId& oid, ObjectContent&& object) {
+  constexpr int64_t kMapNodeBytes = 128;
+  const int64_t bytes = kMapNodeBytes + std::ssize(object.content);
+  if (objects_.try_emplace(oid, std::move(object)).second) memory_bytes_ += bytes;
+}
+
+void PendingObjects::Merge(PendingObjects&& other) {
+  for (auto& [oid, object] : other.objects_) Add(oid, std::move(object));
+}
+
+const ObjectContent* PendingObjects::Find(const ObjectId& oid) const {
+  const auto found = objects_.find(oid);
+  return found == objects_.end() ? nullptr : &found->second;
+}
+
+absl::StatusOr<IndexedPack> PendingObjects::ToPack(ObjectFormat format) const {
+  std::string pack = "PACK";
+  AppendBigEndian32(2, &pack);  // version
+  AppendBigEndian32(0, &pack);  // count, set by FinishPack()
+  std::vector<PackedEntry> entries;
+  for (const auto& [oid, object] : objects_) {
+    const size_t offset = pack.size();
+    AppendPackEntryHeader(static_cast<PackEntryKind>(object.type), object.content.size(), &pack);
+    REPOTXN_ASSIGN_OR_RETURN(const std::string deflated, Deflate(object.content));
+    pack += deflated;
+    entries.push_back(
+        {oid, static_cast<int64_t>(offset), PackedCrc(absl::string_view(pack).substr(offset))});
+  }
+  std::optional<IndexedPack> indexed;
+  if (FinishPack(entries.size(), format, &pack))
+    indexed = IndexPackedEntries(std::move(pack), entries, format);
+  if (!indexed) return absl::ResourceExhaustedError("no memory to pack the written objects");
+  return *std::move(indexed);
+}
+
+}  // namespace repotxn::objects

@@ -1,0 +1,164 @@
+#include "objects/read/reachability.h"
+
+#include <algorithm>
+#include <charconv>
+#include <optional>
+#include <queue>
+#include <tuple>
+
+#include "absl/strings/str_cat.h"
+#include "objects/format/reference_cursor.h"
+#include "objects/read/object_links.h"
+#include "objects/read/object_reader.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::objects {
+namespace {
+
+// Bounds the nesting of trees and of tags, which only damage can make cyclic.
+constexpr int kWalkDepthMax = 256;
+constexpr size_t kWalkPathBytesMax = 64 << 10;
+constexpr size_t kLastTreesBytesMax = 64 << 20;
+
+absl::Status IrregularHistory() {
+  return absl::FailedPreconditionError("history is incomplete or irregular");
+}
+
+// Only orders the walk, so a malformed time counts as zero.
+int64_t CommitterTime(absl::string_view commit) {
+  const size_t end = commit.find("> ", commit.find("\ncommitter "));
+  int64_t time = 0;
+  if (end != absl::string_view::npos) std::from_chars(commit.data() + end + 2, commit.end(), time);
+  return time;
+}
+
+}  // namespace
+
+absl::StatusOr<uint32_t> ReachabilityWalk::Resolve(absl::string_view id, ObjectType type) const {
+  const std::optional<uint32_t> object = table_->Find(id);
+  if (!object || table_->TypeOf(*object) != type) return IrregularHistory();
+  return *object;
+}
+
+absl::StatusOr<uint32_t> ReachabilityWalk::Peel(const ObjectId& tip, std::vector<uint32_t>* tags) {
+  const std::optional<uint32_t> found = table_->Find(tip.bytes());
+  if (!found) return IrregularHistory();
+  uint32_t object = *found;
+  for (int depth = 0; table_->TypeOf(object) == ObjectType::kTag; ++depth) {
+    if (depth == kWalkDepthMax) return IrregularHistory();
+    tags->push_back(object);
+    REPOTXN_ASSIGN_OR_RETURN(const PackTable::Content tag, table_->Read(object));
+    REPOTXN_ASSIGN_OR_RETURN(const TagTarget target, ParseTagTarget(*tag, table_->format()));
+    REPOTXN_ASSIGN_OR_RETURN(object, Resolve(target.oid.bytes(), target.type));
+  }
+  return object;
+}
+
+absl::StatusOr<ReachabilityWalk::Commit> ReachabilityWalk::ReadCommit(uint32_t object) {
+  if (const auto known = commits_.find(object); known != commits_.end()) return known->second;
+  REPOTXN_ASSIGN_OR_RETURN(const PackTable::Content content, table_->Read(object));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectLink> links,
+                           ParseTypedLinks(ObjectType::kCommit, *content, table_->format()));
+  Commit commit;
+  commit.time = CommitterTime(*content);
+  for (const ObjectLink& link : links) {
+    uint32_t& target = link.type == ObjectType::kTree ? commit.tree : commit.parents.emplace_back();
+    REPOTXN_ASSIGN_OR_RETURN(target, Resolve(link.oid.bytes(), link.type));
+  }
+  return commits_[object] = std::move(commit);
+}
+
+absl::Status ReachabilityWalk::AddContents(uint32_t object, ObjectBits* bits) {
+  path_.clear();
+  return AddAtPath(object, 0, bits);
+}
+
+absl::Status ReachabilityWalk::AddAtPath(uint32_t object, int depth, ObjectBits* bits) {
+  if (bits->Has(object)) return absl::OkStatus();
+  if (depth == kWalkDepthMax || path_.size() > kWalkPathBytesMax) return IrregularHistory();
+  visit_(object, path_);
+  if (table_->TypeOf(object) == ObjectType::kTree) {
+    REPOTXN_ASSIGN_OR_RETURN(PackTable::Content tree, table_->Read(object));
+    // The trees of all levels are in memory at once.
+    if (depth > 8 && tree->size() > kLastTreesBytesMax / 16) return IrregularHistory();
+    SeenTree last;
+    if (auto node = last_trees_.extract(path_)) {
+      last = std::move(node.mapped());
+      last_trees_bytes_ -= path_.size() + last.content->size();
+    }
+    const bool is_known = last.content != nullptr && bits->Has(last.object);
+    REPOTXN_RETURN_IF_ERROR(
+        AddChangedEntries(*tree, is_known ? *last.content : absl::string_view(), depth, bits));
+    if (last_trees_bytes_ > kLastTreesBytesMax) {
+      last_trees_.clear();
+      last_trees_bytes_ = 0;
+    }
+    last_trees_bytes_ += path_.size() + tree->size();
+    last_trees_[path_] = {object, std::move(tree)};
+  }
+  // Last, so that the bit of a tree implies those of its contents.
+  bits->Add(object);
+  return absl::OkStatus();
+}
+
+absl::Status ReachabilityWalk::AddChangedEntries(absl::string_view tree, absl::string_view known,
+                                                 int depth, ObjectBits* bits) {
+  const ObjectFormat format = table_->format();
+  const size_t path_bytes = path_.size();
+  ReferenceCursor unchanged(known, format);
+  for (RawTreeEntry entry; !tree.empty(); tree.remove_prefix(entry.bytes.size())) {
+    if (!ParseRawTreeEntry(tree, format, &entry)) return IrregularHistory();
+    // A submodule's commit is stored elsewhere.
+    if (unchanged.Consume(entry) || entry.is_gitlink()) continue;
+    const uint32_t kind = entry.mode >> 12;
+    if (kind != 004 && kind != 010 && kind != 012) return IrregularHistory();
+    REPOTXN_ASSIGN_OR_RETURN(
+        const uint32_t child,
+        Resolve(entry.id, kind == 004 ? ObjectType::kTree : ObjectType::kBlob));
+    if (bits->Has(child)) continue;
+    absl::StrAppend(&path_, depth == 0 ? "" : "/", entry.name);
+    REPOTXN_RETURN_IF_ERROR(AddAtPath(child, depth + 1, bits));
+    path_.resize(path_bytes);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ReachabilityWalk::VisitAll(const std::vector<ObjectId>& tips) {
+  ObjectBits bits(table_->count());
+  // Newest first, and in the order of discovery among equal times.
+  std::priority_queue<std::tuple<int64_t, int64_t, uint32_t>> queue;
+  int64_t sequence = 0;
+  const auto enqueue = [&](uint32_t object) -> absl::Status {
+    if (bits.Has(object)) return absl::OkStatus();
+    bits.Add(object);
+    REPOTXN_ASSIGN_OR_RETURN(const Commit commit, ReadCommit(object));
+    queue.emplace(commit.time, --sequence, object);
+    return absl::OkStatus();
+  };
+  std::vector<uint32_t> tags;
+  std::vector<uint32_t> roots;
+  for (const ObjectId& tip : tips) {
+    REPOTXN_ASSIGN_OR_RETURN(const uint32_t object, Peel(tip, &tags));
+    if (table_->TypeOf(object) == ObjectType::kCommit) {
+      REPOTXN_RETURN_IF_ERROR(enqueue(object));
+    } else {
+      roots.push_back(object);
+    }
+  }
+  while (!queue.empty()) {
+    const uint32_t object = std::get<2>(queue.top());
+    queue.pop();
+    visit_(object, "");
+    REPOTXN_ASSIGN_OR_RETURN(const Commit commit, ReadCommit(object));
+    roots.push_back(commit.tree);
+    for (const uint32_t parent : commit.parents) REPOTXN_RETURN_IF_ERROR(enqueue(parent));
+  }
+  for (const uint32_t tag : tags) {
+    if (!bits.Has(tag)) visit_(tag, "");
+    bits.Add(tag);
+  }
+  for (const uint32_t root : roots) REPOTXN_RETURN_IF_ERROR(AddContents(root, &bits));
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::objects

@@ -1,0 +1,39 @@
+// Revisions such as "main~2^{tree}" or "v1:README". Private to the library. Thread-safe.
+#ifndef REPOTXN_OBJECTS_REVISION_H_
+#define REPOTXN_OBJECTS_REVISION_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "objects/read/object_graph.h"
+
+namespace repotxn::objects {
+
+struct RevisionStep {
+  enum class Kind : uint8_t { kAncestor, kParent, kPeel };
+  Kind kind = Kind::kPeel;
+  uint32_t count = 1;                   // of ~ and ^
+  std::optional<ObjectType> type = {};  // of ^{...}
+};
+
+struct Revision {
+  std::string name;  // a ref name or an object id; not validated
+  std::vector<RevisionStep> steps;
+  std::optional<std::string> path;
+};
+
+// Errors: kInvalidArgument.
+absl::StatusOr<Revision> ParseRevision(absl::string_view text);
+
+// Applies the steps and the path to `start`, the value of the name. Errors: as in
+// objects/read/object_graph.h; kNotFound if there is no such parent.
+absl::StatusOr<ObjectId> FollowRevision(ObjectSource& source, const ObjectId& start,
+                                        const Revision& revision);
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_REVISION_H_

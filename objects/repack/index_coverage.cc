@@ -1,0 +1,47 @@
+#include "objects/repack/index_coverage.h"
+
+#include <algorithm>
+#include <cstdint>
+
+#include "objects/format/derived_path.h"
+#include "objects/format/multi_pack_index.h"
+#include "objects/format/pack_file.h"
+#include "objects/read/pack_list.h"
+
+namespace repotxn::objects {
+namespace {
+
+// The index must cover this many times as many objects as it leaves out.
+constexpr int64_t kCoveredRatioMin = 16;
+// A smaller index costs next to nothing to rewrite.
+constexpr int64_t kCoveredObjectsMin = 1000;
+// The packs of a kept index are not merged, so this bounds their number.
+constexpr size_t kCoveredPacksMax = 16;
+
+}  // namespace
+
+std::vector<std::string> PacksOfCurrentIndex(storage::FileSystem& fs,
+                                             const storage::StorePath& repository,
+                                             const std::vector<std::string>& packs,
+                                             ObjectFormat format) {
+  const storage::StorePath path = repository / kMultiPackIndex;
+  const auto file = fs.OpenForRead(path);
+  if (!file.ok()) return {};
+  const auto names = ReadPackNames(**file, path.text(), format);
+  if (!names.ok() || names->size() > kCoveredPacksMax) return {};
+  size_t found = 0;
+  int64_t covered = 0;
+  int64_t uncovered = 0;
+  for (const std::string& name : packs) {
+    const auto pack = PackFile::Open(fs, repository / kPackDirectory / (name + ".pack"), format);
+    if (!pack.ok()) return {};
+    const bool is_named = std::binary_search(names->begin(), names->end(), name);
+    found += is_named ? 1 : 0;
+    (is_named ? covered : uncovered) += (*pack)->count();
+  }
+  const bool is_current = found == names->size() &&
+                          covered >= std::max(kCoveredObjectsMin, kCoveredRatioMin * uncovered);
+  return is_current ? *names : std::vector<std::string>();
+}
+
+}  // namespace repotxn::objects

@@ -1,0 +1,151 @@
+#include "objects/write/object_rules.h"
+
+#include <git2.h>
+
+#include <string>
+
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/strip.h"
+#include "objects/format/input_errors.h"
+#include "objects/git_objects.h"
+#include "objects/read/object_reader.h"
+#include "objects/write/special_files.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::objects {
+namespace {
+
+// Removes the line "<name> <value>\n" from the front of `text` and returns the value.
+absl::StatusOr<absl::string_view> RequireHeader(absl::string_view name, absl::string_view* text) {
+  const size_t end = text->find('\n');
+  const absl::string_view line = text->substr(0, end);
+  if (end == absl::string_view::npos || !absl::StartsWith(line, absl::StrCat(name, " ")))
+    return InvalidInput("header", line, absl::StrCat("the ", name, " line"));
+  text->remove_prefix(end + 1);
+  return line.substr(name.size() + 1);
+}
+
+absl::Status RequireIdHeader(absl::string_view name, ObjectFormat format, absl::string_view* text) {
+  REPOTXN_ASSIGN_OR_RETURN(const absl::string_view hex, RequireHeader(name, text));
+  if (ObjectId::FromHex(hex, format).ok()) return absl::OkStatus();
+  return InvalidInput(name, hex, absl::StrCat("a ", ObjectFormatName(format), " object id"));
+}
+
+bool IsStrictIdentity(absl::string_view line) {
+  const size_t open = line.find(" <");
+  const size_t close = line.find("> ");
+  if (close == absl::string_view::npos || open > close || absl::c_count(line, '<') != 1 ||
+      absl::c_count(line, '>') != 1)
+    return false;
+  line.remove_prefix(close + 2);
+  int64_t time = 0;
+  return absl::SimpleAtoi(line.substr(0, line.find(' ')), &time) && time >= 0 &&
+         absl::ConsumePrefix(&line, absl::StrCat(time, " ")) &&
+         (absl::ConsumePrefix(&line, "+") || absl::ConsumePrefix(&line, "-")) && line.size() == 4 &&
+         absl::c_all_of(line, absl::ascii_isdigit);
+}
+
+absl::Status RequireIdentityHeader(absl::string_view role, absl::string_view* text) {
+  REPOTXN_ASSIGN_OR_RETURN(const absl::string_view line, RequireHeader(role, text));
+  if (IsStrictIdentity(line)) return absl::OkStatus();
+  return InvalidInput(role, line, "a name, <email>, seconds since 1970, and +hhmm or -hhmm");
+}
+
+absl::Status CheckHeaderBlock(absl::string_view content) {
+  const size_t end = content.find("\n\n");
+  if ((end != absl::string_view::npos || absl::EndsWith(content, "\n")) &&
+      !absl::StrContains(content.substr(0, end), '\0'))
+    return absl::OkStatus();
+  return absl::InvalidArgumentError("invalid headers: expected complete lines without NUL");
+}
+
+absl::Status CheckNewCommit(absl::string_view content, ObjectFormat format) {
+  if (absl::StrContains(content, '\0'))
+    return absl::InvalidArgumentError("invalid commit: expected text without NUL");
+  REPOTXN_RETURN_IF_ERROR(CheckHeaderBlock(content));
+  REPOTXN_RETURN_IF_ERROR(RequireIdHeader("tree", format, &content));
+  while (absl::StartsWith(content, "parent "))
+    REPOTXN_RETURN_IF_ERROR(RequireIdHeader("parent", format, &content));
+  REPOTXN_RETURN_IF_ERROR(RequireIdentityHeader("author", &content));
+  return RequireIdentityHeader("committer", &content);
+}
+
+absl::Status CheckTagName(absl::string_view name) {
+  static const bool is_ready = git_libgit2_init() > 0;
+  int is_valid = 0;
+  if (!is_ready ||
+      git_reference_name_is_valid(&is_valid, absl::StrCat("refs/tags/", name).c_str()) != 0)
+    return absl::ResourceExhaustedError("no memory to check a tag name");
+  // libgit2 allows DEL; Git does not.
+  if (is_valid != 0 && !absl::StrContains(name, '\x7f')) return absl::OkStatus();
+  return InvalidInput("tag name", name, "a name that is valid below refs/tags/");
+}
+
+absl::Status CheckNewTag(absl::string_view content, ObjectFormat format) {
+  REPOTXN_RETURN_IF_ERROR(CheckHeaderBlock(content));
+  REPOTXN_RETURN_IF_ERROR(RequireIdHeader("object", format, &content));
+  REPOTXN_ASSIGN_OR_RETURN(const absl::string_view type, RequireHeader("type", &content));
+  if (!ParseObjectType(type).ok())
+    return InvalidInput("target type", type, "commit, tree, blob or tag");
+  REPOTXN_ASSIGN_OR_RETURN(const absl::string_view name, RequireHeader("tag", &content));
+  REPOTXN_RETURN_IF_ERROR(CheckTagName(name));
+  return RequireIdentityHeader("tagger", &content);
+}
+
+absl::Status CheckNewEntry(const TreeEntry& entry) {
+  const std::string& name = entry.name;
+  if (name.size() > kEntryNameBytesMax)
+    return InvalidInput("tree entry name", name, "at most 4096 bytes");
+  if (name == "." || name == ".." || IsDotGit(name))
+    return InvalidInput("tree entry name", name, "a name other than ., .. or a spelling of .git");
+  if (entry.mode == EntryMode::kFile || entry.mode == EntryMode::kExecutable)
+    return absl::OkStatus();
+  if (IsDotGitmodules(name) || (entry.mode != EntryMode::kSymlink && IsDotGitattributes(name)))
+    return InvalidInput("tree entry", name, "a regular file");
+  return absl::OkStatus();
+}
+
+absl::Status CheckNewTree(absl::string_view content, ObjectFormat format) {
+  const auto entries = ParseTree(content, format);
+  if (!entries.ok())
+    return absl::InvalidArgumentError("invalid tree: expected entries of mode, name and object id");
+  absl::flat_hash_set<absl::string_view> names;
+  for (const TreeEntry& entry : *entries) {
+    REPOTXN_RETURN_IF_ERROR(CheckNewEntry(entry));
+    if (!names.insert(entry.name).second)
+      return InvalidInput("tree entry", entry.name, "each name only once");
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::string canonical, FormatTree(*entries, format));
+  if (canonical == content) return absl::OkStatus();
+  return absl::InvalidArgumentError("invalid tree: expected sorted entries with standard modes");
+}
+
+}  // namespace
+
+absl::Status CheckNewObject(ObjectType type, absl::string_view content, ObjectFormat format) {
+  // Ref updates and shallow checks read commits and tags only up to kContentBytesMax.
+  const int64_t bytes_max =
+      type == ObjectType::kCommit || type == ObjectType::kTag ? kContentBytesMax : kObjectBytesMax;
+  if (std::ssize(content) > bytes_max) {
+    return absl::OutOfRangeError(absl::StrCat("cannot write a ", ObjectTypeName(type), " of ",
+                                              content.size(), " bytes: expected at most ",
+                                              bytes_max));
+  }
+  switch (type) {
+    case ObjectType::kBlob:
+      return absl::OkStatus();
+    case ObjectType::kTree:
+      return CheckNewTree(content, format);
+    case ObjectType::kCommit:
+      return CheckNewCommit(content, format);
+    case ObjectType::kTag:
+      return CheckNewTag(content, format);
+  }
+  return absl::InvalidArgumentError("invalid object type: expected commit, tree, blob or tag");
+}
+
+}  // namespace repotxn::objects

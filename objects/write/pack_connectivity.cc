@@ -1,0 +1,142 @@
+#include "objects/write/pack_connectivity.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "absl/strings/match.h"
+#include "objects/format/reference_cursor.h"
+#include "objects/read/object_links.h"
+
+namespace repotxn::objects {
+namespace {
+
+// Below this size, looking up every entry costs less than reading a reference.
+constexpr size_t kDeferredTreeBytesMin = 512;
+// Beyond these bounds a tree has no reference, and all of its entries are looked up.
+constexpr int64_t kReferenceBytesMax = 4 << 20;
+constexpr size_t kReferenceDepthMax = 64;
+constexpr size_t kReferenceNameBytesMax = 255;
+
+// ParseTypedLinks() reads only the first two lines.
+bool HasTagName(absl::string_view tag) {
+  const size_t object_line = tag.find('\n');
+  const size_t type_line = tag.find('\n', object_line + 1);
+  if (type_line == absl::string_view::npos) return false;
+  const absl::string_view rest = tag.substr(type_line + 1);
+  return absl::StartsWith(rest, "tag ") && absl::StrContains(rest, '\n');
+}
+
+ObjectId TargetOf(const RawTreeEntry& entry) { return *ObjectId::FromBytes(entry.id); }
+
+ObjectId FindSubtree(absl::string_view tree, absl::string_view name, ObjectFormat format) {
+  for (RawTreeEntry entry; ParseRawTreeEntry(tree, format, &entry);
+       tree.remove_prefix(entry.bytes.size())) {
+    if (entry.is_tree() && entry.name == name) return TargetOf(entry);
+  }
+  return {};
+}
+
+}  // namespace
+
+bool PackConnectivity::AddWhole(const ObjectId& oid, ObjectType type, absl::string_view content) {
+  if (type != ObjectType::kTree || content.size() < kDeferredTreeBytesMin || known_ == nullptr)
+    return AddDelta(oid, type, content, "");
+  // Its path is known only when the trees above it have been added.
+  deferred_trees_.emplace_back(oid, content);
+  for (RawTreeEntry entry; ParseRawTreeEntry(content, format_, &entry);
+       content.remove_prefix(entry.bytes.size())) {
+    NotePlace(oid, entry);
+  }
+  return true;
+}
+
+bool PackConnectivity::AddDelta(const ObjectId& oid, ObjectType type, absl::string_view content,
+                                absl::string_view base) {
+  if (type == ObjectType::kTree) return AddTree(oid, content, base);
+  const auto links = ParseTypedLinks(type, content, format_);
+  if (!links.ok() || (type == ObjectType::kTag && !HasTagName(content))) return false;
+  for (const ObjectLink& link : *links) {
+    if (link.type == ObjectType::kTree) places_.try_emplace(link.oid);
+    if (link.type == ObjectType::kCommit && !links_.contains(link.oid))
+      parent_commits_.push_back(link.oid);
+    if (!AddLink(link.oid, link.type)) return false;
+  }
+  return true;
+}
+
+bool PackConnectivity::AddLink(const ObjectId& oid, ObjectType type) {
+  return links_.try_emplace(oid, type).first->second == type && std::ssize(links_) <= links_max_;
+}
+
+bool PackConnectivity::AddTree(const ObjectId& oid, absl::string_view tree,
+                               absl::string_view reference) {
+  ReferenceCursor unchanged(reference, format_);
+  for (RawTreeEntry entry; !tree.empty(); tree.remove_prefix(entry.bytes.size())) {
+    if (!ParseRawTreeEntry(tree, format_, &entry) || entry.name.empty()) return false;
+    if (unchanged.Consume(entry) || entry.is_gitlink()) continue;
+    NotePlace(oid, entry);
+    if (!AddLink(TargetOf(entry), entry.is_tree() ? ObjectType::kTree : ObjectType::kBlob))
+      return false;
+  }
+  // Git stops checking a tree one entry before a malformed one, so such a reference proves nothing.
+  return unchanged.Finish();
+}
+
+void PackConnectivity::NotePlace(const ObjectId& parent, const RawTreeEntry& entry) {
+  if (!entry.is_tree() || entry.name.size() > kReferenceNameBytesMax) return;
+  if (std::ssize(places_) >= links_max_) return;
+  places_.try_emplace(TargetOf(entry), Place{parent, std::string(entry.name)});
+}
+
+ObjectId PackConnectivity::StoredRoot(PackedType packed_type) const {
+  const auto parent = std::find_if(parent_commits_.begin(), parent_commits_.end(),
+                                   [&](const ObjectId& oid) { return !packed_type(oid); });
+  if (parent == parent_commits_.end()) return {};
+  const auto commit = known_->ReadListed(*parent);
+  if (!commit.ok() || commit->type != ObjectType::kCommit) return {};
+  const auto links = ParseTypedLinks(commit->type, commit->content, format_);
+  return links.ok() ? links->front().oid : ObjectId();
+}
+
+absl::string_view PackConnectivity::ReferenceFor(ObjectId oid, const ObjectId& root) {
+  std::vector<absl::string_view> path;  // Innermost name first.
+  for (;;) {
+    const auto place = places_.find(oid);
+    if (place == places_.end() || path.size() == kReferenceDepthMax) return {};
+    if (place->second.parent.empty()) break;
+    path.emplace_back(place->second.name);
+    oid = place->second.parent;
+  }
+  absl::string_view tree = StoredTree(root);
+  for (auto name = path.rbegin(); name != path.rend(); ++name)
+    tree = StoredTree(FindSubtree(tree, *name, format_));
+  return tree;
+}
+
+absl::string_view PackConnectivity::StoredTree(const ObjectId& oid) {
+  if (oid.empty() || reference_bytes_ > kReferenceBytesMax) return {};
+  const auto [tree, is_new] = stored_trees_.try_emplace(oid);
+  if (is_new) {
+    auto object = known_->ReadListed(oid);
+    if (object.ok() && object->type == ObjectType::kTree) tree->second = std::move(object->content);
+  }
+  reference_bytes_ += std::ssize(tree->second);
+  return tree->second;
+}
+
+bool PackConnectivity::Finish(PackedType packed_type) {
+  const ObjectId root = deferred_trees_.empty() ? ObjectId() : StoredRoot(packed_type);
+  for (const auto& [oid, tree] : deferred_trees_) {
+    if (!AddTree(oid, tree, ReferenceFor(oid, root))) return false;
+  }
+  return std::all_of(links_.begin(), links_.end(), [&](const auto& link) {
+    const auto& [oid, type] = link;
+    if (const auto packed = packed_type(oid)) return *packed == type;
+    if (oid == EmptyTree(format_)) return type == ObjectType::kTree;
+    if (known_ == nullptr) return false;
+    const auto stored = known_->Type(oid);
+    return stored.ok() && *stored == type;
+  });
+}
+
+}  // namespace repotxn::objects

@@ -1,0 +1,280 @@
+#include "objects/write/small_pack.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <deque>
+#include <iterator>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/str_cat.h"
+#include "objects/format/checksum.h"
+#include "objects/format/object_hash.h"
+#include "objects/format/pack_file.h"
+#include "objects/format/whole_zlib.h"
+#include "objects/format/zlib_stream.h"
+#include "objects/write/pack_connectivity.h"
+
+namespace repotxn::objects {
+namespace {
+
+// Bytes that may be processed for each byte that may be in memory.
+constexpr int64_t kWorkPerContentByte = 16;
+// Git refuses a shorter delta.
+constexpr int64_t kDeltaBytesMin = 4;
+
+struct Entry {
+  int64_t offset = 0;
+  uint32_t crc = 0;  // of the packed bytes
+  PackEntryHeader header;
+  // Inflated. Of a delta: the delta, then its result while other deltas need it.
+  std::string content;
+  std::vector<size_t> deltas;  // entries that wait for this one
+  int depth = 0;               // deltas to the whole object behind it
+  ObjectType type = ObjectType::kBlob;
+  ObjectId oid;  // empty until it is resolved
+};
+
+// A stored object was checked for collision attacks when it arrived, so the faster plain hash is enough to detect damage.
+bool StoredObjectHasId(const ObjectContent& object, const ObjectId& oid) {
+  Checksum hash(oid.format());
+  hash.Add(absl::StrCat(ObjectTypeName(object.type), " ", object.content.size(), absl::string_view("\0", 1)));
+  hash.Add(object.content);
+  const auto digest = hash.Digest();
+  return digest.ok() && *digest == oid.bytes();
+}
+
+// One pack on its way. Each step answers whether the pack is still one that is taken here.
+class SmallPack {
+ public:
+  SmallPack(absl::string_view pack, ObjectFormat format, ObjectLookup* known, const SmallPackLimits& limits)
+      : pack_(pack),
+        format_(format),
+        known_(known),
+        limits_(limits),
+        content_left_(limits.content_bytes_max),
+        work_left_(std::min(limits.content_bytes_max, INT64_MAX / kWorkPerContentByte) * kWorkPerContentByte),
+        connectivity_(format, known, limits.links_max) {}
+
+  bool Judge() { return HasSoundFrame() && ReadEntries() && ResolveWhole() && ResolveThin() && IsConnected(); }
+  std::optional<IndexedPack> Build();
+
+ private:
+  size_t EntriesEnd() const { return pack_.size() - ObjectIdBytes(format_); }
+  bool Spend(int64_t bytes) { return (work_left_ -= bytes) >= 0; }
+  bool Take(int64_t bytes) { return (content_left_ -= bytes) >= 0 && Spend(bytes); }
+  void Release(std::string* content) {
+    content_left_ += std::ssize(*content);
+    std::string().swap(*content);
+  }
+
+  bool HasSoundFrame();
+  bool ReadEntries();
+  // Makes the last entry, a delta, wait for its base.
+  bool AwaitBase();
+  // Resolves the whole objects of the pack and the deltas that build on them.
+  bool ResolveWhole();
+  // Resolves the other deltas with bases from the repository.
+  bool ResolveThin();
+  // `stream` is the compressed content, or empty.
+  bool AppendBase(const ObjectId& oid, ObjectContent object, absl::string_view stream);
+  // Resolves every delta that builds on the resolved entry `root`, directly or not.
+  bool ResolveDeltasOf(size_t root);
+  bool ResolveDelta(const Entry& base, size_t index);
+  // Hashes the content of an entry that was sent.
+  bool Identify(size_t index);
+  // Records the id of an entry, which inherits the deltas that wait for that id.
+  bool Register(size_t index, const ObjectId& oid);
+  bool IsConnected();
+
+  const absl::string_view pack_;
+  const ObjectFormat format_;
+  ObjectLookup* const known_;
+  const SmallPackLimits& limits_;
+  int64_t content_left_;
+  int64_t work_left_;
+  PackConnectivity connectivity_;
+  std::deque<Entry> entries_;  // in the order of offsets; `sent_` of them, then bases
+  size_t sent_ = 0;
+  absl::flat_hash_map<ObjectId, size_t> by_id_;
+  absl::flat_hash_map<ObjectId, std::vector<size_t>> waiting_for_id_;
+  std::string completed_;  // the pack with the bases so far, without its checksum; empty before the first
+};
+
+bool SmallPack::HasSoundFrame() {
+  const size_t bytes_min = static_cast<size_t>(kPackHeaderBytes) + ObjectIdBytes(format_);
+  if (pack_.size() < bytes_min || static_cast<int64_t>(pack_.size()) > limits_.pack_bytes_max) return false;
+  const auto count = PackHeaderCount(pack_);
+  if (!count.ok() || *count == 0 || *count > limits_.objects_max) return false;
+  sent_ = static_cast<size_t>(*count);
+  Checksum hash(format_);
+  hash.Add(pack_.substr(0, EntriesEnd()));
+  const auto digest = hash.Digest();
+  return digest.ok() && *digest == pack_.substr(EntriesEnd());
+}
+
+bool SmallPack::ReadEntries() {
+  size_t at = static_cast<size_t>(kPackHeaderBytes);
+  while (entries_.size() < sent_) {
+    const absl::string_view rest = pack_.substr(at, EntriesEnd() - at);
+    Entry entry;
+    entry.offset = static_cast<int64_t>(at);
+    auto header = ParsePackEntryHeader(rest, format_);
+    if (!header.ok() || !Take(header->size)) return false;
+    entry.header = *std::move(header);
+    const size_t header_bytes = static_cast<size_t>(entry.header.header_bytes);
+    const size_t size = static_cast<size_t>(entry.header.size);
+    ZlibStream stream;
+    size_t used = 0;
+    if (!stream.Feed(rest.substr(header_bytes), size, &entry.content, &used).ok()) return false;
+    if (!stream.is_finished() || entry.content.size() != size) return false;
+    entry.crc = PackedCrc(rest.substr(0, header_bytes + used));
+    at += header_bytes + used;
+    entries_.push_back(std::move(entry));
+    if (entries_.back().header.IsDelta() && !AwaitBase()) return false;
+  }
+  return at == EntriesEnd();
+}
+
+bool SmallPack::AwaitBase() {
+  const Entry& delta = entries_.back();
+  if (delta.header.size < kDeltaBytesMin) return false;
+  if (delta.header.kind == PackEntryKind::kIdDelta) {
+    waiting_for_id_[delta.header.base].push_back(entries_.size() - 1);
+    return true;
+  }
+  const int64_t offset = delta.offset - delta.header.distance;
+  const auto base = std::lower_bound(entries_.begin(), entries_.end(), offset,
+                                     [](const Entry& entry, int64_t wanted) { return entry.offset < wanted; });
+  if (base == entries_.end() || base->offset != offset) return false;
+  base->deltas.push_back(entries_.size() - 1);
+  return true;
+}
+
+bool SmallPack::ResolveWhole() {
+  for (size_t i = 0; i < sent_; ++i) {
+    Entry& entry = entries_[i];
+    if (entry.header.IsDelta()) continue;
+    entry.type = static_cast<ObjectType>(entry.header.kind);
+    if (!Identify(i) || !connectivity_.AddWhole(entry.oid, entry.type, entry.content) || !ResolveDeltasOf(i)) return false;
+  }
+  return true;
+}
+
+bool SmallPack::ResolveThin() {
+  for (size_t i = 0; i < sent_ && known_ != nullptr; ++i) {
+    const Entry& delta = entries_[i];
+    if (!delta.oid.empty() || delta.header.kind != PackEntryKind::kIdDelta) continue;
+    if (waiting_for_id_.at(delta.header.base).front() != i) continue;  // looked for already
+    std::string stream;
+    auto object = known_->ReadWithStream(delta.header.base, content_left_, &stream);
+    // A later delta may yet produce it.
+    if (absl::IsNotFound(object.status())) continue;
+    if (!object.ok() || !AppendBase(delta.header.base, *std::move(object), stream)) return false;
+    if (!ResolveDeltasOf(entries_.size() - 1)) return false;
+    Release(&entries_.back().content);
+  }
+  return by_id_.size() == entries_.size();
+}
+
+bool SmallPack::AppendBase(const ObjectId& oid, ObjectContent object, absl::string_view stream) {
+  if (!Take(std::ssize(object.content)) || !StoredObjectHasId(object, oid)) return false;
+  if (completed_.empty()) completed_.assign(pack_.data(), EntriesEnd());
+  Entry& base = entries_.emplace_back();
+  base.offset = std::ssize(completed_);
+  base.type = object.type;
+  base.content = std::move(object.content);
+  AppendPackEntryHeader(static_cast<PackEntryKind>(base.type), base.content.size(), &completed_);
+  completed_.append(stream.data(), stream.size());
+  if (stream.empty() && !AppendDeflated(base.content, &completed_)) return false;
+  base.crc = PackedCrc(absl::string_view(completed_).substr(static_cast<size_t>(base.offset)));
+  return Take(std::ssize(completed_) - base.offset) && Register(entries_.size() - 1, oid);
+}
+
+bool SmallPack::ResolveDeltasOf(size_t root) {
+  // Depth first, so that few results are in memory at once.
+  std::vector<size_t> open;
+  if (!entries_[root].deltas.empty()) open.push_back(root);
+  while (!open.empty()) {
+    Entry& base = entries_[open.back()];
+    const size_t index = base.deltas.back();
+    base.deltas.pop_back();
+    if (!ResolveDelta(base, index)) return false;
+    if (base.deltas.empty()) {
+      if (open.back() != root) Release(&base.content);
+      open.pop_back();
+    }
+    if (entries_[index].deltas.empty()) {
+      Release(&entries_[index].content);
+    } else {
+      open.push_back(index);
+    }
+  }
+  return true;
+}
+
+bool SmallPack::ResolveDelta(const Entry& base, size_t index) {
+  Entry& entry = entries_[index];
+  entry.type = base.type;
+  entry.depth = base.depth + 1;
+  if (entry.depth >= kDeltaDepthMax) return false;
+  // A tree is compared with all of its base, however small it is itself.
+  if (base.type == ObjectType::kTree && !Spend(std::ssize(base.content))) return false;
+  auto result = ApplyDelta(base.content, entry.content, content_left_);
+  if (!result.ok() || !Take(std::ssize(*result))) return false;
+  Release(&entry.content);
+  entry.content = *std::move(result);
+  return Identify(index) && connectivity_.AddDelta(entry.oid, entry.type, entry.content, base.content);
+}
+
+bool SmallPack::Identify(size_t index) {
+  const Entry& entry = entries_[index];
+  const auto oid = HashObject(format_, entry.type, entry.content);
+  if (!oid.ok() || !Register(index, *oid)) return false;
+  if (known_ == nullptr) return true;
+  const auto there = known_->ReadListed(*oid);
+  return absl::IsNotFound(there.status()) || (there.ok() && there->type == entry.type && there->content == entry.content);
+}
+
+bool SmallPack::Register(size_t index, const ObjectId& oid) {
+  Entry& entry = entries_[index];
+  entry.oid = oid;
+  if (const auto waiting = waiting_for_id_.extract(oid)) {
+    entry.deltas.insert(entry.deltas.end(), waiting.mapped().begin(), waiting.mapped().end());
+  }
+  return by_id_.try_emplace(oid, index).second;
+}
+
+bool SmallPack::IsConnected() {
+  return connectivity_.Finish([this](const ObjectId& oid) -> std::optional<ObjectType> {
+    const auto found = by_id_.find(oid);
+    if (found == by_id_.end()) return std::nullopt;
+    return entries_[found->second].type;
+  });
+}
+
+std::optional<IndexedPack> SmallPack::Build() {
+  std::string pack = std::move(completed_);
+  if (pack.empty()) {
+    pack.assign(pack_.data(), pack_.size());
+  } else if (!FinishPack(entries_.size(), format_, &pack)) {
+    return std::nullopt;
+  }
+  std::vector<PackedEntry> packed;
+  packed.reserve(entries_.size());
+  for (const Entry& entry : entries_) packed.push_back({entry.oid, entry.offset, entry.crc});
+  return IndexPackedEntries(std::move(pack), packed, format_);
+}
+
+}  // namespace
+
+std::optional<IndexedPack> IndexSmallPack(absl::string_view pack, ObjectFormat format, ObjectLookup* known,
+                                          const SmallPackLimits& limits) {
+  SmallPack judged(pack, format, known, limits);
+  if (!judged.Judge()) return std::nullopt;
+  return judged.Build();
+}
+
+}  // namespace repotxn::objects

@@ -1,0 +1,119 @@
+#include "objects/write/tree_editor.h"
+
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "objects/format/input_errors.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::objects {
+namespace {
+
+// Bounds the recursion.
+constexpr size_t kEditDepthMax = 256;
+
+struct EditedEntry;
+using EditedEntries = std::map<std::string, EditedEntry>;
+
+struct EditedEntry {
+  EntryMode mode = EntryMode::kDirectory;
+  ObjectId oid = {};  // empty for a new directory
+  bool is_changed = false;
+  std::unique_ptr<EditedEntries> children = nullptr;  // set once an edit enters the directory
+};
+
+absl::Status OpenForEdit(ObjectSource& source, EditedEntry* directory) {
+  if (directory->children != nullptr) return absl::OkStatus();
+  directory->children = std::make_unique<EditedEntries>();
+  directory->is_changed = true;
+  if (directory->oid.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, MustExist(LoadTree(source, directory->oid)));
+  for (const TreeEntry& entry : entries) {
+    // Choosing one of two entries would silently drop a file.
+    if (!directory->children->emplace(entry.name, EditedEntry{entry.mode, entry.oid}).second)
+      return InvalidInput("entry in the base tree", entry.name, "each name only once");
+  }
+  return absl::OkStatus();
+}
+
+// `old` is null if the path is new.
+absl::StatusOr<EditedEntry> EntryAfter(const TreeEdit& edit, const EditedEntry* old,
+                                       ObjectBatch* batch) {
+  using enum EntryMode;
+  const bool was_executable = old != nullptr && old->mode == kExecutable;
+  EditedEntry entry{edit.mode.value_or(was_executable ? kExecutable : kFile), edit.oid, true};
+  if (old != nullptr && (old->mode == kDirectory) != (entry.mode == kDirectory)) {
+    return absl::FailedPreconditionError(absl::StrCat("path ", QuoteInput(edit.path),
+                                                      old->mode == kDirectory ? " is" : " is not",
+                                                      " a directory: remove it first"));
+  }
+  if (edit.kind == TreeEdit::Kind::kSet) {
+    REPOTXN_RETURN_IF_ERROR(CheckInputId("tree entry id", entry.oid, batch->format()));
+    // A later edit may enter it.
+    if (entry.mode == kDirectory)
+      REPOTXN_RETURN_IF_ERROR(batch->CheckLink(entry.oid, ObjectType::kTree));
+    return entry;
+  }
+  if (entry.mode == kDirectory || entry.mode == kSubmodule)
+    return InvalidInput("mode for the content of", edit.path, "a file, an executable or a symlink");
+  REPOTXN_ASSIGN_OR_RETURN(entry.oid, batch->Add(ObjectType::kBlob, edit.content));
+  return entry;
+}
+
+// `names` is the rest of the edit's path below `directory`.
+absl::Status ApplyBelow(const TreeEdit& edit, absl::Span<const absl::string_view> names,
+                        EditedEntry* directory, ObjectBatch* batch) {
+  REPOTXN_RETURN_IF_ERROR(OpenForEdit(*batch, directory));
+  const auto [at, is_new] = directory->children->try_emplace(std::string(names.front()));
+  EditedEntry& child = at->second;
+  const bool is_blocked = names.size() > 1 && child.mode != EntryMode::kDirectory;
+  if (edit.kind == TreeEdit::Kind::kRemove && (is_new || is_blocked))
+    return absl::NotFoundError(absl::StrCat("path ", QuoteInput(edit.path), " does not exist"));
+  if (is_blocked) {
+    return absl::FailedPreconditionError(absl::StrCat("cannot write ", QuoteInput(edit.path), ": ",
+                                                      QuoteInput(names.front()),
+                                                      " is not a directory"));
+  }
+  if (names.size() > 1) {
+    REPOTXN_RETURN_IF_ERROR(ApplyBelow(edit, names.subspan(1), &child, batch));
+    if (child.children->empty()) directory->children->erase(at);
+  } else if (edit.kind == TreeEdit::Kind::kRemove) {
+    directory->children->erase(at);
+  } else {
+    REPOTXN_ASSIGN_OR_RETURN(child, EntryAfter(edit, is_new ? nullptr : &child, batch));
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<ObjectId> WriteEdited(const EditedEntry& entry, ObjectBatch* batch) {
+  if (entry.children == nullptr) return entry.oid;
+  std::vector<TreeEntry> entries;
+  std::vector<TreeEntry> changed;
+  for (const auto& [name, child] : *entry.children) {
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, WriteEdited(child, batch));
+    entries.push_back({name, child.mode, oid});
+    if (child.is_changed) changed.push_back(entries.back());
+  }
+  return batch->AddEditedTree(std::move(entries), changed);
+}
+
+}  // namespace
+
+absl::StatusOr<ObjectId> ApplyTreeEdits(const ObjectId& base, absl::Span<const TreeEdit> edits,
+                                        ObjectBatch* batch) {
+  EditedEntry root{.oid = base};
+  REPOTXN_RETURN_IF_ERROR(OpenForEdit(*batch, &root));
+  for (const TreeEdit& edit : edits) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto names, SplitTreePath(edit.path));
+    if (names.size() > kEditDepthMax)
+      return InvalidInput("path", edit.path,
+                          absl::StrCat("at most ", kEditDepthMax, " components"));
+    REPOTXN_RETURN_IF_ERROR(ApplyBelow(edit, names, &root, batch));
+  }
+  return WriteEdited(root, batch);
+}
+
+}  // namespace repotxn::objects

@@ -1,0 +1,47 @@
+// What a repository's configuration means for a fetch. `git upload-pack` reads most settings
+// itself; these are the ones that `git http-backend` would read, and those with another default
+// here.
+//
+// Thread-compatible.
+#ifndef REPOTXN_PROTOCOL_FETCH_POLICY_H_
+#define REPOTXN_PROTOCOL_FETCH_POLICY_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "objects/config/parsed_config.h"
+
+namespace repotxn::protocol {
+
+// What one `git upload-pack` child does.
+enum class FetchStep : uint8_t { kAdvertise, kOneRequest, kSession };
+
+class FetchPolicy {
+ public:
+  // kFailedPrecondition if a setting has an invalid value.
+  static absl::StatusOr<FetchPolicy> Parse(const objects::ParsedConfig& config);
+
+  // Whether a stateless request with a body of `request_bytes` may be served: kPermissionDenied for
+  // http.uploadpack, kResourceExhausted for http.maxRequestBuffer.
+  absl::Status AdmitStateless(size_t request_bytes) const;
+
+  // Settings for the child's command line. None overrides a setting of the repository.
+  std::vector<std::string> DefaultsFor(FetchStep step) const;
+
+ private:
+  bool http_upload_pack_ = true;
+  int64_t request_bytes_max_ = std::numeric_limits<int64_t>::max();
+  bool allows_filter_ = true;
+  bool has_filter_setting_ = false;
+  bool has_want_setting_ = false;  // one of uploadpack.allow*SHA1InWant
+  bool hides_refs_ = false;
+};
+
+}  // namespace repotxn::protocol
+
+#endif  // REPOTXN_PROTOCOL_FETCH_POLICY_H_

@@ -1,0 +1,132 @@
+#include "protocol/fetch/fetch_shortcuts.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "protocol/fetch/fetch_policy.h"
+#include "protocol/fetch/fetch_request.h"
+#include "storage/base/checksum.h"
+#include "storage/os/descriptor.h"
+#include "storage/status_macros.h"
+#include "txn/repository_settings.h"
+#include "txn/stored_objects.h"
+
+namespace repotxn::protocol {
+namespace {
+
+PackCache::Limits PackCacheLimits(const UploadPackOptions& options) {
+  PackCache::Limits limits = {.bytes_max = options.cache_bytes_max,
+                              .age_max = options.cache_duration};
+  // Each response holds a descriptor.
+  limits.entries_max =
+      std::min(limits.entries_max, static_cast<size_t>(storage::DescriptorsMax() / 16));
+  return limits;
+}
+
+}  // namespace
+
+struct FetchShortcuts::View {
+  std::unique_ptr<txn::Transaction> transaction;
+  RepositoryId id;
+  txn::StoredObjects* objects = nullptr;
+  // Empty if a commit has just changed the repository.
+  std::string version;
+};
+
+FetchShortcuts::FetchShortcuts(txn::Store* store, storage::Clock* clock,
+                               const UploadPackOptions& options)
+    : store_(store),
+      has_cache_(options.cache_bytes_max > 0),
+      cache_(clock, PackCacheLimits(options)) {}
+
+absl::StatusOr<FetchShortcuts::View> FetchShortcuts::OpenView(const Request& request) {
+  txn::BeginOptions begin;
+  begin.access = txn::Access::kReadOnly;
+  View view;
+  REPOTXN_ASSIGN_OR_RETURN(view.transaction, store_->Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(view.id, view.transaction->OpenRepository(request.path));
+  REPOTXN_ASSIGN_OR_RETURN(view.objects, txn::StoredObjects::Of(*view.transaction, view.id));
+  view.version = view.objects->Version().value_or("");
+  return view;
+}
+
+std::string FetchShortcuts::CurrentVersion(const Request& request) {
+  const absl::StatusOr<View> view = OpenView(request);
+  return view.ok() ? view->version : "";
+}
+
+std::string FetchShortcuts::CacheVersion(const View& view) {
+  // Git copies damaged objects unchecked, and a repair is not a commit.
+  const txn::ScrubOverview scrub = store_->ScrubStatus();
+  return absl::StrCat(view.version, " ", scrub.repositories_damaged, " ", scrub.files_repaired);
+}
+
+absl::Status FetchShortcuts::Search(const Request& request, absl::string_view input,
+                                    const std::string* session_version, FetchShortcut* shortcut) {
+  REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(request));
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config,
+                           txn::ReadSettings(*view.transaction, view.id));
+  REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
+  REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Parse(config));
+  if (session_version == nullptr) {
+    REPOTXN_RETURN_IF_ERROR(policy.AdmitStateless(input.size()));
+  } else if (view.version.empty() || view.version != *session_version) {
+    return absl::OkStatus();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_session_ids, config.Bool("transfer.advertisesid", false));
+  std::optional<FetchRequest> fetch =
+      ParseFetchRequest(input, request.version, view.objects->format(), has_session_ids);
+  if (!fetch) return absl::OkStatus();
+  shortcut->lsn = view.transaction->snapshot_lsn();
+
+  if (auto response = small_fetch_.Answer(*view.transaction, view.id, *fetch); response.ok()) {
+    shortcut->response = *std::move(response);
+    ++answered_;
+  } else if (has_cache_ && !view.version.empty()) {
+    shortcut->key = {
+        view.id.ToHex(), CacheVersion(view),
+        absl::StrCat(static_cast<int>(request.version), storage::Sha256(fetch->canonical))};
+    shortcut->wants = std::move(fetch->wants);
+    shortcut->cached = cache_.Find(*shortcut->key);
+  }
+  return absl::OkStatus();
+}
+
+FetchShortcut FetchShortcuts::Find(const Request& request, absl::string_view input,
+                                   const std::string* session_version) {
+  FetchShortcut shortcut;
+  // The ordinary path meets the same error and reports it.
+  if (!Search(request, input, session_version, &shortcut).ok()) return {};
+  return shortcut;
+}
+
+absl::StatusOr<bool> FetchShortcuts::MayCache(const Request& request,
+                                              const FetchShortcut& shortcut) {
+  // An unchanged version proves that the snapshot shows it.
+  REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(request));
+  if (CacheVersion(view) != shortcut.key->version) return false;
+  // Git also finds pruned objects for as long as older readers keep their packs on disk.
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, view.objects->Lookup());
+  for (const ObjectId& want : shortcut.wants) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup->Exists(want));
+    if (!exists) return false;
+  }
+  return true;
+}
+
+std::unique_ptr<FetchOutput> FetchShortcuts::Share(const Request& request,
+                                                   const FetchShortcut& shortcut,
+                                                   const txn::SnapshotDirectory& snapshot,
+                                                   std::unique_ptr<FetchOutput> output) {
+  if (!shortcut.key || !MayCache(request, shortcut).value_or(false)) return output;
+  return cache_.Add(*shortcut.key, snapshot.absolute_path(), std::move(output));
+}
+
+FetchMetrics FetchShortcuts::Metrics() const {
+  FetchMetrics metrics = {.answered_in_process = answered_};
+  cache_.AddTo(&metrics);
+  return metrics;
+}
+
+}  // namespace repotxn::protocol

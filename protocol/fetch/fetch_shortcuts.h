@@ -1,0 +1,82 @@
+// Decides which requests for a pack need no `git upload-pack` of their own: small fetches, and
+// those that the pack cache has. Private to protocol/. Call it only for authorized requests.
+//
+// A response is cached under the version of its repository (txn/stored_objects.h), so any commit to
+// the repository or its pools makes it unreachable. Whatever is doubtful is left to Git, which also
+// reports the errors.
+//
+// Thread-safe.
+#ifndef REPOTXN_PROTOCOL_FETCH_SHORTCUTS_H_
+#define REPOTXN_PROTOCOL_FETCH_SHORTCUTS_H_
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "protocol/fetch/fetch_output.h"
+#include "protocol/fetch/pack_cache.h"
+#include "protocol/fetch/small_fetch.h"
+#include "protocol/options.h"
+#include "protocol/request.h"
+#include "protocol/result.h"
+#include "txn/store.h"
+
+namespace repotxn::protocol {
+
+struct FetchShortcut {
+  // At most one of these is set: the whole response, or a reader of the cached one.
+  std::string response;
+  std::unique_ptr<FetchOutput> cached;
+  // The state that they show.
+  wal::Lsn lsn;
+
+  // Set if Git's response may be cached.
+  std::optional<PackCache::Key> key;
+  std::vector<ObjectId> wants;
+};
+
+class FetchShortcuts {
+ public:
+  // `store` and `clock` must outlive it.
+  FetchShortcuts(txn::Store* store, storage::Clock* clock, const UploadPackOptions& options);
+
+  // The version of the repository; empty if it is unknown. A stateful session reads it before it
+  // takes its snapshot, and gets shortcuts only while it is current.
+  std::string CurrentVersion(const Request& request);
+
+  // `session_version` is null for a stateless request.
+  FetchShortcut Find(const Request& request, absl::string_view input,
+                     const std::string* session_version);
+
+  // Returns a reader of `output` that also fills the cache, or `output` itself. Its child must run
+  // in `snapshot`, which was the newest at some time after the shortcut's version was read.
+  std::unique_ptr<FetchOutput> Share(const Request& request, const FetchShortcut& shortcut,
+                                     const txn::SnapshotDirectory& snapshot,
+                                     std::unique_ptr<FetchOutput> output);
+
+  void Close() { cache_.Close(); }
+  FetchMetrics Metrics() const;
+
+ private:
+  struct View;
+  absl::StatusOr<View> OpenView(const Request& request);
+  absl::Status Search(const Request& request, absl::string_view input,
+                      const std::string* session_version, FetchShortcut* shortcut);
+  absl::StatusOr<bool> MayCache(const Request& request, const FetchShortcut& shortcut);
+  std::string CacheVersion(const View& view);
+
+  txn::Store* const store_;
+  const bool has_cache_;
+  PackCache cache_;
+  SmallFetch small_fetch_;
+  std::atomic<int64_t> answered_{0};
+};
+
+}  // namespace repotxn::protocol
+
+#endif  // REPOTXN_PROTOCOL_FETCH_SHORTCUTS_H_

@@ -1,0 +1,301 @@
+#include "protocol/fetch/fetch_walk.h"
+
+#include <algorithm>
+#include <functional>
+#include <limits>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/container/flat_hash_map.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::protocol {
+namespace {
+
+using objects::EntryMode;
+using objects::ObjectType;
+
+// Beyond these, Git's bitmaps and delta search are worth the cost of starting it.
+constexpr int64_t kFetchObjectBytesMax = 4 << 20;
+constexpr int64_t kFetchReadBytesMax = 16 << 20;
+constexpr size_t kFetchCommitsWalkedMax = 16384;
+constexpr size_t kFetchNewCommitsMax = 256;
+constexpr size_t kFetchObjectsMax = 2048;
+constexpr int kFetchTreeDepthMax = 128;
+
+// About 10 MiB.
+constexpr size_t kMemoizedCommitsMax = 56'000;
+constexpr size_t kMemoizedParentsMax = 16;
+
+// With skewed clocks a commit that seems new may yet turn out to be common, so the walk goes on for
+// a few commits that are older than all new ones, and for a bounded number in all.
+constexpr int kOlderCommonCommits = 5;
+constexpr int kTrailingCommonCommitsMax = 256;
+
+absl::Status FetchIsLarge() { return absl::OutOfRangeError("the fetch is not small"); }
+
+}  // namespace
+
+absl::Status FetchObjectReader::Charge(int64_t bytes) {
+  if (bytes > kFetchObjectBytesMax) return FetchIsLarge();
+  bytes_ += bytes;
+  return bytes_ > kFetchReadBytesMax ? FetchIsLarge() : absl::OkStatus();
+}
+
+absl::StatusOr<objects::ObjectContent> FetchObjectReader::Read(const ObjectId& oid) {
+  REPOTXN_ASSIGN_OR_RETURN(objects::ObjectContent object,
+                           lookup_->ReadAtMost(oid, kFetchObjectBytesMax));
+  REPOTXN_RETURN_IF_ERROR(Charge(std::ssize(object.content)));
+  return object;
+}
+
+absl::StatusOr<ObjectId> PlanTags(FetchObjectReader& reader, ObjectId oid, PackPlan* plan) {
+  for (int depth = 0; depth < objects::kTagChainMax; ++depth) {
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectType type, reader.lookup().Type(oid));
+    if (type != ObjectType::kTag) return oid;
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent tag, reader.Read(oid));
+    REPOTXN_ASSIGN_OR_RETURN(const objects::TagTarget target,
+                             objects::ParseTagTarget(tag.content, oid.format()));
+    plan->Add({oid});
+    oid = target.oid;
+  }
+  return FetchIsLarge();
+}
+
+std::optional<CommitMemo::Entry> CommitMemo::Find(const ObjectId& oid) {
+  const storage::MutexLock lock(&mutex_);
+  const auto it = entries_.find(oid);
+  if (it == entries_.end()) return std::nullopt;
+  return it->second;
+}
+
+void CommitMemo::Add(const ObjectId& oid, const Entry& entry) {
+  if (entry.parents.size() > kMemoizedParentsMax) return;
+  const storage::MutexLock lock(&mutex_);
+  if (entries_.size() >= kMemoizedCommitsMax) entries_.clear();
+  entries_.emplace(oid, entry);
+}
+
+absl::StatusOr<FetchWalk::Commit*> FetchWalk::Load(const ObjectId& oid) {
+  if (const auto it = commits_.find(oid); it != commits_.end()) return &it->second;
+  if (commits_.size() >= kFetchCommitsWalkedMax) return FetchIsLarge();
+  std::optional<CommitMemo::Entry> entry = memo_->Find(oid);
+  if (!entry) {
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, reader_->Read(oid));
+    if (object.type != ObjectType::kCommit) return absl::UnimplementedError("expected a commit");
+    REPOTXN_ASSIGN_OR_RETURN(const objects::Commit parsed,
+                             objects::ParseCommit(object.content, oid.format()));
+    entry = {parsed.tree, {parsed.parents.begin(), parsed.parents.end()}, parsed.committer.time};
+    memo_->Add(oid, *entry);
+  }
+  return &commits_.emplace(oid, Commit{*std::move(entry), oid}).first->second;
+}
+
+absl::Status FetchWalk::AddWant(const ObjectId& oid) {
+  if (wants_.size() >= kFetchNewCommitsMax) return FetchIsLarge();
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, PlanTags(*reader_, oid, &plan_));
+  REPOTXN_ASSIGN_OR_RETURN(Commit * commit, Load(peeled));
+  wants_.push_back(commit);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<bool> FetchWalk::AddHave(const ObjectId& oid) {
+  objects::ObjectLookup& lookup = reader_->lookup();
+  const absl::Status located = lookup.Locate(oid).status();
+  if (!absl::IsNotFound(located)) {
+    REPOTXN_RETURN_IF_ERROR(located);
+  } else {
+    // A pool may have packs that the lookup has not seen. Listing them once is enough.
+    if (std::exchange(has_listed_packs_, true)) return false;
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(oid));
+    if (!exists) return false;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(Commit * commit, Load(oid));
+  commit->is_common = true;
+  haves_.push_back(commit);
+  return true;
+}
+
+absl::StatusOr<bool> FetchWalk::IsReady() {
+  if (haves_.empty()) return false;
+  absl::flat_hash_set<ObjectId> goals;
+  int64_t oldest = std::numeric_limits<int64_t>::max();
+  for (const Commit* have : haves_) {
+    goals.insert(have->oid);
+    goals.insert(have->parents.begin(), have->parents.end());
+    oldest = std::min(oldest, have->time);
+  }
+  const auto is_goal = [&goals](const ObjectId& oid) { return goals.contains(oid); };
+  for (const Commit* want : wants_) {
+    // Breadth first, and like Git not beyond the time of the oldest have.
+    std::vector<const Commit*> reached = {want};
+    absl::flat_hash_set<const Commit*> seen;
+    for (size_t i = 0; !is_goal(want->oid); ++i) {
+      if (i == reached.size()) return false;
+      if (i > kFetchNewCommitsMax) return FetchIsLarge();
+      const Commit* const commit = reached[i];
+      if (absl::c_any_of(commit->parents, is_goal)) goals.insert(want->oid);
+      for (const ObjectId& oid : commit->parents) {
+        if (is_goal(want->oid)) break;
+        REPOTXN_ASSIGN_OR_RETURN(const Commit* parent, Load(oid));
+        if (parent->time >= oldest && seen.insert(parent).second) reached.push_back(parent);
+      }
+    }
+  }
+  return true;
+}
+
+int FetchWalk::MarkCommon(Commit* commit) {
+  if (commit->is_common) return 0;
+  if (!commit->is_expanded) {
+    commit->is_common = true;
+    return commit->is_queued ? 1 : 0;
+  }
+  int queued = 0;
+  for (std::vector<Commit*> stack = {commit}; !stack.empty();) {
+    Commit* const next = stack.back();
+    stack.pop_back();
+    if (std::exchange(next->is_common, true)) continue;
+    if (next->is_expanded) {
+      for (const ObjectId& parent : next->parents) stack.push_back(&commits_.at(parent));
+    } else if (next->is_queued) {
+      ++queued;
+    }
+  }
+  return queued;
+}
+
+absl::StatusOr<std::vector<FetchWalk::Commit*>> FetchWalk::FindNewCommits() {
+  std::multimap<int64_t, Commit*, std::greater<>> queue;
+  int queued_new = 0;
+  const auto enqueue = [&](Commit* commit) {
+    if (std::exchange(commit->is_queued, true)) return;
+    queue.emplace(commit->time, commit);
+    if (!commit->is_common) ++queued_new;
+  };
+  absl::c_for_each(wants_, enqueue);
+  absl::c_for_each(haves_, enqueue);
+
+  std::vector<Commit*> found;
+  int64_t oldest_new = std::numeric_limits<int64_t>::max();
+  int older = 0;
+  int trailing = 0;
+  while (!queue.empty()) {
+    Commit* const commit = queue.extract(queue.begin()).mapped();
+    if (queued_new == 0) {
+      older = commit->time < oldest_new ? older + 1 : 0;
+      if (older > kOlderCommonCommits || ++trailing > kTrailingCommonCommitsMax) break;
+    } else if (!commit->is_common) {
+      if (found.size() >= kFetchNewCommitsMax) return FetchIsLarge();
+      --queued_new;
+      found.push_back(commit);
+      oldest_new = std::min(oldest_new, commit->time);
+    }
+    for (const ObjectId& oid : commit->parents) {
+      REPOTXN_ASSIGN_OR_RETURN(Commit * parent, Load(oid));
+      if (commit->is_common) queued_new -= MarkCommon(parent);
+      enqueue(parent);
+    }
+    commit->is_expanded = true;
+  }
+  std::erase_if(found, [](const Commit* commit) { return commit->is_common; });
+  return found;
+}
+
+absl::StatusOr<std::vector<PackPlan::Object>> FetchWalk::PlanVersions(const PathVersions& path) {
+  std::vector<PackPlan::Object> added;
+  ObjectId previous = path.known.empty() ? ObjectId() : path.known.front();
+  for (PackPlan::Object object : path.wanted) {
+    if (plan_.known_to_client.contains(object.oid) || plan_.planned.contains(object.oid)) continue;
+    if (plan_.objects.size() >= kFetchObjectsMax) return FetchIsLarge();
+    object.previous = std::exchange(previous, object.oid);
+    plan_.Add(object);
+    added.push_back(object);
+  }
+  return added;
+}
+
+absl::StatusOr<std::vector<objects::TreeEntry>> FetchWalk::ReadTree(const ObjectId& oid) {
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, reader_->Read(oid));
+  if (object.type != ObjectType::kTree) return absl::DataLossError("expected a tree");
+  REPOTXN_ASSIGN_OR_RETURN(auto entries, objects::ParseTree(object.content, oid.format()));
+  std::erase_if(entries, [](const auto& entry) { return entry.mode == EntryMode::kSubmodule; });
+  return entries;
+}
+
+absl::Status FetchWalk::CompareTrees(const PathVersions& directory,
+                                     std::vector<PathVersions>* directories,
+                                     std::vector<PathVersions>* files) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<PackPlan::Object> added, PlanVersions(directory));
+  if (added.empty()) return absl::OkStatus();
+  std::map<ObjectId, std::vector<objects::TreeEntry>> trees;
+  for (const ObjectId& tree : directory.known) {
+    REPOTXN_ASSIGN_OR_RETURN(trees[tree], ReadTree(tree));
+    for (const auto& entry : trees[tree]) plan_.known_to_client.insert(entry.oid);
+  }
+
+  // The positions of changed entries in `files` and `directories`, by name.
+  absl::flat_hash_map<std::string, size_t> positions[2];
+  std::vector<PathVersions>* const lists[2] = {files, directories};
+  const auto kind_of = [](const auto& entry) {
+    return entry.mode == EntryMode::kDirectory ? 1 : 0;
+  };
+  absl::flat_hash_set<ObjectId> noted;
+  for (const PackPlan::Object& tree : added) {
+    REPOTXN_ASSIGN_OR_RETURN(trees[tree.oid], ReadTree(tree.oid));
+    for (const objects::TreeEntry& entry : trees[tree.oid]) {
+      if (plan_.known_to_client.contains(entry.oid) || !noted.insert(entry.oid).second) continue;
+      std::vector<PathVersions>& list = *lists[kind_of(entry)];
+      const auto [it, is_new] = positions[kind_of(entry)].try_emplace(entry.name, list.size());
+      if (is_new) list.emplace_back();
+      if (std::max(list.size(), noted.size()) > kFetchObjectsMax) return FetchIsLarge();
+      const std::vector<objects::TreeEntry>& before = trees[tree.in_parent];
+      const auto old =
+          absl::c_find_if(before, [&](const auto& each) { return each.name == entry.name; });
+      list[it->second].wanted.push_back(
+          {.oid = entry.oid, .in_parent = old == before.end() ? ObjectId() : old->oid});
+    }
+  }
+  for (const ObjectId& tree : directory.known) {
+    for (const objects::TreeEntry& entry : trees[tree]) {
+      const auto& changed = positions[kind_of(entry)];
+      const auto it = changed.find(entry.name);
+      if (it == changed.end()) continue;
+      std::vector<ObjectId>& known = (*lists[kind_of(entry)])[it->second].known;
+      if (!absl::c_linear_search(known, entry.oid)) known.push_back(entry.oid);
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<PackPlan> FetchWalk::Plan() {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Commit*> commits, FindNewCommits());
+  for (const Commit* commit : commits) plan_.Add({commit->oid});
+  std::vector<PathVersions> level(1);
+  for (auto it = commits.rbegin(); it != commits.rend(); ++it) {
+    level[0].wanted.push_back({(*it)->tree});
+    if (!(*it)->parents.empty()) {
+      level[0].wanted.back().in_parent = commits_.at((*it)->parents.front()).tree;
+    }
+    for (const ObjectId& oid : (*it)->parents) {
+      const Commit& parent = commits_.at(oid);
+      if (parent.is_common && plan_.known_to_client.insert(parent.tree).second) {
+        level[0].known.push_back(parent.tree);
+      }
+    }
+  }
+  // Level by level and files last, so that an object that has moved is more often found known.
+  std::vector<PathVersions> files;
+  for (int depth = 0; !level.empty(); ++depth) {
+    if (depth > kFetchTreeDepthMax) return FetchIsLarge();
+    for (const PathVersions& directory : std::exchange(level, {})) {
+      REPOTXN_RETURN_IF_ERROR(CompareTrees(directory, &level, &files));
+    }
+  }
+  for (const PathVersions& file : files) REPOTXN_RETURN_IF_ERROR(PlanVersions(file).status());
+  return std::move(plan_);
+}
+
+}  // namespace repotxn::protocol

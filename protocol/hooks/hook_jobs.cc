@@ -1,0 +1,81 @@
+#include "protocol/hooks/hook_jobs.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "storage/clock.h"
+#include "storage/log.h"
+#include "storage/os/host_programs.h"
+
+namespace repotxn::protocol {
+namespace {
+
+constexpr absl::Duration kJobPollInterval = absl::Milliseconds(200);
+constexpr absl::Duration kJobShutdownGrace = absl::Seconds(3);
+
+}  // namespace
+
+void HookJobs::Keep(std::unique_ptr<HookWorkspace> workspace) {
+  const absl::Duration now = storage::Clock::System()->Monotonic();
+  const storage::MutexLock lock(&mutex_);
+  new_jobs_.push_back({std::move(workspace), now + options_->hook_job_timeout});
+  if (!poller_.joinable()) {
+    stop_at_ = absl::InfiniteDuration();
+    poller_ = std::thread([this] { Poll(); });
+  }
+  changed_.Signal();
+}
+
+void HookJobs::Shutdown() {
+  std::thread poller;
+  {
+    const storage::MutexLock lock(&mutex_);
+    stop_at_ = storage::Clock::System()->Monotonic() + kJobShutdownGrace;
+    poller = std::move(poller_);
+    changed_.Signal();
+  }
+  if (poller.joinable()) poller.join();
+}
+
+void HookJobs::Poll() {
+  std::deque<Job> jobs;
+  while (true) {
+    absl::Duration stop_at;
+    {
+      const storage::MutexLock lock(&mutex_);
+      if (new_jobs_.empty()) {
+        if (jobs.empty() && stop_at_ != absl::InfiniteDuration()) return;
+        changed_.WaitFor(&mutex_, jobs.empty() ? absl::InfiniteDuration() : kJobPollInterval);
+      }
+      for (Job& job : new_jobs_) jobs.push_back(std::move(job));
+      new_jobs_.clear();
+      stop_at = stop_at_;
+    }
+    Sweep(&jobs, stop_at);
+  }
+}
+
+void HookJobs::Sweep(std::deque<Job>* jobs, absl::Duration stop_at) const {
+  const std::vector<storage::RunningProcess> processes = storage::ListRunningProcesses();
+  const auto end = [this](Job& job) {
+    job.workspace->CommitWrites(options_->retries_max);
+    job.workspace = nullptr;
+  };
+  for (Job& job : *jobs) {
+    if (!job.workspace->HasJobs(processes)) end(job);
+  }
+  std::erase_if(*jobs, [](const Job& job) { return job.workspace == nullptr; });
+
+  const absl::Duration now = storage::Clock::System()->Monotonic();
+  while (!jobs->empty() && (jobs->size() > options_->hook_jobs_max ||
+                            now >= std::min(jobs->front().deadline, stop_at))) {
+    storage::LogWarning(absl::StrCat(jobs->front().workspace->client().path.text(),
+                                     ": removing the repository copy of a hook whose background "
+                                     "job is still running"));
+    end(jobs->front());
+    jobs->pop_front();
+  }
+}
+
+}  // namespace repotxn::protocol

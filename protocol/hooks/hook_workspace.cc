@@ -1,0 +1,91 @@
+#include "protocol/hooks/hook_workspace.h"
+
+#include <algorithm>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "storage/base/clean_text.h"
+#include "storage/log.h"
+
+namespace repotxn::protocol {
+namespace {
+
+constexpr size_t kHookWarningsMax = 10;
+constexpr size_t kJobOutputBytes = 64 << 10;
+
+}  // namespace
+
+std::vector<std::string> WarningsOf(const txn::HookWrites& writes) {
+  if (writes.is_damaged) {
+    return {storage::CleanLine(
+        absl::StrCat("nothing that the hooks wrote was kept, because they damaged their copy of "
+                     "the repository: ",
+                     writes.dropped.front()))};
+  }
+  std::vector<std::string> warnings;
+  for (const std::string& dropped : writes.dropped) {
+    if (warnings.size() == kHookWarningsMax) {
+      warnings.push_back(absl::StrCat(writes.dropped.size() - kHookWarningsMax,
+                                      " more files that a hook wrote were not kept"));
+      break;
+    }
+    warnings.push_back(storage::CleanLine(absl::StrCat("a hook's write was not kept: ", dropped)));
+  }
+  return warnings;
+}
+
+absl::StatusOr<bool> HookWorkspace::Call(HookPlace place, const HookCall& call,
+                                         absl::Duration timeout, const HookOutput& output) {
+  DropJobOutput();
+  place.directory = directory_->absolute_path();
+  return CallHook(place, call, timeout, output, &remains_);
+}
+
+void HookWorkspace::DropJobOutput() {
+  std::erase_if(remains_.outputs, [](const storage::OwnedDescriptor& pipe) {
+    if (!storage::WaitReadable(pipe.get(), absl::ZeroDuration()).value_or(true)) return false;
+    std::vector<char> buffer(kJobOutputBytes);
+    return storage::ReadDescriptor(pipe.get(), absl::MakeSpan(buffer)).value_or(0) == 0;
+  });
+}
+
+bool HookWorkspace::HasJobs(const std::vector<storage::RunningProcess>& processes) {
+  DropJobOutput();
+  if (!remains_.outputs.empty()) return true;
+  const absl::flat_hash_set<int> groups(remains_.groups.begin(), remains_.groups.end());
+  const std::string inside = storage::ResolvedPath(directory_->absolute_path()) + "/";
+  return std::any_of(processes.begin(), processes.end(), [&](const storage::RunningProcess& each) {
+    return groups.contains(each.group) || (each.working_directory + "/").starts_with(inside);
+  });
+}
+
+HookWorkspace::Outcome HookWorkspace::CommitWrites(int retries_max) {
+  Outcome outcome;
+  if (!repository_) return outcome;
+  txn::RunOptions run;
+  run.begin.transaction_id = store_->NewTransactionId();
+  run.retries_max = retries_max;
+  const absl::StatusOr<txn::HookWrites> writes = directory_->Collect(run.begin.transaction_id);
+  outcome.has_written = !writes.ok() || !writes->empty();
+  txn::CommitResult result;
+  result.status = writes.status();
+  if (writes.ok()) outcome.warnings = WarningsOf(*writes);
+  if (writes.ok() && !writes->empty()) {
+    result = store_->Run(run, [&](txn::Transaction& txn) {
+      txn.SetActor(client_.actor, client_.origin);
+      return txn::StageHookWrites(txn, *repository_, *writes);
+    });
+  }
+  if (!result.status.ok()) {
+    const bool is_unknown = result.outcome == txn::CommitOutcome::kUnknown;
+    outcome.warnings.push_back(storage::CleanLine(absl::StrCat(
+        "the push is committed, but what its hooks wrote afterwards ",
+        is_unknown ? "may not have been" : "was not", " kept: ", result.status.message())));
+  }
+  for (const std::string& warning : outcome.warnings) {
+    storage::LogWarning(absl::StrCat(client_.path.text(), ": ", warning));
+  }
+  return outcome;
+}
+
+}  // namespace repotxn::protocol

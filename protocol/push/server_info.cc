@@ -1,0 +1,37 @@
+#include "protocol/push/server_info.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "protocol/push/push_judge.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::protocol {
+
+absl::Status StageServerInfo(txn::Transaction& txn, const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto refs, txn.ListRefs(id, ""));
+  REPOTXN_ASSIGN_OR_RETURN(txn::RepositoryObjects* const objects, txn.Objects(id));
+  txn::FileValue file;
+  for (const auto& [name, value] : refs) {
+    refs::RefValue resolved = value;
+    if (value.is_symbolic()) {
+      REPOTXN_ASSIGN_OR_RETURN(resolved, ReadResolved(txn, id, name));
+    }
+    if (!resolved.is_object()) continue;
+    absl::StrAppend(&file.content, resolved.oid().ToHex(), "\t", name.text(), "\n");
+    if (name.IsBranch() && !value.is_symbolic()) continue;
+    // A loose ref does not record what it peels to.
+    ObjectId peeled = resolved.peeled();
+    if (peeled.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(peeled, objects->Resolve(resolved.oid().ToHex() + "^{}"));
+    }
+    if (peeled != resolved.oid()) {
+      absl::StrAppend(&file.content, peeled.ToHex(), "\t", name.text(), "^{}\n");
+    }
+  }
+  const absl::StatusOr<txn::FileValue> before = txn.ReadFile(id, "info/refs");
+  if (before.ok() && before->content == file.content) return absl::OkStatus();
+  return txn.PutFile(id, "info/refs", std::move(file));
+}
+
+}  // namespace repotxn::protocol

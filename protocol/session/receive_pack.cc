@@ -1,0 +1,192 @@
+#include "protocol/session/receive_pack.h"
+
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "protocol/push/band_writer.h"
+#include "protocol/push/borrowed_tips.h"
+#include "protocol/push/pack_reader.h"
+#include "protocol/push/push_judge.h"
+#include "protocol/session/push_session.h"
+#include "protocol/wire/pkt_batch.h"
+#include "protocol/wire/ref_completer.h"
+#include "protocol/wire/served_format.h"
+#include "storage/status_macros.h"
+#include "txn/ref_selection.h"
+
+namespace repotxn::protocol {
+namespace {
+
+constexpr size_t kReadBytes = 64 << 10;
+// Stands in for a name that a client must not see as a ref.
+constexpr const char* kBorrowedName = ".have";
+
+// What is shown to a client.
+struct Advertised {
+  std::optional<RepositoryId> repository;
+  ObjectFormat format = ObjectFormat::kSha1;
+  PushPolicy policy;
+  std::string session_id;  // Empty unless transfer.advertiseSID is set.
+  std::optional<refs::RefList> refs;  // With the hidden ones; symbolic refs are resolved.
+  std::vector<ObjectId> borrowed;
+};
+
+absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const txn::RepositoryPath& path,
+                                          const ReceivePackOptions& options, absl::Time deadline) {
+  Advertised shown;
+  shown.format = options.create_format;
+  txn::BeginOptions begin;
+  begin.access = txn::Access::kReadOnly;
+  begin.deadline = deadline;
+  REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, store->Begin(begin));
+  absl::StatusOr<RepositoryId> id = txn->OpenRepository(path);
+  if (absl::IsNotFound(id.status()) && options.create_on_push) return shown;
+  REPOTXN_RETURN_IF_ERROR(id.status());
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn->Describe(*id));
+  REPOTXN_RETURN_IF_ERROR(CheckRefFormatIsServed(*txn, *id));
+  shown.repository = *id;
+  shown.format = info.format;
+  REPOTXN_ASSIGN_OR_RETURN(shown.policy, ReadPushPolicy(*txn, *id));
+  if (shown.policy.advertise_session_id) shown.session_id = txn->id().ToHex();
+  REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection all, txn->SelectRefs(*id, {""}));
+  RefCompleter completer(*txn, *id, /*peel=*/false);
+  for (refs::RefList::Override& ref : all.refs.overrides()) {
+    if (!shown.policy.IsHidden(ref.name)) REPOTXN_RETURN_IF_ERROR(completer.Complete(&ref));
+  }
+  shown.refs = std::move(all.refs);
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, txn->Alternates(*id));
+  if (pools.empty()) return shown;
+  absl::flat_hash_set<ObjectId> known;
+  shown.refs->ForEach([&](const refs::RefList::Ref& ref) {
+    const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(ref.hex, shown.format);
+    if (oid.ok() && !shown.policy.IsHidden(ref.name)) known.insert(*oid);
+    return true;
+  });
+  REPOTXN_ASSIGN_OR_RETURN(shown.borrowed, BorrowedTips(*txn, *id, std::move(known)));
+  return shown;
+}
+
+std::string Capabilities(const Advertised& shown) {
+  const PushPolicy& policy = shown.policy;
+  return absl::StrCat("report-status report-status-v2 delete-refs side-band-64k quiet",
+                      policy.advertise_atomic ? " atomic" : "",
+                      policy.advertise_ofs_delta ? " ofs-delta" : "",
+                      policy.advertise_push_options ? " push-options" : "",
+                      shown.session_id.empty() ? "" : " session-id=", shown.session_id,
+                      " object-format=", ObjectFormatName(shown.format), " agent=repotxn");
+}
+
+// Reads up to the end of the commands.
+absl::Status ReadRequest(Stream& stream, bool may_be_empty, PushRequestParser* parser) {
+  std::vector<char> buffer(kReadBytes);
+  while (!parser->is_complete()) {
+    REPOTXN_ASSIGN_OR_RETURN(const size_t size, stream.Read(absl::MakeSpan(buffer)));
+    if (size == 0) return may_be_empty ? absl::OkStatus() : parser->Finish();
+    may_be_empty = false;
+    REPOTXN_RETURN_IF_ERROR(parser->Feed(absl::string_view(buffer.data(), size)));
+  }
+  return absl::OkStatus();
+}
+
+// The pack: what was read with the commands, then the rest of the stream.
+txn::ByteSource PackSource(std::string prefix, Stream& stream) {
+  return [prefix = std::move(prefix), &stream,
+          offset = size_t{0}](absl::Span<char> out) mutable -> absl::StatusOr<size_t> {
+    if (offset == prefix.size()) return stream.Read(out);
+    const size_t size = prefix.copy(out.data(), out.size(), offset);
+    offset += size;
+    return size;
+  };
+}
+
+absl::Status WriteAdvertised(const Advertised& shown, Version version, PktBatch& lines) {
+  // Version 2 does not define pushes; Git falls back to version 0.
+  if (version == Version::kV1) lines.Add("version 1\n");
+  bool is_first = true;
+  const auto add = [&](absl::string_view hex, absl::string_view name) {
+    if (!std::exchange(is_first, false)) return lines.Add(hex, " ", name, "\n");
+    return lines.Add(hex, " ", name, absl::string_view("\0", 1), Capabilities(shown), "\n");
+  };
+  const bool hides_refs = !shown.policy.hidden.empty();
+  if (shown.refs) {
+    shown.refs->ForEach([&](const refs::RefList::Ref& ref) {
+      return (hides_refs && shown.policy.IsHidden(ref.name)) || add(ref.hex, ref.name);
+    });
+  }
+  for (const ObjectId& oid : shown.borrowed) add(oid.ToHex(), kBorrowedName);
+  if (is_first) add(ObjectId::Zero(shown.format).ToHex(), "capabilities^{}");
+  return lines.Finish();
+}
+
+}  // namespace
+
+Result ReceivePack::Advertise(const Request& request, Stream& stream) {
+  auto shown = ReadAdvertised(store_, request.path, options_, request.deadline);
+  if (!shown.ok()) return {shown.status()};
+  if (absl::Status status = CheckHttpPushes(shown->policy); !status.ok()) return {std::move(status)};
+  stream.BeginResponse();
+  PktBatch lines(stream);
+  lines.Add("# service=git-receive-pack\n");
+  lines.AddFlush();
+  return {WriteAdvertised(*shown, request.version, lines)};
+}
+
+Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
+  PushRequestParser parser(options_.request_limits);
+  Result result{ReadRequest(stream, /*may_be_empty=*/false, &parser)};
+  if (!result.status.ok() || parser.request().is_probe()) return result;
+
+  PushSession session({store_, &options_, &recent_changes_, &hook_turns_, &hook_jobs_, &request,
+                       /*is_stateless=*/true, std::nullopt},
+                      parser.request());
+  result.status = session.Prepare();
+  if (!result.status.ok()) return result;
+
+  stream.BeginResponse();
+  BandWriter bands(stream, parser.request().capabilities, session.keep_alive_interval());
+  const PushReport report =
+      session.Execute(PackSource(parser.TakePackPrefix(), stream), bands, &result);
+  result.status.Update(bands.Finish(report));
+  return result;
+}
+
+Result ReceivePack::Serve(const Request& request, Stream& stream) {
+  auto shown = ReadAdvertised(store_, request.path, options_, request.deadline);
+  if (!shown.ok()) return {SendError(shown.status(), stream)};
+  PktBatch lines(stream);
+  Result result{WriteAdvertised(*shown, request.version, lines)};
+  shown->refs.reset();  // It would keep an old packed-refs in memory for the whole push.
+  if (!result.status.ok()) return result;
+
+  PushRequestParser parser(options_.request_limits, /*is_stateful=*/true);
+  result.status = ReadRequest(stream, /*may_be_empty=*/true, &parser);
+  const PushRequest& push = parser.request();
+  if (!result.status.ok()) {
+    if (!push.capabilities.side_band_64k) return {SendError(result.status, stream)};
+    result.status.Update(stream.Write(EncodeFatal(result.status.message())));
+    return result;
+  }
+  if (push.commands.empty()) return result;
+
+  PushSession session({store_, &options_, &recent_changes_, &hook_turns_, &hook_jobs_, &request,
+                       /*is_stateless=*/false, shown->repository},
+                      push);
+  result.status = session.Prepare();
+  if (!result.status.ok()) session.RefuseAll(result.status);
+
+  PackReader pack(PackSource(parser.TakePackPrefix(), stream), push.capabilities.object_format,
+                  options_.pack_bytes_max);
+  BandWriter bands(stream, push.capabilities, session.keep_alive_interval());
+  const PushReport report =
+      session.Execute([&pack](absl::Span<char> out) { return pack.Read(out); }, bands, &result);
+  // The client reads the report only after it has sent the whole pack, even a refused one.
+  if (push.has_pack()) result.status.Update(pack.Discard());
+  result.status.Update(bands.Finish(report));
+  return result;
+}
+
+}  // namespace repotxn::protocol

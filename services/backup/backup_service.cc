@@ -1,0 +1,258 @@
+#include "services/backup/backup_service.h"
+
+#include <algorithm>
+#include <stop_token>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "services/backup/backup_writer.h"
+#include "services/backup/directory_index.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/retention/log_holds.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr absl::Duration kStartingPointRetryDelay = absl::Minutes(10);
+
+}  // namespace
+
+BackupService::BackupService(StoreRoot* root, CommittedState* state, NodeRole* role,
+                             CopyViews* views, CommitPipeline* pipeline, Checkpointer* checkpointer,
+                             ConsumerTable* positions)
+    : source_(root, state, role, views, pipeline, checkpointer, positions), archiver_(&source_) {}
+
+void BackupService::Start() {
+  // The store has to open even on a full disk, so failures are only logged.
+  backup::WarnOnFailure("cannot read the status of backups", source_.LoadStatus());
+  RemoveBackupHolds();
+  if (!is_archiving()) return;
+  backup::WarnOnFailure("cannot keep the log for the archive", archiver_.EnsureHold().status());
+  if (!source_.root()->options().background_thread) return;
+  thread_ = std::thread([this] {
+    while (!closing_.stop_requested()) {
+      RunArchiveRound();
+      const storage::MutexLock lock(&mutex_);
+      const absl::Duration left = archive_at_ - source_.root()->clock()->Monotonic();
+      if (!closing_.stop_requested()) changed_.WaitFor(&mutex_, left);
+    }
+  });
+}
+
+void BackupService::RemoveBackupHolds() {
+  for (const wal::ConsumerPosition& hold : source_.positions()->positions().consumers) {
+    if (!absl::StartsWith(hold.name, kBackupHoldPrefix)) continue;
+    backup::WarnOnFailure("cannot release the log of an interrupted backup",
+                          source_.positions()->Remove(hold.name));
+  }
+}
+
+void BackupService::Stop() {
+  closing_.request_stop();
+  {
+    const storage::MutexLock lock(&mutex_);
+    changed_.SignalAll();
+    while (running_ > 0) changed_.Wait(&mutex_);
+  }
+  if (thread_.joinable()) thread_.join();
+  if (!is_archiving()) return;
+  const storage::MutexLock lock(&archive_mutex_);
+  backup::WarnOnFailure("the end of the log will be archived at the next start", Archive());
+}
+
+void BackupService::ArchiveLastEntries() {
+  if (!is_archiving()) return;
+  const storage::MutexLock lock(&archive_mutex_);
+  if (!source_.status().archive_error.empty()) return;
+  backup::WarnOnFailure("the last entries will be archived at the next start", Archive());
+}
+
+absl::Status BackupService::RunBackgroundWork() {
+  if (closing_.stop_requested()) return absl::OkStatus();
+  if (is_archiving() && !source_.root()->options().background_thread) RunArchiveRound();
+  return archiver_.LimitLag();
+}
+
+absl::StatusOr<BackupInfo> BackupService::Create(const std::string& directory,
+                                                 const CreateBackupOptions& options) {
+  return RunBackup(directory, nullptr, options);
+}
+
+absl::StatusOr<BackupInfo> BackupService::Create(storage::FileSystem* directory,
+                                                 const CreateBackupOptions& options) {
+  return RunBackup("", directory, options);
+}
+
+absl::StatusOr<BackupInfo> BackupService::RunBackup(const std::string& path,
+                                                    storage::FileSystem* directory,
+                                                    const CreateBackupOptions& options) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (closing_.stop_requested()) return absl::UnavailableError("store is closed");
+    if (running_++ == 0) RemoveBackupHolds();
+  }
+  source_.UpdateStatus([](BackupStatus& status) { ++status.backups_running; });
+  const auto leave = absl::MakeCleanup([this] {
+    source_.UpdateStatus([](BackupStatus& status) { --status.backups_running; });
+    const storage::MutexLock lock(&mutex_);
+    --running_;
+    changed_.SignalAll();
+  });
+
+  storage::CancellationSource either;
+  const auto cancel = [&either] { either.request_stop(); };
+  const std::stop_callback on_close(closing_.get_token(), cancel);
+  const std::stop_callback on_request(options.control.cancellation, cancel);
+  const CreateBackupOptions limited{options.full, {options.control.progress, either.get_token()}};
+  const absl::StatusOr<BackupInfo> written = [&]() -> absl::StatusOr<BackupInfo> {
+    if (directory != nullptr) return backup::WriteBackup(&source_, directory, limited);
+    REPOTXN_ASSIGN_OR_RETURN(const auto opened, source_.OpenDirectory(path));
+    return backup::WriteBackup(&source_, opened.get(), limited);
+  }();
+
+  absl::Status status = written.status();
+  if (absl::IsCancelled(status)) {
+    return closing_.stop_requested() ? absl::UnavailableError("store is closing") : status;
+  }
+  if (written.ok() && !written->damaged_source.empty()) {
+    status = absl::DataLossError(
+        absl::StrCat("backup ", written->id, " was written, but ", written->damaged_source,
+                     " is damaged in the store; keep the earlier backups and verify the store"));
+  }
+  NoteResult(written, status);
+  REPOTXN_RETURN_IF_ERROR(status);
+  return *written;
+}
+
+void BackupService::NoteResult(const absl::StatusOr<BackupInfo>& written,
+                               const absl::Status& result) {
+  const absl::Time now = source_.root()->clock()->Now();
+  source_.UpdateStatus([&](BackupStatus& status) {
+    status.last_error = std::string(result.message());
+    status.last_error_time = result.ok() ? absl::InfinitePast() : now;
+    if (!result.ok()) ++status.backups_failed;
+    if (!written.ok()) return;
+    status.last_backup = *written;
+    if (status.archive_gap && status.archive_gap->last <= written->lsn) status.archive_gap.reset();
+  });
+  source_.SaveStatus(storage::MetadataSync::kSynced);
+}
+
+void BackupService::NoteVerification(const std::string& error) {
+  const absl::Time now = source_.root()->clock()->Now();
+  source_.UpdateStatus([&](BackupStatus& status) {
+    status.verify_error = error;
+    status.verify_time = now;
+  });
+  source_.SaveStatus(storage::MetadataSync::kSynced);
+}
+
+absl::Status BackupService::CheckOwnsDirectory(const std::string& directory) const {
+  REPOTXN_ASSIGN_OR_RETURN(const auto identity, source_.ReadIdentity());
+  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(directory));
+  return backup::CheckMayClaimDirectory(fs.get(), identity.family);
+}
+
+void BackupService::SetArchiveFileSystem(storage::FileSystem* directory) {
+  archive_file_system_.store(directory);
+}
+
+absl::StatusOr<std::shared_ptr<storage::FileSystem>> BackupService::OpenArchive() {
+  if (storage::FileSystem* const given = archive_file_system_.load()) {
+    return std::shared_ptr<storage::FileSystem>(given, [](storage::FileSystem*) {});
+  }
+  return source_.OpenDirectory(source_.root()->options().archive_directory);
+}
+
+absl::Status BackupService::ArchiveNow() {
+  if (!is_archiving()) return absl::FailedPreconditionError("log archiving is off");
+  const storage::MutexLock lock(&archive_mutex_);
+  if (closing_.stop_requested()) return absl::UnavailableError("store is closed");
+  return Archive();
+}
+
+absl::Status BackupService::Archive() {
+  const absl::Time now = source_.root()->clock()->Now();
+  const auto directory = OpenArchive();
+  absl::Status result = directory.ok() ? archiver_.Archive(directory->get()) : directory.status();
+  bool is_new_error = false;
+  source_.UpdateStatus([&](BackupStatus& status) {
+    is_new_error = !result.ok() && status.archive_error.empty();
+    status.archive_error = std::string(result.message());
+    if (result.ok()) {
+      status.archived_time = now;
+    } else {
+      ++status.archive_failures;
+    }
+  });
+  if (is_new_error) storage::LogError(absl::StrCat("cannot archive the log: ", result.message()));
+  return result;
+}
+
+void BackupService::RunArchiveRound() {
+  const absl::Duration now = source_.root()->clock()->Monotonic();
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (now < archive_at_) return;
+    archive_at_ = now + source_.root()->options().archive_interval;
+  }
+  if (!ArchiveNow().ok()) return;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (!archiver_.TakeInterruption() && now < check_start_at_) return;
+    check_start_at_ = absl::InfiniteDuration();
+  }
+  const absl::Status ensured = EnsureStartingPoint();
+  if (ensured.ok() || closing_.stop_requested()) return;
+  backup::WarnOnFailure("cannot write the backup that the archive needs to continue from", ensured);
+  const storage::MutexLock lock(&mutex_);
+  check_start_at_ = now + kStartingPointRetryDelay;
+}
+
+absl::Status BackupService::EnsureStartingPoint() {
+  using backup::DirectoryIndex;
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition held, archiver_.EnsureHold());
+  REPOTXN_ASSIGN_OR_RETURN(const auto identity, source_.ReadIdentity());
+  REPOTXN_ASSIGN_OR_RETURN(const auto directory, OpenArchive());
+  {
+    REPOTXN_ASSIGN_OR_RETURN(const auto index,
+                             DirectoryIndex::Load(directory.get(), DirectoryIndex::Scope::kAll));
+    if (index.backups().empty()) {
+      if (source_.status().last_backup) {
+        storage::LogWarning("the archive cannot be restored, because its directory has no backup");
+      }
+      return absl::OkStatus();
+    }
+    for (const backup::Route& route : index.Routes()) {
+      if (route.backup->info.incarnation != identity.incarnation) continue;
+      // A backup beyond the end of the log is from before the store was set back.
+      const wal::Lsn start = route.backup->end.lsn;
+      if (start > held.lsn ? start <= source_.NewestStarted() : index.Reaches(route, held)) {
+        return absl::OkStatus();
+      }
+    }
+  }
+  storage::LogInfo("writing a backup, because the archive continues none of the existing ones");
+  return Create(directory.get(), {}).status();
+}
+
+BackupStatus BackupService::Status() const {
+  BackupStatus status = source_.status();
+  status.is_archiving = is_archiving();
+  if (!status.is_archiving) return status;
+  status.archive_directory = source_.root()->options().archive_directory;
+  const auto hold = source_.positions()->Find(kArchiveHold);
+  const wal::Lsn held = std::max(status.archived_lsn, hold ? hold->acknowledged.lsn : wal::Lsn());
+  // An archive that has only begun holds no entry yet, but lacks none either.
+  if (!status.archive_gap && status.archived_time != absl::InfinitePast())
+    status.archived_lsn = held;
+  status.archive_lag_entries =
+      std::max(source_.state()->committed_lsn(), held).value() - held.value();
+  status.archive_lag_bytes = archiver_.LagBytes();
+  return status;
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,73 @@
+// The Backups of an open store: runs backups, and the thread that archives the log.
+// Thread-safe. The arguments of the constructor must outlive it.
+#ifndef REPOTXN_TXN_BACKUP_BACKUP_SERVICE_H_
+#define REPOTXN_TXN_BACKUP_BACKUP_SERVICE_H_
+
+#include <atomic>
+#include <memory>
+#include <string>
+#include <thread>
+
+#include "absl/status/statusor.h"
+#include "services/backup.h"
+#include "services/backup/backup_source.h"
+#include "services/backup/log_archiver.h"
+#include "storage/base/sync.h"
+
+namespace repotxn::txn {
+
+class BackupService final : public Backups {
+ public:
+  BackupService(StoreRoot* root, CommittedState* state, NodeRole* role, CopyViews* views,
+                CommitPipeline* pipeline, Checkpointer* checkpointer, ConsumerTable* positions);
+
+  // Call it before the first checkpoint. Stop() must follow before destruction.
+  void Start();
+  // Cancels backups and waits for them, then archives what is committed. A failure is logged; the
+  // entries stay in the log for the next opening. Call it while consumer positions can be written.
+  void Stop();
+  // Archives what was committed since Stop().
+  void ArchiveLastEntries();
+  // Its part of the store's background round.
+  absl::Status RunBackgroundWork();
+
+  absl::StatusOr<BackupInfo> Create(const std::string& directory,
+                                    const CreateBackupOptions& options) override;
+  absl::StatusOr<BackupInfo> Create(storage::FileSystem* directory,
+                                    const CreateBackupOptions& options) override;
+  absl::Status ArchiveNow() override;
+  void SetArchiveFileSystem(storage::FileSystem* directory) override;
+  void NoteVerification(const std::string& error) override;
+  absl::Status CheckOwnsDirectory(const std::string& directory) const override;
+  BackupStatus Status() const override;
+
+ private:
+  bool is_archiving() const { return !source_.root()->options().archive_directory.empty(); }
+  absl::StatusOr<BackupInfo> RunBackup(const std::string& path, storage::FileSystem* directory,
+                                       const CreateBackupOptions& options);
+  void NoteResult(const absl::StatusOr<BackupInfo>& written, const absl::Status& result);
+  void RemoveBackupHolds();
+  // Opened for each use, so that a directory that is mounted again is found.
+  absl::StatusOr<std::shared_ptr<storage::FileSystem>> OpenArchive();
+  absl::Status Archive() ABSL_EXCLUSIVE_LOCKS_REQUIRED(archive_mutex_);
+  void RunArchiveRound();
+  // Writes a backup if the directory has some, but the archive continues none of them.
+  absl::Status EnsureStartingPoint();
+
+  backup::BackupSource source_;
+  backup::LogArchiver archiver_;
+  storage::CancellationSource closing_;
+  std::atomic<storage::FileSystem*> archive_file_system_{nullptr};
+  storage::Mutex archive_mutex_{storage::MutexRank::kLifecycle};
+
+  storage::Mutex mutex_{storage::MutexRank::kSnapshot};
+  storage::CondVar changed_;
+  int running_ ABSL_GUARDED_BY(mutex_) = 0;
+  absl::Duration archive_at_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration check_start_at_ ABSL_GUARDED_BY(mutex_) = absl::InfiniteDuration();
+  std::thread thread_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_BACKUP_BACKUP_SERVICE_H_

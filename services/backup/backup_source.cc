@@ -1,0 +1,81 @@
+#include "services/backup/backup_source.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/backup/backup_format.h"
+#include "services/backup/directory_session.h"
+#include "services/scan/copy_walk.h"
+#include "storage/log.h"
+#include "storage/posix_file_system.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/format/store_file.h"
+
+namespace repotxn::txn::backup {
+namespace {
+
+std::string BackupStatusKey() { return absl::StrCat(kLocalBackupPrefix, "status"); }
+
+}  // namespace
+
+absl::StatusOr<BackupSource::Identity> BackupSource::ReadIdentity() const {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           storage::ReadFile(*root_->file_system(), layout::StoreFile()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto ids, ParseStoreFile(content));
+  // A cluster's incarnation is its store id, also when a node's directory is opened alone.
+  Identity identity{ids.first, role_->is_only_copy() ? ids.second : ids.first};
+  const auto family = state_->metadata()->Get(kFamilyKey);
+  if (absl::IsNotFound(family.status())) return identity;
+  REPOTXN_RETURN_IF_ERROR(family.status());
+  REPOTXN_ASSIGN_OR_RETURN(identity.family, StoreId::FromBytes(*family));
+  return identity;
+}
+
+absl::StatusOr<std::unique_ptr<storage::FileSystem>> BackupSource::OpenDirectory(
+    const std::string& path) const {
+  if (path.empty()) return absl::InvalidArgumentError("the path of the backup directory is empty");
+  const auto store = root_->file_system()->AbsolutePath(storage::StorePath());
+  if (store.ok() && IsHostPathWithin(path, *store)) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("backup directory ", path, " is inside the store; choose one outside it"));
+  }
+  REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(path));
+  return OpenBackupDirectory(path);
+}
+
+wal::Lsn BackupSource::NewestStarted() const {
+  return std::max({state_->committed_lsn(), pipeline_->queue()->durable_lsn(), role_->LogHead()});
+}
+
+absl::Status BackupSource::LoadStatus() {
+  const auto stored = state_->metadata()->Get(BackupStatusKey());
+  if (absl::IsNotFound(stored.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(stored.status());
+  const storage::MutexLock lock(&status_mutex_);
+  REPOTXN_ASSIGN_OR_RETURN(status_, DecodeBackupStatus(*stored));
+  return absl::OkStatus();
+}
+
+BackupStatus BackupSource::status() const {
+  const storage::MutexLock lock(&status_mutex_);
+  return status_;
+}
+
+void BackupSource::UpdateStatus(absl::FunctionRef<void(BackupStatus&)> update) {
+  const storage::MutexLock lock(&status_mutex_);
+  update(status_);
+}
+
+void BackupSource::SaveStatus(storage::MetadataSync sync) {
+  const storage::MutexLock lock(&save_mutex_);
+  storage::MetadataBatch batch;
+  batch.Put(BackupStatusKey(), EncodeBackupStatus(status()));
+  if (const absl::Status saved = state_->metadata()->Write(batch, sync); !saved.ok()) {
+    storage::LogWarning(absl::StrCat("cannot save the status of backups: ", saved.message()));
+  }
+}
+
+}  // namespace repotxn::txn::backup

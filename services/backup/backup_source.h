@@ -1,0 +1,82 @@
+// The open store that backups and the archive are taken from, and what it remembers about them.
+// Thread-safe. The arguments of the constructor must outlive it.
+#ifndef REPOTXN_TXN_BACKUP_BACKUP_SOURCE_H_
+#define REPOTXN_TXN_BACKUP_BACKUP_SOURCE_H_
+
+#include <array>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "services/backup.h"
+#include "storage/base/sync.h"
+#include "txn/apply/copy_view.h"
+#include "txn/commit/commit_pipeline.h"
+#include "txn/retention/checkpointer.h"
+#include "txn/retention/consumer_table.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/node_role.h"
+#include "txn/state/store_root.h"
+
+namespace repotxn::txn::backup {
+
+// In a restored store, the id of the first store that it descends from.
+inline constexpr absl::string_view kFamilyKey = "m/backup-family";
+
+// The files in meta/ in which a server notes its retention times for offline commands. A backup
+// holds each as a row with this prefix, which no copied row has.
+inline constexpr absl::string_view kRetentionRowPrefix = "m/backups/retention/";
+inline constexpr std::array<absl::string_view, 3> kRetentionFileNames = {
+    "OUTCOME_RETENTION", "REF_HISTORY_OBJECTS", "UNREACHABLE_GRACE"};
+
+class BackupSource {
+ public:
+  struct Identity {
+    StoreId family, incarnation;
+  };
+
+  BackupSource(StoreRoot* root, CommittedState* state, NodeRole* role, CopyViews* views,
+               CommitPipeline* pipeline, Checkpointer* checkpointer, ConsumerTable* positions)
+      : root_(root),
+        state_(state),
+        role_(role),
+        views_(views),
+        pipeline_(pipeline),
+        checkpointer_(checkpointer),
+        positions_(positions) {}
+
+  absl::StatusOr<Identity> ReadIdentity() const;
+  // Creates the directory if it is missing. kInvalidArgument if it is inside the store.
+  absl::StatusOr<std::unique_ptr<storage::FileSystem>> OpenDirectory(const std::string& path) const;
+  // No later entry has touched a repository so far. It may not be visible yet.
+  wal::Lsn NewestStarted() const;
+
+  absl::Status LoadStatus();
+  BackupStatus status() const ABSL_LOCKS_EXCLUDED(status_mutex_);
+  void UpdateStatus(absl::FunctionRef<void(BackupStatus&)> update)
+      ABSL_LOCKS_EXCLUDED(status_mutex_);
+  // Logs a failure: nothing relies on the stored status.
+  void SaveStatus(storage::MetadataSync sync);
+
+  StoreRoot* root() const { return root_; }
+  CommittedState* state() const { return state_; }
+  CopyViews* views() const { return views_; }
+  wal::Replicator* log() const { return pipeline_->log(); }
+  Checkpointer* checkpointer() const { return checkpointer_; }
+  ConsumerTable* positions() const { return positions_; }
+
+ private:
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  NodeRole* const role_;
+  CopyViews* const views_;
+  CommitPipeline* const pipeline_;
+  Checkpointer* const checkpointer_;
+  ConsumerTable* const positions_;
+  storage::Mutex save_mutex_{storage::MutexRank::kRegistry};
+  mutable storage::Mutex status_mutex_{storage::MutexRank::kLeaf};
+  BackupStatus status_ ABSL_GUARDED_BY(status_mutex_);
+};
+
+}  // namespace repotxn::txn::backup
+
+#endif  // REPOTXN_TXN_BACKUP_BACKUP_SOURCE_H_

@@ -1,0 +1,460 @@
+#include "services/backup/backup_writer.h"
+
+#include <algorithm>
+#include <atomic>
+#include <future>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "objects/format/checksum.h"
+#include "refs/ref_storage.h"
+#include "services/backup/data_files.h"
+#include "services/backup/directory_index.h"
+#include "services/backup/entry_stream.h"
+#include "services/scan/copy_walk.h"
+#include "services/scan/scrub_records.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/retention/log_holds.h"
+
+namespace repotxn::txn::backup {
+namespace {
+
+constexpr int kPassesMax = 8;
+// Other files of this size are recognized by size and time, like packs.
+constexpr int64_t kBulkFileBytesMin = 16 << 20;
+// Git's checksum is slower than copying, so from this size on another thread computes it.
+constexpr int64_t kParallelCheckBytesMin = 1 << 20;
+// A data file of which less than this share is still needed is replaced, so that it can be freed.
+constexpr int64_t kUsedShareDivisor = 4;
+constexpr int64_t kReplacedFileBytesMin = 1 << 20;
+constexpr absl::Duration kPublicationPoll = absl::Milliseconds(50);
+constexpr int kPublicationPollsMax = 1200;
+
+// The hash that ends the file, if it is a pack or one of its indexes.
+std::optional<ObjectFormat> PackFileFormat(const storage::StorePath& path) {
+  absl::string_view name = path.Name();
+  if (!absl::ConsumePrefix(&name, "pack-") ||
+      !absl::EndsWith(path.Parent().text(), ".git/objects/pack")) {
+    return std::nullopt;
+  }
+  for (const absl::string_view suffix : {".pack", ".idx", ".rev"}) {
+    if (!absl::ConsumeSuffix(&name, suffix)) continue;
+    if (name.size() == 40) return ObjectFormat::kSha1;
+    if (name.size() == 64) return ObjectFormat::kSha256;
+  }
+  return std::nullopt;
+}
+
+// Checks the hash at the end of one of Git's files.
+class TrailerCheck {
+ public:
+  TrailerCheck(ObjectFormat format, int64_t size)
+      : checksum_(format),
+        content_left_(std::max<int64_t>(0, size - (format == ObjectFormat::kSha1 ? 20 : 32))) {}
+
+  void Add(absl::string_view piece) {
+    const absl::string_view content = piece.substr(0, static_cast<size_t>(content_left_));
+    checksum_.Add(content);
+    content_left_ -= std::ssize(content);
+    absl::StrAppend(&trailer_, piece.substr(content.size()));
+  }
+  absl::StatusOr<bool> IsIntact() const {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string digest, checksum_.Digest());
+    return digest == trailer_;
+  }
+
+ private:
+  objects::Checksum checksum_;
+  int64_t content_left_;
+  std::string trailer_;
+};
+
+// Looks up the bulk files of the previous backup, in the order in which they were written.
+class PreviousBulkFiles {
+ public:
+  void Open(storage::FileSystem* directory, const Descriptor& previous) {
+    in_ = DataReader::OpenStream(directory, previous.bulk);
+    item_ = {};
+  }
+
+  const Item* Find(const storage::StorePath& path) {
+    while (in_ != nullptr && IsVisitedBefore(item_.file.path, path)) {
+      // Whatever cannot be looked up is copied again.
+      if (in_->AtEnd().value_or(true) || !Advance().ok()) in_.reset();
+    }
+    return item_.file.path == path ? &item_ : nullptr;
+  }
+
+ private:
+  absl::Status Advance() {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string record, in_->ReadRecord());
+    REPOTXN_ASSIGN_OR_RETURN(item_, DecodeItem(record));
+    return absl::OkStatus();
+  }
+
+  std::unique_ptr<PieceReader> in_;
+  Item item_;
+};
+
+// One attempt: a checkpoint, the rows, the files, and the entries since the checkpoint.
+class BackupPass {
+ public:
+  BackupPass(BackupSource* source, DirectorySession* session, ProgressMeter* meter)
+      : source_(source),
+        store_(source->root()->file_system()),
+        session_(session),
+        meter_(meter),
+        data_(session),
+        files_(&data_),
+        bulk_(&data_) {}
+
+  void ShareWith(const Descriptor& previous, std::map<FileId, DataFileUse> files) {
+    expected_bytes_ = previous.info.bytes;
+    previous_.Open(session_->file_system(), previous);
+    if (const absl::Status read = data_.ShareWith(previous, std::move(files)); !read.ok()) {
+      storage::LogWarning(absl::StrCat("cannot read the previous backup: ", read.message()));
+    }
+  }
+
+  // The data is durable on return. It is a usable backup only if obstacle() is OK.
+  absl::StatusOr<Descriptor> Run() {
+    SnapshotRegistry* const registry = source_->state()->registry();
+    const wal::Lsn pinned = registry->EnterDirectory();
+    const auto unpin = absl::MakeCleanup([&] { registry->LeaveDirectory(pinned); });
+    REPOTXN_RETURN_IF_ERROR(meter_->Begin("taking a checkpoint"));
+    // A store in trouble needs a backup most. As in recovery, the last checkpoint will do.
+    const absl::Status checkpointed = source_->checkpointer()->Checkpoint();
+    WarnOnFailure("the backup starts from an earlier checkpoint", checkpointed);
+    result_.base = source_->checkpointer()->AppliedPosition();
+    REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the store", expected_bytes_));
+    REPOTXN_RETURN_IF_ERROR(CopyRows());
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> damaged, CopyFiles());
+    REPOTXN_ASSIGN_OR_RETURN(result_.files, files_.Finish());
+    REPOTXN_ASSIGN_OR_RETURN(result_.bulk, bulk_.Finish());
+    REPOTXN_ASSIGN_OR_RETURN(const auto missing, FindMissingDirectories());
+    damaged.insert(damaged.end(), missing.begin(), missing.end());
+    REPOTXN_RETURN_IF_ERROR(ChooseEnd());
+    REPOTXN_RETURN_IF_ERROR(NoteDamagedRepository(std::move(damaged)));
+    REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the log"));
+    REPOTXN_ASSIGN_OR_RETURN(
+        result_.log, data_.AddExtent(0, [this](FrameWriter* out) { return CopyEntries(out); }));
+    if (!obstacle_.ok()) REPOTXN_RETURN_IF_ERROR(checkpointed);  // Another pass would meet it too.
+    REPOTXN_RETURN_IF_ERROR(meter_->Begin("syncing"));
+    REPOTXN_ASSIGN_OR_RETURN(result_.data, data_.Publish());
+    result_.info.bytes_written = data_.bytes_written();
+    return std::move(result_);
+  }
+
+  // Why the entries since the checkpoint cannot be replayed. The next checkpoint covers them.
+  const absl::Status& obstacle() const { return obstacle_; }
+
+ private:
+  absl::Status Count(int64_t bytes) {
+    result_.info.bytes += bytes;
+    return meter_->Add(bytes);
+  }
+
+  absl::Status CopyRows() {
+    StreamWriter rows(&data_);
+    const auto add = [&](absl::string_view key, absl::string_view value) {
+      REPOTXN_RETURN_IF_ERROR(rows.AppendRecord(key));
+      REPOTXN_RETURN_IF_ERROR(rows.AppendRecord(value));
+      return Count(std::ssize(key) + std::ssize(value));
+    };
+    REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*source_->state()->metadata(), "", add));
+    for (const absl::string_view name : kRetentionFileNames) {
+      const auto text = storage::ReadFile(*store_, layout::Metadata() / name);
+      if (absl::IsNotFound(text.status())) continue;
+      // An empty file stands for the longest time, as an unreadable one does.
+      REPOTXN_RETURN_IF_ERROR(add(absl::StrCat(kRetentionRowPrefix, name), text.value_or("")));
+    }
+    REPOTXN_ASSIGN_OR_RETURN(result_.rows, rows.Finish());
+    return absl::OkStatus();
+  }
+
+  // Returns the repositories of which a file that holds refs is known to be missing or damaged.
+  absl::StatusOr<std::vector<RepositoryId>> CopyFiles() {
+    const std::shared_ptr<CopyView> view = source_->views()->Open();
+    std::set<RepositoryId> linked;
+    const auto copy = [&](const CopiedItem& item, absl::Time modified) {
+      const RepositoryFile file = SplitRepositoryFile(item.path);
+      if (refs::SuggestsLinkedFiles(file.name, item.kind)) linked.insert(file.id);
+      return CopyItem(*view, item, modified, refs::MayBeRefStorage(file.name));
+    };
+    REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*view, layout::Repositories(), copy));
+    CommittedState* const state = source_->state();
+    std::vector<RepositoryId> damaged;
+    for (const RepositoryId& id : linked) {
+      REPOTXN_RETURN_IF_ERROR(meter_->Add(0));
+      const wal::Lsn at = state->registry()->Enter();
+      const auto row = state->RowOf(id, at);
+      state->registry()->Leave(at);
+      REPOTXN_RETURN_IF_ERROR(row.status());
+      if (!row->has_value()) continue;
+      const absl::Status checked = view->CheckLinkedFiles(id, (*row)->format);
+      if (!absl::IsDataLoss(checked) && !HasVanished(checked)) REPOTXN_RETURN_IF_ERROR(checked);
+      if (!checked.ok()) damaged.push_back(id);
+    }
+    return damaged;
+  }
+
+  absl::Status CopyItem(CopyView& view, const CopiedItem& found, absl::Time modified,
+                        bool holds_refs) {
+    Item item{found, 0, {}, false};
+    if (found.kind != storage::FileKind::kRegular) {
+      item.file.size = 0;
+      REPOTXN_RETURN_IF_ERROR(files_.AppendRecord(EncodeItem(item)));
+      return Count(0);
+    }
+    const std::optional<ObjectFormat> format = PackFileFormat(found.path);
+    // Refs are shared only by their content. A large packed-refs changes little at a time, and a
+    // damaged table may be put right without a new size or time.
+    const bool is_bulk = format || (found.size >= kBulkFileBytesMin && !holds_refs);
+    // The age of an object decides when it may be pruned.
+    if (is_bulk || absl::StrContains(found.path.text(), ".git/objects/")) {
+      item.modified_ns = absl::ToUnixNanos(modified);
+    }
+    if (is_bulk && ShareBulkFile(&item)) {
+      ++result_.info.files;
+      REPOTXN_RETURN_IF_ERROR(bulk_.AppendRecord(EncodeItem(item)));
+      return Count(found.size);
+    }
+    const auto file = view.OpenForRead(found.path);
+    if (HasVanished(file.status())) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(file.status());
+    // The name may belong to another file by now. A file is replaced, never changed in place.
+    REPOTXN_ASSIGN_OR_RETURN(item.file.size, (*file)->Size());
+    ++result_.info.files;
+    if (is_bulk) return CopyBulkFile(**file, format, std::move(item));
+    REPOTXN_RETURN_IF_ERROR(files_.AppendRecord(EncodeItem(item)));
+    return ReadPieces(**file, item.file.size, [this](absl::string_view piece) {
+      REPOTXN_RETURN_IF_ERROR(files_.Append(piece));
+      return Count(std::ssize(piece));
+    });
+  }
+
+  bool ShareBulkFile(Item* item) {
+    const Item* const old = previous_.Find(item->file.path);
+    if (old == nullptr || old->is_damaged || old->file.size != item->file.size ||
+        old->modified_ns != item->modified_ns || !data_.Share(old->extent)) {
+      return false;
+    }
+    item->extent = old->extent;
+    return true;
+  }
+
+  absl::Status CopyBulkFile(const storage::ReadableFile& file, std::optional<ObjectFormat> format,
+                            Item item) {
+    const int64_t size = item.file.size;
+    TrailerCheck check(format.value_or(ObjectFormat::kSha1), size);
+    std::atomic<bool> is_abandoned{false};
+    std::future<absl::Status> checked;
+    if (format && size >= kParallelCheckBytesMin) {
+      checked = std::async(std::launch::async, [&] {
+        return ReadPieces(file, size, [&](absl::string_view piece) {
+          check.Add(piece);
+          return is_abandoned.load() ? absl::CancelledError("cancelled") : absl::OkStatus();
+        });
+      });
+    }
+    const absl::StatusOr<Extent> extent = data_.AddExtent(size, [&](FrameWriter* out) {
+      return ReadPieces(file, size, [&](absl::string_view piece) {
+        if (format && !checked.valid()) check.Add(piece);
+        REPOTXN_RETURN_IF_ERROR(out->Append(piece));
+        return Count(std::ssize(piece));
+      });
+    });
+    is_abandoned.store(!extent.ok());
+    absl::Status status = extent.status();
+    if (checked.valid()) status.Update(checked.get());
+    REPOTXN_RETURN_IF_ERROR(status);
+    item.extent = *extent;
+    if (format) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_intact, check.IsIntact());
+      item.is_damaged = !is_intact;
+    }
+    if (item.is_damaged && result_.info.damaged_source.empty()) {
+      result_.info.damaged_source = item.file.path.text();
+    }
+    return bulk_.AppendRecord(EncodeItem(item));
+  }
+
+  absl::StatusOr<std::vector<RepositoryId>> FindMissingDirectories() {
+    std::vector<RepositoryId> missing;
+    const auto check = [&](absl::string_view key, absl::string_view) {
+      REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(key.substr(2)));
+      absl::Status found = store_->Stat(layout::RepositoryDirectory(id)).status();
+      if (!HasVanished(found)) return found;
+      missing.push_back(id);
+      return absl::OkStatus();
+    };
+    REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*source_->state()->metadata(), "r/", check));
+    return missing;
+  }
+
+  // A purge that has moved a directory is visible after ChooseEnd().
+  absl::Status NoteDamagedRepository(std::vector<RepositoryId> damaged) {
+    CommittedState* const state = source_->state();
+    // The copy cannot tell that a file is missing or that a ref is wrong, but the scrubber can.
+    REPOTXN_ASSIGN_OR_RETURN(const auto scrubbed, ScrubRecords(state->metadata()).LoadDamage());
+    for (const auto& [id, files] : scrubbed) damaged.push_back(id);
+    const wal::Lsn at = state->registry()->Enter();
+    const auto leave = absl::MakeCleanup([&] { state->registry()->Leave(at); });
+    for (const RepositoryId& id : damaged) {
+      if (!result_.info.damaged_source.empty()) break;
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, state->RowOf(id, at));
+      if (row) result_.info.damaged_source = layout::RepositoryDirectory(id).text();
+    }
+    return absl::OkStatus();
+  }
+
+  // An entry links packs and moves directories before it becomes visible, so the copy may have seen
+  // the work of every entry that is durable now.
+  absl::Status ChooseEnd() {
+    const wal::Lsn started = source_->NewestStarted();
+    Publisher* const publisher = source_->state()->publisher();
+    const std::atomic<bool> never{false};
+    for (int timeouts = 0; publisher->committed_lsn() < started;) {
+      REPOTXN_RETURN_IF_ERROR(meter_->Add(0));
+      const Publisher::Wake wake = publisher->AwaitChange(started, kPublicationPoll, never);
+      if (wake == Publisher::Wake::kTimedOut) ++timeouts;
+      if (wake == Publisher::Wake::kFailed || timeouts == kPublicationPollsMax) {
+        return absl::UnavailableError("the store has stopped applying its log");
+      }
+    }
+    result_.end = publisher->committed_position();
+    result_.info.lsn = result_.end.lsn;
+    result_.info.time = source_->root()->clock()->Now();
+    result_.format_level = source_->root()->format_level();
+    return absl::OkStatus();
+  }
+
+  absl::Status CopyEntries(FrameWriter* out) {
+    if (result_.base == result_.end) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto cursor, source_->log()->Follow(result_.base.lsn.Next()));
+    for (wal::Lsn lsn = result_.base.lsn; lsn < result_.end.lsn; lsn = lsn.Next()) {
+      REPOTXN_ASSIGN_OR_RETURN(const wal::DecodedEntry entry, cursor->Next());
+      absl::Status written =
+          AdoptsDirectory(entry.manifest)
+              ? absl::AbortedError("repositories are being adopted; try again afterwards")
+              : WriteEntry(store_, entry, [&](absl::string_view piece) {
+                  REPOTXN_RETURN_IF_ERROR(out->Append(piece));
+                  return Count(std::ssize(piece));
+                });
+      if (written.ok()) continue;
+      if (!absl::IsAborted(written) && !absl::IsDataLoss(written)) return written;
+      obstacle_ = written;
+      break;
+    }
+    return absl::OkStatus();
+  }
+
+  BackupSource* const source_;
+  storage::FileSystem* const store_;
+  DirectorySession* const session_;
+  ProgressMeter* const meter_;
+  DataWriter data_;
+  StreamWriter files_, bulk_;
+  PreviousBulkFiles previous_;
+  int64_t expected_bytes_ = 0;
+  Descriptor result_;
+  absl::Status obstacle_;
+};
+
+std::map<FileId, DataFileUse> ShareableFiles(const DirectoryIndex& index,
+                                             const Descriptor& previous) {
+  std::map<FileId, DataFileUse> files = previous.data;
+  std::erase_if(files, [&index](const auto& file) {
+    const DataFileUse& use = file.second;
+    return (use.size >= kReplacedFileBytesMin && use.used < use.size / kUsedShareDivisor) ||
+           !index.ProblemOfData(file.first, use.size, DirectoryIndex::Marked::kAvoid).empty();
+  });
+  return files;
+}
+
+absl::StatusOr<Descriptor> RunPasses(BackupSource* source, DirectorySession* session,
+                                     const DirectoryIndex& index,
+                                     const CreateBackupOptions& options) {
+  ProgressMeter meter(options.control);
+  std::optional<Descriptor> attempt;
+  for (int passes = 1;; ++passes) {
+    BackupPass pass(source, session, &meter);
+    if (attempt) {
+      pass.ShareWith(*attempt, attempt->data);
+    } else if (!options.full && !index.backups().empty()) {
+      pass.ShareWith(index.backups().back(), ShareableFiles(index, index.backups().back()));
+    }
+    REPOTXN_ASSIGN_OR_RETURN(Descriptor result, pass.Run());
+    if (attempt) result.info.bytes_written += attempt->info.bytes_written;
+    if (pass.obstacle().ok()) return result;
+    if (passes == kPassesMax) return pass.obstacle();
+    attempt = std::move(result);
+  }
+}
+
+absl::Status HoldLog(BackupSource* source, const std::string& name) {
+  while (true) {
+    const wal::LogPosition position = source->checkpointer()->AppliedPosition();
+    absl::Status held = source->positions()->Create(name, position, /*large_files=*/false);
+    // Otherwise a checkpoint has just passed the position.
+    if (!absl::IsOutOfRange(held) || source->checkpointer()->AppliedPosition() == position) {
+      return held;
+    }
+  }
+}
+
+absl::Status WriteDescriptor(DirectorySession* session, const Descriptor& descriptor) {
+  const std::string content = EncodeDescriptor(descriptor);
+  const FileId id = NewFileId();
+  // Its name is no file id, so its checksum has no seed.
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, session->CreateFile(id, /*seed=*/0));
+  REPOTXN_RETURN_IF_ERROR(file->AppendFrame(content).status());
+  REPOTXN_RETURN_IF_ERROR(file->Close());
+  REPOTXN_RETURN_IF_ERROR(session->Publish({{id, DescriptorPath(descriptor.info.id)}}));
+  storage::FileSystem& fs = *session->file_system();
+  absl::Status noted = storage::MakeDirectories(fs, CompletedDirectory());
+  noted.Update(storage::WriteFile(fs, CompletedDirectory() / descriptor.info.id, ""));
+  WarnOnFailure("the backup is complete, but cannot be noted in completed/", noted);
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, storage::FileSystem* directory,
+                                       const CreateBackupOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(const BackupSource::Identity identity, source->ReadIdentity());
+  REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, identity.family));
+  REPOTXN_ASSIGN_OR_RETURN(const auto session,
+                           DirectorySession::Begin(directory, DirectorySession::Purpose::kBackup));
+  REPOTXN_ASSIGN_OR_RETURN(const auto index,
+                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kBackups));
+
+  const std::string hold = absl::StrCat(kBackupHoldPrefix, FileIdText(NewFileId()));
+  REPOTXN_RETURN_IF_ERROR(HoldLog(source, hold));
+  const auto release = absl::MakeCleanup([&] {
+    WarnOnFailure("the log is kept until the next backup or restart",
+                  source->positions()->Remove(hold));
+  });
+  REPOTXN_ASSIGN_OR_RETURN(Descriptor descriptor, RunPasses(source, session.get(), index, options));
+
+  descriptor.family = identity.family;
+  descriptor.sequence = index.backups().empty() ? 1 : index.backups().back().sequence + 1;
+  descriptor.info.incarnation = identity.incarnation;
+  descriptor.info.id = MakeBackupId(descriptor.info.time, static_cast<uint32_t>(NewFileId() >> 32));
+  descriptor.info.bytes_written += std::ssize(EncodeDescriptor(descriptor));
+  descriptor.info.bytes_written += static_cast<int64_t>(kFrameHeaderBytes);
+  REPOTXN_RETURN_IF_ERROR(WriteDescriptor(session.get(), descriptor));
+  return descriptor.info;
+}
+
+}  // namespace repotxn::txn::backup

@@ -1,0 +1,102 @@
+// What a backup directory holds, and which LSNs can be restored from it.
+// Thread-compatible. The file system must outlive the index.
+#ifndef REPOTXN_TXN_BACKUP_DIRECTORY_INDEX_H_
+#define REPOTXN_TXN_BACKUP_DIRECTORY_INDEX_H_
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "services/backup.h"
+#include "services/backup/backup_format.h"
+#include "storage/file_system.h"
+
+namespace repotxn::txn::backup {
+
+struct SegmentFile {
+  storage::StorePath path;
+  SegmentName name;
+  Segment segment;      // Valid if `problem` is empty.
+  std::string problem;  // Begins with the path.
+
+  bool has_entries() const { return problem.empty() && segment.gap == GapReason::kNone; }
+};
+
+// Reads the end of a segment. A failure is reported in `problem`.
+absl::StatusOr<SegmentFile> LoadSegmentFile(storage::FileSystem* fs, const StoreId& incarnation,
+                                            const SegmentName& name);
+absl::StatusOr<std::vector<SegmentMark>> ReadSegmentMarks(storage::FileSystem* fs,
+                                                          const SegmentFile& file);
+
+// The archive that follows a backup without a gap.
+struct Route {
+  const Descriptor* backup = nullptr;
+  std::vector<const SegmentFile*> segments;  // They may overlap.
+  wal::LogPosition end;
+  absl::Time end_time;
+};
+
+// Why a route ends although the directory knows of later entries.
+struct Obstacle {
+  ArchiveGap gap;
+  bool is_damage = false;  // A file that was written is missing or unreadable.
+  bool has_file = false;
+};
+
+class DirectoryIndex {
+ public:
+  enum class Scope : uint8_t { kBackups, kAll };
+  // Whether files that verification has marked as damaged may be used as a last resort.
+  enum class Marked : uint8_t { kAvoid, kTry };
+
+  // A file that cannot be read is recorded as such, and is no error.
+  static absl::StatusOr<DirectoryIndex> Load(storage::FileSystem* fs, Scope scope);
+
+  // Oldest first.
+  const std::vector<Descriptor>& backups() const { return backups_; }
+  // The problems of unreadable descriptors, by backup id.
+  const std::map<std::string, std::string>& unreadable() const { return unreadable_; }
+  // By first LSN.
+  const std::map<StoreId, std::vector<SegmentFile>>& archive() const { return archive_; }
+  const std::map<FileId, std::string>& marks() const { return marks_; }
+  void set_marks(std::map<FileId, std::string> marks) { marks_ = std::move(marks); }
+  bool has_several_families() const;
+
+  // Empty, or what is wrong, beginning with the name of the file.
+  std::string ProblemOfData(FileId id, int64_t size, Marked marked) const;
+  std::string ProblemOf(const Descriptor& backup, Marked marked) const;
+  BackupInfo InfoOf(const Descriptor& backup) const;
+
+  Route Follow(const Descriptor& backup, Marked marked) const;
+  // Whether the route has that entry, and not another one with its LSN.
+  bool Reaches(const Route& route, const wal::LogPosition& position) const;
+  std::optional<Obstacle> ObstacleAfter(const Route& route) const;
+  // The routes from complete backups, leaving out those that lie within another.
+  std::vector<Route> Routes() const;
+  BackupListing List() const;
+
+ private:
+  explicit DirectoryIndex(storage::FileSystem* fs) : fs_(fs) {}
+  absl::Status LoadBackup(const std::string& id);
+  absl::Status LoadHistory(const StoreId& incarnation);
+  const std::vector<SegmentFile>& SegmentsOf(const StoreId& incarnation) const;
+  std::string ProblemOfSegment(const SegmentFile& file) const;
+  std::string MarkOf(FileId id, const storage::StorePath& path) const;
+  bool Continues(const SegmentFile& file, const wal::LogPosition& position) const;
+
+  storage::FileSystem* fs_;
+  std::vector<Descriptor> backups_;
+  std::map<std::string, std::string> unreadable_;
+  std::map<FileId, absl::StatusOr<int64_t>> data_sizes_;
+  std::map<StoreId, std::vector<SegmentFile>> archive_;
+  std::map<FileId, std::string> marks_;  // The text is empty if it is not known.
+};
+
+// Such as "entries 5 to 9 are not in the archive: ...".
+std::string DescribeGap(const ArchiveGap& gap);
+
+}  // namespace repotxn::txn::backup
+
+#endif  // REPOTXN_TXN_BACKUP_DIRECTORY_INDEX_H_

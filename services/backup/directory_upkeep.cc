@@ -1,0 +1,410 @@
+// Lists, verifies and prunes a backup directory.
+#include <algorithm>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "services/backup.h"
+#include "services/backup/directory_index.h"
+#include "services/backup/directory_session.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn {
+namespace backup {
+namespace {
+
+using Marked = DirectoryIndex::Marked;
+
+// Returns what is wrong with the file, or "".
+absl::StatusOr<std::string> CheckAllFrames(storage::FileSystem* fs, const storage::StorePath& path,
+                                           FileId id, ProgressMeter* meter, int64_t* bytes) {
+  const auto reader = FrameReader::Open(fs, path, id);
+  if (!reader.ok()) return std::string(reader.status().message());
+  std::string buffer;
+  for (Extent left{id, 0, (*reader)->size()}; left.bytes > 0;) {
+    const auto frame = (*reader)->ReadFrame(&left, &buffer);
+    if (!frame.ok()) return std::string(frame.status().message());
+    *bytes += std::ssize(buffer);
+    REPOTXN_RETURN_IF_ERROR(meter->Add(std::ssize(buffer)));
+  }
+  return std::string();
+}
+
+// Makes damaged/ hold exactly `marks`.
+absl::Status StoreMarks(storage::FileSystem* fs, const std::map<FileId, std::string>& old,
+                        const std::map<FileId, std::string>& marks) {
+  if (old.empty() && marks.empty()) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs, DamagedDirectory()));
+  for (const auto& [id, problem] : marks) {
+    if (old.contains(id)) continue;
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs, DamagedDirectory() / FileIdText(id), ""));
+  }
+  for (const auto& [id, problem] : old) {
+    if (marks.contains(id)) continue;
+    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs, DamagedDirectory() / FileIdText(id)));
+  }
+  REPOTXN_RETURN_IF_ERROR(fs->SyncDirectory(DamagedDirectory()));
+  return fs->SyncDirectory(storage::StorePath());
+}
+
+class DirectoryVerifier {
+ public:
+  DirectoryVerifier(storage::FileSystem* fs, DirectoryIndex index, const BackupControl& control)
+      : fs_(fs), index_(std::move(index)), meter_(control) {}
+
+  absl::StatusOr<BackupVerifyReport> Run() {
+    for (const auto& [id, problem] : index_.unreadable()) {
+      AddFinding(DescriptorPath(id), problem).backups.push_back(id);
+    }
+    report_.files = std::ssize(index_.backups()) + std::ssize(index_.unreadable());
+    REPOTXN_RETURN_IF_ERROR(CheckData());
+    REPOTXN_RETURN_IF_ERROR(CheckArchive());
+    const absl::Status stored = StoreMarks(fs_, index_.marks(), marks_);
+    index_.set_marks(marks_);
+    FindMissingSegments();
+    report_.listing = index_.List();
+    if (!stored.ok()) {
+      report_.listing.problems.push_back(
+          absl::StrCat("damaged/: cannot record the result, so make the next backup a full one: ",
+                       stored.message()));
+    }
+    return std::move(report_);
+  }
+
+ private:
+  BackupFinding& AddFinding(const storage::StorePath& path, absl::string_view problem) {
+    BackupFinding& finding = report_.findings.emplace_back();
+    finding.file = path.text();
+    finding.problem = std::string(absl::StripPrefix(problem, path.text() + ": "));
+    return finding;
+  }
+
+  // `problem` is what is known without reading the file. Returns null if it is intact.
+  absl::StatusOr<BackupFinding*> CheckFile(const storage::StorePath& path, FileId id,
+                                           std::string problem) {
+    ++report_.files;
+    if (problem.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(problem, CheckAllFrames(fs_, path, id, &meter_, &report_.bytes));
+      if (problem.empty()) return nullptr;
+      marks_[id] = problem;
+    } else if (index_.marks().contains(id)) {
+      marks_[id] = problem;
+    }
+    return &AddFinding(path, problem);
+  }
+
+  absl::Status CheckData() {
+    int64_t total = 0;
+    for (const Descriptor& backup : index_.backups()) {
+      for (const auto& [id, use] : backup.data) {
+        if (data_.emplace(id, use.size).second) total += use.size;
+      }
+    }
+    REPOTXN_RETURN_IF_ERROR(meter_.Begin("verifying backups", total));
+    for (const auto& [id, size] : data_) {
+      REPOTXN_ASSIGN_OR_RETURN(
+          BackupFinding* const finding,
+          CheckFile(DataPath(id), id, index_.ProblemOfData(id, size, Marked::kTry)));
+      if (finding == nullptr) continue;
+      for (const Descriptor& backup : index_.backups()) {
+        if (backup.data.contains(id)) finding->backups.push_back(backup.info.id);
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status CheckArchive() {
+    REPOTXN_RETURN_IF_ERROR(meter_.Begin("verifying the archive"));
+    for (const auto& [incarnation, files] : index_.archive()) {
+      for (const SegmentFile& file : files) {
+        REPOTXN_ASSIGN_OR_RETURN(BackupFinding* const finding,
+                                 CheckFile(file.path, file.name.id, file.problem));
+        if (finding == nullptr) continue;
+        finding->entries.push_back(
+            {incarnation, file.name.first, file.name.last, finding->problem});
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  void FindMissingSegments() {
+    for (const Route& route : index_.Routes()) {
+      const auto obstacle = index_.ObstacleAfter(route);
+      if (!obstacle || !obstacle->is_damage || obstacle->has_file) continue;
+      const ArchiveGap& gap = obstacle->gap;
+      const storage::StorePath pattern =
+          BucketPath(gap.incarnation, gap.first) / absl::StrCat("*-", gap.last.value(), "-*.log");
+      AddFinding(pattern, gap.reason).entries.push_back(gap);
+    }
+  }
+
+  storage::FileSystem* const fs_;
+  DirectoryIndex index_;
+  ProgressMeter meter_;
+  std::map<FileId, int64_t> data_;
+  std::map<FileId, std::string> marks_;
+  BackupVerifyReport report_;
+};
+
+// Removes descriptors first, durably, so that no remaining backup ever lacks a file.
+class DirectoryPruner {
+ public:
+  DirectoryPruner(DirectorySession* session, DirectoryIndex index,
+                  const PruneBackupsOptions& options)
+      : session_(session),
+        fs_(session->file_system()),
+        index_(std::move(index)),
+        options_(options),
+        meter_(options.control) {}
+
+  absl::StatusOr<PruneBackupsReport> Run() {
+    if (index_.has_several_families()) {
+      return absl::FailedPreconditionError(
+          "the directory holds backups of several stores; separate them before pruning");
+    }
+    ChooseBackups();
+    ChooseUnreadable();
+    for (const Descriptor* backup : relied_on_) {
+      if (!report_.removed.empty()) REPOTXN_RETURN_IF_ERROR(CheckIntact(*backup));
+    }
+    REPOTXN_RETURN_IF_ERROR(meter_.Begin("removing files"));
+    for (const BackupInfo& info : report_.removed) {
+      REPOTXN_RETURN_IF_ERROR(Remove(CompletedDirectory() / info.id));
+    }
+    REPOTXN_RETURN_IF_ERROR(Sync(CompletedDirectory()));
+    for (const BackupInfo& info : report_.removed) {
+      REPOTXN_RETURN_IF_ERROR(Remove(DescriptorPath(info.id)));
+    }
+    // Also if none was removed now: an earlier run may have died before this sync.
+    REPOTXN_RETURN_IF_ERROR(Sync(BackupsDirectory()));
+    // What an unreadable descriptor needs is unknown, and another copy may repair it. The same goes
+    // for a copy of the directory that has no descriptor yet.
+    if (!keeps_unreadable_ && !kept_.empty()) {
+      REPOTXN_RETURN_IF_ERROR(RemoveData());
+      REPOTXN_RETURN_IF_ERROR(RemoveArchive());
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto leftovers, session_->ListLeftovers());
+    for (const storage::StorePath& path : leftovers) REPOTXN_RETURN_IF_ERROR(Remove(path));
+    return std::move(report_);
+  }
+
+ private:
+  bool IsKeptByCount(int64_t newer_good) const {
+    if (!options_.keep_last && !options_.keep_since) return true;
+    return newer_good < options_.keep_last.value_or(1);
+  }
+
+  void ChooseBackups() {
+    // Of each incarnation, the good backup with the highest LSN. A follower that lags writes a
+    // later backup of an earlier state.
+    std::map<StoreId, const Descriptor*> newest;
+    std::set<StoreId> has_start;  // A backup from which `keep_since` is restored.
+    std::set<const Descriptor*> kept;
+    absl::Time oldest_kept = absl::InfiniteFuture();
+    for (auto it = index_.backups().rbegin(); it != index_.backups().rend(); ++it) {
+      const BackupInfo info = index_.InfoOf(*it);
+      const bool is_good = info.problem.empty() && info.damaged_source.empty();
+      bool is_kept = IsKeptByCount(std::ssize(good_));
+      if (options_.keep_since && info.time > *options_.keep_since) {
+        is_kept = true;
+      } else if (options_.keep_since && is_good && has_start.insert(info.incarnation).second) {
+        is_kept = is_kept || info.time == *options_.keep_since || StartsArchive(*it);
+      }
+      if (is_good) {
+        good_.push_back(&*it);
+        const Descriptor*& best = newest[info.incarnation];
+        if (best == nullptr || info.lsn > best->info.lsn) best = &*it;
+      }
+      if (!is_kept) continue;
+      kept.insert(&*it);
+      oldest_kept = std::min(oldest_kept, info.time);
+    }
+    // A store goes on archiving while a restored copy of it writes newer backups.
+    for (const auto& [incarnation, backup] : newest) {
+      if (incarnation != good_.front()->info.incarnation &&
+          !HasArchivedSince(incarnation, oldest_kept)) {
+        continue;
+      }
+      kept.insert(backup);
+      relied_on_.insert(backup);
+    }
+    if (!good_.empty()) relied_on_.insert(good_.front());
+    for (const Descriptor& backup : index_.backups()) {
+      if (kept.contains(&backup)) kept_.push_back(&backup);
+      (kept.contains(&backup) ? report_.kept : report_.removed).push_back(index_.InfoOf(backup));
+    }
+  }
+
+  bool HasArchivedSince(const StoreId& incarnation, absl::Time time) const {
+    const auto files = index_.archive().find(incarnation);
+    return files != index_.archive().end() &&
+           std::any_of(files->second.begin(), files->second.end(),
+                       [time](const SegmentFile& file) { return file.segment.written_at >= time; });
+  }
+
+  bool StartsArchive(const Descriptor& backup) const {
+    const Route route = index_.Follow(backup, Marked::kTry);
+    return !route.segments.empty() && route.end_time >= *options_.keep_since;
+  }
+
+  void ChooseUnreadable() {
+    for (const auto& [id, problem] : index_.unreadable()) {
+      BackupInfo info;
+      info.id = id;
+      info.problem = problem;
+      const int64_t newer_good = std::count_if(good_.begin(), good_.end(), [&](const auto* good) {
+        return HasEarlierId(info.id, good->info.id);
+      });
+      // The error may pass, and `keep_since` needs the last backup before that time too.
+      const auto is_later_start = [&](const Descriptor* good) {
+        return HasEarlierId(info.id, good->info.id) && good->info.time <= *options_.keep_since;
+      };
+      const bool is_kept =
+          IsKeptByCount(newer_good) ||
+          (options_.keep_since && std::none_of(good_.begin(), good_.end(), is_later_start));
+      keeps_unreadable_ = keeps_unreadable_ || is_kept;
+      (is_kept ? report_.kept : report_.removed).push_back(std::move(info));
+    }
+  }
+
+  absl::Status CheckIntact(const Descriptor& backup) {
+    REPOTXN_RETURN_IF_ERROR(meter_.Begin("verifying the newest backup", backup.info.bytes));
+    int64_t bytes = 0;
+    for (const auto& [id, use] : backup.data) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::string problem,
+                               CheckAllFrames(fs_, DataPath(id), id, &meter_, &bytes));
+      if (problem.empty()) continue;
+      return absl::DataLossError(absl::StrCat("nothing was pruned, because backup ", backup.info.id,
+                                              " is damaged: ", problem,
+                                              ". Verify the directory, then create a backup"));
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status Remove(const storage::StorePath& path) {
+    const auto info = fs_->Stat(path);
+    if (absl::IsNotFound(info.status())) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(info.status());
+    REPOTXN_RETURN_IF_ERROR(meter_.Add(info->size));
+    if (!options_.dry_run) REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, path));
+    ++report_.files_removed;
+    report_.bytes_freed += info->size;
+    return absl::OkStatus();
+  }
+
+  absl::Status Sync(const storage::StorePath& directory) {
+    const absl::Status synced = options_.dry_run ? absl::OkStatus() : fs_->SyncDirectory(directory);
+    return absl::IsNotFound(synced) ? absl::OkStatus() : synced;
+  }
+
+  absl::Status RemoveWithMark(const storage::StorePath& path, FileId id) {
+    REPOTXN_RETURN_IF_ERROR(Remove(path));
+    return index_.marks().contains(id) ? Remove(DamagedDirectory() / FileIdText(id))
+                                       : absl::OkStatus();
+  }
+
+  absl::Status RemoveData() {
+    std::set<FileId> needed;
+    for (const Descriptor* backup : kept_) {
+      for (const auto& [id, use] : backup->data) needed.insert(id);
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs_, DataDirectory()));
+    for (const storage::DirectoryEntry& entry : entries) {
+      const auto id = ParseDataName(entry.name);
+      if (id && !needed.contains(*id)) REPOTXN_RETURN_IF_ERROR(RemoveWithMark(DataPath(*id), *id));
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status RemoveArchive() {
+    for (const auto& [incarnation, files] : index_.archive()) {
+      wal::Lsn oldest = wal::Lsn::Max();
+      for (const Descriptor* backup : kept_) {
+        if (backup->info.incarnation == incarnation) oldest = std::min(oldest, backup->end.lsn);
+      }
+      // A history without a backup may be a new one, whose first backup is still to come.
+      if (oldest == wal::Lsn::Max() && HasArchivedSince(incarnation, kept_.front()->info.time)) {
+        continue;
+      }
+      for (const SegmentFile& file : files) {
+        if (file.name.last > oldest) continue;
+        REPOTXN_RETURN_IF_ERROR(RemoveWithMark(file.path, file.name.id));
+        // The newest bucket stays, since an archiver may be about to use it.
+        if (options_.dry_run || file.path.Parent() == files.back().path.Parent()) continue;
+        const absl::Status removed = fs_->RemoveDirectory(file.path.Parent());
+        if (!absl::IsFailedPrecondition(removed)) REPOTXN_RETURN_IF_ERROR(removed);  // Not empty.
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  DirectorySession* const session_;
+  storage::FileSystem* const fs_;
+  const DirectoryIndex index_;
+  const PruneBackupsOptions& options_;
+  ProgressMeter meter_;
+  std::vector<const Descriptor*> kept_;    // Oldest first.
+  std::vector<const Descriptor*> good_;    // Newest first.
+  std::set<const Descriptor*> relied_on_;  // Read in full before another backup is removed.
+  bool keeps_unreadable_ = false;
+  PruneBackupsReport report_;
+};
+
+}  // namespace
+}  // namespace backup
+
+absl::StatusOr<BackupListing> ListBackups(storage::FileSystem* directory) {
+  REPOTXN_RETURN_IF_ERROR(backup::CheckBackupDirectory(directory));
+  REPOTXN_ASSIGN_OR_RETURN(const auto index, backup::DirectoryIndex::Load(
+                                                 directory, backup::DirectoryIndex::Scope::kAll));
+  return index.List();
+}
+
+absl::StatusOr<BackupListing> ListBackups(const std::string& directory) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(directory));
+  return ListBackups(fs.get());
+}
+
+absl::StatusOr<BackupVerifyReport> VerifyBackups(storage::FileSystem* directory,
+                                                 const BackupControl& control) {
+  REPOTXN_RETURN_IF_ERROR(backup::CheckBackupDirectory(directory));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto session,
+      backup::DirectorySession::Begin(directory, backup::DirectorySession::Purpose::kRead));
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto index, backup::DirectoryIndex::Load(directory, backup::DirectoryIndex::Scope::kAll));
+  return backup::DirectoryVerifier(directory, std::move(index), control).Run();
+}
+
+absl::StatusOr<BackupVerifyReport> VerifyBackups(const std::string& directory,
+                                                 const BackupControl& control) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(directory));
+  return VerifyBackups(fs.get(), control);
+}
+
+absl::StatusOr<PruneBackupsReport> PruneBackups(storage::FileSystem* directory,
+                                                const PruneBackupsOptions& options) {
+  if (options.keep_last.value_or(1) < 1) {
+    return absl::InvalidArgumentError("invalid number of backups to keep: expected at least 1");
+  }
+  REPOTXN_RETURN_IF_ERROR(backup::CheckBackupDirectory(directory));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto session,
+      backup::DirectorySession::Begin(directory, backup::DirectorySession::Purpose::kPrune));
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto index, backup::DirectoryIndex::Load(directory, backup::DirectoryIndex::Scope::kAll));
+  return backup::DirectoryPruner(session.get(), std::move(index), options).Run();
+}
+
+absl::StatusOr<PruneBackupsReport> PruneBackups(const std::string& directory,
+                                                const PruneBackupsOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(directory));
+  return PruneBackups(fs.get(), options);
+}
+
+}  // namespace repotxn::txn

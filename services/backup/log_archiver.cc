@@ -1,0 +1,301 @@
+#include "services/backup/log_archiver.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/backup/directory_index.h"
+#include "services/backup/entry_stream.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/retention/log_holds.h"
+
+namespace repotxn::txn::backup {
+namespace {
+
+constexpr int64_t kSegmentFileBytes = 64 << 20;
+// A store that is open this long without an archive directory has stopped archiving.
+constexpr absl::Duration kUnusedHoldLifetime = absl::Hours(24);
+// Bounds the time that measuring takes from the background work.
+constexpr int kMeasuredEntriesMax = 20'000;
+
+bool IsLostFromLog(const absl::Status& status) {
+  return absl::IsDataLoss(status) || absl::IsNotFound(status) || absl::IsOutOfRange(status);
+}
+
+}  // namespace
+
+struct LogArchiver::Round {
+  storage::FileSystem* directory = nullptr;
+  std::unique_ptr<DirectorySession> session;
+  BackupSource::Identity identity;
+  wal::LogPosition end;
+};
+
+LogArchiver::LogArchiver(BackupSource* source)
+    : source_(source), opened_at_(source->root()->clock()->Monotonic()) {}
+
+absl::StatusOr<wal::LogPosition> LogArchiver::EnsureHold() {
+  ConsumerTable* const positions = source_->positions();
+  const auto hold = positions->Find(kArchiveHold);
+  if (hold && !hold->dropped) return hold->acknowledged;
+  if (hold) REPOTXN_RETURN_IF_ERROR(positions->Remove(kArchiveHold));
+  const wal::LogPosition applied = positions->positions().applied;
+  REPOTXN_RETURN_IF_ERROR(positions->Create(kArchiveHold, applied, /*large_files=*/false));
+  if (hold && hold->acknowledged.lsn < applied.lsn) {
+    NoteGap(hold->acknowledged.lsn.Next(), applied.lsn, GapReason::kLag);
+  }
+  is_interrupted_.store(true);
+  return applied;
+}
+
+absl::Status LogArchiver::Archive(storage::FileSystem* directory) {
+  Round round;
+  round.directory = directory;
+  round.end = source_->state()->publisher()->committed_position();
+  REPOTXN_ASSIGN_OR_RETURN(wal::LogPosition held, EnsureHold());
+  REPOTXN_RETURN_IF_ERROR(CheckNewestFile(directory, held.lsn < round.end.lsn));
+  const std::optional<ArchiveGap> gap = source_->status().archive_gap;
+  const bool has_unrecorded_gap = gap && gap->last > recorded_gap_end_ && gap->last == held.lsn &&
+                                  gap->reason == GapReasonText(GapReason::kLag);
+  if (is_claimed_ && !has_unrecorded_gap && held.lsn >= round.end.lsn) return absl::OkStatus();
+
+  is_claimed_ = false;
+  REPOTXN_ASSIGN_OR_RETURN(round.identity, source_->ReadIdentity());
+  REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, round.identity.family));
+  REPOTXN_ASSIGN_OR_RETURN(round.session,
+                           DirectorySession::Begin(directory, DirectorySession::Purpose::kArchive));
+  if (has_unrecorded_gap) {
+    REPOTXN_RETURN_IF_ERROR(WriteGap(&round, gap->first, gap->last, GapReason::kLag));
+  }
+  while (held.lsn < round.end.lsn) {
+    REPOTXN_RETURN_IF_ERROR(ArchiveFrom(&round, held));
+    REPOTXN_ASSIGN_OR_RETURN(held, EnsureHold());
+    if (held.lsn < archived_.lsn) held = archived_;
+  }
+  is_claimed_ = true;
+  return absl::OkStatus();
+}
+
+// The directory may have been unmounted for a while, replaced by an older copy, or pruned by
+// another incarnation. Writing then succeeds, but continues no backup.
+absl::Status LogArchiver::CheckNewestFile(storage::FileSystem* directory, bool has_entries) {
+  if (newest_file_) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, storage::Exists(*directory, *newest_file_));
+    if (exists) return absl::OkStatus();
+  }
+  if (newest_file_ || has_entries) is_interrupted_.store(true);
+  newest_file_.reset();
+  return absl::OkStatus();
+}
+
+absl::Status LogArchiver::ArchiveFrom(Round* round, const wal::LogPosition& held) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto archived, FindArchived(round, held));
+  if (archived) return MoveHold(*archived);
+
+  const wal::Lsn first = held.lsn.Next();
+  const wal::Lsn bucket_end((first.value() / kBucketEntries + 1) * kBucketEntries - 1);
+  std::optional<Skipped> skipped;
+  REPOTXN_ASSIGN_OR_RETURN(
+      wal::LogPosition written,
+      WriteSegment(round, held, std::min(bucket_end, round->end.lsn), &skipped));
+  if (skipped && skipped->first > first) {
+    // The next call meets the obstacle again, as its first entry.
+    const wal::Lsn last = std::exchange(skipped, std::nullopt)->first.Previous();
+    REPOTXN_ASSIGN_OR_RETURN(written, WriteSegment(round, held, last, &skipped));
+    if (skipped) return absl::UnavailableError("the log changed while it was archived");
+  }
+  if (!skipped) return MoveHold(written);
+  REPOTXN_RETURN_IF_ERROR(WriteGap(round, first, skipped->last.lsn, skipped->reason));
+  NoteGap(first, skipped->last.lsn, skipped->reason);
+  return MoveHold(skipped->last);
+}
+
+absl::StatusOr<std::optional<wal::LogPosition>> LogArchiver::FindArchived(
+    Round* round, const wal::LogPosition& held) {
+  storage::FileSystem* const fs = round->directory;
+  const StoreId& incarnation = round->identity.incarnation;
+  const storage::StorePath bucket = BucketPath(incarnation, held.lsn.Next());
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs, bucket));
+  for (const storage::DirectoryEntry& entry : entries) {
+    const auto name = ParseSegmentName(entry.name);
+    if (!name || name->first > held.lsn.Next() || name->last <= held.lsn) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_marked,
+                             storage::Exists(*fs, DamagedDirectory() / FileIdText(name->id)));
+    REPOTXN_ASSIGN_OR_RETURN(const SegmentFile file, LoadSegmentFile(fs, incarnation, *name));
+    if (is_marked || !file.has_entries()) continue;
+    const wal::Lsn last = std::min(name->last, round->end.lsn);
+    const auto marks = ReadSegmentMarks(fs, file);
+    const auto ours = ReadLogEntry(last);
+    if (!marks.ok() || !ours.ok()) continue;
+    if ((*marks)[last.value() - name->first.value()].chain != ours->chain) {
+      is_interrupted_.store(true);  // The store was set back, and reuses these LSNs.
+      continue;
+    }
+    newest_file_ = file.path;
+    // Its writer may have died right after the rename.
+    for (storage::StorePath at = bucket;; at = at.Parent()) {
+      REPOTXN_RETURN_IF_ERROR(fs->SyncDirectory(at));
+      if (at.IsRoot()) return wal::LogPosition{last, ours->chain};
+    }
+  }
+  return std::nullopt;
+}
+
+absl::StatusOr<wal::DecodedEntry> LogArchiver::ReadLogEntry(wal::Lsn lsn) {
+  // Finding an LSN scans a log segment from its start, so the cursor is kept between rounds.
+  if (cursor_ == nullptr || cursor_at_ != lsn) {
+    REPOTXN_ASSIGN_OR_RETURN(cursor_, source_->log()->Follow(lsn));
+  }
+  cursor_at_ = lsn.Next();
+  absl::StatusOr<wal::DecodedEntry> entry = cursor_->Next();
+  if (!entry.ok()) cursor_.reset();
+  return entry;
+}
+
+absl::StatusOr<wal::LogPosition> LogArchiver::WriteSegment(Round* round,
+                                                           const wal::LogPosition& held,
+                                                           wal::Lsn last,
+                                                           std::optional<Skipped>* skipped) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, round->session->CreateFile(NewFileId()));
+  Segment segment;
+  segment.before = segment.last = held;
+  std::string marks;
+  while (segment.last.lsn < last && file->size() < kSegmentFileBytes) {
+    const wal::Lsn lsn = segment.last.lsn.Next();
+    const auto entry = ReadLogEntry(lsn);
+    if (IsLostFromLog(entry.status())) {
+      // The chain of the entry is unknown, so the archive resumes at the end of the log.
+      *skipped = Skipped{round->end, lsn, GapReason::kUnreadable};
+      return held;
+    }
+    REPOTXN_RETURN_IF_ERROR(entry.status());
+    segment.last = {lsn, entry->chain};
+    if (AdoptsDirectory(entry->manifest)) {
+      *skipped = Skipped{segment.last, lsn, GapReason::kAdoption};
+      return held;
+    }
+    const absl::Status written =
+        WriteEntry(source_->root()->file_system(), *entry,
+                   [&file](absl::string_view piece) { return file->Append(piece); });
+    if (absl::IsDataLoss(written)) {
+      storage::LogError(
+          absl::StrCat("cannot archive entry ", lsn.value(), ": ", written.message()));
+      *skipped = Skipped{segment.last, lsn, GapReason::kUnreadable};
+      return held;
+    }
+    REPOTXN_RETURN_IF_ERROR(written);
+    segment.last_time = entry->manifest.created_at;
+    AppendSegmentMark({entry->chain, segment.last_time}, &marks);
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const Extent extent, file->EndExtent());
+  segment.entry_bytes = extent.bytes;
+  REPOTXN_RETURN_IF_ERROR(file->AppendFrame(marks).status());
+  REPOTXN_RETURN_IF_ERROR(FinishSegment(round, file.get(), segment));
+  return segment.last;
+}
+
+absl::Status LogArchiver::WriteGap(Round* round, wal::Lsn first, wal::Lsn last, GapReason reason) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, round->session->CreateFile(NewFileId()));
+  Segment segment;
+  segment.before.lsn = first.Previous();
+  segment.last.lsn = last;
+  segment.gap = reason;
+  REPOTXN_RETURN_IF_ERROR(FinishSegment(round, file.get(), segment));
+  recorded_gap_end_ = last;
+  return absl::OkStatus();
+}
+
+absl::Status LogArchiver::FinishSegment(Round* round, FrameWriter* file, Segment segment) {
+  segment.family = round->identity.family;
+  segment.incarnation = round->identity.incarnation;
+  segment.written_at = source_->root()->clock()->Now();
+  segment.has_predecessor = source_->status().archived_lsn == segment.before.lsn;
+  REPOTXN_RETURN_IF_ERROR(file->AppendFrame(EncodeSegment(segment)).status());
+  REPOTXN_RETURN_IF_ERROR(file->Close());
+  const SegmentName name{segment.before.lsn.Next(), segment.last.lsn, file->id()};
+  newest_file_ = SegmentPath(segment.incarnation, name);
+  return round->session->Publish({{file->id(), *newest_file_}});
+}
+
+absl::Status LogArchiver::MoveHold(const wal::LogPosition& position) {
+  const absl::Time now = source_->root()->clock()->Now();
+  source_->UpdateStatus([&](BackupStatus& status) {
+    status.archived_lsn = position.lsn;
+    status.archived_time = now;
+  });
+  source_->SaveStatus(storage::MetadataSync::kUnsynced);
+  payload_bytes_.store(0);
+  archived_ = position;
+  const absl::Status moved = source_->positions()->Advance(kArchiveHold, position);
+  // A closing store accepts no more positions. The next opening finds the segment.
+  return source_->root()->is_closed() ? absl::OkStatus() : moved;
+}
+
+void LogArchiver::NoteGap(wal::Lsn first, wal::Lsn last, GapReason reason) {
+  ArchiveGap gap{source_->root()->incarnation(), first, last, GapReasonText(reason)};
+  source_->UpdateStatus([&](BackupStatus& status) {
+    const std::optional<ArchiveGap>& old = status.archive_gap;
+    if (old && old->last.Next() == first && old->reason == gap.reason) gap.first = old->first;
+    status.archive_gap = gap;
+  });
+  source_->SaveStatus(storage::MetadataSync::kUnsynced);
+  storage::LogWarning(DescribeGap(gap));
+  is_interrupted_.store(true);
+}
+
+int64_t LogArchiver::LagBytes() const {
+  const auto hold = source_->positions()->Find(kArchiveHold);
+  if (!hold || hold->dropped) return 0;
+  return source_->log()->BytesAbove(hold->acknowledged.lsn) + payload_bytes_.load();
+}
+
+absl::Status LogArchiver::LimitLag() {
+  const auto hold = source_->positions()->Find(kArchiveHold);
+  if (!hold) return absl::OkStatus();
+  const storage::MutexLock lock(&lag_mutex_);
+  const StoreOptions& options = source_->root()->options();
+  const absl::Duration now = source_->root()->clock()->Monotonic();
+  if (options.archive_directory.empty() &&
+      (hold->dropped || now - opened_at_ > kUnusedHoldLifetime)) {
+    storage::LogWarning("log archiving is off; the log is no longer kept for the archive");
+    return source_->positions()->Remove(kArchiveHold);
+  }
+  const wal::LogPosition committed = source_->state()->publisher()->committed_position();
+  const wal::Lsn held = hold->acknowledged.lsn;
+  if (hold->dropped) return absl::OkStatus();
+  if (held != measured_from_ || held >= committed.lsn) {
+    measured_from_ = measured_to_ = held;
+    stalled_at_ = now + 2 * options.archive_interval;
+    payload_bytes_.store(0);
+  }
+  int64_t limit = options.archive_lag_bytes_max;
+  // Measuring reads the log a second time, so it is done only while the archiver is stalled.
+  if (now >= stalled_at_) {
+    if (now >= measure_at_) {
+      measure_at_ = now + std::min(options.archive_interval, absl::Seconds(1));
+      MeasurePayload(committed.lsn);
+    }
+    // On a full disk, commits matter more than a complete archive.
+    if (source_->root()->space()->is_full()) limit = std::min(limit, options.segment_bytes);
+  }
+  if (held >= committed.lsn || LagBytes() <= limit) return absl::OkStatus();
+  NoteGap(held.Next(), committed.lsn, GapReason::kLag);
+  return source_->positions()->Advance(kArchiveHold, committed);
+}
+
+void LogArchiver::MeasurePayload(wal::Lsn last) {
+  const auto cursor = source_->log()->Follow(measured_to_.Next());
+  for (int i = 0; cursor.ok() && i < kMeasuredEntriesMax && measured_to_ < last; ++i) {
+    const auto entry = (*cursor)->Next();
+    measured_to_ = measured_to_.Next();
+    if (!entry.ok()) return;
+    payload_bytes_ += entry->body_payload_bytes;
+    for (const wal::PayloadFile& file : PayloadFilesBeside(entry->manifest)) {
+      payload_bytes_ += file.size;
+    }
+  }
+}
+
+}  // namespace repotxn::txn::backup

@@ -1,0 +1,139 @@
+#include "services/backup/restore_filter.h"
+
+#include <algorithm>
+#include <map>
+#include <type_traits>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "services/backup/data_files.h"
+#include "storage/status_macros.h"
+#include "txn/apply/set_aside.h"
+#include "txn/format/catalogue.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn::backup {
+namespace {
+
+using CatalogueRows = std::map<std::string, std::optional<std::string>>;
+
+// The row of `path` and all rows of alternates, at the plan's LSN.
+absl::StatusOr<CatalogueRows> ReadLinkRows(storage::FileSystem* directory, const RestorePlan& plan,
+                                           const std::string& path_key) {
+  CatalogueRows rows;
+  const auto is_wanted = [&](absl::string_view key) {
+    return key == path_key || absl::StartsWith(key, "a/");
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitBackupRows(
+      directory, *plan.route.backup, [&](absl::string_view key, absl::string_view value) {
+        if (!is_wanted(key)) return absl::OkStatus();
+        REPOTXN_ASSIGN_OR_RETURN(auto versioned, SplitVersion(value));
+        rows[std::string(key)] = std::move(versioned.second);
+        return absl::OkStatus();
+      }));
+  REPOTXN_RETURN_IF_ERROR(VisitPlannedEntries(
+      directory, plan, [&](const wal::DecodedEntry& entry, PieceReader* payload) {
+        for (auto& [key, value] : CatalogueChanges(entry.manifest)) {
+          if (is_wanted(key)) rows[key] = std::move(value);
+        }
+        return SkipPayload(entry.manifest, payload);
+      }));
+  return rows;
+}
+
+// The repository whose files the operation changes, unless it changes the catalogue.
+const RepositoryId* RepositoryOfFiles(const wal::Operation& operation) {
+  return std::visit(
+      []<typename T>(const T& each) -> const RepositoryId* {
+        if constexpr (std::is_same_v<T, wal::PutFile> || std::is_same_v<T, wal::RemoveFile> ||
+                      std::is_same_v<T, wal::MakeDirectory> ||
+                      std::is_same_v<T, wal::RemoveDirectory> ||
+                      std::is_same_v<T, wal::EditPackedRefs> || std::is_same_v<T, wal::AddPack> ||
+                      std::is_same_v<T, wal::RemovePack> ||
+                      std::is_same_v<T, wal::ReplaceDerived>) {
+          return &each.id;
+        } else {
+          return nullptr;
+        }
+      },
+      operation);
+}
+
+}  // namespace
+
+absl::Status VisitBackupRows(
+    storage::FileSystem* directory, const Descriptor& backup,
+    absl::FunctionRef<absl::Status(absl::string_view key, absl::string_view value)> visit) {
+  const auto in = DataReader::OpenStream(directory, backup.rows);
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool at_end, in->AtEnd());
+    if (at_end) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const std::string key, in->ReadRecord());
+    REPOTXN_ASSIGN_OR_RETURN(const std::string value, in->ReadRecord());
+    REPOTXN_RETURN_IF_ERROR(visit(key, value));
+  }
+}
+
+absl::StatusOr<RestoreFilter> RestoreFilter::Create(storage::FileSystem* directory,
+                                                    const RestorePlan& plan,
+                                                    const std::string& path) {
+  RestoreFilter filter;
+  if (path.empty()) return filter;
+  REPOTXN_ASSIGN_OR_RETURN(CatalogueRows rows, ReadLinkRows(directory, plan, PathKey(path)));
+  REPOTXN_ASSIGN_OR_RETURN(const PathRow row,
+                           DecodePathRow(rows[PathKey(path)].value_or(Encode(PathRow()))));
+  if (!row.repository) {
+    return absl::NotFoundError(
+        absl::StrCat("there was no repository ", path, " at LSN ", plan.lsn.value()));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(filter.link_, layout::Repositories().Child(path + ".git"));
+  std::set<RepositoryId>& wanted = filter.wanted_.emplace();
+  for (std::vector<RepositoryId> left = {*row.repository}; !left.empty();) {
+    const RepositoryId id = left.back();
+    left.pop_back();
+    const std::optional<std::string>& alternates = rows[AlternatesKey(id)];
+    if (!wanted.insert(id).second || !alternates) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto pools, DecodeIds(*alternates));
+    left.insert(left.end(), pools.begin(), pools.end());
+  }
+  return filter;
+}
+
+bool RestoreFilter::KeepsRow(absl::string_view key) const {
+  if (!wanted_) return true;
+  if (absl::StartsWith(key, kCondemnedPrefix)) {
+    const auto row = DecodeCondemnedKey(key);
+    return !row.ok() || Keeps(row->id);
+  }
+  return !absl::StartsWith(key, kSetAsidePrefix) ||
+         std::any_of(wanted_->begin(), wanted_->end(), [key](const RepositoryId& id) {
+           return absl::StartsWith(key, SetAsidePrefix(id));
+         });
+}
+
+bool RestoreFilter::KeepsFile(const storage::StorePath& path) const {
+  if (!wanted_ || link_.IsWithin(path)) return true;
+  return std::any_of(wanted_->begin(), wanted_->end(), [&path](const RepositoryId& id) {
+    const storage::StorePath directory = layout::RepositoryDirectory(id);
+    return path.IsWithin(directory) || directory.IsWithin(path);
+  });
+}
+
+void RestoreFilter::Apply(wal::DecodedEntry* entry) const {
+  if (!wanted_) return;
+  std::erase_if(entry->manifest.operations, [this](const wal::Operation& operation) {
+    const RepositoryId* const id = RepositoryOfFiles(operation);
+    return id != nullptr && !Keeps(*id);
+  });
+  const auto is_other = [this](const auto& change) { return !Keeps(change.id); };
+  std::erase_if(entry->manifest.note.ref_changes, is_other);
+  std::erase_if(entry->manifest.note.refs_packed, is_other);
+  std::erase_if(entry->manifest.note.objects_removed, is_other);
+  std::erase_if(entry->manifest.note.ref_formats, is_other);
+  std::erase_if(entry->dropped, is_other);
+}
+
+}  // namespace repotxn::txn::backup

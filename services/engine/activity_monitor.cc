@@ -1,0 +1,303 @@
+#include "services/engine/activity_monitor.h"
+
+#include <algorithm>
+#include <atomic>
+#include <tuple>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/format/catalogue.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr absl::Duration kActivitySampleInterval = absl::Seconds(5);
+constexpr size_t kActivitySamplesMax = 720;
+constexpr absl::Duration kDiskWalkPerRound = absl::Milliseconds(5);
+constexpr size_t kSetAsideNamedMax = 10;
+
+class TrackedRecord final : public TrackedTransaction {
+ public:
+  TrackedRecord(const TransactionId& id, storage::Clock* clock)
+      : id_(id), clock_(clock), record_(clock->Monotonic(), /*is_tracked=*/true) {}
+
+  const TransactionId& id() const override { return id_; }
+  void SetStage(const char* stage) override { record_.SetStage(stage, clock_->Monotonic()); }
+  absl::Status Check() const override { return record_.CheckNotAborted(); }
+  storage::CancellationToken cancellation() const override { return token_; }
+  absl::Status End() override {
+    has_ended_.store(true);
+    record_.End();
+    return Check();
+  }
+  bool has_ended() const override { return has_ended_.load(); }
+  TransactionRecord* record() { return &record_; }
+
+ private:
+  const TransactionId id_;
+  storage::Clock* const clock_;
+  TransactionRecord record_;
+  const storage::CancellationToken token_ = record_.cancellation().get_token();
+  std::atomic<bool> has_ended_{false};
+};
+
+// `counts` must not be empty.
+absl::Duration LatencyPercentile(const storage::TimeCounts& counts, double fraction) {
+  double rank = fraction * static_cast<double>(counts.count());
+  absl::Duration lower;
+  for (size_t i = 0; i < storage::TimeCounts::kBounds; ++i) {
+    const absl::Duration upper = storage::TimeCounts::BoundOf(i);
+    const auto count = static_cast<double>(counts.buckets[i]);
+    if (rank <= count) return lower + (upper - lower) * (rank / count);
+    rank -= count;
+    lower = upper;
+  }
+  // The last bucket has no upper bound, and its commits make up most of the total.
+  return std::max(lower, counts.total / std::max<int64_t>(counts.buckets.back(), 1));
+}
+
+const char* ConflictKindName(locks::KeyKind kind) {
+  using enum locks::KeyKind;
+  switch (kind) {
+    case kEntry:
+      return "file";
+    case kChildren:
+    case kSubtree:
+      return "directory";
+    case kRef:
+      return "ref";
+    case kRefPrefix:
+      return "ref prefix";
+    case kObjects:
+      return "objects";
+    case kKey:
+      return "key";
+    case kKeyRange:
+      return "key range";
+    case kPathEntry:
+    case kPathSubtree:
+      return "path";
+    case kPathChildren:
+      return "group";
+    case kLink:
+    case kLinksOfMember:
+    case kLinksToPool:
+      return "link";
+    case kRequest:
+      return "request";
+  }
+  return "unknown";
+}
+
+}  // namespace
+
+ActivityMonitor::ActivityMonitor(StoreRoot* root, CommittedState* state, OutcomeTable* outcomes,
+                                 CommitPipeline* pipeline)
+    : root_(root),
+      state_(state),
+      outcomes_(outcomes),
+      pipeline_(pipeline),
+      committer_(pipeline->committer()),
+      disk_(root->file_system(), root->clock()),
+      sampled_at_(root->clock()->Monotonic()) {}
+
+void ActivityMonitor::RunRound() {
+  SampleIfDue();
+  disk_.Advance(kDiskWalkPerRound);
+}
+
+std::string ActivityMonitor::NameOf(const RepositoryId& id) {
+  if (root_->is_closed()) return id.ToHex();
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  const auto row = state_->RowOf(id, at);
+  return row.ok() && row->has_value() ? (*row)->path : id.ToHex();
+}
+
+std::vector<OpenTransaction> ActivityMonitor::OpenTransactions() {
+  using Phase = TransactionRecord::Phase;
+  const auto records = outcomes_->live()->Records();
+  const auto uses = state_->registry()->Uses();
+  const absl::Duration now = root_->clock()->Monotonic();
+  std::vector<OpenTransaction> list;
+  for (const auto& [id, record] : records) {
+    const Phase phase = record->phase();
+    TransactionRecord::Description description = record->Describe();
+    OpenTransaction& open = list.emplace_back();
+    open.id = id;
+    open.actor = std::move(description.actor);
+    open.origin = std::move(description.origin);
+    open.is_read_only = description.is_read_only;
+    open.age = now - record->begun_at();
+    open.state = phase == Phase::kOpen ? "waiting" : "committing";
+    if (const auto use = uses.find(id); use != uses.end()) {
+      open.snapshot_lsn = use->second.snapshot_lsn;
+      open.state = use->second.idle_since ? "idle" : "active";
+      if (phase == Phase::kAdmitted) open.state = "committing";
+      open.idle = now - use->second.idle_since.value_or(now);
+    } else if (description.stage != nullptr) {
+      open.state = description.stage;
+      open.idle = std::max(now - description.stage_since, absl::ZeroDuration());
+    }
+    if (phase == Phase::kAborted) open.state = "aborted";
+    open.repositories = std::move(description.paths);
+    for (const RepositoryId& repository : description.repositories) {
+      std::string name = NameOf(repository);
+      if (!absl::c_linear_search(open.repositories, name)) {
+        open.repositories.push_back(std::move(name));
+      }
+    }
+    open.has_more_repositories = description.has_more_repositories;
+  }
+  absl::c_sort(list, [](const OpenTransaction& a, const OpenTransaction& b) {
+    return std::tie(b.age, a.id) < std::tie(a.age, b.id);
+  });
+  return list;
+}
+
+absl::Status ActivityMonitor::Abort(const TransactionId& id, absl::string_view by) {
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  const std::string who =
+      by.empty() ? "an administrator" : absl::StrCat("the administrator ", ShortName(by).text());
+  REPOTXN_ASSIGN_OR_RETURN(
+      const std::shared_ptr<TransactionRecord> record,
+      outcomes_->live()->Abort(id, absl::CancelledError(absl::StrCat("transaction ", id.ToHex(),
+                                                                     " was aborted by ", who))));
+  // An attempt that opens its snapshot after this looks at the record itself.
+  for (const SnapshotRegistry::Ended& ended :
+       state_->registry()->Interrupt(id, record->CheckNotAborted())) {
+    if (!ended.is_attempt) outcomes_->live()->GiveUp(id);
+  }
+  record->cancellation().request_stop();
+  storage::LogWarning(record->CheckNotAborted().message());
+  return absl::OkStatus();
+}
+
+std::shared_ptr<TrackedTransaction> ActivityMonitor::Track(absl::string_view actor,
+                                                           absl::string_view origin,
+                                                           const RepositoryPath& repository) {
+  auto tracked = std::make_shared<TrackedRecord>(outcomes_->NewTransactionId(), root_->clock());
+  tracked->record()->SetActor(actor, origin);
+  tracked->record()->AddPath(repository.text());
+  tracked->SetStage("receiving");
+  outcomes_->live()->Announce(tracked->id(), {tracked, tracked->record()});
+  return tracked;
+}
+
+ConflictKey ActivityMonitor::Describe(const locks::LockKey& key) {
+  using enum locks::KeyKind;
+  ConflictKey described = {ConflictKindName(key.kind), "", key.bytes};
+  if (!key.id.IsZero()) described.repository = NameOf(key.id);
+  if ((key.kind == kEntry || key.kind == kSubtree) && key.bytes.empty()) {
+    described.kind = "repository";
+  } else if (key.kind == kLink) {
+    const auto pool = RepositoryId::FromBytes(key.bytes);
+    if (pool.ok()) described.name = NameOf(*pool);
+  } else if (key.kind == kKey || key.kind == kKeyRange) {
+    const std::optional<OwnedKey> first = SplitLoggedKey(key.bytes);
+    if (!first) return described;
+    described.name = first->key;
+    if (key.kind == kKeyRange) {
+      // A range without an end reaches to the start of the next key space.
+      const std::optional<OwnedKey> end = SplitLoggedKey(key.end);
+      absl::StrAppend(&described.name, "..", end ? end->key : "");
+    }
+    if (first->repository) {
+      described.repository = NameOf(*first->repository);
+    } else if (key.partition != wal::kNameSpacePartition) {
+      absl::StrAppend(&described.name, " (partition ", key.partition, ")");
+    }
+  }
+  return described;
+}
+
+std::vector<Conflict> ActivityMonitor::RecentConflicts(int limit) {
+  std::vector<Conflict> conflicts;
+  for (const ConflictLog::Entry& entry :
+       committer_->conflict_log().Recent(static_cast<size_t>(std::max(limit, 0)))) {
+    Conflict& conflict = conflicts.emplace_back();
+    conflict.time = entry.time;
+    conflict.rule = entry.result.rule;
+    conflict.loser = entry.loser;
+    conflict.loser_actor = entry.loser_actor.text();
+    conflict.snapshot_lsn = entry.result.snapshot_lsn;
+    if (entry.result.verdict != locks::Verdict::kConflict) continue;
+    conflict.key = Describe(entry.key);
+    conflict.winner = entry.result.conflicting_transaction;
+    conflict.winner_actor = entry.winner_actor.text();
+    conflict.winner_lsn = entry.result.conflicting_lsn;
+  }
+  return conflicts;
+}
+
+std::vector<ContendedKey> ActivityMonitor::ContendedKeys(int limit) {
+  const auto counts = committer_->conflict_log().CountsByKey(root_->clock()->Now());
+  std::vector<std::pair<locks::LockKey, ConflictLog::KeyCount>> sorted(counts.begin(),
+                                                                       counts.end());
+  absl::c_stable_sort(
+      sorted, [](const auto& a, const auto& b) { return a.second.conflicts > b.second.conflicts; });
+  std::vector<ContendedKey> keys;
+  for (const auto& [key, count] : sorted) {
+    if (std::ssize(keys) >= limit) break;
+    keys.push_back({Describe(key), count.conflicts, count.last_time});
+  }
+  return keys;
+}
+
+void ActivityMonitor::SampleIfDue() {
+  const storage::MutexLock lock(&mutex_);
+  const absl::Duration now = root_->clock()->Monotonic();
+  if (now - sampled_at_ < kActivitySampleInterval) return;
+  const storage::TimeCounts latencies = committer_->commit_times();
+  storage::TimeCounts added;
+  for (size_t i = 0; i < added.buckets.size(); ++i) {
+    added.buckets[i] = latencies.buckets[i] - sampled_latencies_.buckets[i];
+  }
+  added.total = latencies.total - sampled_latencies_.total;
+  const int64_t conflicts = committer_->conflicts();
+
+  if (samples_.size() == kActivitySamplesMax) samples_.pop_front();
+  ActivitySample& sample = samples_.emplace_back();
+  sample.end = root_->clock()->Now();
+  sample.length = now - std::exchange(sampled_at_, now);
+  sample.commits = added.count();
+  sample.conflicts = conflicts - std::exchange(sampled_conflicts_, conflicts);
+  sampled_latencies_ = latencies;
+  if (sample.commits == 0) return;
+  sample.latency_mean = added.total / sample.commits;
+  sample.latency_median = LatencyPercentile(added, 0.5);
+  sample.latency_p99 = LatencyPercentile(added, 0.99);
+}
+
+std::vector<ActivitySample> ActivityMonitor::Samples() {
+  SampleIfDue();  // The background work may be stuck.
+  const storage::MutexLock lock(&mutex_);
+  return {samples_.begin(), samples_.end()};
+}
+
+absl::StatusOr<std::optional<DiskUsage>> ActivityMonitor::MeasureDisk(absl::Duration patience) {
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  return disk_.Measure(patience);
+}
+
+absl::StatusOr<int64_t> ActivityMonitor::FreeBytes() {
+  REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+  return root_->file_system()->FreeBytes();
+}
+
+std::vector<std::string> ActivityMonitor::RepositoriesSetAside() {
+  std::vector<std::string> lines;
+  if (state_->repositories()->set_aside_count() == 0) return lines;
+  for (const auto& repository : state_->repositories()->All()) {
+    const absl::Status fault = repository->fault();
+    if (!fault.ok()) lines.push_back(absl::StrCat(NameOf(repository->id()), ": ", fault.message()));
+    if (lines.size() == kSetAsideNamedMax) break;
+  }
+  return lines;
+}
+
+}  // namespace repotxn::txn

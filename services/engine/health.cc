@@ -1,0 +1,112 @@
+// CheckHealth() of txn/activity.h.
+#include <algorithm>
+#include <iterator>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "services/backup.h"
+#include "txn/activity.h"
+#include "txn/store.h"
+
+namespace repotxn::txn {
+namespace {
+
+void CheckWriteHealth(Store& store, std::vector<HealthReason>& reasons) {
+  const absl::Status poison = store.Health();
+  const absl::Status ready = store.Readiness();
+  const StoreMetrics metrics = store.Metrics();
+  if (!poison.ok()) {
+    reasons.push_back(
+        {"poisoned", absl::StrCat("writes are refused until a restart: ", poison.message())});
+  } else if (metrics.disk_is_full) {
+    reasons.push_back({"disk_full", "the disk is full; only deletions are accepted"});
+  } else if (metrics.background_is_failing && !ready.ok()) {
+    reasons.push_back(
+        {"background_failing", absl::StrCat("background work is failing: ", ready.message())});
+  } else if (!ready.ok()) {
+    reasons.push_back({"not_writable", absl::StrCat("writes fail: ", ready.message())});
+  }
+  if (metrics.repositories_set_aside > 0) {
+    reasons.push_back(
+        {"set_aside",
+         absl::StrCat(
+             "repositories whose directories cannot be written: ", metrics.repositories_set_aside,
+             " (", absl::StrJoin(store.activity()->RepositoriesSetAside(), "; "), ")")});
+  }
+  if (metrics.discrepancies > 0) {
+    reasons.push_back({"discrepancies",
+                       absl::StrCat("differences between the catalogue and the disk: ",
+                                    metrics.discrepancies, "; see `reconcile --dry-run`"),
+                       true});
+  }
+}
+
+void CheckScrubHealth(const ScrubOverview& scrub, std::vector<HealthReason>& reasons) {
+  if (!scrub.metadata.ok()) {
+    reasons.push_back({"damage", absl::StrCat("meta/ is damaged: ", scrub.metadata.message())});
+  }
+  if (scrub.damaged.empty()) return;
+  reasons.push_back(
+      {"damage", absl::StrCat("damaged repositories: ", scrub.repositories_damaged, ", such as ",
+                              scrub.damaged.front().path, "; see `scrub status`")});
+}
+
+void CheckBackupHealth(const BackupStatus& backup, std::vector<HealthReason>& reasons) {
+  if (!backup.last_error.empty()) {
+    reasons.push_back({"backup_failed", "the last backup failed: " + backup.last_error});
+  }
+  if (!backup.verify_error.empty()) {
+    reasons.push_back(
+        {"backup_verify_failed", "the last `backup verify` failed: " + backup.verify_error});
+  }
+  if (!backup.archive_error.empty()) {
+    reasons.push_back({"archive_failing", "the log cannot be archived: " + backup.archive_error});
+  }
+  if (const auto& gap = backup.archive_gap) {
+    reasons.push_back(
+        {"archive_gap", absl::StrCat("the archive lacks LSN ", gap->first.value(), " to ",
+                                     gap->last.value(), ": ", gap->reason, "; take a backup")});
+  }
+}
+
+void CheckHousekeepingHealth(const HousekeepingOverview& housekeeping,
+                             std::vector<HealthReason>& reasons) {
+  if (housekeeping.is_paused) {
+    reasons.push_back(
+        {"housekeeping_paused", "housekeeping is paused; see `housekeeping resume`", true});
+  }
+  for (const RepositoryHousekeeping& repository : housekeeping.repositories) {
+    for (const TaskStatus& task : repository.tasks) {
+      if (!task.last || task.last->outcome() != TaskOutcome::kFailed) continue;
+      reasons.push_back({"housekeeping_failing",
+                         absl::StrCat("housekeeping failed in ", repository.path, ": ",
+                                      task.last->status.message(), "; see `housekeeping status`"),
+                         true});
+      return;
+    }
+  }
+}
+
+}  // namespace
+
+std::vector<HealthReason> CheckHealth(Store& store) {
+  std::vector<HealthReason> reasons;
+  CheckWriteHealth(store, reasons);
+  CheckScrubHealth(store.ScrubStatus(), reasons);
+  for (const ConsumerInfo& consumer : store.ListConsumers()) {
+    if (!consumer.is_dropped) continue;
+    reasons.push_back({"consumer_dropped",
+                       absl::StrCat("consumer ", consumer.name,
+                                    " lagged too far and has missed the entries after LSN ",
+                                    consumer.acknowledged.value(), "; see `consumers drop`")});
+  }
+  CheckBackupHealth(store.backups()->Status(), reasons);
+  CheckHousekeepingHealth(store.HousekeepingStatus(), reasons);
+  std::stable_partition(reasons.begin(), reasons.end(),
+                        [](const HealthReason& reason) { return !reason.is_warning; });
+  return reasons;
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,294 @@
+#include "services/engine/store_impl.h"
+#include "txn/store.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/repair/scrub_worker.h"
+#include "services/verify/open_store_verifier.h"
+#include "storage/log.h"
+#include "storage/os/host_checks.h"
+#include "storage/posix_file_system.h"
+#include "storage/status_macros.h"
+#include "txn/retention/log_holds.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr int kHousekeepingConcurrencyMax = 64;
+
+absl::Status CheckOptions(const StoreOptions& options) {
+  if (options.segment_bytes < 64 << 10 || options.segment_bytes > 1 << 30) {
+    return absl::InvalidArgumentError("segment_bytes is out of range: expected 64 KiB to 1 GiB");
+  }
+  if (options.reserve_bytes < 0 || options.loose_refs_max < 0 || options.direct_pack_refs_min < 1 ||
+      options.admission_queue_max < 0 || options.commits_in_flight_max < 1 ||
+      options.commits_in_flight_max >= static_cast<int>(Publisher::kInFlightMax) ||
+      options.ref_history_retention < absl::ZeroDuration() ||
+      options.ref_history_objects_kept.value_or(absl::ZeroDuration()) < absl::ZeroDuration() ||
+      options.consumer_bytes_max < 1 || options.idle_lease <= absl::ZeroDuration() ||
+      options.old_versions_bytes_max < 0 || options.history_bytes_max < 0 || options.packs_added_max < 0 ||
+      options.small_pack_bytes_max < 0 || options.small_pack_bytes_max > 1 << 24 ||
+      options.housekeeping_concurrency < 1 || options.housekeeping_concurrency > kHousekeepingConcurrencyMax ||
+      options.housekeeping_interval < absl::ZeroDuration() || options.unreachable_grace < absl::ZeroDuration() ||
+      options.repack_interval < absl::ZeroDuration() || options.indexes_interval < absl::ZeroDuration() ||
+      options.archive_interval <= absl::ZeroDuration() || options.archive_lag_bytes_max < 1 ||
+      options.scrub_interval < absl::ZeroDuration() || options.scrub_bytes_per_second < 1 ||
+      options.unused_repositories_kept < absl::ZeroDuration()) {
+    return absl::InvalidArgumentError(
+        "a store option is out of range: see StoreOptions for the valid values");
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+Store::Store(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+Store::~Store() {
+  // While `impl_` is intact, because the last callbacks may use the store.
+  if (absl::Status closed = impl_->Close(); !closed.ok()) {
+    storage::LogError(absl::StrCat("store was not closed cleanly: ", closed.message()));
+  }
+}
+
+absl::StatusOr<std::unique_ptr<Store>> Store::Open(const std::string& root, const StoreOptions& options,
+                                                   const Replication* replication) {
+  REPOTXN_RETURN_IF_ERROR(CheckOptions(options));
+  // Each opening replaces this file, so it belongs to the user who runs the store.
+  REPOTXN_RETURN_IF_ERROR(storage::CheckNotRootBeside(root + "/meta/CURRENT"));
+  if (!storage::SyncfsReportsErrors()) {
+    storage::LogWarning("Linux 5.8 or later is required: on this kernel a checkpoint does not notice write errors");
+  }
+  if (options.create_if_missing) REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(root));
+  REPOTXN_ASSIGN_OR_RETURN(auto fs, storage::OpenPosixFileSystem(root));
+  Environment environment;
+  environment.file_system = fs.get();
+  environment.clock = storage::Clock::System();
+  environment.random = storage::SystemRandom();
+  environment.replication = replication;
+  REPOTXN_ASSIGN_OR_RETURN(auto impl, Impl::Open(environment, std::move(fs), options));
+  return std::unique_ptr<Store>(new Store(std::move(impl)));
+}
+
+absl::StatusOr<std::unique_ptr<Store>> Store::Open(const Environment& environment,
+                                                   const StoreOptions& options) {
+  REPOTXN_RETURN_IF_ERROR(CheckOptions(options));
+  Environment complete = environment;
+  if (complete.file_system == nullptr) return absl::InvalidArgumentError("no file system given");
+  if (complete.clock == nullptr) complete.clock = storage::Clock::System();
+  if (complete.random == nullptr) complete.random = storage::SystemRandom();
+  REPOTXN_ASSIGN_OR_RETURN(auto impl, Impl::Open(complete, nullptr, options));
+  return std::unique_ptr<Store>(new Store(std::move(impl)));
+}
+
+absl::StatusOr<std::unique_ptr<Transaction>> Store::Begin(const BeginOptions& options) {
+  return impl_->transactions().Begin(options);
+}
+
+CommitResult Store::Run(const RunOptions& options,
+                        absl::FunctionRef<absl::Status(Transaction&)> body) {
+  return impl_->transactions().Run(options, body);
+}
+
+CommitResult Store::OutcomeOf(const TransactionId& id) { return impl_->transactions().OutcomeOf(id); }
+CommitResult Store::OutcomeOfRequest(absl::string_view request_id, absl::Time issued_at) {
+  return impl_->transactions().OutcomeOfRequest(request_id, issued_at);
+}
+TransactionId Store::NewTransactionId() { return impl_->outcomes().NewTransactionId(); }
+
+absl::StatusOr<std::shared_ptr<ObjectStaging>> Store::StageObjects(const TransactionId& id,
+                                                                   const RepositoryPath& path,
+                                                                   ObjectFormat format_if_absent) {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, impl_->transactions().stager()->StageObjects(id, path, format_if_absent));
+  return std::shared_ptr<ObjectStaging>(std::move(staged));
+}
+
+absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::ReadSnapshot(
+    const RepositoryPath& path) {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  return impl_->ReadSnapshot(path);
+}
+
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFiles() {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  return impl_->KeepFiles();
+}
+
+absl::StatusOr<std::vector<RepositoryInfo>> Store::ListRepositories(absl::string_view prefix,
+                                                                   absl::string_view after,
+                                                                   int limit) {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  return impl_->state().ListRepositories(prefix, after, limit);
+}
+
+wal::Lsn Store::committed_lsn() const { return impl_->state().committed_lsn(); }
+StoreMetrics Store::Metrics() const { return impl_->Metrics(); }
+absl::StatusOr<wal::Lsn> Store::ReadBarrier() { return impl_->pipeline().PassReadBarrier(); }
+Backups* Store::backups() { return &impl_->backups(); }
+absl::Status Store::CheckNotOutsideCluster() const { return impl_->role().CheckNotOutsideCluster(); }
+StoreId Store::incarnation() const { return impl_->root().incarnation(); }
+const RecoveryReport& Store::recovery_report() const { return impl_->recovery_report(); }
+int Store::lock_descriptor() const { return impl_->root().lock_descriptor(); }
+Replica* Store::replica() { return impl_->replica(); }
+absl::Status Store::Health() const { return impl_->pipeline().poison(); }
+absl::Status Store::Readiness() { return impl_->Readiness(); }
+RefHistory* Store::ref_history() { return &impl_->ref_history(); }
+Activity* Store::activity() { return &impl_->activity(); }
+absl::StatusOr<std::vector<std::string>> Store::CheckFiles(const RepositoryId& id, bool accept) {
+  return impl_->applier().CheckFiles(id, accept);
+}
+absl::Status Store::Materialize() {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  return impl_->checkpointer().Materialize();
+}
+absl::Status Store::Checkpoint() {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  if (impl_->shared() != nullptr) impl_->shared()->TrySync();
+  return impl_->checkpointer().Checkpoint();
+}
+absl::Status Store::RunBackgroundWork() {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  absl::Status status = impl_->RunBackgroundWork();
+  impl_->pipeline().async()->RunCallbacks();
+  return status;
+}
+absl::Status Store::RunHousekeeping() {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  return impl_->maintenance().housekeeper.RunRound();
+}
+absl::StatusOr<HousekeepingPlan> Store::PlanHousekeeping(const RepositoryPath& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, impl_->state().IdOf(path));
+  return impl_->maintenance().housekeeper.Plan(id);
+}
+absl::StatusOr<std::vector<TaskResult>> Store::RunHousekeeping(const RepositoryPath& path, const HousekeepingRun& run) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, impl_->state().IdOf(path));
+  return impl_->maintenance().housekeeper.Run(id, run);
+}
+absl::StatusOr<RepositoryHousekeeping> Store::HousekeepingStatus(const RepositoryPath& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, impl_->state().IdOf(path));
+  RepositoryHousekeeping status = impl_->maintenance().housekeeper.StatusOf(id);
+  status.path = path.text();
+  return status;
+}
+HousekeepingOverview Store::HousekeepingStatus() { return impl_->maintenance().housekeeper.Overview(); }
+void Store::StopHousekeeping() {
+  impl_->maintenance().housekeeper.Stop();
+  impl_->scrub().Stop();
+}
+void Store::PauseHousekeeping(bool is_paused) {
+  if (impl_->shared() == nullptr) return impl_->maintenance().housekeeper.Pause(is_paused);
+  impl_->shared()->ForcePaused(is_paused);
+}
+absl::Status Store::SetHousekeepingPaused(bool is_paused) {
+  if (impl_->shared() != nullptr) return impl_->shared()->SetPaused(is_paused);
+  PauseHousekeeping(is_paused);
+  return absl::OkStatus();
+}
+absl::Status Store::Close() { return impl_->Close(); }
+
+absl::Status Store::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
+  if (impl_->shared() != nullptr) return impl_->shared()->CreateConsumer(name, start);
+  return impl_->feed().CreateConsumer(name, start);
+}
+absl::Status Store::JoinConsumer(absl::string_view name, absl::string_view group) {
+  REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
+  REPOTXN_RETURN_IF_ERROR(CheckConsumerName(group));
+  if (impl_->shared() != nullptr) return impl_->shared()->JoinConsumer(name, group);
+  const absl::Status created = impl_->feed().CreateConsumer(name, {});
+  return absl::IsAlreadyExists(created) ? absl::OkStatus() : created;
+}
+absl::Status Store::ClaimConsumer(absl::string_view name, absl::Duration lease) {
+  if (lease <= absl::ZeroDuration()) return absl::InvalidArgumentError("invalid lease: expected a positive duration");
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  return impl_->claims() == nullptr ? absl::OkStatus() : impl_->claims()->Claim(name, lease);
+}
+void Store::ReleaseConsumer(absl::string_view name) {
+  if (impl_->claims() != nullptr) impl_->claims()->Release(name);
+}
+std::vector<ConsumerInfo> Store::ListConsumers() const { return impl_->feed().ListConsumers(); }
+absl::StatusOr<std::vector<ConsumedEntry>> Store::NextEntries(absl::string_view name, const NextOptions& options) {
+  if (impl_->shared() != nullptr) REPOTXN_RETURN_IF_ERROR(impl_->shared()->PrepareRead(name));
+  return impl_->feed().NextEntries(name, options);
+}
+absl::Status Store::AcknowledgeEntries(absl::string_view name, wal::Lsn lsn) {
+  REPOTXN_RETURN_IF_ERROR(impl_->feed().AcknowledgeEntries(name, lsn));
+  if (impl_->shared() != nullptr) impl_->shared()->Wake();
+  return absl::OkStatus();
+}
+absl::Status Store::DropConsumer(absl::string_view name) {
+  // Without its hold, a backup or the archive would lose entries that it has yet to copy.
+  if (IsLogHoldName(name)) return absl::NotFoundError("no such consumer");
+  return impl_->shared() != nullptr ? impl_->shared()->DropConsumer(name) : impl_->feed().DropConsumer(name);
+}
+absl::Status Store::InterruptConsumer(absl::string_view name) { return impl_->feed().InterruptConsumer(name); }
+
+absl::StatusOr<VerifyReport> Store::Verify(const VerifyOptions& options) {
+  std::optional<RepositoryId> only;
+  if (options.repository) {
+    REPOTXN_ASSIGN_OR_RETURN(only, impl_->state().IdOf(*options.repository));
+  }
+  verify::OpenStoreVerifier verifier(options, this, &impl_->root(), &impl_->state(),
+                                     impl_->applier().snapshots(), impl_->applier().deferred(),
+                                     impl_->pipeline().log());
+  return verifier.Run(only,
+                      [this] { return wal::LowWaterMark(impl_->feed().table()->positions()).lsn; });
+}
+
+absl::StatusOr<ScrubReport> Store::Scrub(const ScrubRequest& request) {
+  if (!request.repository) return impl_->scrub().Run(std::nullopt, request);
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, impl_->state().IdOf(*request.repository));
+  return impl_->scrub().Run(id, request);
+}
+
+absl::StatusOr<RepositoryScrub> Store::ScrubStatus(const RepositoryPath& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, impl_->state().IdOf(path));
+  return impl_->scrub().scrubber().StatusOf(id);
+}
+
+ScrubOverview Store::ScrubStatus() { return impl_->scrub().scrubber().Overview(); }
+
+void Store::SuspectDamage(const RepositoryPath& path) {
+  if (const auto id = impl_->state().IdOf(path); id.ok()) impl_->scrub().Suspect(*id);
+}
+
+void Store::NoteFetched(const RepositoryPath& path) {
+  if (!impl_->root().CheckNotClosed().ok()) return;
+  const auto id = impl_->state().IdOf(path);
+  if (!id.ok()) return;
+  impl_->scrub().Offer(*id);
+  // A fetch that was answered in process or from a cache has taken no snapshot directory.
+  const wal::Lsn at = impl_->state().registry()->Enter();
+  const auto live = impl_->state().StateOf(*id, at);
+  if (live.ok()) impl_->maintenance().housekeeper.NoteRead(live->get());
+  impl_->state().registry()->Leave(at);
+}
+
+absl::StatusOr<ReconcileReport> Store::Reconcile(const ReconcileOptions& options) {
+  return impl_->maintenance().checker.Reconcile(options);
+}
+
+absl::Status Store::PurgeRepository(const RepositoryId& id) { return impl_->maintenance().purger.PurgeNow(id); }
+
+absl::StatusOr<std::vector<RepositoryInfo>> Store::ListDeletedRepositories() {
+  BeginOptions begin;
+  begin.access = Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(const std::unique_ptr<Transaction> reader, Begin(begin));
+  return impl_->state().ListDeleted(reader->snapshot_lsn());
+}
+
+absl::StatusOr<AdoptionReport> Store::Adopt(absl::string_view source, const RepositoryPath& path,
+                                            const AdoptOptions& options) {
+  return impl_->maintenance().importer.Adopt(source, path, options);
+}
+absl::StatusOr<std::vector<AdoptionReport>> Store::AdoptTree(absl::string_view root, absl::string_view prefix,
+                                                             const AdoptOptions& options) {
+  return impl_->maintenance().importer.AdoptTree(root, prefix, options);
+}
+Imports* Store::imports() { return &impl_->maintenance().imports; }
+
+absl::Status Store::Unadopt(const RepositoryId& id, absl::string_view target) {
+  return impl_->maintenance().importer.Unadopt(id, target);
+}
+
+}  // namespace repotxn::txn

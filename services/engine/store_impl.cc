@@ -1,0 +1,376 @@
+#include "services/engine/store_impl.h"
+
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "services/engine/store_open.h"
+#include "services/replica/node_directory.h"
+#include "storage/base/errno_status.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/retention/unlink_condemned.h"
+#include "txn/state/open_checks.h"
+#include "wal/format/entry_codec.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Rounds of background work for which a snapshot that nobody uses is kept, for the next who asks.
+constexpr int kIdleRoundsMax = 20;
+// Ids of commits without changes that wait in memory for a checkpoint.
+constexpr size_t kEmptyCommitsBufferedMax = 16'384;
+
+}  // namespace
+
+Maintenance::Maintenance(StoreRoot* root, CommittedState* state, NodeRole* role,
+                         PayloadManager* payloads, EntryApplier* applier, CommitPipeline* pipeline,
+                         OutcomeTable* outcomes, TransactionManager* transactions,
+                         Checkpointer* checkpointer)
+    : limiter(root, state, pipeline, outcomes),
+      purger(root, state, applier, pipeline, checkpointer),
+      ref_packer(root, state, pipeline),
+      housekeeper(root, state, pipeline, transactions, &ref_packer, applier->history()),
+      importer(root, state, role, payloads, outcomes, transactions, checkpointer, &purger,
+               &ref_packer),
+      imports(root, state, role, outcomes, transactions),
+      checker(root, state, applier, pipeline, checkpointer) {}
+
+Store::Impl::Impl(const Environment& environment, std::shared_ptr<storage::FileSystem> owned,
+                  const StoreOptions& options)
+    : root_(environment, std::move(owned), options),
+      background_(environment.clock, options.materialize_interval) {}
+
+Store::Impl::~Impl() {
+  if (root_.is_closed()) return;  // by ~Store(), unless the open failed
+  if (absl::Status closed = Close(); !closed.ok()) {
+    storage::LogError(absl::StrCat("store was not closed cleanly: ", closed.message()));
+  }
+}
+
+absl::StatusOr<std::unique_ptr<Store::Impl>> Store::Impl::Open(
+    const Environment& environment, const std::shared_ptr<storage::FileSystem>& owned,
+    const StoreOptions& options) {
+  std::unique_ptr<Impl> store(new Impl(environment, owned, options));
+  REPOTXN_RETURN_IF_ERROR(store->OpenState(environment));
+  if (absl::Status recovered = store->Recover(environment); !recovered.ok()) {
+    if (!store->root_.space()->NoteFailure(recovered)) return recovered;
+    // The reserve is gone now, so this happens only once.
+    store.reset();
+    return Open(environment, owned, options);
+  }
+  store->Start(environment.replication);
+  return store;
+}
+
+absl::Status Store::Impl::OpenState(const Environment& environment) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_data, root_.Open(environment.replication));
+  if (environment.replication == nullptr) {
+    const absl::Status outside_cluster = CheckNotNodeDirectory(*root_.file_system());
+    if (!absl::IsFailedPrecondition(outside_cluster)) REPOTXN_RETURN_IF_ERROR(outside_cluster);
+    role_ = std::make_unique<SingleNodeRole>(outside_cluster);
+  } else {
+    role_ = std::make_unique<ReplicaRole>();
+  }
+  auto metadata =
+      environment.open_metadata ? environment.open_metadata() : OpenMetadata(root_, !has_data);
+  REPOTXN_RETURN_IF_ERROR(ExplainMetadataDamage(metadata.status()));
+  state_ = std::make_unique<CommittedState>(&root_, *std::move(metadata), Waker(),
+                                            [this](const RepositoryId& id) {
+                                              if (maintenance_ != nullptr)
+                                                maintenance_->housekeeper.Forget(id);
+                                            });
+  history_ = std::make_unique<HistoryTable>(&root_, state_->metadata());
+  ref_history_ = std::make_unique<RefHistory>(state_.get(), history_.get());
+  state_->set_entry_observer(std::bind_front(&HistoryTable::Record, history_.get()));
+  outcomes_ = std::make_unique<OutcomeTable>(&root_, state_.get());
+  // A record must fit into a quarter of a segment, and the sequencer is made for small entries.
+  // A quarter of the largest inline manifest is left for the operations.
+  const int64_t inline_bytes_max =
+      role_->is_replica()
+          ? 0
+          : std::min(wal::kManifestInlineBytesMax / 4 * 3, root_.options().segment_bytes / 16);
+  payloads_ = std::make_unique<PayloadManager>(root_.file_system(), inline_bytes_max,
+                                               [this](const TransactionId& id) {
+                                                 if (!root_.is_closed())
+                                                   pipeline_->log()->DiscardPayload(id);
+                                               });
+  return absl::OkStatus();
+}
+
+absl::Status Store::Impl::Recover(const Environment& environment) {
+  REPOTXN_ASSIGN_OR_RETURN(LocalLog local,
+                           OpenLocalLog(root_, state_->metadata(), role_->is_only_copy()));
+  std::unique_ptr<wal::Replicator> log;
+  if (role_->is_replica()) {
+    log = replica_role()->Replicate(root_, *environment.replication, payloads_.get(),
+                                    std::move(local.log));
+  } else {
+    log = std::move(local.log);
+  }
+  const wal::Lsn applied = local.positions.applied.lsn;
+  REPOTXN_RETURN_IF_ERROR(outcomes_->expiry()->Load(applied));
+  REPOTXN_RETURN_IF_ERROR(history_->Load(applied));
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogTail tail, AcquireLog(*log, local.may_be_dropped));
+  REPOTXN_RETURN_IF_ERROR(
+      PrepareForWriting(root_, *state_->metadata(), !environment.open_metadata));
+  REPOTXN_RETURN_IF_ERROR(payloads_->store()->Initialize());
+  recovery_report_.was_clean = local.was_clean;
+  recovery_report_.torn_bytes_cut = log->torn_bytes();
+
+  state_->Start(tail);
+  applier_ = std::make_unique<EntryApplier>(&root_, state_.get(), role_.get(), payloads_.get(),
+                                            history_.get(), applied, Waker(),
+                                            [this](const RepositoryState& repository) {
+                                              if (maintenance_ != nullptr)
+                                                maintenance_->housekeeper.NotePackAdded(repository);
+                                            });
+  REPOTXN_ASSIGN_OR_RETURN(auto set_aside,
+                           LoadTail(*state_, *applier_, *log, tail.last, &recovery_report_));
+  // In a cluster, another node may have committed what this node's log does not have yet.
+  if (role_->is_only_copy()) {
+    REPOTXN_RETURN_IF_ERROR(
+        payloads_->RemoveDeadPayload(*log, wal::LowWaterMark(local.positions).lsn));
+  }
+
+  Assemble(std::move(log), tail, std::move(local.positions), std::move(set_aside));
+  REPOTXN_RETURN_IF_ERROR(feed_->table()->LoadOptions());
+  if (role_->is_replica()) REPOTXN_RETURN_IF_ERROR(OpenReplica(*environment.replication));
+  REPOTXN_RETURN_IF_ERROR(root_.RemoveCleanMarker());
+  // The background work makes the spare segment once there is room.
+  const absl::Status prepared = pipeline_->log()->PrepareSpace();
+  return storage::IsOutOfSpace(prepared) ? absl::OkStatus() : prepared;
+}
+
+void Store::Impl::Assemble(std::unique_ptr<wal::Replicator> log, const wal::LogTail& tail,
+                           wal::Positions positions, std::set<RepositoryId> set_aside) {
+  wal::LogQueue::Options queue;
+  queue.space_observer = Waker();
+  if (role_->is_replica()) {
+    queue.group_entries_max = wal::kReplicatedGroupEntriesMax;
+    queue.group_bytes_max = wal::kReplicatedGroupBytesMax;
+  }
+  pipeline_ =
+      std::make_unique<CommitPipeline>(&root_, state_.get(), role_.get(), payloads_.get(),
+                                       applier_.get(), std::move(log), tail, std::move(queue));
+  activity_ =
+      std::make_unique<ActivityMonitor>(&root_, state_.get(), outcomes_.get(), pipeline_.get());
+  transactions_ =
+      std::make_unique<TransactionManager>(&root_, state_.get(), applier_.get(), pipeline_.get(),
+                                           outcomes_.get(), payloads_.get(), Waker());
+  feed_ = std::make_unique<ChangeFeed>(&root_, state_.get(), payloads_.get(), pipeline_->log(),
+                                       std::move(positions));
+  checkpointer_ = std::make_unique<Checkpointer>(
+      &root_, state_.get(), role_.get(), applier_.get(), payloads_.get(), pipeline_.get(),
+      outcomes_.get(), feed_.get(), recovery_report_.entries_redone, std::move(set_aside));
+  backups_ = std::make_unique<BackupService>(&root_, state_.get(), role_.get(),
+                                             applier_->materializer()->copy_views(),
+                                             pipeline_.get(), checkpointer_.get(), feed_->table());
+  maintenance_ = std::make_unique<Maintenance>(&root_, state_.get(), role_.get(), payloads_.get(),
+                                               applier_.get(), pipeline_.get(), outcomes_.get(),
+                                               transactions_.get(), checkpointer_.get());
+  // Recovery added packs before there was a housekeeper to tell.
+  for (const auto& repository : state_->repositories()->All()) {
+    maintenance_->housekeeper.NotePackAdded(*repository);
+  }
+}
+
+absl::Status Store::Impl::OpenReplica(const Replication& replication) {
+  REPOTXN_RETURN_IF_ERROR(MarkNodeDirectory(*root_.file_system(), replication.self));
+  REPOTXN_RETURN_IF_ERROR(
+      payloads_->KeepCommittedPayload(*state_->rows(), state_->committed_lsn(), *pipeline_->log(),
+                                      wal::LowWaterMark(feed_->table()->positions()).lsn));
+  replica_ = std::make_unique<Replica>(&root_, state_.get(), payloads_.get(), applier_.get(),
+                                       pipeline_.get(), outcomes_.get(), checkpointer_.get(),
+                                       replica_role(), replication.link);
+  shared_ = std::make_unique<SharedState>(
+      &root_, state_.get(), feed_.get(), checkpointer_.get(), replica_->log(), replication,
+      [this](bool is_paused) { maintenance_->housekeeper.Pause(is_paused); });
+  replica_->set_before_cut(
+      [this](const wal::LogPosition& last) { return shared_->RewindTo(last); });
+  // A new owner may have missed a pause.
+  maintenance_->housekeeper.set_before_task([this] { shared_->SyncAfterTakeOver(); });
+  return shared_->Load();
+}
+
+void Store::Impl::Start(const Replication* replication) {
+  root_.space()->Update();
+  root_.MarkOpen();
+  backups_->Start();
+  if (replication != nullptr) {
+    shared_->Start();
+    claims_ =
+        std::make_unique<ConsumerClaims>(shared_.get(), state_.get(), root_.clock(), *replication);
+    backlog_ = std::make_unique<BacklogSource>(shared_->table(), replica_->log(),
+                                               payloads_->store(), replication->link);
+  }
+  ScrubWorker::Options scrub;
+  scrub.bytes_per_second = root_.options().scrub_bytes_per_second;
+  if (root_.options().background_thread) {
+    background_.Start([this] { return RunBackgroundWork(); });
+    maintenance_->housekeeper.Start();
+    scrub.interval = root_.options().scrub_interval;
+  }
+  auto inspector = std::make_unique<RepositoryInspector>(
+      root_.file_system(), state_->rows(), state_->repositories(), state_->registry(),
+      &state_->condemned(), applier_->materializer(), applier_->checksums());
+  std::unique_ptr<PeerRepair> peers;
+  if (replication != nullptr) {
+    peers = std::make_unique<PeerRepair>(&root_, inspector.get(), state_->registry(),
+                                         applier_->snapshots(), state_->publisher(), replica_.get(),
+                                         replication->link);
+  }
+  scrub_ =
+      std::make_unique<ScrubWorker>(scrub, root_.file_system(), root_.clock(), state_->metadata(),
+                                    std::move(inspector), std::move(peers));
+}
+
+// A failed step does not stop the later ones, which may free the space or the memory that it
+// lacked.
+absl::Status Store::Impl::RunBackgroundWork() {
+  absl::Status failure, cleanup_failure;
+  bool lacks_space = false;
+  const auto note = [&](absl::Status* first, const absl::Status& status) {
+    lacks_space |= storage::IsOutOfSpace(status);
+    root_.space()->NoteFailure(status, root_.options().segment_bytes);
+    first->Update(status);
+  };
+  pipeline_->committer()->AdvanceDetached(pipeline_->committer()->newest_detached());
+  note(&failure, pipeline_->FlushLog());
+  note(&failure, checkpointer_->ResumeMetadata());
+  if (replica_ != nullptr) replica_->EndSilentSessions();
+  if (shared_ != nullptr && !root_.options().background_thread) shared_->TrySync();
+  absl::Status deferred;
+  note(&deferred, applier_->deferred()->Retry(Materializer::Try::kWhatIsWorthIt));
+  note(&failure, checkpointer_->EnsureSpareSegment());
+  note(&failure, pipeline_->SealIfIdle());
+  note(&failure, checkpointer_
+                     ->MaterializeTo(maintenance_->ref_packer.PackCrowdedRepositories(),
+                                     Materializer::Try::kWhatIsWorthIt)
+                     .status());
+  note(&cleanup_failure, UnlinkCondemned(*state_, *applier_));
+  applier_->snapshots()->DropUnused(kIdleRoundsMax);
+  maintenance_->limiter.RunRound();
+  activity_->RunRound();
+  note(&failure, outcomes_->empty_commits()->Flush(*state_->metadata(), kEmptyCommitsBufferedMax,
+                                                   root_.clock()->Now()));
+  note(&cleanup_failure, outcomes_->expiry()->ExpireIfDue(applier_->materialized_lsn()));
+  note(&cleanup_failure, maintenance_->purger.PurgeRemoved());
+  note(&cleanup_failure, backups_->RunBackgroundWork());
+  if (pipeline_->poison().ok()) note(&cleanup_failure, checkpointer_->MaintainHistory());
+  if (pipeline_->poison().ok()) note(&cleanup_failure, checkpointer_->TrimBehindConsumers());
+  if (deferred.ok() && checkpointer_->CheckpointIsDue())
+    note(&cleanup_failure, checkpointer_->Checkpoint());
+  const absl::Status checkpoint_failure = checkpointer_->LastFailure();
+  lacks_space |= storage::IsOutOfSpace(checkpoint_failure);
+  background_.set_failure(failure.ok() ? checkpoint_failure : failure);
+  // A failed sync of the log's directory would otherwise show only at the next commit.
+  if (replica_ == nullptr && !root_.is_closed()) {
+    if (const absl::Status log = pipeline_->log()->ReadBarrier(); !log.ok())
+      pipeline_->queue()->Poison(log);
+  }
+  if (!lacks_space) root_.space()->NoteSuccess();
+  root_.space()->Update();
+  REPOTXN_RETURN_IF_ERROR(failure);
+  // Last: what it meets must not hold a checkpoint back.
+  cleanup_failure.Update(maintenance_->checker.ReconcileWhenDue());
+  return cleanup_failure;
+}
+
+absl::Status Store::Impl::Readiness() {
+  REPOTXN_RETURN_IF_ERROR(root_.CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(pipeline_->poison());
+  root_.space()->Update();
+  REPOTXN_RETURN_IF_ERROR(root_.space()->CheckNotFull());
+  REPOTXN_RETURN_IF_ERROR(root_.space()->ProbeWrite());
+  REPOTXN_RETURN_IF_ERROR(state_->metadata()->Health());
+  if (state_->OverlayBytes() > root_.options().overlay_bytes_max)
+    return absl::ResourceExhaustedError(
+        "too many committed changes are waiting to be materialized");
+  return background_.failure();
+}
+
+absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapshot(
+    const RepositoryPath& path) {
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), at));
+  if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
+  REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(*row->repository, at));
+  maintenance_->housekeeper.NoteRead(live.get());
+  auto snapshot = applier_->snapshots()->Share(live.get());
+  if (!storage::IsOutOfSpace(snapshot.status())) return snapshot;
+  // Another reader may just have released the reserve, so retry in any case.
+  root_.space()->NoteFailure(snapshot.status());
+  return applier_->snapshots()->Share(live.get());
+}
+
+std::shared_ptr<const wal::Lsn> Store::Impl::KeepFiles() {
+  SnapshotRegistry* const registry = state_->registry();
+  return {new wal::Lsn(registry->EnterDirectory()), [registry](const wal::Lsn* kept) {
+            registry->LeaveDirectory(*kept);
+            delete kept;
+          }};
+}
+
+StoreMetrics Store::Impl::Metrics() {
+  StoreMetrics metrics;
+  pipeline_->AddTo(&metrics);
+  transactions_->AddTo(&metrics);
+  checkpointer_->AddTo(&metrics);
+  maintenance_->limiter.AddTo(&metrics);
+  maintenance_->ref_packer.AddTo(&metrics);
+  maintenance_->housekeeper.AddTo(&metrics);
+  maintenance_->checker.AddTo(&metrics);
+  metrics.materialized_batches = applier_->materializer()->batches();
+  metrics.packs_condemned = state_->condemned().size();
+  metrics.condemned_bytes = CondemnedBytes(*state_);
+  metrics.snapshots_made = applier_->snapshots()->made();
+  metrics.snapshots_shared = applier_->snapshots()->shared();
+  metrics.snapshots_live = applier_->snapshots()->live();
+  metrics.overlay_bytes = state_->OverlayBytes();
+  metrics.repositories = state_->repositories()->open_count();
+  metrics.repositories_set_aside = state_->repositories()->set_aside_count();
+  metrics.committed_lsn = state_->committed_lsn().value();
+  metrics.materialized_lsn = applier_->materialized_lsn().value();
+  metrics.oldest_snapshot_lsn = state_->registry()->OldestInUse().value();
+  metrics.disk_is_full = root_.space()->is_full();
+  metrics.background_is_failing = !background_.failure().ok() || !applier_->deferred()->empty();
+  return metrics;
+}
+
+absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
+  outcomes_->live()->Close();
+  backups_->Stop();
+  feed_->table()->Close();
+  state_->publisher()->WakeWaiters();
+  pipeline_->pack_pressure()->Release();
+  background_.Stop();
+  maintenance_->housekeeper.Stop();
+  pipeline_->committer()->Drain();
+  backups_->ArchiveLastEntries();
+  applier_->snapshots()->DropUnused(0);
+  root_.space()->Update();
+  REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
+  REPOTXN_RETURN_IF_ERROR(UnlinkCondemned(*state_, *applier_));
+  REPOTXN_RETURN_IF_ERROR(pipeline_->queue()->WriteEmptyGroup(wal::LogQueue::WhenBusy::kWait));
+  REPOTXN_RETURN_IF_ERROR(pipeline_->log()->Release());
+  REPOTXN_RETURN_IF_ERROR(checkpointer_->ResumeMetadata());
+  REPOTXN_RETURN_IF_ERROR(state_->metadata()->Flush());
+  REPOTXN_RETURN_IF_ERROR(state_->metadata()->Close());
+  return state_->publisher()->committed_position();
+}
+
+absl::Status Store::Impl::Close() {
+  if (scrub_ != nullptr) scrub_->Stop();
+  if (shared_ != nullptr) shared_->Stop();
+  absl::Status closed = root_.Close([this] { return ShutDown(); });
+  // Outside of the shutdown, so that a callback may call Close() too.
+  if (pipeline_ != nullptr) pipeline_->async()->Drain();
+  return closed;
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,647 @@
+#include "services/housekeeping/housekeeping.h"
+
+#include <algorithm>
+#include <limits>
+#include <string>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "objects/repack/index_coverage.h"
+#include "services/housekeeping/loose_objects.h"
+#include "services/housekeeping/ref_packer.h"
+#include "services/housekeeping/repository_sizes.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/calls/transaction_manager.h"
+#include "txn/format/layout.h"
+#include "txn/history/history_table.h"
+#include "txn/staging/live_objects.h"
+#include "txn/staging/staged_changes.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr int kListedAtOnce = 1000;
+// A slice has at least so many repositories, and so many of the 256 first bytes of an id: 24 rounds cover any store.
+constexpr size_t kSliceRepositoriesMin = 4096;
+constexpr int kSliceBytesMin = 11;
+// While the multi-pack-index is kept, the commit-graph gets a layer after about this many merges.
+constexpr int64_t kMergesPerIndexUpdate = 16;
+
+size_t IndexOf(HousekeepingTask task) { return static_cast<size_t>(task); }
+
+HousekeepingRules RulesOf(const StoreOptions& options) {
+  HousekeepingRules rules;
+  rules.loose_refs_max = options.loose_refs_max;
+  rules.packs_added_max = options.packs_added_max;
+  rules.unreachable_grace = options.unreachable_grace;
+  rules.repack_interval = options.repack_interval;
+  rules.indexes_interval = options.indexes_interval;
+  return rules;
+}
+
+// The tasks that a run asks for by name, each once, in their order; none: what is needed.
+std::vector<HousekeepingTask> NamedTasks(const HousekeepingRun& run) {
+  std::vector<HousekeepingTask> tasks = run.tasks;
+  std::sort(tasks.begin(), tasks.end());
+  tasks.erase(std::unique(tasks.begin(), tasks.end()), tasks.end());
+  return tasks;
+}
+
+bool NeedsAttention(const TaskStatus& task) {
+  return task.is_needed() || task.is_running || (task.last && !task.last->is_success());
+}
+
+}  // namespace
+
+absl::string_view TaskOutcomeName(TaskOutcome outcome) {
+  switch (outcome) {
+    case TaskOutcome::kDone: return "done";
+    case TaskOutcome::kNothingToDo: return "nothing to do";
+    case TaskOutcome::kStoodInTheWay: return "stood in the way";
+    case TaskOutcome::kFailed: return "failed";
+  }
+  return "outcome";
+}
+
+TaskOutcome TaskResult::outcome() const {
+  switch (status.code()) {
+    case absl::StatusCode::kOk: return did_work ? TaskOutcome::kDone : TaskOutcome::kNothingToDo;
+    case absl::StatusCode::kFailedPrecondition:
+    case absl::StatusCode::kAborted:
+    case absl::StatusCode::kUnimplemented:
+    case absl::StatusCode::kCancelled:
+    case absl::StatusCode::kDeadlineExceeded: return TaskOutcome::kStoodInTheWay;
+    default: return TaskOutcome::kFailed;
+  }
+}
+
+Housekeeper::Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline* pipeline,
+                         TransactionManager* transactions, RefPacker* ref_packer, const HistoryTable* history)
+    : root_(root),
+      state_(state),
+      pipeline_(pipeline),
+      transactions_(transactions),
+      ref_packer_(ref_packer),
+      history_(history),
+      rules_(RulesOf(root->options())) {}
+
+void Housekeeper::Start() {
+  const StoreOptions& options = root_->options();
+  const bool has_rounds = options.housekeeping_interval > absl::ZeroDuration();
+  if (!has_rounds && options.packs_added_max == 0) return;
+  const storage::MutexLock lock(&mutex_);
+  next_round_ = has_rounds ? root_->clock()->Monotonic() + options.housekeeping_interval : absl::InfiniteDuration();
+  if (has_rounds) {
+    // From the wall clock, so that frequent restarts do not visit the same slice again and again.
+    const int64_t round = (root_->clock()->Now() - absl::UnixEpoch()) / options.housekeeping_interval;
+    next_slice_ = static_cast<uint8_t>(round % 256 * kSliceBytesMin);
+  }
+  for (int i = 0; i < options.housekeeping_concurrency; ++i) workers_.emplace_back([this] { WorkerLoop(); });
+}
+
+void Housekeeper::Stop() {
+  std::vector<std::thread> workers;
+  {
+    const storage::MutexLock lock(&mutex_);
+    stop_ = true;
+    wake_.SignalAll();
+    workers.swap(workers_);
+  }
+  stop_source_.request_stop();
+  for (std::thread& worker : workers) worker.join();
+}
+
+void Housekeeper::Pause(bool is_paused) {
+  const storage::MutexLock lock(&mutex_);
+  is_paused_ = is_paused;
+  wake_.SignalAll();
+}
+
+void Housekeeper::NotePackAdded(const RepositoryState& repository) {
+  if (rules_.packs_added_max == 0 || repository.packs_added() < rules_.packs_added_max) return;
+  const storage::MutexLock lock(&mutex_);
+  Queue(repository.id());
+}
+
+void Housekeeper::NoteRead(RepositoryState* repository) {
+  // A node that only follows merges nothing; it may own the log later.
+  if (rules_.packs_added_max == 0 || repository->were_packs_counted() || !pipeline_->refusal().ok()) return;
+  const auto packs = ListPacks(*state_, repository->id());
+  if (!packs.ok()) return;
+  repository->NotePacksCounted();
+  if (static_cast<int64_t>(packs->size()) < PacksMax(rules_)) return;
+  const storage::MutexLock lock(&mutex_);
+  Queue(repository->id());
+}
+
+void Housekeeper::Queue(const RepositoryId& id) {
+  if (!queued_.insert(id).second) return;
+  queue_.push_back(id);
+  wake_.Signal();
+}
+
+bool Housekeeper::PostponeIndexes(const RepositoryId& id) {
+  const absl::Duration now = root_->clock()->Monotonic();
+  const storage::MutexLock lock(&mutex_);
+  const absl::Duration until = histories_[id].indexes_rest_until;
+  if (until <= now) return false;
+  postponed_[id] = until;
+  return true;
+}
+
+absl::Duration Housekeeper::QueuePostponed(absl::Duration now) {
+  absl::Duration next = absl::InfiniteDuration();
+  for (auto each = postponed_.begin(); each != postponed_.end();) {
+    if (each->second > now) {
+      next = std::min(next, each->second);
+      ++each;
+      continue;
+    }
+    Queue(each->first);
+    postponed_.erase(each++);
+  }
+  return next;
+}
+
+bool Housekeeper::TakeQueued(RepositoryId* id) {
+  auto found = queue_.begin();
+  while (found != queue_.end() && busy_.contains(*found)) ++found;
+  if (found == queue_.end()) return false;
+  *id = *found;
+  queue_.erase(found);
+  queued_.erase(*id);
+  busy_.insert(*id);
+  return true;
+}
+
+bool Housekeeper::AwaitWork(RepositoryId* id, bool* is_round) {
+  const storage::MutexLock lock(&mutex_);
+  while (!stop_) {
+    const absl::Duration now = root_->clock()->Monotonic();
+    *is_round = !is_paused_ && next_round_ <= now;
+    if (*is_round) {
+      next_round_ = now + root_->options().housekeeping_interval;
+      return true;
+    }
+    const absl::Duration left = std::min(next_round_, QueuePostponed(now)) - now;
+    if (!is_paused_ && TakeQueued(id)) return true;
+    if (is_paused_ || left == absl::InfiniteDuration()) {
+      wake_.Wait(&mutex_);
+    } else {
+      wake_.WaitFor(&mutex_, left);
+    }
+  }
+  return false;
+}
+
+void Housekeeper::WorkerLoop() {
+  Work work;
+  work.is_background = true;
+  work.run.cancellation = stop_source_.get_token();
+  RepositoryId id;
+  bool is_round = false;
+  while (AwaitWork(&id, &is_round)) {
+    if (is_round) {
+      const auto all = NextSlice();
+      if (!all.ok()) {
+        storage::LogWarning(
+            absl::StrCat("housekeeping cannot list repositories: ", all.status().message()));
+      }
+      const storage::MutexLock lock(&mutex_);
+      if (all.ok()) {
+        for (const RepositoryId& each : *all) Queue(each);
+      }
+      wake_.SignalAll();
+      continue;
+    }
+    if (const absl::Status status = Tend(id, work); !status.ok()) {
+      storage::LogWarning(absl::StrCat("housekeeping of repository ", id.ToHex(), " failed: ", status.message()));
+    }
+    const storage::MutexLock lock(&mutex_);
+    busy_.erase(id);
+    // It may have been queued again, for another worker.
+    wake_.SignalAll();
+  }
+}
+
+absl::StatusOr<std::vector<RepositoryId>> Housekeeper::AllRepositories() {
+  std::vector<RepositoryId> all;
+  std::string after;
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->ListRepositories("", after, kListedAtOnce));
+    for (const RepositoryInfo& row : rows) all.push_back(row.id);
+    if (rows.size() < static_cast<size_t>(kListedAtOnce)) break;
+    after = rows.back().path;
+  }
+  // And those that are remembered and gone: who looks at them forgets them.
+  const absl::flat_hash_set<RepositoryId> listed(all.begin(), all.end());
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [id, record] : records_) {
+    if (!listed.contains(id)) all.push_back(id);
+  }
+  return all;
+}
+
+absl::StatusOr<std::vector<RepositoryId>> Housekeeper::NextSlice() {
+  std::vector<RepositoryId> slice;
+  uint8_t byte = 0;
+  {
+    const storage::MutexLock lock(&mutex_);
+    byte = next_slice_;
+  }
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  for (int n = 0; n < 256 && (n < kSliceBytesMin || slice.size() < kSliceRepositoriesMin); ++n, ++byte) {
+    const std::string prefix = {'r', '/', static_cast<char>(byte)};
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->rows()->Scan(prefix, "", at, std::numeric_limits<int>::max()));
+    for (const Row& row : rows) {
+      REPOTXN_ASSIGN_OR_RETURN(slice.emplace_back(), RepositoryId::FromBytes(row.key.substr(2)));
+    }
+  }
+  const storage::MutexLock lock(&mutex_);
+  next_slice_ = byte;
+  for (const auto& [id, record] : records_) {
+    if (std::any_of(record.tasks.begin(), record.tasks.end(), NeedsAttention)) slice.push_back(id);
+  }
+  return slice;
+}
+
+absl::Status Housekeeper::RunRound() {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> all, AllRepositories());
+  absl::Status first_failure;
+  for (const RepositoryId& id : all) first_failure.Update(Tend(id, Work{}));
+  return first_failure;
+}
+
+bool Housekeeper::GoesOn(const Work& work) const {
+  if (!root_->CheckNotClosed().ok() || !pipeline_->refusal().ok()) return false;
+  if (!work.is_background) return true;
+  if (before_task_) before_task_();
+  const storage::MutexLock lock(&mutex_);
+  return !stop_ && !is_paused_;
+}
+
+absl::Status Housekeeper::Tend(const RepositoryId& id, const Work& work) {
+  absl::Status first_failure;
+  std::array<bool, kHousekeepingTasks> was_run{};
+  // What one task did may make another needed.
+  for (bool is_changed = true; is_changed;) {
+    is_changed = false;
+    if (!GoesOn(work)) return first_failure;
+    const absl::StatusOr<HousekeepingPlan> plan = Plan(id);
+    if (absl::IsNotFound(plan.status())) return first_failure;  // deleted meanwhile
+    REPOTXN_RETURN_IF_ERROR(plan.status());
+    for (const TaskNeed& need : plan->needs) {
+      if (was_run[IndexOf(need.task)]) continue;
+      if (!GoesOn(work)) return first_failure;
+      was_run[IndexOf(need.task)] = true;
+      if (need.task == HousekeepingTask::kIndexes && work.is_background && PostponeIndexes(id)) continue;
+      const TaskResult result = RunTask(id, need.task, work.run);
+      if (result.outcome() == TaskOutcome::kFailed && !absl::IsNotFound(result.status)) {
+        first_failure.Update(result.status);
+      }
+      is_changed = is_changed || result.did_work;
+    }
+  }
+  return first_failure;
+}
+
+absl::StatusOr<std::shared_ptr<RepositoryState>> Housekeeper::Open(const RepositoryId& id) {
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  return state_->StateOf(id, at);
+}
+
+absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, at));
+  if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
+  REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepository(*root_->file_system(), state_->condemned(), id,
+                                                                    row->format, rules_.loose_refs_max));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, at));
+  sizes.borrows = static_cast<int64_t>(alternates.size());
+  // Not opened only to be counted: its refs would stay in memory.
+  const std::optional<ClosedRepository> closed = state_->repositories()->FindClosed(id);
+  std::shared_ptr<RepositoryState> state = closed ? nullptr : state_->FindState(id);
+  if (state == nullptr && sizes.loose_refs > rules_.loose_refs_max) state = state_->OpenState(id, *row);
+  wal::Lsn changed;
+  if (state != nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> loose, state->NewestLooseRefs());
+    sizes.loose_refs = static_cast<int64_t>(loose.size());
+    sizes.packs_added = state->packs_added();
+    changed = state->changed_lsn();
+  } else if (closed) {
+    sizes.packs_added = closed->packs_added;
+    changed = closed->changed;
+  }
+  const storage::MutexLock lock(&mutex_);
+  const auto found = histories_.find(id);
+  const History record = found == histories_.end() ? History{} : found->second;
+  sizes.packs_added += record.packs_owed;
+  sizes.repacked_at = record.repacked_at;
+  sizes.has_lent = record.has_lent;
+  sizes.refs_changed_since_repack = changed > record.repacked_lsn;
+  sizes.packs_rewritten_since_indexes = record.packs_rewritten_since_indexes;
+  sizes.indexed_at = std::max(sizes.indexed_at, record.indexed_at);
+  return sizes;
+}
+
+bool Housekeeper::CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) {
+  if (root_->clock()->Now() - sizes.indexed_at >= rules_.indexes_interval) return false;
+  {
+    const storage::MutexLock lock(&mutex_);
+    const auto found = histories_.find(id);
+    const History history = found == histories_.end() ? History{} : found->second;
+    const int64_t packs = history.packs_merged_since_indexes + sizes.packs_since_indexes;
+    if (history.are_indexes_urgent || packs >= kMergesPerIndexUpdate * rules_.packs_added_max) return false;
+  }
+  const auto state = Open(id);
+  const auto packs = ListPacks(*state_, id);
+  if (!state.ok() || !packs.ok()) return false;
+  return !objects::PacksOfCurrentIndex(*root_->file_system(), layout::RepositoryDirectory(id), *packs, (*state)->format()).empty();
+}
+
+absl::StatusOr<HousekeepingPlan> Housekeeper::Plan(const RepositoryId& id) {
+  absl::StatusOr<RepositorySizes> sizes = Measure(id);
+  if (absl::IsNotFound(sizes.status())) Forget(id);
+  REPOTXN_RETURN_IF_ERROR(sizes.status());
+  HousekeepingPlan plan;
+  plan.sizes = *std::move(sizes);
+  const absl::Time now = root_->clock()->Now();
+  RepositorySizes judged = plan.sizes;
+  if (IsCruftHeldByHistory(judged, rules_.unreachable_grace, history_->ObjectsKeptSince(absl::InfiniteDuration()), now)) {
+    judged.oldest_cruft = absl::InfiniteFuture();
+  }
+  plan.needs = WhatIsNeeded(judged, rules_, now);
+  std::erase_if(plan.needs, [&](const TaskNeed& need) {
+    return need.task == HousekeepingTask::kIndexes && CanIndexesWait(id, plan.sizes);
+  });
+  const storage::MutexLock lock(&mutex_);
+  if (plan.needs.empty() && !records_.contains(id)) return plan;
+  std::array<TaskStatus, kHousekeepingTasks>& tasks = UseRecord(id).tasks;
+  std::array<std::string, kHousekeepingTasks> reasons;
+  for (const TaskNeed& need : plan.needs) reasons[IndexOf(need.task)] = need.reason;
+  for (size_t i = 0; i < kHousekeepingTasks; ++i) {
+    tasks[i].needed_since = reasons[i].empty() ? absl::InfiniteFuture() : std::min(tasks[i].needed_since, now);
+    tasks[i].reason = std::move(reasons[i]);
+  }
+  return plan;
+}
+
+absl::StatusOr<std::vector<TaskResult>> Housekeeper::Run(const RepositoryId& id, const HousekeepingRun& run) {
+  if (run.all && !run.tasks.empty()) {
+    return absl::InvalidArgumentError(
+        "invalid task selection: expected all tasks or a list of tasks, not both");
+  }
+  if (run.grace && *run.grace < absl::ZeroDuration()) {
+    return absl::InvalidArgumentError("invalid grace period: expected zero or more");
+  }
+  if (run.all) return RunAll(id, run);
+  std::vector<TaskResult> results;
+  const std::vector<HousekeepingTask> named = NamedTasks(run);
+  for (const HousekeepingTask task : named) results.push_back(RunTask(id, task, run));
+  if (!named.empty()) return results;
+  std::array<bool, kHousekeepingTasks> was_run{};
+  for (bool is_changed = true; is_changed;) {
+    is_changed = false;
+    REPOTXN_ASSIGN_OR_RETURN(HousekeepingPlan plan, Plan(id));
+    if (run.grace) {
+      // Whoever gives a grace period wants objects pruned, whether or not a repack is due.
+      const auto place = std::find_if(plan.needs.begin(), plan.needs.end(),
+                                      [](const TaskNeed& need) { return need.task >= HousekeepingTask::kRepack; });
+      plan.needs.insert(place, {HousekeepingTask::kRepack, "a grace period was given"});
+    }
+    for (const TaskNeed& need : plan.needs) {
+      if (was_run[IndexOf(need.task)]) continue;
+      was_run[IndexOf(need.task)] = true;
+      results.push_back(RunTask(id, need.task, run));
+      is_changed = is_changed || results.back().did_work;
+    }
+  }
+  return results;
+}
+
+std::vector<TaskResult> Housekeeper::RunAll(const RepositoryId& id, const HousekeepingRun& run) {
+  TaskResult refs = RunTask(id, HousekeepingTask::kPackRefs, run);
+  // The repack combines all packs, so a merge before it only has to pack loose objects.
+  TaskResult merge;
+  const absl::StatusOr<RepositorySizes> sizes = Measure(id);
+  if (sizes.ok() && sizes->loose_objects == 0) {
+    merge.task = HousekeepingTask::kMergePacks;
+    merge.started_at = root_->clock()->Now();
+    merge.merge.packs_before = sizes->packs;
+  } else {
+    HousekeepingRun routine = run;
+    routine.all = false;
+    merge = RunTask(id, HousekeepingTask::kMergePacks, routine);
+  }
+  TaskResult repack = RunTask(id, HousekeepingTask::kRepack, run);
+  if (!repack.is_success() && merge.is_success()) {
+    TaskResult instead = RunTask(id, HousekeepingTask::kMergePacks, run);
+    if (!merge.did_work || instead.outcome() != TaskOutcome::kNothingToDo) merge = std::move(instead);
+  }
+  return {std::move(refs), std::move(merge), std::move(repack), RunTask(id, HousekeepingTask::kIndexes, run)};
+}
+
+TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run) {
+  TaskResult result;
+  result.task = task;
+  result.started_at = root_->clock()->Now();
+  storage::ReportProgress(run.progress, {std::string(HousekeepingTaskName(task))});
+  const absl::Duration begun = root_->clock()->Monotonic();
+  const absl::StatusOr<std::shared_ptr<RepositoryState>> state = Open(id);
+  if (!state.ok()) {
+    result.status = state.status();
+    if (absl::IsNotFound(result.status)) Forget(id);
+    return result;
+  }
+  {
+    const storage::MutexLock lock(&mutex_);
+    TaskStatus& status = UseRecord(id).tasks[IndexOf(task)];
+    if (status.is_running) {
+      result.status = absl::AbortedError("this task is already running for the repository");
+      return result;
+    }
+    status.is_running = true;
+  }
+  // Before the look: what changes from here on counts for the next time.
+  const wal::Lsn seen = (*state)->changed_lsn();
+  const int packs_seen = (*state)->packs_added();
+  const bool rewrites_packs = task == HousekeepingTask::kMergePacks || task == HousekeepingTask::kRepack;
+  if (rewrites_packs) {
+    (*state)->NotePacksMerged();
+    pipeline_->pack_pressure()->NoteMerge();
+  }
+  DoTask(state->get(), run, &result);
+  if (rewrites_packs) pipeline_->pack_pressure()->NoteMerge();
+  result.duration = root_->clock()->Monotonic() - begun;
+  NoteResult(**state, seen, packs_seen, result);
+  return result;
+}
+
+void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, TaskResult* result) {
+  const RepositoryId& id = repository->id();
+  if (result->task == HousekeepingTask::kPackRefs) {
+    const absl::StatusOr<int64_t> packed = ref_packer_->PackLooseRefs(repository, 0);
+    result->status = packed.status();
+    result->refs_packed = packed.value_or(0);
+    result->did_work = result->refs_packed > 0;
+    return;
+  }
+  RepackOptions repack;
+  repack.honors_prune_expire = !run.grace.has_value();
+  const absl::Duration grace = run.grace.value_or(rules_.unreachable_grace);
+  repack.expire_before = grace > absl::ZeroDuration() ? root_->clock()->Now() - grace : absl::InfiniteFuture();
+  repack.history_since = history_->ObjectsKeptSince(run.grace.value_or(absl::InfiniteDuration()));
+  RunOptions options;
+  options.begin.deadline = run.deadline;
+  options.begin.cancellation = run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token();
+  const CommitResult committed = transactions_->Run(options, [&](Transaction& transaction) -> absl::Status {
+    StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
+    changes->record->SetActor("repotxn", "housekeeping");
+    changes->is_incremental = !run.all;
+    changes->collects_all_garbage = run.grace.has_value();
+    switch (result->task) {
+      case HousekeepingTask::kPackRefs: break;
+      case HousekeepingTask::kMergePacks: {
+        REPOTXN_ASSIGN_OR_RETURN(result->merge, transaction.MergePacks(id, {.all = run.all}));
+        break;
+      }
+      case HousekeepingTask::kRepack: {
+        REPOTXN_ASSIGN_OR_RETURN(result->repack, transaction.RepackObjects(id, repack));
+        break;
+      }
+      case HousekeepingTask::kIndexes: {
+        REPOTXN_ASSIGN_OR_RETURN(result->indexes, transaction.WriteDerivedIndexes(id));
+        break;
+      }
+    }
+    return absl::OkStatus();
+  });
+  result->status = committed.status;
+  result->did_work = committed.committed() && committed.lsn != wal::Lsn::Zero();
+  if (committed.committed() && result->merge.loose_objects > 0) {
+    result->status.Update(DropPackedLooseObjects(*state_, *repository));
+  }
+}
+
+void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen,
+                             const TaskResult& result) {
+  const storage::MutexLock lock(&mutex_);
+  if (!repository.CheckNotPurged().ok()) return;
+  History& record = histories_[repository.id()];
+  TaskStatus& task = UseRecord(repository.id()).tasks[IndexOf(result.task)];
+  task.is_running = false;
+  task.last = result;
+  if (result.is_success()) {
+    task.needed_since = absl::InfiniteFuture();
+    task.reason.clear();
+  }
+  ++results_[IndexOf(result.task)][static_cast<size_t>(result.outcome())];
+  switch (result.task) {
+    case HousekeepingTask::kPackRefs: break;
+    case HousekeepingTask::kRepack:
+      if (result.is_success()) {
+        record.repacked_at = result.started_at;
+        record.repacked_lsn = seen;
+        record.has_lent = result.repack.borrowers > 0;
+      }
+      [[fallthrough]];
+    case HousekeepingTask::kMergePacks:
+      record.packs_owed = result.is_success() ? 0 : record.packs_owed + packs_seen;
+      if (!result.did_work) break;
+      record.packs_rewritten_since_indexes = true;
+      record.packs_merged_since_indexes += result.merge.packs_merged;
+      record.are_indexes_urgent |= result.task == HousekeepingTask::kRepack || result.merge.loose_objects > 0;
+      break;
+    case HousekeepingTask::kIndexes:
+      record.indexes_rest_until = root_->clock()->Monotonic() + kIndexesPause;
+      if (!result.is_success()) break;
+      record.indexed_at = result.started_at;
+      record.packs_rewritten_since_indexes = false;
+      record.packs_merged_since_indexes = 0;
+      record.are_indexes_urgent = false;
+      break;
+  }
+}
+
+void Housekeeper::Forget(const RepositoryId& id) {
+  const storage::MutexLock lock(&mutex_);
+  histories_.erase(id);
+  const auto found = records_.find(id);
+  if (found == records_.end()) return;
+  recent_.erase(found->second.last_use);
+  records_.erase(found);
+}
+
+Housekeeper::Record& Housekeeper::UseRecord(const RepositoryId& id) {
+  Record& record = records_[id];
+  recent_.erase(record.last_use);
+  record.last_use = recent_.empty() ? 1 : recent_.rbegin()->first + 1;
+  recent_.emplace(record.last_use, id);
+  if (recent_.size() > kRecentRecords) {
+    const auto oldest = records_.find(recent_.begin()->second);
+    recent_.erase(recent_.begin());
+    oldest->second.last_use = 0;
+    // One that stays becomes recent again when its tasks change.
+    const auto& tasks = oldest->second.tasks;
+    if (std::none_of(tasks.begin(), tasks.end(), NeedsAttention)) records_.erase(oldest);
+  }
+  return record;
+}
+
+RepositoryHousekeeping Housekeeper::StatusOf(const RepositoryId& id) const {
+  RepositoryHousekeeping status;
+  status.id = id;
+  const storage::MutexLock lock(&mutex_);
+  const auto found = records_.find(id);
+  if (found != records_.end()) status.tasks = found->second.tasks;
+  return status;
+}
+
+HousekeepingOverview Housekeeper::Overview() {
+  HousekeepingOverview overview;
+  {
+    const storage::MutexLock lock(&mutex_);
+    overview.is_paused = is_paused_;
+    for (const auto& [id, record] : records_) {
+      if (!std::any_of(record.tasks.begin(), record.tasks.end(), NeedsAttention)) continue;
+      overview.repositories.push_back({id, "", record.tasks});
+    }
+  }
+  const wal::Lsn at = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  std::vector<RepositoryHousekeeping> live;
+  for (RepositoryHousekeeping& repository : overview.repositories) {
+    absl::StatusOr<RepositoryInfo> row = state_->Describe(repository.id, at);
+    if (!row.ok()) continue;  // deleted; a round forgets it
+    repository.path = std::move(row->path);
+    live.push_back(std::move(repository));
+  }
+  std::sort(live.begin(), live.end(), [](const auto& a, const auto& b) { return a.path < b.path; });
+  overview.repositories = std::move(live);
+  return overview;
+}
+
+void Housekeeper::AddTo(StoreMetrics* metrics) const {
+  const absl::Time now = root_->clock()->Now();
+  const storage::MutexLock lock(&mutex_);
+  metrics->housekeeping_results = results_;
+  metrics->housekeeping_is_paused = is_paused_;
+  metrics->pack_merges = results_[IndexOf(HousekeepingTask::kMergePacks)][static_cast<size_t>(TaskOutcome::kDone)];
+  absl::Time oldest = now;
+  for (const auto& [id, record] : records_) {
+    bool is_waiting = false;
+    for (const TaskStatus& task : record.tasks) {
+      is_waiting = is_waiting || task.is_needed();
+      oldest = std::min(oldest, task.needed_since);
+    }
+    if (is_waiting) ++metrics->repositories_needing_housekeeping;
+  }
+  metrics->housekeeping_oldest_need = now - oldest;
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,178 @@
+// Keeps the repositories of a store in order: looks what each needs (txn/housekeeping_plan.h) and does it, each task as a
+// transaction or two like any other, so that it never holds a push back. Private to txn/.
+//
+// Workers of its own (StoreOptions::housekeeping_concurrency) do it in the background: for a repository to which many packs
+// were added at once, and for all of them every housekeeping_interval, those first that came first. A worker does one task
+// after another; two never work on one repository. Others may ask for tasks at any time, beside the workers and one another:
+// only the same task of the same repository is not done twice at once, who comes second gets kAborted.
+//
+// In a large store a periodic round takes only a slice of the repositories, by id, and those known to need something.
+//
+// A task without success stays needed, with its age; it is tried again in the next round, or when packs come.
+//
+// Indexes follow a merge that removed or outgrew the multi-pack-index, and otherwise only every so many merges. In the
+// background they come no sooner than kIndexesPause after the last ones, because in a flood of pushes the next merge is due by
+// then and pushes would wait for it.
+//
+// Thread-safe. Mutex: rank kLeaf, never held while something is measured or done.
+#ifndef REPOTXN_TXN_HOUSEKEEPING_H_
+#define REPOTXN_TXN_HOUSEKEEPING_H_
+
+#include <array>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "storage/base/sync.h"
+#include "storage/id128.h"
+#include "storage/wait_limit.h"
+#include "txn/housekeeping_plan.h"
+#include "txn/housekeeping_status.h"
+#include "txn/state/repository_state.h"
+#include "wal/lsn.h"
+
+namespace repotxn::txn {
+
+class HistoryTable;
+
+class CommitPipeline;
+class CommittedState;
+class RefPacker;
+class StoreRoot;
+class TransactionManager;
+struct StoreMetrics;
+
+class Housekeeper {
+ public:
+  static constexpr absl::Duration kIndexesPause = absl::Seconds(10);
+  // The last results are kept for so many recently handled repositories, and for all that need attention.
+  static constexpr size_t kRecentRecords = 1024;
+
+  // The arguments must outlive it.
+  Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline* pipeline, TransactionManager* transactions,
+              RefPacker* ref_packer, const HistoryTable* history);
+
+  // The workers. Stop() calls off what is under way, with its Git children, and begins nothing more; so it does with tasks that
+  // others have asked for, unless they can call them off themselves. May be called again.
+  void Start() ABSL_LOCKS_EXCLUDED(mutex_);
+  void Stop() ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // A pack was added: asks for a merge when it is time.
+  void NotePackAdded(const RepositoryState& repository) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Git is about to read it. Asks for a merge when a flood of pushes before the opening of the store has left many packs.
+  void NoteRead(RepositoryState* repository) ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // A round over all repositories, here and now, paused or not: does what is needed. The first task that failed; what
+  // something stood in the way of is no failure of the round.
+  absl::Status RunRound();
+  absl::StatusOr<HousekeepingPlan> Plan(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // One result a task, in the order of the tasks; one that is not successful does not keep the others.
+  absl::StatusOr<std::vector<TaskResult>> Run(const RepositoryId& id, const HousekeepingRun& run)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // Without the path.
+  RepositoryHousekeeping StatusOf(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
+  HousekeepingOverview Overview() ABSL_LOCKS_EXCLUDED(mutex_);
+  // While paused no worker begins a task.
+  void Pause(bool is_paused) ABSL_LOCKS_EXCLUDED(mutex_);
+  // A worker calls `callback` before each task, and it may call Pause(). Set it before Start().
+  void set_before_task(std::function<void()> callback) { before_task_ = std::move(callback); }
+  void AddTo(StoreMetrics* metrics) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Frees what is remembered of a repository that is gone.
+  void Forget(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+
+ private:
+  // What callers are told of a repository.
+  struct Record {
+    std::array<TaskStatus, kHousekeepingTasks> tasks;
+    uint64_t last_use = 0;  // zero: not in recent_
+  };
+  // What planning needs and the directory does not show. Without it tasks would be repeated.
+  struct History {
+    // Packs added before a merge that did not succeed.
+    int64_t packs_owed = 0;
+    bool has_lent = false;
+    bool packs_rewritten_since_indexes = false;
+    int64_t packs_merged_since_indexes = 0;
+    // Set by work that may have removed the commit-graph or made a bitmap possible.
+    bool are_indexes_urgent = false;
+    absl::Time repacked_at = absl::InfinitePast(), indexed_at = absl::InfinitePast();
+    wal::Lsn repacked_lsn;  // newest change that the last repack has seen
+    absl::Duration indexes_rest_until = -absl::InfiniteDuration();  // monotonic
+  };
+  // Who works: whether it goes on after a task, and how it can be called off.
+  struct Work {
+    bool is_background = false;
+    HousekeepingRun run;
+  };
+
+  void WorkerLoop() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Waits until there is something to do. False: it is time to stop. With `*is_round` all repositories are to be queued,
+  // else `*id`, which is busy then.
+  bool AwaitWork(RepositoryId* id, bool* is_round) ABSL_LOCKS_EXCLUDED(mutex_);
+  bool TakeQueued(RepositoryId* id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Queue(const RepositoryId& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Whether the indexes rest still; then the repository is queued again when they have.
+  bool PostponeIndexes(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Queues those that were postponed until now; when the next one is due.
+  absl::Duration QueuePostponed(absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::StatusOr<std::vector<RepositoryId>> AllRepositories() ABSL_LOCKS_EXCLUDED(mutex_);
+  // The repositories of the next periodic round.
+  absl::StatusOr<std::vector<RepositoryId>> NextSlice() ABSL_LOCKS_EXCLUDED(mutex_);
+
+  bool GoesOn(const Work& work) const ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status Tend(const RepositoryId& id, const Work& work) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<std::shared_ptr<RepositoryState>> Open(const RepositoryId& id);
+  absl::StatusOr<RepositorySizes> Measure(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether the indexes are recent and leave out so little that a merge is no reason to update them.
+  bool CanIndexesWait(const RepositoryId& id, const RepositorySizes& sizes) ABSL_LOCKS_EXCLUDED(mutex_);
+  std::vector<TaskResult> RunAll(const RepositoryId& id, const HousekeepingRun& run) ABSL_LOCKS_EXCLUDED(mutex_);
+  TaskResult RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  void DoTask(RepositoryState* repository, const HousekeepingRun& run, TaskResult* result) ABSL_LOCKS_EXCLUDED(mutex_);
+  void NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen, const TaskResult& result)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  // Makes the record if there is none, and may free others.
+  Record& UseRecord(const RepositoryId& id) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  CommitPipeline* const pipeline_;
+  TransactionManager* const transactions_;
+  RefPacker* const ref_packer_;
+  const HistoryTable* const history_;
+  HousekeepingRules rules_;
+  storage::CancellationSource stop_source_;
+
+  std::function<void()> before_task_;
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  storage::CondVar wake_;
+  bool stop_ ABSL_GUARDED_BY(mutex_) = false;
+  std::vector<std::thread> workers_ ABSL_GUARDED_BY(mutex_);
+  bool is_paused_ ABSL_GUARDED_BY(mutex_) = false;
+  absl::Duration next_round_ ABSL_GUARDED_BY(mutex_);  // monotonic
+  std::deque<RepositoryId> queue_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_set<RepositoryId> queued_ ABSL_GUARDED_BY(mutex_);  // those in queue_
+  absl::flat_hash_set<RepositoryId> busy_ ABSL_GUARDED_BY(mutex_);    // those of workers
+  absl::flat_hash_map<RepositoryId, absl::Duration> postponed_ ABSL_GUARDED_BY(mutex_);  // until when, monotonic
+  std::map<RepositoryId, Record> records_ ABSL_GUARDED_BY(mutex_);
+  std::map<uint64_t, RepositoryId> recent_ ABSL_GUARDED_BY(mutex_);  // by Record::last_use
+  absl::flat_hash_map<RepositoryId, History> histories_ ABSL_GUARDED_BY(mutex_);
+  uint8_t next_slice_ ABSL_GUARDED_BY(mutex_) = 0;  // first byte of its first id
+  std::array<std::array<int64_t, kTaskOutcomes>, kHousekeepingTasks> results_ ABSL_GUARDED_BY(mutex_) = {};
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_HOUSEKEEPING_H_

@@ -1,0 +1,87 @@
+#include "services/housekeeping/ref_packer.h"
+
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "refs/ref_operations.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn {
+
+absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, int loose_max) {
+  if (repository->loose_refs_bound() <= loose_max) return 0;
+  // The snapshot first: whatever is written after it is dropped from the packing by the critical
+  // section.
+  const wal::Lsn snapshot = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> loose, repository->NewestLooseRefs());
+  if (loose.size() <= static_cast<size_t>(loose_max)) return 0;
+  REPOTXN_ASSIGN_OR_RETURN(const auto objects, repository->Objects());
+
+  wal::Manifest manifest = pipeline_->NewOwnManifest();
+  wal::RefsPacked packing;
+  packing.id = repository->id();
+  auto commit = std::make_unique<PendingCommit>();
+  commit->snapshot_lsn = snapshot;
+  PendingCommit::Packing names;
+  names.id = repository->id();
+  const std::shared_ptr<Partition> pin = pipeline_->partitions()->Pin(repository->partition());
+  names.partition = pin.get();
+  for (const refs::NamedRef& ref : loose) {
+    const auto peeled = objects->Peel(ref.value.oid());
+    if (!peeled.ok()) {
+      // A damaged ref stays as it is; it must not stop the others.
+      storage::LogWarning(absl::StrCat("cannot pack a ref: ", peeled.status().message()));
+      continue;
+    }
+    const refs::RefValue value =
+        refs::RefValue::Object(ref.value.oid(), peeled->tags > 0 ? peeled->oid : ObjectId());
+    const wal::LoggedRefValue logged = value.ToLogged();
+    packing.refs.push_back(wal::PackedRef{ref.name.text(), logged.bytes, logged.peeled});
+    names.names.push_back(ref.name.text());
+  }
+  if (packing.refs.empty()) return 0;
+  const int64_t count = static_cast<int64_t>(packing.refs.size());
+  manifest.note.refs_packed.push_back(std::move(packing));
+  manifest.operations = refs::DeriveRefOperations({}, manifest.note.refs_packed);
+  commit->packings.push_back(std::move(names));
+
+  CommitResult result = pipeline_->CommitOwn(manifest, std::move(commit));
+  if (!result.committed()) return result.status;
+  repository->NoteRefsPacked();
+  ref_packings_.fetch_add(1, std::memory_order_relaxed);
+  return count;
+}
+
+wal::Lsn RefPacker::PackCrowdedRepositories() {
+  const wal::Lsn judged = state_->committed_lsn();
+  const int64_t before = ref_packings_.load();
+  // Without a log that takes entries, or while closing, files are written as they are.
+  if (pipeline_->refusal().ok() && !pipeline_->committer()->is_draining()) {
+    for (const auto& repository : state_->repositories()->Dirty()) {
+      // Its fault has been logged, and it takes no commits.
+      if (!repository->fault().ok()) continue;
+      // One that cannot be packed must not stand in the way of the others.
+      // Aborted: the next round looks again.
+      const absl::Status packed =
+          PackLooseRefs(repository.get(), root_->options().loose_refs_max).status();
+      if (!packed.ok() && !absl::IsAborted(packed)) {
+        storage::LogWarning(absl::StrCat("cannot pack the refs of repository ",
+                                         repository->id().ToHex(), ": ", packed.message()));
+      }
+    }
+  }
+  // Not beyond: refs that were created since would become files just before the next round packs
+  // them.
+  return ref_packings_.load() == before ? judged : state_->committed_lsn();
+}
+
+void RefPacker::AddTo(StoreMetrics* metrics) const {
+  metrics->ref_packings = ref_packings_.load(std::memory_order_relaxed);
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,456 @@
+#include "services/intake/adoption_survey.h"
+
+#include <algorithm>
+#include <fstream>
+#include <memory>
+#include <set>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "objects/child/git_program.h"
+#include "objects/config/parsed_config.h"
+#include "objects/config/ref_format_config.h"
+#include "objects/error_detail.h"
+#include "objects/format/pack_index.h"
+#include "objects/git_child.h"
+#include "objects/read/alternates.h"
+#include "objects/read/object_lookup.h"
+#include "objects/read/object_reader.h"
+#include "refs/foreign_refs.h"
+#include "refs/ref_backend.h"
+#include "services/intake/adoption_notes.h"
+#include "storage/os/host_programs.h"
+#include "storage/status_macros.h"
+#include "txn/apply/ref_storage_check.h"
+#include "txn/format/entry_effects.h"
+
+namespace repotxn::txn {
+namespace {
+
+using storage::FileKind;
+using storage::StorePath;
+
+constexpr int64_t kSmallFileBytesMax = 1 << 20;
+constexpr int kDepthMax = 64;  // of directories below a repository
+constexpr int64_t kFsckOutputBytesMax = int64_t{1} << 30;
+constexpr int kFsckLinesMax = 5;
+constexpr int kFsckDamagedPack = 4;  // bit of git fsck's exit code
+
+absl::StatusOr<std::string> ReadIfThere(storage::FileSystem& fs, const StorePath& path) {
+  auto text = storage::ReadFile(fs, path, kSmallFileBytesMax);
+  // What is no file is judged by its kind.
+  if (absl::IsNotFound(text.status()) || absl::IsFailedPrecondition(text.status()) ||
+      absl::IsInvalidArgument(text.status())) {
+    return std::string();
+  }
+  return text;
+}
+
+absl::Status ListBelow(storage::FileSystem& fs, const StorePath& root, const std::string& prefix, int depth,
+                       std::vector<AdoptionEntry>* entries) {
+  if (depth > kDepthMax) return absl::FailedPreconditionError("directories are nested too deeply");
+  REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, prefix.empty() ? root : root.Child(prefix));
+  REPOTXN_ASSIGN_OR_RETURN(const auto listed, fs.List(directory));
+  const bool is_fan_out = absl::StartsWith(prefix, "objects/") && prefix.size() == 10;
+  for (const storage::DirectoryEntry& item : listed) {
+    if (is_fan_out && item.kind == FileKind::kRegular && IsLooseObjectName(item.name)) continue;
+    AdoptionEntry entry;
+    entry.path = prefix.empty() ? item.name : absl::StrCat(prefix, "/", item.name);
+    REPOTXN_ASSIGN_OR_RETURN(const StorePath path, directory.Child(item.name));
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(path));
+    entry.kind = info.kind;
+    entry.size = info.size;
+    entry.modified = info.modified;
+    const bool is_directory = entry.kind == FileKind::kDirectory;
+    entries->push_back(entry);
+    if (is_directory) REPOTXN_RETURN_IF_ERROR(ListBelow(fs, root, entry.path, depth + 1, entries));
+  }
+  return absl::OkStatus();
+}
+
+// A survey on its way.
+class Surveyor {
+ public:
+  Surveyor(storage::FileSystem* fs, StorePath source, const AdoptOptions& options, int lock_descriptor)
+      : fs_(fs), options_(options), lock_descriptor_(lock_descriptor) {
+    survey_.source = std::move(source);
+    survey_.report.source = survey_.source.text();
+  }
+
+  absl::StatusOr<Survey> Run(absl::Time now) {
+    REPOTXN_RETURN_IF_ERROR(JudgeFiles(now));
+    if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(ReadRefs());
+    if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(ReadAlternates());
+    if (!IsRefused() && options_.verify_content) REPOTXN_RETURN_IF_ERROR(VerifyContent());
+    if (options_.cancellation.stop_requested()) return absl::CancelledError("interrupted");
+    if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(WalkObjects());
+    if (!IsRefused()) REPOTXN_RETURN_IF_ERROR(RenamePacks());
+    FindPacksWithoutRev();
+    auto& set_aside = survey_.report.set_aside;
+    std::sort(set_aside.begin(), set_aside.end(), [](const auto& a, const auto& b) { return a.path < b.path; });
+    return std::move(survey_);
+  }
+
+ private:
+  bool IsRefused() const { return !survey_.report.refusals.empty(); }
+  void Refuse(absl::string_view path, absl::string_view reason) {
+    survey_.report.refusals.push_back(
+        {std::string(path.data(), path.size()), std::string(reason.data(), reason.size())});
+  }
+  void SetAside(std::string path, absl::string_view reason) {
+    auto& set_aside = survey_.report.set_aside;
+    if (!IsSetAside(path)) set_aside.push_back({std::move(path), std::string(reason.data(), reason.size())});
+  }
+
+  absl::Status JudgeFiles(absl::Time now) {
+    AdoptionListing listing;
+    REPOTXN_RETURN_IF_ERROR(ListBelow(*fs_, survey_.source, "", 0, &listing.entries));
+    std::sort(listing.entries.begin(), listing.entries.end(),
+              [](const auto& a, const auto& b) { return a.path < b.path; });
+    REPOTXN_ASSIGN_OR_RETURN(listing.head, ReadIfThere(*fs_, survey_.source / "HEAD"));
+    REPOTXN_ASSIGN_OR_RETURN(listing.config, ReadIfThere(*fs_, survey_.source / "config"));
+    AdoptionPlan plan = PlanAdoption(listing, now, options_.lock_age_min);
+    survey_.report.format = plan.format;
+    survey_.report.set_aside = std::move(plan.set_aside);
+    survey_.report.refusals = std::move(plan.refusals);
+    survey_.report.notes = std::move(plan.notes);
+    survey_.head_target = std::move(plan.head_target);
+    // The plan has refused any other value.
+    survey_.ref_format = objects::DeclaredRefFormat(listing.config).value_or(RefFormat::kFiles);
+    packs_ = std::move(plan.packs);
+    if (const auto config = objects::ParsedConfig::Parse(listing.config); config.ok()) {
+      JudgeConfiguredPaths(*config, listing);
+    }
+    AddSiteNotes(*fs_, survey_.source, listing, &survey_.report.notes);
+    for (AdoptionEntry& entry : listing.entries) files_.push_back(std::move(entry.path));
+    return absl::OkStatus();
+  }
+
+  // Without its hooks directory a repository takes every push, and without its skip list none.
+  void JudgeConfiguredPaths(const objects::ParsedConfig& config, const AdoptionListing& listing) {
+    const bool checks_by_default = config.Bool("transfer.fsckobjects", false).value_or(false);
+    const bool checks = config.Bool("receive.fsckobjects", checks_by_default).value_or(false);
+    std::string hooks;
+    for (const objects::ParsedConfig::Setting& setting : config.settings()) {
+      // The plan has refused an invalid path.
+      if (setting.key == "core.hookspath") hooks = objects::PathOf(setting).value_or("");
+      if (setting.key != "receive.fsck.skiplist" || !checks) continue;
+      const absl::StatusOr<std::string> path = objects::PathOf(setting);
+      const std::string fault = path.ok() ? PathFault(*path, FileKind::kRegular, listing) : "";
+      if (fault.empty()) continue;
+      Refuse("config", absl::StrCat("receive.fsck.skipList ", *path, fault,
+                                    "; every push would fail, so correct or unset it"));
+    }
+    if (hooks.empty() || hooks == "/dev/null") return;
+    const std::string fault = PathFault(hooks, FileKind::kDirectory, listing);
+    if (fault.empty()) return;
+    Refuse("config", absl::StrCat("core.hooksPath ", hooks, fault,
+                                  "; set it to where the hooks will be, unset it to use hooks/, or "
+                                  "set it to /dev/null for no hooks"));
+  }
+
+  // Why `path` would not lead to something of this kind after the adoption; empty if it would.
+  std::string PathFault(const std::string& path, FileKind kind, const AdoptionListing& listing) {
+    const bool is_directory = kind == FileKind::kDirectory;
+    const char* const missing =
+        is_directory ? " is not an existing, readable directory" : " is not an existing, readable file";
+    if (path.starts_with('/')) {
+      const bool is_listable = storage::CheckSearchableDirectory(path).ok();
+      if (is_listable != is_directory || (!is_directory && !std::ifstream(path))) return missing;
+      return MovesWithAdoption(path) ? " is inside a repository that adoption moves" : "";
+    }
+    std::vector<absl::string_view> parts = absl::StrSplit(path, '/', absl::SkipEmpty());
+    std::erase(parts, ".");
+    if (parts.empty()) return is_directory ? "" : missing;
+    if (parts[0] == "objects" || parts[0] == "refs" || parts[0] == "logs") {
+      return " is in a directory that Git reserves";
+    }
+    const std::string name = absl::StrJoin(parts, "/");
+    const bool exists = std::any_of(listing.entries.begin(), listing.entries.end(), [&](const AdoptionEntry& entry) {
+      return entry.path == name && entry.kind == kind;
+    });
+    return exists ? "" : missing;
+  }
+
+  // Whether the absolute `path` is in this repository or in another that awaits adoption.
+  bool MovesWithAdoption(const std::string& path) {
+    const absl::StatusOr<std::string> root = fs_->AbsolutePath(StorePath());
+    if (!root.ok()) return false;
+    const std::string resolved = storage::ResolvedPath(path);
+    absl::string_view below = resolved;
+    if (!absl::ConsumePrefix(&below, storage::ResolvedPath(*root) + "/")) return false;
+    if (absl::StartsWith(below, "repositories/@id/")) return false;
+    for (StorePath at = StorePath::Parse(below).value_or(StorePath()); at != StorePath(); at = at.Parent()) {
+      if (fs_->Stat(at / "HEAD").ok() && fs_->Stat(at / "objects").ok()) return true;
+    }
+    return false;
+  }
+
+  absl::Status ReadRefs() {
+    REPOTXN_ASSIGN_OR_RETURN(const refs::ForeignRefs read,
+                             refs::ReadForeignRefs(*fs_, survey_.source, survey_.report.format, survey_.ref_format));
+    for (const refs::RefFinding& fault : read.faults) Refuse(fault.name, fault.reason);
+    if (IsRefused()) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto leftovers, refs::FindMigrationLeftovers(*fs_, survey_.source, survey_.ref_format));
+    for (const refs::RefFinding& leftover : leftovers) Refuse(leftover.name, leftover.reason);
+    const refs::RefBackend::Traits& backend = read.image->backend().traits();
+    const absl::Status served = RequireGitFor(backend.format);
+    if (!absl::IsFailedPrecondition(served)) REPOTXN_RETURN_IF_ERROR(served);
+    if (!served.ok()) Refuse("", served.message());
+
+    for (const refs::RefFinding& ref : read.dropped) survey_.report.notes.push_back({ref.name, ref.reason});
+    if (read.has_originals) {
+      std::erase_if(survey_.report.set_aside,
+                    [&](const AdoptionFinding& finding) { return read.image->backend().Owns(finding.path); });
+      SetAside(std::string(backend.own_directory), "the original tables, with any reflogs; the refs are in a new table");
+    }
+    read.image->Walk("", "", [this](absl::string_view name, const refs::RefValue& value) {
+      if (value.is_object()) tips_.emplace_back(std::string(name), value.oid());
+      if (name != refs::kHeadText) ++survey_.report.refs;
+      if (name == refs::kHeadText && value.is_symbolic()) survey_.head_target = value.target().text();
+      return true;
+    });
+    if (!read.image->Find("refs/meta/config").is_absent()) {
+      survey_.report.notes.push_back({"refs/meta/config", "Gerrit's access rules are not enforced, so every reader "
+                                                          "sees all refs; use tokens and transfer.hideRefs"});
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status ReadAlternates() {
+    const StorePath objects = survey_.source / "objects";
+    REPOTXN_ASSIGN_OR_RETURN(const std::string text, ReadIfThere(*fs_, objects / "info/alternates"));
+    if (text.empty()) return absl::OkStatus();
+    const auto root = fs_->AbsolutePath(StorePath());
+    const auto lines = objects::ParseAlternates(text, objects, root.ok() ? *root : "");
+    const auto chain = objects::ResolveChain(*fs_, objects);
+    const absl::Status& fault = lines.ok() ? chain.status() : lines.status();
+    if (absl::IsInvalidArgument(fault) || absl::IsFailedPrecondition(fault)) {
+      Refuse("objects/info/alternates", absl::StrCat(fault.message(), " ", objects::ErrorDetail(fault, "path")));
+      return absl::OkStatus();
+    }
+    REPOTXN_RETURN_IF_ERROR(fault);
+    for (const StorePath& line : *lines) {
+      if (line.Name() != "objects") {
+        Refuse("objects/info/alternates", "alternate is not a repository's object directory");
+        continue;
+      }
+      const StorePath lender = line.Parent();
+      if (std::find(survey_.lenders.begin(), survey_.lenders.end(), lender) != survey_.lenders.end()) continue;
+      survey_.lenders.push_back(lender);
+      survey_.report.borrows_from.push_back(lender.text());
+    }
+    return absl::OkStatus();
+  }
+
+  // Link checks trust what an object's name says; so every object is hashed once.
+  absl::Status VerifyContent() {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string damage,
+                             FindDamageWithFsck(*fs_, survey_.source, survey_.source, options_, lock_descriptor_));
+    if (!damage.empty()) Refuse("", damage);
+    return absl::OkStatus();
+  }
+
+  absl::Status WalkObjects() {
+    objects::ClosureWalkOptions walk;
+    walk.format = survey_.report.format;
+    walk.timeout = options_.timeout;
+    walk.lock_fd = lock_descriptor_;
+    auto closure = objects::WalkClosure(*fs_, survey_.source, walk);
+    if (absl::IsDataLoss(closure.status())) {
+      Refuse("", absl::StrCat(closure.status().message(), " ", objects::ErrorDetail(closure.status(), "oid")));
+      return absl::OkStatus();
+    }
+    REPOTXN_RETURN_IF_ERROR(closure.status());
+    survey_.report.objects = closure->objects;
+    survey_.report.missing_links = std::move(closure->missing_links);
+    survey_.report.open_objects = std::move(closure->open_objects);
+    REPOTXN_RETURN_IF_ERROR(JudgeTips());
+    return IsRefused() || survey_.report.open_objects.empty() ? absl::OkStatus() : SetAsideOpenObjects();
+  }
+
+  absl::Status JudgeTips() {
+    objects::ObjectLookup::Options lookup;
+    lookup.format = survey_.report.format;
+    REPOTXN_ASSIGN_OR_RETURN(const auto objects,
+                             objects::ObjectLookup::Open(fs_, survey_.source / "objects", lookup));
+    const std::vector<ObjectId>& open = survey_.report.open_objects;
+    for (const auto& [name, oid] : tips_) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
+      if (!exists) Refuse(name, "points to a missing object");
+      if (std::binary_search(open.begin(), open.end(), oid)) {
+        Refuse(name, "depends on an object that is missing");
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status SetAsideOpenObjects() {
+    for (const ObjectId& oid : survey_.report.open_objects) {
+      const std::string loose = absl::StrCat("objects/", objects::LooseObjectName(oid));
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_loose, storage::Exists(*fs_, survey_.source / loose));
+      if (is_loose) SetAside(loose, "depends on a missing object");
+    }
+    REPOTXN_ASSIGN_OR_RETURN(survey_.split_packs, PacksWithOpenObjects());
+    for (const std::string& stem : survey_.split_packs) {
+      SetAsidePack(stem,
+                   "contains objects that depend on a missing object; the others are repacked");
+    }
+    for (const std::string& file : files_) {
+      // Both may answer for what is set aside.
+      if (absl::StartsWith(file, "objects/pack/multi-pack-index") || file == "objects/info/commit-graph" ||
+          file == "objects/info/commit-graphs") {
+        SetAside(file, "may refer to objects that are set aside");
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  bool IsSetAside(const std::string& file) const {
+    const auto& set_aside = survey_.report.set_aside;
+    return std::any_of(set_aside.begin(), set_aside.end(),
+                       [&](const AdoptionFinding& finding) {
+                         return absl::StartsWith(file, finding.path) &&
+                                (file.size() == finding.path.size() || file[finding.path.size()] == '/');
+                       });
+  }
+
+  void SetAsidePack(const std::string& stem, absl::string_view reason) {
+    for (const std::string& file : files_) {
+      if (PackStemOf(file) == stem) SetAside(file, reason);
+    }
+    packs_.erase(stem);
+  }
+
+  absl::StatusOr<std::unique_ptr<objects::PackIndex>> OpenIndex(const std::string& stem) const {
+    return objects::PackIndex::Open(*fs_, survey_.source / absl::StrCat("objects/pack/", stem, ".idx"),
+                                    survey_.report.format);
+  }
+
+  bool IsStandardPackName(const std::string& stem) const {
+    const auto hash = ObjectId::FromHex(absl::StripPrefix(stem, "pack-"), survey_.report.format);
+    return hash.ok() && stem == absl::StrCat("pack-", hash->ToHex());
+  }
+
+  absl::StatusOr<std::string> NameFromChecksum(const std::string& stem) const {
+    REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndex(stem));
+    REPOTXN_ASSIGN_OR_RETURN(const std::string checksum, index->PackChecksum());
+    return absl::StrCat("pack-", absl::BytesToHexString(checksum));
+  }
+
+  // A log entry can only add or remove a pack named pack-<hash>, so every other pack gets such a name.
+  absl::Status RenamePacks() {
+    std::set<std::string> stems = packs_;
+    std::erase_if(stems, [this](const std::string& stem) { return IsStandardPackName(stem); });
+    if (stems.empty()) return absl::OkStatus();
+    for (const std::string& stem : stems) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::string name, NameFromChecksum(stem));
+      if (packs_.contains(name)) {
+        REPOTXN_ASSIGN_OR_RETURN(const std::string existing, NameFromChecksum(name));
+        if (existing != name) {
+          Refuse(absl::StrCat("objects/pack/", stem, ".pack"),
+                 absl::StrCat("needs the name ", name, ", which a different pack has; run `git repack -ad` first"));
+          continue;
+        }
+      } else {
+        survey_.renamed_packs.emplace(name, stem);
+      }
+      SetAsidePack(stem, absl::StrCat("the pack is kept under the name ", name));
+    }
+    for (const std::string& file : files_) {
+      if (absl::StartsWith(file, "objects/pack/multi-pack-index")) {
+        SetAside(file, "may refer to packs that are renamed");
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  void FindPacksWithoutRev() {
+    for (const std::string& name : packs_) {
+      if (!std::binary_search(files_.begin(), files_.end(), absl::StrCat("objects/pack/", name, ".rev"))) {
+        survey_.packs_without_rev.push_back(name);
+      }
+    }
+  }
+
+  absl::StatusOr<std::vector<std::string>> PacksWithOpenObjects() {
+    std::vector<std::string> stems;
+    for (const std::string& stem : packs_) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndex(stem));
+      for (const ObjectId& oid : survey_.report.open_objects) {
+        REPOTXN_ASSIGN_OR_RETURN(const auto offset, index->Find(oid));
+        if (!offset) continue;
+        stems.push_back(stem);
+        break;
+      }
+    }
+    return stems;
+  }
+
+  storage::FileSystem* const fs_;
+  const AdoptOptions options_;
+  const int lock_descriptor_;
+  Survey survey_;
+  std::vector<std::string> files_;
+  std::set<std::string> packs_;  // stems of the packs that are not set aside
+  std::vector<std::pair<std::string, ObjectId>> tips_;
+};
+
+}  // namespace
+
+absl::StatusOr<std::string> FindDamageWithFsck(storage::FileSystem& fs, const StorePath& repository,
+                                               const StorePath& shown, const AdoptOptions& options,
+                                               int lock_descriptor) {
+  const auto absolute = fs.AbsolutePath(repository);
+  if (absl::IsUnimplemented(absolute.status())) return std::string();
+  REPOTXN_RETURN_IF_ERROR(absolute.status());
+  objects::GitCommand command;
+  command.repository = *absolute;
+  command.arguments = {"fsck", "--full", "--no-dangling", "--no-progress", "--no-reflogs"};
+  command.settings = {"core.multiPackIndex=false"};
+  command.is_check = true;
+  command.lock_fd = lock_descriptor;
+  command.cancellation = options.cancellation;
+  // The exit code does not tell damage from bad style, so no message may be lost.
+  const objects::RunLimits limits{
+      .timeout = options.timeout, .output_bytes_max = kFsckOutputBytesMax, .error_bytes_max = kFsckOutputBytesMax};
+  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, objects::RunGit(command, nullptr, limits));
+  if (std::ssize(result.errors) >= kFsckOutputBytesMax) {
+    return absl::ResourceExhaustedError("git fsck reports too many problems");
+  }
+  if (result.exit_code > 128) return absl::UnavailableError("git fsck was killed by a signal");
+  bool is_damaged = result.exit_code == 128 || (result.exit_code & kFsckDamagedPack) != 0;
+  std::string damage;
+  for (const absl::string_view error : absl::StrSplit(result.errors, '\n')) {
+    // "error in commit …" is about style, in which old histories are free.
+    if (error.empty() || absl::StartsWith(error, "error in ") || absl::StartsWith(error, "warning in ")) continue;
+    if (absl::StartsWith(error, "notice: ") || IsFsckComplaintAboutHead(error)) continue;
+    absl::StrAppend(&damage, error, "\n");
+    // What is missing is the walk's to find.
+    is_damaged = is_damaged || (absl::StartsWith(error, "error: ") && !absl::StrContains(error, "Could not read"));
+  }
+  if (!is_damaged) return std::string();
+  REPOTXN_ASSIGN_OR_RETURN(const std::string base, fs.AbsolutePath(shown));
+  return absl::StrCat("git fsck: ", objects::SanitisedErrors(damage, kFsckLinesMax, base));
+}
+
+bool IsFsckComplaintAboutHead(absl::string_view text) {
+  return absl::StrContains(text, "error: HEAD points to something strange (refs/") ||
+         absl::StrContains(text, "error: HEAD: badHeadTarget: ");
+}
+
+absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const StorePath& source, absl::Time now,
+                                        const AdoptOptions& options, int lock_descriptor) {
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(source));
+  if (info.kind != FileKind::kDirectory) {
+    return absl::FailedPreconditionError("source is not a directory");
+  }
+  return Surveyor(&fs, source, options, lock_descriptor).Run(now);
+}
+
+}  // namespace repotxn::txn

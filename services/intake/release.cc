@@ -1,0 +1,96 @@
+#include "services/intake/release.h"
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "storage/status_macros.h"
+#include "txn/calls/transaction_manager.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Tries the move with an empty directory. A failure after the commit could not be undone.
+absl::Status CheckReleaseTarget(storage::FileSystem& fs, const TransactionId& id,
+                                const storage::StorePath& target) {
+  for (const storage::StorePath& marker : {layout::CleanMarker(), layout::CopyMarker(),
+                                           layout::NodeFile(), layout::EtcdPrefixFile()}) {
+    if (target.IsWithin(marker))
+      return absl::InvalidArgumentError("target name is reserved by the store");
+  }
+  storage::StorePath nearest = target;
+  for (; !nearest.IsRoot(); nearest = nearest.Parent()) {
+    const auto info = fs.Stat(nearest);
+    if (absl::IsNotFound(info.status()) || absl::IsFailedPrecondition(info.status())) continue;
+    REPOTXN_RETURN_IF_ERROR(info.status());
+    if (nearest != target && info->kind == storage::FileKind::kDirectory) break;
+    return absl::AlreadyExistsError("target already exists");
+  }
+  const storage::StorePath probe = layout::Staging() / absl::StrCat("release-", id.ToHex());
+  REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath moved, nearest.Child(".repotxn-probe"));
+  REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(probe));
+  absl::Status status = fs.Rename(probe, moved);
+  status.Update(storage::RemoveTree(fs, status.ok() ? moved : probe));
+  return status;
+}
+
+}  // namespace
+
+absl::StatusOr<bool> PrepareRelease(CommittedState& committed, RefPacker& ref_packer,
+                                    Checkpointer& checkpointer, Transaction& transaction,
+                                    const RepositoryId& id, const storage::StorePath& target) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id, transaction.snapshot_lsn()));
+  if (!row) return absl::NotFoundError("repository does not exist");
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools,
+                           committed.AlternatesOf(id, transaction.snapshot_lsn()));
+  if (!pools.empty()) {
+    return absl::FailedPreconditionError("repository borrows objects: unlink it first");
+  }
+  const std::shared_ptr<RepositoryState> state = committed.OpenState(id, *row);
+  if (!row->is_removed()) {
+    // Packing refs conflicts with nothing, so the background must not start it after the
+    // checkpoint.
+    REPOTXN_RETURN_IF_ERROR(
+        ref_packer.PackLooseRefs(state.get(), committed.root().options().loose_refs_max).status());
+  }
+  REPOTXN_RETURN_IF_ERROR(checkpointer.Checkpoint());
+  if (const absl::Status fault = state->fault(); !fault.ok()) {
+    return absl::UnavailableError(
+        absl::StrCat("committed changes are not in its directory yet: ", fault.message()));
+  }
+  if (state->changed_lsn() > transaction.snapshot_lsn())
+    return absl::AbortedError("repository changed concurrently");
+  REPOTXN_RETURN_IF_ERROR(committed.file_system()->Stat(state->directory()).status());
+  REPOTXN_RETURN_IF_ERROR(CheckReleaseTarget(*committed.file_system(), transaction.id(), target));
+  return row->is_removed();
+}
+
+absl::Status StageRelease(storage::Clock& clock, Transaction& transaction, const RepositoryId& id,
+                          const storage::StorePath& target) {
+  REPOTXN_RETURN_IF_ERROR(transaction.ReadWholeRepository(id));
+  const KeySpace space = KeySpace::OfRepository(id);
+  constexpr int kKeysPerScan = 1000;
+  for (std::string first;;) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows, transaction.ScanKeys(space, first, "", kKeysPerScan));
+    if (rows.empty()) break;
+    for (const auto& row : rows) REPOTXN_RETURN_IF_ERROR(transaction.DeleteKey(space, row.first));
+    first = rows.back().first;
+  }
+  REPOTXN_RETURN_IF_ERROR(transaction.DeleteRepository(id));
+
+  // The purge names the time of the deletion, which is the time of this entry.
+  StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
+  changes->created_at = clock.Now();
+  std::vector<wal::Operation>& operations = changes->repositories.at(id).operations;
+  wal::RemoveRepository purge = std::get<wal::RemoveRepository>(operations.back());
+  purge.purge = true;
+  purge.released_to = target.text();
+  purge.facts.removed_at_ns = absl::ToUnixNanos(*changes->created_at);
+  operations.push_back(std::move(purge));
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn

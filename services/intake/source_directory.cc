@@ -1,0 +1,355 @@
+#include "services/intake/source_directory.h"
+
+#include <algorithm>
+#include <set>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "objects/git_child.h"
+#include "objects/read/alternates.h"
+#include "storage/status_macros.h"
+#include "txn/read_only.h"
+
+namespace repotxn::txn {
+namespace {
+
+using storage::FileKind;
+using storage::StorePath;
+
+constexpr int kLinkHopsMax = 40;
+// Links to directories can make a small tree look arbitrarily large.
+constexpr int kDirectoryLinksMax = 1000;
+
+absl::Status SourceChanged() {
+  return absl::AbortedError(
+      "the repository changed during the copy; stop its writers and run the command again");
+}
+
+absl::Status ChangedIfGone(const absl::Status& status) {
+  return absl::IsNotFound(status) ? SourceChanged() : status;
+}
+
+absl::Status SourceFault(absl::string_view name, absl::string_view reason) {
+  return absl::FailedPreconditionError(absl::StrCat(name, ": ", reason));
+}
+
+bool IsSourceHookPath(absl::string_view name) {
+  const absl::string_view top = name.substr(0, name.find('/'));
+  return top == "hooks" || top == "custom_hooks";
+}
+
+bool IsSourceRefPath(absl::string_view name) {
+  return name == "refs" || name == "packed-refs" || absl::StartsWith(name, "refs/");
+}
+
+bool HasHeadAndObjects(storage::FileSystem& host, const StorePath& directory) {
+  return absl::c_all_of(std::initializer_list<absl::string_view>{"HEAD", "objects"},
+                        [&](absl::string_view name) {
+                          const auto child = directory.Child(name);
+                          return child.ok() && host.Stat(*child).ok();
+                        });
+}
+
+bool HoldsServerHook(storage::FileSystem& host, const StorePath& directory) {
+  return absl::c_any_of(std::initializer_list<absl::string_view>{"pre-receive", "update",
+                                                                 "post-receive", "post-update"},
+                        [&](absl::string_view name) {
+                          const auto hook = directory.Child(name);
+                          const auto info = hook.ok() ? host.Stat(*hook) : hook.status();
+                          return info.ok() && info->kind != FileKind::kDirectory &&
+                                 (info->mode & 0111) != 0;
+                        });
+}
+
+}  // namespace
+
+absl::StatusOr<StorePath> ResolveLinks(storage::FileSystem& host, StorePath base,
+                                       absl::string_view path) {
+  std::vector<std::string> waiting;  // in reverse order
+  const auto push = [&](absl::string_view text) {
+    if (absl::StartsWith(text, "/")) base = StorePath();
+    const std::vector<std::string> parts = absl::StrSplit(text, '/', absl::SkipEmpty());
+    waiting.insert(waiting.end(), parts.rbegin(), parts.rend());
+  };
+  push(path);
+  for (int hops = 0; !waiting.empty();) {
+    const std::string part = std::move(waiting.back());
+    waiting.pop_back();
+    if (part == "..") base = base.Parent();
+    if (part == "." || part == "..") continue;
+    REPOTXN_ASSIGN_OR_RETURN(StorePath child, base.Child(part));
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, host.Stat(child));
+    if (info.kind != FileKind::kSymlink) {
+      base = std::move(child);
+      continue;
+    }
+    if (++hops > kLinkHopsMax) return absl::FailedPreconditionError("symbolic links form a loop");
+    REPOTXN_ASSIGN_OR_RETURN(const std::string target, host.ReadLink(child));
+    push(target);
+  }
+  return base;
+}
+
+absl::StatusOr<StorePath> FindGitDirectory(storage::FileSystem& host, const StorePath& directory) {
+  if (HasHeadAndObjects(host, directory)) return directory;
+  absl::StatusOr<StorePath> inner = ResolveLinks(host, directory, ".git");
+  if (inner.ok() && HasHeadAndObjects(host, *inner)) return inner;
+  if (!inner.ok() && !absl::IsNotFound(inner.status()) &&
+      !absl::IsFailedPrecondition(inner.status()))
+    return inner;
+  if (!inner.ok() && ResolveLinks(host, directory, "HEAD").ok()) {
+    return absl::FailedPreconditionError("has no objects directory; restore it from a backup");
+  }
+  return absl::FailedPreconditionError(
+      inner.ok() ? "its .git is not a complete repository; for a linked work tree or a submodule, "
+                   "import the "
+                   "directory that `git rev-parse --git-common-dir` prints"
+                 : "not a Git repository: expected HEAD and objects in it; for a directory of "
+                   "repositories, use --tree");
+}
+
+absl::StatusOr<std::vector<StorePath>> ReadSourceAlternates(storage::FileSystem& host,
+                                                            const StorePath& objects,
+                                                            const AlternateRelocator& relocate,
+                                                            std::vector<AdoptionFinding>* notes) {
+  std::vector<StorePath> lenders;
+  const absl::StatusOr<StorePath> file = ResolveLinks(host, objects, "info/alternates");
+  if (absl::IsNotFound(file.status())) return lenders;
+  REPOTXN_RETURN_IF_ERROR(file.status());
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text,
+                           storage::ReadFile(host, *file, objects::kAlternatesBytesMax));
+  for (const absl::string_view written : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
+    if (written[0] == '#') continue;
+    std::string line;
+    const bool is_quoted = written.size() > 1 && written.front() == '"' && written.back() == '"';
+    if (!is_quoted || !absl::CUnescape(written.substr(1, written.size() - 2), &line))
+      line = std::string(written);
+    absl::StatusOr<StorePath> lender = ResolveLinks(host, objects, line);
+    // Git skips an alternate that it cannot open. The copy is refused if it then lacks objects.
+    if (!lender.ok()) {
+      const std::optional<StorePath> moved = relocate ? relocate(line) : std::nullopt;
+      notes->push_back({"objects/info/alternates",
+                        moved ? absl::StrCat("cannot open ", line, "; using /", moved->text())
+                              : absl::StrCat("cannot open ", line,
+                                             "; correct the line if objects are missing")});
+      if (!moved) continue;
+      lender = *moved;
+    }
+    if (*lender != objects && !absl::c_linear_search(lenders, *lender)) lenders.push_back(*lender);
+  }
+  return lenders;
+}
+
+absl::Status SourceDirectory::Scan() {
+  REPOTXN_RETURN_IF_ERROR(ChangedIfGone(ScanFiles(directory_, "")));
+  files_ = entries_.size();
+  return options_.objects == Objects::kNone ? absl::OkStatus() : ChangedIfGone(ScanAllObjects());
+}
+
+absl::Status SourceDirectory::ScanFiles(const StorePath& at, const std::string& prefix) {
+  if (options_.cancellation.stop_requested()) return absl::CancelledError("the copy was cancelled");
+  if (absl::c_linear_search(open_directories_, at))
+    return SourceFault(prefix, "symbolic links form a loop; remove the link");
+  open_directories_.push_back(at);
+  const bool is_hooks_directory = IsSourceHookPath(prefix) && HoldsServerHook(*host_, at);
+  REPOTXN_ASSIGN_OR_RETURN(const auto listed, host_->List(at));
+  for (const storage::DirectoryEntry& item : listed) {
+    Entry entry{prefix + item.name, {}, {}};
+    if (IsLeftOut(entry.name)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(entry.at, at.Child(item.name));
+    REPOTXN_ASSIGN_OR_RETURN(entry.info, host_->Stat(entry.at));
+    const bool is_link = entry.info.kind == FileKind::kSymlink;
+    if (is_link && (entry.name == "HEAD" || absl::StartsWith(entry.name, "refs/"))) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::string target, host_->ReadLink(entry.at));
+      if (absl::StartsWith(target, "refs/")) {
+        entry.symbolic_ref = target;
+        REPOTXN_RETURN_IF_ERROR(Add(std::move(entry)));
+        continue;
+      }
+    }
+    REPOTXN_RETURN_IF_ERROR(FollowLink(&entry));
+    REPOTXN_RETURN_IF_ERROR(ScanFile(std::move(entry), is_hooks_directory && !is_link));
+  }
+  open_directories_.pop_back();
+  return absl::OkStatus();
+}
+
+absl::Status SourceDirectory::ScanFile(Entry entry, bool is_in_hooks_directory) {
+  const bool is_directory = entry.info.kind == FileKind::kDirectory;
+  if (entry.name == "commondir" || entry.name == ".git") {
+    return SourceFault(entry.name,
+                       "redirects Git to another directory; import that directory instead");
+  }
+  if (entry.info.kind == FileKind::kOther)
+    return SourceFault(entry.name, "special file; remove it");
+  // Refs are safe to follow: anything else in their place makes the import fail.
+  if (IsForeign(entry.at) && !IsSourceRefPath(entry.name)) {
+    const bool is_part_of_hook = is_directory || is_in_hooks_directory ||
+                                 (entry.info.mode & 0111) != 0 || entry.info.size == 0;
+    if (!IsSourceHookPath(entry.name) || !is_part_of_hook) {
+      return SourceFault(
+          entry.name,
+          absl::StrCat("a symbolic link leads outside the repository, to /", entry.at.text(),
+                       "; remove the link, or use --follow-links if that may be copied"));
+    }
+  }
+  if (!is_directory) return Add(std::move(entry));
+  if (!options_.is_snapshot && !IsSourceRefPath(entry.name) && entry.at != directory_ &&
+      HasHeadAndObjects(*host_, entry.at)) {
+    notes_.push_back({entry.name, "not copied: it is another repository"});
+    return absl::OkStatus();
+  }
+  REPOTXN_RETURN_IF_ERROR(Add(entry));
+  return ScanFiles(entry.at, entry.name + "/");
+}
+
+absl::Status SourceDirectory::FollowLink(Entry* entry) {
+  if (entry->info.kind != FileKind::kSymlink) return absl::OkStatus();
+  const absl::StatusOr<StorePath> target =
+      ResolveLinks(*host_, entry->at.Parent(), entry->at.Name());
+  if (!target.ok()) {
+    return SourceFault(entry->name,
+                       absl::StrCat("cannot follow the symbolic link (", target.status().message(),
+                                    "); correct or remove it"));
+  }
+  entry->at = *target;
+  REPOTXN_ASSIGN_OR_RETURN(entry->info, host_->Stat(entry->at));
+  if (entry->info.kind == FileKind::kDirectory && ++links_ > kDirectoryLinksMax) {
+    return SourceFault(entry->name,
+                       "too many symbolic links to directories; replace them with copies");
+  }
+  notes_.push_back({entry->name, absl::StrCat("symbolic link; copied from /", entry->at.text())});
+  return absl::OkStatus();
+}
+
+bool SourceDirectory::IsLeftOut(const std::string& name) {
+  if (name == "objects" || name == kReadOnlyMarker) return true;
+  if (options_.is_snapshot) return false;
+  constexpr std::pair<absl::string_view, absl::string_view> kNoted[] = {
+      {"logs", "reflogs are not used"},
+      {"lfs", "Git LFS is not served; keep these files on an LFS server"},
+      {"worktrees", "a bare repository has no work trees"},
+      {"modules", "import each submodule as a repository of its own"}};
+  for (const auto& [left_out, reason] : kNoted) {
+    if (name != left_out) continue;
+    notes_.push_back({name, absl::StrCat("not copied: ", reason)});
+    return true;
+  }
+  return name == "index" || name == "FETCH_HEAD" || name == "gc.pid" || name == "gc.log" ||
+         name == "packed-refs.new" || name == "fsmonitor--daemon.ipc" ||
+         absl::StartsWith(name, "sharedindex.") ||
+         (absl::EndsWith(name, ".lock") && !IsSourceHookPath(name));
+}
+
+bool SourceDirectory::IsForeign(const StorePath& at) const {
+  return !options_.follows_all_links && !at.IsWithin(directory_);
+}
+
+absl::Status SourceDirectory::ScanAllObjects() {
+  Entry own{"objects", directory_ / "objects", {}};
+  REPOTXN_ASSIGN_OR_RETURN(own.info, host_->Stat(own.at));
+  REPOTXN_RETURN_IF_ERROR(FollowLink(&own));
+  REPOTXN_RETURN_IF_ERROR(ScanObjects(own.at, "objects/"));
+  std::vector<StorePath> chain = {own.at};
+  for (size_t i = 0; options_.objects == Objects::kOwnAndBorrowed && i < chain.size(); ++i) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto lenders,
+                             ReadSourceAlternates(*host_, chain[i], options_.relocate, &notes_));
+    for (const StorePath& lender : lenders) {
+      if (absl::c_linear_search(chain, lender)) continue;
+      if (std::ssize(chain) > objects::kAlternatesCountMax) {
+        return SourceFault("objects/info/alternates",
+                           "too many alternates; run `git repack -a` and remove the file");
+      }
+      notes_.push_back({"objects/info/alternates", absl::StrCat("borrows from /", lender.text())});
+      REPOTXN_RETURN_IF_ERROR(
+          ScanObjects(lender, absl::StrCat(kBorrowedObjects, "/", chain.size(), "/")));
+      chain.push_back(lender);
+    }
+  }
+  return absl::OkStatus();
+}
+
+// Packs are listed last, so that an object which `git gc` moves meanwhile is seen at least once.
+absl::Status SourceDirectory::ScanObjects(const StorePath& at, const std::string& prefix) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto listed, host_->List(at));
+  for (const storage::DirectoryEntry& item : listed) {
+    if (item.name.size() == 2 || item.name == "pack")
+      REPOTXN_RETURN_IF_ERROR(ScanObjectFiles(at, prefix, item.name));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status SourceDirectory::ScanObjectFiles(const StorePath& at, const std::string& prefix,
+                                              const std::string& folder) {
+  if (options_.cancellation.stop_requested()) return absl::CancelledError("the copy was cancelled");
+  Entry parent{prefix + folder, {}, {}};
+  REPOTXN_ASSIGN_OR_RETURN(parent.at, at.Child(folder));
+  REPOTXN_ASSIGN_OR_RETURN(parent.info, host_->Stat(parent.at));
+  REPOTXN_RETURN_IF_ERROR(FollowLink(&parent));
+  if (parent.info.kind != FileKind::kDirectory) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto listed, host_->List(parent.at));
+  std::set<std::string> names;
+  for (const storage::DirectoryEntry& item : listed) names.insert(item.name);
+  for (const std::string& name : names) {
+    if (!IsStreamedObjectFile(absl::StrCat(folder, "/", name))) continue;
+    const std::string stem = name.substr(0, name.rfind('.'));
+    // Git ignores half a pack.
+    if (folder == "pack" && (!names.contains(stem + ".pack") || !names.contains(stem + ".idx")))
+      continue;
+    Entry entry{absl::StrCat(parent.name, "/", name), {}, {}};
+    REPOTXN_ASSIGN_OR_RETURN(entry.at, parent.at.Child(name));
+    REPOTXN_ASSIGN_OR_RETURN(entry.info, host_->Stat(entry.at));
+    REPOTXN_RETURN_IF_ERROR(FollowLink(&entry));
+    if (entry.info.kind != FileKind::kRegular)
+      return SourceFault(entry.name, "not a regular file; remove it");
+    REPOTXN_RETURN_IF_ERROR(Add(std::move(entry)));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status SourceDirectory::Add(Entry entry) {
+  REPOTXN_RETURN_IF_ERROR(limits_.AddEntry(entry.name));
+  if (entry.info.kind == FileKind::kRegular) {
+    REPOTXN_RETURN_IF_ERROR(limits_.AddBytes(entry.info.size));
+    bytes_ += entry.info.size;
+  }
+  entries_.push_back(std::move(entry));
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::optional<StreamItem>> SourceDirectory::Next() {
+  if (options_.cancellation.stop_requested()) return absl::CancelledError("the copy was cancelled");
+  if (next_ == files_) REPOTXN_RETURN_IF_ERROR(CheckUnchanged());
+  if (next_ == entries_.size()) return std::optional<StreamItem>();
+  const Entry& entry = entries_[next_++];
+  StreamItem item{entry.name};
+  if (!entry.symbolic_ref.empty()) {
+    item.content = objects::TextSource(absl::StrCat("ref: ", entry.symbolic_ref, "\n"));
+  } else if (entry.info.kind == FileKind::kRegular) {
+    absl::StatusOr<ByteSource> content = OpenByteSource(*host_, entry.at);
+    REPOTXN_RETURN_IF_ERROR(ChangedIfGone(content.status()));
+    item.mode = entry.info.mode;
+    item.content = *std::move(content);
+  }
+  return std::optional<StreamItem>(std::move(item));
+}
+
+absl::Status SourceDirectory::CheckUnchanged() const {
+  SourceDirectory again(host_, directory_, options_);
+  REPOTXN_RETURN_IF_ERROR(ChangedIfGone(again.ScanFiles(directory_, "")));
+  const auto is_same = [](const Entry& a, const Entry& b) {
+    if (a.name != b.name || a.info.kind != b.info.kind) return false;
+    return a.info.kind == FileKind::kDirectory ||
+           (a.info.size == b.info.size && a.info.modified == b.info.modified &&
+            a.info.inode == b.info.inode);
+  };
+  const bool is_unchanged =
+      again.entries_.size() == files_ &&
+      std::equal(again.entries_.begin(), again.entries_.end(), entries_.begin(), is_same);
+  return is_unchanged ? absl::OkStatus() : SourceChanged();
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,86 @@
+// A repository that arrives as a stream, in a scratch directory of its own:
+//
+//   repository/   the files of the stream
+//   borrowed/     the object directories of its alternates
+//   work/         an object snapshot in which Git runs, so that it never reads the stream's config
+//
+// A fault of the repository is kDataLoss, kFailedPrecondition or kInvalidArgument. Nothing is
+// synced, and the caller removes the directory. Thread-compatible.
+#ifndef REPOTXN_TXN_TRANSFER_UNPACKED_REPOSITORY_H_
+#define REPOTXN_TXN_TRANSFER_UNPACKED_REPOSITORY_H_
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "objects/repack/object_packing.h"
+#include "refs/ref_value.h"
+#include "storage/file_system.h"
+#include "storage/ref_format.h"
+
+namespace repotxn::txn {
+
+class UnpackedRepository {
+ public:
+  // A pack with .idx and .rev files.
+  struct Pack {
+    std::string name;         // "pack-<checksum>"
+    storage::StorePath stem;  // The path of its files without their suffixes.
+  };
+
+  // The format in `packing` is ignored.
+  UnpackedRepository(storage::FileSystem* fs, const storage::StorePath& scratch,
+                     objects::ObjectPackingOptions packing);
+
+  const storage::StorePath& directory() const { return directory_; }
+
+  // Reads the formats, refs and `shallow`. Call it first, once the stream has ended.
+  absl::Status Load();
+  ObjectFormat format() const { return packing_.format; }
+  RefFormat ref_format() const { return ref_format_; }
+  // Sorted by name, so HEAD is first.
+  const std::vector<refs::NamedRef>& refs() const { return refs_; }
+  const std::string& shallow() const { return shallow_; }
+
+  // Makes the config that of a bare repository, without extensions that only restate a default.
+  absl::Status AdaptConfig();
+  // Gives every pack a current index, and copies the borrowed objects that the refs reach.
+  absl::Status CompleteObjects();
+  // Hashes its own objects, whatever its config says. Returns the damage, or nothing. Requires
+  // CompleteObjects().
+  absl::StatusOr<std::string> FindDamage();
+  // Visits its own objects, some of them more than once. Requires CompleteObjects().
+  absl::Status ForEachObject(const std::function<absl::Status(const ObjectId&)>& visit) const;
+  // Checks that everything the refs reach is there. Requires CompleteObjects().
+  absl::Status CheckConnected();
+  // Returns packs that hold all its objects except `left_out`, which is sorted. Loose objects and
+  // the smallest of many packs are packed anew. The caller must have verified the packs and their
+  // indexes.
+  absl::StatusOr<std::vector<Pack>> CollectPacks(const std::vector<ObjectId>& left_out);
+
+ private:
+  absl::Status LoadRefs();
+  absl::StatusOr<std::vector<std::string>> PackStems() const;
+  absl::Status UpgradeIndex(const std::string& stem);
+  absl::Status IndexStreamedPack();
+  absl::Status CopyBorrowedObjects();
+  absl::Status WalkFromRefs(const objects::WalkVisitor& visit);
+  absl::Status TakeFromWork(const std::string& pack);
+  absl::StatusOr<Pack> AddReverseIndex(const std::string& stem);
+
+  storage::FileSystem* const fs_;
+  const storage::StorePath directory_;
+  const storage::StorePath borrowed_;
+  const storage::StorePath work_;
+  objects::ObjectPackingOptions packing_;
+  RefFormat ref_format_ = RefFormat::kFiles;
+  std::vector<refs::NamedRef> refs_;
+  std::string config_;
+  std::string shallow_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_TRANSFER_UNPACKED_REPOSITORY_H_

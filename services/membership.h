@@ -1,0 +1,2 @@
+// The public path of this header.
+#include "services/replica/membership.h"  // IWYU pragma: export

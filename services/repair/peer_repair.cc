@@ -1,0 +1,616 @@
+#include "services/repair/peer_repair.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "objects/read/object_lookup.h"
+#include "refs/ref_storage.h"
+#include "services/scan/copy_stream.h"
+#include "services/scan/disputes.h"
+#include "services/scan/ref_content.h"
+#include "storage/base/check.h"
+#include "storage/base/checksum.h"
+#include "storage/fs/file_digest.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "wal/format/byte_order.h"
+#include "wal/replicated/replica_rows.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr absl::string_view kScrubDigestMethod = "scrub.digest";
+constexpr absl::string_view kScrubListMethod = "scrub.list";
+constexpr absl::string_view kScrubReadMethod = "scrub.read";
+constexpr absl::string_view kScrubContentDigestMethod = "scrub.digest3";
+constexpr absl::string_view kScrubContentListMethod = "scrub.list3";
+constexpr absl::string_view kScrubRefsMethod = "scrub.refs";
+constexpr absl::string_view kScrubMethods[] = {kScrubDigestMethod,      kScrubListMethod,
+                                               kScrubReadMethod,        kScrubContentDigestMethod,
+                                               kScrubContentListMethod, kScrubRefsMethod};
+constexpr size_t kScrubRefsPieceBytes = 1 << 20;
+constexpr absl::Duration kScrubDigestTimeout = absl::Seconds(3);
+constexpr absl::Duration kScrubTransferTimeout = absl::Seconds(30);
+constexpr absl::Duration kScrubCatchUpTimeout = absl::Seconds(2);
+constexpr int kRepairAttemptsMax = 4;
+
+std::string EncodeInventory(const Inventory& inventory) {
+  std::string bytes;
+  for (const auto& [name, digest] : inventory) AppendCopiedRow(name, digest, &bytes);
+  return bytes;
+}
+
+std::vector<std::string> DifferentPlainFiles(const Inventory& a, const Inventory& b) {
+  Inventory different;
+  absl::c_set_symmetric_difference(a, b, std::inserter(different, different.end()));
+  std::vector<std::string> names;
+  for (const auto& [name, digest] : different) {
+    if (!objects::IsObjectFile(name)) names.push_back(name);
+  }
+  return names;
+}
+
+bool NamesFile(const std::vector<FileDamage>& damage, const std::string& name) {
+  return absl::c_any_of(damage, [&](const FileDamage& one) { return one.file == name; });
+}
+
+// Makes the name `path` durable, together with any directories that were created for it.
+absl::Status SyncAncestors(storage::FileSystem& fs, storage::StorePath path) {
+  while (!path.IsRoot()) {
+    path = path.Parent();
+    REPOTXN_RETURN_IF_ERROR(fs.SyncDirectory(path));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status InstallRepairedFile(storage::FileSystem& fs, const storage::StorePath& from,
+                                 const storage::StorePath& to) {
+  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, to.Parent()));
+  const auto obstacle = fs.Stat(to);
+  if (obstacle.ok() && obstacle->kind == storage::FileKind::kDirectory)
+    REPOTXN_RETURN_IF_ERROR(fs.RemoveDirectory(to));
+  REPOTXN_RETURN_IF_ERROR(fs.Rename(from, to));
+  return SyncAncestors(fs, to);
+}
+
+}  // namespace
+
+struct PeerRepair::PeerListing {
+  wal::NodeName node;
+  Inventory files;
+  bool is_undamaged = false;
+};
+
+struct PeerRepair::Attempt {
+  std::shared_ptr<RepositoryState> state;
+  Refs refs = Refs::kByFile;
+  RepositoryInspector::ExactInventory own;
+  std::vector<RepositoryId> alternates;
+  std::vector<PeerListing> peers;
+  int64_t majority = 0;
+  int64_t own_vote = 0;  // Zero unless this node is a replica without a dispute.
+  int64_t other_replicas = 0;
+  bool is_disputed = false;
+  storage::StorePath scratch;
+  objects::ReadPacer pacer;
+
+  int64_t PeersWith(const std::string& name) const {
+    return absl::c_count_if(peers,
+                            [&](const PeerListing& peer) { return peer.files.contains(name); });
+  }
+  bool IsKnownBad(const std::vector<FileDamage>& damage, const std::string& name) const {
+    if (refs == Refs::kByFile || name != kRefsItem) return NamesFile(damage, name);
+    return own.files.at(name) == kUnreadableItem ||
+           absl::c_any_of(damage, [&](const FileDamage& one) {
+             return refs::MayBeRefStorage(one.file) && !own.files.contains(one.file);
+           });
+  }
+  int64_t VotesFor(const Inventory& files) const {
+    return absl::c_count_if(peers, [&](const PeerListing& peer) {
+      return peer.is_undamaged && DifferentPlainFiles(peer.files, files).empty();
+    });
+  }
+};
+
+PeerRepair::PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
+                       SnapshotMaker* snapshots, Publisher* publisher, Replica* replica,
+                       wal::PeerLink* link)
+    : root_(root),
+      fs_(root->file_system()),
+      clock_(root->clock()),
+      inspector_(inspector),
+      registry_(registry),
+      snapshots_(snapshots),
+      publisher_(publisher),
+      replica_(replica),
+      link_(link) {
+  for (const absl::string_view method : kScrubMethods) {
+    link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&,
+                                const wal::ByteSink& reply) { return Answer(request, reply); });
+  }
+}
+
+PeerRepair::~PeerRepair() {
+  for (const absl::string_view method : kScrubMethods) {
+    link_->Serve(method, nullptr);
+  }
+}
+
+absl::StatusOr<std::string> PeerRepair::Answer(const wal::PeerRequest& request,
+                                               const wal::ByteSink& reply) {
+  const absl::string_view header = request.header;
+  REPOTXN_ASSIGN_OR_RETURN(const auto id,
+                           RepositoryId::FromBytes(header.substr(0, RepositoryId::kBytes)));
+  const absl::string_view argument = header.substr(RepositoryId::kBytes);
+  const Refs refs =
+      request.method == kScrubContentDigestMethod || request.method == kScrubContentListMethod
+          ? Refs::kByContent
+          : Refs::kByFile;
+  if (request.method == kScrubRefsMethod) {
+    REPOTXN_RETURN_IF_ERROR(AnswerRefs(id, reply));
+    return std::string();
+  }
+  if (request.method == kScrubDigestMethod || request.method == kScrubContentDigestMethod) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
+    return is_disputed ? std::string() : QuickDigest(id, refs);
+  }
+  if (request.method == kScrubListMethod || request.method == kScrubContentListMethod) {
+    if (argument.size() != 8) return absl::InvalidArgumentError("invalid request: expected an LSN");
+    return AnswerList(id, wal::Lsn(wal::Load64(argument, 0)), refs, reply);
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto path, layout::RepositoryDirectory(id).Child(argument));
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_->Stat(path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForRead(path));
+  REPOTXN_RETURN_IF_ERROR(storage::ReadThrough(*file, reply).status());
+  std::string mode;
+  wal::Append32(info.mode, &mode);
+  return mode;
+}
+
+absl::StatusOr<std::string> PeerRepair::AnswerList(const RepositoryId& id, wal::Lsn at_least,
+                                                   Refs refs, const wal::ByteSink& reply) {
+  REPOTXN_RETURN_IF_ERROR(CatchUp(at_least));
+  REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_->Open(id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, inspector_->TakeExactInventory(state.get(), refs));
+  REPOTXN_RETURN_IF_ERROR(inventory.materialized);
+  const wal::LogPosition position = publisher_->committed_position();
+  REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_->CheckStructure(id));
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
+  const bool has_refs = refs == Refs::kByFile || inventory.files.at(kRefsItem) != kUnreadableItem;
+  const bool is_undamaged =
+      !is_disputed && has_refs &&
+      absl::c_all_of(damage, [](const FileDamage& one) { return objects::IsObjectFile(one.file); });
+  REPOTXN_RETURN_IF_ERROR(reply(EncodeInventory(inventory.files)));
+  return absl::StrCat(is_undamaged ? "1" : "0", wal::EncodeReplicaPosition(position));
+}
+
+absl::Status PeerRepair::AnswerRefs(const RepositoryId& id, const wal::ByteSink& reply) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_->Open(id));
+  absl::StatusOr<std::string> content;
+  {
+    const storage::MutexLock latch(state->latch());
+    content = ReadRefContent(*fs_, state->directory(), state->format());
+  }
+  REPOTXN_RETURN_IF_ERROR(content.status());
+  for (size_t at = 0; at < content->size(); at += kScrubRefsPieceBytes) {
+    REPOTXN_RETURN_IF_ERROR(reply(absl::string_view(*content).substr(at, kScrubRefsPieceBytes)));
+  }
+  return absl::OkStatus();
+}
+
+PeerRepair::Refs PeerRepair::HowRefsAreCompared() const {
+  return root_->format_level() >= wal::kReftableFormatLevel ? Refs::kByContent : Refs::kByFile;
+}
+
+absl::StatusOr<std::string> PeerRepair::QuickDigest(const RepositoryId& id, Refs refs) {
+  REPOTXN_ASSIGN_OR_RETURN(const Inventory inventory, inspector_->QuickInventory(id, refs));
+  return storage::Sha256(EncodeInventory(inventory));
+}
+
+absl::Status PeerRepair::CatchUp(wal::Lsn lsn) {
+  const storage::WaitLimit limit{.clock = clock_, .deadline = clock_->Now() + kScrubCatchUpTimeout};
+  if (replica_->log()->is_owner()) publisher_->AwaitCommitted(lsn, limit);
+  while (publisher_->committed_lsn() < lsn && limit.Check().ok()) {
+    REPOTXN_ASSIGN_OR_RETURN(const int applied, replica_->Follow());
+    if (applied == 0) break;
+  }
+  if (publisher_->committed_lsn() >= lsn) return absl::OkStatus();
+  return absl::UnavailableError(absl::StrCat("node has not reached LSN ", lsn.value()));
+}
+
+PeerRepair::Result PeerRepair::Run(const RepositoryId& id, const std::vector<FileDamage>& damage,
+                                   const objects::ReadPacer& pacer) {
+  Result result;
+  std::vector<FileDamage> left = damage;
+  for (int i = 0; i < kRepairAttemptsMax; ++i) {
+    result.differences.clear();
+    result.status = CompareAndRepair(id, left, pacer, &result);
+    if (!absl::IsAborted(result.status)) break;
+    std::erase_if(left, [&](const FileDamage& one) {
+      return absl::c_linear_search(result.repaired, one.file);
+    });
+  }
+  return result;
+}
+
+absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
+                                          const std::vector<FileDamage>& damage,
+                                          const objects::ReadPacer& pacer, Result* result) {
+  wal::SequencedReplicator* const log = replica_->log();
+  std::optional<wal::ReplicaRecord> record = log->record();
+  if (!record) {
+    REPOTXN_ASSIGN_OR_RETURN(record, log->ReadRecord());
+  }
+  if (!record) return absl::UnavailableError("store has no replicas yet");
+  Attempt attempt;
+  attempt.refs = HowRefsAreCompared();
+  attempt.majority = static_cast<int64_t>(record->majority());
+  attempt.own_vote = record->HasReplica(log->self()) ? 1 : 0;
+  attempt.other_replicas = std::ssize(record->replicas) - attempt.own_vote;
+  REPOTXN_ASSIGN_OR_RETURN(attempt.is_disputed, Disputes(fs_).Contains(id));
+  if (attempt.is_disputed && attempt.other_replicas > 0) attempt.own_vote = 0;
+
+  // The usual case ends here, after one small call and without a lock on any node.
+  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, QuickDigest(id, attempt.refs));
+  const absl::string_view method =
+      attempt.refs == Refs::kByFile ? kScrubDigestMethod : kScrubContentDigestMethod;
+  int64_t agreeing = attempt.own_vote;
+  std::vector<wal::NodeName> reachable;
+  for (const wal::NodeName& node : record->replicas) {
+    if (node != log->self()) {
+      REPOTXN_RETURN_IF_ERROR(pacer(0));
+      const auto theirs = link_->Call(node, method, id.bytes(), {}, {}, kScrubDigestTimeout);
+      if (theirs.ok()) reachable.push_back(node);
+      if (theirs.ok() && *theirs == digest) ++agreeing;
+    }
+    if (damage.empty() && agreeing >= attempt.majority) return Disputes(fs_).Remove(id);
+  }
+  if (reachable.empty()) return absl::UnavailableError("no other node is reachable");
+
+  // A pack that is removed from now on stays condemned, so it cannot be mistaken for a lost one.
+  const wal::Lsn pinned = registry_->EnterDirectory();
+  attempt.scratch = layout::Staging() / absl::StrCat("repair-", attempts_.fetch_add(1));
+  const absl::Cleanup finish = [&] {
+    registry_->LeaveDirectory(pinned);
+    if (const absl::Status removed = storage::RemoveTree(*fs_, attempt.scratch); !removed.ok()) {
+      storage::LogWarning(
+          absl::StrCat("cannot remove the temporary files of a repair: ", removed.message()));
+    }
+  };
+  attempt.pacer = pacer;
+  REPOTXN_ASSIGN_OR_RETURN(attempt.state, inspector_->Open(id));
+  REPOTXN_ASSIGN_OR_RETURN(attempt.alternates, inspector_->AlternatesOf(id));
+  REPOTXN_ASSIGN_OR_RETURN(attempt.own,
+                           inspector_->TakeExactInventory(attempt.state.get(), attempt.refs));
+  if (HowRefsAreCompared() != attempt.refs) return absl::AbortedError("format level has risen");
+  absl::Status refusal;
+  for (const wal::NodeName& node : reachable) {
+    auto listing = AskForListing(node, attempt);
+    refusal.Update(listing.status());
+    if (listing.ok()) attempt.peers.push_back(*std::move(listing));
+  }
+  if (attempt.peers.empty()) return refusal;
+  // A directory may show the work of an entry that its node has not published yet.
+  REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, log->ReadRows());
+  if (rows.head) REPOTXN_RETURN_IF_ERROR(CatchUp(rows.head->position.lsn));
+  REPOTXN_RETURN_IF_ERROR(inspector_->RowOf(id).status());
+
+  // Objects first, since refs need them.
+  const size_t repaired_before = result->repaired.size();
+  absl::Status status = RepairObjectFiles(attempt, damage, result);
+  const auto has_other_refs = [&](const PeerListing& peer) {
+    return peer.files.at(kRefsItem) != attempt.own.files.at(kRefsItem);
+  };
+  // The digest covers peeled ids, which were unknown for a tag whose object was damaged.
+  if (status.ok() && attempt.refs == Refs::kByContent &&
+      result->repaired.size() > repaired_before && absl::c_any_of(attempt.peers, has_other_refs)) {
+    return absl::AbortedError("objects were repaired after the refs had been compared");
+  }
+  status.Update(RepairPlainFiles(attempt, result));
+  return status;
+}
+
+absl::StatusOr<PeerRepair::PeerListing> PeerRepair::AskForListing(const wal::NodeName& node,
+                                                                  const Attempt& attempt) {
+  PeerListing listing;
+  listing.node = node;
+  auto reader = CopyStreamReader::OfRows([&](absl::string_view name, absl::string_view digest) {
+    listing.files.emplace(name, digest);
+    return attempt.state->directory().Child(name).status();
+  });
+  std::string header(attempt.state->id().bytes());
+  wal::Append64(attempt.own.lsn.value(), &header);
+  const wal::ByteSink feed = [&](absl::string_view bytes) { return reader.Feed(bytes); };
+  const absl::string_view method =
+      attempt.refs == Refs::kByFile ? kScrubListMethod : kScrubContentListMethod;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string answer,
+                           link_->Call(node, method, header, {}, feed, kScrubTransferTimeout));
+  REPOTXN_RETURN_IF_ERROR(reader.Finish());
+  if (attempt.refs == Refs::kByContent && !listing.files.contains(kRefsItem)) {
+    return absl::DataLossError("invalid response: expected a digest of the refs");
+  }
+  listing.is_undamaged = absl::StartsWith(answer, "1");
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition theirs,
+                           wal::DecodeReplicaPosition(absl::ClippedSubstr(answer, 1)));
+
+  // After the sequencer was restored, nodes can have different logs. That is not damage: the
+  // minority may hold acknowledged commits, and an operator has to choose.
+  REPOTXN_RETURN_IF_ERROR(CatchUp(theirs.lsn));
+  wal::LogPosition ours = publisher_->committed_position();
+  if (ours.lsn != theirs.lsn) {
+    REPOTXN_ASSIGN_OR_RETURN(ours.chain, replica_->log()->ChainAt(theirs.lsn));
+  }
+  if (ours.chain == theirs.chain) return listing;
+  return absl::FailedPreconditionError(absl::StrCat("node ", node.text(), " has a different log"));
+}
+
+absl::Status PeerRepair::RepairObjectFiles(const Attempt& attempt,
+                                           const std::vector<FileDamage>& damage, Result* result) {
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names,
+                           FindMissingObjectFiles(attempt, !damage.empty()));
+  for (const FileDamage& one : damage) {
+    if (objects::IsObjectFile(one.file) && attempt.own.files.contains(one.file))
+      names.push_back(one.file);
+  }
+  // Git takes a pack for complete when it sees the index.
+  absl::c_stable_partition(names,
+                           [](const std::string& name) { return !absl::EndsWith(name, ".idx"); });
+  absl::Status status;
+  for (const std::string& name : names) {
+    if (inspector_->IsRemoved(attempt.state->id(), name)) continue;
+    const absl::Status restored = RestoreObjectFile(attempt, name);
+    status.Update(restored);
+    if (restored.ok()) {
+      result->repaired.push_back(name);
+    } else if (!absl::IsAborted(restored) && !NamesFile(damage, name)) {
+      result->differences.push_back({name, "file is missing"});
+    }
+  }
+  if (std::ssize(attempt.peers) < attempt.majority) return status;
+  // A pack is never removed by vote: it may be the last copy.
+  for (const auto& [name, digest] : attempt.own.files) {
+    if (objects::IsObjectFile(name) && absl::EndsWith(name, ".pack") &&
+        attempt.PeersWith(name) == 0 && !inspector_->IsRemoved(attempt.state->id(), name)) {
+      result->differences.push_back({name, "no other node has this pack"});
+    }
+  }
+  return status;
+}
+
+absl::StatusOr<std::vector<std::string>> PeerRepair::FindMissingObjectFiles(const Attempt& attempt,
+                                                                            bool is_damaged) {
+  std::set<std::string> absent;
+  for (const PeerListing& peer : attempt.peers) {
+    for (const auto& [name, digest] : peer.files) {
+      if (objects::IsObjectFile(name) && !attempt.own.files.contains(name)) absent.insert(name);
+    }
+  }
+  // The node that packs the loose objects drops all of its own, without a log entry.
+  const bool keeps_loose = absl::c_any_of(attempt.own.files, [](const auto& file) {
+    return objects::LooseObjectOfFile(file.first).has_value();
+  });
+  const auto lookup = attempt.state->Objects();
+  std::vector<std::string> missing;
+  for (const std::string& name : absent) {
+    if (!is_damaged && attempt.PeersWith(name) < attempt.majority) continue;
+    if (const auto oid = objects::LooseObjectOfFile(name); oid && lookup.ok()) {
+      if (!keeps_loose || (*lookup)->Exists(*oid).value_or(false)) continue;
+    }
+    // It may have come with the entries that this node has applied since its inventory.
+    const auto info = fs_->Stat(attempt.state->directory() / name);
+    if (!info.ok() && !IndicatesDamage(info.status())) return info.status();
+    if (!info.ok() || info->kind != storage::FileKind::kRegular) missing.push_back(name);
+  }
+  return missing;
+}
+
+absl::Status PeerRepair::RestoreObjectFile(const Attempt& attempt, const std::string& name) {
+  RepositoryState* const state = attempt.state.get();
+  const storage::StorePath target = state->directory() / name;
+  const storage::StorePath fetched = attempt.scratch / "object";
+  const auto inode = [&] { return fs_->Stat(target).value_or(storage::FileInfo()).inode; };
+  const uint64_t inode_before = inode();
+  absl::Status status = absl::UnavailableError(absl::StrCat("no reachable node has ", name));
+  for (const PeerListing& peer : attempt.peers) {
+    if (!status.ok() && peer.files.contains(name)) status = Fetch(attempt, peer, name, fetched);
+  }
+  REPOTXN_RETURN_IF_ERROR(status);
+  const storage::MutexLock latch(state->latch());
+  REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
+  if (inode() != inode_before || inspector_->IsRemoved(state->id(), name)) {
+    return absl::AbortedError("a commit replaced the file during its repair");
+  }
+  const absl::Cleanup reopen = [state] { state->DropObjectLookup(); };
+  return InstallRepairedFile(*fs_, fetched, target);
+}
+
+absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_->CheckStructure(attempt.state->id()));
+  const auto agrees = [&](const PeerListing& peer) {
+    return DifferentPlainFiles(attempt.own.files, peer.files).empty();
+  };
+  // Unanimity needs no votes. Otherwise two nodes with a dispute would wait for each other.
+  if (attempt.VotesFor(attempt.own.files) + attempt.own_vote >= attempt.majority ||
+      absl::c_count_if(attempt.peers, agrees) == attempt.other_replicas)
+    return Disputes(fs_).Remove(attempt.state->id());
+  REPOTXN_RETURN_IF_ERROR(CheckUnchanged(attempt));
+
+  const PeerListing* source = nullptr;
+  int64_t votes = 0;
+  int64_t voters = 0;
+  for (const PeerListing& peer : attempt.peers) {
+    if (!peer.is_undamaged) continue;
+    ++voters;
+    // In a dispute, the side to report is the one that this node did not copy.
+    if (const int64_t count = attempt.VotesFor(peer.files);
+        count > votes || (attempt.is_disputed && count == votes && !agrees(peer))) {
+      source = &peer;
+      votes = count;
+    }
+  }
+  if (source == nullptr) return absl::UnavailableError("no reachable node has an undamaged copy");
+
+  const std::string problem = absl::StrCat("differs from node ", source->node.text());
+  std::vector<std::string> names;
+  for (const std::string& name : DifferentPlainFiles(attempt.own.files, source->files)) {
+    const bool is_known_bad =
+        votes == voters && attempt.IsKnownBad(damage, name) && source->files.contains(name);
+    if (votes >= attempt.majority || is_known_bad) {
+      names.push_back(name);
+    } else {
+      result->differences.push_back({name, problem + ", and there is no majority"});
+    }
+  }
+  if (names.empty()) return absl::UnavailableError("no majority of the nodes has the same files");
+  // All refs come from a minority, not only the damaged ones. That must not give it another vote.
+  if (votes < attempt.majority && attempt.refs == Refs::kByContent &&
+      absl::c_linear_search(names, kRefsItem)) {
+    REPOTXN_RETURN_IF_ERROR(Disputes(fs_).Add(attempt.state->id()));
+  }
+  absl::Status replaced = ReplacePlainFiles(attempt, *source, names);
+  snapshots_->Invalidate(attempt.state->id());
+  for (const std::string& name : names) {
+    if (replaced.ok()) {
+      result->repaired.push_back(name);
+    } else {
+      result->differences.push_back({name, problem});
+    }
+  }
+  if (!replaced.ok() || votes < attempt.majority) return replaced;
+  return Disputes(fs_).Remove(attempt.state->id());
+}
+
+absl::Status PeerRepair::ReplacePlainFiles(const Attempt& attempt, const PeerListing& source,
+                                           std::vector<std::string> names) {
+  RepositoryState* const state = attempt.state.get();
+  std::string content;
+  const refs::RefBackend* backend = nullptr;  // Set if all refs are replaced.
+  if (attempt.refs == Refs::kByContent && absl::c_linear_search(names, kRefsItem)) {
+    REPOTXN_ASSIGN_OR_RETURN(content, FetchRefs(attempt, source));
+    REPOTXN_ASSIGN_OR_RETURN(backend, BackendOfRefContent(content));
+    // Rewriting the refs clears the directories of all backends, ordinary files included.
+    std::erase_if(names, refs::MayBeRefStorage);
+    for (const auto& [name, digest] : source.files) {
+      if (refs::RefBackend::OwnerOf(name) != nullptr) names.push_back(name);
+    }
+  }
+  for (const std::string& name : names) {
+    if (source.files.contains(name))
+      REPOTXN_RETURN_IF_ERROR(Fetch(attempt, source, name, attempt.scratch / "plain" / name));
+  }
+  const auto replace = [&]() -> absl::Status {
+    state->latch()->AssertHeld();
+    REPOTXN_ASSIGN_OR_RETURN(
+        std::vector<std::string> kept,
+        ListRepositoryFiles(*fs_, state->directory(), [](absl::string_view) { return false; }));
+    std::erase_if(kept, [&](const std::string& name) {
+      return !(backend != nullptr && refs::MayBeRefStorage(name)) &&
+             !absl::c_linear_search(names, name);
+    });
+    // The majority can be wrong, so the files that it replaces are kept.
+    REPOTXN_RETURN_IF_ERROR(KeepFiles(attempt, kept));
+    for (const std::string& name : names) {
+      if (!attempt.own.files.contains(name) || source.files.contains(name)) continue;
+      const storage::StorePath path = state->directory() / name;
+      REPOTXN_RETURN_IF_ERROR(fs_->Remove(path));
+      REPOTXN_RETURN_IF_ERROR(fs_->SyncDirectory(path.Parent()));
+    }
+    for (const absl::string_view directory : {"objects/info", "objects/pack"}) {
+      REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, state->directory() / directory));
+    }
+    if (backend != nullptr) {
+      REPOTXN_RETURN_IF_ERROR(inspector_->materializer()->ReplaceRefs(
+          state, *backend,
+          [&](auto add) { return VisitRefContent(content, state->format(), add); }));
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto* present,
+                             refs::RefBackend::Detect(*fs_, state->directory()));
+    for (const absl::string_view directory : present->traits().directories) {
+      REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, state->directory() / directory));
+    }
+    for (const std::string& name : names) {
+      if (!source.files.contains(name)) continue;
+      REPOTXN_RETURN_IF_ERROR(
+          InstallRepairedFile(*fs_, attempt.scratch / "plain" / name, state->directory() / name));
+    }
+    return absl::OkStatus();
+  };
+  const storage::MutexLock latch(state->latch());
+  REPOTXN_RETURN_IF_ERROR(CheckUnchanged(attempt));
+  absl::Status status = replace();
+  state->DropObjectLookup();
+  status.Update(inspector_->materializer()->ReloadRefs(state));
+  return status;
+}
+
+absl::Status PeerRepair::KeepFiles(const Attempt& attempt, const std::vector<std::string>& names) {
+  const storage::StorePath kept =
+      layout::LostFound() / absl::StrCat("repair-", attempt.state->id().ToHex(), "-",
+                                         absl::ToUnixMicros(clock_->Now()), "-", attempts_.load());
+  std::map<std::string, storage::StorePath> last_by_directory;
+  for (const std::string& name : names) {
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath backup, kept.Child(name));
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, backup.Parent()));
+    REPOTXN_RETURN_IF_ERROR(fs_->Link(attempt.state->directory() / name, backup));
+    last_by_directory.insert_or_assign(backup.Parent().text(), backup);
+  }
+  for (const auto& [directory, backup] : last_by_directory) {
+    REPOTXN_RETURN_IF_ERROR(SyncAncestors(*fs_, backup));
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> PeerRepair::FetchRefs(const Attempt& attempt, const PeerListing& peer) {
+  std::string content;
+  const wal::ByteSink append = [&](absl::string_view bytes) {
+    absl::StrAppend(&content, bytes);
+    return attempt.pacer(0);
+  };
+  REPOTXN_RETURN_IF_ERROR(link_
+                              ->Call(peer.node, kScrubRefsMethod, attempt.state->id().bytes(), {},
+                                     append, kScrubTransferTimeout)
+                              .status());
+  if (storage::Sha256(content) == peer.files.at(kRefsItem)) return content;
+  return absl::AbortedError("refs changed on the other node");
+}
+
+absl::Status PeerRepair::CheckUnchanged(const Attempt& attempt) {
+  REPOTXN_RETURN_IF_ERROR(attempt.state->CheckNotPurged());
+  REPOTXN_ASSIGN_OR_RETURN(const auto alternates, inspector_->AlternatesOf(attempt.state->id()));
+  if (attempt.state->changed_lsn() <= attempt.own.lsn && alternates == attempt.alternates)
+    return absl::OkStatus();
+  return absl::AbortedError("repository changed while the nodes were compared");
+}
+
+absl::Status PeerRepair::Fetch(const Attempt& attempt, const PeerListing& peer,
+                               const std::string& name, const storage::StorePath& to) {
+  REPOTXN_DCHECK(peer.files.contains(name));
+  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, to.Parent()));
+  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, to));
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForWrite(to, storage::OpenMode::kCreateNew));
+  const wal::ByteSink append = [&](absl::string_view bytes) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(attempt.pacer(0));
+    return file->Append(bytes);
+  };
+  const std::string header = absl::StrCat(attempt.state->id().bytes(), name);
+  REPOTXN_ASSIGN_OR_RETURN(const std::string mode, link_->Call(peer.node, kScrubReadMethod, header,
+                                                               {}, append, kScrubTransferTimeout));
+  if (mode.size() != 4) return absl::DataLossError("invalid response: expected a file mode");
+  REPOTXN_RETURN_IF_ERROR(fs_->SetPermissions(to, wal::Load32(mode, 0) & 0777));
+  REPOTXN_RETURN_IF_ERROR(file->Sync());
+  REPOTXN_RETURN_IF_ERROR(file->Close());
+  if (objects::IsObjectFile(name))
+    return objects::VerifyObjectFile(*fs_, to, name, [&](int64_t) { return attempt.pacer(0); });
+  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, Sha256OfFile(*fs_, to));
+  return digest == peer.files.at(name) ? absl::OkStatus()
+                                       : absl::AbortedError("file changed on the other node");
+}
+
+}  // namespace repotxn::txn

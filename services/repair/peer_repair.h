@@ -1,0 +1,110 @@
+// Compares one repository with the other nodes and repairs it while the store serves: private to
+// txn/. It works the same on the owner and on a follower, and only changes this node's disk.
+//
+// Object files verify themselves, so a damaged one is replaced by any copy that passes. Refs and
+// other plain files have no checksum. They are replaced by what a majority of the replicas has or,
+// for a file that is known to be damaged, by what all undamaged peers that answer have.
+//
+// A node does not vote on a disputed repository (services/scan/disputes.h): its digest is empty
+// and its list counts as damaged. The dispute ends when it has the same plain files as the others.
+//
+// The nodes are not paused. This node lists its files at LSN a, each peer at an LSN of at least a,
+// and then this node catches up with all of them. If no entry since a changed the repository, all
+// lists describe the same state. Otherwise the plain files are left for another attempt.
+//
+//   call           header           stream                           answer
+//   scrub.digest   id                                                SHA-256 of the inventory
+//   scrub.list     id, LSN          inventory (copy_stream.h)        undamaged (1 byte), position
+//   scrub.read     id, file name    content                          mode (4 bytes)
+//
+// From format level 3 on, equal refs can lie in different files. All refs are then one item of the
+// inventory, and are replaced together. The level of the node that asks decides:
+//
+//   scrub.digest3, scrub.list3      as above, for TakeInventoryByContent()
+//   scrub.refs     id               ref_content.h
+//
+// A new file is verified and synced before it is renamed into place. A crash leaves some files
+// repaired and the others for the next scrub.
+//
+// Thread-safe. The arguments must outlive it.
+#ifndef REPOTXN_TXN_PEER_REPAIR_H_
+#define REPOTXN_TXN_PEER_REPAIR_H_
+
+#include <atomic>
+#include <string>
+#include <vector>
+
+#include "services/replica.h"
+#include "services/scan/repository_inspector.h"
+#include "storage/clock.h"
+#include "txn/apply/snapshot_maker.h"
+#include "txn/state/publisher.h"
+#include "txn/state/store_root.h"
+#include "wal/peer_link.h"
+
+namespace repotxn::txn {
+
+class PeerRepair {
+ public:
+  PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
+             SnapshotMaker* snapshots, Publisher* publisher, Replica* replica, wal::PeerLink* link);
+  ~PeerRepair();
+
+  struct Result {
+    std::vector<std::string> repaired;
+    std::vector<FileDamage> differences;  // Found by comparison and not repaired.
+    absl::Status status;  // Not OK if the comparison or a repair should be tried again.
+  };
+  // `damage` is what this node has found by itself. `pacer` is called while files arrive.
+  Result Run(const RepositoryId& id, const std::vector<FileDamage>& damage,
+             const objects::ReadPacer& pacer);
+
+ private:
+  struct PeerListing;
+  struct Attempt;
+  using Refs = RepositoryInspector::Refs;
+
+  absl::StatusOr<std::string> Answer(const wal::PeerRequest& request, const wal::ByteSink& reply);
+  absl::StatusOr<std::string> AnswerList(const RepositoryId& id, wal::Lsn at_least, Refs refs,
+                                         const wal::ByteSink& reply);
+  absl::StatusOr<std::string> QuickDigest(const RepositoryId& id, Refs refs);
+  absl::Status AnswerRefs(const RepositoryId& id, const wal::ByteSink& reply);
+  Refs HowRefsAreCompared() const;
+  absl::Status CatchUp(wal::Lsn lsn);
+
+  absl::Status CompareAndRepair(const RepositoryId& id, const std::vector<FileDamage>& damage,
+                                const objects::ReadPacer& pacer, Result* result);
+  absl::StatusOr<PeerListing> AskForListing(const wal::NodeName& node, const Attempt& attempt);
+  absl::Status RepairObjectFiles(const Attempt& attempt, const std::vector<FileDamage>& damage,
+                                 Result* result);
+  absl::StatusOr<std::vector<std::string>> FindMissingObjectFiles(const Attempt& attempt,
+                                                                  bool is_damaged);
+  absl::Status RestoreObjectFile(const Attempt& attempt, const std::string& name);
+  absl::Status RepairPlainFiles(const Attempt& attempt, Result* result);
+  absl::Status ReplacePlainFiles(const Attempt& attempt, const PeerListing& source,
+                                 std::vector<std::string> names);
+  // Links the named files of the repository into lost-found/, durably.
+  absl::Status KeepFiles(const Attempt& attempt, const std::vector<std::string>& names);
+  // kAborted if a commit has changed the plain files since the attempt began.
+  absl::Status CheckUnchanged(const Attempt& attempt);
+  // Writes a verified, synced copy of the peer's file to `to`.
+  absl::Status Fetch(const Attempt& attempt, const PeerListing& peer, const std::string& name,
+                     const storage::StorePath& to);
+  // The peer's refs, verified against its listing.
+  absl::StatusOr<std::string> FetchRefs(const Attempt& attempt, const PeerListing& peer);
+
+  const StoreRoot* const root_;
+  storage::FileSystem* const fs_;
+  storage::Clock* const clock_;
+  RepositoryInspector* const inspector_;
+  SnapshotRegistry* const registry_;
+  SnapshotMaker* const snapshots_;
+  Publisher* const publisher_;
+  Replica* const replica_;
+  wal::PeerLink* const link_;
+  std::atomic<uint64_t> attempts_{0};
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_PEER_REPAIR_H_

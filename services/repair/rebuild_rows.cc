@@ -1,0 +1,309 @@
+#include "services/repair/rebuild_rows.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "objects/git_child.h"
+#include "objects/read/alternates.h"
+#include "storage/base/check.h"
+#include "storage/base/checksum.h"
+#include "storage/kv/metadata_store.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/repository_path.h"
+
+namespace repotxn::txn {
+namespace {
+
+// The id in a path that ends in "<id>.git".
+std::optional<RepositoryId> IdInLastComponent(absl::string_view path) {
+  path = absl::StripSuffix(path, "/");
+  const auto id =
+      RepositoryId::FromHex(absl::StripSuffix(path.substr(path.rfind('/') + 1), ".git"));
+  return id.ok() ? std::optional(*id) : std::nullopt;
+}
+
+absl::StatusOr<ObjectFormat> ObjectFormatOnDisk(storage::FileSystem& fs,
+                                                const storage::StorePath& directory,
+                                                const std::string* logged_config) {
+  // Pack names come first, because a transaction can replace or remove the config file.
+  const auto packs = fs.List(directory / "objects/pack");
+  if (!absl::IsNotFound(packs.status())) REPOTXN_RETURN_IF_ERROR(packs.status());
+  for (const storage::DirectoryEntry& entry :
+       packs.value_or(std::vector<storage::DirectoryEntry>())) {
+    absl::string_view name = entry.name;
+    if (!absl::ConsumePrefix(&name, "pack-") || !absl::ConsumeSuffix(&name, ".pack")) continue;
+    if (const auto hash = ObjectId::FromHex(name); hash.ok()) return hash->format();
+  }
+  const auto config =
+      logged_config != nullptr ? *logged_config : storage::ReadFile(fs, directory / "config");
+  if (!absl::IsNotFound(config.status())) REPOTXN_RETURN_IF_ERROR(config.status());
+  ObjectFormat format = ObjectFormat::kSha1;
+  const auto settings = objects::ParseRepositoryConfig(config.value_or(""));
+  if (!settings.ok()) return format;
+  for (const objects::ConfigSetting& setting : *settings) {
+    if (setting.name == "extensions.objectformat")
+      format = ParseObjectFormat(setting.value).value_or(format);
+  }
+  return format;
+}
+
+class RowRebuilder {
+ public:
+  RowRebuilder(storage::FileSystem* fs, RetainedLog* log, std::vector<std::string>* notes)
+      : fs_(*fs), rows_(log->rows), end_(log->end.lsn), notes_(notes) {}
+
+  absl::Status Run() {
+    REPOTXN_RETURN_IF_ERROR(ReadDirectories());
+    for (auto& [id, repository] : repositories_)
+      REPOTXN_RETURN_IF_ERROR(ReadPools(id, &repository));
+    REPOTXN_RETURN_IF_ERROR(ReadGroup(""));
+    NameFromSymlinks();
+    NameTheRest();
+    AssignPartitions();
+    PutRepositories();
+    return absl::OkStatus();
+  }
+
+ private:
+  struct Repository {
+    RepositoryRow row;  // path and partition are empty until they are known
+    std::vector<RepositoryId> pools, members;
+  };
+  struct Symlink {
+    RepositoryPath path;
+    std::string target;
+    absl::Time modified;
+  };
+
+  void Put(const std::string& key, std::optional<std::string> value) {
+    LoggedRow& row = rows_[key];
+    if (row.value != value) row = {end_, std::move(value)};
+  }
+
+  bool NamesRepository(const std::string& path) const {
+    const auto row = rows_.find(PathKey(path));
+    return row != rows_.end() && row->second.value && *row->second.value != Encode(PathRow{});
+  }
+
+  // Gives the path, and its ancestors as groups, rows. Fails if other rows contradict that.
+  bool Claim(const RepositoryPath& path, const PathRow& row) {
+    if (rows_.contains(PathKey(path.text()))) return false;
+    const std::vector<std::string> ancestors = path.Ancestors();
+    if (absl::c_any_of(ancestors, [this](const auto& each) { return NamesRepository(each); }))
+      return false;
+    for (const std::string& ancestor : ancestors) Put(PathKey(ancestor), Encode(PathRow{}));
+    Put(PathKey(path.text()), Encode(row));
+    return true;
+  }
+
+  absl::Status ReadDirectories() {
+    REPOTXN_ASSIGN_OR_RETURN(const auto parents, fs_.List(layout::RepositoryDirectories()));
+    for (const storage::DirectoryEntry& parent : parents) {
+      if (parent.kind != storage::FileKind::kDirectory) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const auto directory,
+                               layout::RepositoryDirectories().Child(parent.name));
+      REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_.List(directory));
+      for (const storage::DirectoryEntry& entry : entries) {
+        const std::string path = absl::StrCat(directory.text(), "/", entry.name);
+        const std::optional<RepositoryId> id = IdInLastComponent(path);
+        if (!id || entry.kind != storage::FileKind::kDirectory ||
+            layout::RepositoryDirectory(*id).text() != path) {
+          notes_->push_back(absl::StrCat("ignored: ", path, " is not a repository directory"));
+          continue;
+        }
+        REPOTXN_ASSIGN_OR_RETURN(repositories_[*id].row, InferRepositoryRow(fs_, rows_, *id));
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status ReadPools(const RepositoryId& id, Repository* repository) {
+    const storage::StorePath own = layout::RepositoryDirectory(id) / "objects";
+    const storage::StorePath file = own / "info/alternates";
+    const auto text = storage::ReadFile(fs_, file);
+    if (absl::IsNotFound(text.status())) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(text.status());
+    const auto targets = objects::ParseAlternates(*text, own, fs_.AbsolutePath({}).value_or(""));
+    if (!targets.ok()) {
+      // Without the link, a repack of the pool would remove objects that this repository needs.
+      return absl::DataLossError(absl::StrCat(file.text(),
+                                              " is damaged: ", targets.status().message(),
+                                              "; correct it and run rebuild-catalogue again"));
+    }
+    for (const storage::StorePath& target : *targets) {
+      const auto pool = target.IsRoot() ? std::nullopt : IdInLastComponent(target.Parent().text());
+      if (!pool || !repositories_.contains(*pool)) {
+        notes_->push_back(absl::StrCat("damaged: ", file.text(), " refers to ", target.text(),
+                                       ", which is not a repository in this store"));
+      } else if (!absl::c_linear_search(repository->pools, *pool)) {
+        repository->pools.push_back(*pool);
+        repositories_.at(*pool).members.push_back(id);
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status ReadGroup(const std::string& group) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto entries,
+        fs_.List(group.empty() ? layout::Repositories() : layout::Repositories() / group));
+    for (const storage::DirectoryEntry& entry : entries) {
+      absl::string_view name = entry.name;
+      const bool is_link =
+          entry.kind == storage::FileKind::kSymlink && absl::ConsumeSuffix(&name, ".git");
+      const auto path = RepositoryPath::Parse(absl::StrCat(group, group.empty() ? "" : "/", name));
+      if (!path.ok()) continue;
+      if (is_link) {
+        const storage::StorePath link = layout::RepositoryLink(path->text());
+        REPOTXN_ASSIGN_OR_RETURN(std::string target, fs_.ReadLink(link));
+        REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_.Stat(link));
+        symlinks_.push_back({*path, std::move(target), info.modified});
+      } else if (entry.kind == storage::FileKind::kDirectory) {
+        groups_.push_back(*path);
+        REPOTXN_RETURN_IF_ERROR(ReadGroup(path->text()));
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  void NameFromSymlinks() {
+    // If a move left two symlinks to one repository, the newer is its path.
+    absl::c_stable_sort(symlinks_,
+                        [](const auto& a, const auto& b) { return a.modified > b.modified; });
+    std::vector<std::string> stale;
+    for (const Symlink& link : symlinks_) {
+      if (rows_.contains(PathKey(link.path.text()))) continue;
+      const std::optional<RepositoryId> id = IdInLastComponent(link.target);
+      const auto found = id ? repositories_.find(*id) : repositories_.end();
+      if (found != repositories_.end() && found->second.row.path.empty() &&
+          Claim(link.path, PathRow{id})) {
+        found->second.row.path = link.path.text();
+        continue;
+      }
+      stale.push_back(link.path.text());
+      notes_->push_back(
+          absl::StrCat("removed: stale symlink ", link.path.text(), ".git -> ", link.target));
+    }
+    for (const RepositoryPath& group : groups_) Claim(group, PathRow{});
+    for (const std::string& path : stale) rows_.try_emplace(PathKey(path));
+  }
+
+  // A repository without a name was deleted before the log's start, or lost its symlink. The two
+  // look alike, so it comes back to life, and so do the deleted pools that it needs.
+  void NameTheRest() {
+    std::vector<RepositoryId> live;
+    for (const auto& [id, repository] : repositories_) {
+      if (!repository.row.is_removed()) live.push_back(id);
+    }
+    while (!live.empty()) {
+      const RepositoryId id = live.back();
+      live.pop_back();
+      Repository& repository = repositories_.at(id);
+      for (int n = 1; repository.row.path.empty(); ++n) {
+        const std::string path =
+            absl::StrCat("recovered", n == 1 ? "" : absl::StrCat("-", n), "/", id.ToHex());
+        if (Claim(*RepositoryPath::Parse(path), PathRow{id})) repository.row.path = path;
+      }
+      // By its name, so that one that an interrupted run has named is reported too.
+      if (absl::EndsWith(repository.row.path, id.ToHex())) {
+        notes_->push_back(absl::StrCat("unnamed: ", repository.row.path,
+                                       " was deleted or lost its symlink; move or delete it"));
+      }
+      for (const RepositoryId& pool : repository.pools) {
+        RepositoryRow& row = repositories_.at(pool).row;
+        if (!row.is_removed()) continue;
+        Put(RemovedKey(row.removed_at_ns, pool), std::nullopt);
+        row.removed_at_ns = 0;
+        row.path.clear();
+        live.push_back(pool);
+      }
+    }
+  }
+
+  void AssignPartitions() {
+    // A repository's keys are found only in the partition in which they were logged.
+    const size_t prefix_bytes = KeyOfKeySpace(0, "").size();
+    for (auto it = rows_.lower_bound("k/"); it != rows_.end() && absl::StartsWith(it->first, "k/");
+         ++it) {
+      const std::optional<OwnedKey> key = SplitLoggedKey(it->first.substr(prefix_bytes));
+      if (!key || !key->repository || !repositories_.contains(*key->repository)) continue;
+      wal::PartitionId partition = 0;
+      for (size_t i = 2; i < prefix_bytes; ++i)
+        partition = partition << 8 | static_cast<uint8_t>(it->first[i]);
+      repositories_.at(*key->repository).row.partition = partition;
+    }
+    for (auto& [id, repository] : repositories_) {
+      if (repository.row.partition != wal::kNameSpacePartition) SharePartition(repository);
+    }
+    for (auto& [id, repository] : repositories_) {
+      if (repository.row.partition != wal::kNameSpacePartition) continue;
+      repository.row.partition = storage::Xxh3(id.bytes()) | 1;
+      SharePartition(repository);
+    }
+  }
+
+  // Forks and pools share a partition. Any assignment is correct; this one takes the fewest locks.
+  void SharePartition(const Repository& first) {
+    std::vector<const Repository*> left = {&first};
+    while (!left.empty()) {
+      const Repository* const next = left.back();
+      left.pop_back();
+      for (const auto* linked : {&next->pools, &next->members}) {
+        for (const RepositoryId& id : *linked) {
+          Repository& other = repositories_.at(id);
+          if (other.row.partition != wal::kNameSpacePartition) continue;
+          other.row.partition = first.row.partition;
+          left.push_back(&other);
+        }
+      }
+    }
+  }
+
+  void PutRepositories() {
+    for (const auto& [id, repository] : repositories_) {
+      REPOTXN_DCHECK(!repository.row.path.empty() &&
+                     repository.row.partition != wal::kNameSpacePartition);
+      Put(RepositoryKey(id), Encode(repository.row));
+      if (!repository.pools.empty()) Put(AlternatesKey(id), EncodeIds(repository.pools));
+      for (const RepositoryId& pool : repository.pools)
+        Put(LinkKey(pool, id), repository.row.is_removed() ? "D" : "L");
+    }
+  }
+
+  storage::FileSystem& fs_;
+  LoggedRows& rows_;
+  const wal::Lsn end_;
+  std::vector<std::string>* const notes_;
+  std::map<RepositoryId, Repository> repositories_;
+  std::vector<Symlink> symlinks_;
+  std::vector<RepositoryPath> groups_;
+};
+
+}  // namespace
+
+absl::StatusOr<RepositoryRow> InferRepositoryRow(storage::FileSystem& fs, const LoggedRows& rows,
+                                                 const RepositoryId& id,
+                                                 const std::string* config) {
+  const auto logged = rows.find(RepositoryKey(id));
+  if (logged != rows.end() && logged->second.value)
+    return DecodeRepositoryRow(*logged->second.value);
+  RepositoryRow row;
+  REPOTXN_ASSIGN_OR_RETURN(row.format,
+                           ObjectFormatOnDisk(fs, layout::RepositoryDirectory(id), config));
+  return row;
+}
+
+absl::Status CompleteRowsFromDisk(storage::FileSystem* fs, RetainedLog* log,
+                                  std::vector<std::string>* notes) {
+  return RowRebuilder(fs, log, notes).Run();
+}
+
+}  // namespace repotxn::txn

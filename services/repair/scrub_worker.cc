@@ -1,0 +1,295 @@
+#include "services/repair/scrub_worker.h"
+
+#include <algorithm>
+#include <ctime>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
+#include "absl/functional/function_ref.h"
+#include "absl/strings/str_cat.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn {
+namespace {
+
+// A cluster node starts early because it can repair what it finds.
+constexpr absl::Duration kScrubClusterStartDelay = absl::Seconds(3);
+constexpr absl::Duration kScrubStartDelay = absl::Minutes(1);
+constexpr absl::Duration kScrubErrorPause = absl::Minutes(1);
+// Reads may run this far ahead of the rate limit, which saves many short sleeps.
+constexpr absl::Duration kScrubThrottleSlack = absl::Milliseconds(50);
+// What listing a repository and reading its small files counts for in the rate limit.
+constexpr int64_t kScrubRepositoryCostBytes = 64 << 10;
+// Spot checks use at most 1 % of a core. A cluster node spends 5 %, because fetches succeed
+// again as soon as it knows of the damage.
+constexpr int kSpotCheckPauseFactor = 100;
+constexpr int kClusterSpotCheckPauseFactor = 20;
+constexpr absl::Duration kSpotCheckPauseMin = absl::Seconds(1);
+
+void LogScrubFailure(const absl::Status& status) {
+  if (status.ok() || absl::IsCancelled(status)) return;
+  storage::LogWarning(absl::StrCat("scrub failed: ", status.message()));
+}
+
+absl::Duration ThreadCpuTime() {
+  timespec used{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+  return absl::DurationFromTimespec(used);
+}
+
+// Measures the ScrubCost() of a check that runs on the calling thread.
+class CostMeter {
+ public:
+  explicit CostMeter(storage::Clock* clock)
+      : clock_(clock), start_(clock->Monotonic()), cpu_start_(ThreadCpuTime()) {}
+
+  // Runs `wait` without counting its time.
+  absl::Status Exclude(absl::FunctionRef<absl::Status()> wait) {
+    const absl::Duration before = clock_->Monotonic();
+    absl::Status status = wait();
+    start_ += clock_->Monotonic() - before;
+    return status;
+  }
+
+  absl::Duration cost() const {
+    return ScrubCost(clock_->Monotonic() - start_, ThreadCpuTime() - cpu_start_);
+  }
+
+ private:
+  storage::Clock* const clock_;
+  absl::Duration start_;
+  const absl::Duration cpu_start_;
+};
+
+}  // namespace
+
+ScrubWorker::ScrubWorker(const Options& options, storage::FileSystem* fs, storage::Clock* clock,
+                         storage::MetadataStore* metadata,
+                         std::unique_ptr<RepositoryInspector> inspector,
+                         std::unique_ptr<PeerRepair> peers)
+    : options_(options),
+      clock_(clock),
+      inspector_(std::move(inspector)),
+      peers_(std::move(peers)),
+      scrubber_(fs, clock, metadata, inspector_.get()) {
+  if (options_.interval > absl::ZeroDuration()) thread_ = std::thread([this] { Loop(); });
+}
+
+void ScrubWorker::Stop() {
+  {
+    const storage::MutexLock lock(&mutex_);
+    is_stopped_ = true;
+    changed_.SignalAll();
+    while (calls_ > 0) changed_.Wait(&mutex_);
+  }
+  std::call_once(stop_once_, [this] {
+    if (thread_.joinable()) thread_.join();
+    peers_.reset();
+  });
+}
+
+absl::StatusOr<ScrubReport> ScrubWorker::Run(const std::optional<RepositoryId>& id,
+                                             const ScrubRequest& request) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (is_stopped_) return absl::UnavailableError("store is closing");
+    ++calls_;
+  }
+  const absl::Cleanup leave = [this] {
+    const storage::MutexLock lock(&mutex_);
+    --calls_;
+    changed_.SignalAll();
+  };
+  const storage::WaitLimit limit{clock_, request.deadline, request.cancellation};
+  Scrubber::Options options;
+  options.pacer = [&](int64_t) -> absl::Status {
+    REPOTXN_RETURN_IF_ERROR(limit.Check());
+    return Throttle(0);
+  };
+  options.peers = request.repair ? peers_.get() : nullptr;
+  options.may_clear_damage = options.peers == peers_.get();
+
+  ScrubReport report;
+  storage::ReportProgress(request.progress, {"scrubbing"});
+  const absl::Status status =
+      id ? RunOne(*id, options, &report) : RunAll(options, request.progress, &report);
+  scrubber_.Sync();
+  report.is_complete = status.ok();
+  report.metadata = scrubber_.Overview().metadata;
+  if (status.ok() || absl::IsDeadlineExceeded(status) || !report.metadata.ok()) return report;
+  return status;
+}
+
+absl::Status ScrubWorker::RunOne(const RepositoryId& id, const Scrubber::Options& options,
+                                 ScrubReport* report) {
+  REPOTXN_ASSIGN_OR_RETURN(const Scrubber::Result result, scrubber_.ScrubRepository(id, options));
+  ++report->repositories_checked;
+  report->files_repaired += result.files_repaired;
+  if (result.is_damaged) {
+    report->damaged.push_back(scrubber_.StatusOf(id));
+    Enqueue({id, ScrubQueue::Reason::kDamaged});
+  } else if (result.needs_comparison) {
+    Enqueue({id, ScrubQueue::Reason::kUncompared});
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ScrubWorker::RunAll(const Scrubber::Options& options,
+                                 const storage::ProgressCallback& progress, ScrubReport* report) {
+  for (RepositoryId cursor;;) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto next, scrubber_.NextAfter(cursor));
+    if (!next) break;
+    cursor = *next;
+    REPOTXN_RETURN_IF_ERROR(RunOne(cursor, options, report));
+    storage::ReportProgress(progress, {"scrubbing repositories", report->repositories_checked});
+  }
+  // A fork looks damaged until its pool is repaired, and the pool may have come later.
+  if (report->files_repaired > 0) {
+    for (const RepositoryScrub& damaged : std::exchange(report->damaged, {})) {
+      --report->repositories_checked;
+      REPOTXN_RETURN_IF_ERROR(RunOne(damaged.id, options, report));
+    }
+  }
+  REPOTXN_RETURN_IF_ERROR(scrubber_.ScrubMetadata(options.pacer));
+  if (options.may_clear_damage) scrubber_.CompletePass();
+  return absl::OkStatus();
+}
+
+std::vector<RepositoryId> ScrubWorker::WithPools(const RepositoryId& id) {
+  std::vector<RepositoryId> chain = {id};
+  for (size_t i = 0; i < chain.size(); ++i) {
+    for (const RepositoryId& pool :
+         inspector_->AlternatesOf(chain[i]).value_or(std::vector<RepositoryId>())) {
+      if (!absl::c_linear_search(chain, pool)) chain.push_back(pool);
+    }
+  }
+  absl::c_reverse(chain);
+  return chain;
+}
+
+void ScrubWorker::Suspect(const RepositoryId& id) {
+  for (const RepositoryId& one : WithPools(id)) Enqueue({one, ScrubQueue::Reason::kSuspected});
+}
+
+void ScrubWorker::Offer(const RepositoryId& id) {
+  const storage::MutexLock lock(&mutex_);
+  if (!std::exchange(offered_, id)) changed_.SignalAll();
+}
+
+absl::Duration ScrubWorker::SpotCheck(const RepositoryId& id) {
+  Scrubber::Options options;
+  CostMeter meter(clock_);
+  options.pacer = [&](int64_t bytes) { return meter.Exclude([&] { return Throttle(bytes); }); };
+  options.may_clear_damage = false;
+  ScrubReport report;
+  for (const RepositoryId& one : WithPools(id)) LogScrubFailure(RunOne(one, options, &report));
+  const absl::Duration now = clock_->Monotonic();
+  const int factor = peers_ != nullptr ? kClusterSpotCheckPauseFactor : kSpotCheckPauseFactor;
+  return now + std::max(kSpotCheckPauseMin, factor * meter.cost());
+}
+
+void ScrubWorker::Enqueue(const ScrubQueue::Task& task) {
+  if (options_.interval == absl::ZeroDuration()) return;
+  const absl::Duration now = clock_->Monotonic();
+  const storage::MutexLock lock(&mutex_);
+  queue_.Add(task, now);
+  changed_.SignalAll();
+}
+
+void ScrubWorker::Loop() {
+  const absl::Duration delay = peers_ != nullptr ? kScrubClusterStartDelay : kScrubStartDelay;
+  absl::Duration pass_due = clock_->Monotonic() + std::min(delay, options_.interval / 10);
+  absl::Duration spot_check_due = clock_->Monotonic();
+  std::optional<ScrubPass> pass;
+  while (true) {
+    const absl::Duration now = clock_->Monotonic();
+    std::optional<ScrubQueue::Task> task;
+    std::optional<RepositoryId> offered;
+    {
+      const storage::MutexLock lock(&mutex_);
+      if (is_stopped_) return;
+      task = queue_.TakeDue(now);
+      const absl::Duration due =
+          std::min({pass_due, queue_.NextDue(), offered_ ? spot_check_due : pass_due});
+      if (now >= spot_check_due) offered.swap(offered_);
+      if (!task && now < due) changed_.WaitFor(&mutex_, due - now);
+    }
+    // The three kinds of work take turns, so that none can starve another.
+    if (task) RunTask(*task, /*is_scheduled=*/false);
+    if (offered) spot_check_due = SpotCheck(*offered);
+    if (now < pass_due) continue;
+    if (!pass) {
+      pass.emplace(options_.interval, scrubber_.LoadCursor(), now);
+      for (const RepositoryId& id : scrubber_.DamagedRepositories())
+        Enqueue({id, ScrubQueue::Reason::kDamaged});
+      const auto disputed = scrubber_.DisputedRepositories();
+      LogScrubFailure(disputed.status());
+      for (const RepositoryId& id : disputed.value_or(std::set<RepositoryId>()))
+        Enqueue({id, ScrubQueue::Reason::kUncompared});
+    }
+    pass_due = AdvancePass(&*pass);
+  }
+}
+
+absl::Duration ScrubWorker::AdvancePass(ScrubPass* pass) {
+  const absl::Duration now = clock_->Monotonic();
+  const auto next = scrubber_.NextAfter(pass->cursor());
+  LogScrubFailure(next.status());
+  if (!next.ok()) return now + kScrubErrorPause;
+  if (const absl::Duration due = pass->DueAt(*next); due > now) return due;
+  if (*next) {
+    RunTask({**next}, /*is_scheduled=*/true);
+  } else {
+    LogScrubFailure(scrubber_.ScrubMetadata([this](int64_t bytes) { return Throttle(bytes); }));
+  }
+  // A step that Stop() interrupted is repeated after the next start.
+  if (!Throttle(kScrubRepositoryCostBytes).ok()) return now;
+  pass->Advance(*next);
+  scrubber_.SaveCursor(pass->cursor());
+  if (!*next) {
+    scrubber_.CompletePass();
+    scrubber_.Sync();
+  }
+  return now;
+}
+
+void ScrubWorker::RunTask(ScrubQueue::Task task, bool is_scheduled) {
+  using Reason = ScrubQueue::Reason;
+  Scrubber::Options options;
+  CostMeter meter(clock_);
+  options.pacer = [&](int64_t bytes) { return meter.Exclude([&] { return Throttle(bytes); }); };
+  options.peers = peers_.get();
+  options.reads_checksums = task.reason != Reason::kUncompared;
+  const absl::Duration start = clock_->Monotonic();
+  const auto result = scrubber_.ScrubRepository(task.id, options);
+  LogScrubFailure(result.status());
+  const absl::Duration now = clock_->Monotonic();
+
+  const storage::MutexLock lock(&mutex_);
+  if (!result.ok()) {
+    queue_.Retry(task, now, now - start);
+  } else if (result->is_damaged || result->needs_comparison) {
+    task.reason = result->is_damaged ? Reason::kDamaged : Reason::kUncompared;
+    queue_.Retry(task, now, now - start);
+  } else if (!is_scheduled && task.reason == Reason::kSuspected && result->files_repaired == 0) {
+    queue_.CoolDown(task.id, now, meter.cost());
+  }
+}
+
+absl::Status ScrubWorker::Throttle(int64_t bytes) {
+  const storage::MutexLock lock(&mutex_);
+  if (bytes > 0) {
+    reads_paid_until_ = std::max(reads_paid_until_, clock_->Monotonic()) +
+                        absl::Seconds(bytes) / options_.bytes_per_second;
+    while (!is_stopped_) {
+      const absl::Duration ahead = reads_paid_until_ - clock_->Monotonic();
+      if (ahead <= kScrubThrottleSlack || changed_.WaitFor(&mutex_, ahead)) break;
+    }
+  }
+  return is_stopped_ ? absl::CancelledError("store is closing") : absl::OkStatus();
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,205 @@
+#include "services/repair/scrubber.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr size_t kDamagedFilesNamedMax = 16;
+constexpr size_t kDamagedRepositoriesListedMax = 100;
+constexpr int64_t kMetadataScanStepBytes = 256 << 10;
+// A failed write stops the metadata store, which these records are not worth.
+constexpr int64_t kScrubRecordFreeBytesMin = 1 << 20;
+
+}  // namespace
+
+absl::StatusOr<Scrubber::Result> Scrubber::ScrubRepository(const RepositoryId& id,
+                                                           const Options& options) {
+  Result result;
+  auto damage = FindAndRepair(id, options, &result);
+  if (absl::IsNotFound(inspector_->RowOf(id).status())) {
+    RecordDamage(id, {});
+    if (options.peers != nullptr) REPOTXN_RETURN_IF_ERROR(Disputes(fs_).Remove(id));
+    return Result();
+  }
+  REPOTXN_RETURN_IF_ERROR(damage.status());
+  const bool is_conclusive = options.may_clear_damage && options.reads_checksums &&
+                             (!result.needs_comparison || result.files_repaired > 0);
+  if (!damage->empty() || is_conclusive) RecordDamage(id, *std::move(damage));
+
+  const storage::MutexLock lock(&mutex_);
+  result.is_damaged = Damage().contains(id);
+  totals_.files_repaired += result.files_repaired;
+  if (!options.reads_checksums) return result;
+  ++totals_.repositories_checked;
+  if (!result.is_damaged) Persist([&] { return records_.SetVerifiedAt(id, clock_->Now()); });
+  return result;
+}
+
+absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const RepositoryId& id,
+                                                                const Options& options,
+                                                                Result* result) {
+  const objects::ReadPacer count = [&](int64_t bytes) {
+    {
+      const storage::MutexLock lock(&mutex_);
+      totals_.bytes_read += bytes;
+    }
+    return options.pacer(bytes);
+  };
+  REPOTXN_RETURN_IF_ERROR(options.pacer(0));
+  std::vector<FileDamage> corrupt;
+  if (options.reads_checksums) {
+    REPOTXN_ASSIGN_OR_RETURN(corrupt, inspector_->CheckChecksums(id, count));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> damage, inspector_->CheckStructure(id));
+  damage.insert(damage.begin(), corrupt.begin(), corrupt.end());
+  if (options.peers == nullptr) return damage;
+
+  // A repair can take long. The damage is visible meanwhile.
+  if (!corrupt.empty()) RecordDamage(id, damage);
+  const PeerRepair::Result repair = options.peers->Run(id, damage, options.pacer);
+  result->needs_comparison = !repair.status.ok();
+  result->files_repaired = std::ssize(repair.repaired);
+  for (const std::string& file : repair.repaired) {
+    storage::LogWarning(absl::StrCat("repaired ", absl::CHexEscape(file), " of repository ",
+                                     id.ToHex(), " from another node"));
+    std::erase_if(corrupt, [&](const FileDamage& one) { return one.file == file; });
+  }
+  // Also without a repair: a fresh copy is inconsistent until the node has caught up, as it now
+  // has.
+  if (!damage.empty() || !repair.repaired.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(damage, inspector_->CheckStructure(id));
+    damage.insert(damage.begin(), corrupt.begin(), corrupt.end());
+  }
+  damage.insert(damage.end(), repair.differences.begin(), repair.differences.end());
+  if (!damage.empty() && !repair.status.ok()) {
+    storage::LogWarning(absl::StrCat("cannot repair repository ", id.ToHex(),
+                                     " yet: ", absl::CHexEscape(repair.status.message())));
+  }
+  return damage;
+}
+
+void Scrubber::RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage) {
+  damage.resize(std::min(damage.size(), kDamagedFilesNamedMax));
+  const storage::MutexLock lock(&mutex_);
+  const auto known = Damage().find(id);
+  if (known == Damage().end() ? damage.empty() : known->second == damage) return;
+  for (const FileDamage& one : damage) {
+    storage::LogError(absl::StrCat("repository ", id.ToHex(),
+                                   " is damaged: ", absl::CHexEscape(one.file), ": ",
+                                   absl::CHexEscape(one.problem)));
+  }
+  Persist([&] { return records_.SetDamage(id, damage); });
+  if (damage.empty()) {
+    Damage().erase(known);
+  } else {
+    Damage()[id] = std::move(damage);
+  }
+}
+
+absl::Status Scrubber::ScrubMetadata(const objects::ReadPacer& pacer) {
+  // In steps, so that no iterator is held while the pacer sleeps.
+  for (std::optional<std::string> next = ""; next;) {
+    const std::string begin = *std::exchange(next, std::nullopt);
+    int64_t bytes = 0;
+    const absl::Status scanned =
+        metadata_->Scan(begin, "", [&](absl::string_view key, absl::string_view value) {
+          if (bytes >= kMetadataScanStepBytes) next = std::string(key);
+          bytes += static_cast<int64_t>(key.size() + value.size());
+          return !next;
+        });
+    if (absl::IsDataLoss(scanned)) {
+      storage::LogError(absl::StrCat("meta/ is damaged: ", scanned.message()));
+      const storage::MutexLock lock(&mutex_);
+      totals_.metadata = scanned;
+      return absl::OkStatus();
+    }
+    REPOTXN_RETURN_IF_ERROR(scanned);
+    REPOTXN_RETURN_IF_ERROR(pacer(bytes));
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::optional<RepositoryId>> Scrubber::NextAfter(const RepositoryId& id) {
+  auto next = inspector_->NextAfter(id);
+  if (next.ok()) Persist([&] { return records_.ForgetBetween(id, *next); });
+  if (absl::IsDataLoss(next.status())) {
+    const storage::MutexLock lock(&mutex_);
+    totals_.metadata = next.status();
+  }
+  return next;
+}
+
+void Scrubber::SaveCursor(const RepositoryId& id) {
+  Persist([&] { return records_.SetCursor(id); });
+}
+
+void Scrubber::CompletePass() {
+  Persist([&] { return records_.SetPassCompletedAt(clock_->Now()); });
+}
+
+void Scrubber::Sync() {
+  Persist([&] { return metadata_->Sync(); });
+}
+
+void Scrubber::Persist(absl::FunctionRef<absl::Status()> write) {
+  if (fs_->FreeBytes().value_or(0) < kScrubRecordFreeBytesMin) return;
+  if (const absl::Status status = write(); !status.ok()) {
+    storage::LogWarning(absl::StrCat("cannot record the result of a scrub: ", status.message()));
+  }
+}
+
+ScrubRecords::DamageMap& Scrubber::Damage() {
+  if (!damage_) damage_ = records_.LoadDamage().value_or(ScrubRecords::DamageMap());
+  return *damage_;
+}
+
+RepositoryScrub Scrubber::StatusOf(const RepositoryId& id) {
+  RepositoryScrub status;
+  status.id = id;
+  status.path = inspector_->RowOf(id).value_or(RepositoryRow()).path;
+  status.verified_at = records_.VerifiedAt(id);
+  const storage::MutexLock lock(&mutex_);
+  if (const auto known = Damage().find(id); known != Damage().end()) status.damage = known->second;
+  return status;
+}
+
+std::vector<RepositoryId> Scrubber::DamagedRepositories() {
+  std::vector<RepositoryId> ids;
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [id, damage] : Damage()) ids.push_back(id);
+  return ids;
+}
+
+ScrubOverview Scrubber::Overview() {
+  ScrubOverview overview;
+  {
+    const storage::MutexLock lock(&mutex_);
+    overview = totals_;
+  }
+  // A compaction may find a damaged table days before a pass does.
+  if (!metadata_->CanResume()) {
+    const absl::Status health = metadata_->Health();
+    if (absl::StrContains(health.message(), "Corruption"))
+      overview.metadata.Update(absl::DataLossError(health.message()));
+  }
+  overview.pass_completed_at = records_.PassCompletedAt();
+  for (const RepositoryId& id : DamagedRepositories()) {
+    if (overview.damaged.size() < kDamagedRepositoriesListedMax) {
+      if (absl::IsNotFound(inspector_->RowOf(id).status())) continue;
+      overview.damaged.push_back(StatusOf(id));
+    }
+    ++overview.repositories_damaged;
+  }
+  return overview;
+}
+
+}  // namespace repotxn::txn

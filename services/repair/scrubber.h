@@ -1,0 +1,80 @@
+// Checks repositories, repairs them if there are other nodes, and keeps the results: private to
+// txn/. ScrubWorker decides when.
+//
+// Only damaged repositories take memory. Construction does no I/O.
+//
+// Thread-safe. The pointers must outlive it.
+#ifndef REPOTXN_TXN_SCRUBBER_H_
+#define REPOTXN_TXN_SCRUBBER_H_
+
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "services/repair/peer_repair.h"
+#include "services/scan/disputes.h"
+#include "services/scan/repository_inspector.h"
+#include "services/scan/scrub_records.h"
+#include "storage/base/sync.h"
+#include "txn/scrub.h"
+
+namespace repotxn::txn {
+
+class Scrubber {
+ public:
+  Scrubber(storage::FileSystem* fs, storage::Clock* clock, storage::MetadataStore* metadata,
+           RepositoryInspector* inspector)
+      : fs_(fs), clock_(clock), metadata_(metadata), inspector_(inspector), records_(metadata) {}
+
+  struct Options {
+    objects::ReadPacer pacer;
+    PeerRepair* peers = nullptr;  // Null: no comparison and no repair.
+    bool reads_checksums = true;
+    // False if this scrub does not repeat all the checks that may have found earlier damage.
+    bool may_clear_damage = true;
+  };
+  struct Result {
+    bool is_damaged = false;
+    bool needs_comparison = false;  // The other nodes could not confirm it this time.
+    int64_t files_repaired = 0;
+  };
+  // Damage is a result, not an error. A purged repository is undamaged.
+  absl::StatusOr<Result> ScrubRepository(const RepositoryId& id, const Options& options);
+  // Reads every row, which verifies the block checksums. Damage shows in Overview().
+  absl::Status ScrubMetadata(const objects::ReadPacer& pacer);
+
+  // The repository after `id` in a pass. Drops the records of purged ones on the way.
+  absl::StatusOr<std::optional<RepositoryId>> NextAfter(const RepositoryId& id);
+  RepositoryId LoadCursor() { return records_.Cursor(); }
+  void SaveCursor(const RepositoryId& id);
+  void CompletePass();
+  // Makes the records durable.
+  void Sync();
+
+  RepositoryScrub StatusOf(const RepositoryId& id);
+  ScrubOverview Overview();
+  std::vector<RepositoryId> DamagedRepositories();
+  absl::StatusOr<std::set<RepositoryId>> DisputedRepositories() { return Disputes(fs_).List(); }
+
+ private:
+  absl::StatusOr<std::vector<FileDamage>> FindAndRepair(const RepositoryId& id,
+                                                        const Options& options, Result* result);
+  void RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage);
+  // Runs `write` unless the disk is nearly full. A failure is logged.
+  void Persist(absl::FunctionRef<absl::Status()> write);
+  ScrubRecords::DamageMap& Damage() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  storage::FileSystem* const fs_;
+  storage::Clock* const clock_;
+  storage::MetadataStore* const metadata_;
+  RepositoryInspector* const inspector_;
+  ScrubRecords records_;
+
+  storage::Mutex mutex_{storage::MutexRank::kSnapshot};
+  std::optional<ScrubRecords::DamageMap> damage_ ABSL_GUARDED_BY(mutex_);  // Loaded at first use.
+  ScrubOverview totals_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_SCRUBBER_H_

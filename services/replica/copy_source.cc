@@ -1,0 +1,226 @@
+// The sending side of services/replica/store_copy.h.
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "services/replica.h"
+#include "services/replica/store_copy.h"
+#include "services/scan/copy_stream.h"
+#include "services/scan/copy_walk.h"
+#include "services/scan/disputes.h"
+#include "storage/fs/file_digest.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/retention/checkpointer.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/store_root.h"
+#include "wal/format/byte_order.h"
+#include "wal/format/format_level.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr absl::Duration kSilenceMax = absl::Minutes(2);
+constexpr size_t kPieceBytes = 256 << 10;
+
+// Collects small items, so that each does not become a message of its own.
+class Gatherer {
+ public:
+  explicit Gatherer(const wal::ByteSink& sink) : sink_(sink) {}
+  std::string* out() { return &piece_; }
+  absl::Status Pass(size_t bytes_min = kPieceBytes) {
+    if (piece_.empty() || piece_.size() < bytes_min) return absl::OkStatus();
+    const absl::Status passed = sink_(piece_);
+    piece_.clear();
+    return passed;
+  }
+
+ private:
+  const wal::ByteSink& sink_;
+  std::string piece_;
+};
+
+// The request's header is the newest level that the receiver reads. Release 0.1.0 sends none.
+absl::Status CheckReceiverReads(const wal::PeerRequest& request, wal::FormatLevel level) {
+  wal::FormatLevel newest = 0;
+  if (!absl::SimpleAtoi(request.header, &newest)) newest = wal::kBaseFormatLevel;
+  if (newest >= level) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat("the store has format level ", level, ", but node ", request.from.plain().text(),
+                                                    " reads only level ", newest, ": upgrade that node"));
+}
+
+}  // namespace
+
+CopySource::CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer,
+                       Replica* replica, wal::PeerLink* link)
+    : root_(root), state_(state), views_(views), checkpointer_(checkpointer), replica_(replica), link_(link) {
+  link_->Serve(kCopyBeginMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
+    return Begin(request);
+  });
+  link_->Serve(kCopyEndMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
+    return End(request);
+  });
+  const auto serve = [this](absl::string_view method, auto answer) {
+    link_->Serve(method, [this, answer](const wal::PeerRequest& request, const wal::ByteSource&,
+                                        const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
+      REPOTXN_RETURN_IF_ERROR(Hear(request));
+      return answer(request, reply);
+    });
+  };
+  serve(kCopyRowsMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
+    REPOTXN_RETURN_IF_ERROR(SendRows(request.header, reply));
+    return std::string();
+  });
+  serve(kCopyListMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
+    REPOTXN_RETURN_IF_ERROR(SendList(request, reply));
+    return std::string();
+  });
+  serve(kCopyDigestMethod, [this](const wal::PeerRequest& request, const wal::ByteSink&) {
+    return ReadThrough(request, {});
+  });
+  serve(kCopyReadMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) {
+    return ReadThrough(request, reply);
+  });
+}
+
+CopySource::~CopySource() {
+  for (const absl::string_view method :
+       {kCopyBeginMethod, kCopyRowsMethod, kCopyListMethod, kCopyDigestMethod, kCopyReadMethod, kCopyEndMethod}) {
+    link_->Serve(method, nullptr);
+  }
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [node, copy] : copies_) state_->registry()->LeaveDirectory(copy.pinned);
+}
+
+absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
+  REPOTXN_RETURN_IF_ERROR(CheckReceiverReads(request, root_->format_level()));
+  // The pin first: what the checkpoint covers is still there when it is read.
+  const wal::Lsn pinned = state_->registry()->EnterDirectory();
+  const absl::Status checkpointed = checkpointer_->Checkpoint();
+  wal::Lsn released = pinned;
+  bool has_released = !checkpointed.ok();
+  std::shared_ptr<CopyView> closed;  // removes its files outside the mutex
+  if (checkpointed.ok()) {
+    const storage::MutexLock lock(&mutex_);
+    const auto [place, is_new] = copies_.try_emplace(request.from);
+    if (!is_new) {
+      released = place->second.pinned;
+      has_released = true;
+      closed = std::move(place->second.view);
+    }
+    place->second = Copy{pinned, root_->clock()->Monotonic(), nullptr};
+  }
+  if (has_released) state_->registry()->LeaveDirectory(released);
+  REPOTXN_RETURN_IF_ERROR(checkpointed);
+  begun_.fetch_add(1, std::memory_order_relaxed);
+  const wal::LogPosition position = checkpointer_->AppliedPosition();
+  if (!replica_->log()->HoldLogFor(request.from, position).ok()) {
+    storage::LogWarning(
+        "cannot retain the log for a node that is copying the store; the copy may have to restart");
+  }
+  return wal::EncodeReplicaPosition(position);
+}
+
+absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
+  std::shared_ptr<CopyView> closed;  // removes its files outside the mutex
+  {
+    const storage::MutexLock lock(&mutex_);
+    const auto found = copies_.find(request.from);
+    if (found == copies_.end()) {
+      return absl::FailedPreconditionError("no copy session is open for this node");
+    }
+    state_->registry()->LeaveDirectory(found->second.pinned);
+    closed = std::move(found->second.view);
+    copies_.erase(found);
+  }
+  // It may have risen during the copy.
+  const wal::FormatLevel level = root_->format_level();
+  REPOTXN_RETURN_IF_ERROR(CheckReceiverReads(request, level));
+  std::string reply;
+  wal::Append64(state_->committed_lsn().value(), &reply);
+  if (level > wal::kBaseFormatLevel) wal::Append32(level, &reply);
+  return reply;
+}
+
+absl::Status CopySource::Hear(const wal::PeerRequest& request) {
+  const storage::MutexLock lock(&mutex_);
+  const auto found = copies_.find(request.from);
+  if (found == copies_.end()) {
+    return absl::FailedPreconditionError("no copy session is open for this node");
+  }
+  found->second.heard_at = root_->clock()->Monotonic();
+  return absl::OkStatus();
+}
+
+void CopySource::EndSilent() {
+  std::vector<std::shared_ptr<CopyView>> closed;  // remove their files outside the mutex
+  const storage::MutexLock lock(&mutex_);
+  const absl::Duration now = root_->clock()->Monotonic();
+  for (auto copy = copies_.begin(); copy != copies_.end();) {
+    if (now - copy->second.heard_at < kSilenceMax) {
+      ++copy;
+      continue;
+    }
+    state_->registry()->LeaveDirectory(copy->second.pinned);
+    closed.push_back(std::move(copy->second.view));
+    copy = copies_.erase(copy);
+  }
+}
+
+absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink& reply) {
+  Gatherer gatherer(reply);
+  if (prefix == kDisputeRowPrefix) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto ids, Disputes(root_->file_system()).List());
+    for (const RepositoryId& id : ids) AppendCopiedRow(absl::StrCat(prefix, id.bytes()), "", gatherer.out());
+    return gatherer.Pass(1);
+  }
+  const auto send = [&gatherer](absl::string_view key, absl::string_view value) {
+    AppendCopiedRow(key, value, gatherer.out());
+    return gatherer.Pass();
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*state_->metadata(), prefix, send));
+  return gatherer.Pass(1);
+}
+
+absl::Status CopySource::SendList(const wal::PeerRequest& request, const wal::ByteSink& reply) {
+  const std::shared_ptr<CopyView> view = views_->Open();
+  std::shared_ptr<CopyView> closed;  // removes its files outside the mutex
+  {
+    const storage::MutexLock lock(&mutex_);
+    const auto found = copies_.find(request.from);
+    if (found == copies_.end()) return absl::FailedPreconditionError("no copy session is open for this node");
+    closed = std::exchange(found->second.view, view);
+  }
+  Gatherer gatherer(reply);
+  const auto send = [&gatherer](const CopiedItem& item, absl::Time) {
+    AppendCopiedItem(item, gatherer.out());
+    return gatherer.Pass();
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*view, layout::Repositories(), send));
+  return gatherer.Pass(1);
+}
+
+absl::StatusOr<std::string> CopySource::ReadThrough(const wal::PeerRequest& request, const wal::ByteSink& reply) {
+  REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, storage::StorePath::Parse(request.header));
+  if (!path.IsWithin(layout::Repositories())) {
+    return absl::InvalidArgumentError("invalid copy request: expected a path under repositories/");
+  }
+  std::shared_ptr<CopyView> view;
+  {
+    const storage::MutexLock lock(&mutex_);
+    const auto found = copies_.find(request.from);
+    if (found == copies_.end()) return absl::FailedPreconditionError("no copy session is open for this node");
+    view = found->second.view;
+  }
+  // A witness may be asked for single files without a listing.
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, view != nullptr ? view->OpenForRead(path) : root_->file_system()->OpenForRead(path));
+  REPOTXN_ASSIGN_OR_RETURN(storage::FileDigest digest, storage::ReadThrough(*file, [&reply](absl::string_view bytes) {
+                             return reply ? reply(bytes) : absl::OkStatus();
+                           }));
+  return std::move(digest.sha256);
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,133 @@
+#include "services/replica/level_agreement.h"
+
+#include <string>
+#include <vector>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Levels travel as decimal text.
+constexpr absl::string_view kNewestLevelMethod = "format.newest_level";
+constexpr absl::string_view kRaiseLevelMethod = "format.raise_level";
+constexpr absl::Duration kLevelQueryTimeout = absl::Seconds(2);
+constexpr absl::Duration kLevelRaiseTimeout = absl::Seconds(10);
+
+absl::Status LevelNotConfirmed(const wal::NodeName& node, wal::FormatLevel level,
+                               const absl::Status& why) {
+  return absl::UnavailableError(
+      absl::StrCat("the change needs format level ", level, ", which node ", node.plain().text(),
+                   " has not confirmed (", why.message(), "): start or remove that node"));
+}
+
+}  // namespace
+
+LevelAgreement::LevelAgreement(StoreRoot* root, const Replication& replication,
+                               wal::SequencedReplicator* log)
+    : root_(root),
+      sequencer_(replication.sequencer),
+      link_(replication.link),
+      log_(log),
+      key_(wal::ReplicaKeys(replication.store).format_level()) {}
+
+LevelAgreement::~LevelAgreement() {
+  link_->Serve(kNewestLevelMethod, nullptr);
+  link_->Serve(kRaiseLevelMethod, nullptr);
+}
+
+void LevelAgreement::Serve() {
+  link_->Serve(kNewestLevelMethod,
+               [](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
+                 return absl::StatusOr<std::string>(absl::StrCat(wal::kNewestFormatLevel));
+               });
+  link_->Serve(kRaiseLevelMethod,
+               [this](const wal::PeerRequest& request, const wal::ByteSource&,
+                      const wal::ByteSink&) -> absl::StatusOr<std::string> {
+                 wal::FormatLevel level = 0;
+                 if (!absl::SimpleAtoi(request.header, &level) || level > wal::kNewestFormatLevel) {
+                   return absl::InvalidArgumentError(absl::StrCat(
+                       "invalid format level: expected at most ", wal::kNewestFormatLevel));
+                 }
+                 REPOTXN_RETURN_IF_ERROR(root_->RaiseFormatLevel(level));
+                 return std::string();
+               });
+}
+
+absl::Status LevelAgreement::CheckReads(const wal::NodeName& node, wal::FormatLevel level) {
+  const auto answer = link_->Call(node, kNewestLevelMethod, "", {}, {}, kLevelQueryTimeout);
+  // Release 0.1.0 does not know the method. Neither does a node that is still opening its store.
+  wal::FormatLevel newest = wal::kBaseFormatLevel;
+  if (!absl::IsUnimplemented(answer.status())) {
+    if (!answer.ok()) return LevelNotConfirmed(node, level, answer.status());
+    if (!absl::SimpleAtoi(*answer, &newest)) {
+      return LevelNotConfirmed(node, level, absl::DataLossError("its answer is not a number"));
+    }
+  }
+  if (newest >= level) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat("the change needs format level ", level, ", but node ", node.plain().text(),
+                   " reads only level ", newest, ": upgrade that node",
+                   answer.ok() ? "" : ", or wait if it is starting"));
+}
+
+absl::Status LevelAgreement::RaiseNodes(std::vector<wal::NodeName> nodes, wal::FormatLevel level) {
+  if (level == wal::kBaseFormatLevel) return absl::OkStatus();
+  std::erase(nodes, log_->self());
+  for (const wal::NodeName& node : nodes) REPOTXN_RETURN_IF_ERROR(CheckReads(node, level));
+  for (const wal::NodeName& node : nodes) {
+    const auto raised =
+        link_->Call(node, kRaiseLevelMethod, absl::StrCat(level), {}, {}, kLevelRaiseTimeout);
+    if (!raised.ok()) return LevelNotConfirmed(node, level, raised.status());
+  }
+  return root_->RaiseFormatLevel(level);
+}
+
+absl::StatusOr<bool> LevelAgreement::IsNoted(wal::FormatLevel level) {
+  // A row that is ahead of this member's STORE is left over from an earlier cluster.
+  if (root_->format_level() < level) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({key_, "", 0}, kLevelQueryTimeout));
+  wal::FormatLevel noted = 0;
+  return !rows.empty() && absl::SimpleAtoi(rows.front().value, &noted) && noted >= level;
+}
+
+absl::Status LevelAgreement::RaiseMembers(wal::FormatLevel level) {
+  const auto record = log_->record();
+  if (!record) return absl::UnavailableError("this node does not own the store");
+  REPOTXN_RETURN_IF_ERROR(RaiseNodes(record->replicas, level));
+  const absl::Status fenced =
+      log_->ChangeRecord([&](const wal::ReplicaRecord& own, const wal::LogHead&,
+                             const wal::LogPosition&) -> absl::StatusOr<wal::ReplicaRecord> {
+        if (own.replicas == record->replicas) return own;
+        return absl::AbortedError("the members changed while the format level was raised");
+      });
+  REPOTXN_RETURN_IF_ERROR(fenced);
+  wal::Proposal note;
+  note.changes = {{key_, absl::StrCat(level), ""}};
+  return sequencer_->Propose(note, kLevelQueryTimeout).status();
+}
+
+absl::Status LevelAgreement::CheckMembers(wal::FormatLevel level) {
+  if (level <= agreed_.load()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));
+  if (is_noted) return absl::OkStatus();
+  const auto record = log_->record();
+  if (!record) return absl::UnavailableError("this node does not own the store");
+  for (const wal::NodeName& node : record->replicas) {
+    if (node != log_->self()) REPOTXN_RETURN_IF_ERROR(CheckReads(node, level));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status LevelAgreement::Agree(wal::FormatLevel level) {
+  if (level <= agreed_.load()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_noted, IsNoted(level));
+  if (!is_noted) REPOTXN_RETURN_IF_ERROR(RaiseMembers(level));
+  // If a race stores the lower of two levels, the higher one is merely agreed again.
+  agreed_.store(level);
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn

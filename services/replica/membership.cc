@@ -1,0 +1,193 @@
+#include "services/replica/membership.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "services/replica.h"
+#include "services/replica/level_agreement.h"
+#include "storage/base/check.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/apply/payload_manager.h"
+#include "txn/retention/checkpointer.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/store_root.h"
+#include "wal/replicated/replica_rows.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr absl::string_view kCatchUpMethod = "member.catch_up";
+// A node that needs longer is told so, and asked again by whoever wants the change.
+constexpr absl::Duration kCatchUpPatience = absl::Seconds(5);
+constexpr absl::Duration kCatchUpTimeout = absl::Seconds(15);
+// While pushes wait. The node may need three round trips to the sequencer.
+constexpr absl::Duration kFinalTimeout = absl::Seconds(5);
+constexpr int kAttemptsMax = 5;
+constexpr int kMemberRowsAtOnce = 64;
+
+}  // namespace
+
+absl::Status AskForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, const wal::LogPosition& position) {
+  // A node catches up to the head, and checkpoints what is said to be trimmed.
+  const std::string both = wal::EncodeReplicaPosition(position) + wal::EncodeReplicaPosition(position);
+  return link->Call(node, kCatchUpMethod, both, {}, {}, kCatchUpTimeout).status();
+}
+
+Membership::Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
+                       Replica* replica, LevelAgreement* levels, wal::PeerLink* link)
+    : root_(root),
+      state_(state),
+      payloads_(payloads),
+      checkpointer_(checkpointer),
+      replica_(replica),
+      levels_(levels),
+      link_(link),
+      has_payload_above_(checkpointer->AppliedPosition().lsn) {  // recovery has brought the rest
+  link_->Serve(kCatchUpMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
+    return Answer(request);
+  });
+}
+
+Membership::~Membership() { link_->Serve(kCatchUpMethod, nullptr); }
+
+absl::StatusOr<std::string> Membership::Answer(const wal::PeerRequest& request) {
+  const absl::string_view bytes(request.header);
+  Needs needs;
+  REPOTXN_ASSIGN_OR_RETURN(needs.head, wal::DecodeReplicaPosition(bytes.substr(0, bytes.size() / 2)));
+  REPOTXN_ASSIGN_OR_RETURN(needs.trim, wal::DecodeReplicaPosition(bytes.substr(bytes.size() / 2)));
+  REPOTXN_RETURN_IF_ERROR(CatchUp(needs));
+  return std::string();
+}
+
+absl::Status Membership::Ask(const wal::NodeName& node, const Needs& needs, absl::Duration timeout) {
+  const std::string header = wal::EncodeReplicaPosition(needs.head) + wal::EncodeReplicaPosition(needs.trim);
+  return link_->Call(node, kCatchUpMethod, header, {}, {}, timeout).status();
+}
+
+absl::Status Membership::CatchUp(const Needs& needs) {
+  const absl::Duration until = root_->clock()->Monotonic() + kCatchUpPatience;
+  while (state_->committed_lsn() < needs.head.lsn) {
+    REPOTXN_ASSIGN_OR_RETURN(const int applied, replica_->Follow());
+    if (applied > 0 && root_->clock()->Monotonic() < until) continue;
+    const wal::Lsn here = state_->committed_lsn();
+    if (here >= needs.head.lsn) break;
+    return absl::UnavailableError(
+        absl::StrCat("has the log only up to LSN ", here.value(), " of ", needs.head.lsn.value()));
+  }
+  const wal::LogPosition newest = state_->publisher()->committed_position();
+  if (newest.lsn == needs.head.lsn && newest != needs.head) {
+    return absl::DataLossError("has a diverged log");
+  }
+  if (checkpointer_->AppliedPosition().lsn < needs.trim.lsn) REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
+  REPOTXN_RETURN_IF_ERROR(BringPayloadAbove(needs.trim));
+  return CheckHasState(needs);
+}
+
+absl::Status Membership::CheckHasState(const Needs& needs) const {
+  if (checkpointer_->AppliedPosition().lsn < needs.trim.lsn)
+    return absl::UnavailableError("has no checkpoint that is new enough");
+  const storage::MutexLock lock(&payload_mutex_);
+  if (has_payload_above_ <= needs.trim.lsn || REPOTXN_PLANT("txn.member_without_payload")) return absl::OkStatus();
+  return absl::UnavailableError("lacks payload of entries that others may still need");
+}
+
+absl::Status Membership::BringPayloadAbove(const wal::LogPosition& trim) {
+  if (REPOTXN_PLANT("txn.member_without_payload")) return absl::OkStatus();
+  wal::Lsn until;
+  {
+    const storage::MutexLock lock(&payload_mutex_);
+    until = has_payload_above_;
+  }
+  wal::LogPosition behind = trim;
+  while (behind.lsn < until) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, replica_->log()->BringAgain(behind, kMemberRowsAtOnce));
+    if (entries.empty()) {
+      return absl::UnavailableError("sequencer has not returned the newest entries yet");
+    }
+    for (const wal::DecodedEntry& entry : entries) {
+      payloads_->KeepPayload(entry);
+      behind = {entry.lsn, entry.chain};
+    }
+  }
+  const storage::MutexLock lock(&payload_mutex_);
+  has_payload_above_ = std::min(has_payload_above_, trim.lsn);
+  return absl::OkStatus();
+}
+
+absl::Status Membership::CheckCount(std::vector<wal::NodeName> replicas, size_t wanted, const wal::NodeName& joins,
+                                    const Needs& needs, bool is_final, std::vector<wal::NodeName>* absent) {
+  const wal::NodeName& self = replica_->log()->self();
+  std::stable_partition(replicas.begin(), replicas.end(), [&](const wal::NodeName& node) { return node == joins || node == self; });
+  size_t counted = 0;
+  std::string others;
+  for (const wal::NodeName& node : replicas) {
+    if (counted >= wanted && node != joins) continue;
+    if (is_final && std::find(absent->begin(), absent->end(), node) != absent->end()) continue;
+    // This one owns the log: it knows the head, and a checkpoint may wait for its own groups.
+    const absl::Status counts = node != self ? Ask(node, needs, is_final ? kFinalTimeout : kCatchUpTimeout)
+                                : is_final   ? CheckHasState(needs)
+                                             : CatchUp({{}, needs.trim});
+    if (counts.ok()) {
+      ++counted;
+      continue;
+    }
+    absent->push_back(node);
+    const std::string why = absl::StrCat("node ", node.plain().text(), ": ", counts.message());
+    if (node == joins) return absl::UnavailableError(absl::StrCat("new member is not ready yet; ", why));
+    absl::StrAppend(&others, others.empty() ? "" : "; ", why);
+  }
+  if (counted >= wanted) return absl::OkStatus();
+  return absl::UnavailableError(absl::StrCat("too few of the remaining members have every acknowledged entry; ", others));
+}
+
+absl::Status Membership::CheckCanDoWithout(const wal::NodeName& node) {
+  wal::SequencedReplicator* const log = replica_->log();
+  REPOTXN_ASSIGN_OR_RETURN(const auto record, log->ReadRecord());
+  if (!record) return absl::UnavailableError("cluster is not initialized yet");
+  std::vector<wal::NodeName> others = record->replicas;
+  std::erase(others, node);
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim, log->ReadTrim());
+  std::vector<wal::NodeName> absent;
+  return CheckCount(std::move(others), record->majority(), {}, {log->head().position, trim}, /*is_final=*/false, &absent);
+}
+
+absl::Status Membership::Change(const wal::MemberChange& change) {
+  wal::SequencedReplicator* const log = replica_->log();
+  absl::Status changed = absl::AbortedError("not tried");
+  for (int i = 0; i < kAttemptsMax && absl::IsAborted(changed); ++i) {
+    const auto record = log->record();
+    if (!log->is_owner() || !record) return absl::UnavailableError("this node does not own the store");
+    REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord next, wal::ChangedRecord(*record, change));
+    const wal::FormatLevel level = root_->format_level();
+    if (!change.joins.IsNone()) REPOTXN_RETURN_IF_ERROR(levels_->RaiseNodes({change.joins}, level));
+    REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim_before, log->ReadTrim());
+    std::vector<wal::NodeName> absent;
+    REPOTXN_RETURN_IF_ERROR(CheckCount(next.replicas, next.majority(), change.joins, {log->head().position, trim_before},
+                                       /*is_final=*/false, &absent));
+    changed = log->ChangeRecord([&](const wal::ReplicaRecord& own, const wal::LogHead& head,
+                                    const wal::LogPosition& trim) -> absl::StatusOr<wal::ReplicaRecord> {
+      if (root_->format_level() != level) return absl::AbortedError("the format level was raised concurrently");
+      REPOTXN_ASSIGN_OR_RETURN(wal::ReplicaRecord made, wal::ChangedRecord(own, change));
+      REPOTXN_RETURN_IF_ERROR(CheckCount(made.replicas, made.majority(), change.joins, {head.position, trim}, /*is_final=*/true, &absent));
+      return made;
+    });
+  }
+  if (changed.ok()) {
+    storage::LogInfo(absl::StrCat("cluster membership changed:", change.joins.IsNone() ? "" : " joined ",
+                                  change.joins.text(), change.leaves.IsNone() ? "" : " left ", change.leaves.text()));
+  }
+  return absl::IsAborted(changed) ? absl::UnavailableError(changed.message()) : changed;
+}
+
+absl::Status Membership::SetDrained(const wal::NodeName& node, bool is_drained) {
+  const absl::Status changed = replica_->log()->ChangeRecord(
+      [&](const wal::ReplicaRecord& own, const wal::LogHead&, const wal::LogPosition&) {
+        return wal::DrainedRecord(own, node, is_drained);
+      });
+  return absl::IsAborted(changed) ? absl::UnavailableError(changed.message()) : changed;
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,53 @@
+// The NodeRole of a node in a cluster. Thread-safe after Replicate().
+#ifndef REPOTXN_TXN_REPLICATION_REPLICA_ROLE_H_
+#define REPOTXN_TXN_REPLICATION_REPLICA_ROLE_H_
+
+#include <algorithm>
+#include <atomic>
+#include <memory>
+
+#include "services/replica/level_agreement.h"
+#include "txn/apply/payload_manager.h"
+#include "txn/state/node_role.h"
+#include "txn/state/store_root.h"
+#include "wal/replicated/sequenced_replicator.h"
+#include "wal/transfer/payload_copies.h"
+
+namespace repotxn::txn {
+
+class ReplicaRole final : public NodeRole {
+ public:
+  // Returns the replicated log over `local`, and starts to serve payload files to other nodes. Call
+  // it once, first. The arguments must outlive this object, and the result must outlive all calls.
+  std::unique_ptr<wal::Replicator> Replicate(StoreRoot& root, const Replication& replication,
+                                             PayloadManager* payloads,
+                                             std::unique_ptr<wal::LocalReplicator> local);
+
+  bool is_replica() const override { return true; }
+  absl::Status CheckNotOutsideCluster() const override { return absl::OkStatus(); }
+  wal::Lsn LogHead() const override { return log_->head().position.lsn; }
+  // A node may ask for the payload of any entry that the sequencer still has.
+  wal::Lsn PayloadMark(wal::Lsn applied) const override { return std::min(applied, trimmed_lsn()); }
+  absl::Status FlushLog() override { return log_->WriteWaiting(); }
+  absl::Status FetchPayload(const wal::DecodedEntry& entry) override {
+    return log_->BringPayload(entry);
+  }
+  absl::Status AgreeOnFormatLevel(wal::FormatLevel level) override { return levels_->Agree(level); }
+
+  // The newest entry known to be gone from the sequencer.
+  wal::Lsn trimmed_lsn() const { return wal::Lsn(trimmed_lsn_.load()); }
+  void set_trimmed_lsn(wal::Lsn lsn) { trimmed_lsn_.store(lsn.value()); }
+  wal::SequencedReplicator* log() { return log_; }
+  LevelAgreement* levels() { return levels_.get(); }
+  const wal::PayloadCopies& payload_copies() const { return *payload_copies_; }
+
+ private:
+  std::unique_ptr<wal::PayloadCopies> payload_copies_;
+  wal::SequencedReplicator* log_ = nullptr;
+  std::unique_ptr<LevelAgreement> levels_;
+  std::atomic<uint64_t> trimmed_lsn_{0};
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_REPLICATION_REPLICA_ROLE_H_

@@ -1,0 +1,74 @@
+#include "services/scan/copy_walk.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "services/scan/scrub_records.h"
+#include "storage/status_macros.h"
+#include "txn/apply/file_checksums.h"
+#include "txn/format/catalogue.h"
+
+namespace repotxn::txn {
+namespace {
+
+bool IsRowOfThisNode(absl::string_view key) {
+  for (const absl::string_view prefix : {kFileChecksumPrefix, kScrubRowPrefix, kLargeFilesPrefix,
+                                         kSharedPrefix, kLocalBackupPrefix}) {
+    if (absl::StartsWith(key, prefix)) return true;
+  }
+  return key == kPositionsKey;
+}
+
+}  // namespace
+
+absl::Status VisitCopiedRows(
+    storage::MetadataStore& metadata, absl::string_view prefix,
+    absl::FunctionRef<absl::Status(absl::string_view key, absl::string_view value)> visit) {
+  absl::Status visited;
+  const auto take = [&](absl::string_view key, absl::string_view value) {
+    if (!IsRowOfThisNode(key)) visited = visit(key, value);
+    return visited.ok();
+  };
+  REPOTXN_RETURN_IF_ERROR(metadata.Scan(prefix, storage::PrefixEnd(prefix), take));
+  return visited;
+}
+
+absl::Status VisitCopiedItems(
+    CopyView& view, const storage::StorePath& directory,
+    absl::FunctionRef<absl::Status(const CopiedItem& item, absl::Time modified)> visit) {
+  const auto entries = view.List(directory);
+  if (HasVanished(entries.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(entries.status());
+  for (const storage::DirectoryEntry& entry : *entries) {
+    auto path = directory.Child(entry.name);
+    if (!path.ok()) continue;
+    const auto info = view.Stat(*path);
+    if (HasVanished(info.status())) continue;
+    REPOTXN_RETURN_IF_ERROR(info.status());
+    if (info->kind == storage::FileKind::kOther) continue;
+    CopiedItem item{info->kind, info->mode, info->size, *std::move(path), ""};
+    if (item.kind == storage::FileKind::kSymlink) {
+      auto target = view.ReadLink(item.path);
+      if (HasVanished(target.status())) continue;
+      REPOTXN_ASSIGN_OR_RETURN(item.target, std::move(target));
+      item.mode = 0;
+      item.size = 0;
+    }
+    REPOTXN_RETURN_IF_ERROR(visit(item, info->modified));
+    if (item.kind == storage::FileKind::kDirectory) {
+      REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(view, item.path, visit));
+    }
+  }
+  return absl::OkStatus();
+}
+
+bool IsVisitedBefore(const storage::StorePath& a, const storage::StorePath& b) {
+  const auto rank = [](char c) { return c == '/' ? 0 : static_cast<unsigned char>(c); };
+  return std::lexicographical_compare(a.text().begin(), a.text().end(), b.text().begin(),
+                                      b.text().end(),
+                                      [&](char x, char y) { return rank(x) < rank(y); });
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,2 @@
+// The public path of this header.
+#include "services/replica/store_copy.h"  // IWYU pragma: export

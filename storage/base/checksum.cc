@@ -1,0 +1,89 @@
+#include "storage/base/checksum.h"
+
+#include <openssl/evp.h>
+#include <openssl/sha.h>
+
+#include <cstdlib>
+#include <cstring>
+
+#include "storage/base/check.h"
+#include "xxhash.h"
+
+namespace repotxn::storage {
+
+static_assert(kSha256Bytes == SHA256_DIGEST_LENGTH);
+static_assert(sizeof(XXH128_canonical_t) == sizeof(Xxh128));
+
+uint64_t Xxh3(absl::string_view data) { return XXH3_64bits(data.data(), data.size()); }
+
+uint64_t Xxh3Seeded(absl::string_view data, uint64_t seed) {
+  return XXH3_64bits_withSeed(data.data(), data.size(), seed);
+}
+
+Xxh128 Xxh3Wide(absl::string_view data) {
+  XXH128_canonical_t canonical;
+  XXH128_canonicalFromHash(&canonical, XXH3_128bits(data.data(), data.size()));
+  Xxh128 result;
+  std::memcpy(result.bytes.data(), canonical.digest, sizeof(canonical.digest));
+  return result;
+}
+
+std::array<uint8_t, kSha256Bytes> Sha256Bytes(absl::string_view data) {
+  // OpenSSL 3 deprecates these calls, but its EVP interface frees and allocates a context for each
+  // digest, which costs about as much as hashing a small log entry.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+  std::array<uint8_t, kSha256Bytes> digest{};
+  SHA256_CTX context;
+  const bool done = SHA256_Init(&context) == 1 &&
+                    SHA256_Update(&context, data.data(), data.size()) == 1 &&
+                    SHA256_Final(digest.data(), &context) == 1;
+#pragma GCC diagnostic pop
+  if (!done) std::abort();  // A wrong digest must not be stored.
+  return digest;
+}
+
+std::string Sha256(absl::string_view data) {
+  const auto digest = Sha256Bytes(data);
+  return std::string(reinterpret_cast<const char*>(digest.data()), digest.size());
+}
+
+std::string Sha1(absl::string_view data) {
+  std::string digest(SHA_DIGEST_LENGTH, '\0');
+  auto* const out = reinterpret_cast<unsigned char*>(digest.data());
+  if (EVP_Digest(data.data(), data.size(), out, nullptr, EVP_sha1(), nullptr) != 1) std::abort();
+  return digest;
+}
+
+struct Sha256Stream::Context {
+  EVP_MD_CTX* context = EVP_MD_CTX_new();
+
+  Context() { Begin(); }
+  ~Context() { EVP_MD_CTX_free(context); }
+  Context(const Context&) = delete;
+  Context& operator=(const Context&) = delete;
+  void Begin() {
+    if (EVP_DigestInit_ex(context, EVP_sha256(), nullptr) != 1) std::abort();
+  }
+};
+
+Sha256Stream::Sha256Stream() : context_(std::make_unique<Context>()) {}
+Sha256Stream::~Sha256Stream() = default;
+Sha256Stream::Sha256Stream(Sha256Stream&&) noexcept = default;
+Sha256Stream& Sha256Stream::operator=(Sha256Stream&&) noexcept = default;
+
+void Sha256Stream::Update(absl::string_view data) {
+  REPOTXN_DCHECK(context_ != nullptr);
+  if (EVP_DigestUpdate(context_->context, data.data(), data.size()) != 1) std::abort();
+}
+
+std::string Sha256Stream::Finish() {
+  REPOTXN_DCHECK(context_ != nullptr);
+  std::string digest(kSha256Bytes, '\0');
+  auto* const out = reinterpret_cast<unsigned char*>(digest.data());
+  if (EVP_DigestFinal_ex(context_->context, out, nullptr) != 1) std::abort();
+  context_->Begin();
+  return digest;
+}
+
+}  // namespace repotxn::storage

@@ -1,0 +1,39 @@
+// Paths on the host that depend on this process: its PATH, home directories, files in memory.
+// Thread-safe.
+#ifndef REPOTXN_STORAGE_HOST_PATHS_H_
+#define REPOTXN_STORAGE_HOST_PATHS_H_
+
+#include <optional>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "storage/os/descriptor.h"
+
+namespace repotxn::storage {
+
+// The absolute entries of this process's PATH, separated by colons.
+std::string ProcessSearchPath();
+
+// The absolute path of an executable file. A `name` with a slash is relative to the working
+// directory; any other is looked up in the directories of `search_path`.
+std::optional<std::string> FindExecutable(const std::string& name, absl::string_view search_path);
+
+// Whether both paths exist and lead to the same file.
+bool IsSameHostFile(const std::string& a, const std::string& b);
+
+// The home directory of `user`, or of this process if `user` is empty.
+std::optional<std::string> HomeDirectoryOf(const std::string& user);
+
+// A file in memory, for libraries that read only from a path. `path` is valid in this process while
+// `descriptor` is open, and needs /proc.
+struct MemoryFile {
+  OwnedDescriptor descriptor;
+  std::string path;
+};
+// kResourceExhausted without descriptors or memory; kFailedPrecondition without /proc.
+absl::StatusOr<MemoryFile> MakeMemoryFile(absl::string_view content);
+
+}  // namespace repotxn::storage
+
+#endif  // REPOTXN_STORAGE_HOST_PATHS_H_

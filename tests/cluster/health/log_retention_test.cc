@@ -1,0 +1,252 @@
+#include "cluster/health/log_retention.h"
+
+#include <map>
+#include <string>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "services/log_restore.h"
+#include "tests/txn/replicas.h"
+
+namespace repotxn::testing {
+namespace {
+
+// Node 0 owns the log. No node takes a checkpoint unless it is asked to.
+class LogRetentionTest : public ::testing::Test {
+ protected:
+  static constexpr int64_t kLimit = 100'000;
+  static constexpr size_t kEntryBytes = 10'000;
+
+  void SetUp() override {
+    ASSERT_OK(nodes_.Found());
+    id_ = nodes_.Create(0, "r");
+    for (size_t node = 0; node < nodes_.size(); ++node) ServeView(node);
+  }
+
+  void Commit(int count, size_t owner = 0) {
+    for (int i = 0; i < count; ++i) {
+      std::string content = absl::StrCat(++commits_);
+      content.resize(kEntryBytes, 'x');
+      ASSERT_OK(nodes_.world(owner)
+                    .store()
+                    .Run({},
+                         [&](txn::Transaction& txn) {
+                           return txn.PutFile(id_, "description", {.content = content});
+                         })
+                    .status);
+    }
+  }
+  void Enforce(size_t node, bool is_full = false) {
+    cluster::LogRetention retention(&nodes_.world(node).store(), nodes_.link(node),
+                                    std::launch::deferred);
+    ASSERT_OK(nodes_.replica(node).log()->ReadRecord());
+    ASSERT_OK(retention.Enforce(kLimit, is_full));
+  }
+  void ServeView(size_t node) {
+    views_.try_emplace(node, &nodes_.replica(node), nodes_.link(node));
+  }
+  void TakeDown(size_t node) {
+    views_.erase(node);
+    nodes_.Crash(node);
+    nodes_.network().SetDown(nodes_.names()[node], true);
+  }
+  void BringUp(size_t node) {
+    nodes_.network().SetDown(nodes_.names()[node], false);
+    ASSERT_OK(nodes_.Open(node));
+    ServeView(node);
+  }
+  int64_t RowBytes() {
+    size_t bytes = 0;
+    for (const auto& [key, value] : nodes_.engine().rows()) {
+      if (absl::StrContains(key, "/log/")) bytes += value.size();
+    }
+    return static_cast<int64_t>(bytes);
+  }
+  wal::Lsn Trim() { return nodes_.replica(1).log()->ReadTrim()->lsn; }
+
+  Replicas nodes_{3};
+  std::map<size_t, txn::LogRestore> views_;  // They answer calls for positions.
+  RepositoryId id_;
+  int commits_ = 0;
+};
+
+TEST_F(LogRetentionTest, AsksForCheckpointsOnlyAboveHalfTheLimit) {
+  Commit(3);
+  Enforce(0);
+  EXPECT_EQ(nodes_.replica(1).Status().applied_lsn, wal::Lsn::Zero());
+
+  Commit(3);
+  Enforce(0);
+
+  EXPECT_EQ(RowBytes(), 0);
+  EXPECT_EQ(nodes_.replica(0).log()->sizes().bytes(), 0);
+  EXPECT_OK(nodes_.FollowAll());
+}
+
+TEST_F(LogRetentionTest, KeepsTheLogForANodeThatIsDownUntilTheLimit) {
+  TakeDown(2);
+  Commit(8);
+  Enforce(0);
+  EXPECT_EQ(Trim(), wal::Lsn::Zero());
+
+  for (int round = 0; round < 5; ++round) {
+    Commit(4);
+    Enforce(0);
+    EXPECT_LE(RowBytes(), kLimit);
+    EXPECT_GT(RowBytes(), kLimit / 2);
+  }
+
+  BringUp(2);
+  EXPECT_THAT(nodes_.Follow(2), StatusIs(absl::StatusCode::kOutOfRange));
+}
+
+TEST_F(LogRetentionTest, NeverTrimsWithoutAMajority) {
+  TakeDown(1);
+  TakeDown(2);
+  Commit(15);
+
+  Enforce(0);
+
+  BringUp(1);
+  EXPECT_EQ(Trim(), wal::Lsn::Zero());
+  EXPECT_OK(nodes_.Follow(1));
+}
+
+TEST_F(LogRetentionTest, ARestartedFollowerMeasuresTheRowsAndStandsInForTheOwner) {
+  Commit(20);
+  ASSERT_OK(nodes_.FollowAll());
+  ASSERT_OK(nodes_.world(1).store().Checkpoint());
+  TakeDown(0);
+  TakeDown(1);
+  BringUp(1);
+
+  Enforce(1);
+
+  EXPECT_LE(RowBytes(), kLimit);
+  EXPECT_NEAR(static_cast<double>(nodes_.replica(1).log()->sizes().bytes()),
+              static_cast<double>(RowBytes()), kEntryBytes);
+}
+
+TEST_F(LogRetentionTest, TrimsAFullSequencerWithoutAnOwnerAndAnyNodeFinishes) {
+  TakeDown(2);
+  Commit(15);
+  ASSERT_OK(nodes_.Follow(1));
+  ASSERT_OK(nodes_.replica(0).HandOver(wal::NodeName()));
+  nodes_.engine().SetFull(true);
+
+  Enforce(1, /*is_full=*/true);
+
+  EXPECT_LE(RowBytes(), kLimit);
+  EXPECT_EQ(Trim(), wal::Lsn::Zero());
+  BringUp(2);
+  EXPECT_THAT(nodes_.Follow(2), StatusIs(absl::StatusCode::kOutOfRange));
+
+  nodes_.engine().SetFull(false);
+  Enforce(2);
+
+  // A release that knows only `trim` now finds every row after it.
+  EXPECT_GT(Trim(), wal::Lsn::Zero());
+  ASSERT_OK_AND_ASSIGN(const wal::LogPosition trim, nodes_.replica(0).log()->ReadTrim());
+  ASSERT_OK_AND_ASSIGN(const auto rest, nodes_.replica(0).log()->BringAgain(trim, 100));
+  ASSERT_FALSE(rest.empty());
+  EXPECT_EQ(rest.back().lsn, nodes_.replica(0).Status().committed_lsn);
+  ASSERT_OK(nodes_.replica(1).TakeOver());
+  Commit(1, /*owner=*/1);
+}
+
+TEST_F(LogRetentionTest, LeavesASequencerAloneThatWasRestoredFromABackup) {
+  Commit(12);
+  const auto backup = nodes_.engine().TakeBackup();
+  Commit(12);
+  ASSERT_OK(nodes_.FollowAll());
+  nodes_.engine().Restore(*backup);
+  const auto rows = nodes_.engine().rows();
+
+  Enforce(0);
+
+  EXPECT_EQ(nodes_.engine().rows(), rows);
+}
+
+TEST_F(LogRetentionTest, ADivergedNodeDoesNotCountTowardsTheMajority) {
+  TakeDown(1);
+  TakeDown(2);
+  Commit(15);
+  ASSERT_OK(nodes_.world(0).store().Checkpoint());
+  ASSERT_OK(nodes_.replica(0).ReportAndTrim(UINT64_MAX));
+  wal::SequencedReplicator& log = *nodes_.replica(0).log();
+  const wal::LogPosition diverged{log.head().position.lsn, {}};
+  for (const wal::NodeName& node : {Node(1), Node(2)}) {
+    const wal::SequencerChange report{log.keys().position(node),
+                                      wal::EncodeReplicaPosition(diverged), ""};
+    ASSERT_OK(nodes_.engine().Connect("test")->Propose({{}, {report}, {}}, absl::Seconds(1)));
+  }
+
+  Enforce(0);
+  ASSERT_OK(nodes_.replica(0).ReportAndTrim(UINT64_MAX));
+
+  EXPECT_EQ(log.ReadTrim()->lsn, wal::Lsn::Zero());
+}
+
+TEST_F(LogRetentionTest, ATrimInAFullSequencerAbortsAConcurrentChangeOfMembers) {
+  Commit(3);
+  wal::SequencedReplicator& log = *nodes_.replica(0).log();
+  const wal::ReplicaRecord before = nodes_.record();
+
+  const absl::Status changed = log.ChangeRecord(
+      [&](const wal::ReplicaRecord& own, const wal::LogHead& head, const wal::LogPosition& trim) {
+        nodes_.engine().SetFull(true);
+        EXPECT_OK(nodes_.replica(1).log()->TrimTo(own, trim, head.position));
+        nodes_.engine().SetFull(false);
+        return wal::ChangedRecord(own, {Node(3), Node(2)});
+      });
+
+  EXPECT_THAT(changed, StatusIs(absl::StatusCode::kAborted));
+  EXPECT_EQ(nodes_.record(), before);
+}
+
+TEST_F(LogRetentionTest, TrimsRowsThatCannotBeMeasured) {
+  Commit(8);
+  ASSERT_OK(nodes_.FollowAll());
+  for (size_t node = 0; node < nodes_.size(); ++node) {
+    ASSERT_OK(nodes_.world(node).store().Checkpoint());
+  }
+  TakeDown(1);
+  BringUp(1);
+  wal::SequencedReplicator& log = *nodes_.replica(1).log();
+  const wal::SequencerChange damage{log.keys().log(wal::Lsn(log.head().position.lsn.value() - 1)),
+                                    "unreadable", ""};
+  ASSERT_OK(nodes_.engine().Connect("test")->Propose({{}, {damage}, {}}, absl::Seconds(1)));
+  ASSERT_OK(log.ReadRecord());
+  cluster::LogRetention retention(&nodes_.world(1).store(), nodes_.link(1), std::launch::deferred);
+
+  storage::CancellationSource stop;
+  stop.request_stop();
+  EXPECT_THAT(retention.Enforce(kLimit, /*is_full=*/false, stop.get_token()),
+              StatusIs(absl::StatusCode::kCancelled));
+  EXPECT_GT(RowBytes(), 0);
+  EXPECT_FALSE(retention.Enforce(kLimit, /*is_full=*/false).ok());
+
+  EXPECT_EQ(RowBytes(), 0);
+}
+
+TEST_F(LogRetentionTest, AFollowerIsIdleOnlyWhileTheLogAndItsOwnerAreUnchanged) {
+  const auto owner = nodes_.engine().Connect("test");
+  const std::string announcement = nodes_.replica(0).log()->keys().node(Node(0));
+  txn::Replica& follower = nodes_.replica(1);
+  ASSERT_OK(follower.log()->ReadRecord());
+  EXPECT_FALSE(follower.IsIdleFollower().value());
+  ASSERT_OK(owner->Announce(announcement, "", absl::Seconds(3)));
+  EXPECT_TRUE(follower.IsIdleFollower().value());
+  EXPECT_FALSE(nodes_.replica(0).IsIdleFollower().value());
+
+  Commit(1);
+  EXPECT_FALSE(follower.IsIdleFollower().value());
+  ASSERT_OK(nodes_.Follow(1));
+  EXPECT_TRUE(follower.IsIdleFollower().value());
+
+  ASSERT_OK(nodes_.replica(0).HandOver(wal::NodeName()));
+  EXPECT_FALSE(follower.IsIdleFollower().value());
+}
+
+}  // namespace
+}  // namespace repotxn::testing

@@ -1,0 +1,143 @@
+#include "cluster/read_index.h"
+
+#include <functional>
+#include <future>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "gtest/gtest.h"
+#include "services/replica/log_restore.h"
+#include "tests/support/notification.h"
+#include "tests/support/status_matchers.h"
+#include "tests/txn/replicas.h"
+#include "wal/replicated/replica_view.h"
+
+namespace repotxn::cluster {
+namespace {
+
+constexpr absl::Duration kIndexPatience = absl::Seconds(30);
+
+class ReadIndexTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    ASSERT_OK(replicas_.Found());
+    replicas_.link(0)->Serve(
+        txn::kLogViewMethod,
+        [this](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
+          return absl::StatusOr<std::string>(wal::EncodeReplicaView(replicas_.replica(0).View()));
+        });
+    for (size_t i = 0; i < 3; ++i) {
+      etcd_.push_back(replicas_.engine().Connect(absl::StrCat("reader", i)));
+    }
+  }
+
+  std::unique_ptr<ReadIndex> Index(size_t node, wal::Sequencer* etcd = nullptr) {
+    return std::make_unique<ReadIndex>(&replicas_.world(node).store(),
+                                       etcd != nullptr ? etcd : etcd_[node].get(),
+                                       replicas_.link(node), replicas_.names(), absl::Seconds(3));
+  }
+  // Only the owner, node 0, applies it.
+  wal::Lsn Write() {
+    replicas_.world(0).Create(absl::StrCat("r", ++writes_));
+    return replicas_.world(0).store().committed_lsn();
+  }
+  void CutFromEtcd(size_t node) { replicas_.engine().CutOff(absl::StrCat("reader", node)); }
+
+  testing::Replicas replicas_{3};
+  std::vector<std::unique_ptr<wal::Sequencer>> etcd_;
+  int writes_ = 0;
+};
+
+TEST_F(ReadIndexTest, FindsTheNewestWriteThroughWhateverAnswers) {
+  const auto reader = Index(2);
+  auto follower = Index(1), owner = Index(0);
+  struct Step {
+    const char* name;
+    std::function<void()> fault;
+    bool is_confirmed;
+  };
+  for (const Step& step : std::vector<Step>{
+           {"healthy", [] {}, true},
+           {"only other nodes have etcd", [&] { CutFromEtcd(2); }, true},
+           {"only a follower has etcd", [&] { CutFromEtcd(0); }, true},
+           {"etcd is back for writes, but no reader has noticed", [&] { CutFromEtcd(1); }, false},
+           {"the owner is an old version", [&] { owner.reset(); }, false}}) {
+    SCOPED_TRACE(step.name);
+    step.fault();
+    const wal::Lsn written = Write();
+    ASSERT_OK_AND_ASSIGN(const ReadPoint point, reader->Locate(kIndexPatience));
+    EXPECT_EQ(point.lsn, written);
+    EXPECT_EQ(point.is_confirmed, step.is_confirmed);
+    EXPECT_FALSE(point.is_isolated);
+  }
+  EXPECT_FALSE(reader->CanCatchUp());
+  EXPECT_TRUE(absl::IsUnavailable(reader->Confirm(absl::Milliseconds(10)).status()));
+
+  replicas_.network().SetDown(replicas_.names()[2], true);
+  ASSERT_OK_AND_ASSIGN(const ReadPoint alone, reader->Locate(kIndexPatience));
+  EXPECT_TRUE(alone.is_isolated);
+  EXPECT_EQ(alone.lsn, replicas_.world(2).store().committed_lsn());
+
+  replicas_.engine().Reconnect("reader2");
+  ASSERT_OK_AND_ASSIGN(const ReadPoint back, reader->Confirm(kIndexPatience));
+  EXPECT_EQ(back.lsn, replicas_.world(0).store().committed_lsn());
+}
+
+// Holds back the answer to its first read.
+class LateSequencer final : public wal::Sequencer {
+ public:
+  explicit LateSequencer(wal::Sequencer* etcd) : etcd_(etcd) {}
+
+  absl::StatusOr<std::vector<wal::SequencerRow>> Read(const wal::KeyRange& range,
+                                                      absl::Duration timeout) override {
+    auto rows = etcd_->Read(range, timeout);
+    if (!has_read.HasBeenNotified()) has_read.Notify();
+    may_answer.WaitForNotification();
+    return rows;
+  }
+  absl::StatusOr<wal::Decision> Propose(const wal::Proposal&, absl::Duration) override {
+    return Unexpected();
+  }
+  absl::Status AwaitChange(const std::string&, const std::optional<std::string>&,
+                           absl::Duration) override {
+    return Unexpected();
+  }
+  absl::Status Announce(const std::string&, const std::string&, absl::Duration) override {
+    return Unexpected();
+  }
+  absl::Status Withdraw(const std::string&) override { return Unexpected(); }
+
+  testing::Notification has_read, may_answer;
+
+ private:
+  static absl::Status Unexpected() {
+    ADD_FAILURE() << "a read index only reads";
+    return absl::UnimplementedError("");
+  }
+
+  wal::Sequencer* const etcd_;
+};
+
+TEST_F(ReadIndexTest, DoesNotShareAReadThatStartedEarlier) {
+  LateSequencer late(etcd_[2].get());
+  const auto reader = Index(2, &late);
+  const auto locate = [&] { return reader->Locate(kIndexPatience); };
+  auto early = std::async(std::launch::async, locate);
+  late.has_read.WaitForNotification();
+  const wal::Lsn written = Write();
+  auto later = std::async(std::launch::async, locate);
+  // A slow etcd is not an absent one, although the other nodes have answered.
+  EXPECT_FALSE(reader->Locate(absl::Milliseconds(300)).ok());
+  late.may_answer.Notify();
+  EXPECT_OK(early.get());
+  ASSERT_OK_AND_ASSIGN(const ReadPoint point, later.get());
+  EXPECT_EQ(point.lsn, written);
+  EXPECT_TRUE(point.is_confirmed);
+}
+
+}  // namespace
+}  // namespace repotxn::cluster

@@ -1,0 +1,175 @@
+#include "cluster/write_router.h"
+
+#include <cerrno>
+#include <functional>
+#include <future>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "cluster/peers/grpc_peer_link.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "storage/base/errno_status.h"
+#include "tests/support/etcd_cluster.h"
+#include "tests/support/status_matchers.h"
+#include "tests/support/temp_directory.h"
+
+namespace repotxn::cluster {
+namespace {
+
+class WriteRouterTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    auto etcd = testing::EtcdCluster::Start({});
+    if (absl::IsNotFound(etcd.status())) GTEST_SKIP() << "etcd is not installed";
+    ASSERT_OK(etcd);
+    etcd_ = *std::move(etcd);
+    options_.store = storage::NewId<StoreId>(*storage::SystemRandom());
+    options_.endpoints = etcd_->endpoints();
+    options_.lease = absl::Minutes(1);  // A slow machine must not cause a failover.
+    options_.self = a_;
+    Configure(a_);
+    Configure(b_);
+  }
+
+  void Configure(const wal::NodeName& name) {
+    options_.nodes[name] = {absl::StrCat("127.0.0.1:", testing::FreePort()), "url-" + name.text()};
+  }
+
+  absl::StatusOr<std::unique_ptr<Node>> Open(const wal::NodeName& name) {
+    options_.self = name;
+    return Node::Open(directory_.path() + "/" + name.text(), {.create_if_missing = true}, options_,
+                      [] { ADD_FAILURE() << "unexpected restart"; });
+  }
+
+  const wal::NodeName a_ = *wal::NodeName::Parse("a");
+  const wal::NodeName b_ = *wal::NodeName::Parse("b");
+  const wal::NodeName c_ = *wal::NodeName::Parse("c");
+  const testing::TempDirectory directory_;
+  std::unique_ptr<testing::EtcdCluster> etcd_;
+  NodeOptions options_;
+};
+
+TEST_F(WriteRouterTest, RoutesToTheOwnerAndHandsOverOnlyBetweenWrites) {
+  ASSERT_OK_AND_ASSIGN(const auto b, Open(b_));
+  ASSERT_OK_AND_ASSIGN(const auto a, Open(a_));
+  Configure(c_);
+  ASSERT_OK_AND_ASSIGN(const auto c, Open(c_));
+  for (Node* node : {a.get(), b.get(), c.get()}) {
+    ASSERT_EQ(node->AwaitOwner(absl::Minutes(1)).plain(), a_);
+  }
+  WriteRouter owner(a.get()), follower(b.get()), outsider(c.get());
+
+  int served = 0;
+  const auto serve = [&] { ++served; };
+  int attempts = 0;
+  const auto flaky = [&](const OwnerAddress& to) {
+    EXPECT_EQ(to.url, "url-a");
+    return ++attempts == 1 ? ForwardResult::kUnreachable : ForwardResult::kSent;
+  };
+  const auto give_up = [](const OwnerAddress&) { return ForwardResult::kGiveUp; };
+
+  EXPECT_OK(follower.Write(serve, flaky));
+  EXPECT_TRUE(absl::IsUnavailable(follower.Write(serve, give_up)));
+  EXPECT_TRUE(absl::IsFailedPrecondition(outsider.Write(serve, flaky)));
+  EXPECT_EQ(attempts, 2);
+  EXPECT_EQ(served, 0);
+
+  EXPECT_TRUE(absl::IsUnavailable(follower.HandOver().status()));
+  EXPECT_TRUE(absl::IsNotFound(owner.HandOver(c_).status()));
+  // In its own configuration, but never a member.
+  EXPECT_TRUE(absl::IsNotFound(c->members()->Replace(c_, a_)));
+  ASSERT_OK_AND_ASSIGN(const Survey survey, a->recovery()->Look());
+  EXPECT_TRUE(survey.views.contains(b->members()->self()));
+  const auto hand_over_during_write = [&] {
+    EXPECT_TRUE(absl::IsUnavailable(owner.HandOver(b_, absl::ZeroDuration()).status()));
+  };
+  EXPECT_OK(owner.Write(hand_over_during_write, give_up));
+  // Neither of two members can be drained.
+  EXPECT_TRUE(absl::IsFailedPrecondition(owner.HandOverToDepart(Departure::kDrain)));
+  EXPECT_OK(owner.Write(serve, give_up));
+  EXPECT_EQ(served, 1);
+
+  ASSERT_OK(owner.HandOverToStop());
+  EXPECT_OK(follower.Write(serve, give_up));
+  EXPECT_TRUE(absl::IsUnavailable(owner.Write(serve, give_up)));
+  EXPECT_EQ(served, 2);
+}
+
+TEST_F(WriteRouterTest, HandsOverAfterWaitingOrAFailureAndKnowsFormerMembers) {
+  Configure(c_);
+  ASSERT_OK_AND_ASSIGN(const auto c, Open(c_));
+  ASSERT_OK_AND_ASSIGN(const auto b, Open(b_));
+  ASSERT_OK_AND_ASSIGN(const auto a, Open(a_));
+  ASSERT_EQ(a->AwaitOwner(absl::Minutes(1)).plain(), a_);
+
+  // A write that outlasts the gate's patience.
+  WriteRouter router(a.get());
+  std::future<absl::StatusOr<Handover>> handover;
+  std::promise<void> waits;
+  bool is_first = true;
+  const auto keep_waiting = [&] {
+    if (std::exchange(is_first, false)) waits.set_value();
+    return absl::OkStatus();
+  };
+  const auto slow_write = [&] {
+    handover =
+        std::async(std::launch::async, [&] { return router.HandOverWhenIdle(b_, keep_waiting); });
+    waits.get_future().wait();
+    EXPECT_TRUE(a->is_owner());
+  };
+  EXPECT_OK(router.Write(slow_write, [](const OwnerAddress&) { return ForwardResult::kGiveUp; }));
+  ASSERT_OK(handover.get());
+  ASSERT_TRUE(b->is_owner());
+
+  b->NoteWriteFailure(storage::ErrnoStatus(EIO, "sync"), 100);
+  while (!a->is_owner() && !c->is_owner()) absl::SleepFor(absl::Milliseconds(10));
+  EXPECT_TRUE(absl::IsUnavailable(b->CheckFit()));
+
+  Members* const members = (a->is_owner() ? a : c)->members();
+  const wal::NodeName x = *wal::NodeName::Parse("x");
+  for (const absl::Status& refused :
+       {members->Replace(x, a_), members->Replace(a_, x), members->Remove(x), members->Add(x, {}),
+        members->SetDrained(x, true)}) {
+    EXPECT_THAT(std::string(refused.message()), ::testing::EndsWith("the members are a, b, c"));
+  }
+  EXPECT_OK(members->Remove(b_));
+  EXPECT_OK(members->Remove(b_));
+  EXPECT_TRUE(absl::IsNotFound(members->Replace(b_, a_)));
+}
+
+TEST_F(WriteRouterTest, TellsAFailedTransferFromALostOwnership) {
+  ASSERT_OK_AND_ASSIGN(const auto b, Open(b_));
+  ASSERT_OK_AND_ASSIGN(const auto a, Open(a_));
+  ASSERT_EQ(a->AwaitOwner(absl::Minutes(1)).plain(), a_);
+  const absl::Status refused = WriteRouter(b.get()).HandOver(a_).status();
+  EXPECT_TRUE(absl::IsUnavailable(refused) && !WriteRouter::IsFailedTransfer(refused)) << refused;
+
+  b->link()->Serve("node.take_over", nullptr);
+  const absl::Status failed = WriteRouter(a.get()).HandOver(b_).status();
+  EXPECT_TRUE(absl::IsUnavailable(failed) && WriteRouter::IsFailedTransfer(failed)) << failed;
+}
+
+TEST_F(WriteRouterTest, NodeRejectsInvalidOptions) {
+  const std::vector<std::function<void(NodeOptions&)>> mistakes = {
+      [&](NodeOptions& options) { options.self = c_; },
+      [&](NodeOptions& options) { options.nodes[b_].peer.clear(); },
+      [](NodeOptions& options) { options.endpoints.clear(); },
+      [](NodeOptions& options) { options.etcd_certificates.key = "key.pem"; },
+      [](NodeOptions& options) { options.lease = absl::ZeroDuration(); },
+  };
+  const auto invalid = testing::StatusIs(absl::StatusCode::kInvalidArgument);
+  for (const auto& mistake : mistakes) {
+    NodeOptions options = options_;
+    mistake(options);
+    EXPECT_THAT(Node::Open(directory_.path(), {}, options, [] {}), invalid);
+  }
+  EXPECT_THAT(Node::Open(directory_.path(), {}, options_, nullptr), invalid);
+}
+
+}  // namespace
+}  // namespace repotxn::cluster

@@ -1,0 +1,30 @@
+// Damage that only the scrubber sees must not let pruning remove the last good backup.
+#include <string>
+
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "services/backup.h"
+#include "tests/txn/git_store.h"
+
+namespace repotxn::testing {
+namespace {
+
+TEST(BackupScrubTest, ADeletedPackNeverDisplacesAGoodBackup) {
+  GitStore world;
+  world.git().Run("git init -q -b main work; git -C work commit -q --allow-empty -m first");
+  const RepositoryId id = world.Create("app");
+  ASSERT_OK(world.Push("work", "main", "app", "refs/heads/main"));
+  const std::string directory = world.git().path() + "/backups";
+  ASSERT_OK_AND_ASSIGN(const txn::BackupInfo good, world.store().backups()->Create(directory, {}));
+
+  world.git().Run("rm -f " + GitStore::Directory(id) + "/objects/pack/*");
+  ASSERT_OK(world.store().Scrub({}).status());
+  EXPECT_THAT(world.store().backups()->Create(directory, {}),
+              StatusIs(absl::StatusCode::kDataLoss));
+  ASSERT_OK_AND_ASSIGN(const auto pruned, txn::PruneBackups(directory, {.keep_last = 1}));
+  ASSERT_EQ(pruned.kept.size(), 2U);
+  EXPECT_EQ(pruned.kept.front().id, good.id);
+}
+
+}  // namespace
+}  // namespace repotxn::testing

@@ -1,0 +1,351 @@
+// The copy that hooks see lies beside a tree of hard links to the same state. The store replaces
+// live files by rename, so that tree keeps the old values and costs no copy.
+#include "txn/hook_directory.h"
+
+#include <map>
+#include <set>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "objects/format/pack_index.h"
+#include "objects/write/repository_skeleton.h"
+#include "refs/ref_reader.h"
+#include "storage/base/check.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/calls/capture_copy.h"
+#include "txn/staging/captured_objects.h"
+#include "txn/staging/file_rules.h"
+#include "txn/staging/private_files.h"
+#include "txn/staging/shallow_file.h"
+#include "txn/staging/staged_objects.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Collected files wait in memory until they are materialized.
+constexpr int64_t kHookFileBytesMax = 2 * kFileBytesMax;
+// A background job may remove a file while the copy is being read.
+constexpr int kCollectAttemptsMax = 3;
+
+void NoteDropped(absl::string_view path, absl::string_view why, HookWrites* writes) {
+  writes->dropped.push_back(absl::StrCat(path, " (", why, ")"));
+}
+
+void NoteForeign(const ForeignChange& change, HookWrites* writes) {
+  const ForeignKind kind = change.kind;
+  if (kind == ForeignKind::kReflog || kind == ForeignKind::kLockFile ||
+      kind == ForeignKind::kObjectFile) {
+    return;
+  }
+  writes->is_damaged |= kind == ForeignKind::kAlternates || kind == ForeignKind::kUnreadableRef ||
+                        kind == ForeignKind::kKindChanged;
+  NoteDropped(change.path, change.reason.empty() ? ForeignKindText(kind) : change.reason, writes);
+}
+
+class HookCopy final : public HookDirectory {
+ public:
+  explicit HookCopy(std::shared_ptr<StagedObjects> pushed)
+      : context_(pushed->context()),
+        fs_(*context_.fs),
+        live_(pushed->live()),
+        format_(pushed->format()),
+        kept_(context_.registry->EnterDirectory()),
+        original_(context_.snapshots->NewPath()),
+        copy_(context_.snapshots->NewPath()),
+        pushed_(std::move(pushed)) {}
+
+  ~HookCopy() override {
+    for (const storage::StorePath& path : {original_, copy_}) {
+      if (const absl::Status removed = storage::RemoveTree(fs_, path); !removed.ok()) {
+        storage::LogWarning(absl::StrCat("cannot remove a hook's directory: ", removed.message()));
+      }
+    }
+    context_.registry->LeaveDirectory(kept_);
+  }
+
+  absl::Status Fill(const std::vector<ObjectId>& shallow) {
+    REPOTXN_ASSIGN_OR_RETURN(absolute_path_, fs_.AbsolutePath(copy_));
+    if (live_ == nullptr) {
+      REPOTXN_RETURN_IF_ERROR(objects::WriteSkeleton(fs_, original_, format_));
+    } else {
+      REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(original_));
+      REPOTXN_RETURN_IF_ERROR(context_.snapshots->LinkInto(live_.get(), original_).status());
+      REPOTXN_RETURN_IF_ERROR(context_.snapshots->MakeObjectsOnly(*live_, copy_));
+    }
+    REPOTXN_RETURN_IF_ERROR(CopyTree(fs_, original_, copy_));
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs_, copy_ / "objects/pack"));
+    // The staged pack becomes a live file by hard link, so hooks must not reach it.
+    REPOTXN_RETURN_IF_ERROR(
+        CopyTree(fs_, pushed_->directory() / "objects/pack", copy_ / "objects/pack"));
+    REPOTXN_RETURN_IF_ERROR(ExtendShallowFile(fs_, copy_, shallow));
+    REPOTXN_ASSIGN_OR_RETURN(state_, ReadDirectoryState(fs_, copy_));
+    const auto live_refs = live_ != nullptr ? live_->disk_refs() : nullptr;
+    REPOTXN_ASSIGN_OR_RETURN(refs_, refs::RefCopy::Open(fs_, copy_, format_, live_refs.get()));
+    return absl::OkStatus();
+  }
+
+  const std::string& absolute_path() const override { return absolute_path_; }
+  std::optional<RepositoryId> repository() const override {
+    return live_ != nullptr ? std::optional(live_->id()) : std::nullopt;
+  }
+
+  absl::StatusOr<bool> HasObject(const ObjectId& oid) override {
+    REPOTXN_DCHECK(pushed_ != nullptr);
+    REPOTXN_ASSIGN_OR_RETURN(const auto lookup, pushed_->AllObjects());
+    return lookup->Exists(oid);
+  }
+
+  absl::StatusOr<HookWrites> Collect(const TransactionId& id) override {
+    if (is_damaged_) return HookWrites();
+    absl::StatusOr<HookWrites> writes = CollectOnce(id);
+    for (int i = 1; i < kCollectAttemptsMax && absl::IsNotFound(writes.status()); ++i) {
+      writes = CollectOnce(id);
+    }
+    return writes;
+  }
+
+ private:
+  absl::StatusOr<HookWrites> CollectOnce(const TransactionId& id) {
+    REPOTXN_ASSIGN_OR_RETURN(DirectoryState state, ReadDirectoryState(fs_, copy_));
+    REPOTXN_ASSIGN_OR_RETURN(CopyDifference copy,
+                             DiffCopy(fs_, copy_, format_, state_, state, refs_));
+    DirectoryDifference& difference = copy.paths;
+    HookWrites writes;
+    for (const ForeignChange& change : difference.foreign) {
+      // Symlinks and special files are listed whether or not they are new.
+      const auto known = state_.find(change.path);
+      const bool is_noted =
+          (change.kind == ForeignKind::kSymlink || change.kind == ForeignKind::kSpecialFile) &&
+          known != state_.end() && known->second.kind == state.at(change.path).kind;
+      if (!is_noted) NoteForeign(change, &writes);
+    }
+    if (!writes.is_damaged) REPOTXN_RETURN_IF_ERROR(CollectRefs(difference, &writes));
+    if (writes.is_damaged) {
+      is_damaged_ = true;
+      writes.refs.clear();
+      return writes;
+    }
+    REPOTXN_RETURN_IF_ERROR(CollectFiles(difference, state, &writes));
+    REPOTXN_ASSIGN_OR_RETURN(writes.objects,
+                             CollectObjects(id, {difference.loose_objects, difference.packs}));
+    for (std::string& path : difference.made_directories) {
+      const absl::Status allowed = CheckDirectoryCreation(path);
+      if (!allowed.ok()) NoteDropped(path, allowed.message(), &writes);
+      if (allowed.ok()) writes.made_directories.push_back(std::move(path));
+    }
+    writes.removed_directories = std::move(difference.removed_directories);
+
+    state_ = std::move(state);
+    for (const CapturedRef& ref : writes.refs) collected_refs_[ref.name.text()] = ref.after;
+    // At most one of the two lists has entries, so the result is sorted.
+    for (CapturedRef& ref : copy.refs) writes.refs.push_back(std::move(ref));
+    refs_ = std::move(copy.next);
+    for (const HookWrites::File& file : writes.files) collected_files_[file.path] = file.after;
+    // Later objects find the pushed ones in the live repository, if the copy has one.
+    if (live_ != nullptr) pushed_ = nullptr;
+    return writes;
+  }
+
+  // The refs of `directory` that `difference` may have changed. Unreadable ones go to `*damaged`.
+  absl::StatusOr<RefValues> ReadRefs(const storage::StorePath& directory,
+                                     const DirectoryDifference& difference,
+                                     std::set<std::string>* damaged) {
+    refs::RefReader reader(fs_, directory, format_);
+    RefValues values;
+    if (difference.packed_refs_touched) {
+      absl::StatusOr<refs::RefListing> listing = reader.List("refs/");
+      if (absl::IsDataLoss(listing.status())) {
+        damaged->insert("packed-refs");
+        return values;
+      }
+      REPOTXN_RETURN_IF_ERROR(listing.status());
+      for (refs::NamedRef& ref : listing->refs) values[ref.name.text()] = std::move(ref.value);
+    }
+    for (const std::string& text : difference.touched_refs) {
+      const absl::StatusOr<refs::RefName> name = refs::RefName::Parse(text);
+      if (!name.ok()) continue;  // A directory such as refs/heads.
+      const absl::StatusOr<refs::RefValue> value = reader.Read(*name);
+      if (absl::IsDataLoss(value.status())) {
+        damaged->insert(text);
+        continue;
+      }
+      REPOTXN_ASSIGN_OR_RETURN(values[text], value);
+    }
+    return values;
+  }
+
+  absl::Status CollectRefs(const DirectoryDifference& difference, HookWrites* writes) {
+    std::set<std::string> damaged_before, damaged;
+    REPOTXN_ASSIGN_OR_RETURN(RefValues before, ReadRefs(original_, difference, &damaged_before));
+    REPOTXN_ASSIGN_OR_RETURN(const RefValues after, ReadRefs(copy_, difference, &damaged));
+    for (const std::string& name : damaged) {
+      NoteForeign({RepositoryId(), ForeignKind::kUnreadableRef, name}, writes);
+    }
+    for (const auto& [name, value] : collected_refs_) {
+      const bool is_listed = difference.packed_refs_touched && name != "HEAD";
+      if (is_listed || difference.touched_refs.contains(name)) before[name] = value;
+    }
+    writes->refs = DiffRefs(before, after);
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<FileValue> ReadValue(const storage::StorePath& directory,
+                                      const std::string& path) {
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, directory.Child(path));
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_.Stat(file));
+    REPOTXN_ASSIGN_OR_RETURN(std::string content, storage::ReadFile(fs_, file));
+    return FileValue{std::move(content), info.mode & 0777};
+  }
+
+  // The file at the last collection, or else when the copy was made.
+  absl::StatusOr<std::optional<FileValue>> ReadBefore(const std::string& path) {
+    if (const auto known = collected_files_.find(path); known != collected_files_.end()) {
+      return known->second;
+    }
+    absl::StatusOr<FileValue> value = ReadValue(original_, path);
+    if (absl::IsNotFound(value.status())) return std::optional<FileValue>();
+    REPOTXN_RETURN_IF_ERROR(value.status());
+    return std::optional<FileValue>(*std::move(value));
+  }
+
+  absl::Status AddFile(const std::string& path, std::optional<FileValue> after,
+                       HookWrites* writes) {
+    const auto read_old = [&]() -> absl::StatusOr<std::string> {
+      REPOTXN_ASSIGN_OR_RETURN(const std::optional<FileValue> old, ReadBefore(path));
+      return old ? old->content : "";
+    };
+    const RepositoryFormats formats{format_, refs_.format()};
+    const absl::Status allowed =
+        after ? CheckFileWrite(path, after->content, after->mode, formats, read_old)
+              : CheckFileRemoval(path, formats);
+    if (!allowed.ok()) {
+      NoteDropped(path, allowed.message(), writes);
+      return absl::OkStatus();
+    }
+    REPOTXN_ASSIGN_OR_RETURN(std::optional<FileValue> before, ReadBefore(path));
+    if (before != after) writes->files.push_back({path, std::move(before), std::move(after)});
+    return absl::OkStatus();
+  }
+
+  absl::Status CollectFiles(const DirectoryDifference& difference, const DirectoryState& state,
+                            HookWrites* writes) {
+    for (const std::string& path : difference.removed_files) {
+      REPOTXN_RETURN_IF_ERROR(AddFile(path, std::nullopt, writes));
+    }
+    int64_t bytes = 0;
+    for (const std::string& path : difference.put_files) {
+      const int64_t size = state.at(path).size;
+      if (size > kFileBytesMax || bytes + size > kHookFileBytesMax) {
+        NoteDropped(path, ForeignKindText(ForeignKind::kTooLarge), writes);
+        continue;
+      }
+      bytes += size;
+      REPOTXN_ASSIGN_OR_RETURN(FileValue value, ReadValue(copy_, path));
+      REPOTXN_RETURN_IF_ERROR(AddFile(path, std::move(value), writes));
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status LinkObjectFile(const storage::StorePath& from, const storage::StorePath& to,
+                              const std::string& name) {
+    const std::string path = absl::StrCat("objects/", name);
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath source, from.Child(path));
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, to.Child(path));
+    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs_, target.Parent()));
+    return fs_.Link(source, target);
+  }
+
+  absl::Status LinkPack(const storage::StorePath& from, const storage::StorePath& to,
+                        const std::string& stem) {
+    REPOTXN_RETURN_IF_ERROR(LinkObjectFile(from, to, absl::StrCat("pack/", stem, ".pack")));
+    return LinkObjectFile(from, to, absl::StrCat("pack/", stem, ".idx"));
+  }
+
+  // Leaves out packs without a new object, such as the copy of everything that `git repack -a`
+  // makes.
+  absl::StatusOr<std::vector<std::string>> PacksWithNewObjects(
+      const std::vector<std::string>& stems) {
+    if (live_ == nullptr) return stems;
+    std::vector<std::string> kept;
+    for (const std::string& stem : stems) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto known,
+                               pushed_ != nullptr ? pushed_->AllObjects() : live_->Objects());
+      REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file,
+                               copy_.Child(absl::StrCat("objects/pack/", stem, ".idx")));
+      REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs_, file, format_));
+      bool has_new = false;
+      REPOTXN_RETURN_IF_ERROR(index->ForEach([&](const ObjectId& oid, int64_t) {
+        has_new = has_new || !known->Exists(oid).value_or(false);
+        return absl::OkStatus();
+      }));
+      if (has_new) kept.push_back(stem);
+    }
+    return kept;
+  }
+
+  // Packs `found` and the pushed objects. Git runs in a directory of its own, since hooks may have
+  // changed the copy's configuration or removed the pushed pack from it.
+  absl::StatusOr<std::shared_ptr<ObjectStaging>> CollectObjects(const TransactionId& id,
+                                                                NewObjects found) {
+    const bool has_pushed_pack = pushed_ != nullptr && pushed_->has_pack();
+    if (has_pushed_pack) std::erase(found.packs, pushed_->pack_name());
+    REPOTXN_ASSIGN_OR_RETURN(found.packs, PacksWithNewObjects(found.packs));
+    if (found.empty()) return std::shared_ptr<ObjectStaging>();
+    StagedObjects::Context context = context_;
+    context.options = {};
+    REPOTXN_ASSIGN_OR_RETURN(const auto gathered,
+                             StagedObjects::Create(context, id, nullptr, format_));
+    for (const std::string& name : found.loose) {
+      REPOTXN_RETURN_IF_ERROR(LinkObjectFile(copy_, gathered->directory(), name));
+    }
+    for (const std::string& stem : found.packs) {
+      REPOTXN_RETURN_IF_ERROR(LinkPack(copy_, gathered->directory(), stem));
+    }
+    if (has_pushed_pack) {
+      found.packs.push_back(pushed_->pack_name());
+      REPOTXN_RETURN_IF_ERROR(
+          LinkPack(pushed_->directory(), gathered->directory(), pushed_->pack_name()));
+    }
+    const absl::StatusOr<FileValue> shallow = ReadValue(copy_, "shallow");
+    if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
+    context.options.shallow = shallow.ok() ? shallow->content : "";
+    REPOTXN_ASSIGN_OR_RETURN(const auto staged, StagedObjects::Create(context, id, live_, format_));
+    objects::GitCommand git;
+    git.repository = gathered->absolute_path();
+    git.lock_fd = context_.lock_descriptor;
+    REPOTXN_RETURN_IF_ERROR(
+        StageNewObjects(&fs_, gathered->directory(), format_, found, git, staged.get()).status());
+    return std::shared_ptr<ObjectStaging>(staged);
+  }
+
+  const StagedObjects::Context context_;
+  storage::FileSystem& fs_;
+  const std::shared_ptr<RepositoryState> live_;
+  const ObjectFormat format_;
+  const wal::Lsn kept_;  // Registered, so that removed packs stay on disk.
+  const storage::StorePath original_, copy_;
+  std::shared_ptr<StagedObjects> pushed_;
+  std::string absolute_path_;
+
+  // The copy at the last collection, and its values where they differ from `original_`.
+  DirectoryState state_;
+  refs::RefCopy refs_;
+  RefValues collected_refs_;
+  std::map<std::string, std::optional<FileValue>> collected_files_;
+  bool is_damaged_ = false;
+};
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<HookDirectory>> HookDirectory::Make(
+    const std::shared_ptr<ObjectStaging>& staging, const std::vector<ObjectId>& shallow) {
+  auto staged = std::dynamic_pointer_cast<StagedObjects>(staging);
+  if (staged == nullptr)
+    return absl::InvalidArgumentError("staged objects belong to another store");
+  auto copy = std::make_unique<HookCopy>(std::move(staged));
+  REPOTXN_RETURN_IF_ERROR(copy->Fill(shallow));
+  return std::unique_ptr<HookDirectory>(std::move(copy));
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,120 @@
+// StageHookWrites(): merges what hooks wrote into a transaction's snapshot.
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "objects/config/ref_format_config.h"
+#include "objects/write/repository_skeleton.h"
+#include "refs/ref_backend.h"
+#include "storage/status_macros.h"
+#include "txn/hook_directory.h"
+
+namespace repotxn::txn {
+namespace {
+
+absl::Status HookWriteConflict(absl::string_view name) {
+  return absl::FailedPreconditionError(
+      absl::StrCat("a hook wrote ", name, ", which changed while the hook ran"));
+}
+
+absl::Status StageHookRef(Transaction& txn, const RepositoryId& id, const CapturedRef& ref) {
+  const absl::StatusOr<refs::RefValue> current = txn.ReadRef(id, ref.name);
+  // Writing a damaged ref repairs it.
+  if (!absl::IsDataLoss(current.status())) {
+    REPOTXN_RETURN_IF_ERROR(current.status());
+    if (current->SameAs(ref.after)) return absl::OkStatus();
+    if (!current->SameAs(ref.before)) return HookWriteConflict(ref.name.text());
+  }
+  absl::Status status = txn.UpdateRef(id, {.name = ref.name, .value = ref.after, .no_deref = true});
+  if (!absl::IsFailedPrecondition(status)) return status;
+  return absl::FailedPreconditionError(
+      absl::StrCat("a hook wrote ", ref.name.text(), ": ", status.message()));
+}
+
+bool ExtendsFile(const std::optional<FileValue>& file, const FileValue& start) {
+  return file && file->mode == start.mode && absl::StartsWith(file->content, start.content);
+}
+
+// A migration may have reserved a path that was an ordinary one in the hook's copy.
+absl::Status CheckHookPathIsFree(Transaction& txn, const RepositoryId& id,
+                                 const std::string& path) {
+  const refs::RefBackend* const owner = refs::RefBackend::OwnerOf(path);
+  if (owner == nullptr) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, txn.ReadRefFormat(id));
+  return format == owner->format() ? HookWriteConflict(path) : absl::OkStatus();
+}
+
+// Stages a hook's edit of `config`, if migrations are all that has changed the file since.
+absl::Status StageConfigAcrossMigration(Transaction& txn, const RepositoryId& id,
+                                        const HookWrites::File& file, const FileValue& current) {
+  REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, txn.ReadRefFormat(id));
+  const auto migrated = [format](const FileValue& config) -> std::optional<FileValue> {
+    absl::StatusOr<std::string> content = objects::ConfigWithRefFormat(config.content, format);
+    if (!content.ok()) return std::nullopt;
+    return FileValue{*std::move(content), config.mode};
+  };
+  const std::optional<FileValue> now = migrated(current);
+  const std::optional<FileValue> after = file.after ? migrated(*file.after) : std::nullopt;
+  if (!now || !after) return HookWriteConflict(file.path);
+  if (now == after) return absl::OkStatus();
+  // Only a SHA-1 repository can lack the file, and a migration then starts from the skeleton's.
+  const FileValue skeleton{objects::SkeletonConfig(ObjectFormat::kSha1)};
+  if (now != migrated(file.before.value_or(skeleton))) return HookWriteConflict(file.path);
+  return txn.PutFile(id, file.path, *after);
+}
+
+absl::Status StageHookFile(Transaction& txn, const RepositoryId& id, const HookWrites::File& file) {
+  REPOTXN_RETURN_IF_ERROR(CheckHookPathIsFree(txn, id, file.path));
+  std::optional<FileValue> current;
+  if (absl::StatusOr<FileValue> read = txn.ReadFile(id, file.path); read.ok()) {
+    current = *std::move(read);
+  } else if (!absl::IsNotFound(read.status())) {
+    return read.status();
+  }
+  if (current == file.before) {
+    return file.after ? txn.PutFile(id, file.path, *file.after) : txn.RemoveFile(id, file.path);
+  }
+  // Appended settings would end up in whichever section the other writer left open.
+  const bool is_config = file.path == "config" || file.path == "config.worktree";
+  if (!is_config && file.before && ExtendsFile(file.after, *file.before) &&
+      ExtendsFile(current, *file.before)) {
+    current->content.append(file.after->content, file.before->content.size());
+    return txn.PutFile(id, file.path, *std::move(current));
+  }
+  if (current == file.after) return absl::OkStatus();
+  if (file.path == "config" && current) return StageConfigAcrossMigration(txn, id, file, *current);
+  return HookWriteConflict(file.path);
+}
+
+}  // namespace
+
+absl::Status StageHookWrites(Transaction& txn, const RepositoryId& id, const HookWrites& writes) {
+  if (writes.objects != nullptr) REPOTXN_RETURN_IF_ERROR(txn.AddPack(id, writes.objects));
+  // Deletions come first, since one name may make room for another.
+  for (const bool deletions : {true, false}) {
+    for (const CapturedRef& ref : writes.refs) {
+      if (ref.after.is_absent() == deletions) REPOTXN_RETURN_IF_ERROR(StageHookRef(txn, id, ref));
+    }
+  }
+  for (const std::string& path : writes.made_directories) {
+    REPOTXN_RETURN_IF_ERROR(CheckHookPathIsFree(txn, id, path));
+    REPOTXN_RETURN_IF_ERROR(txn.MakeDirectory(id, path));
+  }
+  for (const HookWrites::File& file : writes.files) {
+    REPOTXN_RETURN_IF_ERROR(StageHookFile(txn, id, file));
+  }
+  for (size_t i = writes.removed_directories.size(); i-- > 0;) {
+    const std::string& path = writes.removed_directories[i];
+    absl::Status status = CheckHookPathIsFree(txn, id, path);
+    if (status.ok()) status = txn.RemoveDirectory(id, path);
+    // Somebody else has removed it, or put something into it.
+    if (!absl::IsNotFound(status) && !absl::IsFailedPrecondition(status)) {
+      REPOTXN_RETURN_IF_ERROR(status);
+    }
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn

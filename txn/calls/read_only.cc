@@ -1,0 +1,76 @@
+#include "txn/read_only.h"
+
+#include <memory>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "storage/status_macros.h"
+#include "txn/calls/transaction_manager.h"
+#include "txn/staging/read_only_check.h"
+
+namespace repotxn::txn {
+namespace {
+
+bool StagesReadOnlySwitch(const StagedRepository& repository) {
+  return !repository.files.empty() && repository.files.contains(std::string(kReadOnlyMarker));
+}
+
+// Housekeeping and unlinking stage only `packs` and other operations, which keep the content.
+bool StagesNewContent(const StagedRepository& repository) {
+  return repository.refs.has_changes() || !repository.files.empty() ||
+         repository.has_new_objects() || repository.has_operation<wal::LinkAlternate>();
+}
+
+}  // namespace
+
+absl::Status CheckNoneIsReadOnly(CommittedState& committed, const StagedChanges& changes) {
+  for (const auto& [id, repository] : changes.repositories) {
+    if (repository.live == nullptr || repository.live->IsKnownWritable(changes.snapshot_lsn) ||
+        !StagesNewContent(repository) || StagesReadOnlySwitch(repository)) {
+      continue;
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_read_only,
+                             repository.live->IsReadOnly(changes.snapshot_lsn));
+    if (!is_read_only) continue;
+    const auto info = committed.Describe(id, changes.snapshot_lsn);
+    return absl::PermissionDeniedError(
+        absl::StrCat("repository ", info.ok() ? info->path : id.ToHex(), " is read-only"));
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<bool> IsReadOnly(Transaction& transaction, const RepositoryId& id) {
+  const StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
+  // Opening the repository has declared a read of its root, which a later switch writes.
+  const StagedRepository* const opened = changes.has_ended ? nullptr : changes.Find(id);
+  if (opened != nullptr && opened->live != nullptr && !opened->is_removed &&
+      !StagesReadOnlySwitch(*opened) && opened->live->IsKnownWritable(changes.snapshot_lsn)) {
+    return false;
+  }
+  const absl::Status read = transaction.ReadFile(id, kReadOnlyMarker).status();
+  if (read.ok()) return true;
+  const StagedRepository* const found = changes.Find(id);
+  if (absl::IsNotFound(read) && found != nullptr && !found->is_removed) return false;
+  return read;
+}
+
+absl::Status SetReadOnly(Transaction& transaction, const RepositoryId& id, bool read_only) {
+  // Describe() fails once the transaction has ended.
+  REPOTXN_RETURN_IF_ERROR(transaction.Describe(id).status());
+  StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
+  if (changes.access == Access::kReadOnly) {
+    return absl::PermissionDeniedError("cannot write in a read-only transaction");
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const bool was_read_only, IsReadOnly(transaction, id));
+  if (was_read_only == read_only) return absl::OkStatus();
+  FileState& marker = changes.repositories.at(id).files[std::string(kReadOnlyMarker)];
+  marker = FileState{};
+  if (read_only) {
+    marker.kind = FileState::Kind::kFile;
+    marker.content =
+        std::make_shared<const std::string>("Set and cleared by `repotxn repo read-only`.\n");
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,277 @@
+#include "txn/repository_objects.h"
+
+#include <algorithm>
+#include <memory>
+#include <type_traits>
+#include <utility>
+
+#include "absl/functional/function_ref.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "objects/format/input_errors.h"
+#include "objects/read/revision.h"
+#include "objects/write/object_batch.h"
+#include "objects/write/tree_editor.h"
+#include "refs/ref_reader.h"
+#include "storage/status_macros.h"
+#include "txn/staging/object_view.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/visible_objects.h"
+#include "txn/staging/written_packs.h"
+#include "txn/stored_objects.h"
+#include "txn/transaction.h"
+
+namespace repotxn::txn {
+namespace {
+
+using objects::ObjectType;
+
+// Beyond this, the next write to a repository first moves its pending objects to disk.
+constexpr int64_t kPendingObjectBytesMax = 32 << 20;
+
+absl::StatusOr<ObjectId> ResolveShortName(Transaction& txn, const RepositoryId& id,
+                                          const std::string& name) {
+  // Git's order of precedence.
+  const std::string candidates[] = {name == "@" ? "HEAD" : name, "refs/" + name,
+                                    "refs/tags/" + name,         "refs/heads/" + name,
+                                    "refs/remotes/" + name,      "refs/remotes/" + name + "/HEAD"};
+  const auto read = [&](const refs::RefName& ref) { return txn.ReadRef(id, ref); };
+  for (const std::string& candidate : candidates) {
+    const auto ref = refs::RefName::Parse(candidate);
+    if (!ref.ok()) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const refs::ResolvedRef resolved, refs::ResolveSymbolic(*ref, read));
+    if (resolved.value.is_object()) return resolved.value.oid();
+  }
+  if (refs::FindRefNameFault(name) && refs::FindRefNameFault("refs/heads/" + name))
+    return objects::InvalidInput("revision", name, "a ref name or a full object id");
+  return absl::NotFoundError(absl::StrCat("unknown revision ", objects::QuoteInput(name),
+                                          ": expected an existing ref or a full object id"));
+}
+
+absl::StatusOr<ObjectId> RequirePeeled(ObjectView& view, const ObjectId& oid, ObjectType type) {
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, view.Require(oid));
+  return info.type == type ? oid : objects::PeelTo(view, oid, type);
+}
+
+class TransactionObjects final : public StoredObjects {
+ public:
+  TransactionObjects(Transaction* txn, CommittedState* state, OutcomeTable* outcomes,
+                     TransactionValidator* validator, ObjectStager* stager, StagedChanges* changes,
+                     const StagedRepository& repository)
+      : txn_(txn),
+        state_(state),
+        outcomes_(outcomes),
+        validator_(validator),
+        stager_(stager),
+        changes_(changes),
+        id_(repository.id),
+        format_(repository.format()) {}
+
+  ObjectFormat format() const override { return format_; }
+
+  absl::StatusOr<ObjectId> Resolve(absl::string_view text) override {
+    return WithView([&](ObjectView& view) -> absl::StatusOr<ObjectId> {
+      REPOTXN_ASSIGN_OR_RETURN(const objects::Revision revision, objects::ParseRevision(text));
+      if (const auto oid = ObjectId::FromHex(absl::AsciiStrToLower(revision.name), format_);
+          oid.ok()) {
+        REPOTXN_RETURN_IF_ERROR(view.Require(*oid).status());
+        return objects::FollowRevision(view, *oid, revision);
+      }
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId tip, ResolveShortName(*txn_, id_, revision.name));
+      REPOTXN_RETURN_IF_ERROR(objects::MustExist(view.Require(tip)).status());
+      return objects::FollowRevision(view, tip, revision);
+    });
+  }
+
+  absl::StatusOr<objects::ObjectInfo> Info(const ObjectId& oid) override {
+    return WithView([&](ObjectView& view) { return view.Require(oid); });
+  }
+
+  absl::StatusOr<objects::ObjectContent> Read(const ObjectId& oid) override {
+    return WithView([&](ObjectView& view) -> absl::StatusOr<objects::ObjectContent> {
+      REPOTXN_RETURN_IF_ERROR(view.Require(oid).status());
+      return view.Read(oid);
+    });
+  }
+
+  absl::StatusOr<objects::Tag> ReadTag(const ObjectId& oid) override {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadPeeled(oid, ObjectType::kTag));
+    return objects::ParseTag(content, format_);
+  }
+
+  absl::StatusOr<objects::Commit> ReadCommit(const ObjectId& oid) override {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadPeeled(oid, ObjectType::kCommit));
+    return objects::ParseCommit(content, format_);
+  }
+
+  absl::StatusOr<std::vector<objects::TreeEntry>> ReadTree(const ObjectId& oid) override {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadPeeled(oid, ObjectType::kTree));
+    return objects::ParseTree(content, format_);
+  }
+
+  absl::StatusOr<std::string> ReadBlob(const ObjectId& oid) override {
+    return ReadPeeled(oid, ObjectType::kBlob);
+  }
+
+  absl::StatusOr<objects::TreeEntry> FindPath(const ObjectId& root,
+                                              absl::string_view path) override {
+    return WithView([&](ObjectView& view) -> absl::StatusOr<objects::TreeEntry> {
+      REPOTXN_RETURN_IF_ERROR(view.Require(root).status());
+      return objects::FindTreeEntry(view, root, path);
+    });
+  }
+
+  absl::StatusOr<std::string> ReadPath(const ObjectId& root, absl::string_view path) override {
+    REPOTXN_ASSIGN_OR_RETURN(const objects::TreeEntry entry, FindPath(root, path));
+    const bool is_directory = entry.mode == objects::EntryMode::kDirectory;
+    if (is_directory || entry.mode == objects::EntryMode::kSubmodule) {
+      return absl::FailedPreconditionError(
+          absl::StrCat("path ", objects::QuoteInput(path), " is a ",
+                       is_directory ? "directory" : "submodule", ": expected a file"));
+    }
+    return WithView([&](ObjectView& view) {
+      return objects::MustExist(objects::LoadContent(view, entry.oid, ObjectType::kBlob));
+    });
+  }
+
+  absl::StatusOr<std::string> ReadPath(absl::string_view revision,
+                                       absl::string_view path) override {
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId root, Resolve(revision));
+    return ReadPath(root, path);
+  }
+
+  absl::StatusOr<bool> IsAncestor(const ObjectId& ancestor, const ObjectId& descendant) override {
+    return WithView([&](ObjectView& view) -> absl::StatusOr<bool> {
+      REPOTXN_RETURN_IF_ERROR(view.Require(ancestor).status());
+      REPOTXN_RETURN_IF_ERROR(view.Require(descendant).status());
+      return objects::IsAncestorOf(view, ancestor, descendant);
+    });
+  }
+
+  absl::StatusOr<ObjectId> Write(ObjectType type, absl::string_view content) override {
+    return WithBatch([&](objects::ObjectBatch& batch) { return batch.Add(type, content); });
+  }
+
+  absl::StatusOr<ObjectId> WriteBlob(absl::string_view content) override {
+    return Write(ObjectType::kBlob, content);
+  }
+
+  absl::StatusOr<ObjectId> WriteTree(std::vector<objects::TreeEntry> entries) override {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                             objects::FormatTree(std::move(entries), format_));
+    return Write(ObjectType::kTree, content);
+  }
+
+  absl::StatusOr<ObjectId> WriteCommit(const objects::Commit& commit) override {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string content, objects::FormatCommit(commit, format_));
+    return Write(ObjectType::kCommit, content);
+  }
+
+  absl::StatusOr<ObjectId> WriteTag(const objects::Tag& tag) override {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string content, objects::FormatTag(tag, format_));
+    return Write(ObjectType::kTag, content);
+  }
+
+  absl::StatusOr<ObjectId> EditTree(const ObjectId& base,
+                                    absl::Span<const objects::TreeEdit> edits) override {
+    return WithBatch([&](objects::ObjectBatch& batch) -> absl::StatusOr<ObjectId> {
+      const ObjectId start = base.empty() ? objects::EmptyTree(format_) : base;
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree,
+                               objects::PeelTo(batch, start, ObjectType::kTree));
+      return objects::ApplyTreeEdits(tree, edits, &batch);
+    });
+  }
+
+  absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Lookup() override {
+    const ActiveCall call(outcomes_, changes_);
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(id_, changes_->snapshot_lsn));
+    return live->Objects();
+  }
+
+  absl::StatusOr<std::string> Version() override {
+    const ActiveCall call(outcomes_, changes_);
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, txn_->Describe(id_));
+    std::string version = absl::StrCat(info.version.value());
+    absl::Status failure;
+    for (const RepositoryId& id : state_->ChainOf(id_, changes_->snapshot_lsn, &failure)) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(id, changes_->snapshot_lsn));
+      const wal::Lsn changed = std::max(live->changed_lsn(), live->objects_removed());
+      if (changed > changes_->snapshot_lsn)
+        return absl::AbortedError("the repository has changed since the snapshot");
+      absl::StrAppend(&version, " ", id.ToHex(), "@", changed.value());
+    }
+    REPOTXN_RETURN_IF_ERROR(failure);
+    return version;
+  }
+
+ private:
+  template <typename Body>
+  std::invoke_result_t<Body, ObjectView&> WithView(Body body) {
+    const ActiveCall call(outcomes_, changes_);
+    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_, id_));
+    ObjectView view(state_, changes_, repository);
+    REPOTXN_RETURN_IF_ERROR(view.Open());
+    auto result = body(view);
+    if (!absl::IsDataLoss(result.status())) return result;
+    // A staged object may name one that was pruned before the snapshot was extended.
+    if (view.HasPruneSinceBegin())
+      return absl::AbortedError("objects were removed during the transaction");
+    return ConflictOr(*state_, *validator_, changes_, id_, result.status());
+  }
+
+  absl::StatusOr<ObjectId> WithBatch(
+      absl::FunctionRef<absl::StatusOr<ObjectId>(objects::ObjectBatch&)> body) {
+    const ActiveCall call(outcomes_, changes_);
+    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_, id_));
+    std::shared_ptr<objects::PendingObjects>& pending = repository->pending_objects;
+    if (pending != nullptr && pending->memory_bytes() > kPendingObjectBytesMax)
+      REPOTXN_RETURN_IF_ERROR(PackPendingObjects(*stager_, changes_->id, repository));
+    return WithView([&](ObjectView& view) -> absl::StatusOr<ObjectId> {
+      objects::ObjectBatch batch(&view);
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, body(batch));
+      if (pending == nullptr) pending = std::make_shared<objects::PendingObjects>();
+      pending->Merge(std::move(batch).Release());
+      return oid;
+    });
+  }
+
+  absl::StatusOr<std::string> ReadPeeled(const ObjectId& oid, ObjectType type) {
+    return WithView([&](ObjectView& view) -> absl::StatusOr<std::string> {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, RequirePeeled(view, oid, type));
+      return objects::MustExist(objects::LoadContent(view, peeled, type));
+    });
+  }
+
+  Transaction* const txn_;
+  CommittedState* const state_;
+  OutcomeTable* const outcomes_;
+  TransactionValidator* const validator_;
+  ObjectStager* const stager_;
+  StagedChanges* const changes_;
+  const RepositoryId id_;
+  const ObjectFormat format_;
+};
+
+}  // namespace
+
+absl::StatusOr<RepositoryObjects*> Transaction::Objects(const RepositoryId& id) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  if (repository->objects_handle == nullptr) {
+    repository->objects_handle = std::make_shared<TransactionObjects>(
+        this, state_, outcomes_, validator_, stager_, changes_.get(), *repository);
+  }
+  return repository->objects_handle.get();
+}
+
+absl::StatusOr<StoredObjects*> StoredObjects::Of(Transaction& transaction, const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects * handle, transaction.Objects(id));
+  return static_cast<TransactionObjects*>(handle);
+}
+
+}  // namespace repotxn::txn

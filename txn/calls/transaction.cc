@@ -1,0 +1,619 @@
+#include "txn/apply/entry_applier.h"
+#include "txn/calls/transaction_committer.h"
+#include "txn/commit/outcome_table.h"
+#include "txn/staging/object_stager.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
+#include "txn/transaction.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "objects/error_detail.h"
+#include "objects/write/closure_check.h"
+#include "objects/write/repository_skeleton.h"
+#include "refs/directory_file_rule.h"
+#include "refs/ref_backend.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/ref_selection.h"
+#include "txn/staging/file_rules.h"
+#include "txn/staging/link_graph.h"
+#include "txn/staging/live_objects.h"
+#include "txn/staging/shallow_rules.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/visible_objects.h"
+
+namespace repotxn::txn {
+namespace {
+
+// A ref in the snapshot, declared as read.
+absl::StatusOr<refs::RefValue> ReadSnapshotRef(StagedChanges* changes, const StagedRepository& repository,
+                                               const refs::RefName& name) {
+  if (repository.live == nullptr) {
+    // An adoption sets aside a HEAD that is a symbolic link, and then creates it as a ref.
+    if (!name.IsHead() || absl::c_linear_search(repository.created->set_aside, "HEAD")) return refs::RefValue::Absent();
+    REPOTXN_ASSIGN_OR_RETURN(refs::RefName target, refs::RefName::Parse(repository.created->head_target));
+    return refs::RefValue::Symbolic(std::move(target));
+  }
+  // An update reads its ref more than once.
+  std::vector<locks::DeclaredReads::OfRepository>& read = changes->reads.refs;
+  if (read.empty() || read.back().id != repository.id || read.back().name != name.text()) {
+    read.push_back({repository.id, name.text()});
+  }
+  return repository.live->ReadRef(name, changes->snapshot_lsn);
+}
+
+// The refs as the transaction sees them: its snapshot with its own changes. For the D/F rule, whose answers need no
+// read keys: the history counts live refs above and below every created name.
+class TransactionView final : public refs::ExistingRefs {
+ public:
+  TransactionView(const StagedRepository* repository, wal::Lsn at) : repository_(repository), at_(at) {}
+
+  absl::StatusOr<bool> Exists(absl::string_view name) override {
+    const auto parsed = refs::RefName::Parse(name);
+    if (!parsed.ok()) return false;  // a prefix like "refs/heads" is no name and cannot exist
+    if (repository_->present.contains(parsed->text())) return true;
+    if (repository_->absent.contains(parsed->text()) || repository_->live == nullptr) return false;
+    const auto value = repository_->live->ReadRef(*parsed, at_);
+    if (absl::IsDataLoss(value.status())) return false;  // a file without a value is moved out of the way
+    if (!value.ok()) return value.status();
+    return !value->is_absent();
+  }
+
+  absl::StatusOr<std::optional<std::string>> NextBelow(absl::string_view name,
+                                                       absl::string_view after) override {
+    const std::string prefix = absl::StrCat(name, "/");
+    std::optional<std::string> staged;
+    std::string from(after.data(), after.size());
+    const auto it = repository_->present.upper_bound(std::max(prefix, from));
+    if (it != repository_->present.end() && absl::StartsWith(*it, prefix)) staged = *it;
+    while (repository_->live != nullptr) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> found,
+                               repository_->live->NextRefBelow(name, from, at_));
+      if (!found) break;
+      if (repository_->absent.count(*found) == 0) {
+        return staged && *staged < *found ? staged : found;
+      }
+      from = *found;
+    }
+    return staged;
+  }
+
+ private:
+  const StagedRepository* const repository_;
+  const wal::Lsn at_;
+};
+
+// The value to stage for a ref: checked to exist, and peeled when it is an annotated tag.
+absl::StatusOr<refs::RefValue> CheckTip(CommittedState& committed, StagedChanges* changes,
+                                        const StagedRepository& repository, const refs::RefName& name,
+                                        const refs::RefValue& value) {
+  if (!value.is_object()) return value;
+  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(committed, changes, repository));
+  if (objects == nullptr) {
+    return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kMissing));
+  }
+  if (!name.IsBranch()) {
+    // Any type will do, and to peel it is to find it: one look proves both.
+    const auto peeled = objects->Peel(value.oid());
+    if (absl::IsNotFound(peeled.status()) &&
+        objects::ErrorDetail(peeled.status(), "oid") == value.oid().ToHex()) {
+      return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kMissing));
+    }
+    if (!peeled.ok()) return peeled.status();
+    return refs::RefValue::Object(value.oid(), peeled->tags > 0 ? peeled->oid : ObjectId());
+  }
+  const auto type = objects->Type(value.oid());
+  if (absl::IsNotFound(type.status())) {
+    return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kMissing));
+  }
+  if (!type.ok()) return type.status();
+  if (*type != objects::ObjectType::kCommit) {
+    return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kNotACommit));
+  }
+  return refs::RefValue::Object(value.oid());  // a commit: nothing to peel
+}
+
+// The only entry of a new repository that the file calls can see.
+constexpr const char* kSkeletonFile = "config";
+
+// A path as the transaction sees it. Declares no read.
+absl::StatusOr<FileState> PeekFile(const StagedChanges& changes, const StagedRepository& repository,
+                                   const std::string& path) {
+  const auto staged = repository.files.find(path);
+  if (staged != repository.files.end()) return staged->second;
+  if (repository.live != nullptr) return repository.live->ReadFile(path, changes.snapshot_lsn);
+  // Refuses a path that is too long to be materialized, as reading a live repository does.
+  REPOTXN_RETURN_IF_ERROR(layout::RepositoryDirectory(repository.id).Child(path).status());
+  if (path != kSkeletonFile) return FileState{};
+  return FileState{FileState::Kind::kFile, 0644,
+                   std::make_shared<const std::string>(objects::SkeletonConfig(repository.format()))};
+}
+
+absl::StatusOr<FileState> ReadStagedFile(StagedChanges* changes, const StagedRepository& repository,
+                                         const std::string& path) {
+  if (repository.live != nullptr && !repository.files.contains(path)) {
+    changes->reads.files.push_back({repository.id, path});
+  }
+  return PeekFile(*changes, repository, path);
+}
+
+// Stages `state` at `path`, and each missing parent as a directory, so that the parent has an operation and a lock of its
+// own. Parents are not declared as read: two transactions may create the same one.
+absl::Status StageWithParents(StagedChanges* changes, StagedRepository* repository, const std::string& path,
+                              const FileState& state) {
+  std::vector<std::string> missing;
+  for (size_t slash = path.find('/'); slash != std::string::npos; slash = path.find('/', slash + 1)) {
+    std::string parent = path.substr(0, slash);
+    REPOTXN_ASSIGN_OR_RETURN(const FileState found, PeekFile(*changes, *repository, parent));
+    if (found.kind == FileState::Kind::kFile) {
+      changes->reads.files.push_back({repository->id, std::move(parent)});
+      return absl::FailedPreconditionError("a parent of the path is a file");
+    }
+    if (found.kind == FileState::Kind::kAbsent) missing.push_back(std::move(parent));
+  }
+  for (const std::string& parent : missing) REPOTXN_RETURN_IF_ERROR(CheckDirectoryCreation(parent));
+  if (state.kind == FileState::Kind::kDirectory) REPOTXN_RETURN_IF_ERROR(CheckDirectoryCreation(path));
+  const auto stage = [repository](const std::string& at, const FileState& next) {
+    const auto [staged, is_first] = repository->files.try_emplace(at, next);
+    if (!is_first) staged->second = next.After(staged->second);
+  };
+  for (const std::string& parent : missing) stage(parent, FileState{FileState::Kind::kDirectory, 0755, nullptr});
+  stage(path, state);
+  return absl::OkStatus();
+}
+
+// Only the rules for `config` depend on the ref format, so no other file declares it as read.
+absl::StatusOr<RepositoryFormats> FormatsForFile(StagedChanges* changes, const StagedRepository& repository,
+                                                 absl::string_view path) {
+  RepositoryFormats formats{repository.format()};
+  if (path != "config") return formats;
+  REPOTXN_ASSIGN_OR_RETURN(formats.refs, RefFormatOf(changes, repository));
+  return formats;
+}
+
+// Declares the refs that would block the creation of `name`. The history checks them by itself only for a creation that
+// reaches the commit.
+void DeclareBlockersRead(StagedChanges* changes, const RepositoryId& id, const std::string& name) {
+  for (size_t slash = name.find('/'); slash != std::string::npos; slash = name.find('/', slash + 1)) {
+    changes->reads.refs.push_back({id, name.substr(0, slash)});
+  }
+  changes->reads.ref_prefixes.push_back({id, name + "/"});
+}
+
+}  // namespace
+
+Transaction::Transaction(CommittedState* state, EntryApplier* applier, OutcomeTable* outcomes,
+                         TransactionValidator* validator, ObjectStager* stager, TransactionCommitter* committer,
+                         std::unique_ptr<StagedChanges> changes)
+    : state_(state),
+      applier_(applier),
+      outcomes_(outcomes),
+      validator_(validator),
+      stager_(stager),
+      committer_(committer),
+      changes_(std::move(changes)) {}
+
+Transaction::~Transaction() { Abort(); }
+
+const TransactionId& Transaction::id() const { return changes_->id; }
+wal::Lsn Transaction::snapshot_lsn() const { return changes_->snapshot_lsn; }
+
+const absl::Status& Transaction::previous_conflict() const { return changes_->previous_conflict; }
+
+absl::Status Transaction::Extend() {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  return validator_->ExtendSnapshot(changes_.get());
+}
+
+absl::StatusOr<RepositoryId> Transaction::OpenRepository(const RepositoryPath& path) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  if (changes_->paths.count(path.text()) == 0) {
+    changes_->reads.repository_paths.push_back(path.text());
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
+  if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
+  REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), *row->repository).status());
+  return *row->repository;
+}
+
+absl::StatusOr<refs::RefValue> Transaction::ReadRef(const RepositoryId& id, const refs::RefName& name) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  if (auto staged = repository->refs.Staged(name)) return *std::move(staged);
+  return ReadSnapshotRef(changes_.get(), *repository, name);
+}
+
+absl::StatusOr<std::vector<std::pair<refs::RefName, refs::RefValue>>> Transaction::ListRefs(
+    const RepositoryId& id, absl::string_view prefix) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  std::map<std::string, std::pair<refs::RefName, refs::RefValue>> listed;
+  if (repository->live != nullptr) {
+    changes_->reads.ref_prefixes.push_back({id, std::string(prefix.data(), prefix.size())});
+    REPOTXN_ASSIGN_OR_RETURN(auto refs, repository->live->ListRefs(prefix, changes_->snapshot_lsn));
+    if (repository->refs.empty()) {
+      std::vector<std::pair<refs::RefName, refs::RefValue>> all;
+      all.reserve(refs.size());
+      for (refs::NamedRef& ref : refs) all.emplace_back(std::move(ref.name), std::move(ref.value));
+      return all;
+    }
+    for (refs::NamedRef& ref : refs) {
+      std::string text = ref.name.text();
+      listed.emplace(std::move(text), std::make_pair(std::move(ref.name), std::move(ref.value)));
+    }
+  }
+  for (const refs::RefName& name : repository->refs.StagedNames()) {
+    if (name.IsHead() || !absl::StartsWith(name.view(), prefix)) continue;
+    const refs::RefValue value = *repository->refs.Staged(name);
+    listed.erase(name.text());
+    if (!value.is_absent()) listed.emplace(name.text(), std::make_pair(name, value));
+  }
+  std::vector<std::pair<refs::RefName, refs::RefValue>> all;
+  for (auto& [text, ref] : listed) all.push_back(std::move(ref));
+  return all;
+}
+
+absl::StatusOr<RefSelection> Transaction::SelectRefs(const RepositoryId& id, std::vector<std::string> prefixes) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  prefixes = refs::DisjointPrefixes(std::move(prefixes));
+  absl::StatusOr<RefSelection> selection =
+      repository->live != nullptr
+          ? repository->live->SelectRefs(prefixes, changes_->snapshot_lsn)
+          : RefSelection{refs::RefList(refs::EmptyRefImage(repository->format()), prefixes)};
+  if (!selection.ok()) return selection;
+  std::vector<refs::RefList::Override> staged;
+  for (const refs::RefName& name : repository->refs.StagedNames()) {
+    const auto matches = [&name](const std::string& prefix) { return absl::StartsWith(name.view(), prefix); };
+    if (name.IsHead() || std::none_of(prefixes.begin(), prefixes.end(), matches)) continue;
+    staged.push_back({name.text(), *repository->refs.Staged(name)});
+  }
+  std::sort(staged.begin(), staged.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
+  selection->refs.Apply(std::move(staged));
+  if (repository->live != nullptr) {
+    for (std::string& prefix : prefixes) changes_->reads.ref_prefixes.push_back({id, std::move(prefix)});
+  }
+  return selection;
+}
+
+absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdate& update) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  if (update.value.is_object() && update.value.oid().format() != repository->format()) {
+    return absl::InvalidArgumentError("object id does not match the repository's object format");
+  }
+  ObjectId old_tip;
+  std::optional<refs::RefValue> named;  // update.name in the snapshot, once it is read
+  const auto lookup = [&](const refs::RefName& name) -> absl::StatusOr<refs::RefValue> {
+    const bool is_named = name == update.name;
+    if (is_named && named) return *named;
+    auto value = ReadSnapshotRef(changes_.get(), *repository, name);
+    // A damaged file holds no value: writing the ref is what repairs it. That does not hold for packed-refs or a table.
+    if (absl::IsDataLoss(value.status()) && repository->live->disk_refs() != nullptr) value = refs::RefValue::Absent();
+    if (value.ok() && value->is_object()) old_tip = value->oid();
+    if (value.ok() && is_named) named = *value;
+    return value;
+  };
+  const auto current = [&](const refs::RefName& name) {
+    auto staged = repository->refs.Staged(name);
+    return staged ? absl::StatusOr<refs::RefValue>(*std::move(staged)) : lookup(name);
+  };
+  // The checks come first and staging last, so that an error stages nothing. They judge the name that is written.
+  std::optional<refs::RefName> behind_symbolic;
+  std::optional<bool> exists;
+  if (!update.no_deref && !update.value.is_symbolic()) {
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value, current(update.name));
+    exists = !value.is_absent();
+    if (value.is_symbolic()) {
+      REPOTXN_ASSIGN_OR_RETURN(refs::ResolvedRef resolved, refs::ResolveSymbolic(update.name, current));
+      behind_symbolic = std::move(resolved.name);
+      exists = !resolved.value.is_absent();
+    }
+  }
+  const refs::RefName& target = behind_symbolic ? *behind_symbolic : update.name;
+  if (update.value.is_symbolic() && update.value.target() == target) {
+    return absl::InvalidArgumentError("symbolic ref cannot point to itself");
+  }
+  REPOTXN_ASSIGN_OR_RETURN(refs::RefValue checked, CheckTip(*state_, changes_.get(), *repository, target, update.value));
+  const bool is_absent = update.value.is_absent();
+  bool is_created = false;
+  if (!is_absent && !target.IsHead()) {
+    TransactionView view(repository, changes_->snapshot_lsn);
+    if (!exists) {
+      REPOTXN_ASSIGN_OR_RETURN(exists, view.Exists(target.view()));
+    }
+    is_created = !*exists;
+    if (is_created) {
+      REPOTXN_ASSIGN_OR_RETURN(
+          const auto conflict,
+          refs::FindDirectoryFileConflict(absl::MakeConstSpan(&target, 1), {}, view));
+      if (conflict) {
+        // Whoever goes on without this ref relies on what stood in its way.
+        changes_->reads.refs.push_back({id, conflict->blocked_by});
+        return refs::DirectoryFileError(*conflict);
+      }
+    }
+  }
+  std::optional<refs::RefUpdate> peeled;
+  if (checked != update.value) peeled.emplace(update).value = std::move(checked);
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefName written, repository->refs.Stage(peeled ? *peeled : update, lookup));
+  if (!old_tip.empty()) repository->dropped_tips.push_back(old_tip);
+  if (is_created) {
+    repository->absent.erase(written.text());
+    repository->present.insert(written.text());
+  } else if (is_absent) {
+    if (repository->present.erase(written.text()) > 0) {
+      if (const auto before = lookup(written); before.ok() && before->is_absent()) {
+        DeclareBlockersRead(changes_.get(), id, written.text());
+      }
+    }
+    repository->absent.insert(written.text());
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<FileValue> Transaction::ReadFile(const RepositoryId& id, absl::string_view path) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+  REPOTXN_ASSIGN_OR_RETURN(const FileState state,
+                           ReadStagedFile(changes_.get(), *repository, std::string(path.data(), path.size())));
+  if (state.kind != FileState::Kind::kFile) return absl::NotFoundError("file does not exist");
+  return FileValue{*state.content, state.mode};
+}
+
+absl::Status Transaction::PutFile(const RepositoryId& id, absl::string_view path, FileValue value) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+  if ((value.mode & ~uint32_t{0777}) != 0) return absl::InvalidArgumentError("mode of a file");
+  if (static_cast<int64_t>(value.content.size()) > kFileBytesMax) {
+    return absl::InvalidArgumentError("file content is larger than 64 MiB");
+  }
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+  const std::string text(path.data(), path.size());
+  REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
+  if (before.kind == FileState::Kind::kDirectory) {
+    return absl::FailedPreconditionError("path is a directory");
+  }
+  const auto read_old = [&before] { return before.kind == FileState::Kind::kFile ? *before.content : std::string(); };
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
+  REPOTXN_RETURN_IF_ERROR(CheckFileWrite(path, value.content, value.mode, formats, read_old));
+  if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, value.content));
+  return StageWithParents(changes_.get(), repository, text,
+                          FileState{FileState::Kind::kFile, value.mode,
+                                    std::make_shared<const std::string>(std::move(value.content))});
+}
+
+absl::Status Transaction::RemoveFile(const RepositoryId& id, absl::string_view path) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+  const std::string text(path.data(), path.size());
+  REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
+  if (before.kind != FileState::Kind::kFile) return absl::NotFoundError("file does not exist");
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryFormats formats, FormatsForFile(changes_.get(), *repository, path));
+  REPOTXN_RETURN_IF_ERROR(CheckFileRemoval(path, formats));
+  if (path == "shallow") REPOTXN_RETURN_IF_ERROR(CheckShallowChange(*state_, changes_.get(), repository, ""));
+  repository->files[text] = FileState{};
+  return absl::OkStatus();
+}
+
+absl::Status Transaction::MakeDirectory(const RepositoryId& id, absl::string_view path) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+  const std::string text(path.data(), path.size());
+  // Not a declared read: making a directory that is there commutes with making it.
+  REPOTXN_ASSIGN_OR_RETURN(const FileState before, PeekFile(*changes_, *repository, text));
+  if (before.kind == FileState::Kind::kFile) {
+    changes_->reads.files.push_back({id, text});
+    return absl::FailedPreconditionError("path is a file");
+  }
+  return StageWithParents(changes_.get(), repository, text, FileState{FileState::Kind::kDirectory, 0755, nullptr});
+}
+
+absl::Status Transaction::RemoveDirectory(const RepositoryId& id, absl::string_view path) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+  const std::string text(path.data(), path.size());
+  REPOTXN_ASSIGN_OR_RETURN(const FileState before, ReadStagedFile(changes_.get(), *repository, text));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ListDirectory(id, path));
+  if (before.kind == FileState::Kind::kFile) return absl::FailedPreconditionError("path is a file");
+  if (!names.empty()) return absl::FailedPreconditionError("directory is not empty");
+  if (before.kind == FileState::Kind::kAbsent) return absl::NotFoundError("directory does not exist");
+  repository->files[text] = FileState{FileState::Kind::kAbsent, 0, nullptr};
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<std::string>> Transaction::ListDirectory(const RepositoryId& id,
+                                                                   absl::string_view path) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  if (!path.empty()) REPOTXN_RETURN_IF_ERROR(CheckWritablePath(path));
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotRefStorage(changes_.get(), *repository, path));
+  std::set<std::string> names;
+  if (repository->live != nullptr) {
+    changes_->reads.directories.push_back({id, std::string(path.data(), path.size())});
+    REPOTXN_ASSIGN_OR_RETURN(const auto listed,
+                             repository->live->ListDirectory(path, changes_->snapshot_lsn));
+    names.insert(listed.begin(), listed.end());
+  } else if (path.empty()) {
+    names.insert(kSkeletonFile);
+  }
+  const std::string prefix = path.empty() ? "" : absl::StrCat(path, "/");
+  for (const auto& [staged, state] : repository->files) {
+    if (!absl::StartsWith(staged, prefix)) continue;
+    const std::string rest = staged.substr(prefix.size());
+    const size_t slash = rest.find('/');
+    if (state.kind != FileState::Kind::kAbsent) {
+      names.insert(rest.substr(0, slash));
+    } else if (slash == std::string::npos) {
+      names.erase(rest);
+    }
+  }
+  return std::vector<std::string>(names.begin(), names.end());
+}
+
+absl::Status Transaction::ReadWholeRepository(const RepositoryId& id) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* repository, Touch(*state_, changes_.get(), id));
+  changes_->reads.whole_repositories.push_back(id);
+  DeclareAllKeysRead(changes_.get(), *repository, id);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<bool> Transaction::ObjectExists(const RepositoryId& id, const ObjectId& oid) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*state_, changes_.get(), *repository));
+  if (objects == nullptr) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
+  if (!exists || changes_->access == Access::kReadOnly) return exists;
+  repository->needed_objects.push_back(oid);
+  // Declares where it was looked for.
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).Chain(id).status());
+  return exists;
+}
+
+absl::Status Transaction::AddPack(const RepositoryId& id, std::shared_ptr<ObjectStaging> staging) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  auto staged = std::dynamic_pointer_cast<StagedObjects>(std::move(staging));
+  if (staged == nullptr) {
+    return absl::InvalidArgumentError("staged objects belong to another store");
+  }
+  if (staged->transaction_id() != changes_->id) {
+    return absl::InvalidArgumentError("staged objects belong to another transaction");
+  }
+  if (staged->format() != repository->format()) {
+    return absl::InvalidArgumentError("pack does not match the repository's object format");
+  }
+  if (!staged->has_pack()) return absl::OkStatus();
+  if (repository->objects != nullptr && repository->objects != staged) {
+    return absl::FailedPreconditionError("repository already has a staged pack");
+  }
+  REPOTXN_RETURN_IF_ERROR(staged->Seal());
+  auto previous = std::exchange(repository->objects, std::move(staged));
+  const size_t needed = repository->needed_objects.size();
+  absl::Status checked = CheckShallowPack(*state_, changes_.get(), repository);
+  if (!checked.ok()) {
+    repository->objects = std::move(previous);
+    repository->needed_objects.resize(needed);
+  }
+  return checked;
+}
+
+void Transaction::SetActor(absl::string_view actor, absl::string_view origin) {
+  changes_->actor = std::string(actor.data(), actor.size());
+  changes_->origin = std::string(origin.data(), origin.size());
+  changes_->record->SetActor(actor, origin);
+}
+
+void Transaction::SetPushOptions(std::vector<std::string> options) {
+  changes_->push_options = std::move(options);
+}
+
+absl::Status Transaction::RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action,
+                                        std::any* result) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  if (changes_->memo == nullptr) changes_->memo = std::make_shared<RunMemo>();
+  std::map<std::string, std::any>& results = changes_->memo->results;
+  const std::string key(step.data(), step.size());
+  auto it = results.find(key);
+  // The action may have steps of its own, so nothing is held over it.
+  if (it == results.end()) it = results.insert_or_assign(key, action()).first;
+  *result = it->second;
+  return absl::OkStatus();
+}
+
+absl::Status Transaction::DryRun() {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  return validator_->DryRunChanges(*changes_);
+}
+
+absl::StatusOr<std::vector<std::string>> Transaction::DescribeLocks() {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  PendingCommit commit;
+  REPOTXN_RETURN_IF_ERROR(validator_->DeriveFootprint(*changes_, &commit));
+  std::vector<std::string> described;
+  for (const PendingCommit::Part& part : commit.parts) {
+    for (const locks::Lock& lock : part.footprint.locks()) described.push_back(lock.ToString());
+  }
+  return described;
+}
+
+CommitResult Transaction::Commit() {
+  CommitResult result;
+  result.transaction_id = changes_->id;
+  const ActiveCall call(outcomes_, changes_.get());
+  result.status = call.CheckOpen();
+  if (!result.status.ok()) return result;
+  result = committer_->CommitChanges(changes_.get());
+  committer_->End(changes_.get(), result.outcome == CommitOutcome::kUnknown);
+  changes_->result = result;
+  return result;
+}
+
+void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
+  AsyncCommits* const async = committer_->async();
+  CommitResult result;
+  result.transaction_id = changes_->id;
+  std::unique_ptr<PendingCommit> commit;
+  {
+    const ActiveCall call(outcomes_, changes_.get());
+    async->Enter(changes_->limit);
+    result.status = call.CheckOpen();
+    if (result.status.ok()) {
+      if (changes_->is_attempt) {
+        result.status = absl::FailedPreconditionError(
+            "CommitAsync() cannot be called inside Store::Run(); use Store::Begin()");
+        changes_->result = result;
+      } else {
+        commit = committer_->StartCommit(changes_.get(), &result);
+      }
+      committer_->End(changes_.get(), /*outcome_unknown=*/false);
+    }
+  }
+  // From here on the callback may run and destroy this transaction.
+  if (commit != nullptr) {
+    async->Submit(std::move(commit), std::move(done));
+  } else {
+    async->Complete(std::move(done), result);
+  }
+}
+
+void Transaction::Abort() {
+  if (!changes_->has_ended) committer_->End(changes_.get(), false);
+}
+
+}  // namespace repotxn::txn

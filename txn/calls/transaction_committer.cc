@@ -1,0 +1,279 @@
+#include "txn/calls/transaction_committer.h"
+
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "absl/container/inlined_vector.h"
+#include "absl/strings/str_cat.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+#include "txn/history/history_table.h"
+#include "txn/staging/grace_period.h"
+#include "txn/staging/manifest_builder.h"
+#include "txn/staging/object_looks.h"
+#include "txn/staging/read_only_check.h"
+#include "txn/staging/written_packs.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Whether the entry is accepted on a full disk.
+bool OnlyDeletes(const wal::Manifest& manifest) {
+  return std::all_of(manifest.operations.begin(), manifest.operations.end(),
+                     [](const wal::Operation& operation) {
+                       if (const auto* edit = std::get_if<wal::EditPackedRefs>(&operation))
+                         return edit->set.empty();
+                       return std::holds_alternative<wal::RemoveRepository>(operation) ||
+                              std::holds_alternative<wal::RemoveGroup>(operation) ||
+                              std::holds_alternative<wal::RemoveFile>(operation) ||
+                              std::holds_alternative<wal::RemoveDirectory>(operation) ||
+                              std::holds_alternative<wal::DeleteKey>(operation);
+                     });
+}
+
+bool ChangesFiles(const StagedChanges& changes) {
+  return std::any_of(changes.repositories.begin(), changes.repositories.end(),
+                     [](const auto& entry) { return !entry.second.files.empty(); });
+}
+
+}  // namespace
+
+CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
+  Cleanup cleanup;
+  CommitResult result;
+  // Returns false if the commit has to be detached.
+  const auto run = [&](PendingCommit* pending) {
+    if (auto ended = Reserve(changes, pending, &cleanup)) {
+      result = *std::move(ended);
+      return true;
+    }
+    if (!pipeline_->committer()->Await(pending, &result)) return false;
+    CleanUp(cleanup, result);
+    return true;
+  };
+  // Without a limit the commit never outlives this call, and needs no allocation.
+  if (changes->limit.deadline == absl::InfiniteFuture() &&
+      !changes->limit.cancellation.stop_possible()) {
+    PendingCommit local;
+    [[maybe_unused]] const bool is_settled = run(&local);
+    REPOTXN_DCHECK(is_settled);
+    return result;
+  }
+  auto commit = std::make_unique<PendingCommit>();
+  if (run(commit.get())) return result;
+  PrepareToDetach(changes, std::move(cleanup), commit.get());
+  pipeline_->committer()->Detach(std::move(commit));
+  // Nobody may come by: then the background carries it on.
+  wake_background_();
+  return result;
+}
+
+std::unique_ptr<PendingCommit> TransactionCommitter::StartCommit(StagedChanges* changes,
+                                                                 CommitResult* result) {
+  auto commit = std::make_unique<PendingCommit>();
+  Cleanup cleanup;
+  if (auto ended = Reserve(changes, commit.get(), &cleanup)) {
+    *result = *std::move(ended);
+    return nullptr;
+  }
+  PrepareToDetach(changes, std::move(cleanup), commit.get());
+  return commit;
+}
+
+void TransactionCommitter::PrepareToDetach(StagedChanges* changes, Cleanup cleanup,
+                                           PendingCommit* commit) {
+  changes->is_detached = true;
+  // Publication expects the repositories to be open.
+  absl::InlinedVector<std::shared_ptr<RepositoryState>, 1> open;
+  for (const auto& [id, repository] : changes->repositories) open.push_back(repository.live);
+  commit->settle = [this, cleanup = std::move(cleanup),
+                    open = std::move(open)](const CommitResult& result) {
+    CleanUp(cleanup, result);
+    outcomes_->live()->Leave(cleanup.id, result.outcome == CommitOutcome::kUnknown);
+  };
+}
+
+void TransactionCommitter::CleanUp(const Cleanup& cleanup, const CommitResult& result) {
+  if (result.outcome == CommitOutcome::kNotCommitted) {
+    for (const RepositoryId& repository : cleanup.created)
+      applier_->materializer()->DiscardSkeleton(repository);
+    return;
+  }
+  if (cleanup.payload == nullptr) return;
+  payloads_->KeepPayload(result, cleanup.payload.get(), cleanup.id, cleanup.manifest_bytes,
+                         cleanup.file_bytes);
+}
+
+std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes,
+                                                          PendingCommit* commit, Cleanup* cleanup) {
+  if (absl::Status open = root_->CheckNotClosed(); !open.ok())
+    return NotCommitted(changes->id, std::move(open));
+  if (!changes->request_id.empty() && !changes->fences_request) {
+    auto recorded = outcomes_->RecordedRequest(changes->request_id, changes->snapshot_lsn);
+    if (!recorded.ok()) return NotCommitted(changes->id, recorded.status());
+    if (*recorded) return **std::move(recorded);
+  }
+  if (ChangesNothing(*changes) && changes->request_id.empty()) {
+    if (absl::Status admitted = changes->record->Admit(); !admitted.ok())
+      return NotCommitted(changes->id, std::move(admitted));
+    outcomes_->empty_commits()->Add(changes->id);
+    CommitResult result;
+    result.outcome = CommitOutcome::kCommitted;
+    result.transaction_id = changes->id;
+    return result;
+  }
+  commit->begun_at = root_->clock()->Monotonic();
+  commit->actor = changes->record->actor();
+  if (state_->OverlayBytes() > root_->options().overlay_bytes_max) {
+    return NotCommitted(
+        changes->id,
+        absl::ResourceExhaustedError("too many committed changes are waiting to be materialized"));
+  }
+  if (absl::Status sealed = SealWrittenPacks(*stager_, changes); !sealed.ok())
+    return NotCommitted(changes->id, std::move(sealed));
+  absl::Status room = root_->space()->CheckNotFull();
+  if (!room.ok()) {
+    const auto outline = BuildManifest(*root_, *changes, nullptr);
+    if (!outline.ok() || !OnlyDeletes(*outline)) return NotCommitted(changes->id, std::move(room));
+  }
+  if (absl::Status renewed = RenewDroppedTips(*state_, *validator_, *stager_, changes, room);
+      !renewed.ok())
+    return NotCommitted(changes->id, std::move(renewed));
+  cleanup->id = changes->id;
+  if (ChangesFiles(*changes) || payloads_->IsHeld(changes->id))
+    cleanup->payload = payloads_->Of(changes->id);
+  auto manifest = BuildManifest(*root_, *changes, cleanup->payload.get());
+  if (!manifest.ok()) return NotCommitted(changes->id, manifest.status());
+  cleanup->file_bytes = LargeFileBytes(*manifest);
+  const wal::FormatLevel level = wal::FormatLevelOf(*manifest);
+  const absl::Status prepared = Prepare(*changes, *manifest, &cleanup->payload, commit);
+  *manifest = {};  // It can be large, and the commit may have to wait.
+  for (const wal::CreateRepository& operation : commit->effects.created)
+    cleanup->created.push_back(operation.id);
+  cleanup->manifest_bytes = commit->prepared.body_payload.size;
+  const auto refuse = [this, cleanup](absl::Status why) {
+    CommitResult result = NotCommitted(cleanup->id, std::move(why));
+    CleanUp(*cleanup, result);
+    return result;
+  };
+  if (!prepared.ok()) return refuse(prepared);
+  if (absl::Status set_aside = CheckNotSetAside(commit->effects); !set_aside.ok())
+    return refuse(std::move(set_aside));
+  if (absl::Status writable = CheckNoneIsReadOnly(*state_, *changes); !writable.ok())
+    return refuse(std::move(writable));
+  if (!changes->has_turn) {
+    for (const PendingCommit::Part& part : commit->parts) {
+      for (locks::IntentQueue::Claim& claim : intents_->Contended(part.footprint)) {
+        changes->lines_to_stand_in.push_back(std::move(claim));
+      }
+    }
+    if (!changes->lines_to_stand_in.empty()) {
+      changes->was_put_off = true;
+      return refuse(absl::AbortedError("other transactions are queued for a contended key"));
+    }
+  }
+  // The level never falls, so a commit that has already lost a conflict must not raise it. A
+  // follower is refused below; its dry run would report a conflict instead.
+  if (level > root_->format_level() && pipeline_->refusal().ok()) {
+    if (absl::Status unopposed = pipeline_->CheckFootprint(*commit); !unopposed.ok())
+      return refuse(std::move(unopposed));
+  }
+  if (absl::Status raised = pipeline_->RequireFormatLevel(level); !raised.ok())
+    return refuse(std::move(raised));
+  pipeline_->AwaitPackMerge(commit->effects, changes->limit);
+  ObjectLooks looks(state_, pipeline_, intents_, changes, commit);
+  absl::Status reserved;
+  do {
+    if (absl::Status looked = looks.Take(); !looked.ok()) return refuse(std::move(looked));
+    if (absl::Status whole = CheckNotDeferred(*changes, commit->effects); !whole.ok())
+      return refuse(std::move(whole));
+    if (absl::Status admitted = changes->record->Admit(); !admitted.ok())
+      return refuse(std::move(admitted));
+    reserved = pipeline_->committer()->Reserve(commit);
+    if (!reserved.ok()) changes->record->Reopen();
+  } while (commit->are_looks_outdated());
+  if (reserved.ok()) return std::nullopt;
+  if (commit->lost_on) {
+    if (auto line = locks::IntentQueue::LineFor(*commit->lost_on))
+      changes->lines_to_stand_in.push_back(*std::move(line));
+  }
+  return refuse(std::move(reserved));
+}
+
+void TransactionCommitter::End(StagedChanges* changes, bool outcome_unknown) {
+  changes->has_ended = true;
+  changes->write_snapshots.clear();
+  if (!state_->registry()->Close(changes->life.get())) return;  // it was ended from outside before
+  // The attempts of Run share one id, which Run itself lets go; a detached commit lets go its own.
+  if (!changes->is_attempt && !changes->is_detached)
+    outcomes_->live()->Leave(changes->id, outcome_unknown);
+}
+
+absl::Status TransactionCommitter::Prepare(const StagedChanges& changes,
+                                           const wal::Manifest& manifest,
+                                           std::shared_ptr<TransactionPayload>* payload,
+                                           PendingCommit* commit) {
+  commit->snapshot_lsn = changes.snapshot_lsn;
+  commit->limit = changes.limit;
+  REPOTXN_RETURN_IF_ERROR(pipeline_->PrepareManifest(manifest, changes.reads, payload, commit));
+  REPOTXN_ASSIGN_OR_RETURN(commit->effects, MakeEffects(manifest, [&](const wal::PutFile& put) {
+                             return changes.repositories.at(put.id).files.at(put.path).content;
+                           }));
+  commit->effects.history = applier_->history()->Encode(manifest);
+  for (const wal::CreateRepository& created : commit->effects.created) {
+    if (created.is_adopted()) continue;
+    REPOTXN_RETURN_IF_ERROR(applier_->materializer()->StageSkeleton(created));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status TransactionCommitter::CheckNotSetAside(const EntryEffects& effects) const {
+  if (state_->repositories()->set_aside_count() == 0) return absl::OkStatus();
+  const auto check = [this](const RepositoryId& id) -> absl::Status {
+    const auto state = state_->repositories()->Find(id);
+    const absl::Status fault = state == nullptr ? absl::OkStatus() : state->fault();
+    if (fault.ok()) return absl::OkStatus();
+    return absl::UnavailableError(absl::StrCat(
+        "repository is set aside because its directory cannot be written: ", fault.message()));
+  };
+  for (const RepositoryEffects& changed : effects.repositories)
+    REPOTXN_RETURN_IF_ERROR(check(changed.id));
+  for (const wal::AddPack& pack : effects.packs) REPOTXN_RETURN_IF_ERROR(check(pack.id));
+  for (const wal::ReplaceDerived& derived : effects.derived)
+    REPOTXN_RETURN_IF_ERROR(check(derived.id));
+  for (const ChangedAlternates& changed : effects.alternates)
+    REPOTXN_RETURN_IF_ERROR(check(changed.id));
+  return absl::OkStatus();
+}
+
+absl::Status TransactionCommitter::CheckNotDeferred(const StagedChanges& changes,
+                                                    const EntryEffects& effects) {
+  // These decide from the directories of a whole fork network which objects are needed.
+  const bool moves_objects = !effects.removed_packs.empty() || !effects.alternates.empty();
+  if (!applier_->deferred()->empty() &&
+      (moves_objects || effects.has_directory_work() || !effects.repositories.empty())) {
+    for (const auto& [id, repository] : changes.repositories) {
+      std::set<RepositoryId> related;
+      if (moves_objects) {
+        REPOTXN_ASSIGN_OR_RETURN(related, state_->BorrowersOf(id, changes.snapshot_lsn));
+      }
+      absl::Status failure;
+      for (const RepositoryId& pool : state_->ChainOf(id, changes.snapshot_lsn, &failure))
+        related.insert(pool);
+      REPOTXN_RETURN_IF_ERROR(failure);
+      for (const RepositoryId& other : related) {
+        if (!applier_->deferred()->Concerns(other)) continue;
+        return absl::UnavailableError(absl::StrCat("the transaction depends on repository ",
+                                                   other.ToHex(), ", which is set aside"));
+      }
+    }
+  }
+  if (!moves_objects || applier_->deferred()->generation() == changes.deferred_generation)
+    return absl::OkStatus();
+  return absl::AbortedError("a repository was set aside or restored during the transaction");
+}
+
+}  // namespace repotxn::txn

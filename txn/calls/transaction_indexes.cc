@@ -1,0 +1,127 @@
+// Transactions that write what Git derives from objects and refs: commit-graph, multi-pack-index, bitmap.
+//
+// Nobody waits for one, and none of it can make an answer wrong: the packs that are named are declared as read, so that
+// whoever removes one meanwhile aborts it, and what is replaced is exclusive to it. Pushes and refs go on: what they add is
+// not covered until the next time.
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "objects/format/derived_path.h"
+#include "objects/read/file_check.h"
+#include "objects/read/object_set.h"
+#include "objects/repack/derived_files.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/staging/derived_staging.h"
+#include "txn/staging/live_objects.h"
+#include "txn/staging/long_step.h"
+#include "txn/staging/object_stager.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/staging/visible_objects.h"
+#include "txn/state/committed_state.h"
+#include "txn/transaction.h"
+
+namespace repotxn::txn {
+namespace {
+
+// What the repository has once its staged operations are applied.
+absl::StatusOr<DerivedIndexes> IndexesAfter(storage::FileSystem& fs, const StagedRepository& repository) {
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> paths, objects::ListDerivedFiles(fs, repository.live->directory()));
+  for (const wal::Operation& operation : repository.operations) {
+    const auto* const derived = std::get_if<wal::ReplaceDerived>(&operation);
+    if (derived == nullptr) continue;
+    std::erase(paths, derived->path);
+    if (!derived->remove) paths.push_back(derived->path);
+  }
+  DerivedIndexes indexes;
+  for (const std::string& path : paths) {
+    indexes.has_commit_graph |= path == objects::kCommitGraph || path == objects::kCommitGraphChain;
+    indexes.has_multi_pack_index |= path == objects::kMultiPackIndex;
+    indexes.has_bitmap |= path.ends_with(".bitmap");
+  }
+  return indexes;
+}
+
+}  // namespace
+absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const RepositoryId& id) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  const std::shared_ptr<RepositoryState> live = repository->live;
+  if (live == nullptr) {
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
+  }
+  // Git would index the committed packs, which this transaction removes or has indexed already.
+  if (repository->removes_packs() || repository->has_operation<wal::ReplaceDerived>()) {
+    return IndexesAfter(*state_->file_system(), *repository);
+  }
+  // From here on what is there stays, removed or not.
+  REPOTXN_ASSIGN_OR_RETURN(const auto staged, stager_->StageObjectsOf(changes_->id, live, live->format()));
+  // What was pushed since the transaction began is covered too.
+  REPOTXN_RETURN_IF_ERROR(validator_->ExtendSnapshot(changes_.get()));
+  objects::DerivedFilesRequest request;
+  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(*state_, *live, changes_->snapshot_lsn));
+  request.format = live->format();
+  request.is_incremental = changes_->is_incremental;
+  request.snapshot = staged->directory();
+  request.live = live->directory();
+  request.lock_fd = state_->root().lock_descriptor();
+  request.cancellation = changes_->limit.cancellation;
+  REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes_->snapshot_lsn));
+  // A graph must not tell of commits that are removed meanwhile; with its tips all the rest is there.
+  repository->needed_objects.insert(repository->needed_objects.end(), request.tips.begin(), request.tips.end());
+  // The indexes describe the committed packs, which depend on the committed links whatever is staged.
+  REPOTXN_RETURN_IF_ERROR(Alternates(id).status());
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, changes_->snapshot_lsn));
+  for (const RepositoryId& pool : alternates) {
+    request.alternates.push_back(layout::RepositoryDirectory(pool) / "objects");
+  }
+  const auto shallow = ReadFile(id, "shallow");
+  if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
+  const bool is_whole = alternates.empty() && !repository->alternates && (!shallow.ok() || shallow->content.empty());
+  // A pool's objects go without regard to what a member's graph says of them; and Git reads the pool's graph and bitmap
+  // through the link. One bitmap in a network of forks: of two, Git takes one and warns the client.
+  request.has_commit_graph = is_whole;
+  request.has_bitmap = is_whole && !request.tips.empty();
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, state_->LinksTo(id, changes_->snapshot_lsn));
+  request.has_all_commits = std::any_of(links.begin(), links.end(), [](const LinkRow& link) { return !link.member_is_removed; });
+
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> before,
+                           objects::ListDerivedFiles(*state_->file_system(), request.live));
+  DeclareDerivedRead(changes_.get(), id, objects::kCommitGraph, before);
+  DeclareDerivedRead(changes_.get(), id, objects::kMultiPackIndex, before);
+  for (const std::string& pack : request.packs) {
+    // Git copies the ids into the multi-pack-index without checking them.
+    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*state_->file_system(), request.live / "objects/pack", pack, ".idx"));
+    changes_->reads.files.push_back({id, absl::StrCat("objects/pack/", pack, ".pack")});
+  }
+  const auto list_loose = [&] {
+    return objects::ListLooseObjects(*state_->file_system(), request.live / "objects", live->format());
+  };
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, list_loose());
+  auto files = validator_->RunLongStep(changes_.get(),
+                                       [&] { return objects::WriteDerivedFiles(*state_->file_system(), request); });
+  if (absl::IsDataLoss(files.status())) {
+    // Nothing is missing when what Git looked for lay loose, and is packed now.
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> now, list_loose());
+    if (now != loose) return absl::AbortedError("loose objects were packed concurrently");
+  }
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), id, files.status()));
+  const objects::DerivedFiles& written = *files;
+  REPOTXN_RETURN_IF_ERROR(StageDerivedFiles(*stager_, changes_.get(), repository, written));
+  DerivedIndexes indexes;
+  indexes.has_commit_graph = written.has_commit_graph;
+  indexes.has_multi_pack_index = written.has_multi_pack_index;
+  indexes.has_bitmap = written.has_bitmap;
+  indexes.is_changed = !written.changes.empty();
+  return indexes;
+}
+
+}  // namespace repotxn::txn

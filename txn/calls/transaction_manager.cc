@@ -1,0 +1,231 @@
+#include "txn/calls/transaction_manager.h"
+
+#include <algorithm>
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/functional/function_ref.h"
+#include "locks/verdict.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr size_t kRequestIdBytesMax = 200;
+constexpr absl::Duration kFirstBackoff = absl::Milliseconds(10);
+constexpr absl::Duration kBackoffMax = absl::Milliseconds(320);
+// How long a writer stands in line for a hot key before it tries without a turn.
+constexpr absl::Duration kLinePatience = absl::Seconds(2);
+
+}  // namespace
+
+TransactionManager::TransactionManager(StoreRoot* root, CommittedState* state,
+                                       EntryApplier* applier, CommitPipeline* pipeline,
+                                       OutcomeTable* outcomes, PayloadManager* payloads,
+                                       std::function<void()> wake_background)
+    : root_(root),
+      state_(state),
+      applier_(applier),
+      pipeline_(pipeline),
+      outcomes_(outcomes),
+      validator_(root, state, pipeline),
+      stager_(root, state, payloads, applier->snapshots()),
+      committer_(root, state, applier, payloads, pipeline, outcomes, &validator_, &stager_,
+                 &intents_, std::move(wake_background)) {}
+
+storage::WaitLimit TransactionManager::LimitOf(const BeginOptions& options) const {
+  return storage::WaitLimit{root_->clock(), options.deadline, options.cancellation};
+}
+
+absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(
+    const BeginOptions& options, const std::shared_ptr<TransactionRecord>& run_record) {
+  const bool is_attempt = run_record != nullptr;
+  if (options.request_id.size() > kRequestIdBytesMax) {
+    return absl::InvalidArgumentError("request id is longer than 200 bytes");
+  }
+  REPOTXN_RETURN_IF_ERROR(OutcomeTable::CheckRequestId(options.request_id));
+  if (options.at_least > state_->committed_lsn()) {
+    const storage::WaitLimit limit = LimitOf(options);
+    pipeline_->committer()->AdvanceUnattended(options.at_least, limit);
+    if (!state_->publisher()->AwaitCommitted(options.at_least, limit)) {
+      REPOTXN_RETURN_IF_ERROR(limit.Check());
+      return absl::UnavailableError(
+          "cannot reach the requested LSN: this node has stopped applying entries");
+    }
+  }
+  auto changes = std::make_unique<StagedChanges>();
+  changes->deferred_generation = applier_->deferred()->generation();
+  changes->id =
+      options.transaction_id.IsZero() ? outcomes_->NewTransactionId() : options.transaction_id;
+  changes->access = options.access;
+  changes->limit = LimitOf(options);
+  changes->request_id = options.request_id;
+  changes->is_attempt = is_attempt;
+  const absl::Duration now = root_->clock()->Monotonic();
+  changes->life = std::make_unique<TransactionLife>(changes->id, is_attempt, now);
+  changes->record = is_attempt ? run_record : std::make_shared<TransactionRecord>(now);
+  if (!is_attempt) {
+    REPOTXN_RETURN_IF_ERROR(
+        outcomes_->live()->Enter(changes->id, options.request_id, &changes->record));
+  }
+  changes->record->SetReadOnly(options.access == Access::kReadOnly);
+  changes->first_snapshot_lsn = changes->snapshot_lsn =
+      state_->registry()->Open(changes->life.get());
+  std::unique_ptr<Transaction> transaction(new Transaction(
+      state_, applier_, outcomes_, &validator_, &stager_, &committer_, std::move(changes)));
+  // An abort marks the record and then looks for the snapshot, so one of the two sees the other.
+  REPOTXN_RETURN_IF_ERROR(transaction->changes_->record->CheckNotAborted());
+  if (!is_attempt && !options.transaction_id.IsZero())
+    REPOTXN_RETURN_IF_ERROR(outcomes_->CheckIdIsUnused(options.transaction_id));
+  for (const RepositoryPath& path : options.repositories) {
+    REPOTXN_RETURN_IF_ERROR(transaction->OpenRepository(path).status());
+  }
+  return transaction;
+}
+
+CommitResult TransactionManager::Run(const RunOptions& options,
+                                     absl::FunctionRef<absl::Status(Transaction&)> body) {
+  RunCall call;
+  call.begin = options.begin;
+  call.is_id_given = !call.begin.transaction_id.IsZero();
+  if (!call.is_id_given) call.begin.transaction_id = outcomes_->NewTransactionId();
+  call.limit = LimitOf(call.begin);
+  CommitResult result;
+  result.transaction_id = call.begin.transaction_id;
+  call.record = std::make_shared<TransactionRecord>(root_->clock()->Monotonic());
+  result.status =
+      outcomes_->live()->Enter(call.begin.transaction_id, call.begin.request_id, &call.record);
+  if (!result.status.ok()) return result;
+  const auto leave = absl::MakeCleanup([&] {
+    if (!call.is_detached) {
+      outcomes_->live()->Leave(call.begin.transaction_id,
+                               result.outcome == CommitOutcome::kUnknown);
+    }
+  });
+  absl::Duration backoff = kFirstBackoff;
+  int retries_left = options.retries_max;
+  for (int attempt = 1;; ++attempt) {
+    call.is_retry = attempt > 1;
+    result = RunAttempt(&call, body);
+    result.attempts = attempt;
+    if (result.outcome != CommitOutcome::kNotCommitted || !absl::IsAborted(result.status))
+      return result;
+    call.record->Reopen();
+    if (absl::Status aborted = call.record->CheckNotAborted(); !aborted.ok()) {
+      result.status = std::move(aborted);
+      return result;
+    }
+    // Standing in line costs no retry: it is done at most once between two conflicts.
+    if (!call.was_put_off) {
+      if (retries_left-- == 0 || root_->clock()->Now() + backoff > call.begin.deadline) {
+        retries_exhausted_.fetch_add(1, std::memory_order_relaxed);
+        return result;
+      }
+      call.previous_conflict = result.status;
+      retries_.fetch_add(1, std::memory_order_relaxed);
+    }
+    AwaitRetry(&call, result, backoff);
+    if (!call.was_put_off) backoff = std::min(2 * backoff, kBackoffMax);
+    if (absl::Status over = call.limit.Check(); !over.ok()) {
+      result.status = std::move(over);
+      return result;
+    }
+  }
+}
+
+void TransactionManager::AwaitRetry(RunCall* call, const CommitResult& lost,
+                                    absl::Duration backoff) {
+  // One turn at a time: with the lines of all its keys entered at once nobody waits in a circle.
+  call->turn.GiveUp();
+  if (const auto conflict = locks::ConflictDetailOf(lost.status))
+    pipeline_->AwaitWinner(conflict->conflicting_lsn, call->limit);
+  if (root_->options().intent_queue && !call->is_impatient && !call->lines.empty()) {
+    call->turn = intents_.LineUp(call->lines, call->limit, kLinePatience);
+    if (call->turn.is_held()) return;
+    call->is_impatient = true;
+  }
+  if (!call->was_put_off) Pause(backoff, call->limit);
+}
+
+CommitResult TransactionManager::RunAttempt(RunCall* call,
+                                            absl::FunctionRef<absl::Status(Transaction&)> body) {
+  CommitResult result;
+  result.transaction_id = call->begin.transaction_id;
+  call->was_put_off = false;
+  auto transaction = Open(call->begin, call->record);
+  result.status = transaction.status();
+  if (!result.status.ok()) return result;
+  StagedChanges* const changes = (*transaction)->changes_.get();
+  changes->previous_conflict = call->previous_conflict;
+  changes->memo = call->memo;
+  changes->has_turn = !root_->options().intent_queue || call->is_impatient || call->turn.is_held();
+  // What the body expects may not hold any more because the request was committed: that comes
+  // first.
+  auto recorded = outcomes_->RecordedRequest(call->begin.request_id, changes->snapshot_lsn);
+  if (recorded.ok() && *recorded) return **std::move(recorded);
+  result.status = recorded.status();
+  // Before each retry too: another node may have owned the log, and fenced the id, in between.
+  if (call->is_id_given || call->is_retry)
+    result.status.Update(outcomes_->CheckIdIsUnused(changes->id, call->is_retry));
+  if (result.status.ok()) result.status = body(**transaction);
+  call->memo = changes->memo;
+  // If the body called Commit(), that outcome stands whatever the body returned.
+  if (!result.status.ok() && !changes->result) return result;
+  result = changes->result ? *changes->result : (*transaction)->Commit();
+  call->is_detached = changes->is_detached;
+  call->was_put_off = changes->was_put_off;
+  call->lines.insert(call->lines.end(), changes->lines_to_stand_in.begin(),
+                     changes->lines_to_stand_in.end());
+  return result;
+}
+
+void TransactionManager::Pause(absl::Duration backoff, const storage::WaitLimit& limit) {
+  // Half fixed, half drawn, so that those who lost together do not come back together.
+  const double drawn = static_cast<double>(storage::NextUint64(*root_->random()) >> 11) * 0x1p-53;
+  const absl::Duration until = root_->clock()->Monotonic() + backoff * (0.5 + drawn);
+  const storage::CancellationWaker waker(limit, &pause_mutex_, &pause_over_);
+  const storage::MutexLock lock(&pause_mutex_);
+  while (!root_->is_closed() && !limit.cancellation.stop_requested() &&
+         root_->clock()->Monotonic() < until) {
+    if (pause_over_.WaitFor(&pause_mutex_, until - root_->clock()->Monotonic())) break;
+  }
+}
+
+absl::Status TransactionManager::RecordRequest(absl::string_view request_id, bool is_fence) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, Begin(BeginOptions()));
+  StagedChanges* const changes = transaction->changes_.get();
+  // It may have been recorded since the caller looked: this look is at the entry's own snapshot.
+  REPOTXN_ASSIGN_OR_RETURN(const auto recorded,
+                           outcomes_->RecordedRequest(request_id, changes->snapshot_lsn));
+  if (recorded) return absl::AbortedError("request id was recorded concurrently");
+  changes->request_id = std::string(request_id.data(), request_id.size());
+  changes->fences_request = is_fence;
+  absl::Status status = transaction->Commit().status;
+  if (const auto conflict = locks::ConflictDetailOf(status))
+    pipeline_->AwaitWinner(conflict->conflicting_lsn, changes->limit);
+  return status;
+}
+
+CommitResult TransactionManager::OutcomeOf(const TransactionId& id) {
+  return outcomes_->OutcomeOf(
+      id, [this] { return pipeline_->is_follower(); },
+      std::bind_front(&TransactionManager::RecordRequest, this));
+}
+
+CommitResult TransactionManager::OutcomeOfRequest(absl::string_view request_id,
+                                                  absl::Time issued_at) {
+  return outcomes_->OutcomeOfRequest(request_id, issued_at,
+                                     std::bind_front(&TransactionManager::RecordRequest, this));
+}
+
+void TransactionManager::AddTo(StoreMetrics* metrics) const {
+  metrics->retries = retries_.load(std::memory_order_relaxed);
+  metrics->retries_exhausted = retries_exhausted_.load(std::memory_order_relaxed);
+  metrics->writers_in_line = intents_.size();
+  metrics->open_transactions = static_cast<int64_t>(outcomes_->live()->count());
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,90 @@
+// Begins transactions and retries them after conflicts. The contracts are in txn/store.h.
+// Thread-safe. The arguments of the constructor must outlive it.
+#ifndef REPOTXN_TXN_STAGING_TRANSACTION_MANAGER_H_
+#define REPOTXN_TXN_STAGING_TRANSACTION_MANAGER_H_
+
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "txn/apply/entry_applier.h"
+#include "txn/apply/payload_manager.h"
+#include "txn/calls/transaction_committer.h"
+#include "txn/commit/commit_pipeline.h"
+#include "txn/commit/outcome_table.h"
+#include "txn/staging/object_stager.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
+#include "txn/state/store_root.h"
+
+namespace repotxn::txn {
+
+class TransactionManager {
+ public:
+  TransactionManager(StoreRoot* root, CommittedState* state, EntryApplier* applier,
+                     CommitPipeline* pipeline, OutcomeTable* outcomes, PayloadManager* payloads,
+                     std::function<void()> wake_background);
+
+  absl::StatusOr<std::unique_ptr<Transaction>> Begin(const BeginOptions& options) {
+    return Open(options, nullptr);
+  }
+  CommitResult Run(const RunOptions& options, absl::FunctionRef<absl::Status(Transaction&)> body);
+  CommitResult OutcomeOf(const TransactionId& id);
+  CommitResult OutcomeOfRequest(absl::string_view request_id, absl::Time issued_at);
+
+  // For maintenance work that stages operations which Transaction does not offer.
+  static StagedChanges* ChangesOf(Transaction& transaction) { return transaction.changes_.get(); }
+  ObjectStager* stager() { return &stager_; }
+  void AddTo(StoreMetrics* metrics) const;
+
+ private:
+  // The state of one call of Run().
+  struct RunCall {
+    BeginOptions begin;
+    storage::WaitLimit limit;
+    std::shared_ptr<TransactionRecord> record;
+    std::shared_ptr<RunMemo> memo;
+    absl::Status previous_conflict;
+    bool is_detached = false;
+    bool is_id_given = false;
+    bool is_retry = false;
+    // The contended keys to queue on, and the turn that was granted.
+    std::vector<locks::IntentQueue::Claim> lines;
+    locks::IntentQueue::Turn turn;
+    bool was_put_off = false;   // The last attempt yielded to queued writers.
+    bool is_impatient = false;  // A wait timed out, so later attempts do not queue.
+  };
+
+  // `run_record` is null except for the attempts of Run(), which registers and releases their id.
+  absl::StatusOr<std::unique_ptr<Transaction>> Open(
+      const BeginOptions& options, const std::shared_ptr<TransactionRecord>& run_record);
+  CommitResult RunAttempt(RunCall* call, absl::FunctionRef<absl::Status(Transaction&)> body);
+  // Waits for the conflicting commit, then for a turn in the intent queue or for the backoff.
+  void AwaitRetry(RunCall* call, const CommitResult& lost, absl::Duration backoff);
+  void Pause(absl::Duration backoff, const storage::WaitLimit& limit)
+      ABSL_LOCKS_EXCLUDED(pause_mutex_);
+  storage::WaitLimit LimitOf(const BeginOptions& options) const;
+  // An OutcomeTable::Recorder.
+  absl::Status RecordRequest(absl::string_view request_id, bool is_fence);
+
+  StoreRoot* const root_;
+  CommittedState* const state_;
+  EntryApplier* const applier_;
+  CommitPipeline* const pipeline_;
+  OutcomeTable* const outcomes_;
+  locks::IntentQueue intents_;
+  TransactionValidator validator_;
+  ObjectStager stager_;
+  TransactionCommitter committer_;
+  std::atomic<int64_t> retries_{0};
+  std::atomic<int64_t> retries_exhausted_{0};
+  storage::Mutex pause_mutex_{storage::MutexRank::kLeaf};
+  storage::CondVar pause_over_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_TRANSACTION_MANAGER_H_

@@ -1,0 +1,293 @@
+// Transactions that move whole sets of objects: into one pack, or into a new pool.
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "objects/child/id_file.h"
+#include "objects/error_detail.h"
+#include "objects/format/pack_file.h"
+#include "objects/format/pack_index.h"
+#include "objects/read/file_check.h"
+#include "objects/read/object_set.h"
+#include "objects/read/pack_list.h"
+#include "objects/repack/index_coverage.h"
+#include "objects/repack/pack_copy.h"
+#include "objects/repack/pack_merge.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/staging/derived_staging.h"
+#include "txn/staging/link_graph.h"
+#include "txn/staging/live_objects.h"
+#include "txn/staging/long_step.h"
+#include "txn/staging/object_stager.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/staging/visible_objects.h"
+#include "txn/staging/written_packs.h"
+#include "txn/state/committed_state.h"
+#include "txn/transaction.h"
+
+namespace repotxn::txn {
+namespace {
+
+// A pack that stays holds so many times as many objects as all smaller ones together.
+constexpr int64_t kPackGrowth = 2;
+// Packs that hold no more than so many of the largest small ones together are copied in this process.
+constexpr int64_t kCopiedSmallPacks = 16;
+
+// Leaves out packs that somebody wants kept where they are, and those of unreachable objects, which stay apart with their times.
+absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& directory, std::vector<std::string>* packs) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(directory));
+  std::set<std::string> kept;
+  for (const storage::DirectoryEntry& entry : entries) {
+    absl::string_view stem = entry.name;
+    if (absl::ConsumeSuffix(&stem, ".keep") || absl::ConsumeSuffix(&stem, ".mtimes")) kept.emplace(stem.data(), stem.size());
+    // Of a later Git: a chain of them, which names packs as well.
+    if (entry.name == "multi-pack-index.d") {
+      return absl::FailedPreconditionError(
+          absl::StrCat("cannot remove packs while this exists: ", entry.name));
+    }
+  }
+  std::erase_if(*packs, [&kept](const std::string& name) { return kept.contains(name); });
+  return absl::OkStatus();
+}
+
+// The packs that a merge has to combine. A routine merge weighs them by bytes, which is what they cost to rewrite and to
+// replicate, and leaves out those of a multi-pack-index that is worth keeping.
+absl::StatusOr<std::vector<std::string>> ChoosePacks(storage::FileSystem& fs, const RepositoryState& live,
+                                                     std::vector<std::string> names, bool all, bool is_incremental) {
+  std::vector<std::string> indexed;
+  if (is_incremental) indexed = objects::PacksOfCurrentIndex(fs, live.directory(), names, live.format());
+  REPOTXN_RETURN_IF_ERROR(LeaveOutKept(fs, live.directory() / objects::kPackDirectory, &names));
+  if (all) return names;
+  std::vector<objects::PackSize> sizes;
+  for (const std::string& name : names) {
+    if (std::binary_search(indexed.begin(), indexed.end(), name)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto pack, objects::PackFile::Open(fs, layout::PackFile(live.id(), name, ".pack"), live.format()));
+    sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
+  }
+  return objects::PacksToMerge(sizes, kPackGrowth);
+}
+
+absl::StatusOr<objects::PackedObjects> MergeWithGit(storage::FileSystem& fs, const RepositoryState& live,
+                                                    const StagedObjects& staged, const std::vector<ObjectId>& ids,
+                                                    const std::vector<std::string>& packs,
+                                                    const objects::ObjectPackingOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto list, objects::IdFile::Create(&fs, staged.directory() / "merged-objects"));
+  for (const ObjectId& oid : ids) REPOTXN_RETURN_IF_ERROR(list->Append(oid));
+  REPOTXN_RETURN_IF_ERROR(list->Finish());
+  return objects::RewritePacks(fs, staged.directory(), *list, live.directory() / objects::kPackDirectory, packs, options);
+}
+
+// All objects of the packs, and `loose`, each once.
+absl::StatusOr<std::vector<ObjectId>> IdsOf(const std::map<std::string, std::unique_ptr<objects::PackIndex>>& indexes,
+                                            const std::vector<std::string>& packs, std::vector<ObjectId> loose) {
+  std::vector<ObjectId> all = std::move(loose);
+  for (const std::string& name : packs) {
+    REPOTXN_RETURN_IF_ERROR(indexes.at(name)->ForEach([&all](const ObjectId& oid, int64_t) {
+      all.push_back(oid);
+      return absl::OkStatus();
+    }));
+  }
+  std::sort(all.begin(), all.end());
+  all.erase(std::unique(all.begin(), all.end()), all.end());
+  return all;
+}
+
+// The packs as one, made in this process; nothing when they hold more than `bytes_max`, or something about them is for Git to judge.
+std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, const RepositoryState& live,
+                                                   const std::map<std::string, std::unique_ptr<objects::PackIndex>>& indexes,
+                                                   const std::vector<std::string>& packs, int64_t bytes_max) {
+  std::vector<std::string> files;
+  for (const std::string& name : packs) {
+    auto file = storage::ReadFile(fs, layout::PackFile(live.id(), name, ".pack"), bytes_max);
+    if (!file.ok()) return std::nullopt;
+    bytes_max -= static_cast<int64_t>(file->size());
+    files.push_back(*std::move(file));
+  }
+  std::vector<objects::PackSource> sources;
+  for (size_t i = 0; i < packs.size(); ++i) sources.push_back({indexes.at(packs[i]).get(), files[i]});
+  return objects::CopyPacks(sources, live.format());
+}
+
+absl::StatusOr<objects::PackedObjects> PackInLongStep(CommittedState& committed, TransactionValidator& validator,
+                                                      StagedChanges* changes, const StagedObjects& staged,
+                                                      const std::vector<ObjectId>& ids) {
+  return validator.RunLongStep(changes, [&] {
+    return objects::PackObjects(*committed.file_system(), staged.directory(), ids,
+                                PackingOptions(committed, staged.format(), changes->limit));
+  });
+}
+
+// Gives `pool` the committed and staged packs of `member`, by link. What is pushed meanwhile may be among them, whole, or not;
+// the member keeps its own in any case.
+absl::Status StagePooledPacks(CommittedState& committed, ObjectStager& stager, StagedChanges* changes,
+                              const RepositoryId& member, StagedRepository* pool) {
+  storage::FileSystem& fs = *committed.file_system();
+  changes->payload = stager.PayloadOf(changes->id);
+  REPOTXN_ASSIGN_OR_RETURN(pool->pooled_packs, stager.StageObjectsOf(changes->id, nullptr, pool->format()));
+  const auto is_removed = RemovedAtSnapshot(committed, *changes);
+  std::map<std::string, storage::StorePath> directory_of;
+  for (const storage::StorePath& objects : ObjectDirectories(*changes, {member})) {
+    const storage::StorePath packs = objects / "pack";
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, objects::ListPackNames(fs, packs, [&](absl::string_view name) {
+                               return is_removed(packs / absl::StrCat(name, ".pack"));
+                             }));
+    for (const std::string& name : names) directory_of.emplace(name, packs);
+  }
+  for (const auto& [name, packs] : directory_of) {
+    wal::AddPack& pack = pool->packs.emplace_back();
+    pack.id = pool->id;
+    pack.name = name;
+    const std::pair<wal::PayloadFile*, absl::string_view> files[] = {
+        {&pack.pack, ".pack"}, {&pack.reverse_index, ".rev"}, {&pack.index, ".idx"}};
+    for (const auto& [file, suffix] : files) {
+      const std::string file_name = absl::StrCat(name, suffix);
+      // The entry would give a damaged file a valid digest and carry it to every node.
+      REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(fs, packs, name, suffix));
+      REPOTXN_ASSIGN_OR_RETURN(*file, changes->payload->AddLinked(packs / file_name));
+      REPOTXN_RETURN_IF_ERROR(fs.Link(packs / file_name, pool->pooled_packs->directory() / objects::kPackDirectory / file_name));
+    }
+  }
+  return absl::OkStatus();
+}
+
+// A pushed pack may build on objects that the member has lost since it was indexed. The commit checks it for the member, who can
+// get them back meanwhile; the pool cannot.
+absl::Status CheckPushedPackInPool(CommittedState& committed, StagedChanges* changes, const StagedObjects& pushed,
+                                   const StagedRepository& pool) {
+  storage::FileSystem& fs = *committed.file_system();
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, pool));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing, FindMissingLink(fs, pushed, *lookup));
+  if (!missing) return absl::OkStatus();
+  return objects::WithDetail(
+      absl::FailedPreconditionError("an object that the staged pack depends on is missing"), "oid",
+      missing->ToHex());
+}
+
+}  // namespace
+
+absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const PackMergeOptions& options) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  const std::shared_ptr<RepositoryState> live = repository->live;
+  if (live == nullptr) {
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
+  }
+  if (repository->removes_packs()) return absl::FailedPreconditionError("transaction already repacks a repository");
+  storage::FileSystem* const fs = state_->file_system();
+  // Whatever was there at the snapshot stays until this transaction ends; what was added since waits for the next [hard
+  // case A7].
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(*state_, *live, changes_->snapshot_lsn));
+  const int64_t packs_before = static_cast<int64_t>(names.size());
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> chosen,
+                           ChoosePacks(*fs, *live, std::move(names), options.all, changes_->is_incremental));
+  std::map<std::string, std::unique_ptr<objects::PackIndex>> indexes;
+  for (const std::string& name : chosen) {
+    REPOTXN_ASSIGN_OR_RETURN(indexes[name], objects::PackIndex::Open(*fs, layout::PackFile(id, name, ".idx"), live->format()));
+  }
+  PackMerge merge;
+  merge.packs_before = packs_before;
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose,
+                           objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
+  merge.loose_objects = static_cast<int64_t>(loose.size());
+  if (chosen.size() < 2 && loose.empty()) return merge;
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), id, chosen));
+  // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied.
+  for (const std::string& name : chosen) {
+    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, ".idx"));
+  }
+  std::optional<objects::IndexedPack> copied;
+  if (loose.empty()) {
+    const int64_t bytes_max = kCopiedSmallPacks * state_->root().options().small_pack_bytes_max;
+    copied = CopySmallPacks(*fs, *live, indexes, chosen, bytes_max);
+  }
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsOf(changes_->id, live, live->format(),
+                                                                {.waits_with_directory = copied.has_value()}));
+  objects::PackedObjects packed;
+  if (copied) {
+    REPOTXN_PROBE("txn.packs_copied");
+    packed = {copied->name, copied->objects};
+    REPOTXN_RETURN_IF_ERROR(staged->StageIndexedPack(copied->name, copied->pack, copied->index, copied->reverse_index));
+  } else {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, IdsOf(indexes, chosen, loose));
+    const auto rewrite = [&] {
+      return MergeWithGit(*fs, *live, *staged, ids, chosen, PackingOptions(*state_, live->format(), changes_->limit));
+    };
+    REPOTXN_ASSIGN_OR_RETURN(packed, validator_->RunLongStep(changes_.get(), rewrite));
+  }
+  REPOTXN_RETURN_IF_ERROR(
+      validator_->RunLongStep(changes_.get(), [&] { return StagePacked(packed, std::move(staged), repository); }));
+  std::set<std::string> removed(chosen.begin(), chosen.end());
+  removed.erase(packed.pack_name);
+  for (const std::string& name : removed) repository->operations.push_back(wal::RemovePack{id, name});
+  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(*state_, changes_.get(), repository, removed));
+  merge.packs_merged = static_cast<int64_t>(chosen.size());
+  merge.objects = packed.objects;
+  return merge;
+}
+
+absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
+                                                     const RepositoryPath& path) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* borrower, Touch(*state_, changes_.get(), member));
+  const std::shared_ptr<RepositoryState> live = borrower->live;
+  if (live == nullptr) {
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
+  if (!alternates.empty()) {
+    return absl::FailedPreconditionError(
+        "cannot create a pool from a repository that borrows objects");
+  }
+  REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(*stager_, changes_.get()));
+  CreateOptions create;
+  create.format = live->format();
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
+  auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
+  StagedRepository& pool = changes_->repositories[id];
+  storage::FileSystem* const fs = state_->file_system();
+  // Loose objects first: a merge may move them into a pack meanwhile, and then they are in both lists.
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose_ids,
+                           objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), member, {}));
+  const absl::Status pooled = validator_->RunLongStep(
+      changes_.get(), [&] { return StagePooledPacks(*state_, *stager_, changes_.get(), member, &pool); });
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), member, pooled));
+  if (!loose_ids.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(auto staged,
+                             stager_->StageObjectsOf(changes_->id, live, live->format()));
+    REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects loose,
+                             PackInLongStep(*state_, *validator_, changes_.get(), *staged, loose_ids));
+    REPOTXN_RETURN_IF_ERROR(StagePacked(loose, std::move(staged), &pool));
+  }
+  if (borrower->objects != nullptr)
+    REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(*state_, changes_.get(), *borrower->objects, pool));
+  for (const auto& written : borrower->written_packs) {
+    const absl::Status checked = CheckPushedPackInPool(*state_, changes_.get(), *written, pool);
+    // Unlike a pushed pack, it is built again by a retry.
+    REPOTXN_RETURN_IF_ERROR(absl::IsFailedPrecondition(checked) ? absl::AbortedError(checked.message()) : checked);
+  }
+  REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, member, id));
+  REPOTXN_RETURN_IF_ERROR(LinkAlternate(member, id));
+  std::move(undo).Cancel();
+  StagePath(path, id, changes_.get());
+  return id;
+}
+
+}  // namespace repotxn::txn

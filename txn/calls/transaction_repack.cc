@@ -1,0 +1,214 @@
+// Transactions that rewrite the packs of a repository, and with them what it keeps.
+//
+// What may go is judged at the snapshot, from its refs and from everything that its borrowers have; what comes in between is met
+// at the commit (txn/staging/object_looks.h).
+#include <algorithm>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "objects/read/object_set.h"
+#include "objects/repack/repack.h"
+#include "storage/status_macros.h"
+#include "txn/apply/entry_applier.h"
+#include "txn/apply/ref_storage_check.h"
+#include "txn/format/layout.h"
+#include "txn/history/history_roots.h"
+#include "txn/staging/borrower_needs.h"
+#include "txn/staging/derived_staging.h"
+#include "txn/staging/grace_period.h"
+#include "txn/staging/link_graph.h"
+#include "txn/staging/live_objects.h"
+#include "txn/staging/long_step.h"
+#include "txn/staging/object_looks.h"
+#include "txn/staging/object_stager.h"
+#include "txn/staging/shallow_rules.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/staging/visible_objects.h"
+#include "txn/state/committed_state.h"
+#include "txn/transaction.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Files that say that a pack must stay: somebody else's word, which nothing here may overrule.
+absl::Status CheckNothingIsKept(storage::FileSystem& fs, const storage::StorePath& packs) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(packs));
+  for (const storage::DirectoryEntry& entry : entries) {
+    if (!absl::EndsWith(entry.name, ".keep")) continue;
+    return absl::FailedPreconditionError(absl::StrCat(
+        "cannot repack: found a keep file that the store did not create: ", entry.name));
+  }
+  return absl::OkStatus();
+}
+
+// The objects of a ref that the disk has lost look unreachable, and must be there when the ref is restored.
+absl::Status CheckNoRefIsLost(storage::FileSystem& fs, EntryApplier& applier, RepositoryState* live, wal::Lsn at) {
+  const auto damaged = [live](absl::string_view finding) {
+    return absl::DataLossError(
+        absl::StrCat("cannot prune objects while repository ", live->id().ToHex(), " is damaged: ", finding));
+  };
+  const auto findings = applier.CheckFilesOf(live, at, /*accept=*/false);
+  if (!live->CheckNotPurged().ok()) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(findings.status());
+  const storage::MutexLock latch(live->latch());
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, refs::RefBackend::Detect(fs, live->directory()));
+  for (const std::string& finding : *findings) {
+    if (refs::IsRefStorage(*backend, finding.substr(0, finding.find(' '))) ||
+        absl::StartsWith(finding, kWrongDeclaredFormat)) {
+      return damaged(finding);
+    }
+  }
+  if (applier.checksums() != nullptr || !live->CheckNotPurged().ok()) return absl::OkStatus();
+  // A node of a cluster has no checksums that would show these.
+  if (!refs::HasHead(fs, live->directory(), live->format())) return damaged("HEAD is missing");
+  REPOTXN_ASSIGN_OR_RETURN(const auto unused, refs::FindUnusedNewerRefs(*backend, fs, live->directory(), live->format()));
+  return unused ? damaged(absl::StrCat(*unused, " has newer refs and is not in use")) : absl::OkStatus();
+}
+
+// Whether history is cut in the repository or one that it borrows from; that it is not stays so until the commit.
+absl::StatusOr<bool> IsChainShallow(CommittedState& committed, StagedChanges* changes, const RepositoryId& id) {
+  absl::Status failure;
+  const std::vector<RepositoryId> chain = committed.ChainOf(id, changes->snapshot_lsn, &failure);
+  REPOTXN_RETURN_IF_ERROR(failure);
+  bool is_shallow = false;
+  for (const RepositoryId& each : chain) {
+    changes->reads.files.push_back({each, "shallow"});
+    // It may be one that this transaction undeletes.
+    const StagedRepository* const staged = changes->Find(each);
+    REPOTXN_ASSIGN_OR_RETURN(const auto state,
+                             staged != nullptr ? staged->live : committed.StateOf(each, changes->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const FileState shallow, state->ReadFile("shallow", changes->snapshot_lsn));
+    is_shallow |= shallow.kind != FileState::Kind::kAbsent;
+  }
+  return is_shallow;
+}
+
+}  // namespace
+
+absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const RepackOptions& options) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  const std::shared_ptr<RepositoryState> live = repository->live;
+  if (live == nullptr) {
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
+  }
+  // One: what a second one relies on may be what the first one gives up.
+  for (const auto& [other, staged] : changes_->repositories) {
+    if (staged.removes_packs() || !staged.given_up_objects.empty()) {
+      return absl::FailedPreconditionError("transaction already repacks a repository");
+    }
+  }
+  storage::FileSystem& fs = *state_->file_system();
+  const storage::StorePath objects = live->directory() / "objects";
+  const objects::ObjectPackingOptions packing = PackingOptions(*state_, live->format(), changes_->limit);
+  REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs, objects / "pack"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs, objects, live->format()));
+  if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
+
+  objects::RepackRequest request;
+  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(*state_, *live, changes_->snapshot_lsn));  // [hard case A7]
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), id, request.packs));
+  auto removal = std::make_unique<ObjectRemoval>();
+  removal->id = id;
+  removal->format = live->format();
+  WatchedUser& own = removal->watched[id];
+  own.live = live;
+  own.packs.insert(request.packs.begin(), request.packs.end());
+  own.refs_seen = changes_->snapshot_lsn;
+  REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers, state_->BorrowersOf(id, changes_->snapshot_lsn));
+  REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(*state_, *validator_, *stager_, changes_.get(), borrowers,
+                                                  live->format(), {objects}, &removal->watched, &request.tips));
+  // The chain must not change: what it has is given up here.
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).Chain(id).status());
+  REPOTXN_ASSIGN_OR_RETURN(request.alternates, CommittedPoolDirectories(*state_, *changes_, id));
+  request.objects = objects;
+  request.is_incremental = changes_->is_incremental;
+  request.collects_all_garbage = changes_->collects_all_garbage;
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsOf(changes_->id, live, live->format()));
+  request.snapshot = staged->directory();
+  // Where history is cut Git does not know what is reachable.
+  REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(*state_, changes_.get(), id));
+  if (request.is_chain_shallow) {
+    REPOTXN_ASSIGN_OR_RETURN(request.never_borrowed, ParentsOfShallowCommits(*state_, changes_.get(), *repository));
+  } else {
+    request.expire_before = options.expire_before;
+  }
+  request.now = state_->root().clock()->Now();
+  // What a borrower's refs leave behind may be stored here.
+  std::set<RepositoryId> users = borrowers;
+  users.insert(id);
+  REPOTXN_ASSIGN_OR_RETURN(request.unexpiring, HistoryRoots(*applier_->history(), users, options.history_since));
+  if (options.honors_prune_expire) {
+    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, LongestConfiguredGrace(*state_, changes_.get(), users));
+    if (grace > absl::ZeroDuration()) request.expire_before = std::min(request.expire_before, *request.now - grace);
+  }
+
+  auto repacked = validator_->RunLongStep(changes_.get(), [&] { return objects::RepackObjects(fs, request, packing); });
+  if (absl::IsDataLoss(repacked.status())) {
+    // Nothing is missing when what it was looked for in has been packed anew meanwhile.
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(*state_, id));
+    if (now != request.packs) {
+      return absl::AbortedError("packs of the repository changed concurrently");
+    }
+  }
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), id, repacked.status()));
+  objects::RepackedObjects& packed = *repacked;
+  if (!packed.expired.empty()) {
+    for (const auto& [user, watched] : removal->watched) {
+      REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(fs, *applier_, watched.live.get(), changes_->snapshot_lsn));
+    }
+  }
+  Repack result;
+  result.packs_before = static_cast<int64_t>(request.packs.size());
+  result.packs_after =
+      std::ssize(packed.kept_packs) + (packed.reachable_pack.empty() ? 0 : 1) + (packed.cruft_pack.empty() ? 0 : 1);
+  result.reachable = packed.reachable;
+  result.cruft = packed.cruft;
+  result.borrowers = std::ssize(borrowers);
+  result.borrowed = static_cast<int64_t>(packed.borrowed.size());
+  result.removed = static_cast<int64_t>(packed.expired.size());
+  std::set<std::string> stays(packed.kept_packs.begin(), packed.kept_packs.end());
+  stays.insert(packed.reachable_pack);
+  stays.insert(packed.cruft_pack);
+  if (!packed.cruft_pack.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager_->StageObjectsOf(changes_->id, live, live->format()));
+    for (const absl::string_view suffix : {".pack", ".rev", ".mtimes", ".idx"}) {
+      const std::string name = absl::StrCat("objects/pack/", packed.cruft_pack, suffix);
+      REPOTXN_RETURN_IF_ERROR(fs.Rename(staged->directory() / name, cruft->directory() / name));
+    }
+    REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_.get(), [&] {
+      return StagePacked({packed.cruft_pack, packed.cruft}, std::move(cruft), repository, /*is_cruft=*/true);
+    }));
+  }
+  REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_.get(), [&] {
+    return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged), repository);
+  }));
+  for (const std::string& name : request.packs) {
+    if (stays.contains(name)) continue;
+    repository->operations.push_back(wal::RemovePack{id, name});
+    removal->removed_packs.insert(name);
+  }
+  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(*state_, changes_.get(), repository, removal->removed_packs));
+  // Git believes it about commits that are gone; those that are given up may go elsewhere later.
+  if (!packed.expired.empty() || !packed.borrowed.empty())
+    REPOTXN_RETURN_IF_ERROR(StageDropOfCommitGraph(*state_, changes_.get(), repository));
+  repository->given_up_objects = std::move(packed.borrowed);
+  if (!packed.expired.empty()) {
+    removal->objects.insert(packed.expired.begin(), packed.expired.end());
+    repository->removed_objects = std::move(packed.expired);
+    changes_->removal = std::move(removal);
+  }
+  return result;
+}
+
+}  // namespace repotxn::txn

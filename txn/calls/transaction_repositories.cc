@@ -1,0 +1,325 @@
+// Transactions over the name space: repositories, their paths and groups.
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "objects/write/repository_skeleton.h"
+#include "storage/status_macros.h"
+#include "txn/staging/link_graph.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
+#include "txn/transaction.h"
+
+namespace repotxn::txn {
+namespace {
+
+// Rows read at once from a group that is listed. Few: whatever is below another group is skipped, and was read in vain.
+constexpr int kListedRows = 64;
+
+bool IsOwnCreation(const StagedRepository& repository) { return repository.created.has_value(); }
+
+// The operation that brings the repository back in this transaction, or nullptr.
+wal::SetPath* Undeletion(StagedRepository* repository) {
+  for (wal::Operation& op : repository->operations) {
+    auto* const back = std::get_if<wal::SetPath>(&op);
+    if (back != nullptr && back->old_path.empty()) return back;
+  }
+  return nullptr;
+}
+
+void DropMoves(StagedRepository* repository) {
+  std::erase_if(repository->operations, [](const wal::Operation& op) { return std::holds_alternative<wal::SetPath>(op); });
+}
+
+// The path that a repository has in this transaction.
+absl::StatusOr<std::string> PathOf(CommittedState& committed, const StagedChanges& changes,
+                                   const StagedRepository& repository) {
+  for (auto op = repository.operations.rbegin(); op != repository.operations.rend(); ++op) {
+    if (const auto* move = std::get_if<wal::SetPath>(&*op)) return move->path;
+  }
+  if (repository.created) return repository.created->path;
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info,
+                           committed.Describe(repository.id, changes.snapshot_lsn));
+  return info.path;
+}
+
+absl::StatusOr<wal::RowFacts> FactsOf(CommittedState& committed, StagedChanges* changes, const StagedRepository& repository) {
+  wal::RowFacts facts;
+  facts.partition = repository.live->partition();
+  facts.format = repository.live->format();
+  REPOTXN_ASSIGN_OR_RETURN(facts.alternates, LinkGraph(committed, changes).Pools(repository.id));
+  return facts;
+}
+
+// Names directly below `group` in the name space, as the transaction has it.
+absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(CommittedState& committed, const StagedChanges& changes,
+                                                     const std::string& group) {
+  const std::string prefix = group.empty() ? "" : absl::StrCat(group, "/");
+  std::map<std::string, PathRow> found;
+  std::string after;
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
+                             committed.rows()->Scan(PathKey(prefix), after, changes.snapshot_lsn, kListedRows));
+    if (rows.empty()) break;
+    for (const Row& row : rows) {
+      after = row.key;
+      const std::string path = row.key.substr(PathKey("").size());
+      const size_t slash = path.find('/', prefix.size());
+      if (slash != std::string::npos) {
+        // Below another group: on to what comes behind all of it.
+        after = absl::StrCat(PathKey(path.substr(0, slash)), "/\xff");
+        break;
+      }
+      REPOTXN_ASSIGN_OR_RETURN(const PathRow decoded, DecodePathRow(row.value));
+      found.emplace(path, decoded);
+    }
+  }
+  for (const auto& [path, row] : changes.paths) {
+    if (!absl::StartsWith(path, prefix) || path.find('/', prefix.size()) != std::string::npos) continue;
+    found.erase(path);
+    if (row) found.emplace(path, *row);
+  }
+  std::vector<GroupEntry> entries;
+  for (const auto& [path, row] : found) {
+    entries.push_back(GroupEntry{path.substr(prefix.size()), row.repository});
+  }
+  return entries;
+}
+
+}  // namespace
+
+absl::StatusOr<RepositoryInfo> Transaction::Describe(const RepositoryId& id) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
+  if (IsOwnCreation(*repository)) {
+    return RepositoryInfo{id, path, repository->created->format, wal::Lsn(), repository->created->partition};
+  }
+  if (Undeletion(repository) != nullptr) {
+    return RepositoryInfo{id, path, repository->format(), wal::Lsn(), repository->live->partition()};
+  }
+  REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo info,
+                           state_->Describe(id, changes_->snapshot_lsn));
+  changes_->reads.repository_paths.push_back(info.path);
+  info.path = path;
+  return info;
+}
+
+absl::Status Transaction::EnsureGroup(absl::string_view text) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
+  std::vector<std::string> groups = path.Ancestors();
+  groups.push_back(path.text());
+  for (const std::string& group : groups) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
+    if (row && row->repository) {
+      changes_->reads.repository_paths.push_back(group);
+      return absl::AlreadyExistsError("the group path or one of its parents is a repository");
+    }
+  }
+  REPOTXN_RETURN_IF_ERROR(CheckGroupPlacesAreFree(*state_->file_system(), groups));
+  for (const std::string& group : groups) {
+    changes_->groups.insert(group);
+    changes_->removed_groups.erase(group);
+    changes_->paths[group] = PathRow{};
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Transaction::RemoveGroup(absl::string_view text) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
+  // Declared in every case: if the group is created again below, no operation locks it.
+  changes_->reads.repository_paths.push_back(path.text());
+  if (!row || row->repository) return absl::NotFoundError("group does not exist");
+  changes_->reads.groups.push_back(path.text());
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, EntriesBelow(*state_, *changes_, path.text()));
+  if (!entries.empty()) return absl::FailedPreconditionError("group is not empty");
+  REPOTXN_ASSIGN_OR_RETURN(const auto committed, state_->LookUpPath(path.text(), changes_->snapshot_lsn));
+  changes_->groups.erase(path.text());
+  // The operation erases the path's row, which may be that of a repository that has moved away for the moment.
+  if (committed && !committed->repository) changes_->removed_groups.insert(path.text());
+  changes_->paths[path.text()] = std::nullopt;
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<GroupEntry>> Transaction::ListGroup(absl::string_view text) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
+  std::string group(text.data(), text.size());
+  if (!group.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
+    group = path.text();
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, group));
+    if (!row || row->repository) {
+      changes_->reads.repository_paths.push_back(group);
+      return absl::NotFoundError("group does not exist");
+    }
+  }
+  changes_->reads.groups.push_back(group);
+  return EntriesBelow(*state_, *changes_, group);
+}
+
+absl::StatusOr<RepositoryId> Transaction::CreateRepository(const RepositoryPath& path,
+                                                           const CreateOptions& options) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  wal::PartitionId partition = wal::kNameSpacePartition;
+  while (partition == wal::kNameSpacePartition) {
+    partition = storage::NextUint64(*state_->root().random());
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, options, partition));
+  StagePath(path, id, changes_.get());
+  return id;
+}
+
+absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, const CreateOptions& options,
+                                                   uint64_t partition) {
+  const auto head = refs::RefName::Parse(options.head_target);
+  if (!head.ok() || head->IsHead()) {
+    return absl::InvalidArgumentError("invalid HEAD target: expected a ref name under refs/");
+  }
+  REPOTXN_RETURN_IF_ERROR(CheckIsRefFormat(options.ref_format));
+  REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
+  wal::CreateRepository created;
+  created.id = storage::NewId<RepositoryId>(*state_->root().random());
+  created.path = path.text();
+  created.partition = partition;
+  created.format = options.format;
+  created.head_target = options.head_target;
+  StagedRepository repository;
+  repository.id = created.id;
+  repository.created = created;
+  // The skeleton has the files format. The first batch converts it.
+  if (options.ref_format != RefFormat::kFiles) {
+    REPOTXN_RETURN_IF_ERROR(StageRefFormat(&repository, {objects::SkeletonConfig(options.format)}, options.ref_format));
+  }
+  changes_->repositories[created.id] = std::move(repository);
+  changes_->record->AddPath(created.path);
+  return created.id;
+}
+
+absl::StatusOr<RepositoryId> Transaction::EnsureRepository(const RepositoryPath& path,
+                                                           const CreateOptions& options) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  absl::StatusOr<RepositoryId> existing = OpenRepository(path);
+  if (!absl::IsNotFound(existing.status())) return existing;
+  return CreateRepository(path, options);
+}
+
+absl::Status Transaction::DeleteRepository(const RepositoryId& id) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  if (IsOwnCreation(*repository)) {
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
+  }
+  if (Undeletion(repository) != nullptr) {
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository undeleted in the same transaction");
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> members, Members(id));
+  if (!members.empty()) {
+    return absl::FailedPreconditionError(absl::StrCat("repository is an alternate of ",
+                                                      members.size(),
+                                                      " other repositories: unlink them first"));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::string path, PathOf(*state_, *changes_, *repository));
+  REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo before,
+                           state_->Describe(id, changes_->snapshot_lsn));
+  DeclareAllKeysRead(changes_.get(), *repository, id);
+  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*state_, changes_.get(), *repository));
+  // What it was given before stays with it, should it be brought back: its links too, which its refs may need.
+  DropMoves(repository);
+  repository->is_removed = true;
+  changes_->paths[path] = std::nullopt;
+  repository->operations.push_back(wal::RemoveRepository{id, std::move(before.path), std::move(facts), false});
+  return absl::OkStatus();
+}
+
+absl::Status Transaction::MoveRepository(const RepositoryId& id, const RepositoryPath& to) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  if (IsOwnCreation(*repository)) {
+    return absl::FailedPreconditionError(
+        "operation is not supported on a repository created in the same transaction");
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::string from, PathOf(*state_, *changes_, *repository));
+  if (from == to.text()) {
+    changes_->reads.repository_paths.push_back(from);
+    return absl::OkStatus();
+  }
+  // The path that it leaves is free for it and for everybody.
+  const std::optional<PathRow> left = changes_->paths.count(from) > 0 ? changes_->paths[from] : PathRow{id};
+  changes_->paths[from] = std::nullopt;
+  if (absl::Status free = CheckPathIsFree(*state_, changes_.get(), to); !free.ok()) {
+    changes_->paths[from] = left;
+    return free;
+  }
+  if (wal::SetPath* const back = Undeletion(repository)) {
+    back->path = to.text();
+    StagePath(to, id, changes_.get());
+    return absl::OkStatus();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo before,
+                           state_->Describe(id, changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(wal::RowFacts facts, FactsOf(*state_, changes_.get(), *repository));
+  StagePath(to, id, changes_.get());
+  // Only the last move counts.
+  DropMoves(repository);
+  if (before.path != to.text()) {
+    repository->operations.push_back(wal::SetPath{id, to.text(), before.path, std::move(facts)});
+  }
+  return absl::OkStatus();
+}
+
+absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const RepositoryPath& path) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row,
+                           state_->RowOf(id, changes_->snapshot_lsn));
+  DeclareRepositoryRead(changes_.get(), id, row.has_value());
+  if (!row || !row->is_removed()) return absl::NotFoundError("no deleted repository has this id");
+  if (changes_->repositories.count(id) > 0) {
+    return absl::FailedPreconditionError("repository was already used in the same transaction");
+  }
+  REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
+  wal::RowFacts facts;
+  facts.partition = row->partition;
+  facts.format = row->format;
+  facts.removed_at_ns = row->removed_at_ns;
+  REPOTXN_ASSIGN_OR_RETURN(facts.alternates,
+                           state_->AlternatesOf(id, changes_->snapshot_lsn));
+  for (const RepositoryId& pool : facts.alternates) {
+    if (absl::Status there = Touch(*state_, changes_.get(), pool).status(); !there.ok()) {
+      return absl::IsNotFound(there) ? absl::FailedPreconditionError(
+                                           "one of the repository's alternates no longer exists")
+                                     : there;
+    }
+  }
+  // Its pools may have been linked further while it was deleted.
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).CheckLimits(id, facts.alternates));
+  // An open snapshot does not keep a deleted repository's directory. A later purge tells this state; an earlier one shows here.
+  std::shared_ptr<RepositoryState> live = state_->OpenState(id, *row);
+  locks::DeclaredReads root;
+  root.files.push_back({id, ""});
+  REPOTXN_RETURN_IF_ERROR(validator_->CheckReadsSince(root, changes_->snapshot_lsn));
+  StagedRepository& repository = changes_->repositories[id];
+  repository.id = id;
+  repository.live = std::move(live);
+  repository.operations.push_back(wal::SetPath{id, path.text(), "", std::move(facts)});
+  StagePath(path, id, changes_.get());
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn
