@@ -16,8 +16,8 @@ if(NOT DEFINED CMAKE_UNITY_BUILD_BATCH_SIZE)
   set(CMAKE_UNITY_BUILD_BATCH_SIZE 10)
 endif()
 
-option(REPOTXN_CLUSTER "Build repotxn::cluster, which needs gRPC" ${PROJECT_IS_TOP_LEVEL})
-option(REPOTXN_PROGRAMS "Build repotxn and, with REPOTXN_CLUSTER, repotxnd" ${PROJECT_IS_TOP_LEVEL})
+option(REPOTXN_CLUSTER "Build repotxn::cluster and the server's cluster support, which need gRPC" ${PROJECT_IS_TOP_LEVEL})
+option(REPOTXN_PROGRAMS "Build repotxnd and repotxn" ${PROJECT_IS_TOP_LEVEL})
 option(REPOTXN_INSTALL "Generate install rules" ${PROJECT_IS_TOP_LEVEL})
 option(REPOTXN_EXAMPLES "Build the examples even without the tests" OFF)
 if(PROJECT_IS_TOP_LEVEL)
@@ -58,7 +58,9 @@ repotxn_library(wal DEPS storage LINK protobuf::libprotobuf PROTO format/manifes
 repotxn_library(locks DEPS wal)
 repotxn_library(refs DEPS locks LINK ZLIB::ZLIB)
 repotxn_library(objects DEPS locks LINK ZLIB::ZLIB PkgConfig::libdeflate libgit2::libgit2)
-repotxn_library(txn ALSO services DEPS refs objects)
+repotxn_library(txn ALSO services DEPS refs objects
+  COLD services/scan services/housekeeping services/shared services/replica services/intake services/verify
+    services/repair services/backup)
 # The commit path. In a unity build GCC uses up its default inlining budget before it reaches calls
 # as small as a string move or Mutex::Lock.
 foreach(folder storage wal locks refs txn)
@@ -67,7 +69,8 @@ foreach(folder storage wal locks refs txn)
 endforeach()
 repotxn_library(protocol DEPS txn LINK ZLIB::ZLIB)
 if(REPOTXN_CLUSTER)
-  repotxn_library(cluster DEPS txn LINK repotxn_cluster_grpc $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>)
+  repotxn_library(cluster DEPS txn COLD cluster/base cluster/health
+    LINK repotxn_cluster_grpc $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>)
   repotxn_grpc(cluster etcd.proto peer.proto)
 endif()
 if(REPOTXN_PROGRAMS)
@@ -75,17 +78,25 @@ if(REPOTXN_PROGRAMS)
   # Asio 1.74 misdetects coroutine support. Beast 1.74 asserts on a valid empty chunked body that
   # arrives in pieces.
   target_compile_definitions(repotxn_http PUBLIC BOOST_ASIO_DISABLE_CO_AWAIT PRIVATE BOOST_DISABLE_ASSERTS)
-  repotxn_library(admin DEPS txn LINK nlohmann_json::nlohmann_json)
+  repotxn_library(admin COLD admin DEPS txn LINK nlohmann_json::nlohmann_json)
   find_package(CLI11 2.1 REQUIRED)
   target_link_libraries(repotxn_admin PRIVATE CLI11::CLI11)
   # The only file that includes CLI11, which is slow to compile.
   set_source_files_properties(admin/base/arguments.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON
     SKIP_PRECOMPILE_HEADERS ON)
-  repotxn_library(cli DEPS admin http)
+  repotxn_library(cli COLD cli DEPS admin http)
   repotxn_program(repotxn cli)
-endif()
-if(REPOTXN_PROGRAMS AND REPOTXN_CLUSTER)
-  repotxn_library(daemon DEPS admin cluster protocol http LINK ZLIB::ZLIB)
+  if(REPOTXN_CLUSTER)
+    set(cluster_support DEPS cluster)
+  else()
+    set(cluster_support WITHOUT daemon/cluster)
+  endif()
+  repotxn_library(daemon ${cluster_support} DEPS admin protocol http LINK ZLIB::ZLIB
+    COLD daemon/events daemon/options daemon/cluster)
+  target_compile_definitions(repotxn_daemon PRIVATE REPOTXN_CLUSTER=$<BOOL:${REPOTXN_CLUSTER}>)
+  foreach(folder cli daemon)
+    target_compile_definitions(repotxn_${folder} PRIVATE REPOTXN_VERSION_TEXT="${PROJECT_VERSION}")
+  endforeach()
   include(cmake/status_page.cmake)
   repotxn_program(repotxnd daemon)
 endif()

@@ -33,8 +33,8 @@ install(FILES ${PROJECT_BINARY_DIR}/repotxnConfig.cmake ${PROJECT_BINARY_DIR}/re
 
 include(${CMAKE_CURRENT_LIST_DIR}/pkg_config.cmake)
 
-# A build with planted bugs is never packaged.
-if(PROJECT_IS_TOP_LEVEL AND TARGET repotxnd AND NOT REPOTXN_TESTING)
+# A build with planted bugs or without cluster support is never packaged.
+if(PROJECT_IS_TOP_LEVEL AND REPOTXN_PROGRAMS AND REPOTXN_CLUSTER AND NOT REPOTXN_TESTING)
   add_subdirectory(packaging)
 elseif(PROJECT_IS_TOP_LEVEL)
   file(REMOVE ${PROJECT_BINARY_DIR}/CPackConfig.cmake)

@@ -12,14 +12,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "admin/base/retention_record.h"
-#include "cluster/health/local_condition.h"
-#include "cluster/node.h"
-#include "daemon/base/access.h"
 #include "daemon/base/authorizer.h"
 #include "daemon/base/metrics.h"
-#include "daemon/cluster/cluster_api.h"
-#include "daemon/cluster/etcd_space.h"
-#include "daemon/cluster/tunnel.h"
 #include "daemon/events/event_delivery.h"
 #include "daemon/events/event_file.h"
 #include "daemon/events/webhook.h"
@@ -39,11 +33,28 @@
 #include "storage/status_macros.h"
 #include "txn/store.h"
 
+#if REPOTXN_CLUSTER
+#include "cluster/health/local_condition.h"
+#include "daemon/cluster/cluster_node.h"
+#endif
+
 namespace repotxn::daemon {
 namespace {
 
 // To itself: a node of a cluster begins anew.
 constexpr int kRestartSignal = SIGUSR1;
+
+#if REPOTXN_CLUSTER
+bool IsFaultOfThisMachine(const absl::Status& failure) { return cluster::LocalErrnoOf(failure) != 0; }
+#else
+// Only a node of a cluster restarts itself, so nothing asks this.
+bool IsFaultOfThisMachine(const absl::Status&) { return false; }
+
+absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const auto&...) {
+  return absl::UnimplementedError(
+      "this repotxnd was built without cluster support: --cluster needs a build with -DREPOTXN_CLUSTER=ON");
+}
+#endif
 
 // Keeps symbolic links, which an operator may change while the server runs.
 absl::StatusOr<std::string> AbsolutePath(const std::string& path) {
@@ -109,24 +120,17 @@ absl::StatusOr<Prerequisites> LoadPrerequisites(const ServerOptions& options) {
 
 class Server::Impl {
  public:
-  // One of `own_store` and `node` is null.
+  // One of `own_store` and `cluster` is null.
   Impl(const ServerOptions& options, Prerequisites prerequisites, std::unique_ptr<txn::Store> own_store,
-       std::unique_ptr<cluster::Node> node)
+       std::unique_ptr<ClusterRole> cluster)
       : options_(options),
         authorizer_(std::move(prerequisites.authorizer)),
         access_log_(std::move(prerequisites.access_log)),
         client_tls_(std::move(prerequisites.client_tls)),
         own_store_(std::move(own_store)),
-        node_(std::move(node)),
-        store_(node_ != nullptr ? node_->store() : own_store_.get()),
-        // The owner may not read a forwarded body while it is queued there.
-        cluster_(node_ != nullptr ? std::make_unique<ClusterApi>(
-                                        node_.get(), options.idle_timeout + options.queue_timeout, client_tls_)
-                                  : nullptr),
-        tunnel_(node_ != nullptr ? std::make_unique<TunnelServer>(node_->link(), cluster::Node::kEmbedderCallsMax,
-                                                                  ForwardProbeTimeout(node_->options().lease))
-                                 : nullptr),
-        handler_(options, authorizer_.get(), store_, node_.get(), cluster_.get(),
+        cluster_(std::move(cluster)),
+        store_(cluster_ != nullptr ? cluster_->store() : own_store_.get()),
+        handler_(options, authorizer_.get(), store_, cluster_.get(),
                  [this](std::string* out) { AppendOwnMetrics(out); }) {}
 
   // Before the first push: the consumers are there when it is committed.
@@ -158,9 +162,9 @@ class Server::Impl {
     http.queue_timeout = options_.queue_timeout;
     http.spool.directory = root;
     http.admit = [this](const HttpRequest& request) { return handler_.Admit(request); };
-    if (tunnel_ != nullptr) http.end_injected = [this] { tunnel_->Close(); };
+    if (cluster_ != nullptr) http.end_injected = [this] { cluster_->CloseTunnel(); };
     http.on_finish = [this](const FinishedRequest& finished) {
-      handler_.NoteFinished(finished);
+      if (cluster_ != nullptr) cluster_->NoteFinished(finished);
       if (access_log_ != nullptr) access_log_->Write(finished);
     };
     REPOTXN_ASSIGN_OR_RETURN(
@@ -173,7 +177,7 @@ class Server::Impl {
           }
         }));
     is_listening_.store(true);
-    if (tunnel_ != nullptr) tunnel_->Open(http_.get());
+    if (cluster_ != nullptr) cluster_->OpenTunnel(http_.get());
     return absl::OkStatus();
   }
 
@@ -214,19 +218,18 @@ class Server::Impl {
     }
     handler_.Shutdown();
     for (const auto& delivery : deliveries_) delivery->Stop();
-    if (node_ != nullptr && !node_->is_member()) DropEventsFileOf(node_->options().self, node_.get());
-    return node_ != nullptr ? node_->Stop() : store_->Close();
+    return cluster_ != nullptr ? cluster_->Stop() : store_->Close();
   }
 
  private:
-  std::string NodeName() const { return node_ != nullptr ? node_->options().self.text() : ""; }
+  std::string NodeName() const { return cluster_ != nullptr ? cluster_->name() : ""; }
 
   // Nodes with the same `destination` share one position.
   absl::Status StartDelivery(const std::string& name, const std::string& destination, std::unique_ptr<EventSink> sink) {
     EventDeliveryOptions options;
-    if (node_ != nullptr) {
+    if (cluster_ != nullptr) {
       options.group = absl::StrCat(name, "-", destination);
-      options.lease = node_->options().lease;
+      options.lease = cluster_->lease();
     }
     REPOTXN_ASSIGN_OR_RETURN(auto delivery,
                              EventDelivery::Start(store_, storage::Clock::System(), name,
@@ -246,10 +249,8 @@ class Server::Impl {
   const std::unique_ptr<AccessLog> access_log_;
   const http::TlsContext::Shared client_tls_;
   const std::unique_ptr<txn::Store> own_store_;
-  const std::unique_ptr<cluster::Node> node_;
+  const std::unique_ptr<ClusterRole> cluster_;
   txn::Store* const store_;
-  const std::unique_ptr<ClusterApi> cluster_;
-  const std::unique_ptr<TunnelServer> tunnel_;
   RequestHandler handler_;
   std::atomic<bool> is_listening_{false};
   std::atomic<bool> is_stopped_{false};
@@ -283,21 +284,18 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   store_options.scrub_bytes_per_second = options.scrub_bytes_per_second;
   REPOTXN_RETURN_IF_ERROR(PrepareBackups(options, store_options));
   std::unique_ptr<txn::Store> store;
-  std::unique_ptr<cluster::Node> node;
+  std::unique_ptr<ClusterRole> cluster;
   if (options.cluster_file.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(store, txn::Store::Open(root, store_options));
     REPOTXN_RETURN_IF_ERROR(store->CheckNotOutsideCluster());
   } else {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(options.cluster_file));
-    REPOTXN_ASSIGN_OR_RETURN(const cluster::NodeOptions node_options,
-                             cluster::ParseNodeOptionsFile(options.cluster_file, text));
-    REPOTXN_ASSIGN_OR_RETURN(node, cluster::Node::Open(root, store_options, WithEtcdQuotaReader(node_options), std::move(restart)));
+    REPOTXN_ASSIGN_OR_RETURN(cluster, OpenClusterRole(options, root, store_options, prerequisites.client_tls, std::move(restart)));
   }
   if (const absl::Status recorded = admin::RecordRetention(root, store_options); !recorded.ok()) {
     storage::LogWarning(absl::StrCat("cannot record the retention times for offline commands: ", recorded.message()));
   }
   http::TlsContext::Shared tls = std::move(prerequisites.server_tls);
-  auto impl = std::make_unique<Impl>(resolved, std::move(prerequisites), std::move(store), std::move(node));
+  auto impl = std::make_unique<Impl>(resolved, std::move(prerequisites), std::move(store), std::move(cluster));
   REPOTXN_RETURN_IF_ERROR(impl->StartDeliveries());
   REPOTXN_RETURN_IF_ERROR(impl->Listen(root, std::move(tls)));
   return std::unique_ptr<Server>(new Server(std::move(impl)));
@@ -340,7 +338,7 @@ int RunDaemon(int argc, char** argv) {
     if (!server.ok()) {
       complain(server.status());
       // A node that reopens its store after an I/O error waits for the disk to work.
-      if (!is_restart || cluster::LocalErrnoOf(server.status()) == 0) return 1;
+      if (!is_restart || !IsFaultOfThisMachine(server.status())) return 1;
       const timespec pause = {.tv_sec = 2, .tv_nsec = 0};
       const int received = sigtimedwait(&signals, nullptr, &pause);
       if (received == SIGTERM || received == SIGINT) return 1;

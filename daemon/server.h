@@ -24,6 +24,7 @@ class Server {
   //   kFailedPrecondition  the address is reachable from elsewhere and there is no token file.
   //   kNotFound            the hooks directory does not exist.
   //   kUnavailable         the address is in use, or another process holds the store.
+  //   kUnimplemented       there is a cluster file, and this build has no cluster support.
   // and those of the store and of the token file.
   //
   // `restart`: called, from another thread, when a node of a cluster wants to be stopped and started again (cluster/node.h).

@@ -311,7 +311,7 @@ void AppendBackupMetrics(const txn::BackupStatus& status, std::string* out) {
   AppendSamples(archive, out);
 }
 
-void AppendEtcdMetrics(const cluster::EtcdUsage& usage, std::string* out) {
+void AppendEtcdMetrics(const EtcdMetrics& usage, std::string* out) {
   const auto number = [](int64_t value) { return static_cast<double>(value); };
   const Sample samples[] = {
       {"etcd_size_bytes", "gauge", "Size of the largest etcd database file; 0 if unknown.", number(usage.file_bytes)},

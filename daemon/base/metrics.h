@@ -11,7 +11,6 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "cluster/etcd/etcd_usage.h"
 #include "protocol/result.h"
 #include "services/backup.h"
 #include "services/replica.h"
@@ -72,7 +71,12 @@ struct ClusterMetrics {
   txn::ReplicaMetrics replica;
 };
 void AppendClusterMetrics(const ClusterMetrics& metrics, std::string* out);
-void AppendEtcdMetrics(const cluster::EtcdUsage& usage, std::string* out);
+
+struct EtcdMetrics {
+  int64_t file_bytes, used_bytes, quota_bytes, retained_bytes, retention_bytes;
+  bool is_full;
+};
+void AppendEtcdMetrics(const EtcdMetrics& usage, std::string* out);
 
 }  // namespace repotxn::daemon
 

@@ -136,7 +136,10 @@ void ClusterApi::AppendMetrics(std::string* out) const {
   metrics.forwarded_writes = forwarded_.load(std::memory_order_relaxed);
   metrics.replica = node_->store()->replica()->Metrics();
   AppendClusterMetrics(metrics, out);
-  AppendEtcdMetrics(node_->LastEtcdUsage(), out);
+  const cluster::EtcdUsage etcd = node_->LastEtcdUsage();
+  AppendEtcdMetrics({.file_bytes = etcd.file_bytes, .used_bytes = etcd.used_bytes, .quota_bytes = etcd.quota_bytes,
+                     .retained_bytes = etcd.retained_bytes, .retention_bytes = etcd.retention_bytes, .is_full = etcd.is_full},
+                    out);
 }
 
 }  // namespace repotxn::daemon

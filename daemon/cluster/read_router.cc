@@ -15,7 +15,6 @@
 namespace repotxn::daemon {
 namespace {
 
-constexpr absl::Duration kReadPatience = absl::Seconds(10);
 // After this long, asking another node is likely to be faster than waiting.
 constexpr absl::Duration kCatchUpWait = absl::Milliseconds(500);
 
@@ -47,33 +46,14 @@ bool IsUploadAdvertisement(const Route& route) {
 }  // namespace
 
 absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
-                               const BodyReader& body, ResponseWriter& out, Local local) {
-  wal::Lsn at_least;
-  if (const absl::string_view position = request.Header("repotxn-at-least"); !position.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(at_least, admin::ParsePosition(position, store_->incarnation()));
-  }
-  const absl::string_view strict = request.Header("repotxn-strict");
-  if (!strict.empty() && strict != "true" && strict != "false") {
-    return absl::InvalidArgumentError("invalid Repotxn-Strict header: expected true or false");
-  }
-  const absl::Time deadline = DeadlineFor(request);
-  if (node_ == nullptr || route.is_node_local) {
-    if (at_least > store_->committed_lsn()) {
-      txn::BeginOptions begin;
-      begin.access = txn::Access::kReadOnly;
-      begin.deadline = deadline;
-      begin.at_least = at_least;
-      REPOTXN_RETURN_IF_ERROR(store_->Begin(begin).status());
-    }
-    local(body, out);
-    return absl::OkStatus();
-  }
-
+                               const ReadDemand& demand, const BodyReader& body,
+                               ResponseWriter& out, Local local) {
+  const absl::Time deadline = ReadDeadline(request, node_->options().lease);
   cluster::ReadPoint point = {.lsn = wal::Lsn::Zero(), .is_confirmed = true};
   // The only long read is an export, whose source may be deleted next: it must lack no write.
-  if (strict == "true" || (strict.empty() && route.is_long && !request.is_delegated)) {
+  if (demand.is_strict.value_or(route.is_long && !request.is_delegated)) {
     REPOTXN_ASSIGN_OR_RETURN(point, node_->reads()->Confirm(deadline - absl::Now()));
-  } else if (strict.empty() && !reads_locally_ && !request.is_delegated) {
+  } else if (!demand.is_strict.has_value() && !reads_locally_ && !request.is_delegated) {
     REPOTXN_ASSIGN_OR_RETURN(point, node_->reads()->Locate(deadline - absl::Now()));
   }
   if (!point.is_confirmed) ++unconfirmed_;
@@ -82,7 +62,7 @@ absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
                .request = request,
                .body = ReplayableBody(&body, protocol::UploadPackOptions().request_bytes_max),
                .out = point.is_confirmed ? out : marked,
-               .at_least = at_least,
+               .at_least = demand.at_least,
                .point = point,
                .deadline = deadline};
   if (route.prefers_owner && !request.is_delegated && point.is_confirmed && !node_->is_owner()) {
@@ -92,11 +72,6 @@ absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
     }
   }
   return ServeInCluster(read, local);
-}
-
-absl::Time ReadRouter::DeadlineFor(const HttpRequest& request) const {
-  const absl::Duration lease = node_ != nullptr ? node_->options().lease : absl::ZeroDuration();
-  return std::min(request.deadline, absl::Now() + std::max(kReadPatience, 2 * lease));
 }
 
 absl::Status ReadRouter::ServeInCluster(Read& read, Local local) {
@@ -144,7 +119,8 @@ void ReadRouter::ServeOrRetry(Read& read, Local local) {
   const HeldResponse::Failure failure = held.failure();
   if (failure == HeldResponse::Failure::kServerError ||
       (failure != HeldResponse::Failure::kNone && read.route.kind == RequestKind::kFetch)) {
-    read.deadline = DeadlineFor(read.request);  // The local attempt may have used it up.
+    // The local attempt may have used the deadline up.
+    read.deadline = ReadDeadline(read.request, node_->options().lease);
     // A node that lags must not serve a ref that is gone here and that it never advertised.
     read.at_least = std::max(read.at_least, store_->committed_lsn());
     if (Delegate(read, /*takes_refusal=*/false)) return;
@@ -211,7 +187,7 @@ bool ReadRouter::HasDamage(const Read& read) {
 }
 
 void ReadRouter::NoteFinished(const FinishedRequest& finished) {
-  if (node_ != nullptr && finished.transfer.status == 200 && !finished.transfer.is_complete &&
+  if (finished.transfer.status == 200 && !finished.transfer.is_complete &&
       finished.notes.result != kResultForwarded) {
     NoteBrokenFetch(RouteOf(finished.request));
   }
@@ -225,7 +201,6 @@ void ReadRouter::NoteBrokenFetch(const Route& route) {
 }
 
 absl::Status ReadRouter::Readiness() {
-  if (node_ == nullptr) return absl::OkStatus();
   if (!node_->is_member()) return absl::UnavailableError("the node is not a member of the cluster");
   const absl::StatusOr<cluster::ReadPoint> point = node_->reads()->Locate(kCatchUpWait);
   // etcd is slow, or an outage has just begun. Reads wait for the outcome.
@@ -245,7 +220,7 @@ absl::Status ReadRouter::Readiness() {
 }
 
 void ReadRouter::AppendMetrics(std::string* out) const {
-  if (node_ != nullptr) AppendReadMetrics(delegated_.load(), unconfirmed_.load(), out);
+  AppendReadMetrics(delegated_.load(), unconfirmed_.load(), out);
 }
 
 }  // namespace repotxn::daemon

@@ -1,12 +1,8 @@
-// Decides how new a read must be, and which node answers it.
+// Decides which node of a cluster answers a read.
 //
-// In a cluster a read shows every write that was acknowledged before it arrived. If that cannot be
-// confirmed, because no reachable node has etcd, it is answered anyway and marked. Request headers
-// change this:
-//
-//   Repotxn-Strict: true         fail instead of answering without confirmation
-//   Repotxn-Strict: false        answer from what the node has
-//   Repotxn-At-Least: POSITION   also show at least this entry (admin/base/position.h)
+// Unless its headers say otherwise (daemon/base/read_demand.h), a read shows every write that was
+// acknowledged before it arrived. If that cannot be confirmed, because no reachable node has etcd,
+// it is answered anyway and marked.
 //
 // A read is delegated to another node if this one cannot catch up soon, has a damaged copy, or
 // fails with a server error. So is a fetch whose wants this node refuses, since only the node that
@@ -20,11 +16,11 @@
 #include <cstdint>
 #include <string>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "cluster/node.h"
+#include "daemon/base/cluster_role.h"
 #include "daemon/base/routing.h"
 #include "daemon/cluster/damage_hints.h"
 #include "daemon/cluster/forwarder.h"
@@ -37,24 +33,20 @@ namespace repotxn::daemon {
 
 class ReadRouter {
  public:
-  // Answers the request from this node's store. Called at most once.
-  using Local = absl::FunctionRef<void(const BodyReader&, ResponseWriter&)>;
+  using Local = ClusterRole::LocalRead;
 
-  // `node` and `forwarder` are null outside a cluster. The pointers must outlive it. With
-  // `reads_locally`, the default is that of `Repotxn-Strict: false`.
-  ReadRouter(txn::Store* store, cluster::Node* node, Forwarder* forwarder, bool reads_locally)
-      : store_(store),
+  // The pointers must outlive it. With `reads_locally`, the default is that of
+  // `Repotxn-Strict: false`.
+  ReadRouter(cluster::Node* node, Forwarder* forwarder, bool reads_locally)
+      : store_(node->store()),
         node_(node),
         forwarder_(forwarder),
         reads_locally_(reads_locally),
-        damage_(store) {}
+        damage_(store_) {}
 
-  // Errors, after which nothing has been written to `out`:
-  //   kInvalidArgument                 A header is malformed.
-  //   kFailedPrecondition              The position is of another incarnation.
-  //   kUnavailable, kDeadlineExceeded  No node could show what is required in time.
-  absl::Status Serve(const Route& route, const HttpRequest& request, const BodyReader& body,
-                     ResponseWriter& out, Local local);
+  // See ClusterRole::Read().
+  absl::Status Serve(const Route& route, const HttpRequest& request, const ReadDemand& demand,
+                     const BodyReader& body, ResponseWriter& out, Local local);
 
   // Learns of fetches that broke off. Does not block.
   void NoteFinished(const FinishedRequest& finished);
@@ -79,7 +71,6 @@ class ReadRouter {
   absl::Status ServeInCluster(Read& read, Local local);
   // Answers from this node, and from another one if that fails.
   void ServeOrRetry(Read& read, Local local);
-  absl::Time DeadlineFor(const HttpRequest& request) const;
   // Returns whether another node has answered. Its refusal of a want is passed on only if
   // `takes_refusal`, and no node serves that want.
   bool Delegate(Read& read, bool takes_refusal);

@@ -7,7 +7,6 @@
 #include "absl/strings/str_cat.h"
 #include "admin/base/bounded_json.h"
 #include "admin/base/error_json.h"
-#include "daemon/cluster/cluster_api.h"
 #include "daemon/routes/rest.h"
 #include "http/url.h"
 
@@ -37,7 +36,7 @@ HttpRequest OwnerUploadRequest(const HttpRequest& cause, const admin::Call& uplo
 
 }  // namespace
 
-admin::Reply UploadToOwner(ClusterApi& cluster, const admin::AdminApi& api,
+admin::Reply UploadToOwner(ClusterRole& cluster, const admin::AdminApi& api,
                            const HttpRequest& cause, const admin::Call& upload) {
   std::optional<admin::Reply> served;
   BufferedResponse response;

@@ -6,16 +6,15 @@
 
 #include "admin/base/call.h"
 #include "admin/routes/admin_api.h"
+#include "daemon/base/cluster_role.h"
 #include "daemon/http/http_message.h"
 
 namespace repotxn::daemon {
 
-class ClusterApi;
-
 // Returns the owner's reply to `upload`; `api` gives it if this node is the owner. Another node
 // checks the token of `cause`. If it does not answer, the reply is 503 and may have an unknown
 // outcome.
-admin::Reply UploadToOwner(ClusterApi& cluster, const admin::AdminApi& api,
+admin::Reply UploadToOwner(ClusterRole& cluster, const admin::AdminApi& api,
                            const HttpRequest& cause, const admin::Call& upload);
 
 }  // namespace repotxn::daemon

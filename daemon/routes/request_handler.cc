@@ -8,11 +8,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "daemon/base/error_reply.h"
-#include "daemon/cluster/forwarder.h"
 #include "daemon/http/read_ahead.h"
 #include "daemon/routes/status_page.h"
 #include "storage/base/errno_status.h"
 #include "storage/clock.h"
+#include "storage/status_macros.h"
 #include "txn/activity.h"
 #include "txn/format/layout.h"
 
@@ -60,10 +60,10 @@ ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
   receive.hooks_directory = options.hooks_directory;
   return receive;
 }
-ReceivePack::FailureObserver FailureObserverOf(cluster::Node* node) {
-  if (node == nullptr) return nullptr;
-  return [node](const absl::Status& failure, int64_t bytes) {
-    node->NoteWriteFailure(failure, bytes);
+ReceivePack::FailureObserver FailureObserverOf(ClusterRole* cluster) {
+  if (cluster == nullptr) return nullptr;
+  return [cluster](const absl::Status& failure, int64_t bytes) {
+    cluster->NoteWriteFailure(failure, bytes);
   };
 }
 UploadPackOptions UploadOptions(const ServerOptions& options) {
@@ -73,19 +73,14 @@ UploadPackOptions UploadOptions(const ServerOptions& options) {
   return upload;
 }
 
-admin::BackupHost BackupHostOf(const ServerOptions& options, cluster::Node* node) {
+admin::BackupHost BackupHostOf(const ServerOptions& options, ClusterRole* cluster) {
   admin::BackupHost host;
   if (options.backup_directory.empty()) return host;
   // Server::Start() has refused a directory inside the store.
   host.paths = admin::BackupPaths::Below(options.backup_directory, options.store)
                    .value_or(admin::BackupPaths());
   host.scratch_directory = absl::StrCat(options.store, "/", txn::layout::Staging().text());
-  if (node == nullptr) return host;
-  host.catch_up = [node] {
-    const absl::Duration patience = node->options().lease;
-    const absl::StatusOr<cluster::ReadPoint> point = node->reads()->Locate(patience);
-    return point.ok() && node->reads()->AwaitApplied(point->lsn, patience) && point->is_confirmed;
-  };
+  if (cluster != nullptr) host.catch_up = [cluster] { return cluster->CatchUp(); };
   return host;
 }
 
@@ -104,17 +99,15 @@ bool IsRefusal(const RequestNotes& notes, int status) {
 }  // namespace
 
 RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* authorizer,
-                               txn::Store* store, cluster::Node* node, ClusterApi* cluster,
+                               txn::Store* store, ClusterRole* cluster,
                                std::function<void(std::string*)> append_metrics)
     : authorizer_(authorizer),
       store_(store),
-      node_(node),
       cluster_(cluster),
       store_directory_(options.store),
       append_metrics_(std::move(append_metrics)),
-      reads_(store, node, cluster != nullptr ? cluster->forwarder() : nullptr, options.local_reads),
-      rest_(store, BackupHostOf(options, node), cluster),
-      receive_pack_(store, ReceiveOptions(options), FailureObserverOf(node)),
+      rest_(store, BackupHostOf(options, cluster), cluster),
+      receive_pack_(store, ReceiveOptions(options), FailureObserverOf(cluster)),
       upload_pack_(store, storage::Clock::System(), UploadOptions(options)) {}
 
 std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
@@ -150,19 +143,18 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
                  // An upload is written to disk as it arrives, and stops when space is low.
                  .limits_own_body = route.streams_body};
   }
-  if (route.kind == RequestKind::kPush && (node_ == nullptr || node_->is_owner())) {
+  if (route.kind == RequestKind::kPush && (cluster_ == nullptr || cluster_->is_owner())) {
     if (const auto path = txn::RepositoryPath::ParseUrl(route.repository); path.ok()) {
       admission.transaction =
           store_->activity()->Track(authorization.caller.name, request.peer, *path);
     }
   }
-  if (node_ == nullptr) return admission;
+  if (cluster_ == nullptr) return admission;
   if (request.is_delegated && !route.is_long) admission.lane = kDelegatedLane;
-  if (route.runs_on_owner && !node_->is_owner()) admission.lane = kForwardLane;
+  if (route.runs_on_owner && !cluster_->is_owner()) admission.lane = kForwardLane;
   admission.watches_client = route.runs_on_owner || route.is_cluster;
   // The sender has not heard of the handover yet, and can no longer send the body elsewhere.
-  admission.runs_while_stopping =
-      !request.is_delegated && cluster_->forwarder()->IsForwarded(request);
+  admission.runs_while_stopping = !request.is_delegated && cluster_->IsForwarded(request);
   return admission;
 }
 
@@ -200,16 +192,29 @@ void RequestHandler::Serve(const Route& route, const Caller& caller, const HttpR
     Dispatch(route, caller, request, input, output);
   };
   if (!route.is_read) return dispatch(body, out);
-  if (const absl::Status read = reads_.Serve(route, request, body, out, dispatch); !read.ok()) {
+  if (const absl::Status read = Read(route, request, body, out, dispatch); !read.ok()) {
     route.kind == RequestKind::kRest ? ReplyJsonError(read, out) : ReplyTextError(read, out);
   }
+}
+
+absl::Status RequestHandler::Read(const Route& route, const HttpRequest& request,
+                                  const BodyReader& body, ResponseWriter& out,
+                                  ClusterRole::LocalRead local) {
+  REPOTXN_ASSIGN_OR_RETURN(const ReadDemand demand, ReadDemandOf(request, *store_));
+  if (cluster_ != nullptr && !route.is_node_local) {
+    return cluster_->Read(route, request, demand, body, out, local);
+  }
+  const absl::Duration lease = cluster_ != nullptr ? cluster_->lease() : absl::ZeroDuration();
+  REPOTXN_RETURN_IF_ERROR(AwaitCommitted(*store_, demand.at_least, ReadDeadline(request, lease)));
+  local(body, out);
+  return absl::OkStatus();
 }
 
 void RequestHandler::Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
                               const BodyReader& body, ResponseWriter& out) {
   if (route.kind == RequestKind::kProbe) return Probe(request, out);
   if (route.is_page) return ServeStatusPage(request, out);
-  if (route.is_status && node_ != nullptr) return ServeNodeStatus(node_, request, out);
+  if (route.is_status && cluster_ != nullptr) return ServeNodeStatus(*cluster_, request, out);
   if (route.kind == RequestKind::kOther)
     return ReplyTextError(absl::NotFoundError("no such endpoint"), out);
   if (const absl::Status url = CheckNoEncodedSeparator(request); !url.ok())
@@ -221,7 +226,7 @@ void RequestHandler::Dispatch(const Route& route, const Caller& caller, const Ht
 void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
   if (request.path == "/healthz") return out.Reply(200, "text/plain", "alive\n");
   if (request.path == "/readyz/read") {
-    const absl::Status ready = reads_.Readiness();
+    const absl::Status ready = cluster_ != nullptr ? cluster_->ReadReadiness() : absl::OkStatus();
     return ready.ok() ? out.Reply(200, "text/plain", "ready\n") : ReplyTextError(ready, out);
   }
   if (request.path == "/readyz") {
@@ -234,19 +239,7 @@ void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
                        absl::StrCat("the store is not accepting writes", cause, "\n"),
                        {{"Retry-After", "5"}});
     }
-    if (node_ != nullptr && !node_->is_member()) {
-      return out.Reply(503, "text/plain", "the node is not a member of the cluster\n",
-                       {{"Retry-After", "5"}});
-    }
-    // A node that does not follow would show old refs as new ones, and forward to nobody.
-    if (node_ != nullptr && !node_->Health().ok()) {
-      return out.Reply(503, "text/plain", "the node is not following the log\n",
-                       {{"Retry-After", "1"}});
-    }
-    if (node_ != nullptr && !node_->CheckFit().ok()) {
-      return out.Reply(503, "text/plain", "the node has a local fault or too little disk space\n",
-                       {{"Retry-After", "5"}});
-    }
+    if (cluster_ != nullptr && cluster_->ReplyIfUnready(out)) return;
     return out.Reply(200, "text/plain", "ready\n");
   }
   std::string text;
@@ -257,7 +250,6 @@ void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
   AppendScrubMetrics(store_->ScrubStatus(), &text);
   AppendBackupMetrics(store_->backups()->Status(), &text);
   AppendConsumerMetrics(store_->ListConsumers(), &text);
-  reads_.AppendMetrics(&text);
   if (cluster_ != nullptr) cluster_->AppendMetrics(&text);
   out.Reply(200, "text/plain; version=0.0.4", text);
 }

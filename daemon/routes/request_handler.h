@@ -7,12 +7,10 @@
 #include <string>
 #include <vector>
 
-#include "cluster/node.h"
 #include "daemon/base/authorizer.h"
+#include "daemon/base/cluster_role.h"
 #include "daemon/base/metrics.h"
 #include "daemon/base/routing.h"
-#include "daemon/cluster/cluster_api.h"
-#include "daemon/cluster/read_router.h"
 #include "daemon/http/http_server.h"
 #include "daemon/options/server_options.h"
 #include "daemon/routes/receive_pack.h"
@@ -24,19 +22,16 @@ namespace repotxn::daemon {
 
 class RequestHandler {
  public:
-  // `node` and `cluster` are null outside a cluster. The pointers must outlive the handler.
+  // `cluster` is null outside a cluster. The pointers must outlive the handler.
   // `append_metrics` adds those of the HTTP server to /metrics.
   RequestHandler(const ServerOptions& options, const Authorizer* authorizer, txn::Store* store,
-                 cluster::Node* node, ClusterApi* cluster,
-                 std::function<void(std::string*)> append_metrics);
+                 ClusterRole* cluster, std::function<void(std::string*)> append_metrics);
 
   // The lanes that Admit() refers to.
   static std::vector<LaneLimits> Lanes(const ServerOptions& options);
   // Does not block.
   Admission Admit(const HttpRequest& request) const;
   void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& response);
-  // Does not block.
-  void NoteFinished(const FinishedRequest& finished) { reads_.NoteFinished(finished); }
 
   void CancelLongCalls() { rest_.CancelLongCalls(); }
   // Releases what is kept for clients and for hooks. Call it before the store closes.
@@ -49,6 +44,9 @@ class RequestHandler {
   // Answers a request that need not go to the owner, or has reached it.
   void Serve(const Route& route, const Caller& caller, const HttpRequest& request,
              const BodyReader& body, ResponseWriter& out);
+  // Nothing has been written to `out` after an error.
+  absl::Status Read(const Route& route, const HttpRequest& request, const BodyReader& body,
+                    ResponseWriter& out, ClusterRole::LocalRead local);
   void Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
                 const BodyReader& body, ResponseWriter& out);
   void Probe(const HttpRequest& request, ResponseWriter& out);
@@ -57,11 +55,9 @@ class RequestHandler {
 
   const Authorizer* const authorizer_;
   txn::Store* const store_;
-  cluster::Node* const node_;
-  ClusterApi* const cluster_;
+  ClusterRole* const cluster_;
   const std::string store_directory_;
   const std::function<void(std::string*)> append_metrics_;
-  ReadRouter reads_;
   RestApi rest_;
   ReceivePack receive_pack_;
   UploadPack upload_pack_;

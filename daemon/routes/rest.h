@@ -16,6 +16,7 @@
 #include "admin/routes/admin_api.h"
 #include "admin/routes/backup_calls.h"
 #include "daemon/base/access.h"
+#include "daemon/base/cluster_role.h"
 #include "daemon/base/routing.h"
 #include "daemon/http/http_message.h"
 #include "storage/wait_limit.h"
@@ -23,14 +24,12 @@
 
 namespace repotxn::daemon {
 
-class ClusterApi;
-
 class RestApi {
  public:
   // `store` must outlive it.
   explicit RestApi(txn::Store* store) : api_(store) {}
   // With the backup routes. `cluster` is null outside a cluster, and must outlive it.
-  RestApi(txn::Store* store, admin::BackupHost backup_host, ClusterApi* cluster)
+  RestApi(txn::Store* store, admin::BackupHost backup_host, ClusterRole* cluster)
       : api_(store), backup_host_(std::move(backup_host)), cluster_(cluster) {}
 
   // Answers any request below /api/. The caller has checked the right to do it; `actor` is who, for
@@ -48,7 +47,7 @@ class RestApi {
  private:
   const admin::AdminApi api_;
   const admin::BackupHost backup_host_ = {};
-  ClusterApi* const cluster_ = nullptr;
+  ClusterRole* const cluster_ = nullptr;
   storage::CancellationSource stop_;
 };
 

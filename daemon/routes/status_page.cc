@@ -1,12 +1,10 @@
 #include "daemon/routes/status_page.h"
 
 #include <string>
-#include <utility>
 
 #include "absl/strings/match.h"
 #include "admin/routes/admin_api.h"
 #include "daemon/base/error_reply.h"
-#include "daemon/cluster/cluster_status.h"
 #include "daemon/routes/page_files.h"
 
 namespace repotxn::daemon {
@@ -22,21 +20,6 @@ const char* PageContentType(absl::string_view name) {
   if (absl::EndsWith(name, ".html")) return "text/html; charset=utf-8";
   if (absl::EndsWith(name, ".css")) return "text/css; charset=utf-8";
   return absl::EndsWith(name, ".svg") ? "image/svg+xml" : "text/javascript; charset=utf-8";
-}
-
-void AddClusterToStatus(admin::Json cluster, admin::Json& status) {
-  admin::Json errors = admin::Json::array();
-  const auto add = [&](const char* code, const admin::Json& message) {
-    errors.push_back({{"severity", "error"}, {"code", code}, {"message", message}});
-  };
-  if (!cluster.value("writable", false)) add("cluster_not_writable", "the cluster cannot commit");
-  if (cluster.contains("reason")) {
-    add("not_following", "this node is not following the log: " + cluster.value("reason", ""));
-  }
-  for (const admin::Json& risk : cluster.at("risks")) add("cluster_risk", risk);
-  if (!errors.empty()) status["healthy"] = false;
-  status["reasons"].insert(status["reasons"].begin(), errors.begin(), errors.end());
-  status["cluster"] = std::move(cluster);
 }
 
 }  // namespace
@@ -56,13 +39,13 @@ void ServeStatusPage(const HttpRequest& request, ResponseWriter& out) {
              {"Cache-Control", "no-cache"}});
 }
 
-void ServeNodeStatus(cluster::Node* node, const HttpRequest& request, ResponseWriter& out) {
+void ServeNodeStatus(ClusterRole& cluster, const HttpRequest& request, ResponseWriter& out) {
   admin::Call call;
   call.path = "status";
   call.query = request.query;
   call.deadline = request.deadline;
-  admin::Reply reply = admin::AdminApi(node->store()).Handle(call);
-  if (reply.ok()) AddClusterToStatus(ClusterStatusJson(node), reply.body);
+  admin::Reply reply = admin::AdminApi(cluster.store()).Handle(call);
+  if (reply.ok()) cluster.AddToStatus(reply.body);
   ReplyJson(reply, out);
 }
 

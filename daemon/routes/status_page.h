@@ -4,7 +4,7 @@
 #define REPOTXN_DAEMON_STATUS_PAGE_H_
 
 #include "absl/strings/string_view.h"
-#include "cluster/node.h"
+#include "daemon/base/cluster_role.h"
 #include "daemon/base/routing.h"
 #include "daemon/http/http_message.h"
 
@@ -15,7 +15,7 @@ void ServeStatusPage(const HttpRequest& request, ResponseWriter& out);
 
 // Answers GET /api/status with the store's status, the nodes and the cluster's risks. It needs
 // neither etcd nor another node.
-void ServeNodeStatus(cluster::Node* node, const HttpRequest& request, ResponseWriter& out);
+void ServeNodeStatus(ClusterRole& cluster, const HttpRequest& request, ResponseWriter& out);
 
 }  // namespace repotxn::daemon
 

@@ -1,0 +1,77 @@
+// What a server does only as a node of a cluster. This interface is all that the rest of daemon/
+// knows of daemon/cluster/ and cluster/, so that repotxnd also builds without them and gRPC.
+//
+// Thread-safe. Methods that do not say otherwise may block.
+#ifndef REPOTXN_DAEMON_BASE_CLUSTER_ROLE_H_
+#define REPOTXN_DAEMON_BASE_CLUSTER_ROLE_H_
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/time/time.h"
+#include "admin/base/json_fields.h"
+#include "daemon/base/read_demand.h"
+#include "daemon/base/routing.h"
+#include "daemon/http/http_message.h"
+#include "daemon/http/http_server.h"
+#include "txn/store.h"
+
+namespace repotxn::daemon {
+
+class ClusterRole {
+ public:
+  // Answers a read from this node's store. Called at most once.
+  using LocalRead = absl::FunctionRef<void(const BodyReader&, ResponseWriter&)>;
+
+  virtual ~ClusterRole() = default;
+
+  // These do not block. The store lives as long as the role.
+  virtual txn::Store* store() = 0;
+  virtual std::string name() const = 0;
+  virtual absl::Duration lease() const = 0;
+  virtual bool is_owner() const = 0;
+  // Whether a planned handover is waiting for running writes.
+  virtual bool is_handing_over() const = 0;
+  // Whether another node has sent the request.
+  virtual bool IsForwarded(const HttpRequest& request) = 0;
+  // Learns of fetches that broke off.
+  virtual void NoteFinished(const FinishedRequest& finished) = 0;
+
+  // Answers a request for one of the cluster's own routes.
+  virtual void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) = 0;
+  // Runs `serve` if this node owns the log, and otherwise forwards the request to the owner.
+  virtual void Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
+                     const std::function<void()>& serve) = 0;
+  // Has this or another node answer a read. Fails with kUnavailable or kDeadlineExceeded, before
+  // anything is written to `out`, if no node can meet the demand in time.
+  virtual absl::Status Read(const Route& route, const HttpRequest& request,
+                            const ReadDemand& demand, const BodyReader& body, ResponseWriter& out,
+                            LocalRead local) = 0;
+  // Waits until this node has every acknowledged write. Returns whether that is confirmed.
+  virtual bool CatchUp() = 0;
+  // Learns of a failed push of `bytes`, which may show a fault of this machine.
+  virtual void NoteWriteFailure(const absl::Status& failure, int64_t bytes) = 0;
+
+  // Replies with 503 and returns true if a balancer should send writes elsewhere.
+  virtual bool ReplyIfUnready(ResponseWriter& out) = 0;
+  // Why a balancer should send reads elsewhere, or OK. Takes at most about a second.
+  virtual absl::Status ReadReadiness() = 0;
+  // Adds the nodes and the cluster's risks to the store's status, without asking anybody.
+  virtual void AddToStatus(admin::Json& status) = 0;
+  virtual void AppendMetrics(std::string* out) const = 0;
+
+  // Between these two calls, `server` also gets the requests that other nodes forward.
+  virtual void OpenTunnel(HttpServer* server) = 0;
+  virtual void CloseTunnel() = 0;
+  // Lets another node take over before the server stops. Running writes may take `patience`.
+  virtual void GiveLogAway(absl::Duration patience) = 0;
+  // Closes the store. Call it after the last request has ended.
+  virtual absl::Status Stop() = 0;
+};
+
+}  // namespace repotxn::daemon
+
+#endif  // REPOTXN_DAEMON_BASE_CLUSTER_ROLE_H_
