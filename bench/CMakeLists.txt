@@ -4,6 +4,16 @@ find_package(benchmark REQUIRED)
 
 # What the programs share: rounds, peers, fixtures.
 file(GLOB shared CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/*.cc)
+if(REPOTXN_BENCH_SYNTAX_ONLY)
+  add_library(repotxn_bench_syntax OBJECT ${shared} ${benchmarks})
+  set_source_files_properties(${benchmarks} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  target_link_libraries(repotxn_bench_syntax PRIVATE repotxn_daemon repotxn_flags)
+  target_compile_definitions(repotxn_bench_syntax PRIVATE REPOTXND_PATH="")
+  target_compile_options(repotxn_bench_syntax PRIVATE -fsyntax-only
+    $<$<CXX_COMPILER_ID:Clang>:-Wno-unused-command-line-argument>)
+  repotxn_use_pch(repotxn_bench_syntax repotxn_pch)
+  return()
+endif()
 # An etcd for three_nodes comes from the tests.
 add_library(repotxn_bench STATIC ${shared}
   ${CMAKE_SOURCE_DIR}/tests/support/etcd_cluster.cc ${CMAKE_SOURCE_DIR}/tests/support/temp_directory.cc)

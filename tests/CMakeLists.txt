@@ -52,6 +52,10 @@ foreach(folder storage wal locks refs objects txn protocol cluster admin daemon 
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*_test.cc)
   if(folder STREQUAL "txn")
     file(GLOB_RECURSE of_services CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/services/*_test.cc)
+    if(REPOTXN_KERNEL_TESTS_ONLY)
+      # The engine opens and closes the kernel, and runs its background thread.
+      list(FILTER of_services INCLUDE REGEX "/services/engine/")
+    endif()
     list(APPEND sources ${of_services})
   endif()
   if(REPOTXN_THREADED_TESTS_ONLY AND folder MATCHES "^(storage|wal|locks|txn)$")
@@ -151,13 +155,17 @@ add_test(NAME Install.SubprojectBringsNoDevelopmentSettings
 set_tests_properties(Install.ConsumerBuildsAndRuns Install.SubprojectBringsNoDevelopmentSettings
   PROPERTIES LABELS install TIMEOUT 300)
 
-# Upgrades: a program from release 0.1.0, and stores of each format level.
+# Upgrades: a program written for each release, and the data that each stored.
+set(released ${CMAKE_SOURCE_DIR}/tests/released)
 add_test(NAME Upgrade.ReleasedProgramBuildsAndRuns
-  COMMAND ${CMAKE_SOURCE_DIR}/tests/released/check-program ${CMAKE_BINARY_DIR} ${CMAKE_CXX_COMPILER}
-    ${REPOTXN_SANITIZE})
-add_test(NAME Upgrade.ReleasedStoresOpen COMMAND ${CMAKE_SOURCE_DIR}/tests/released/check-stores)
-set_tests_properties(Upgrade.ReleasedProgramBuildsAndRuns Upgrade.ReleasedStoresOpen
-  PROPERTIES LABELS upgrade TIMEOUT 300 ENVIRONMENT BIN=${CMAKE_BINARY_DIR})
+  COMMAND ${released}/check-program program ${CMAKE_BINARY_DIR} ${CMAKE_CXX_COMPILER} ${REPOTXN_SANITIZE})
+add_test(NAME Upgrade.ReleasedForgeBuildsAndRuns
+  COMMAND ${released}/check-program forge ${CMAKE_BINARY_DIR} ${CMAKE_CXX_COMPILER} ${REPOTXN_SANITIZE})
+add_test(NAME Upgrade.ReleasedStoresOpen COMMAND ${released}/check-stores)
+add_test(NAME Upgrade.ReleasedBackupsExportAndClusterOpen COMMAND ${released}/938f79d/check)
+set_tests_properties(Upgrade.ReleasedProgramBuildsAndRuns Upgrade.ReleasedForgeBuildsAndRuns
+  Upgrade.ReleasedStoresOpen Upgrade.ReleasedBackupsExportAndClusterOpen
+  PROPERTIES LABELS upgrade TIMEOUT 300 SKIP_RETURN_CODE 77 ENVIRONMENT BIN=${CMAKE_BINARY_DIR})
 
 # End to end: stock Git against the server's process. Small forms; the defaults of the programs are the full ones.
 if(TARGET repotxnd AND TARGET repotxn)
