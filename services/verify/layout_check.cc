@@ -15,7 +15,7 @@ namespace {
 
 using storage::StorePath;
 
-// What a store's root may hold (docs/server/running.md, store layout).
+// What a store's root may hold (docs/internals/formats.md, store layout).
 const std::set<std::string>& RootNames() {
   static const std::set<std::string>* const names = new std::set<std::string>{
       "STORE", "NODE", "CLEAN",   "LOCK",           "repositories", "log", "payload",
