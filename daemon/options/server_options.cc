@@ -21,9 +21,6 @@
 namespace repotxn::daemon {
 namespace {
 
-// The version of project() in CMakeLists.txt.
-constexpr absl::string_view kVersion = "0.1.0";
-
 absl::Status BadValue(absl::string_view name, absl::string_view cause) {
   return absl::InvalidArgumentError(absl::StrCat("invalid value for --", name, ": ", cause));
 }
@@ -227,6 +224,6 @@ std::string HelpText() {
   return admin::FormatHelp(page);
 }
 
-std::string VersionText() { return absl::StrCat("repotxnd ", kVersion, "\n"); }
+std::string VersionText() { return absl::StrCat("repotxnd ", REPOTXN_VERSION_TEXT, "\n"); }
 
 }  // namespace repotxn::daemon
