@@ -56,6 +56,13 @@ repotxn_library(storage ALSO compat
   LINK absl::status absl::statusor absl::strings absl::str_format absl::time
   absl::synchronization absl::flat_hash_map absl::flat_hash_set absl::btree absl::span absl::cleanup
   absl::random_random Boost::filesystem RocksDB::rocksdb-shared spdlog::spdlog xxhash::xxhash OpenSSL::Crypto)
+# The library alone does not need nlohmann_json, so only the programs and the cluster get the reader.
+if(REPOTXN_CLUSTER OR REPOTXN_PROGRAMS)
+  target_link_libraries(repotxn_storage PRIVATE $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>)
+  set_source_files_properties(storage/text/json_reader.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+else()
+  set_source_files_properties(storage/text/json_reader.cc PROPERTIES HEADER_FILE_ONLY ON)
+endif()
 repotxn_library(wal DEPS storage LINK protobuf::libprotobuf PROTO format/manifest.proto)
 repotxn_library(locks DEPS wal)
 repotxn_library(refs DEPS locks LINK ZLIB::ZLIB)

@@ -1,7 +1,6 @@
 // Parses a JSON file that people write, and keeps the line of each value for error messages.
 //
-// Beyond JSON it accepts the encodings of storage/text/text_file.h, comments (#, // and /* */),
-// non-ASCII spaces between values, and a comma after the last item.
+// It accepts what storage/text/json_reader.h does, including a comma after the last item.
 //
 // Pure and thread-safe.
 #ifndef REPOTXN_CLUSTER_JSON_FILE_H_
