@@ -19,14 +19,11 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
+#include "objects/format/git_path.h"
 
 namespace repotxn::objects {
 
-inline constexpr absl::string_view kCommitGraph = "objects/info/commit-graph";
-inline constexpr absl::string_view kCommitGraphs = "objects/info/commit-graphs";
-inline constexpr absl::string_view kCommitGraphChain = "objects/info/commit-graphs/commit-graph-chain";
 inline constexpr int64_t kCommitGraphChainBytesMax = 1 << 20;
-inline constexpr absl::string_view kMultiPackIndex = "objects/pack/multi-pack-index";
 
 enum class DerivedKind : uint8_t {
   kPart,   // named by another: a layer, a bitmap, a reverse index
@@ -37,8 +34,6 @@ enum class DerivedKind : uint8_t {
 // Of a path relative to the repository; nothing when it is no derived file.
 std::optional<DerivedKind> DerivedKindOf(absl::string_view path);
 
-// Path of the layer with this hash.
-std::string LayerPath(absl::string_view hash);
 // Hashes of the layers that a chain names, the first first; nothing when it is damaged or empty.
 std::optional<std::vector<std::string>> ParseCommitGraphChain(absl::string_view text);
 

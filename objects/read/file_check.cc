@@ -9,6 +9,7 @@
 #include "objects/error_detail.h"
 #include "objects/format/checksum.h"
 #include "objects/format/derived_path.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/format/trailing_checksum.h"
 #include "objects/format/zlib_stream.h"
@@ -73,32 +74,29 @@ absl::Status VerifyPackIfHolding(storage::FileSystem& fs, const storage::StorePa
                                  const std::string& pack, absl::Span<const ObjectId> ids,
                                  const ReadPacer& pacer) {
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                           PackIndex::Open(fs, directory / (pack + ".idx"), ids.front().format()));
+                           PackIndex::Open(fs, directory / PackFileName(pack, PathKind::kPackIndex),
+                                           ids.front().format()));
   const auto may_hold = [&](const ObjectId& oid) {
     const auto offset = index->Find(oid);
     return !offset.ok() || offset->has_value();
   };
   if (absl::c_none_of(ids, may_hold)) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, directory, pack, ".idx", pacer));
-  return VerifyPackFile(fs, directory, pack, ".pack", pacer);
+  REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, directory, pack, PathKind::kPackIndex, pacer));
+  return VerifyPackFile(fs, directory, pack, PathKind::kPack, pacer);
 }
 
 }  // namespace
 
 std::string PackOfFile(absl::string_view name) {
-  if (!absl::ConsumePrefix(&name, "objects/pack/") || !absl::StartsWith(name, "pack-") ||
-      absl::StrContains(name, '/'))
-    return "";
-  for (const absl::string_view suffix : {".pack", ".idx", ".rev", ".mtimes", ".bitmap"}) {
-    if (absl::ConsumeSuffix(&name, suffix)) return std::string(name);
-  }
-  return "";
+  const GitPath file = ClassifyPath(name);
+  const bool is_ours = IsPackContent(file.kind) && absl::StartsWith(file.pack, "pack-");
+  return is_ours ? std::string(file.pack) : "";
 }
 
 std::optional<ObjectId> LooseObjectOfFile(absl::string_view name) {
-  if (!absl::ConsumePrefix(&name, "objects/") || name.find('/') != 2) return std::nullopt;
-  const auto oid = ObjectId::FromHex(absl::StrCat(name.substr(0, 2), name.substr(3)));
-  return oid.ok() ? std::optional(*oid) : std::nullopt;
+  if (ClassifyPath(name).kind != PathKind::kLooseObject) return std::nullopt;
+  name = absl::StripPrefix(name, "objects/");
+  return ObjectId::FromHex(absl::StrCat(name.substr(0, 2), name.substr(3))).value();
 }
 
 bool IsObjectFile(absl::string_view name) {

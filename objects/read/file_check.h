@@ -13,13 +13,15 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
+#include "objects/format/git_path.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
 
 namespace repotxn::objects {
 
-// The files that every pack has, in the order in which they are put in place.
-inline constexpr absl::string_view kPackSuffixes[] = {".pack", ".rev", ".idx"};
+// The suffixes of kPackFiles.
+inline constexpr absl::string_view kPackSuffixes[] = {
+    PackSuffix(kPackFiles[0]), PackSuffix(kPackFiles[1]), PackSuffix(kPackFiles[2])};
 
 // Called with the size of each read. It may sleep; an error ends the verification.
 using ReadPacer = std::function<absl::Status(int64_t bytes)>;
@@ -42,6 +44,11 @@ absl::Status VerifyObjectFile(storage::FileSystem& fs, const storage::StorePath&
 absl::Status VerifyPackFile(storage::FileSystem& fs, const storage::StorePath& directory,
                             absl::string_view pack, absl::string_view suffix,
                             const ReadPacer& pacer = {});
+inline absl::Status VerifyPackFile(storage::FileSystem& fs, const storage::StorePath& directory,
+                                   absl::string_view pack, PathKind kind,
+                                   const ReadPacer& pacer = {}) {
+  return VerifyPackFile(fs, directory, pack, PackSuffix(kind), pacer);
+}
 
 // Verifies the packs, indexes and loose files of the object directory that hold any of `ids`.
 absl::Status VerifyFilesHolding(storage::FileSystem& fs, const storage::StorePath& objects,

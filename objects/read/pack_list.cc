@@ -3,7 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/strip.h"
+#include "objects/format/git_path.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -20,15 +21,13 @@ struct Listed {
 
 absl::StatusOr<std::vector<Listed>> ReadOnce(storage::FileSystem& fs, const storage::StorePath& directory,
                                              absl::FunctionRef<bool(absl::string_view)> is_condemned) {
-  const auto entries = fs.List(directory);
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(fs, directory));
   std::vector<Listed> listed;
-  if (absl::IsNotFound(entries.status())) return listed;
-  if (!entries.ok()) return entries.status();
   std::vector<absl::string_view> packs, indexes;
-  for (const storage::DirectoryEntry& entry : *entries) {
-    absl::string_view name = entry.name;
-    if (absl::ConsumeSuffix(&name, ".pack")) packs.push_back(name);
-    if (absl::ConsumeSuffix(&name, ".idx")) indexes.push_back(name);
+  for (const storage::DirectoryEntry& entry : entries) {
+    const GitPath file = ClassifyInPacks(entry.name);
+    if (file.kind == PathKind::kPack) packs.push_back(file.pack);
+    if (file.kind == PathKind::kPackIndex) indexes.push_back(file.pack);
   }
   std::sort(packs.begin(), packs.end());
   std::sort(indexes.begin(), indexes.end());

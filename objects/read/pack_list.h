@@ -14,13 +14,11 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "objects/format/git_path.h"
 #include "storage/base/store_path.h"
 #include "storage/file_system.h"
 
 namespace repotxn::objects {
-
-// Of a repository.
-inline constexpr absl::string_view kPackDirectory = "objects/pack";
 
 // Stems ("pack-<hex>") of packs in `directory` (objects/pack) that have both .pack and .idx and of which `is_condemned` is not
 // true, ascending. A missing directory holds none. kUnavailable: they change all the time.

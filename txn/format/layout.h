@@ -9,6 +9,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "objects/format/git_path.h"
 #include "storage/base/store_path.h"
 #include "storage/id128.h"
 
@@ -39,6 +40,16 @@ inline storage::StorePath RepositoryDirectories() { return storage::StorePath::L
 storage::StorePath RepositoryDirectory(const RepositoryId& id);
 // repositories/@id/<aa>/<id>.git/objects/pack/<name><suffix>
 storage::StorePath PackFile(const RepositoryId& id, absl::string_view name, absl::string_view suffix);
+inline storage::StorePath PackFile(const RepositoryId& id, absl::string_view name, objects::PathKind kind) {
+  return PackFile(id, name, objects::PackSuffix(kind));
+}
+// The member of a wal::AddPack for `kind`, which is one of objects::kCruftPackFiles.
+template <typename AddPack>
+auto& PayloadFileOf(AddPack& pack, objects::PathKind kind) {
+  if (kind == objects::PathKind::kPack) return pack.pack;
+  if (kind == objects::PathKind::kPackIndex) return pack.index;
+  return kind == objects::PathKind::kReverseIndex ? pack.reverse_index : pack.cruft_times;
+}
 // lost-found/adopt-<id>: what the adoption of a repository set aside.
 storage::StorePath AdoptionTrash(const RepositoryId& id);
 // repositories/<path>.git
