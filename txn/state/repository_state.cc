@@ -15,18 +15,6 @@
 namespace repotxn::txn {
 namespace {
 
-// Between two tries of a directory that cannot be written.
-constexpr absl::Duration kFirstPatience = absl::Milliseconds(200);
-constexpr absl::Duration kLastPatience = absl::Minutes(1);
-
-// Background rounds rewrite a bulk of refs of at least this size at a bounded rate,
-constexpr size_t kLargeBulkBytes = 1 << 20;
-constexpr double kBulkBytesPerSecond = 16 << 20;
-// unless there is a changed ref for every so many of its refs.
-constexpr size_t kBulkRefsPerChangedRef = 8;
-
-constexpr const char* kFormatName = "";  // in formats_
-
 // What belongs to refs, objects or Git itself and is no file of the API.
 bool IsHiddenFromListing(absl::string_view directory, absl::string_view name) {
   return directory.empty() && !CheckWritablePath(name).ok();
@@ -37,45 +25,36 @@ bool IsHiddenFromListing(absl::string_view directory, absl::string_view name) {
 RepositoryState::RepositoryState(storage::FileSystem* fs, const CondemnedFiles* condemned,
                                  std::shared_ptr<objects::OpenPacks> open_packs, const RepositoryId& id,
                                  const ClosedRepository& closed, std::shared_ptr<std::atomic<int64_t>> set_aside_count)
-    : fs_(fs),
+    : PackCounts(closed.packs_added, closed.were_packs_counted),
+      fs_(fs),
       condemned_(condemned),
       open_packs_(std::move(open_packs)),
       id_(id),
       partition_(closed.partition),
       format_(closed.format),
       directory_(layout::RepositoryDirectory(id)),
-      set_aside_count_(std::move(set_aside_count)),
-      packs_added_(closed.packs_added),
-      were_packs_counted_(closed.were_packs_counted),
       objects_removed_(closed.objects_removed.value()),
-      changed_lsn_(closed.changed),
-      materialized_lsn_(closed.materialized) {}
-
-RepositoryState::~RepositoryState() { SetFault(absl::OkStatus()); }
-
-void RepositoryState::SetFault(absl::Status fault) {
-  if (set_aside_count_ != nullptr && fault.ok() != fault_.ok()) set_aside_count_->fetch_add(fault.ok() ? -1 : 1);
-  fault_ = std::move(fault);
-}
+      versions_(closed.changed, closed.materialized),
+      set_aside_(std::move(set_aside_count)) {}
 
 std::optional<ClosedRepository> RepositoryState::AsClosed() const {
   const storage::MutexLock lock(&mutex_);
-  const bool is_at_rest = refs_.empty() && files_.empty() && formats_.empty() && young_packs_.empty() && fault_.ok() &&
-                          !owes_directory_work_ && unfinished_target_ == wal::Lsn::Zero() && (objects_ == nullptr || objects_.use_count() == 1);
+  const bool is_at_rest = versions_.empty() && set_aside_.fault().ok() && !set_aside_.owes_directory_work() &&
+                          !versions_.has_unfinished_batch() && (objects_ == nullptr || objects_.use_count() == 1);
   if (!is_at_rest) return std::nullopt;
   return ClosedRepository{.partition = partition_,
                           .format = format_,
                           .were_packs_counted = were_packs_counted(),
                           .packs_added = packs_added(),
                           .objects_removed = objects_removed(),
-                          .changed = changed_lsn_,
-                          .materialized = materialized_lsn_};
+                          .changed = versions_.changed_lsn(),
+                          .materialized = versions_.materialized_lsn()};
 }
 
 absl::Status RepositoryState::EnsureImage() {
   {
     const storage::MutexLock lock(&mutex_);
-    if (disk_ != nullptr) return absl::OkStatus();
+    if (versions_.disk() != nullptr) return absl::OkStatus();
   }
   const storage::MutexLock latch(&latch_);
   return LoadImage();
@@ -84,7 +63,7 @@ absl::Status RepositoryState::EnsureImage() {
 absl::Status RepositoryState::LoadImage() {
   {
     const storage::MutexLock lock(&mutex_);
-    if (disk_ != nullptr) return absl::OkStatus();
+    if (versions_.disk() != nullptr) return absl::OkStatus();
   }
   return ReloadImage();
 }
@@ -100,15 +79,14 @@ absl::Status RepositoryState::ReloadImage() {
     storage::LogWarning(absl::StrCat("unreadable ref in repository ", id_.ToHex(), ": ", fault.message()));
   }
   const storage::MutexLock lock(&mutex_);
-  disk_ = std::move(disk);
-  loose_refs_bound_ = kLooseRefsUnknown;
+  versions_.SetDisk(std::move(disk));
   return absl::OkStatus();
 }
 
 absl::StatusOr<refs::RefValue> RepositoryState::ReadRef(const refs::RefName& name, wal::Lsn at) {
   {
     const storage::MutexLock lock(&mutex_);
-    if (disk_ != nullptr) return ReadLoadedRef(name, at);
+    if (versions_.disk() != nullptr) return ReadLoadedRef(name, at);
   }
   REPOTXN_RETURN_IF_ERROR(EnsureImage());
   const storage::MutexLock lock(&mutex_);
@@ -116,8 +94,8 @@ absl::StatusOr<refs::RefValue> RepositoryState::ReadRef(const refs::RefName& nam
 }
 
 absl::StatusOr<refs::RefValue> RepositoryState::ReadLoadedRef(const refs::RefName& name, wal::Lsn at) const {
-  if (const auto* version = refs_.FindAt(name.view(), at)) return version->state.value;
-  return disk_->Read(name.text());
+  if (const auto* version = versions_.refs().FindAt(name.view(), at)) return version->state.value;
+  return versions_.disk()->Read(name.text());
 }
 
 absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::string_view prefix,
@@ -127,8 +105,8 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::ListRefs(absl::stri
   std::shared_ptr<const refs::RefImage> disk;
   {
     const storage::MutexLock lock(&mutex_);
-    disk = disk_;
-    const auto& chains = refs_.chains();
+    disk = versions_.disk();
+    const auto& chains = versions_.refs().chains();
     for (auto it = chains.lower_bound(prefix);
          it != chains.end() && absl::StartsWith(it->first, prefix); ++it) {
       if (const auto* version = VersionTable<RefState>::NewestAt(it->second, at)) {
@@ -175,9 +153,9 @@ absl::StatusOr<RefSelection> RepositoryState::SelectRefs(const std::vector<std::
   };
   {
     const storage::MutexLock lock(&mutex_);
-    disk = disk_;
-    changed = changed_lsn_;
-    for_each_match(refs_.chains(), [&](const std::string& name, const auto& chain) {
+    disk = versions_.disk();
+    changed = versions_.changed_lsn();
+    for_each_match(versions_.refs().chains(), [&](const std::string& name, const auto& chain) {
       if (const auto* version = VersionTable<RefState>::NewestAt(chain, at)) newer.push_back({name, version->state.value});
     });
   }
@@ -193,8 +171,8 @@ absl::StatusOr<RefSelection> RepositoryState::SelectRefs(const std::vector<std::
 absl::Status RepositoryState::CheckRefsAreReadable(wal::Lsn at) {
   REPOTXN_RETURN_IF_ERROR(EnsureImage());
   const storage::MutexLock lock(&mutex_);
-  for (const auto& [name, fault] : disk_->faults()) {
-    if (absl::IsDataLoss(fault) && refs_.FindAt(name, at) == nullptr) return fault;
+  for (const auto& [name, fault] : versions_.disk()->faults()) {
+    if (absl::IsDataLoss(fault) && versions_.refs().FindAt(name, at) == nullptr) return fault;
   }
   return absl::OkStatus();
 }
@@ -206,7 +184,7 @@ absl::StatusOr<std::optional<std::string>> RepositoryState::NextRefBelow(absl::s
   const std::string prefix = absl::StrCat(name, "/");
   const storage::MutexLock lock(&mutex_);
   std::optional<std::string> best;
-  const auto& chains = refs_.chains();
+  const auto& chains = versions_.refs().chains();
   for (auto it = chains.lower_bound(std::max<absl::string_view>(prefix, after));
        it != chains.end() && absl::StartsWith(it->first, prefix); ++it) {
     if (absl::string_view(it->first) <= after) continue;
@@ -217,8 +195,8 @@ absl::StatusOr<std::optional<std::string>> RepositoryState::NextRefBelow(absl::s
     }
   }
   // By pointer: the analysis does not see that the mutex is held while the visitor runs.
-  const VersionTable<RefState>* const newer = &refs_;
-  disk_->Walk(prefix, after, [&](absl::string_view found, const refs::RefValue&) {
+  const VersionTable<RefState>* const newer = &versions_.refs();
+  versions_.disk()->Walk(prefix, after, [&](absl::string_view found, const refs::RefValue&) {
     if (found <= after) return true;
     if (best && absl::string_view(*best) <= found) return false;
     if (newer->FindAt(found, at) != nullptr) return true;  // decided by its version, above
@@ -253,27 +231,17 @@ absl::StatusOr<const refs::RefBackend*> RepositoryState::BackendOnDisk() {
 }
 
 absl::StatusOr<RefFormat> RepositoryState::RefFormatAt(wal::Lsn at) {
-  const auto find = [&]() -> std::optional<RefFormat> {
-    const storage::MutexLock lock(&mutex_);
-    if (const auto* version = formats_.FindAt(kFormatName, at)) return version->state.format;
-    return disk_ == nullptr ? std::nullopt : std::optional(disk_->backend().format());
-  };
-  if (const auto format = find()) return *format;
+  if (const auto format = Lock(&versions_)->RefFormatAt(at)) return *format;
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
   const storage::MutexLock latch(&latch_);
-  if (const auto format = find()) return *format;
+  if (const auto format = Lock(&versions_)->RefFormatAt(at)) return *format;
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, BackendOnDisk());
   return backend->format();
 }
 
 absl::StatusOr<bool> RepositoryState::HoldsRefStorage(absl::string_view path, wal::Lsn at) {
   if (refs::RefBackend::OwnerOf(path) == nullptr) return false;
-  {
-    const storage::MutexLock lock(&mutex_);
-    // After a crash, the conversion may have begun in an earlier process.
-    const auto* const format = formats_.FindAt(kFormatName, at);
-    if (is_converting_ || (format != nullptr && format->lsn > converted_lsn_)) return true;
-  }
+  if (Lock(&versions_)->IsConvertingAt(at)) return true;
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, BackendOnDisk());
   return backend->Owns(path);
 }
@@ -286,7 +254,7 @@ absl::StatusOr<FileState> RepositoryState::ReadFileUnlessRefStorage(absl::string
 absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal::Lsn at) {
   const auto find = [&]() -> std::optional<FileState> {
     const storage::MutexLock lock(&mutex_);
-    const auto* version = files_.FindAt(path, at);
+    const auto* version = versions_.files().FindAt(path, at);
     return version == nullptr ? std::nullopt : std::optional<FileState>(version->state);
   };
   if (auto state = find()) return *std::move(state);
@@ -343,7 +311,7 @@ absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::st
   std::set<std::string> present, absent;
   {
     const storage::MutexLock lock(&mutex_);
-    const auto& chains = files_.chains();
+    const auto& chains = versions_.files().chains();
     for (auto it = chains.lower_bound(prefix);
          it != chains.end() && absl::StartsWith(it->first, prefix); ++it) {
       const auto* version = VersionTable<FileState>::NewestAt(it->second, at);
@@ -371,7 +339,7 @@ absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> RepositoryState::Objects(
   uint64_t dropped = 0;
   {
     const storage::MutexLock lock(&mutex_);
-    if (owes_directory_work_) return fault_;  // A committed pack or link may be missing.
+    if (set_aside_.owes_directory_work()) return set_aside_.fault();  // A committed pack or link may be missing.
     if (objects_ != nullptr) return objects_;
     dropped = lookups_dropped_;
   }
@@ -406,7 +374,7 @@ bool RepositoryState::MayHaveCruftPack() {
   uint64_t changes = 0;
   {
     const storage::MutexLock lock(&mutex_);
-    if (owes_directory_work_) return true;
+    if (set_aside_.owes_directory_work()) return true;
     changes = cruft_changes_;
   }
   const auto entries = fs_->List(directory_ / "objects/pack");
@@ -434,8 +402,8 @@ absl::Status RepositoryState::CheckCreated() const {
   absl::Status fault;
   {
     const storage::MutexLock lock(&mutex_);
-    if (!owes_directory_work_) return absl::OkStatus();
-    fault = fault_;
+    if (!set_aside_.owes_directory_work()) return absl::OkStatus();
+    fault = set_aside_.fault();
   }
   return refs::HasHead(*fs_, directory_, format_) ? absl::OkStatus() : fault;
 }
@@ -446,38 +414,21 @@ absl::Status RepositoryState::CheckNotPurged() const {
 }
 
 void RepositoryState::NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) {
-  packs_added_.fetch_add(1, std::memory_order_relaxed);
+  CountAddedPack();
   std::shared_ptr<objects::ObjectLookup> objects;
   {
     const storage::MutexLock lock(&mutex_);
-    const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
-    if (young != young_packs_.end() && before != PackBefore::kCondemned) {
-      // Two entries that add the same pack may do their directory work in either order.
-      young->second.lsn = std::min(young->second.lsn, lsn);
-    } else if (before != PackBefore::kLive) {
-      young_packs_.insert_or_assign(std::string(name.data(), name.size()),
-                                    YoungPack{lsn, before == PackBefore::kCondemned});
-    }
+    versions_.AddPack(name, lsn, before);
     objects = objects_;
   }
   if (objects != nullptr) objects->NotePackAdded(name);
-}
-
-absl::StatusOr<bool> RepositoryState::HadPackAt(absl::string_view name, wal::Lsn at) const {
-  const storage::MutexLock lock(&mutex_);
-  const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
-  if (young == young_packs_.end() || young->second.lsn <= at) return true;
-  if (young->second.was_condemned) {
-    return absl::AbortedError("a pack was removed and added again concurrently");
-  }
-  return false;
 }
 
 void RepositoryState::NotePackRemoved(absl::string_view name) {
   std::shared_ptr<objects::ObjectLookup> objects;
   {
     const storage::MutexLock lock(&mutex_);
-    young_packs_.erase(std::string(name));
+    versions_.RemovePack(name);
     if (cruft_.load() == Cruft::kSome) SetCruft(Cruft::kUnknown);
     objects = objects_;
   }
@@ -486,108 +437,49 @@ void RepositoryState::NotePackRemoved(absl::string_view name) {
 
 int64_t RepositoryState::Publish(const RepositoryEffects& effects, wal::Lsn lsn) {
   const storage::MutexLock lock(&mutex_);
-  const int64_t before = refs_.bytes() + files_.bytes();
-  for (const auto& [name, state] : effects.refs) {
-    refs_.Publish(name, lsn, state, refs::InheritPackedLine);
-    if (!state.is_packed) ++loose_refs_bound_;
-  }
-  dirty_refs_.store(std::ssize(refs_.dirty()), std::memory_order_relaxed);
-  for (const auto& [path, state] : effects.files) {
+  const int64_t bytes = versions_.Publish(effects, lsn, [&](const std::string& path) {
     if (path == kReadOnlyMarker) switched_at_.store(lsn.value());
-    const auto* const newest = files_.FindAt(path, lsn);
-    files_.Publish(path, lsn, newest == nullptr ? state : state.After(newest->state));
-  }
-  if (effects.ref_format) formats_.Publish(kFormatName, lsn, {*effects.ref_format});
-  changed_lsn_ = lsn;
-  return refs_.bytes() + files_.bytes() - before;
+  });
+  SetDirtyRefs(std::ssize(versions_.refs().dirty()));
+  return bytes;
 }
 
 absl::StatusOr<RepositoryState::Batch> RepositoryState::CollectBatch(wal::Lsn target) {
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   {
     const storage::MutexLock lock(&mutex_);
-    if (owes_directory_work_) return fault_;
+    if (set_aside_.owes_directory_work()) return set_aside_.fault();
   }
   REPOTXN_RETURN_IF_ERROR(LoadImage());
-  const storage::MutexLock lock(&mutex_);
-  Batch batch;
-  // A snapshot may have been ahead of a round that began before it, and may have failed half way: the disk never goes back.
-  batch.target = std::max({target, materialized_lsn_, unfinished_target_});
-  static_cast<Changes&>(batch) = ChangesAt(batch.target);
-  batch.disk = disk_;
-  batch.is_rewrite = unfinished_target_ != wal::Lsn::Zero();
-  unfinished_target_ = batch.target;
-  return batch;
+  return Lock(&versions_)->BeginBatch(target);
 }
 
 absl::Status RepositoryState::CaptureFileBases(const Batch& batch, wal::Lsn oldest) {
   for (const auto& [path, version] : batch.files) {
-    {
-      const storage::MutexLock lock(&mutex_);
-      if (!files_.NeedsBase(path, oldest)) continue;
-    }
+    if (!Lock(&versions_)->files().NeedsBase(path, oldest)) continue;
     absl::StatusOr<FileState> base = ReadFileUnlessRefStorage(path, oldest);
     // No file of ours, and about to be moved away: there was nothing.
     if (absl::IsInvalidArgument(base.status())) base = FileState{};
     REPOTXN_RETURN_IF_ERROR(base.status());
-    const storage::MutexLock lock(&mutex_);
-    files_.CaptureBase(path, wal::Lsn::Zero(), *std::move(base));
+    Lock(&versions_)->CaptureFileBase(path, *std::move(base));
   }
-  if (batch.ref_format) {
-    const storage::MutexLock lock(&mutex_);
-    is_converting_ = true;
-  }
+  if (batch.ref_format) Lock(&versions_)->BeginConversion();
   return absl::OkStatus();
 }
 
 void RepositoryState::FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk,
                                   wal::Lsn oldest) {
   const storage::MutexLock lock(&mutex_);
-  for (const auto& [name, version] : batch.refs) {
-    if (version.lsn > oldest && refs_.NeedsBase(name, oldest)) {
-      refs_.CaptureBase(name, wal::Lsn::Zero(), RefState{disk_->Find(name)});
-    }
-  }
-  if (batch.ref_format) {
-    if (formats_.NeedsBase(kFormatName, oldest)) formats_.CaptureBase(kFormatName, wal::Lsn::Zero(), {disk_->backend().format()});
-    formats_.Materialized(kFormatName, batch.target, oldest);
-    converted_lsn_ = batch.ref_format->lsn;
-    is_converting_ = false;
-    loose_refs_bound_ = kLooseRefsUnknown;
-  }
-  disk_ = std::move(disk);
-  for (const auto& [name, version] : batch.refs) refs_.Materialized(name, batch.target, oldest);
-  for (const auto& [path, version] : batch.files) files_.Materialized(path, batch.target, oldest);
-  dirty_refs_.store(std::ssize(refs_.dirty()), std::memory_order_relaxed);
-  materialized_lsn_ = batch.target;
-  unfinished_target_ = wal::Lsn::Zero();
-  SetFault(absl::OkStatus());
-  patience_ = absl::ZeroDuration();
+  versions_.FinishBatch(batch, std::move(disk), oldest);
+  SetDirtyRefs(std::ssize(versions_.refs().dirty()));
+  set_aside_.NoteBatchWritten();
 }
 
 absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::NewestLooseRefs() {
   REPOTXN_RETURN_IF_ERROR(EnsureImage());
-  std::map<std::string, refs::RefValue> loose;
-  {
-    const storage::MutexLock lock(&mutex_);
-    if (formats_.has_dirty() || !disk_->backend().traits().needs_packing) {
-      loose_refs_bound_ = 0;
-      return std::vector<refs::NamedRef>();
-    }
-    loose = disk_->singles();
-    for (const auto& dirty : refs_.dirty()) {
-      const std::string& name = dirty->first;
-      const RefState& newest = dirty->second.back().state;
-      if (newest.is_packed || newest.value.is_absent()) {
-        loose.erase(name);
-      } else {
-        loose.insert_or_assign(name, newest.value);
-      }
-    }
-    loose_refs_bound_ = std::ssize(loose);
-  }
+  const std::map<std::string, refs::RefValue> loose = Lock(&versions_)->NewestLooseRefs();
   std::vector<refs::NamedRef> refs;
-  for (auto& [name, value] : loose) {
+  for (const auto& [name, value] : loose) {
     if (!value.is_object() || name == refs::kHeadText) continue;
     auto parsed = refs::RefName::Parse(name);
     if (REPOTXN_NEVER(!parsed.ok())) continue;
@@ -596,113 +488,20 @@ absl::StatusOr<std::vector<refs::NamedRef>> RepositoryState::NewestLooseRefs() {
   return refs;
 }
 
-int64_t RepositoryState::loose_refs_bound() const {
-  const storage::MutexLock lock(&mutex_);
-  return loose_refs_bound_;
-}
-
 bool RepositoryState::ShouldPostponeBatch(absl::Duration now) const {
   const storage::MutexLock lock(&mutex_);
-  return now < next_batch_ && fault_.ok() && unfinished_target_ == wal::Lsn::Zero() && !files_.has_dirty() &&
-         !formats_.has_dirty() && refs_.has_dirty() && refs_.dirty().size() * kBulkRefsPerChangedRef < disk_->bulk_size();
+  return pacing_.IsDelayed(now) && set_aside_.fault().ok() && !versions_.has_unfinished_batch() &&
+         versions_.has_only_dirty_refs() && BatchPacing::AreFew(versions_.refs().dirty().size(), versions_.disk()->bulk_size());
 }
 
 void RepositoryState::NoteBulkWritten(size_t bytes, absl::Duration now) {
-  if (bytes < kLargeBulkBytes) return;
-  const storage::MutexLock lock(&mutex_);
-  next_batch_ = now + absl::Seconds(static_cast<double>(bytes) / kBulkBytesPerSecond);
-}
-
-std::shared_ptr<const refs::RefImage> RepositoryState::disk_refs() const {
-  const storage::MutexLock lock(&mutex_);
-  return disk_;
-}
-
-void RepositoryState::Trim(wal::Lsn oldest) {
-  const storage::MutexLock lock(&mutex_);
-  refs_.TrimClean(oldest);
-  files_.TrimClean(oldest);
-  formats_.TrimClean(oldest);
-  std::erase_if(young_packs_, [oldest](const auto& pack) { return pack.second.lsn <= oldest; });
-}
-
-RepositoryState::Changes RepositoryState::DirtyAt(wal::Lsn target) const {
-  const storage::MutexLock lock(&mutex_);
-  return ChangesAt(target);
-}
-
-RepositoryState::Changes RepositoryState::ChangesAt(wal::Lsn target) const {
-  Changes changes{refs_.DirtyAt(target), files_.DirtyAt(target)};
-  // A conversion is not repeated because a later one is due: it would remove files that are ordinary ones by then.
-  const auto* const format = formats_.has_dirty() ? formats_.FindAt(kFormatName, target) : nullptr;
-  if (format != nullptr && format->lsn > converted_lsn_) changes.ref_format = *format;
-  return changes;
-}
-
-absl::Status RepositoryState::fault() const {
-  const storage::MutexLock lock(&mutex_);
-  return fault_;
-}
-
-bool RepositoryState::SetAside(const absl::Status& fault, absl::Duration now) {
-  const storage::MutexLock lock(&mutex_);
-  const bool is_new = fault_.ok();
-  SetFault(fault);
-  patience_ = std::clamp(2 * patience_, kFirstPatience, kLastPatience);
-  next_try_ = now + patience_;
-  return is_new;
+  if (BatchPacing::IsLarge(bytes)) Lock(&pacing_)->NoteLargeWrite(bytes, now);
 }
 
 void RepositoryState::SetOwesDirectoryWork(bool owes) {
   const storage::MutexLock lock(&mutex_);
-  owes_directory_work_ = owes;
+  set_aside_.SetOwesDirectoryWork(owes, versions_.has_dirty());
   SetCruft(Cruft::kUnknown);
-  if (owes) return;
-  // What it could not show before comes with its next batch; without one there is nothing amiss any more.
-  if (!refs_.has_dirty() && !files_.has_dirty() && !formats_.has_dirty()) SetFault(absl::OkStatus());
-  next_try_ = absl::ZeroDuration();
-}
-
-bool RepositoryState::IsWorthATry(absl::Duration now) const {
-  const storage::MutexLock lock(&mutex_);
-  return fault_.ok() || now >= next_try_;
-}
-
-bool RepositoryState::has_dirty() const {
-  const storage::MutexLock lock(&mutex_);
-  return refs_.has_dirty() || files_.has_dirty() || formats_.has_dirty();
-}
-
-bool RepositoryState::keeps_versions() const {
-  const storage::MutexLock lock(&mutex_);
-  return !refs_.empty() || !files_.empty() || !formats_.empty() || !young_packs_.empty();
-}
-
-wal::Lsn RepositoryState::next_trim() const {
-  const storage::MutexLock lock(&mutex_);
-  wal::Lsn next = std::min({refs_.next_trim(), files_.next_trim(), formats_.next_trim()});
-  for (const auto& [name, pack] : young_packs_) next = std::min(next, pack.lsn);
-  return next;
-}
-
-int64_t RepositoryState::dirty_bytes() const {
-  const storage::MutexLock lock(&mutex_);
-  return refs_.dirty_bytes() + files_.dirty_bytes();
-}
-
-int64_t RepositoryState::overlay_bytes() const {
-  const storage::MutexLock lock(&mutex_);
-  return refs_.bytes() + files_.bytes();
-}
-
-wal::Lsn RepositoryState::changed_lsn() const {
-  const storage::MutexLock lock(&mutex_);
-  return changed_lsn_;
-}
-
-wal::Lsn RepositoryState::materialized_lsn() const {
-  const storage::MutexLock lock(&mutex_);
-  return materialized_lsn_;
 }
 
 }  // namespace repotxn::txn

@@ -5,6 +5,9 @@
 // mutex, so a read cannot fall between a version that left and an image that has not come. Files are read overlay, disk,
 // overlay again [hard case A13].
 //
+// The versions, the set-aside state and the pacing are objects of their own. They share one mutex, because a batch changes
+// them together, so callers reach them through this class, which also does their I/O. The pack counts need no lock.
+//
 // Thread-safe. Two locks: the *latch*, held by the materializer for a batch, by whoever lists a directory, links a
 // snapshot, or loads the image; and a mutex held for an instant. The disk equals exactly one LSN
 // (materialized_lsn()) whenever the latch is free.
@@ -32,18 +35,15 @@
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
 #include "txn/format/entry_effects.h"
+#include "txn/state/batch_pacing.h"
 #include "txn/state/condemned_files.h"
-#include "txn/state/version_table.h"
+#include "txn/state/pack_counts.h"
+#include "txn/state/repository_versions.h"
+#include "txn/state/set_aside_state.h"
 #include "txn/transaction.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
-
-// A repository's ref format, as a version.
-struct RefFormatState {
-  RefFormat format = RefFormat::kFiles;
-};
-inline int64_t StateBytes(const RefFormatState&) { return 0; }
 
 // What has to be known of a repository that is not open: the rest is on disk.
 struct ClosedRepository {
@@ -54,13 +54,29 @@ struct ClosedRepository {
   wal::Lsn objects_removed{}, changed{}, materialized{};
 };
 
-class RepositoryState {
+class RepositoryState : public PackCounts {
+  // Gives access to one part under the mutex, which is held until the end of the full expression. It is private because
+  // two of them in one expression would deadlock.
+  template <typename Part>
+  struct Locked {
+    Part* operator->() const { return part; }
+    storage::MutexLock lock;
+    Part* part;
+  };
+  template <typename Part>
+  Locked<Part> Lock(Part* part) const ABSL_LOCKS_EXCLUDED(mutex_) ABSL_NO_THREAD_SAFETY_ANALYSIS {
+    return {storage::MutexLock(&mutex_), part};
+  }
+
  public:
+  using Changes = RepositoryVersions::Changes;
+  using Batch = RepositoryVersions::Batch;
+  using PackBefore = RepositoryVersions::PackBefore;
+
   // `fs` and `condemned` must outlive it. It adds one to `*set_aside_count` while it is set aside.
   RepositoryState(storage::FileSystem* fs, const CondemnedFiles* condemned,
                   std::shared_ptr<objects::OpenPacks> open_packs, const RepositoryId& id,
                   const ClosedRepository& closed, std::shared_ptr<std::atomic<int64_t>> set_aside_count = nullptr);
-  ~RepositoryState();
   // Nothing while it holds more: versions, young packs, a fault, objects that somebody reads.
   std::optional<ClosedRepository> AsClosed() const ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -99,18 +115,13 @@ class RepositoryState {
   // The directory is about to be removed. From here on, reads that need it are kAborted and nothing is materialized.
   void NotePurged() { is_purged_.store(true); }
   absl::Status CheckNotPurged() const;
-  // A pack was linked into the live object directory. packs_added() counts them, until a merge has looked at all.
-  int packs_added() const { return packs_added_.load(std::memory_order_relaxed); }
-  void NotePacksMerged() { packs_added_.store(0, std::memory_order_relaxed); }
-  // Those that were there before the store was opened are not among packs_added(): whether somebody has counted all since.
-  bool were_packs_counted() const { return were_packs_counted_.load(std::memory_order_relaxed); }
-  void NotePacksCounted() { were_packs_counted_.store(true, std::memory_order_relaxed); }
-  // `lsn`: of the entry, which may not be published yet. `before`: what stood there under the same name.
-  enum class PackBefore : uint8_t { kNone, kLive, kCondemned };
+  // A pack was linked into the live object directory. `lsn`: of the entry, which may not be published yet.
   void NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether a pack that lies in the directory was there at `at`, a snapshot in use [hard case A7]. kAborted: it may have been,
   // and was removed and added again since.
-  absl::StatusOr<bool> HadPackAt(absl::string_view name, wal::Lsn at) const ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<bool> HadPackAt(absl::string_view name, wal::Lsn at) const ABSL_LOCKS_EXCLUDED(mutex_) {
+    return Lock(&versions_)->HadPackAt(name, at);
+  }
   // A pack was unlinked there.
   void NotePackRemoved(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -131,24 +142,10 @@ class RepositoryState {
   // Adds the versions of an entry. In LSN order, by the publisher. Returns the bytes that they take.
   int64_t Publish(const RepositoryEffects& effects, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // What is not on disk as of one LSN, each name with its version there.
-  struct Changes {
-    std::vector<std::pair<std::string, VersionTable<RefState>::Version>> refs;
-    std::vector<std::pair<std::string, VersionTable<FileState>::Version>> files;
-    // Set if the refs have to be rewritten in this format.
-    std::optional<VersionTable<RefFormatState>::Version> ref_format = std::nullopt;
-
-    bool empty() const { return refs.empty() && files.empty() && !ref_format; }
-  };
-  Changes DirtyAt(wal::Lsn target) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // What is not on disk as of `target`.
+  Changes DirtyAt(wal::Lsn target) const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->DirtyAt(target); }
 
   // For the materializer, which holds the latch.
-  struct Batch : Changes {
-    wal::Lsn target;
-    std::shared_ptr<const refs::RefImage> disk;
-    // The batch before failed half way: the disk may differ from `disk`, so nothing is taken to be there already.
-    bool is_rewrite = false;
-  };
   storage::Mutex* latch() ABSL_LOCK_RETURNED(latch_) { return &latch_; }
   // Reads the refs from disk, whether or not they were read before: they have been repaired.
   absl::Status ReloadImage() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -162,13 +159,15 @@ class RepositoryState {
 
   // Why the directory could not be written the last time somebody tried: the repository is *set aside*, and takes no
   // commits until a batch succeeds. OK otherwise.
-  absl::Status fault() const ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status fault() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&set_aside_)->fault(); }
   // Returns whether it was not set aside before. For whoever holds the latch, so that a fault never comes after the batch
   // that has mended it. `now` is monotonic: IsWorthATry() says when to try again, later and later up to a minute.
-  bool SetAside(const absl::Status& fault, absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
+  bool SetAside(const absl::Status& fault, absl::Duration now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) {
+    return Lock(&set_aside_)->NoteFailure(fault, now);
+  }
   // Nothing is materialized while it does (txn/apply/deferred_work.h).
   void SetOwesDirectoryWork(bool owes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
-  bool IsWorthATry(absl::Duration now) const ABSL_LOCKS_EXCLUDED(mutex_);
+  bool IsWorthATry(absl::Duration now) const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&set_aside_)->IsWorthATry(now); }
 
   // Whether a background round should leave the changes in memory for now. A batch may rewrite the bulk of the refs, so a
   // large one is rewritten only after a delay in proportion to its size, or once many of its refs have changed.
@@ -176,33 +175,27 @@ class RepositoryState {
   // A background round has written `bytes` of the bulk.
   void NoteBulkWritten(size_t bytes, absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
   // The refs on disk; null until they are read.
-  std::shared_ptr<const refs::RefImage> disk_refs() const ABSL_LOCKS_EXCLUDED(mutex_);
+  std::shared_ptr<const refs::RefImage> disk_refs() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->disk(); }
 
-  // Whether refs are being packed here, and more than `loose_max` changed refs await the next batch. That batch then
-  // rewrites packed-refs anyway, so further refs can go straight there.
-  bool IsCrowded(int loose_max) const {
-    return were_refs_packed_.load(std::memory_order_relaxed) && dirty_refs_.load(std::memory_order_relaxed) > loose_max;
-  }
-  void NoteRefsPacked() { were_refs_packed_.store(true, std::memory_order_relaxed); }
   // An upper bound on the size of NewestLooseRefs().
-  int64_t loose_refs_bound() const ABSL_LOCKS_EXCLUDED(mutex_);
+  int64_t loose_refs_bound() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->loose_refs_bound(); }
   // Loose object refs of the newest state (HEAD and symbolic refs do not count), and their values. None if the
   // backend needs no packing or is about to change.
   absl::StatusOr<std::vector<refs::NamedRef>> NewestLooseRefs() ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Drops versions that were kept for snapshots below `oldest`.
-  void Trim(wal::Lsn oldest) ABSL_LOCKS_EXCLUDED(mutex_);
-  bool has_dirty() const ABSL_LOCKS_EXCLUDED(mutex_);
+  void Trim(wal::Lsn oldest) ABSL_LOCKS_EXCLUDED(mutex_) { Lock(&versions_)->Trim(oldest); }
+  bool has_dirty() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->has_dirty(); }
   // Whether a later Trim() may find something.
-  bool keeps_versions() const ABSL_LOCKS_EXCLUDED(mutex_);
+  bool keeps_versions() const ABSL_LOCKS_EXCLUDED(mutex_) { return !Lock(&versions_)->empty(); }
   // Unless something is dirty, Trim() has nothing to do for an `oldest` below this.
-  wal::Lsn next_trim() const ABSL_LOCKS_EXCLUDED(mutex_);
-  int64_t overlay_bytes() const ABSL_LOCKS_EXCLUDED(mutex_);
+  wal::Lsn next_trim() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->next_trim(); }
+  int64_t overlay_bytes() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->bytes(); }
   // Of them, what is not on disk yet.
-  int64_t dirty_bytes() const ABSL_LOCKS_EXCLUDED(mutex_);
+  int64_t dirty_bytes() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->dirty_bytes(); }
   // Newest entry that changed refs or files here, and newest that the disk shows.
-  wal::Lsn changed_lsn() const ABSL_LOCKS_EXCLUDED(mutex_);
-  wal::Lsn materialized_lsn() const ABSL_LOCKS_EXCLUDED(mutex_);
+  wal::Lsn changed_lsn() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->changed_lsn(); }
+  wal::Lsn materialized_lsn() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->materialized_lsn(); }
 
  private:
   enum class Cruft : uint8_t { kUnknown, kNone, kSome };
@@ -222,8 +215,6 @@ class RepositoryState {
   absl::StatusOr<bool> HoldsRefStorage(absl::string_view path, wal::Lsn at) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_)
       ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<FileState> ReadFileUnlessRefStorage(absl::string_view path, wal::Lsn at) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
-  Changes ChangesAt(wal::Lsn target) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void SetFault(absl::Status fault) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // Constant after construction.
   storage::FileSystem* const fs_;
@@ -233,51 +224,25 @@ class RepositoryState {
   const wal::PartitionId partition_;
   const ObjectFormat format_;
   const storage::StorePath directory_;
-  const std::shared_ptr<std::atomic<int64_t>> set_aside_count_;
 
-  std::atomic<int> packs_added_{0};
-  std::atomic<bool> were_packs_counted_{false};
   std::atomic<bool> is_purged_{false};
   std::atomic<uint64_t> objects_removed_{0};
   std::atomic<uint64_t> live_at_{0};
   std::atomic<uint64_t> without_alternates_at_{0};
   std::atomic<uint64_t> switched_at_{0};      // newest published entry that set the read-only switch
   std::atomic<uint64_t> writable_before_{0};  // one more than a snapshot at which the switch was off
-  std::atomic<bool> were_refs_packed_{false};
-  std::atomic<int64_t> dirty_refs_{0};  // written under mutex_
 
   storage::Mutex latch_{storage::MutexRank::kMaterializer};
 
   mutable storage::Mutex mutex_{storage::MutexRank::kOverlay};
-  std::shared_ptr<const refs::RefImage> disk_ ABSL_GUARDED_BY(mutex_);
-  VersionTable<RefState> refs_ ABSL_GUARDED_BY(mutex_);
-  VersionTable<FileState> files_ ABSL_GUARDED_BY(mutex_);
-  // Has at most one name. A new format always comes with a version of `config` or with an adoption.
-  VersionTable<RefFormatState> formats_ ABSL_GUARDED_BY(mutex_);
-  wal::Lsn converted_lsn_ ABSL_GUARDED_BY(mutex_);  // of the newest version of formats_ that is on disk
-  bool is_converting_ ABSL_GUARDED_BY(mutex_) = false;  // a conversion has begun and its batch has not finished
-  wal::Lsn changed_lsn_ ABSL_GUARDED_BY(mutex_);
-  wal::Lsn materialized_lsn_ ABSL_GUARDED_BY(mutex_);
-  // Target of a batch that was begun and not finished, else zero. The disk may show anything up to it, so that only a batch
-  // that reaches it puts the disk right.
-  wal::Lsn unfinished_target_ ABSL_GUARDED_BY(mutex_);
-  absl::Status fault_ ABSL_GUARDED_BY(mutex_);
-  bool owes_directory_work_ ABSL_GUARDED_BY(mutex_) = false;
-  absl::Duration next_try_ ABSL_GUARDED_BY(mutex_), patience_ ABSL_GUARDED_BY(mutex_);
+  RepositoryVersions versions_ ABSL_GUARDED_BY(mutex_);
+  SetAsideState set_aside_ ABSL_GUARDED_BY(mutex_);
+  BatchPacing pacing_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<objects::ObjectLookup> objects_ ABSL_GUARDED_BY(mutex_);
   uint64_t lookups_dropped_ ABSL_GUARDED_BY(mutex_) = 0;
-  static constexpr int64_t kLooseRefsUnknown = INT32_MAX;
-  int64_t loose_refs_bound_ ABSL_GUARDED_BY(mutex_) = kLooseRefsUnknown;
-  absl::Duration next_batch_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();
   std::atomic<Cruft> cruft_{Cruft::kUnknown};  // written under mutex_
   // Counts the events after which a listing that began earlier may be out of date.
   uint64_t cruft_changes_ ABSL_GUARDED_BY(mutex_) = 0;
-  // Packs added after the oldest snapshot in use.
-  struct YoungPack {
-    wal::Lsn lsn;
-    bool was_condemned = false;
-  };
-  std::map<std::string, YoungPack, std::less<>> young_packs_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn

@@ -1,0 +1,46 @@
+// The counters of one repository that tell when to merge its packs and when to pack its refs.
+//
+// Thread-safe, without a lock. The counters are independent of each other and order nothing.
+#ifndef REPOTXN_TXN_STATE_PACK_COUNTS_H_
+#define REPOTXN_TXN_STATE_PACK_COUNTS_H_
+
+#include <atomic>
+#include <cstdint>
+
+namespace repotxn::txn {
+
+class PackCounts {
+ public:
+  // Packs that were linked into the live object directory since a merge last looked at all packs.
+  int packs_added() const { return packs_added_.load(std::memory_order_relaxed); }
+  void NotePacksMerged() { packs_added_.store(0, std::memory_order_relaxed); }
+  // Packs that were there before the store was opened are not among packs_added(). This says
+  // whether somebody has counted all packs since.
+  bool were_packs_counted() const { return were_packs_counted_.load(std::memory_order_relaxed); }
+  void NotePacksCounted() { were_packs_counted_.store(true, std::memory_order_relaxed); }
+
+  // Whether refs are being packed here, and more than `loose_max` changed refs await the next
+  // batch. That batch then rewrites packed-refs anyway, so further refs can go straight there.
+  bool IsCrowded(int loose_max) const {
+    return were_refs_packed_.load(std::memory_order_relaxed) &&
+           dirty_refs_.load(std::memory_order_relaxed) > loose_max;
+  }
+  void NoteRefsPacked() { were_refs_packed_.store(true, std::memory_order_relaxed); }
+
+ protected:
+  PackCounts(int added, bool were_counted)
+      : packs_added_(added), were_packs_counted_(were_counted) {}
+  ~PackCounts() = default;
+  void CountAddedPack() { packs_added_.fetch_add(1, std::memory_order_relaxed); }
+  void SetDirtyRefs(int64_t count) { dirty_refs_.store(count, std::memory_order_relaxed); }
+
+ private:
+  std::atomic<int> packs_added_;
+  std::atomic<bool> were_packs_counted_;
+  std::atomic<bool> were_refs_packed_{false};
+  std::atomic<int64_t> dirty_refs_{0};
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STATE_PACK_COUNTS_H_

@@ -1,0 +1,116 @@
+#include "txn/state/repository_versions.h"
+
+#include <algorithm>
+
+#include "refs/ref_backend.h"
+
+namespace repotxn::txn {
+
+void RepositoryVersions::SetDisk(std::shared_ptr<const refs::RefImage> disk) {
+  disk_ = std::move(disk);
+  loose_refs_bound_ = kLooseRefsUnknown;
+}
+
+std::optional<RefFormat> RepositoryVersions::RefFormatAt(wal::Lsn at) const {
+  if (const auto* version = formats_.FindAt(kFormatName, at)) return version->state.format;
+  return disk_ == nullptr ? std::nullopt : std::optional(disk_->backend().format());
+}
+
+bool RepositoryVersions::IsConvertingAt(wal::Lsn at) const {
+  // After a crash, the conversion may have begun in an earlier process.
+  const auto* const format = formats_.FindAt(kFormatName, at);
+  return is_converting_ || (format != nullptr && format->lsn > converted_lsn_);
+}
+
+std::map<std::string, refs::RefValue> RepositoryVersions::NewestLooseRefs() {
+  std::map<std::string, refs::RefValue> loose;
+  if (!formats_.has_dirty() && disk_->backend().traits().needs_packing) {
+    loose = disk_->singles();
+    for (const auto& dirty : refs_.dirty()) {
+      const RefState& newest = dirty->second.back().state;
+      if (newest.is_packed || newest.value.is_absent()) {
+        loose.erase(dirty->first);
+      } else {
+        loose.insert_or_assign(dirty->first, newest.value);
+      }
+    }
+  }
+  loose_refs_bound_ = std::ssize(loose);
+  return loose;
+}
+
+void RepositoryVersions::AddPack(absl::string_view name, wal::Lsn lsn, PackBefore before) {
+  const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
+  if (young != young_packs_.end() && before != PackBefore::kCondemned) {
+    // Two entries that add the same pack may do their directory work in either order.
+    young->second.lsn = std::min(young->second.lsn, lsn);
+  } else if (before != PackBefore::kLive) {
+    young_packs_.insert_or_assign(std::string(name.data(), name.size()),
+                                  YoungPack{lsn, before == PackBefore::kCondemned});
+  }
+}
+
+absl::StatusOr<bool> RepositoryVersions::HadPackAt(absl::string_view name, wal::Lsn at) const {
+  const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
+  if (young == young_packs_.end() || young->second.lsn <= at) return true;
+  if (young->second.was_condemned) {
+    return absl::AbortedError("a pack was removed and added again concurrently");
+  }
+  return false;
+}
+
+RepositoryVersions::Changes RepositoryVersions::DirtyAt(wal::Lsn target) const {
+  Changes changes{refs_.DirtyAt(target), files_.DirtyAt(target)};
+  // A conversion is not repeated because a later one is due: it would remove files that are
+  // ordinary ones by then.
+  const auto* const format = formats_.has_dirty() ? formats_.FindAt(kFormatName, target) : nullptr;
+  if (format != nullptr && format->lsn > converted_lsn_) changes.ref_format = *format;
+  return changes;
+}
+
+RepositoryVersions::Batch RepositoryVersions::BeginBatch(wal::Lsn target) {
+  // A snapshot may have been ahead of a round that began before it, and may have failed half way.
+  // The disk never goes back.
+  target = std::max({target, materialized_lsn_, unfinished_target_});
+  Batch batch{DirtyAt(target), target, disk_, has_unfinished_batch()};
+  unfinished_target_ = target;
+  return batch;
+}
+
+void RepositoryVersions::FinishBatch(const Batch& batch, std::shared_ptr<const refs::RefImage> disk,
+                                     wal::Lsn oldest) {
+  for (const auto& [name, version] : batch.refs) {
+    if (version.lsn > oldest && refs_.NeedsBase(name, oldest)) {
+      refs_.CaptureBase(name, wal::Lsn::Zero(), RefState{disk_->Find(name)});
+    }
+  }
+  if (batch.ref_format) {
+    if (formats_.NeedsBase(kFormatName, oldest)) {
+      formats_.CaptureBase(kFormatName, wal::Lsn::Zero(), {disk_->backend().format()});
+    }
+    formats_.Materialized(kFormatName, batch.target, oldest);
+    converted_lsn_ = batch.ref_format->lsn;
+    is_converting_ = false;
+    loose_refs_bound_ = kLooseRefsUnknown;
+  }
+  disk_ = std::move(disk);
+  for (const auto& [name, version] : batch.refs) refs_.Materialized(name, batch.target, oldest);
+  for (const auto& [path, version] : batch.files) files_.Materialized(path, batch.target, oldest);
+  materialized_lsn_ = batch.target;
+  unfinished_target_ = wal::Lsn::Zero();
+}
+
+void RepositoryVersions::Trim(wal::Lsn oldest) {
+  refs_.TrimClean(oldest);
+  files_.TrimClean(oldest);
+  formats_.TrimClean(oldest);
+  std::erase_if(young_packs_, [oldest](const auto& pack) { return pack.second.lsn <= oldest; });
+}
+
+wal::Lsn RepositoryVersions::next_trim() const {
+  wal::Lsn next = std::min({refs_.next_trim(), files_.next_trim(), formats_.next_trim()});
+  for (const auto& [name, pack] : young_packs_) next = std::min(next, pack.lsn);
+  return next;
+}
+
+}  // namespace repotxn::txn
