@@ -232,8 +232,7 @@ class Server::Impl {
       options.lease = cluster_->lease();
     }
     REPOTXN_ASSIGN_OR_RETURN(auto delivery,
-                             EventDelivery::Start(store_, storage::Clock::System(), name,
-                                                  std::move(sink), options));
+                             EventDelivery::Start(store_, name, std::move(sink), options));
     deliveries_.push_back(std::move(delivery));
     return absl::OkStatus();
   }

@@ -23,17 +23,6 @@ int64_t SecondsOf(absl::Duration time_to_live) {
 
 }  // namespace
 
-EtcdAnnouncer::~EtcdAnnouncer() {
-  std::thread thread;
-  {
-    const storage::MutexLock lock(&mutex_);
-    is_closing_ = true;
-    changed_.SignalAll();
-    thread.swap(thread_);
-  }
-  if (thread.joinable()) thread.join();
-}
-
 absl::Status EtcdAnnouncer::Announce(const std::string& key, const std::string& value, absl::Duration time_to_live) {
   Request request{key, value, SecondsOf(time_to_live), absl::OkStatus(), false};
   return Ask(&request);
@@ -46,10 +35,10 @@ absl::Status EtcdAnnouncer::Withdraw(const std::string& key) {
 
 absl::Status EtcdAnnouncer::Ask(Request* request) {
   const storage::MutexLock lock(&mutex_);
-  if (!thread_.joinable()) thread_ = std::thread([this] { Run(); });
+  worker_.Start([this] { Run(); });
   requests_.push_back(request);
-  changed_.SignalAll();
-  while (!request->is_done) changed_.Wait(&mutex_);
+  worker_.Wake();
+  while (!request->is_done) done_.Wait(&mutex_);
   return request->result;
 }
 
@@ -68,16 +57,16 @@ void EtcdAnnouncer::Run() {
     const storage::MutexLock lock(&mutex_);
     request->result = std::move(result);
     request->is_done = true;
-    changed_.SignalAll();
+    done_.SignalAll();
   }
   WithdrawAll();
 }
 
 bool EtcdAnnouncer::Next(absl::Duration look_at, bool has_just_renewed, Request** request) {
   *request = nullptr;
-  const storage::MutexLock lock(&mutex_);
-  while (!is_closing_) {
-    const absl::Duration rest = look_at - storage::Clock::System()->Monotonic();
+  for (absl::Duration rest; worker_.Wait(rest);) {
+    const storage::MutexLock lock(&mutex_);
+    rest = look_at - storage::Clock::System()->Monotonic();
     // With a slow etcd a renewal is always due, so requests take turns with it.
     if (rest <= absl::ZeroDuration() && (requests_.empty() || !has_just_renewed)) return true;
     if (!requests_.empty()) {
@@ -85,7 +74,6 @@ bool EtcdAnnouncer::Next(absl::Duration look_at, bool has_just_renewed, Request*
       requests_.pop_front();
       return true;
     }
-    changed_.WaitFor(&mutex_, rest);
   }
   return false;
 }

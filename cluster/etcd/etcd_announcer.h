@@ -16,15 +16,14 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <thread>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "cluster/etcd/etcd_client.h"
 #include "cluster/etcd/etcd_contact.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 
 namespace repotxn::cluster {
 
@@ -32,7 +31,7 @@ class EtcdAnnouncer {
  public:
   explicit EtcdAnnouncer(EtcdClient* client) : client_(client) {}
   // Takes away what it shows; where that cannot be done within a second, the rows lapse.
-  ~EtcdAnnouncer();
+  ~EtcdAnnouncer() { worker_.Stop(); }
 
   // As in wal/sequencer.h. Returns when it was tried once, or at once while etcd is known not to answer.
   absl::Status Announce(const std::string& key, const std::string& value, absl::Duration time_to_live)
@@ -79,10 +78,9 @@ class EtcdAnnouncer {
   bool is_reachable_ = true;
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar changed_;
+  storage::CondVar done_;
   std::deque<Request*> requests_ ABSL_GUARDED_BY(mutex_);
-  bool is_closing_ ABSL_GUARDED_BY(mutex_) = false;
-  std::thread thread_ ABSL_GUARDED_BY(mutex_);  // started by the first call
+  storage::Worker worker_;  // started by the first call
 };
 
 }  // namespace repotxn::cluster

@@ -71,18 +71,17 @@ EtcdUpkeep::EtcdUpkeep(txn::Store* store, EtcdSequencer* etcd, GrpcPeerLink* lin
   usage_.is_quota_assumed = options_.quota_bytes == 0;
   usage_.quota_bytes = usage_.is_quota_assumed ? kDefaultEtcdQuota : options_.quota_bytes;
   usage_.retention_bytes = RetentionWithin(options_.retention_bytes, usage_.quota_bytes, 1);
-  thread_ = std::thread([this] { Run(); });
+  worker_.Start([this] { Run(); });
 }
 
 void EtcdUpkeep::RequestStop() {
+  worker_.RequestStop();
   stop_.request_stop();
-  const storage::MutexLock lock(&mutex_);
-  stopped_.SignalAll();
 }
 
 void EtcdUpkeep::Stop() {
   RequestStop();
-  if (thread_.joinable()) thread_.join();
+  worker_.Stop();
 }
 
 EtcdUsage EtcdUpkeep::LastUsage() const {
@@ -106,7 +105,7 @@ void EtcdUpkeep::Run() {
   absl::Duration due_at = clock->Monotonic();
   int64_t due_at_bytes = 0;
   bool was_owner = false;
-  while (true) {
+  do {
     // An owner whose commit is refused for lack of space loses ownership.
     const bool is_owner = log_->is_owner();
     const bool has_changed_role = std::exchange(was_owner, is_owner) != is_owner;
@@ -117,10 +116,7 @@ void EtcdUpkeep::Run() {
                (is_done ? std::min(lease_ * 2.5, kUpkeepPeriodMax) : kUpkeepRetryPeriod);
       due_at_bytes = appended + LastUsage().retention_bytes / (is_owner ? 8 : 2);
     }
-    const storage::MutexLock lock(&mutex_);
-    if (!stop_.stop_requested()) stopped_.WaitFor(&mutex_, kGrowthCheckPeriod);
-    if (stop_.stop_requested()) return;
-  }
+  } while (worker_.Sleep(kGrowthCheckPeriod));
 }
 
 bool EtcdUpkeep::RunRound(LogRetention* retention) {

@@ -10,7 +10,6 @@
 
 #include <cstdint>
 #include <optional>
-#include <thread>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/time/time.h"
@@ -19,8 +18,8 @@
 #include "cluster/etcd/etcd_usage.h"
 #include "cluster/health/log_retention.h"
 #include "cluster/peers/grpc_peer_link.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 #include "storage/wait_limit.h"
 #include "txn/store.h"
 
@@ -34,8 +33,8 @@ class EtcdUpkeep {
 
   // Cancels calls to other nodes and the wait for a defragmentation. Does not block.
   void RequestStop();
-  // Also waits for a local checkpoint or a short request to etcd that is under way. Only one thread
-  // may call it. The other methods keep working.
+  // Also waits for a local checkpoint or a short request to etcd that is under way. The other
+  // methods keep working.
   void Stop();
 
   // With etcd's sizes from the last round.
@@ -69,9 +68,8 @@ class EtcdUpkeep {
   bool is_failing_ = false;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar stopped_;
   EtcdUsage usage_ ABSL_GUARDED_BY(mutex_);
-  std::thread thread_;
+  storage::Worker worker_;
 };
 
 }  // namespace repotxn::cluster

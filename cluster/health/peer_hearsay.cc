@@ -51,10 +51,16 @@ void PeerHearsay::Ask(const wal::NodeName& node) {
   on_news_();
 }
 
-void PeerHearsay::Run(absl::FunctionRef<bool()> pause) {
+void PeerHearsay::Start(absl::Duration period) {
+  worker_.Start([this, period] { Run(period); });
+}
+
+void PeerHearsay::Run(absl::Duration period) {
   // One call for each peer at a time, so that a silent peer does not delay the others.
   std::map<wal::NodeName, std::future<void>> calls;
-  while (pause()) {
+  while (true) {
+    worker_.DiscardWake();
+    if (!worker_.Wait(period)) return;
     {
       const absl::Duration now = clock_->Monotonic();
       const storage::MutexLock lock(&mutex_);

@@ -1,7 +1,7 @@
 // Learns the owner from the other nodes while this one cannot read the record from etcd, so that it
 // can still forward writes. The result is a hint: etcd alone decides who may commit.
 //
-// Run() belongs to one thread; the rest is thread-safe. The arguments must outlive it.
+// Thread-safe. The arguments must outlive it.
 #ifndef REPOTXN_CLUSTER_PEER_HEARSAY_H_
 #define REPOTXN_CLUSTER_PEER_HEARSAY_H_
 
@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
-#include "absl/functional/function_ref.h"
 #include "absl/time/time.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 #include "storage/clock.h"
 #include "wal/node_name.h"
 #include "wal/peer_link.h"
@@ -33,11 +33,14 @@ class PeerHearsay {
   // The newest record that this node has read or heard of.
   std::optional<wal::ReplicaRecord> record() const ABSL_LOCKS_EXCLUDED(mutex_);
 
-  // Each time `pause` returns true, asks the peers if there was no contact for half a lease. An
-  // owner that hears of a later epoch stops appending.
-  void Run(absl::FunctionRef<bool()> pause) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Starts a thread that asks the peers every `period`, and when it is woken, if there was no
+  // contact for half a lease. An owner that hears of a later epoch stops appending.
+  void Start(absl::Duration period);
+  // Wakes and stops the thread.
+  storage::Worker* worker() { return &worker_; }
 
  private:
+  void Run(absl::Duration period) ABSL_LOCKS_EXCLUDED(mutex_);
   void Ask(const wal::NodeName& node) ABSL_LOCKS_EXCLUDED(mutex_);
 
   wal::SequencedReplicator* const log_;
@@ -50,6 +53,7 @@ class PeerHearsay {
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   absl::Duration contact_at_ ABSL_GUARDED_BY(mutex_);
   std::optional<wal::ReplicaRecord> heard_ ABSL_GUARDED_BY(mutex_);
+  storage::Worker worker_;
 };
 
 }  // namespace repotxn::cluster

@@ -6,7 +6,6 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <thread>
 #include <utility>
 
 #include "absl/strings/numbers.h"
@@ -17,6 +16,7 @@
 #include "services/replica.h"
 #include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
 #include "wal/replicated/replica_rows.h"
@@ -46,8 +46,7 @@ struct IndexSource {
   ReadPoint answer;  // Of the round `answered`.
   // Renewed by each failure. It expires, so that a resumed process does not trust an old verdict.
   absl::Duration down_until = -absl::InfiniteDuration();
-  storage::SteadyCondVar asked;
-  std::thread thread;
+  storage::Worker worker;
 
   bool IsDown() const { return ReadClock() < down_until; }
 };
@@ -73,25 +72,20 @@ class ReadIndex::Impl {
                                           const wal::ByteSink&) { return AnswerPeer(); });
   }
 
-  ~Impl() {
-    Stop();
-    if (etcd_.thread.joinable()) etcd_.thread.join();
-    for (auto& [name, peer] : peers_) {
-      if (peer.thread.joinable()) peer.thread.join();
-    }
-  }
+  // The sources join their threads as they are destroyed.
+  ~Impl() { Stop(); }
 
   void Stop() {
     {
       const storage::MutexLock lock(&mutex_);
       if (std::exchange(is_stopped_, true)) return;
-      etcd_.asked.SignalAll();
-      puller_.asked.SignalAll();
-      for (auto& [name, peer] : peers_) peer.asked.SignalAll();
+      etcd_.worker.RequestStop();
+      puller_.worker.RequestStop();
+      for (auto& [name, peer] : peers_) peer.worker.RequestStop();
       finished_.SignalAll();
     }
     link_->Serve(kReadIndexMethod, nullptr);
-    if (puller_.thread.joinable()) puller_.thread.join();
+    puller_.worker.Stop();
   }
 
   absl::StatusOr<ReadPoint> Locate(absl::Duration timeout) {
@@ -124,7 +118,7 @@ class ReadIndex::Impl {
       REPOTXN_ASSIGN_OR_RETURN(ReadPoint point, Locate(until - ReadClock()));
       if (point.is_confirmed) return point;
       const storage::MutexLock lock(&mutex_);
-      Pause(&finished_);
+      Pause();
     } while (ReadClock() < until);
     return Unconfirmed();
   }
@@ -185,8 +179,8 @@ class ReadIndex::Impl {
     IndexSource* const source = ticket.source;
     if (source->started >= ticket.round && source->started > source->finished) return;
     source->wanted = source->started + 1;
-    if (!source->thread.joinable()) source->thread = std::thread([this, source] { Run(source); });
-    source->asked.SignalAll();
+    source->worker.Start([this, source] { Run(source); });
+    source->worker.Wake();
   }
 
   // No value: an answer is still to come.
@@ -219,9 +213,9 @@ class ReadIndex::Impl {
   // The node may have to finish one read of etcd before it starts ours.
   absl::Duration PeerTimeout() const { return 2 * etcd_timeout_; }
 
-  void Pause(storage::SteadyCondVar* condition) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+  void Pause() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const absl::Duration until = ReadClock() + kSourceRetryPause;
-    while (!is_stopped_ && ReadClock() < until) condition->WaitFor(&mutex_, until - ReadClock());
+    while (!is_stopped_ && ReadClock() < until) finished_.WaitFor(&mutex_, until - ReadClock());
   }
 
   void Run(IndexSource* source) {
@@ -231,7 +225,9 @@ class ReadIndex::Impl {
       // During an outage it keeps trying, so that callers need not wait to learn of the end.
       const bool retries = source != &puller_ && source->IsDown() && etcd_.IsDown();
       if (source->wanted <= source->started && !retries) {
-        source->asked.Wait(&mutex_);
+        mutex_.Unlock();
+        source->worker.Wait();
+        mutex_.Lock();
         continue;
       }
       const uint64_t round = ++source->started;
@@ -250,7 +246,10 @@ class ReadIndex::Impl {
         source->down_until = ReadClock() + kSourceRetryPause + round_max;
       }
       finished_.SignalAll();
-      if (!answer.ok()) Pause(&source->asked);
+      if (answer.ok()) continue;
+      mutex_.Unlock();
+      source->worker.Sleep(kSourceRetryPause);
+      mutex_.Lock();
     }
   }
 

@@ -1,6 +1,7 @@
 #include "daemon/cluster/forwarder.h"
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <utility>
 
@@ -57,19 +58,13 @@ struct Forwarder::Call {
 
 Forwarder::Forwarder(cluster::Node* node, absl::Duration write_timeout,
                      http::TlsContext::Shared tls)
-    : node_(node),
-      write_timeout_(write_timeout),
-      tls_(std::move(tls)),
-      watcher_([this] { Watch(); }) {}
-
-Forwarder::~Forwarder() {
-  is_stopping_.store(true);
-  watcher_.join();
+    : node_(node), write_timeout_(write_timeout), tls_(std::move(tls)) {
+  watcher_.Start([this] { Watch(); });
 }
 
 void Forwarder::Watch() {
   const absl::Duration lease = node_->options().lease;
-  while (!is_stopping_.load()) {
+  while (!watcher_.stop_requested()) {
     const wal::NodeName owner = node_->owner();
     const absl::Duration now = storage::Clock::System()->Monotonic();
     {

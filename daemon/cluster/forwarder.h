@@ -9,10 +9,8 @@
 #ifndef REPOTXN_DAEMON_FORWARDER_H_
 #define REPOTXN_DAEMON_FORWARDER_H_
 
-#include <atomic>
 #include <set>
 #include <string>
-#include <thread>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
@@ -21,6 +19,7 @@
 #include "daemon/http/http_message.h"
 #include "http/tls_context.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 #include "wal/node_name.h"
 
 namespace repotxn::daemon {
@@ -32,7 +31,6 @@ class Forwarder {
  public:
   // `node` must outlive it. `write_timeout` and `tls` are as in UrlTarget.
   Forwarder(cluster::Node* node, absl::Duration write_timeout, http::TlsContext::Shared tls);
-  ~Forwarder();
 
   // Returns OK once the client has a response. If the node fails under way, that response is cut
   // off, or is a 503 that reports an unknown outcome. After an error `out` is untouched and the
@@ -75,8 +73,7 @@ class Forwarder {
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::set<Call*> calls_ ABSL_GUARDED_BY(mutex_);
   std::set<std::string> old_nodes_ ABSL_GUARDED_BY(mutex_);
-  std::atomic<bool> is_stopping_{false};
-  std::thread watcher_;
+  storage::Worker watcher_;
 };
 
 }  // namespace repotxn::daemon

@@ -30,29 +30,23 @@ absl::Duration BackoffAfter(int failures, const EventDeliveryOptions& options) {
   return std::min(backoff, options.backoff_max);
 }
 
-absl::StatusOr<std::unique_ptr<EventDelivery>> EventDelivery::Start(txn::Store* store, storage::Clock* clock,
-                                                                    const std::string& name,
+absl::StatusOr<std::unique_ptr<EventDelivery>> EventDelivery::Start(txn::Store* store, const std::string& name,
                                                                     std::unique_ptr<EventSink> sink,
                                                                     const EventDeliveryOptions& options) {
   REPOTXN_RETURN_IF_ERROR(store->JoinConsumer(name, options.group.empty() ? name : options.group));
-  std::unique_ptr<EventDelivery> delivery(new EventDelivery(store, clock, name, std::move(sink), options));
-  delivery->thread_ = std::thread([raw = delivery.get()] { raw->Run(); });
+  std::unique_ptr<EventDelivery> delivery(new EventDelivery(store, name, std::move(sink), options));
+  delivery->worker_.Start([raw = delivery.get()] { raw->Run(); });
   return delivery;
 }
 
 void EventDelivery::Stop() {
-  {
-    const storage::MutexLock lock(&mutex_);
-    is_stopping_ = true;
-    stopping_.SignalAll();
-  }
-  if (!thread_.joinable()) return;
+  if (!worker_.RequestStop()) return;
   sink_->Cancel();
   // Removed meanwhile: then its wait has ended too.
   if (absl::Status status = store_->InterruptConsumer(name_); !status.ok() && !absl::IsNotFound(status)) {
     storage::LogWarning(absl::StrCat("event delivery: ", status.message()));
   }
-  thread_.join();
+  worker_.Stop();
   store_->ReleaseConsumer(name_);
 }
 
@@ -62,19 +56,8 @@ void EventDelivery::RestartIfRemoved() {
     // The thread keeps trying.
     storage::LogWarning(absl::StrCat("cannot register the consumer ", name_, " again: ", joined.message()));
   }
-  const storage::MutexLock lock(&mutex_);
   is_restarted_ = true;
-  stopping_.SignalAll();
-}
-
-bool EventDelivery::TakeRestart() {
-  const storage::MutexLock lock(&mutex_);
-  return std::exchange(is_restarted_, false);
-}
-
-bool EventDelivery::is_stopping() {
-  const storage::MutexLock lock(&mutex_);
-  return is_stopping_;
+  worker_.Wake();
 }
 
 void EventDelivery::Run() {
@@ -84,7 +67,7 @@ void EventDelivery::Run() {
   sigaddset(&pipe, SIGPIPE);
   pthread_sigmask(SIG_BLOCK, &pipe, nullptr);
   absl::Status status;
-  while (status.ok() && !is_stopping()) {
+  while (status.ok() && !worker_.stop_requested()) {
     status = DeliverBatch();
     if (absl::IsCancelled(status)) status = absl::OkStatus();
     if (status.ok()) reported_ = status;
@@ -130,13 +113,13 @@ absl::Status EventDelivery::DeliverBatch() {
 
 absl::Status EventDelivery::DeliverUntilDone(const txn::ConsumedEntry& entry) {
   if (std::exchange(failing_lsn_, entry.lsn) != entry.lsn) failures_ = 0;
-  while (!is_stopping() && !TakeRestart()) {
+  while (!worker_.stop_requested() && !TakeRestart()) {
     REPOTXN_RETURN_IF_ERROR(Claim());
     // Another node may have had the claim since the batch was read.
     if (!options_.group.empty() && IsAcknowledged(*store_, name_, entry.lsn)) return absl::OkStatus();
     const absl::Status status = sink_->Deliver(entry);
     if (status.ok()) return absl::OkStatus();
-    if (is_stopping()) break;
+    if (worker_.stop_requested()) break;
     storage::LogWarning(absl::StrCat("cannot deliver the event at LSN ", entry.lsn.value(), " to ",
                                      name_, " yet: ", status.message()));
     // Another node may be able to reach the receiver.
@@ -148,12 +131,9 @@ absl::Status EventDelivery::DeliverUntilDone(const txn::ConsumedEntry& entry) {
 }
 
 bool EventDelivery::Pause(absl::Duration time) {
-  const absl::Duration until = clock_->Monotonic() + time;
-  const storage::MutexLock lock(&mutex_);
-  while (!is_stopping_ && !is_restarted_ && clock_->Monotonic() < until) {
-    if (stopping_.WaitFor(&mutex_, until - clock_->Monotonic())) break;
-  }
-  return !is_stopping_;
+  // A restart that has been dealt with must not shorten this pause.
+  worker_.DiscardWake();
+  return worker_.Wait(is_restarted_ ? absl::ZeroDuration() : time);
 }
 
 }  // namespace repotxn::daemon

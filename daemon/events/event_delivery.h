@@ -11,22 +11,19 @@
 //
 // If we die between delivery and acknowledgement, the entry is delivered again.
 //
-// Thread-safe. Lifetime: store and clock outlive it; it is stopped before the store is closed.
+// Thread-safe. Lifetime: the store outlives it; it is stopped before the store is closed.
 #ifndef REPOTXN_DAEMON_EVENT_DELIVERY_H_
 #define REPOTXN_DAEMON_EVENT_DELIVERY_H_
 
+#include <atomic>
 #include <memory>
 #include <string>
-#include <thread>
 
-#include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "daemon/events/event_sink.h"
-#include "storage/base/steady_cond_var.h"
-#include "storage/base/sync.h"
-#include "storage/clock.h"
+#include "storage/base/worker.h"
 #include "txn/store.h"
 
 namespace repotxn::daemon {
@@ -45,21 +42,20 @@ absl::Duration BackoffAfter(int failures, const EventDeliveryOptions& options);
 class EventDelivery {
  public:
   // Makes the consumer `name` when there is none, from now on, and starts.
-  static absl::StatusOr<std::unique_ptr<EventDelivery>> Start(txn::Store* store, storage::Clock* clock,
-                                                              const std::string& name,
+  static absl::StatusOr<std::unique_ptr<EventDelivery>> Start(txn::Store* store, const std::string& name,
                                                               std::unique_ptr<EventSink> sink,
                                                               const EventDeliveryOptions& options);
   ~EventDelivery() { Stop(); }
 
   // Breaks off what is under way; it is delivered again at the next start. Idempotent.
-  void Stop() ABSL_LOCKS_EXCLUDED(mutex_);
+  void Stop();
   // If the consumer has been removed, creates it again before it returns, and gives up the entries of the old one.
-  void RestartIfRemoved() ABSL_LOCKS_EXCLUDED(mutex_);
+  void RestartIfRemoved();
 
  private:
-  EventDelivery(txn::Store* store, storage::Clock* clock, const std::string& name, std::unique_ptr<EventSink> sink,
+  EventDelivery(txn::Store* store, const std::string& name, std::unique_ptr<EventSink> sink,
                 const EventDeliveryOptions& options)
-      : store_(store), clock_(clock), name_(name), options_(options), sink_(std::move(sink)) {}
+      : store_(store), name_(name), options_(options), sink_(std::move(sink)) {}
 
   void Run();
   absl::Status DeliverBatch();
@@ -70,13 +66,11 @@ class EventDelivery {
   // Waits after `status` has ended a batch.
   void AwaitRetry(const absl::Status& status);
   // Ends early after a restart. False: stopped.
-  bool Pause(absl::Duration time) ABSL_LOCKS_EXCLUDED(mutex_);
-  bool is_stopping() ABSL_LOCKS_EXCLUDED(mutex_);
+  bool Pause(absl::Duration time);
   // Whether RestartIfRemoved() has replaced the consumer since the last call.
-  bool TakeRestart() ABSL_LOCKS_EXCLUDED(mutex_);
+  bool TakeRestart() { return is_restarted_.exchange(false); }
 
   txn::Store* const store_;
-  storage::Clock* const clock_;
   const std::string name_;
   const EventDeliveryOptions options_;
   const std::unique_ptr<EventSink> sink_;
@@ -87,11 +81,8 @@ class EventDelivery {
   absl::Status reported_;
   bool has_joined_ = true;  // Whether the latest attempt to register again succeeded.
 
-  storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar stopping_;
-  bool is_stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  bool is_restarted_ ABSL_GUARDED_BY(mutex_) = false;
-  std::thread thread_;
+  std::atomic<bool> is_restarted_{false};
+  storage::Worker worker_;
 };
 
 }  // namespace repotxn::daemon

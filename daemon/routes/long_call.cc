@@ -37,10 +37,9 @@ LongCall::LongCall(admin::CallKind kind, const HttpRequest& request, const BodyR
       on_server_stop_(server_stop, [this] { cancellation_.request_stop(); }),
       line_sent_at_(LongCallNow()),
       upload_active_until_(kind == admin::CallKind::kUpload ? LongCallNow() + kUploadPause
-                                                            : -absl::InfiniteDuration()),
-      watcher_([this] { Watch(); }) {}
-
-LongCall::~LongCall() { StopWatching(); }
+                                                            : -absl::InfiniteDuration()) {
+  watcher_.Start([this] { Watch(); });
+}
 
 void LongCall::Attach(admin::Call* call) {
   call->cancellation = cancellation_.get_token();
@@ -105,35 +104,22 @@ absl::Status LongCall::SendData(absl::string_view bytes) {
 
 void LongCall::Watch() {
   bool is_gone = false;
-  {
+  while (!is_gone && watcher_.Sleep(kProgressLinePeriod)) {
     const storage::MutexLock lock(&mutex_);
-    while (!is_finished_ && !is_gone) {
-      finished_.WaitFor(&mutex_, kProgressLinePeriod);
-      if (is_finished_) return;
-      is_gone = out_.client_state() == ClientState::kGone;
-      if (is_gone || !IsLineDue(unsent_ ? kProgressLinePeriod : kKeepAliveLinePeriod)) continue;
-      const std::string line =
-          unsent_ ? admin::ProgressStreamLine(*unsent_) : std::string(admin::kKeepAliveLine);
-      unsent_.reset();
-      line_sent_at_ = LongCallNow();
-      is_gone = !Send(line).ok();
-    }
+    is_gone = out_.client_state() == ClientState::kGone;
+    if (is_gone || !IsLineDue(unsent_ ? kProgressLinePeriod : kKeepAliveLinePeriod)) continue;
+    const std::string line =
+        unsent_ ? admin::ProgressStreamLine(*unsent_) : std::string(admin::kKeepAliveLine);
+    unsent_.reset();
+    line_sent_at_ = LongCallNow();
+    is_gone = !Send(line).ok();
   }
   // Cancelling runs the callbacks of the store, so it needs the mutex released.
   if (is_gone) cancellation_.request_stop();
 }
 
-void LongCall::StopWatching() {
-  {
-    const storage::MutexLock lock(&mutex_);
-    is_finished_ = true;
-    finished_.SignalAll();
-  }
-  if (watcher_.joinable()) watcher_.join();
-}
-
 void LongCall::Finish(const admin::Reply& reply) {
-  StopWatching();
+  watcher_.Stop();
   const storage::MutexLock lock(&mutex_);
   if (!is_started_) return ReplyJson(reply, out_);
   // The access log cannot tell a failure from the status, which is 200 by now.

@@ -13,7 +13,6 @@
 #include <functional>
 #include <optional>
 #include <stop_token>
-#include <thread>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
@@ -23,8 +22,8 @@
 #include "admin/base/call.h"
 #include "admin/routes/admin_api.h"
 #include "daemon/http/http_message.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 #include "storage/wait_limit.h"
 
 namespace repotxn::daemon {
@@ -34,7 +33,6 @@ class LongCall {
   // `body` and `out` must outlive it, and nothing else may use them meanwhile.
   LongCall(admin::CallKind kind, const HttpRequest& request, const BodyReader* body,
            ResponseWriter* out, const storage::CancellationToken& server_stop);
-  ~LongCall();
 
   // Sets the callbacks and the cancellation of `call`, which must not use them after Finish().
   void Attach(admin::Call* call);
@@ -50,7 +48,6 @@ class LongCall {
   bool IsLineDue(absl::Duration period) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Bridges silences, and notices when the client is gone.
   void Watch() ABSL_LOCKS_EXCLUDED(mutex_);
-  void StopWatching() ABSL_LOCKS_EXCLUDED(mutex_);
 
   const admin::CallKind kind_;
   const absl::string_view stream_type_;  // Empty if the client accepts no stream.
@@ -60,14 +57,12 @@ class LongCall {
   const std::stop_callback<std::function<void()>> on_server_stop_;
 
   storage::Mutex mutex_{storage::MutexRank::kLifecycle};
-  storage::SteadyCondVar finished_;
-  bool is_finished_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_started_ ABSL_GUARDED_BY(mutex_) = false;
   std::optional<storage::Progress> unsent_ ABSL_GUARDED_BY(mutex_);
   absl::Duration line_sent_at_ ABSL_GUARDED_BY(mutex_);
   // While an upload is being read no stream begins, so that a refusal can still end it early.
   absl::Duration upload_active_until_ ABSL_GUARDED_BY(mutex_);
-  std::thread watcher_;
+  storage::Worker watcher_;
 };
 
 }  // namespace repotxn::daemon

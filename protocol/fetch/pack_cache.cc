@@ -255,7 +255,7 @@ std::unique_ptr<FetchOutput> PackCache::Add(const Key& key, const std::string& d
     if (response == nullptr || !response->readers.empty()) continue;
     bytes_ -= std::exchange(response->reserved, 0);
     retired_.push_back(std::move(response));
-    sweep_due_.Signal();
+    sweeper_.Wake();
   }
   const auto it = slots_.find(key);
   if (it != slots_.end() && it->second.response != nullptr) return Join(it->second, true);
@@ -264,7 +264,7 @@ std::unique_ptr<FetchOutput> PackCache::Add(const Key& key, const std::string& d
     ++misses_;
     return source;
   }
-  if (!sweeper_.joinable()) sweeper_ = std::thread([this] { Sweep(); });
+  sweeper_.Start([this] { Sweep(); });
   Slot& slot = slots_[key];
   slot.response = std::make_shared<Response>(key, *std::move(file), &bytes_);
   slot.response->source = std::move(source);
@@ -275,13 +275,11 @@ std::unique_ptr<FetchOutput> PackCache::Add(const Key& key, const std::string& d
 void PackCache::Sweep() {
   bool has_evicted = false;
   while (true) {
+    if (!has_evicted) sweeper_.Wait(kCacheSweepPeriod);
     std::shared_ptr<Response> any;
     Dropped dropped;
     {
       const storage::MutexLock lock(&mutex_);
-      if (!has_evicted && !is_closed_ && retired_.empty()) {
-        sweep_due_.WaitFor(&mutex_, kCacheSweepPeriod);
-      }
       dropped.swap(retired_);
       if (is_closed_) return;
       const absl::Duration now = clock_->Monotonic();
@@ -299,15 +297,12 @@ void PackCache::Sweep() {
 
 void PackCache::Close() {
   Dropped dropped;
-  std::thread sweeper;
   {
     const storage::MutexLock lock(&mutex_);
     is_closed_ = true;
     DropIf([](const Key&, const Slot&) { return true; }, &dropped);
-    sweeper.swap(sweeper_);
-    sweep_due_.Signal();
   }
-  if (sweeper.joinable()) sweeper.join();
+  sweeper_.Stop();
 }
 
 void PackCache::AddTo(FetchMetrics* metrics) const {

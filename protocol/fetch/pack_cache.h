@@ -20,7 +20,6 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -29,6 +28,7 @@
 #include "protocol/fetch/fetch_output.h"
 #include "protocol/result.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 #include "storage/clock.h"
 
 namespace repotxn::protocol {
@@ -110,10 +110,9 @@ class PackCache {
   absl::flat_hash_map<Key, Slot> slots_ ABSL_GUARDED_BY(mutex_);
   uint64_t uses_ ABSL_GUARDED_BY(mutex_) = 0;
   bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
-  std::thread sweeper_ ABSL_GUARDED_BY(mutex_);
   // Outdated responses, which the sweeper destroys so that no request waits for that.
   Dropped retired_ ABSL_GUARDED_BY(mutex_);
-  storage::CondVar sweep_due_;
+  storage::Worker sweeper_;
 };
 
 }  // namespace repotxn::protocol

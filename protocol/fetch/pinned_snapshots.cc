@@ -67,30 +67,22 @@ std::vector<PinnedSnapshots::Snapshot> PinnedSnapshots::Of(const std::string& re
 }
 
 void PinnedSnapshots::StartExpiry(absl::Duration period) {
-  storage::MutexLock starting(&mutex_);
-  expiry_ = std::thread([this, period] {
-    while (true) {
+  expiry_.Start([this, period] {
+    while (expiry_.Sleep(period)) {
       Dropped dropped;
       storage::MutexLock lock(&mutex_);
-      if (!expiry_.joinable()) return;  // Clear() has taken it
-      cleared_.WaitFor(&mutex_, period);
       DropExpired(&dropped);
     }
   });
 }
 
 void PinnedSnapshots::Clear() {
+  expiry_.Stop();
   std::deque<Entry> dropped;
   std::deque<FilePin> dropped_files;
-  std::thread expiry;
-  {
-    storage::MutexLock lock(&mutex_);
-    dropped.swap(entries_);
-    dropped_files.swap(file_pins_);
-    expiry.swap(expiry_);
-    cleared_.Signal();
-  }
-  if (expiry.joinable()) expiry.join();
+  storage::MutexLock lock(&mutex_);
+  dropped.swap(entries_);
+  dropped_files.swap(file_pins_);
 }
 
 size_t PinnedSnapshots::size() {

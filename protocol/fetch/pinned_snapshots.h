@@ -12,12 +12,12 @@
 #include <deque>
 #include <memory>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/time/time.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 #include "storage/clock.h"
 #include "txn/snapshot.h"
 
@@ -71,8 +71,7 @@ class PinnedSnapshots {
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::deque<Entry> entries_ ABSL_GUARDED_BY(mutex_);  // oldest first
   std::deque<FilePin> file_pins_ ABSL_GUARDED_BY(mutex_);  // oldest first
-  std::thread expiry_ ABSL_GUARDED_BY(mutex_);
-  storage::CondVar cleared_;
+  storage::Worker expiry_;
 };
 
 }  // namespace repotxn::protocol

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "storage/clock.h"
 #include "storage/log.h"
 #include "storage/os/host_programs.h"
@@ -20,37 +21,32 @@ void HookJobs::Keep(std::unique_ptr<HookWorkspace> workspace) {
   const absl::Duration now = storage::Clock::System()->Monotonic();
   const storage::MutexLock lock(&mutex_);
   new_jobs_.push_back({std::move(workspace), now + options_->hook_job_timeout});
-  if (!poller_.joinable()) {
-    stop_at_ = absl::InfiniteDuration();
-    poller_ = std::thread([this] { Poll(); });
+  if (poller_ == nullptr) {
+    poller_ = std::make_unique<storage::Worker>();
+    poller_->Start([this, poller = poller_.get()] { Poll(poller); });
   }
-  changed_.Signal();
+  poller_->Wake();
 }
 
 void HookJobs::Shutdown() {
-  std::thread poller;
-  {
-    const storage::MutexLock lock(&mutex_);
-    stop_at_ = storage::Clock::System()->Monotonic() + kJobShutdownGrace;
-    poller = std::move(poller_);
-    changed_.Signal();
-  }
-  if (poller.joinable()) poller.join();
+  std::unique_ptr<storage::Worker> poller;  // Destroyed, and so joined, without the mutex.
+  const storage::MutexLock lock(&mutex_);
+  poller.swap(poller_);
 }
 
-void HookJobs::Poll() {
+void HookJobs::Poll(storage::Worker* poller) {
   std::deque<Job> jobs;
-  while (true) {
-    absl::Duration stop_at;
+  absl::Duration stop_at = absl::InfiniteDuration();
+  while (stop_at == absl::InfiniteDuration() || !jobs.empty()) {
+    if (stop_at != absl::InfiniteDuration()) {
+      absl::SleepFor(kJobPollInterval);  // A worker that is to stop no longer waits.
+    } else if (!poller->Wait(jobs.empty() ? absl::InfiniteDuration() : kJobPollInterval)) {
+      stop_at = storage::Clock::System()->Monotonic() + kJobShutdownGrace;
+    }
     {
       const storage::MutexLock lock(&mutex_);
-      if (new_jobs_.empty()) {
-        if (jobs.empty() && stop_at_ != absl::InfiniteDuration()) return;
-        changed_.WaitFor(&mutex_, jobs.empty() ? absl::InfiniteDuration() : kJobPollInterval);
-      }
       for (Job& job : new_jobs_) jobs.push_back(std::move(job));
       new_jobs_.clear();
-      stop_at = stop_at_;
     }
     Sweep(&jobs, stop_at);
   }

@@ -7,7 +7,6 @@
 
 #include <deque>
 #include <memory>
-#include <thread>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -15,6 +14,7 @@
 #include "protocol/hooks/hook_workspace.h"
 #include "protocol/options.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 
 namespace repotxn::protocol {
 
@@ -38,16 +38,15 @@ class HookJobs {
     absl::Duration deadline;  // Monotonic.
   };
 
-  void Poll() ABSL_LOCKS_EXCLUDED(mutex_);
+  void Poll(storage::Worker* poller) ABSL_LOCKS_EXCLUDED(mutex_);
   // Removes from `*jobs`, which is oldest first, those that have ended or are over a limit.
   void Sweep(std::deque<Job>* jobs, absl::Duration stop_at) const;
 
   const ReceivePackOptions* const options_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::CondVar changed_;
   std::vector<Job> new_jobs_ ABSL_GUARDED_BY(mutex_);
-  absl::Duration stop_at_ ABSL_GUARDED_BY(mutex_) = absl::InfiniteDuration();  // Monotonic.
-  std::thread poller_ ABSL_GUARDED_BY(mutex_);
+  // A job that is kept after Shutdown() gets a new one.
+  std::unique_ptr<storage::Worker> poller_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::protocol

@@ -27,27 +27,18 @@ void BandWriter::StartTicking() {
   std::string frame;
   AppendKeepAlive(&frame);
   if (out_.SetKeepAlive(frame, interval_)) return;
-  ticker_ = std::thread([this, frame] {
-    const storage::MutexLock lock(&mutex_);
-    while (!is_stopped_) {
-      if (stopped_.WaitFor(&mutex_, interval_)) Send(frame);
+  storage::Worker* const ticker = &ticker_.emplace();
+  ticker->Start([this, ticker, frame] {
+    while (ticker->Sleep(interval_)) {
+      const storage::MutexLock lock(&mutex_);
+      Send(frame);
     }
   });
 }
 
-void BandWriter::StopTicking() {
-  if (!ticker_.joinable()) return;
-  {
-    const storage::MutexLock lock(&mutex_);
-    is_stopped_ = true;
-    stopped_.Signal();
-  }
-  ticker_.join();
-}
-
 absl::Status BandWriter::Finish(const PushReport& report) {
   // Nothing comes after the report.
-  StopTicking();
+  ticker_.reset();
   out_.SetKeepAlive("", absl::ZeroDuration());
   const storage::MutexLock lock(&mutex_);
   Send(EncodePushReport(report, capabilities_));

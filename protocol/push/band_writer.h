@@ -8,7 +8,7 @@
 #ifndef REPOTXN_PROTOCOL_BAND_WRITER_H_
 #define REPOTXN_PROTOCOL_BAND_WRITER_H_
 
-#include <thread>
+#include <optional>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/string_view.h"
@@ -17,6 +17,7 @@
 #include "protocol/push/push_request.h"
 #include "protocol/stream.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 
 namespace repotxn::protocol {
 
@@ -25,7 +26,6 @@ class BandWriter {
   // `out` must be started and must outlive it.
   BandWriter(Stream& out, const PushCapabilities& capabilities,
              absl::Duration keep_alive_interval);
-  ~BandWriter() { StopTicking(); }
 
   // Text for people, as it is.
   void Progress(absl::string_view text) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -35,7 +35,6 @@ class BandWriter {
   absl::Status Finish(const PushReport& report) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
-  void StopTicking() ABSL_LOCKS_EXCLUDED(mutex_);
   void Send(absl::string_view bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Stream& out_;
@@ -45,9 +44,7 @@ class BandWriter {
   // writer has a mutex of its own.
   storage::Mutex mutex_{storage::MutexRank::kRegistry};
   absl::Status status_ ABSL_GUARDED_BY(mutex_);
-  bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
-  storage::CondVar stopped_;
-  std::thread ticker_;  // Only for a stream that sends no keep-alives itself.
+  std::optional<storage::Worker> ticker_;  // Only for a stream that sends no keep-alives itself.
 };
 
 }  // namespace repotxn::protocol

@@ -32,12 +32,11 @@ void BackupService::Start() {
   if (!is_archiving()) return;
   backup::WarnOnFailure("cannot keep the log for the archive", archiver_.EnsureHold().status());
   if (!source_.root()->options().background_thread) return;
-  thread_ = std::thread([this] {
-    while (!closing_.stop_requested()) {
+  worker_.Start([this] {
+    for (absl::Duration left; worker_.Wait(left);) {
       RunArchiveRound();
       const storage::MutexLock lock(&mutex_);
-      const absl::Duration left = archive_at_ - source_.root()->clock()->Monotonic();
-      if (!closing_.stop_requested()) changed_.WaitFor(&mutex_, left);
+      left = archive_at_ - source_.root()->clock()->Monotonic();
     }
   });
 }
@@ -51,13 +50,13 @@ void BackupService::RemoveBackupHolds() {
 }
 
 void BackupService::Stop() {
+  worker_.RequestStop();
   closing_.request_stop();
   {
     const storage::MutexLock lock(&mutex_);
-    changed_.SignalAll();
     while (running_ > 0) changed_.Wait(&mutex_);
   }
-  if (thread_.joinable()) thread_.join();
+  worker_.Stop();
   if (!is_archiving()) return;
   const storage::MutexLock lock(&archive_mutex_);
   backup::WarnOnFailure("the end of the log will be archived at the next start", Archive());

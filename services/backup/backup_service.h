@@ -6,13 +6,13 @@
 #include <atomic>
 #include <memory>
 #include <string>
-#include <thread>
 
 #include "absl/status/statusor.h"
 #include "services/backup.h"
 #include "services/backup/backup_source.h"
 #include "services/backup/log_archiver.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 
 namespace repotxn::txn {
 
@@ -65,7 +65,7 @@ class BackupService final : public Backups {
   int running_ ABSL_GUARDED_BY(mutex_) = 0;
   absl::Duration archive_at_ ABSL_GUARDED_BY(mutex_);
   absl::Duration check_start_at_ ABSL_GUARDED_BY(mutex_) = absl::InfiniteDuration();
-  std::thread thread_;
+  storage::Worker worker_;
 };
 
 }  // namespace repotxn::txn

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <functional>
-#include <thread>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -20,38 +19,13 @@ constexpr int kBusyPauseFactor = 4;
 }  // namespace
 
 void BackgroundWorker::Start(std::function<absl::Status()> round) {
-  thread_ = std::thread([this, round = std::move(round)] { Loop(round); });
-}
-
-void BackgroundWorker::Stop() {
-  {
-    const storage::MutexLock lock(&mutex_);
-    stop_ = true;
-    wake_.Signal();
-  }
-  if (thread_.joinable()) thread_.join();
-}
-
-void BackgroundWorker::Wake() {
-  const storage::MutexLock lock(&mutex_);
-  is_wanted_ = true;
-  wake_.Signal();
+  worker_.Start([this, round = std::move(round)] { Loop(round); });
 }
 
 void BackgroundWorker::Loop(const std::function<absl::Status()>& round) {
   absl::Duration log_at;
   absl::Duration pause = interval_;
-  while (true) {
-    {
-      const storage::MutexLock lock(&mutex_);
-      const absl::Duration until = clock_->Monotonic() + pause;
-      while (!stop_ && !is_wanted_) {
-        const absl::Duration left = until - clock_->Monotonic();
-        if (left <= absl::ZeroDuration() || wake_.WaitFor(&mutex_, left)) break;
-      }
-      is_wanted_ = false;
-      if (stop_) return;
-    }
+  while (worker_.Wait(pause)) {
     const absl::Duration begun = clock_->Monotonic();
     const absl::Status status = round();
     pause =

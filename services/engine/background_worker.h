@@ -3,10 +3,10 @@
 #define REPOTXN_TXN_ENGINE_BACKGROUND_WORKER_H_
 
 #include <functional>
-#include <thread>
 
 #include "absl/status/status.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 #include "storage/clock.h"
 
 namespace repotxn::txn {
@@ -17,12 +17,12 @@ class BackgroundWorker {
   BackgroundWorker(storage::Clock* clock, absl::Duration interval)
       : clock_(clock), interval_(interval) {}
 
-  // Starts the thread. Stop() must follow before destruction.
+  // Starts the thread. Stop() must follow before anything that `round` uses is destroyed.
   void Start(std::function<absl::Status()> round);
   // Waits for the current round to end.
-  void Stop();
+  void Stop() { worker_.Stop(); }
   // Requests a round now. May be called before Start().
-  void Wake();
+  void Wake() { worker_.Wake(); }
 
   // The error of the last round, if it concerns all repositories.
   absl::Status failure() const;
@@ -34,11 +34,8 @@ class BackgroundWorker {
   storage::Clock* const clock_;
   const absl::Duration interval_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::CondVar wake_;
-  bool stop_ ABSL_GUARDED_BY(mutex_) = false;
-  bool is_wanted_ ABSL_GUARDED_BY(mutex_) = false;
   absl::Status failure_ ABSL_GUARDED_BY(mutex_);
-  std::thread thread_;
+  storage::Worker worker_;
 };
 
 }  // namespace repotxn::txn

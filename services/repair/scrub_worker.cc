@@ -75,33 +75,31 @@ ScrubWorker::ScrubWorker(const Options& options, storage::FileSystem* fs, storag
       inspector_(std::move(inspector)),
       peers_(std::move(peers)),
       scrubber_(fs, clock, metadata, inspector_.get()) {
-  if (options_.interval > absl::ZeroDuration()) thread_ = std::thread([this] { Loop(); });
+  if (options_.interval > absl::ZeroDuration()) worker_.Start([this] { Loop(); });
 }
 
 void ScrubWorker::Stop() {
+  // Run() checks for a stop under the mutex, so a call is either counted below or refused.
+  worker_.RequestStop();
   {
     const storage::MutexLock lock(&mutex_);
-    is_stopped_ = true;
-    changed_.SignalAll();
-    while (calls_ > 0) changed_.Wait(&mutex_);
+    while (calls_ > 0) call_ended_.Wait(&mutex_);
   }
-  std::call_once(stop_once_, [this] {
-    if (thread_.joinable()) thread_.join();
-    peers_.reset();
-  });
+  worker_.Stop();
+  std::call_once(stop_once_, [this] { peers_.reset(); });
 }
 
 absl::StatusOr<ScrubReport> ScrubWorker::Run(const std::optional<RepositoryId>& id,
                                              const ScrubRequest& request) {
   {
     const storage::MutexLock lock(&mutex_);
-    if (is_stopped_) return absl::UnavailableError("store is closing");
+    if (worker_.stop_requested()) return absl::UnavailableError("store is closing");
     ++calls_;
   }
   const absl::Cleanup leave = [this] {
     const storage::MutexLock lock(&mutex_);
     --calls_;
-    changed_.SignalAll();
+    call_ended_.SignalAll();
   };
   const storage::WaitLimit limit{clock_, request.deadline, request.cancellation};
   Scrubber::Options options;
@@ -176,7 +174,7 @@ void ScrubWorker::Suspect(const RepositoryId& id) {
 
 void ScrubWorker::Offer(const RepositoryId& id) {
   const storage::MutexLock lock(&mutex_);
-  if (!std::exchange(offered_, id)) changed_.SignalAll();
+  if (!std::exchange(offered_, id)) worker_.Wake();
 }
 
 absl::Duration ScrubWorker::SpotCheck(const RepositoryId& id) {
@@ -196,7 +194,7 @@ void ScrubWorker::Enqueue(const ScrubQueue::Task& task) {
   const absl::Duration now = clock_->Monotonic();
   const storage::MutexLock lock(&mutex_);
   queue_.Add(task, now);
-  changed_.SignalAll();
+  worker_.Wake();
 }
 
 void ScrubWorker::Loop() {
@@ -204,19 +202,18 @@ void ScrubWorker::Loop() {
   absl::Duration pass_due = clock_->Monotonic() + std::min(delay, options_.interval / 10);
   absl::Duration spot_check_due = clock_->Monotonic();
   std::optional<ScrubPass> pass;
-  while (true) {
+  while (!worker_.stop_requested()) {
     const absl::Duration now = clock_->Monotonic();
     std::optional<ScrubQueue::Task> task;
     std::optional<RepositoryId> offered;
+    absl::Duration due;
     {
       const storage::MutexLock lock(&mutex_);
-      if (is_stopped_) return;
       task = queue_.TakeDue(now);
-      const absl::Duration due =
-          std::min({pass_due, queue_.NextDue(), offered_ ? spot_check_due : pass_due});
+      due = std::min({pass_due, queue_.NextDue(), offered_ ? spot_check_due : pass_due});
       if (now >= spot_check_due) offered.swap(offered_);
-      if (!task && now < due) changed_.WaitFor(&mutex_, due - now);
     }
+    if (!task && now < due) worker_.Wait(due - now);
     // The three kinds of work take turns, so that none can starve another.
     if (task) RunTask(*task, /*is_scheduled=*/false);
     if (offered) spot_check_due = SpotCheck(*offered);
@@ -280,16 +277,16 @@ void ScrubWorker::RunTask(ScrubQueue::Task task, bool is_scheduled) {
 }
 
 absl::Status ScrubWorker::Throttle(int64_t bytes) {
-  const storage::MutexLock lock(&mutex_);
+  absl::Duration ahead;
   if (bytes > 0) {
-    reads_paid_until_ = std::max(reads_paid_until_, clock_->Monotonic()) +
-                        absl::Seconds(bytes) / options_.bytes_per_second;
-    while (!is_stopped_) {
-      const absl::Duration ahead = reads_paid_until_ - clock_->Monotonic();
-      if (ahead <= kScrubThrottleSlack || changed_.WaitFor(&mutex_, ahead)) break;
-    }
+    const absl::Duration now = clock_->Monotonic();
+    const storage::MutexLock lock(&mutex_);
+    reads_paid_until_ =
+        std::max(reads_paid_until_, now) + absl::Seconds(bytes) / options_.bytes_per_second;
+    ahead = reads_paid_until_ - now;
   }
-  return is_stopped_ ? absl::CancelledError("store is closing") : absl::OkStatus();
+  if (ahead > kScrubThrottleSlack) worker_.Sleep(ahead);
+  return worker_.stop_requested() ? absl::CancelledError("store is closing") : absl::OkStatus();
 }
 
 }  // namespace repotxn::txn

@@ -6,11 +6,11 @@
 
 #include <memory>
 #include <mutex>
-#include <thread>
 
 #include "services/repair/scrub_schedule.h"
 #include "services/repair/scrubber.h"
-#include "storage/base/steady_cond_var.h"
+#include "storage/base/sync.h"
+#include "storage/base/worker.h"
 
 namespace repotxn::txn {
 
@@ -62,14 +62,13 @@ class ScrubWorker {
   Scrubber scrubber_;
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar changed_;
+  storage::CondVar call_ended_;
   ScrubQueue queue_ ABSL_GUARDED_BY(mutex_);
   std::optional<RepositoryId> offered_ ABSL_GUARDED_BY(mutex_);
   absl::Duration reads_paid_until_ ABSL_GUARDED_BY(mutex_);
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;
-  bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::once_flag stop_once_;
-  std::thread thread_;
+  storage::Worker worker_;
 };
 
 }  // namespace repotxn::txn

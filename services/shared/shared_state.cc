@@ -84,7 +84,7 @@ void SharedState::Start() {
                [this](const wal::PeerRequest& request, const wal::ByteSource&,
                       const wal::ByteSink&) { return AnswerMerge(request.header); });
   if (root_->options().background_thread) {
-    thread_ = std::thread([this] { Run(); });
+    worker_.Start([this] { Run(); });
   } else {
     TrySync();
   }
@@ -94,33 +94,23 @@ void SharedState::Stop() {
   {
     const storage::MutexLock lock(&mutex_);
     if (!std::exchange(is_running_, false)) return;
-    wake_.SignalAll();
   }
+  worker_.RequestStop();
   link_->Serve(kSharedMergeMethod, nullptr);
-  if (thread_.joinable()) thread_.join();
+  worker_.Stop();
   if (!table_.Rows().empty()) TrySync();
 }
 
 void SharedState::Run() {
   storage::Clock* const clock = storage::Clock::System();
-  while (true) {
+  for (absl::Duration left; worker_.Wait(left);) {
     SyncOrWarn();
     const absl::Duration begun = clock->Monotonic();
+    // A wake-up shortens the period, but not below the spacing.
+    worker_.Sleep(kSharedSyncSpacing);
     const storage::MutexLock lock(&mutex_);
-    while (is_running_) {
-      const absl::Duration left =
-          begun + (is_woken_ ? kSharedSyncSpacing : period_) - clock->Monotonic();
-      if (left <= absl::ZeroDuration()) break;
-      wake_.WaitFor(&mutex_, left);
-    }
-    if (!is_running_) return;
-    is_woken_ = false;
+    left = begun + period_ - clock->Monotonic();
   }
-}
-
-void SharedState::Wake() {
-  const storage::MutexLock lock(&mutex_);
-  if (!std::exchange(is_woken_, true)) wake_.SignalAll();
 }
 
 bool SharedState::IsFresherThan(absl::Duration age) {

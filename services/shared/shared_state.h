@@ -12,13 +12,12 @@
 #include <cstdint>
 #include <functional>
 #include <string>
-#include <thread>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/statusor.h"
 #include "services/shared/shared_table.h"
-#include "storage/base/steady_cond_var.h"
 #include "storage/base/sync.h"
+#include "storage/base/worker.h"
 #include "txn/retention/change_feed.h"
 #include "txn/retention/checkpointer.h"
 #include "wal/replicated/sequenced_replicator.h"
@@ -51,7 +50,7 @@ class SharedState {
   // Sync(), if the owner has changed since the last one.
   void SyncAfterTakeOver() ABSL_LOCKS_EXCLUDED(mutex_);
   // Has the thread sync soon.
-  void Wake() ABSL_LOCKS_EXCLUDED(mutex_);
+  void Wake() { worker_.Wake(); }
   // Whether the rows were read from the sequencer within `age`. From now on the thread reads them
   // several times within it.
   bool IsFresherThan(absl::Duration age) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -100,9 +99,7 @@ class SharedState {
   SharedTable table_;
 
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  storage::SteadyCondVar wake_;
   bool is_running_ ABSL_GUARDED_BY(mutex_) = false;
-  bool is_woken_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_reachable_ ABSL_GUARDED_BY(mutex_) = true;
   bool has_warned_ ABSL_GUARDED_BY(mutex_) = false;
   absl::Duration period_ ABSL_GUARDED_BY(mutex_) = absl::Seconds(1);
@@ -110,7 +107,7 @@ class SharedState {
   uint64_t read_in_epoch_ ABSL_GUARDED_BY(mutex_) = 0;
   SharedRows refused_ ABSL_GUARDED_BY(mutex_);  // By a full sequencer, and sent to the nodes.
   SharedRows lacking_ ABSL_GUARDED_BY(mutex_);  // At the last RegainLog().
-  std::thread thread_;
+  storage::Worker worker_;
 };
 
 // The rows that this version knows among those that were read from below `prefix`.

@@ -190,7 +190,7 @@ class EventDeliveryTest : public ::testing::Test {
   }
   std::unique_ptr<EventDelivery> Start(std::unique_ptr<EventSink> sink,
                                        const EventDeliveryOptions& options = kQuick) {
-    auto delivery = EventDelivery::Start(&world_.store(), storage::Clock::System(), "c", std::move(sink), options);
+    auto delivery = EventDelivery::Start(&world_.store(), "c", std::move(sink), options);
     EXPECT_THAT(delivery, IsOk());
     return *std::move(delivery);
   }

@@ -1,0 +1,178 @@
+#include "cluster/node/node_rounds.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "services/store_copy.h"
+#include "storage/clock.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::cluster {
+namespace {
+
+// Rounds between two looks at payload that nobody may want any more, and at the other members.
+constexpr int kPayloadRounds = 200;
+constexpr int kMemberRounds = 20;
+constexpr absl::Duration kMetadataLookPeriod = absl::Seconds(1);
+constexpr absl::Duration kLastingFailure = absl::Seconds(10);
+
+}  // namespace
+
+NodeRounds::NodeRounds(const NodeOptions& options, txn::Store* store,
+                       storage::FileSystem* file_system, EtcdSequencer* sequencer, Members* members,
+                       DamageReports* damage, LocalCondition* condition, FaultWatch* faults,
+                       PeerHearsay* hearsay, Ownership* ownership, const NodeSignal* signal,
+                       std::function<void()> restart)
+    : options_(options),
+      store_(store),
+      file_system_(file_system),
+      members_(members),
+      damage_(damage),
+      condition_(condition),
+      faults_(faults),
+      hearsay_(hearsay),
+      ownership_(ownership),
+      signal_(signal),
+      restart_(std::move(restart)),
+      subscription_(store->replica(), storage::Clock::System(),
+                    [sequencer](const wal::KeyRange& range) {
+                      return sequencer->Watch(range, kAnswerTimeout);
+                    }) {}
+
+absl::Status NodeRounds::health() const {
+  const storage::MutexLock lock(&mutex_);
+  return health_;
+}
+
+// Readers still wait for entries.
+void NodeRounds::FollowUntilStopped() {
+  while (!worker_.stop_requested() && store_->replica()->Follow().ok())
+    store_->replica()->AwaitNews(RoundTime(options_));
+}
+
+void NodeRounds::Work() {
+  for (int round = 0; !worker_.stop_requested(); ++round) {
+    if (signal_->begins_again() || RequestCopyForMetadata() || condition_->ShouldReopen()) {
+      restart_();
+      return FollowUntilStopped();
+    }
+    const absl::Status done = WorkOnce(round);
+    condition_->NoteRound(done);
+    // kFailedPrecondition: etcd has answered, with rows from a backup.
+    if (done.ok() || absl::IsFailedPrecondition(done)) hearsay_->NoteContact();
+    if (absl::IsOutOfRange(done) && txn::AskForCopy(file_system_).ok()) {
+      storage::LogWarning(
+          "node is behind the retained log; restarting with a copy of another node's store");
+      return restart_();
+    }
+    // Whoever follows has waited for news; the others look now and then.
+    const bool has_waited = done.ok() && !store_->replica()->log()->is_owner();
+    worker_.DiscardWake();
+    NoteHealth(done);
+    if (!has_waited) worker_.Wait(RoundTime(options_));
+  }
+}
+
+void NodeRounds::NoteHealth(const absl::Status& done) {
+  const storage::MutexLock lock(&mutex_);
+  if (done.ok() && !health_.ok()) storage::LogInfo("node is following the log");
+  const absl::Duration now = storage::Clock::System()->Monotonic();
+  if (done != health_) unchanged_since_ = now;
+  // At startup and during an outage, a cause is logged only if it lasts, as a wrong password does.
+  if (!done.ok() &&
+      (health_.ok() || (done != logged_ && now - unchanged_since_ >= kLastingFailure))) {
+    storage::LogWarning(absl::StrCat("node cannot follow the log: ", done.message()));
+    logged_ = done;
+  }
+  health_ = done;
+}
+
+absl::Status NodeRounds::HandOverIfFaulty() {
+  for (const wal::NodeName& node : faults_->Successors()) {
+    if (!ownership_->AwaitCaughtUp(node, {node}).ok()) continue;
+    condition_->NoteHandOver();
+    return ownership_->Transfer(node);
+  }
+  return absl::OkStatus();
+}
+
+// Only a copy repairs meta/. It is not requested without a healthy source, since the node serves
+// nothing until it is done.
+bool NodeRounds::RequestCopyForMetadata() {
+  const absl::Duration now = storage::Clock::System()->Monotonic();
+  if (now < next_metadata_look_) return false;
+  next_metadata_look_ = now + kMetadataLookPeriod;
+  if (store_->ScrubStatus().metadata.ok()) return false;
+  const auto record = store_->replica()->log()->record();
+  const std::vector<NodeDamage> nodes =
+      damage_->Collect(record ? record->replicas : options_.names(), DamageReports::Depth::kKnown);
+  const bool has_source = std::any_of(
+      nodes.begin(), nodes.end(), [](const NodeDamage& node) { return !node.is_metadata_damaged; });
+  if (!has_source || !txn::AskForCopyAfterDamage(file_system_).ok()) return false;
+  storage::LogError("meta/ is damaged: the node restarts with a copy of another node's store");
+  return true;
+}
+
+// A store that has stopped takes nothing more until it is opened again, so another node has to own
+// the log.
+void NodeRounds::StandAside() {
+  wal::SequencedReplicator* const log = store_->replica()->log();
+  absl::Status done = members_->Withdraw();
+  // Writes are still forwarded, to whichever node owns the log now.
+  done.Update(log->CheckOwnership());
+  done.Update(log->ReadRecord().status());
+  if (std::exchange(has_stood_aside_, done.ok()) && !done.ok()) {
+    storage::LogWarning(
+        absl::StrCat("cannot leave the log to another node; trying again: ", done.message()));
+  }
+}
+
+absl::Status NodeRounds::WorkOnce(int round) {
+  txn::Replica* const replica = store_->replica();
+  if (absl::Status fault = store_->Health(); !fault.ok()) {
+    StandAside();
+    return fault;
+  }
+  // The others wait for an announced node that has claimed the log, even if it cannot catch up.
+  const bool is_stuck = !ownership_->is_owner() && condition_->IsStuck();
+  if (is_stuck) {
+    const auto record = replica->log()->ReadRecord();
+    if (record.ok() && *record && (*record)->owner == ownership_->self()) {
+      REPOTXN_RETURN_IF_ERROR(ownership_->Withdraw());
+    }
+  }
+  if (!is_stuck && !condition_->IsDiskHung()) ownership_->Announce();
+  REPOTXN_RETURN_IF_ERROR(HandOverIfFaulty());
+  REPOTXN_RETURN_IF_ERROR(FollowAndCheckOwner());
+  if (round % kMemberRounds == 0) {
+    REPOTXN_RETURN_IF_ERROR(replica->log()->is_owner() ? members_->TidyUp() : members_->Learn());
+  }
+  if (round % kPayloadRounds == kPayloadRounds - 1) {
+    REPOTXN_RETURN_IF_ERROR(replica->RemoveDeadPayload());
+  }
+  return subscription_.FollowFor(RoundTime(options_));
+}
+
+absl::Status NodeRounds::FollowAndCheckOwner() {
+  txn::Replica* const replica = store_->replica();
+  // One request instead of four while nothing happens.
+  if (std::exchange(has_followed_, false)) {
+    REPOTXN_ASSIGN_OR_RETURN(has_followed_, replica->IsIdleFollower());
+    if (has_followed_) return absl::OkStatus();
+  }
+  while (true) {
+    const absl::StatusOr<int> applied = replica->Follow();
+    condition_->NoteApplied(applied.status());
+    REPOTXN_RETURN_IF_ERROR(applied.status());
+    if (*applied == 0) break;
+  }
+  REPOTXN_RETURN_IF_ERROR(replica->log()->is_owner() ? ownership_->KeepOnlyWithMajority()
+                                                     : ownership_->ClaimWhatNobodyHas());
+  has_followed_ = true;
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::cluster

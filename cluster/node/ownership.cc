@@ -1,0 +1,218 @@
+#include "cluster/node/ownership.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "cluster/base/timeouts.h"
+#include "cluster/peers/owner_watch.h"
+#include "storage/clock.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::cluster {
+namespace {
+
+constexpr absl::Duration kLastLook = absl::Milliseconds(150);
+// Who is to own the log next is waited for until it has all but so many entries: writes are held
+// back while it gets the rest.
+constexpr uint64_t kBehindMax = 100;
+constexpr absl::Duration kCatchUpPatience = absl::Seconds(5);
+
+}  // namespace
+
+Ownership::Ownership(const NodeOptions& options, wal::NodeName self, txn::Store* store,
+                     EtcdSequencer* sequencer, wal::PeerLink* link, Members* members,
+                     FaultWatch* faults, Recovery* recovery, NodeSignal* signal)
+    : options_(options),
+      keys_(options.store),
+      self_(std::move(self)),
+      store_(store),
+      sequencer_(sequencer),
+      link_(link),
+      members_(members),
+      faults_(faults),
+      recovery_(recovery),
+      signal_(signal),
+      probe_(link) {}
+
+absl::Duration Ownership::TakeOverTime() const {
+  return Timeouts(options_.lease).TakeOver(sequencer_->latency());
+}
+
+void Ownership::Announce() {
+  if (is_announced_.exchange(true)) return;
+  IgnoreBecause(members_->Announce(), "it is tried again in the background");
+}
+
+absl::Status Ownership::Withdraw() {
+  return is_announced_.exchange(false) ? members_->Withdraw() : absl::OkStatus();
+}
+
+bool Ownership::is_owner() const {
+  // The store learns of a lost ownership only in the next round of NodeRounds.
+  const txn::ReplicaStatus status = store_->replica()->Status();
+  return status.is_owner && status.refusal.ok();
+}
+
+absl::Status Ownership::Transfer(const wal::NodeName& to) {
+  if (to == self_ && is_owner()) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(store_->replica()->HandOver(to));
+  // Asked at once, not found out by looking: nobody can write until then.
+  const absl::Status taken =
+      link_->Call(to, kTakeOverMethod, "", {}, {}, std::max(options_.lease, TakeOverTime()))
+          .status();
+  signal_->Notify();
+  if (taken.ok()) return taken;
+  return absl::UnavailableError(absl::StrCat("node ", to.plain().text(),
+                                             " did not take over the log (", taken.message(),
+                                             "); another node will within one lease period"));
+}
+
+absl::StatusOr<wal::NodeName> Ownership::AwaitSuccessor(const wal::NodeName& wanted) {
+  if (wanted == self_) return wanted;
+  const auto record = store_->replica()->log()->record();
+  std::vector<wal::NodeName> others = {wanted};
+  if (wanted.IsNone()) {
+    others = record ? record->replicas : std::vector<wal::NodeName>();
+    std::erase_if(others, [&](const wal::NodeName& name) {
+      return name == self_ || record->IsDrained(name);
+    });
+  }
+  REPOTXN_ASSIGN_OR_RETURN(others, faults_->FittestFirst(std::move(others)));
+  return AwaitCaughtUp(wanted, others);
+}
+
+absl::StatusOr<wal::NodeName> Ownership::AwaitCaughtUp(const wal::NodeName& wanted,
+                                                       const std::vector<wal::NodeName>& others) {
+  storage::Clock* const clock = storage::Clock::System();
+  const absl::Duration until = clock->Monotonic() + kCatchUpPatience;
+  while (true) {
+    std::optional<uint64_t> least_behind;
+    for (const wal::NodeName& name : others) {
+      const auto view = AskForView(link_, name);
+      if (!view) continue;
+      const uint64_t newest = store_->committed_lsn().value();
+      const uint64_t behind = newest - std::min(newest, view->committed.lsn.value());
+      if (behind <= kBehindMax) return name;
+      least_behind = std::min(behind, least_behind.value_or(behind));
+    }
+    const std::string who = wanted.IsNone() ? "every other eligible node"
+                                            : absl::StrCat("node ", wanted.plain().text());
+    if (!least_behind) return absl::UnavailableError(absl::StrCat(who, " is unreachable"));
+    if (clock->Monotonic() >= until) {
+      return absl::UnavailableError(
+          absl::StrCat(who, " is at least ", *least_behind, " entries behind: try again later"));
+    }
+    signal_->Wait(kLookPeriod);
+  }
+}
+
+absl::Status Ownership::TakeOver(const std::optional<wal::ReplicaRecord>& judged) {
+  const absl::Status taken = store_->replica()->TakeOver(judged);
+  if (taken.ok()) {
+    // It has a lease of its own to find a majority.
+    const storage::MutexLock lock(&mutex_);
+    reached_at_ = storage::Clock::System()->Monotonic();
+  }
+  signal_->Notify();
+  return taken;
+}
+
+absl::Status Ownership::Replace(const wal::ReplicaRecord& record) {
+  const bool has_stranger =
+      std::any_of(record.replicas.begin(), record.replicas.end(),
+                  [this](const wal::NodeName& name) { return !members_->AddressesOf(name); });
+  if (has_stranger) REPOTXN_RETURN_IF_ERROR(members_->Learn());
+  const auto reached = ReachMajority(record, Timeouts(options_.lease).round_trip());
+  if (!reached) {
+    return absl::UnavailableError("node cannot reach a majority of the cluster");
+  }
+  REPOTXN_RETURN_IF_ERROR(faults_->CheckMayClaim(record));
+  REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayOwn(record, *reached));
+  const absl::Status taken = TakeOver(record);
+  return absl::IsAborted(taken) ? absl::OkStatus() : taken;
+}
+
+// Other replicas that answer and make a majority with this one; nothing if there are too few.
+std::optional<std::vector<wal::NodeName>> Ownership::ReachMajority(const wal::ReplicaRecord& record,
+                                                                   absl::Duration timeout) {
+  std::vector<wal::NodeName> others = record.replicas;
+  std::erase(others, self_);
+  std::vector<wal::NodeName> reached = probe_.Reach(others, record.majority() - 1, timeout);
+  return reached.size() + 1 >= record.majority() ? std::optional(std::move(reached)) : std::nullopt;
+}
+
+absl::Status Ownership::KeepOnlyWithMajority() {
+  storage::Clock* const clock = storage::Clock::System();
+  const absl::Duration now = clock->Monotonic();
+  if (now < next_look_) return absl::OkStatus();
+  absl::Duration timeout = Timeouts(options_.lease).round_trip();
+  {
+    // Once a whole look has failed, the next ones end with the lease.
+    const storage::MutexLock lock(&mutex_);
+    if (missed_at_ > reached_at_) timeout = std::min(timeout, reached_at_ + options_.lease - now);
+  }
+  const auto record = store_->replica()->log()->record();
+  const bool is_reached = !record || ReachMajority(*record, std::max(timeout, kLookPeriod));
+  if (is_reached) next_look_ = now + options_.lease / 4;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (!is_reached) missed_at_ = clock->Monotonic();
+    if (is_reached) reached_at_ = clock->Monotonic();
+    if (!is_reached && clock->Monotonic() - reached_at_ < options_.lease) return absl::OkStatus();
+  }
+  if (is_reached) return recovery_->CheckStillOwns();
+  // The partition may have ended during the look. A release would then fail the writes that have
+  // just resumed.
+  if (ReachMajority(*record, kLastLook)) {
+    const storage::MutexLock lock(&mutex_);
+    reached_at_ = clock->Monotonic();
+    return absl::OkStatus();
+  }
+  storage::LogWarning("node cannot reach a majority of the cluster; releasing log ownership");
+  return store_->replica()->HandOver(wal::NodeName());
+}
+
+// The first by name does: the others have no log of their own to begin with. Their disks are those
+// that the record will name.
+absl::Status Ownership::FoundWithAll() {
+  if (options_.nodes.begin()->first != options_.self) {
+    return absl::UnavailableError(
+        absl::StrCat("cluster is not initialized yet: etcd has no record of this store under ",
+                     options_.etcd_prefix));
+  }
+  for (const auto& [name, addresses] : options_.nodes) {
+    if (name == self_) continue;
+    const absl::Status answer = link_->Call(name, kPingMethod, "", {}, {}, kPingTimeout).status();
+    if (answer.ok()) continue;
+    return absl::UnavailableError(absl::StrCat("cluster is not initialized yet: node ", name.text(),
+                                               " has not been started (", answer.message(), ")"));
+  }
+  REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayFound());
+  const absl::Status founded = store_->replica()->Found(options_.names());
+  return absl::IsAlreadyExists(founded) ? absl::OkStatus() : founded;
+}
+
+// Nobody has owned the log yet. What it begins with may be on the founder's disk alone: first a
+// majority copies that [hard case A21].
+absl::Status Ownership::CheckMayBegin() {
+  if (options_.nodes.begin()->first != options_.self)
+    return absl::UnavailableError("store has had no owner yet");
+  return store_->replica()->CheckCanDoWithout(wal::NodeName());
+}
+
+absl::Status Ownership::ClaimWhatNobodyHas() {
+  txn::Replica* const replica = store_->replica();
+  REPOTXN_ASSIGN_OR_RETURN(const auto record, replica->log()->ReadRecord());
+  if (!record) return FoundWithAll();
+  if (!record->HasReplica(self_) || record->IsDrained(self_)) return absl::OkStatus();
+  if (record->epoch == 0) REPOTXN_RETURN_IF_ERROR(CheckMayBegin());
+  if (record->owner != self_ && !record->owner.IsNone()) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto alive,
+                             sequencer_->Read({keys_.node(record->owner), "", 0}, kAnswerTimeout));
+    if (!alive.empty()) return absl::OkStatus();
+  }
+  return Replace(*record);
+}
+
+}  // namespace repotxn::cluster
