@@ -58,7 +58,7 @@ absl::Status Ownership::Transfer(const wal::NodeName& to) {
   if (to == self_ && is_owner()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(store_->replica()->HandOver(to));
   // Asked at once, not found out by looking: nobody can write until then.
-  const absl::Status taken =
+  absl::Status taken =
       link_->Call(to, kTakeOverMethod, "", {}, {}, std::max(options_.lease, TakeOverTime()))
           .status();
   signal_->Notify();
@@ -108,7 +108,7 @@ absl::StatusOr<wal::NodeName> Ownership::AwaitCaughtUp(const wal::NodeName& want
 }
 
 absl::Status Ownership::TakeOver(const std::optional<wal::ReplicaRecord>& judged) {
-  const absl::Status taken = store_->replica()->TakeOver(judged);
+  absl::Status taken = store_->replica()->TakeOver(judged);
   if (taken.ok()) {
     // It has a lease of its own to find a majority.
     const storage::MutexLock lock(&mutex_);
