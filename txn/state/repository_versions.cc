@@ -39,17 +39,6 @@ std::map<std::string, refs::RefValue> RepositoryVersions::NewestLooseRefs() {
   return loose;
 }
 
-void RepositoryVersions::AddPack(absl::string_view name, wal::Lsn lsn, PackBefore before) {
-  const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
-  if (young != young_packs_.end() && before != PackBefore::kCondemned) {
-    // Two entries that add the same pack may do their directory work in either order.
-    young->second.lsn = std::min(young->second.lsn, lsn);
-  } else if (before != PackBefore::kLive) {
-    young_packs_.insert_or_assign(std::string(name.data(), name.size()),
-                                  YoungPack{lsn, before == PackBefore::kCondemned});
-  }
-}
-
 absl::StatusOr<bool> RepositoryVersions::HadPackAt(absl::string_view name, wal::Lsn at) const {
   const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
   if (young == young_packs_.end() || young->second.lsn <= at) return true;

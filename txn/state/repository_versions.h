@@ -6,6 +6,7 @@
 #ifndef REPOTXN_TXN_STATE_REPOSITORY_VERSIONS_H_
 #define REPOTXN_TXN_STATE_REPOSITORY_VERSIONS_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -14,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/base/attributes.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "refs/ref_image.h"
@@ -67,9 +69,11 @@ class RepositoryVersions {
   int64_t loose_refs_bound() const { return loose_refs_bound_; }
 
   // Adds the versions of an entry and returns the bytes that they take. Entries come in LSN order.
-  // Calls `on_file(path)` before it adds the version of a file.
+  // Calls `on_file(path)` before it adds the version of a file. This and AddPack() are always
+  // inlined because they are on the commit path.
   template <typename OnFile>
-  int64_t Publish(const RepositoryEffects& effects, wal::Lsn lsn, const OnFile& on_file) {
+  ABSL_ATTRIBUTE_ALWAYS_INLINE int64_t Publish(const RepositoryEffects& effects, wal::Lsn lsn,
+                                               const OnFile& on_file) {
     const int64_t before = bytes();
     for (const auto& [name, state] : effects.refs) {
       refs_.Publish(name, lsn, state, refs::InheritPackedLine);
@@ -85,7 +89,17 @@ class RepositoryVersions {
     return bytes() - before;
   }
 
-  void AddPack(absl::string_view name, wal::Lsn lsn, PackBefore before);
+  ABSL_ATTRIBUTE_ALWAYS_INLINE void AddPack(absl::string_view name, wal::Lsn lsn,
+                                            PackBefore before) {
+    const auto young = young_packs_.find(std::string_view(name.data(), name.size()));
+    if (young != young_packs_.end() && before != PackBefore::kCondemned) {
+      // Two entries that add the same pack may do their directory work in either order.
+      young->second.lsn = std::min(young->second.lsn, lsn);
+    } else if (before != PackBefore::kLive) {
+      young_packs_.insert_or_assign(std::string(name.data(), name.size()),
+                                    YoungPack{lsn, before == PackBefore::kCondemned});
+    }
+  }
   void RemovePack(absl::string_view name) { young_packs_.erase(std::string(name)); }
   // kAborted: the pack may have been there, and was removed and added again since.
   absl::StatusOr<bool> HadPackAt(absl::string_view name, wal::Lsn at) const;
