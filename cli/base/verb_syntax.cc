@@ -9,6 +9,15 @@ namespace repotxn::cli {
 
 std::string VerbSyntax::name() const { return absl::StrJoin(words, " "); }
 
+std::string VerbSyntax::Synopsis() const {
+  std::string text = name();
+  for (size_t i = 0; i < operands.size(); ++i) {
+    const bool is_optional = i >= operands_min;
+    absl::StrAppend(&text, is_optional ? " [" : " ", operands[i], is_optional ? "]" : "");
+  }
+  return text;
+}
+
 bool VerbSyntax::Starts(const std::vector<std::string>& line) const {
   return line.size() >= words.size() && std::equal(words.begin(), words.end(), line.begin());
 }

@@ -23,6 +23,8 @@ struct VerbSyntax {
   std::vector<std::string> options;  // Names from VerbOptions().
 
   std::string name() const;
+  // The name and the operands, with the optional ones in brackets.
+  std::string Synopsis() const;
   // True if `line` starts with the words of this verb.
   bool Starts(const std::vector<std::string>& line) const;
   // Checks the number of operands and that the verb takes the options. Returns kInvalidArgument.

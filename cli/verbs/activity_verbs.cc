@@ -185,58 +185,39 @@ void WriteRecentConflicts(const Json& body, std::ostream& out) {
   WriteActivityRows(rows, out);
 }
 
-admin::Call ActivityCall(const char* method, std::string path, const AdminArguments& arguments) {
-  admin::Call call;
-  call.method = method;
-  call.path = std::move(path);
-  call.query = arguments.options;
-  return call;
-}
-
-absl::StatusOr<admin::Call> StoreStatusCall(const AdminArguments& arguments) {
-  return ActivityCall("GET", "status", arguments);
-}
-
-absl::StatusOr<admin::Call> TxnListCall(const AdminArguments& arguments) {
-  return ActivityCall("GET", "transactions", arguments);
-}
-
-absl::StatusOr<admin::Call> TxnAbortCall(const AdminArguments& arguments) {
-  return ActivityCall("POST", absl::StrCat("transactions/", arguments.Operand(0), "/-/abort"),
-                      arguments);
-}
-
 absl::StatusOr<admin::Call> ConflictsCall(const AdminArguments& arguments) {
-  admin::Call call = ActivityCall("GET", "conflicts", arguments);
-  call.query.try_emplace("limit", "20");
+  admin::Call call;
+  call.path = "conflicts";
+  call.query["limit"] = arguments.options.contains("limit") ? arguments.Option("limit") : "20";
   return call;
 }
 
 }  // namespace
 
 VerbGroup ActivityVerbs() {
-  VerbGroup group;
-  const auto add = [&group](VerbSyntax syntax, auto call, auto write) {
-    group.verbs.push_back({std::move(syntax), call});
-    group.verbs.back().write = write;
+  std::vector<AdminVerb> verbs = {
+      {{{"status"},
+        "show health, positions, disk use, backup, scrub and nodes; exits 1 if unhealthy",
+        {},
+        0,
+        {}},
+       {"GET", "status"},
+       {.write = WriteStoreStatus}},
+      {{{"txn", "list"}, "list open transactions and pushes, oldest first", {}, 0, {"limit"}},
+       {"GET", "transactions", {{"limit", "--limit"}}},
+       {.write = WriteOpenTransactions}},
+      {{{"txn", "abort"},
+        "abort an open transaction or push, unless it is committing",
+        {"ID"},
+        1,
+        {}},
+       {"POST", "transactions/$1/-/abort"},
+       {.write = WriteAbortedTransaction}},
+      {{{"conflicts"}, "show recent conflicts and the most contended keys", {}, 0, {"limit"}},
+       ConflictsCall,
+       {.write = WriteRecentConflicts}},
   };
-  add({{"status"},
-       "show health, positions, disk use, backup, scrub and nodes; exits 1 if unhealthy",
-       {},
-       0,
-       {}},
-      StoreStatusCall, WriteStoreStatus);
-  add({{"txn", "list"}, "list open transactions and pushes, oldest first", {}, 0, {"limit"}},
-      TxnListCall, WriteOpenTransactions);
-  add({{"txn", "abort"},
-       "abort an open transaction or push, unless it is committing",
-       {"ID"},
-       1,
-       {}},
-      TxnAbortCall, WriteAbortedTransaction);
-  add({{"conflicts"}, "show recent conflicts and the most contended keys", {}, 0, {"limit"}},
-      ConflictsCall, WriteRecentConflicts);
-  return group;
+  return {std::move(verbs)};
 }
 
 }  // namespace repotxn::cli

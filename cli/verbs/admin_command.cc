@@ -28,18 +28,18 @@ absl::StatusOr<Reply> SendPages(VerbContext& context, const AdminVerb& verb, adm
   if (limit != call.query.end() && !absl::SimpleAtoi(limit->second, &left)) left = 0;
   const bool is_bounded = left > 0;
   Reply all;
-  all.body[verb.list] = Json::array();
+  all.body[verb.output.list] = Json::array();
   while (true) {
     call.query["limit"] = absl::StrCat(is_bounded ? std::min(left, kPageMax) : kPageMax);
     REPOTXN_ASSIGN_OR_RETURN(Reply page, context.Send(call));
     if (!page.ok()) return page;
-    for (Json& item : page.body[verb.list]) all.body[verb.list].push_back(std::move(item));
+    for (Json& item : page.body[verb.output.list]) all.body[verb.output.list].push_back(std::move(item));
     left -= kPageMax;
     if (!page.body.contains("next") || (is_bounded && left <= 0)) {
       if (page.body.contains("next")) all.body["next"] = page.body["next"];
       return all;
     }
-    call.query[verb.page] = BytesOfField(page.body, "next");
+    call.query[verb.output.page] = BytesOfField(page.body, "next");
   }
 }
 
@@ -59,7 +59,7 @@ absl::Status AddRefs(VerbContext& context, const CommandLine& command, Reply& re
 absl::StatusOr<Reply> Send(VerbContext& context, const CommandLine& command) {
   const AdminVerb& verb = *command.admin;
   REPOTXN_ASSIGN_OR_RETURN(admin::Call call, verb.call(command.arguments));
-  if (!verb.page.empty()) return SendPages(context, verb, std::move(call));
+  if (!verb.output.page.empty()) return SendPages(context, verb, std::move(call));
   REPOTXN_ASSIGN_OR_RETURN(Reply reply, context.Send(call));
   if (reply.ok() && verb.words == std::vector<std::string>{"repo", "show"}) {
     REPOTXN_RETURN_IF_ERROR(AddRefs(context, command, reply));

@@ -3,12 +3,14 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "absl/strings/substitute.h"
 #include "cli/verbs/verb_groups.h"
+#include "storage/base/check.h"
 #include "storage/object_id.h"
 #include "storage/ref_format.h"
 #include "storage/status_macros.h"
@@ -36,14 +38,6 @@ Json BytesField(const std::string& name, const std::string& bytes) {
   return field;
 }
 
-// Copies options that were given into the query.
-void Query(const Arguments& arguments, const std::vector<std::string>& names, Call& call) {
-  for (const std::string& name : names) {
-    const auto found = arguments.options.find(name);
-    if (found != arguments.options.end()) call.query[name] = found->second;
-  }
-}
-
 Call Of(const std::string& method, const std::string& path, const Arguments& arguments) {
   Call call;
   call.method = method;
@@ -56,51 +50,12 @@ std::string Repository(const Arguments& arguments, absl::string_view part = "") 
   return absl::StrCat("repositories/", arguments.Operand(0), part.empty() ? "" : "/-/", part);
 }
 
-CallOr RepoCreate(const Arguments& a) {
-  Call call = Of("POST", "repositories", a);
-  Json body = {{"path", a.Operand(0)}};
-  if (a.options.count("object-format") > 0) body["format"] = a.Option("object-format");
-  if (a.options.count("head") > 0) body["head"] = a.Option("head");
-  if (a.options.count("ref-format") > 0) body["ref_format"] = a.Option("ref-format");
-  call.body = Body(body);
-  return call;
-}
-CallOr RepoList(const Arguments& a) {
-  Call call = Of("GET", "repositories", a);
-  Query(a, {"prefix", "after", "limit"}, call);
-  return call;
-}
-CallOr RepoShow(const Arguments& a) { return Of("GET", Repository(a), a); }
-CallOr RepoDelete(const Arguments& a) { return Of("DELETE", Repository(a), a); }
-CallOr RepoUndelete(const Arguments& a) {
-  Call call = Of("POST", "undelete", a);
-  call.body = Body({{"id", a.Operand(0)}, {"path", a.Operand(1)}});
-  return call;
-}
-CallOr RepoDeleted(const Arguments& a) { return Of("GET", "deleted", a); }
-CallOr RepoPurge(const Arguments& a) {
-  Call call = Of("POST", "purge", a);
-  call.body = Body({{"repository", a.Operand(0)}});
-  return call;
-}
-CallOr RepoMove(const Arguments& a) {
-  Call call = Of("POST", Repository(a, "move"), a);
-  call.body = Body({{"to", a.Operand(1)}});
-  return call;
-}
 CallOr RepoReadOnly(const Arguments& a) {
   if (a.operands.size() < 2) return Of("GET", Repository(a, "read-only"), a);
   Call call = Of("PUT", Repository(a, "read-only"), a);
   // The route refuses any other word.
   const bool is_state = a.Operand(1) == "on" || a.Operand(1) == "off";
   call.body = Body({{"read_only", is_state ? Json(a.Operand(1) == "on") : Json()}});
-  return call;
-}
-CallOr RepoFork(const Arguments& a) {
-  Call call = Of("POST", Repository(a, "fork"), a);
-  Json body = {{"path", a.Operand(1)}};
-  if (a.options.count("ref-format") > 0) body["ref_format"] = a.Option("ref-format");
-  call.body = Body(body);
   return call;
 }
 CallOr RepoMigrate(const Arguments& a) {
@@ -113,21 +68,6 @@ CallOr RepoMigrate(const Arguments& a) {
 }
 std::string MigrateHeading(const Json& body) {
   return body.value("changed", true) ? "" : "the repository already has this ref format; nothing changed\n";
-}
-CallOr RepoPool(const Arguments& a) {
-  Call call = Of("POST", Repository(a, "pool"), a);
-  call.body = Body({{"path", a.Operand(1)}});
-  return call;
-}
-CallOr RepoLink(const Arguments& a) {
-  Call call = Of("POST", Repository(a, "alternates"), a);
-  call.body = Body({{"pool", a.Operand(1)}});
-  return call;
-}
-CallOr RepoUnlink(const Arguments& a) {
-  Call call = Of("DELETE", Repository(a, "alternates"), a);
-  call.query["pool"] = a.Operand(1);
-  return call;
 }
 
 // Address of a ref of a repository.
@@ -144,11 +84,6 @@ std::string ValueBody(const std::string& value, const Arguments& a) {
   if (a.options.count("old") > 0) body["expected"] = a.Option("old");
   return Body(body);
 }
-CallOr RefsList(const Arguments& a) {
-  Call call = Of("GET", Repository(a, "refs"), a);
-  Query(a, {"prefix", "after", "limit"}, call);
-  return call;
-}
 CallOr RefsGet(const Arguments& a) { return RefCall("GET", a); }
 CallOr RefsSet(const Arguments& a) {
   REPOTXN_ASSIGN_OR_RETURN(Call call, RefCall("PUT", a));
@@ -160,7 +95,6 @@ CallOr RefsDelete(const Arguments& a) {
   if (a.options.count("old") > 0) call.query["expected"] = a.Option("old");
   return call;
 }
-CallOr HeadGet(const Arguments& a) { return Of("GET", Repository(a, "head"), a); }
 CallOr HeadSet(const Arguments& a) {
   Call call = Of("PUT", Repository(a, "head"), a);
   const std::string& value = a.operands[1];
@@ -168,32 +102,20 @@ CallOr HeadSet(const Arguments& a) {
   return call;
 }
 
-// Address of a file of a repository.
-Call FileCall(const std::string& method, const Arguments& a) {
-  return Of(method, Repository(a, absl::StrCat("files/", a.Operand(1))), a);
-}
-CallOr FileList(const Arguments& a) {
-  Call call = Of("GET", Repository(a, "files"), a);
-  if (a.operands.size() > 1) call.query["below"] = a.Operand(1);
-  return call;
-}
-CallOr FileGet(const Arguments& a) { return FileCall("GET", a); }
 CallOr FilePut(const Arguments& a) {
   if ((a.operands.size() > 2) == (a.options.count(std::string(kContentOf)) > 0)) {
     return absl::InvalidArgumentError("file put needs exactly one of CONTENT and --content-of LOCAL-FILE");
   }
-  Call call = FileCall("PUT", a);
+  Call call = Of("PUT", Repository(a, absl::StrCat("files/", a.Operand(1))), a);
   Json body = BytesField("content", a.Operand(2));
   if (a.options.count("mode") > 0) body["mode"] = a.Option("mode");
   call.body = Body(body);
   return call;
 }
-CallOr FileDelete(const Arguments& a) { return FileCall("DELETE", a); }
 
 CallOr GroupList(const Arguments& a) {
   return Of("GET", a.operands.empty() ? "groups" : "groups/" + a.Operand(0), a);
 }
-CallOr GroupRemove(const Arguments& a) { return Of("DELETE", "groups/" + a.Operand(0), a); }
 
 // Keys of the store, of --partition N, or of --repository PATH.
 CallOr KeyCall(const std::string& method, const Arguments& a) {
@@ -218,7 +140,9 @@ CallOr KeyPut(const Arguments& a) {
 CallOr KeyDelete(const Arguments& a) { return KeyCall("DELETE", a); }
 CallOr KeyList(const Arguments& a) {
   REPOTXN_ASSIGN_OR_RETURN(Call call, KeyCall("GET", a));
-  Query(a, {"first", "end", "limit"}, call);
+  for (const char* const name : {"first", "end", "limit"}) {
+    if (a.options.count(name) > 0) call.query[name] = a.Option(name);
+  }
   return call;
 }
 CallOr OutcomeCall(const Arguments& a) {
@@ -282,22 +206,6 @@ CallOr PauseCall(const Arguments& a, bool is_paused) {
 CallOr HousekeepingPause(const Arguments& a) { return PauseCall(a, true); }
 CallOr HousekeepingResume(const Arguments& a) { return PauseCall(a, false); }
 
-Call ScrubCall(const std::string& method, const Arguments& a) {
-  Call call = Of(method, "scrub", a);
-  if (!a.operands.empty()) call.query["repository"] = a.Operand(0);
-  return call;
-}
-CallOr ScrubRun(const Arguments& a) { return ScrubCall("POST", a); }
-CallOr ScrubStatus(const Arguments& a) { return ScrubCall("GET", a); }
-
-// Nodes of a replicated store; only a server knows them.
-CallOr ClusterStatus(const Arguments& a) { return Of("GET", "cluster/status", a); }
-CallOr ClusterMembers(const Arguments& a) { return Of("GET", "cluster", a); }
-CallOr ClusterTransfer(const Arguments& a) {
-  Call call = Of("POST", "cluster/transfer", a);
-  call.body = Body({{"to", a.Operand(0)}});
-  return call;
-}
 // Nodes that are gone for good.
 Json WithoutNodes(const Arguments& a) {
   Json body = Json::object();
@@ -316,33 +224,22 @@ CallOr ClusterAcceptLoss(const Arguments& a) {
   call.body = Body(body);
   return call;
 }
-CallOr ClusterVerify(const Arguments& a) { return Of("POST", "cluster/verify", a); }
-CallOr ClusterRepair(const Arguments& a) {
-  Call call = Of("POST", "cluster/repair", a);
-  Json body = {{"node", a.Operand(0)}};
-  if (a.options.count("from") > 0) body["from"] = a.Option("from");
-  call.body = Body(body);
-  return call;
-}
-Call MemberCall(const std::string& verb, const Arguments& a, Json more = Json::object()) {
-  Call call = Of("POST", absl::StrCat("cluster/", verb), a);
-  more["node"] = a.Operand(0);
-  call.body = Body(more);
-  return call;
-}
-CallOr ClusterAdd(const Arguments& a) {
-  Json addresses = Json::object();
-  for (const char* const name : {"peer", "url"}) {
-    if (a.options.count(name) > 0) addresses[name] = a.Option(name);
-  }
-  return MemberCall("add", a, addresses);
-}
-CallOr ClusterRemove(const Arguments& a) { return MemberCall("remove", a); }
 CallOr ClusterReplace(const Arguments& a) {
-  return MemberCall("replace", a, {{"by", a.Operand(a.operands.size() - 1)}});
+  Call call = Of("POST", "cluster/replace", a);
+  call.body = Body({{"by", a.operands.back()}, {"node", a.Operand(0)}});
+  return call;
 }
-CallOr ClusterDrain(const Arguments& a) { return MemberCall("drain", a); }
-CallOr ClusterUndrain(const Arguments& a) { return MemberCall("undrain", a); }
+
+// What was typed for the source of a VerbCall::Parameter; null if it was not given.
+const std::string* FindSource(absl::string_view source, const Arguments& a) {
+  if (absl::ConsumePrefix(&source, "--")) {
+    const auto found = a.options.find(std::string(source));
+    return found == a.options.end() ? nullptr : &found->second;
+  }
+  REPOTXN_DCHECK(source.size() == 2 && source[0] == '$' && source[1] >= '1' && source[1] <= '9');
+  const auto index = static_cast<size_t>(source[1] - '1');
+  return index < a.operands.size() ? &a.operands[index] : nullptr;
+}
 
 bool IsPath(const std::string& operand) { return absl::EndsWith(operand, "PATH"); }
 
@@ -381,122 +278,131 @@ std::string AdminArguments::Option(const std::string& name) const {
   return found == options.end() ? "" : found->second;
 }
 
+absl::StatusOr<Call> VerbCall::operator()(const AdminArguments& arguments) const {
+  if (function_ != nullptr) return function_(arguments);
+  // Substitute() counts from $0.
+  Call call = Of(method_, absl::Substitute(path_, "", arguments.Operand(0), arguments.Operand(1)), arguments);
+  for (const auto& [name, source] : query_) {
+    if (const std::string* value = FindSource(source, arguments)) call.query[name] = *value;
+  }
+  Json body = Json::object();
+  for (const auto& [name, source] : body_) {
+    if (const std::string* value = FindSource(source, arguments)) body[name] = *value;
+  }
+  if (!body_.empty()) call.body = Body(body);
+  return call;
+}
+
 VerbGroup BasicVerbs() {
+  constexpr VerbTarget kServer = VerbTarget::kServer;
   const std::string id = "request-id";
+  const std::vector<VerbCall::Parameter> paging = {{"prefix", "--prefix"}, {"after", "--after"}, {"limit", "--limit"}};
   std::vector<AdminVerb> verbs = {
       {{{"repo", "create"}, "create a repository and its parent groups",
-        {"PATH"}, 1, {"object-format", "ref-format", "head", id}}, RepoCreate, "", {}, ""},
-      {{{"repo", "list"}, "list repositories: id, object format, path",
-        {}, 0, {"prefix", "after", "limit"}},
-       RepoList, "repositories", {"id", "format", "path"}, "after"},
-      {{{"repo", "show"}, "show a repository: id, formats, partition, HEAD, links, refs",
-        {"PATH"}, 1, {}}, RepoShow, "", {"id", "path"}, ""},
-      {{{"repo", "delete"}, "delete a repository and free its path; prints the id for undelete",
-        {"PATH"}, 1, {id}}, RepoDelete, "", {}, ""},
-      {{{"repo", "undelete"}, "restore a deleted repository; `repo deleted` lists the ids",
-        {"ID", "PATH"}, 2, {id}}, RepoUndelete, "", {}, ""},
-      {{{"repo", "deleted"}, "list the deleted repositories that can still be restored",
-        {}, 0, {}}, RepoDeleted, "repositories", {"id", "path"}, ""},
+        {"PATH"}, 1, {"object-format", "ref-format", "head", id}},
+       {"POST", "repositories", {},
+        {{"path", "$1"}, {"format", "--object-format"}, {"head", "--head"}, {"ref_format", "--ref-format"}}}},
+      {{{"repo", "list"}, "list repositories: id, object format, path", {}, 0, {"prefix", "after", "limit"}},
+       {"GET", "repositories", paging}, {.list = "repositories", .columns = {"id", "format", "path"}, .page = "after"}},
+      {{{"repo", "show"}, "show a repository: id, formats, partition, HEAD, links, refs", {"PATH"}, 1, {}},
+       {"GET", "repositories/$1"}, {.columns = {"id", "path"}}},
+      {{{"repo", "delete"}, "delete a repository and free its path; prints the id for undelete", {"PATH"}, 1, {id}},
+       {"DELETE", "repositories/$1"}},
+      {{{"repo", "undelete"}, "restore a deleted repository; `repo deleted` lists the ids", {"ID", "PATH"}, 2, {id}},
+       {"POST", "undelete", {}, {{"id", "$1"}, {"path", "$2"}}}},
+      {{{"repo", "deleted"}, "list the deleted repositories that can still be restored", {}, 0, {}},
+       {"GET", "deleted"}, {.list = "repositories", .columns = {"id", "path"}}},
       {{{"repo", "purge"},
-        "permanently remove a deleted repository, given by id or former path, and free its space",
-        {"ID"}, 1, {id}}, RepoPurge, "", {}, ""},
-      {{{"repo", "move"}, "rename a repository",
-        {"PATH", "NEW-PATH"}, 2, {id}}, RepoMove, "", {}, ""},
-      {{{"repo", "read-only"}, "show or set whether a repository refuses all changes",
-        {"PATH", "on|off"}, 1, {id}}, RepoReadOnly, "", {}, ""},
+        "permanently remove a deleted repository, given by id or former path, and free its space", {"ID"}, 1, {id}},
+       {"POST", "purge", {}, {{"repository", "$1"}}}},
+      {{{"repo", "move"}, "rename a repository", {"PATH", "NEW-PATH"}, 2, {id}},
+       {"POST", "repositories/$1/-/move", {}, {{"to", "$2"}}}},
+      {{{"repo", "read-only"}, "show or set whether a repository refuses all changes", {"PATH", "on|off"}, 1, {id}},
+       RepoReadOnly},
       {{{"repo", "fork"}, "create NEW-PATH with the refs of PATH, borrowing its objects",
-        {"PATH", "NEW-PATH"}, 2, {"ref-format", id}}, RepoFork, "", {}, ""},
+        {"PATH", "NEW-PATH"}, 2, {"ref-format", id}},
+       {"POST", "repositories/$1/-/fork", {}, {{"path", "$2"}, {"ref_format", "--ref-format"}}}},
       {{{"repo", "migrate"}, "convert a repository's refs to --ref-format; pushes and fetches continue",
-        {"PATH"}, 1, {"ref-format", id}}, RepoMigrate, "", {}, ""},
-      {{{"repo", "pool"}, "create a pool with all objects of PATH, and link PATH to it",
-        {"PATH", "POOL-PATH"}, 2, {id}}, RepoPool, "", {}, ""},
-      {{{"repo", "link"}, "borrow the objects of a pool",
-        {"PATH", "POOL-PATH"}, 2, {id}}, RepoLink, "", {}, ""},
-      {{{"repo", "unlink"}, "copy the borrowed objects and stop borrowing from the pool",
-        {"PATH", "POOL-PATH"}, 2, {id}}, RepoUnlink, "", {}, ""},
-      {{{"refs", "list"}, "list refs: value, name",
-        {"PATH"}, 1, {"prefix", "after", "limit"}}, RefsList, "refs", {"value", "name"}, "after"},
-      {{{"refs", "get"}, "show a ref", {"PATH", "NAME"}, 2, {}}, RefsGet, "", {}, ""},
+        {"PATH"}, 1, {"ref-format", id}},
+       RepoMigrate, {.heading = MigrateHeading}},
+      {{{"repo", "pool"}, "create a pool with all objects of PATH, and link PATH to it", {"PATH", "POOL-PATH"}, 2, {id}},
+       {"POST", "repositories/$1/-/pool", {}, {{"path", "$2"}}}},
+      {{{"repo", "link"}, "borrow the objects of a pool", {"PATH", "POOL-PATH"}, 2, {id}},
+       {"POST", "repositories/$1/-/alternates", {}, {{"pool", "$2"}}}},
+      {{{"repo", "unlink"}, "copy the borrowed objects and stop borrowing from the pool", {"PATH", "POOL-PATH"}, 2, {id}},
+       {"DELETE", "repositories/$1/-/alternates", {{"pool", "$2"}}}},
+      {{{"refs", "list"}, "list refs: value, name", {"PATH"}, 1, {"prefix", "after", "limit"}},
+       {"GET", "repositories/$1/-/refs", paging}, {.list = "refs", .columns = {"value", "name"}, .page = "after"}},
+      {{{"refs", "get"}, "show a ref", {"PATH", "NAME"}, 2, {}}, RefsGet},
       {{{"refs", "set"}, "set a ref; VALUE is an object id, 'ref: NAME', or 'absent'",
-        {"PATH", "NAME", "VALUE"}, 3, {"old", id}}, RefsSet, "", {}, ""},
-      {{{"refs", "delete"}, "delete a ref",
-        {"PATH", "NAME"}, 2, {"old", id}}, RefsDelete, "", {}, ""},
-      {{{"head", "get"}, "show HEAD", {"PATH"}, 1, {}}, HeadGet, "", {}, ""},
-      {{{"head", "set"}, "point HEAD at a ref or an object id",
-        {"PATH", "TARGET"}, 2, {"old", id}}, HeadSet, "", {}, ""},
-      {{{"file", "list"}, "list files other than refs and objects, such as config and hooks",
-        {"PATH", "DIRECTORY"}, 1, {}}, FileList, "entries", {"name"}, ""},
-      {{{"file", "get"}, "print a file's exact content",
-        {"PATH", "FILE"}, 2, {}}, FileGet, "", {}, "", "content"},
+        {"PATH", "NAME", "VALUE"}, 3, {"old", id}}, RefsSet},
+      {{{"refs", "delete"}, "delete a ref", {"PATH", "NAME"}, 2, {"old", id}}, RefsDelete},
+      {{{"head", "get"}, "show HEAD", {"PATH"}, 1, {}}, {"GET", "repositories/$1/-/head"}},
+      {{{"head", "set"}, "point HEAD at a ref or an object id", {"PATH", "TARGET"}, 2, {"old", id}}, HeadSet},
+      {{{"file", "list"}, "list files other than refs and objects, such as config and hooks", {"PATH", "DIRECTORY"}, 1, {}},
+       {"GET", "repositories/$1/-/files", {{"below", "$2"}}}, {.list = "entries", .columns = {"name"}}},
+      {{{"file", "get"}, "print a file's exact content", {"PATH", "FILE"}, 2, {}},
+       {"GET", "repositories/$1/-/files/$2"}, {.shown = "content"}},
       {{{"file", "put"}, "write a file from CONTENT or --content-of",
-        {"PATH", "FILE", "CONTENT"}, 2, {std::string(kContentOf), "mode", id}},
-       FilePut, "", {}, ""},
-      {{{"file", "delete"}, "delete a file", {"PATH", "FILE"}, 2, {id}}, FileDelete, "", {}, ""},
-      {{{"group", "list"}, "list the groups and repositories in a group",
-        {"GROUP"}, 0, {}}, GroupList, "entries", {"kind", "name"}, ""},
-      {{{"group", "remove"}, "remove an empty group", {"GROUP"}, 1, {id}}, GroupRemove, "", {}, ""},
+        {"PATH", "FILE", "CONTENT"}, 2, {std::string(kContentOf), "mode", id}}, FilePut},
+      {{{"file", "delete"}, "delete a file", {"PATH", "FILE"}, 2, {id}}, {"DELETE", "repositories/$1/-/files/$2"}},
+      {{{"group", "list"}, "list the groups and repositories in a group", {"GROUP"}, 0, {}},
+       GroupList, {.list = "entries", .columns = {"kind", "name"}}},
+      {{{"group", "remove"}, "remove an empty group", {"GROUP"}, 1, {id}}, {"DELETE", "groups/$1"}},
       {{{"key", "get"}, "show a key of the store, a partition or a repository",
-        {"KEY"}, 1, {"partition", "repository"}}, KeyGet, "", {}, ""},
-      {{{"key", "put"}, "set a key",
-        {"KEY", "VALUE"}, 2, {"partition", "repository", id}}, KeyPut, "", {}, ""},
-      {{{"key", "delete"}, "delete a key",
-        {"KEY"}, 1, {"partition", "repository", id}}, KeyDelete, "", {}, ""},
-      {{{"key", "list"}, "list keys and their values",
-        {}, 0, {"partition", "repository", "first", "end", "limit"}},
-       KeyList, "keys", {"key", "value"}, "first"},
-      {{{"housekeeping", "plan"}, "show the tasks that one or all repositories need, and why",
-        {"PATH"}, 0, {}}, HousekeepingPlan, "plan", {"path", "task", "reason"}, ""},
-      {{{"housekeeping", "run"}, "run the needed tasks, all tasks, or the named ones",
-        {"PATH"}, 0, {"all", "task", "expire"}},
-       HousekeepingRun, "tasks", {"path", "task", "outcome", "message"}, ""},
-      {{{"housekeeping", "status"}, "show pending and running tasks and the last result of each",
-        {"PATH"}, 0, {}},
-       HousekeepingStatus, "/status/tasks", {"path", "task", "outcome", "started_at", "needed_since", "reason", "message"}, ""},
+        {"KEY"}, 1, {"partition", "repository"}}, KeyGet},
+      {{{"key", "put"}, "set a key", {"KEY", "VALUE"}, 2, {"partition", "repository", id}}, KeyPut},
+      {{{"key", "delete"}, "delete a key", {"KEY"}, 1, {"partition", "repository", id}}, KeyDelete},
+      {{{"key", "list"}, "list keys and their values", {}, 0, {"partition", "repository", "first", "end", "limit"}},
+       KeyList, {.list = "keys", .columns = {"key", "value"}, .page = "first"}},
+      {{{"housekeeping", "plan"}, "show the tasks that one or all repositories need, and why", {"PATH"}, 0, {}},
+       HousekeepingPlan, {.list = "plan", .columns = {"path", "task", "reason"}}},
+      {{{"housekeeping", "run"}, "run the needed tasks, all tasks, or the named ones", {"PATH"}, 0, {"all", "task", "expire"}},
+       HousekeepingRun, {.list = "tasks", .columns = {"path", "task", "outcome", "message"}}},
+      {{{"housekeeping", "status"}, "show pending and running tasks and the last result of each", {"PATH"}, 0, {}},
+       HousekeepingStatus,
+       {.list = "/status/tasks",
+        .columns = {"path", "task", "outcome", "started_at", "needed_since", "reason", "message"},
+        .heading = PauseHeading}},
       {{{"housekeeping", "pause"}, "pause background tasks until resume; a single node also resumes at a restart",
-        {}, 0, {}}, HousekeepingPause, "", {}, ""},
-      {{{"housekeeping", "resume"}, "resume background tasks",
-        {}, 0, {}}, HousekeepingResume, "", {}, ""},
-      {{{"scrub", "run"}, "verify checksums now; a cluster node also repairs itself from its peers",
-        {"PATH"}, 0, {}}, ScrubRun, "", {}, "", "summary"},
-      {{{"scrub", "status"}, "show known damage and the time of the last verification",
-        {"PATH"}, 0, {}}, ScrubStatus, "", {}, "", "summary"},
-      {{{"cluster", "status"}, "show current risks and the state of each node and of the log",
-        {}, 0, {}},
-       ClusterStatus, "", {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries", "format_level"}, ""},
-      {{{"cluster", "members"}, "list the nodes, their liveness and progress, and the log owner",
-        {}, 0, {}},
-       ClusterMembers, "members", {"name", "role", "alive", "applied_lsn", "lag", "url"}, ""},
-      {{{"cluster", "transfer"}, "transfer log ownership to NODE without failing pushes",
-        {"NODE"}, 1, {}}, ClusterTransfer, "", {}, ""},
-      {{{"cluster", "add"}, "add a running node as a member once it has caught up",
-        {"NODE"}, 1, {"peer", "url"}}, ClusterAdd, "", {}, ""},
-      {{{"cluster", "remove"}, "remove a member; it can then be stopped",
-        {"NODE"}, 1, {}}, ClusterRemove, "", {}, ""},
-      {{{"cluster", "replace"},
-        "remove NODE and add NEW-NODE in one step; omit NEW-NODE if NODE has a new disk",
-        {"NODE", "NEW-NODE"}, 1, {}}, ClusterReplace, "", {}, ""},
-      {{{"cluster", "drain"}, "forbid log ownership; reports whether NODE can be stopped",
-        {"NODE"}, 1, {}}, ClusterDrain, "", {}, ""},
-      {{{"cluster", "undrain"}, "allow log ownership again",
-        {"NODE"}, 1, {}}, ClusterUndrain, "", {}, ""},
-      {{{"cluster", "restore"}, "update etcd from the nodes after it was restored from a backup",
-        {}, 0, {"without"}}, ClusterRestore, "", {}, ""},
-      {{{"cluster", "accept-loss"},
-        "continue without permanently lost nodes and the data only they had",
-        {}, 0, {"without", "confirm"}}, ClusterAcceptLoss, "", {}, "", "summary"},
-      {{{"cluster", "verify"}, "compare all nodes; reports the first file that differs, and where",
-        {}, 0, {}}, ClusterVerify, "", {}, "", "summary"},
-      {{{"cluster", "repair"}, "rebuild NODE from another node's store, copying only what differs",
-        {"NODE"}, 1, {"from"}}, ClusterRepair, "", {}, ""},
+        {}, 0, {}}, HousekeepingPause},
+      {{{"housekeeping", "resume"}, "resume background tasks", {}, 0, {}}, HousekeepingResume},
+      {{{"scrub", "run"}, "verify checksums now; a cluster node also repairs itself from its peers", {"PATH"}, 0, {}},
+       {"POST", "scrub", {{"repository", "$1"}}}, {.shown = "summary"}},
+      {{{"scrub", "status"}, "show known damage and the time of the last verification", {"PATH"}, 0, {}},
+       {"GET", "scrub", {{"repository", "$1"}}}, {.shown = "summary"}},
+      {{{"cluster", "status"}, "show current risks and the state of each node and of the log", {}, 0, {}},
+       {"GET", "cluster/status"},
+       {.columns = {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries", "format_level"}}, kServer},
+      {{{"cluster", "members"}, "list the nodes, their liveness and progress, and the log owner", {}, 0, {}},
+       {"GET", "cluster"}, {.list = "members", .columns = {"name", "role", "alive", "applied_lsn", "lag", "url"}}, kServer},
+      {{{"cluster", "transfer"}, "transfer log ownership to NODE without failing pushes", {"NODE"}, 1, {}},
+       {"POST", "cluster/transfer", {}, {{"to", "$1"}}}, {}, kServer},
+      {{{"cluster", "add"}, "add a running node as a member once it has caught up", {"NODE"}, 1, {"peer", "url"}},
+       {"POST", "cluster/add", {}, {{"peer", "--peer"}, {"url", "--url"}, {"node", "$1"}}}, {}, kServer},
+      {{{"cluster", "remove"}, "remove a member; it can then be stopped", {"NODE"}, 1, {}},
+       {"POST", "cluster/remove", {}, {{"node", "$1"}}}, {}, kServer},
+      {{{"cluster", "replace"}, "remove NODE and add NEW-NODE in one step; omit NEW-NODE if NODE has a new disk",
+        {"NODE", "NEW-NODE"}, 1, {}},
+       ClusterReplace, {}, kServer},
+      {{{"cluster", "drain"}, "forbid log ownership; reports whether NODE can be stopped", {"NODE"}, 1, {}},
+       {"POST", "cluster/drain", {}, {{"node", "$1"}}}, {}, kServer},
+      {{{"cluster", "undrain"}, "allow log ownership again", {"NODE"}, 1, {}},
+       {"POST", "cluster/undrain", {}, {{"node", "$1"}}}, {}, kServer},
+      {{{"cluster", "restore"}, "update etcd from the nodes after it was restored from a backup", {}, 0, {"without"}},
+       ClusterRestore, {}, kServer},
+      {{{"cluster", "accept-loss"}, "continue without permanently lost nodes and the data only they had",
+        {}, 0, {"without", "confirm"}},
+       ClusterAcceptLoss, {.shown = "summary"}, kServer},
+      {{{"cluster", "verify"}, "compare all nodes; reports the first file that differs, and where", {}, 0, {}},
+       {"POST", "cluster/verify"}, {.shown = "summary"}, kServer},
+      {{{"cluster", "repair"}, "rebuild NODE from another node's store, copying only what differs", {"NODE"}, 1, {"from"}},
+       {"POST", "cluster/repair", {}, {{"node", "$1"}, {"from", "--from"}}}, {}, kServer},
       {{{"outcome"},
         "show the outcome of a transaction or request; an id reported as not committed can no longer commit",
-        {"ID"}, 0, {"request", "issued-at"}}, OutcomeCall, "", {}, ""},
+        {"ID"}, 0, {"request", "issued-at"}}, OutcomeCall},
   };
-  for (AdminVerb& verb : verbs) {
-    if (verb.call == HousekeepingStatus) verb.heading = PauseHeading;
-    if (verb.call == RepoMigrate) verb.heading = MigrateHeading;
-  }
-  return {std::move(verbs)};
+  return {.verbs = std::move(verbs), .options = {}};
 }
 
 const AdminVerb* FindAdminVerb(const std::vector<std::string>& words) {

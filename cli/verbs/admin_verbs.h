@@ -12,6 +12,7 @@
 #include <map>
 #include <ostream>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -37,15 +38,37 @@ struct AdminArguments {
 class VerbContext;
 struct Outcome;
 
-// Which of --store and --server a verb needs.
-enum class VerbTarget : uint8_t {
-  kStoreOrServer,
-  kOptional,  // It also runs with neither.
+// Makes the call that a verb sends.
+class VerbCall {
+ public:
+  // A query parameter or a string field of the body. `source` is an operand such as "$1", or an
+  // option such as "--limit". It is left out if that was not given.
+  struct Parameter {
+    const char* name;
+    const char* source;
+  };
+  using Function = absl::StatusOr<admin::Call> (*)(const AdminArguments& arguments);
+
+  // "$1" and "$2" in `path` stand for operands. --request-id becomes the request id.
+  VerbCall(const char* method, const char* path, std::vector<Parameter> query = {},
+           std::vector<Parameter> body = {})
+      : method_(method), path_(path), query_(std::move(query)), body_(std::move(body)) {}
+  // For a verb that must check or convert its arguments.
+  VerbCall(Function function) : function_(function) {}  // NOLINT(google-explicit-constructor)
+
+  // Also called when the command line is parsed. kInvalidArgument is a usage error.
+  absl::StatusOr<admin::Call> operator()(const AdminArguments& arguments) const;
+
+ private:
+  Function function_ = nullptr;
+  const char* method_ = nullptr;
+  const char* path_ = nullptr;
+  std::vector<Parameter> query_;
+  std::vector<Parameter> body_;
 };
 
-struct AdminVerb : VerbSyntax {
-  // Also called when the command line is parsed, to find usage errors. May be null if `run` is set.
-  absl::StatusOr<admin::Call> (*call)(const AdminArguments& arguments) = nullptr;
+// How an answer is printed for people. By default, each field gets a line.
+struct VerbOutput {
   // Of an answer that is a list: its field (or a JSON pointer to it; "tasks" where there is none), and the columns of a
   // line. One that is called path is left out where an item has none.
   std::string list = {};
@@ -56,11 +79,23 @@ struct AdminVerb : VerbSyntax {
   std::string shown = {};
   // If set, it prints the answer for people in place of `list`, `columns` and `shown`.
   void (*write)(const admin::Json& body, std::ostream& out) = nullptr;
-  // If set, it runs the verb in place of sending `call` (cli/verbs/verb_context.h).
-  Outcome (*run)(VerbContext& context) = nullptr;
-  VerbTarget target = VerbTarget::kStoreOrServer;
   // If set, its text is printed for people before the answer.
   std::string (*heading)(const admin::Json& body) = nullptr;
+};
+
+// Which of --store and --server a verb needs.
+enum class VerbTarget : uint8_t {
+  kStoreOrServer,
+  kServer,    // A store has no such route, and refuses the call.
+  kOptional,  // It also runs with neither.
+};
+
+struct AdminVerb : VerbSyntax {
+  VerbCall call;
+  VerbOutput output = {};
+  VerbTarget target = VerbTarget::kStoreOrServer;
+  // If set, it runs the verb in place of sending `call` (cli/verbs/verb_context.h).
+  Outcome (*run)(VerbContext& context) = nullptr;
   // Filled in from the verb's group (cli/verbs/verb_groups.h).
   std::vector<admin::OptionSpec> own_options = {};
 };

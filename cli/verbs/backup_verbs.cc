@@ -49,13 +49,6 @@ absl::StatusOr<admin::Call> BackupCreateCall(const AdminArguments& arguments) {
   return BackupPost("backups", arguments, {{"full", arguments.options.contains("full")}});
 }
 
-absl::StatusOr<admin::Call> BackupListCall(const AdminArguments& arguments) {
-  admin::Call call;
-  call.path = "backups";
-  if (!arguments.operands.empty()) call.query["directory"] = arguments.Operand(0);
-  return call;
-}
-
 absl::StatusOr<admin::Call> BackupVerifyCall(const AdminArguments& arguments) {
   return BackupPost("backups/verify", arguments, Json::object());
 }
@@ -194,15 +187,9 @@ Outcome RunBackupRestore(VerbContext& context) {
   return RunBackupCall(context, arguments, admin::ServeBackupRestore, /*needs_store=*/false);
 }
 
-AdminVerb BackupVerb(VerbSyntax syntax, decltype(AdminVerb::call) call,
-                     decltype(AdminVerb::write) write, decltype(AdminVerb::run) run,
-                     VerbTarget target = VerbTarget::kOptional) {
-  AdminVerb verb = {std::move(syntax)};
-  verb.call = call;
-  verb.write = write;
-  verb.run = run;
-  verb.target = target;
-  return verb;
+AdminVerb BackupVerb(VerbSyntax syntax, VerbCall call, decltype(VerbOutput::write) write,
+                     decltype(AdminVerb::run) run, VerbTarget target = VerbTarget::kOptional) {
+  return {std::move(syntax), std::move(call), {.write = write}, target, run};
 }
 
 }  // namespace
@@ -222,7 +209,8 @@ VerbGroup BackupVerbs() {
                   {"DIR"},
                   0,
                   {}},
-                 BackupListCall, WriteBackupListing, RunBackupVerb<admin::ServeBackupList>),
+                 {"GET", "backups", {{"directory", "$1"}}}, WriteBackupListing,
+                 RunBackupVerb<admin::ServeBackupList>),
       BackupVerb({{"backup", "verify"},
                   "check every byte of the backups and the archive in DIR",
                   {"DIR"},

@@ -79,7 +79,7 @@ absl::Status ReadAdminVerb(const AdminVerb& verb, const std::vector<std::string>
   command.tls_ca = TakePathOption(options, "tls-ca");
   REPOTXN_ASSIGN_OR_RETURN(command.arguments, ReadAdminArguments(verb, words, options));
   // What only the call's own reading can find.
-  return verb.call == nullptr ? absl::OkStatus() : verb.call(command.arguments).status();
+  return verb.call(command.arguments).status();
 }
 
 absl::Status ReadLogBounds(const std::string& lsn, const std::string& limit, CommandLine& command) {

@@ -23,7 +23,7 @@ struct HelpTopic {
 std::vector<HelpTopic> HelpTopics() {
   std::vector<HelpTopic> topics;
   for (const AdminVerb& verb : AdminVerbs()) {
-    topics.push_back({&verb, verb.words.front() != "cluster", true, &verb});
+    topics.push_back({&verb, verb.target != VerbTarget::kServer, true, &verb});
   }
   for (const bool works_on_server : {true, false}) {
     for (const StoreVerb& verb : StoreVerbs()) {
@@ -32,15 +32,6 @@ std::vector<HelpTopic> HelpTopics() {
     }
   }
   return topics;
-}
-
-std::string VerbSynopsis(const VerbSyntax& verb) {
-  std::string text = verb.name();
-  for (size_t i = 0; i < verb.operands.size(); ++i) {
-    const bool is_optional = i >= verb.operands_min;
-    absl::StrAppend(&text, is_optional ? " [" : " ", verb.operands[i], is_optional ? "]" : "");
-  }
-  return text;
 }
 
 std::vector<std::string> UsagesOf(const HelpTopic& topic, const std::string& command) {
@@ -54,7 +45,7 @@ std::vector<std::string> UsagesOf(const HelpTopic& topic, const std::string& com
 }
 
 admin::CommandHelp CommandHelpOf(const HelpTopic& topic) {
-  return {VerbSynopsis(*topic.verb), topic.verb->summary,
+  return {topic.verb->Synopsis(), topic.verb->summary,
           !topic.works_on_store   ? "commands for --server only"
           : topic.works_on_server ? "commands for --store or --server"
                                   : "commands for --store only"};
@@ -63,7 +54,7 @@ admin::CommandHelp CommandHelpOf(const HelpTopic& topic) {
 admin::HelpPage VerbPage(const HelpTopic& topic) {
   const VerbSyntax& verb = *topic.verb;
   admin::HelpPage page;
-  page.usages = UsagesOf(topic, VerbSynopsis(verb));
+  page.usages = UsagesOf(topic, verb.Synopsis());
   page.description = verb.summary + ".";
   page.description[0] = absl::ascii_toupper(static_cast<unsigned char>(page.description[0]));
   for (const admin::OptionSpec& option : VerbOptions()) {

@@ -22,19 +22,6 @@ absl::StatusOr<admin::Call> VerifyNodeCall(const AdminArguments& arguments) {
   return call;
 }
 
-absl::StatusOr<admin::Call> ListConsumersCall(const AdminArguments& /*arguments*/) {
-  admin::Call call;
-  call.path = "consumers";
-  return call;
-}
-
-absl::StatusOr<admin::Call> DropConsumerCall(const AdminArguments& arguments) {
-  admin::Call call;
-  call.method = "DELETE";
-  call.path = "consumers/" + arguments.Operand(0);
-  return call;
-}
-
 std::vector<txn::VerifyFinding> FindingsFromJson(const Json& list) {
   std::vector<txn::VerifyFinding> findings;
   for (const Json& item : list) {
@@ -69,18 +56,15 @@ void WriteDroppedConsumer(const Json& body, std::ostream& out) {
 
 std::map<Verb, AdminVerb> MakeAdminForms() {
   std::map<Verb, AdminVerb> forms;
-  const auto add = [&](Verb verb, decltype(AdminVerb::call) call,
-                       decltype(AdminVerb::write) write) {
-    AdminVerb& form = forms[verb];
+  const auto add = [&](Verb verb, const VerbCall& call, decltype(VerbOutput::write) write) {
     for (const StoreVerb& known : StoreVerbs()) {
-      if (known.verb == verb) static_cast<VerbSyntax&>(form) = known;
+      if (known.verb != verb) continue;
+      forms.emplace(verb, AdminVerb{static_cast<const VerbSyntax&>(known), call, {.write = write}});
     }
-    form.call = call;
-    form.write = write;
   };
   add(Verb::kVerify, VerifyNodeCall, WriteVerifyReply);
-  add(Verb::kConsumersList, ListConsumersCall, WriteConsumerList);
-  add(Verb::kConsumersDrop, DropConsumerCall, WriteDroppedConsumer);
+  add(Verb::kConsumersList, {"GET", "consumers"}, WriteConsumerList);
+  add(Verb::kConsumersDrop, {"DELETE", "consumers/$1"}, WriteDroppedConsumer);
   return forms;
 }
 

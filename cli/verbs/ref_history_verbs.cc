@@ -179,16 +179,16 @@ VerbGroup RefHistoryVerbs() {
                     {"PATH", "REF"},
                     1,
                     {"after", "limit"}},
-                   RefsLogCall};
-  log.write = WriteRefChanges;
+                   RefsLogCall,
+                   {.write = WriteRefChanges}};
   log.run = RunRefsLog;
   AdminVerb restore = {{{"refs", "restore"},
                         "put REF, or all refs, back to an earlier state in one transaction",
                         {"PATH", "REF"},
                         1,
                         {"at", "before", "dry-run", "request-id"}},
-                       RefsRestoreCall};
-  restore.write = WriteRefChanges;
+                       RefsRestoreCall,
+                       {.write = WriteRefChanges}};
   restore.run = RunRefsRestore;
   return {{std::move(log), std::move(restore)},
           {{"after", "CURSOR", "continue at the field next of an earlier --json answer"},

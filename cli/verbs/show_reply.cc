@@ -29,23 +29,24 @@ void WriteLine(const Json& item, const std::vector<std::string>& columns, std::o
 // The list that an answer is.
 const Json& ListOf(const AdminVerb& verb, const Json& body) {
   static const Json* const none = new Json(Json::array());
-  const Json::json_pointer place(verb.list[0] == '/' ? verb.list : "/" + verb.list);
+  const Json::json_pointer place(verb.output.list[0] == '/' ? verb.output.list
+                                                            : "/" + verb.output.list);
   if (body.contains(place)) return body.at(place);
   return body.contains("tasks") ? body["tasks"] : *none;
 }
 
 void WriteText(const AdminVerb& verb, const Json& body, std::ostream& out) {
-  if (verb.heading != nullptr) out << verb.heading(body);
-  if (verb.write != nullptr) return verb.write(body, out);
-  if (!verb.shown.empty()) {
-    const std::string bytes = BytesOfField(body, verb.shown);
+  if (verb.output.heading != nullptr) out << verb.output.heading(body);
+  if (verb.output.write != nullptr) return verb.output.write(body, out);
+  if (!verb.output.shown.empty()) {
+    const std::string bytes = BytesOfField(body, verb.output.shown);
     // A file's content is exact, except on a terminal.
-    out << (verb.shown == "content" && !storage::IsOutputTerminal() ? bytes
-                                                                    : PrintableLines(bytes));
+    out << (verb.output.shown == "content" && !storage::IsOutputTerminal() ? bytes
+                                                                           : PrintableLines(bytes));
     return;
   }
-  if (!verb.list.empty()) {
-    for (const Json& item : ListOf(verb, body)) WriteLine(item, verb.columns, out);
+  if (!verb.output.list.empty()) {
+    for (const Json& item : ListOf(verb, body)) WriteLine(item, verb.output.columns, out);
     return;
   }
   size_t width = 0;
@@ -59,7 +60,8 @@ void WriteText(const AdminVerb& verb, const Json& body, std::ostream& out) {
     out << value.size() << "\n";
     for (const Json& item : value) {
       out << "  ";
-      WriteLine(item, name == "refs" ? std::vector<std::string>{"value", "name"} : verb.columns,
+      WriteLine(item,
+                name == "refs" ? std::vector<std::string>{"value", "name"} : verb.output.columns,
                 out);
     }
   }
@@ -121,7 +123,7 @@ ExitCode ShowReply(const AdminVerb& verb, bool json, const admin::Reply& reply, 
   const bool is_refusal = code != ExitCode::kOk && code != ExitCode::kFoundWrong;
   if (json) {
     WriteJson(out, reply.body);
-  } else if (!is_refusal || reply.body.contains(verb.list)) {
+  } else if (!is_refusal || reply.body.contains(verb.output.list)) {
     WriteText(verb, reply.body, out);
   }
   if (is_refusal) Complain(verb, reply.body, err);

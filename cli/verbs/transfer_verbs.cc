@@ -115,7 +115,8 @@ absl::StatusOr<admin::Call> CheckImportArguments(const AdminArguments& arguments
   if (arguments.options.contains("ref-format") && !RefFormatOfImport(arguments)) {
     return absl::InvalidArgumentError("invalid value for --ref-format: expected files or reftable");
   }
-  return admin::Call();
+  // RunImportVerb() sends a call like this one for each repository.
+  return VerbCall("POST", "repositories/$2/-/import")(arguments);
 }
 
 absl::Status ImportFromHost(const AdminArguments& arguments, txn::Imports& target,
@@ -204,7 +205,7 @@ VerbGroup TransferVerbs() {
                        {"dry-run", "tree", "follow-links", "ref-format"}},
                       CheckImportArguments};
   // Each report has been printed as it came.
-  import.write = [](const Json&, std::ostream&){};
+  import.output.write = [](const Json&, std::ostream&){};
   import.run = RunImportVerb;
   AdminVerb export_verb = {{{"repo", "export"},
                             "write a repository to DIR as a plain bare repository",
