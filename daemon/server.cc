@@ -19,7 +19,6 @@
 #include "daemon/events/webhook.h"
 #include "daemon/http/access_log.h"
 #include "daemon/http/http_server.h"
-#include "daemon/options/store_option_table.h"
 #include "daemon/routes/request_handler.h"
 #include "objects/git_child.h"
 #include "storage/clock.h"
@@ -82,8 +81,6 @@ absl::Status PrepareBackups(const ServerOptions& options, txn::StoreOptions& sto
                                    absl::StripPrefix(made.message(), "cannot create the store's root directory: ")));
   }
   if (options.archive_log) store_options.archive_directory = directory;
-  store_options.archive_interval = options.archive_interval;
-  store_options.archive_lag_bytes_max = options.archive_lag_bytes_max;
   return absl::OkStatus();
 }
 
@@ -148,18 +145,9 @@ class Server::Impl {
   }
 
   absl::Status Listen(const std::string& root, http::TlsContext::Shared tls) {
-    HttpServerOptions http;
-    http.host = options_.host;
-    http.port = options_.port;
-    http.connections_max = options_.connections_max;
-    http.body_bytes_max = options_.body_bytes_max;
-    http.request_timeout = options_.request_timeout;
-    http.idle_timeout = options_.idle_timeout;
+    HttpServerOptions http = options_.http;
     http.tls = std::move(tls);
-    http.open_connections_max = options_.open_connections_max;
     http.lanes = RequestHandler::Lanes(options_);
-    http.queue_length_max = options_.queue_length_max;
-    http.queue_timeout = options_.queue_timeout;
     http.spool.directory = root;
     http.admit = [this](const HttpRequest& request) { return handler_.Admit(request); };
     if (cluster_ != nullptr) http.end_injected = [this] { cluster_->CloseTunnel(); };
@@ -182,7 +170,7 @@ class Server::Impl {
   }
 
   std::string url() const {
-    return absl::StrCat(options_.tls_cert.empty() ? "http" : "https", "://", HostForUrl(options_.host), ":",
+    return absl::StrCat(options_.tls_cert.empty() ? "http" : "https", "://", HostForUrl(options_.http.host), ":",
                         http_->port());
   }
 
@@ -266,21 +254,18 @@ Server::~Server() {
 }
 
 absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options, std::function<void()> restart) {
-  if (options.token_file.empty() && !IsLoopback(options.host)) {
+  if (options.token_file.empty() && !IsLoopback(options.http.host)) {
     return absl::FailedPreconditionError(
         "listening on an address other than loopback requires --token-file");
   }
   REPOTXN_ASSIGN_OR_RETURN(Prerequisites prerequisites, LoadPrerequisites(options));
   ServerOptions resolved = options;
-  if (!options.hooks_directory.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(resolved.hooks_directory, AbsoluteHooksDirectory(options.hooks_directory));
+  if (!options.push.hooks_directory.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(resolved.push.hooks_directory, AbsoluteHooksDirectory(options.push.hooks_directory));
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::string root, AbsolutePath(options.store));
-  txn::StoreOptions store_options;
+  txn::StoreOptions store_options = options.store_options;
   store_options.create_if_missing = true;
-  ApplyHousekeepingOptions(options.housekeeping, &store_options);
-  store_options.scrub_interval = options.scrub_interval;
-  store_options.scrub_bytes_per_second = options.scrub_bytes_per_second;
   REPOTXN_RETURN_IF_ERROR(PrepareBackups(options, store_options));
   std::unique_ptr<txn::Store> store;
   std::unique_ptr<ClusterRole> cluster;

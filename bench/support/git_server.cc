@@ -25,7 +25,7 @@ class OurServer final : public GitServer {
   absl::Status Start() {
     daemon::ServerOptions options;
     options.store = root_;
-    options.create_on_push = true;
+    options.push.create_on_push = true;
     options.access_log = root_ + ".log";
     REPOTXN_ASSIGN_OR_RETURN(server_, daemon::Server::Start(options));
     const std::string url = server_->url();

@@ -19,7 +19,7 @@ class ClusterNode final : public ClusterRole {
               http::TlsContext::Shared tls)
       : node_(std::move(node)),
         // The owner may not read a forwarded body while it is queued there.
-        api_(node_.get(), options.idle_timeout + options.queue_timeout, std::move(tls)),
+        api_(node_.get(), options.http.idle_timeout + options.http.queue_timeout, std::move(tls)),
         tunnel_(node_->link(), cluster::Node::kEmbedderCallsMax,
                 ForwardProbeTimeout(node_->options().lease)),
         reads_(node_.get(), api_.forwarder(), options.local_reads) {}

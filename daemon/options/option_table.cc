@@ -7,65 +7,14 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "daemon/events/webhook.h"
-#include "daemon/options/store_option_table.h"
-#include "storage/status_macros.h"
 #include "storage/text/setting_value.h"
 
 namespace repotxn::daemon {
 namespace {
 
-using admin::OptionSpec;
-using OptionKind = ServeOption::Kind;
-
 constexpr int kThreadCountMax = 10'000;
 constexpr int kSocketCountMax = 1'000'000;
-constexpr absl::Duration kOptionDurationMax = absl::Hours(30 * 24);
-
-ServeOption PathOption(OptionSpec spec, std::string ServerOptions::*field) {
-  const bool is_directory = spec.value_name == "DIR";
-  return {std::move(spec), OptionKind::kPath,
-          [field, is_directory](const std::string& value, OptionDraft& draft) {
-            if (value.empty() || (!is_directory && value.back() == '/')) {
-              return absl::InvalidArgumentError(is_directory ? "expected a directory"
-                                                             : "expected a file");
-            }
-            draft.options.*field = value;
-            return absl::OkStatus();
-          }};
-}
-
-ServeOption CountOption(OptionSpec spec, int ServerOptions::*field, int min, int max) {
-  return {std::move(spec), OptionKind::kValue,
-          [field, min, max](const std::string& value, OptionDraft& draft) -> absl::Status {
-            REPOTXN_ASSIGN_OR_RETURN(const int64_t count, storage::ParseCount(value, min, max));
-            draft.options.*field = static_cast<int>(count);
-            return absl::OkStatus();
-          }};
-}
-
-ServeOption SizeOption(OptionSpec spec, int64_t ServerOptions::*field) {
-  return {std::move(spec), OptionKind::kValue,
-          [field](const std::string& value, OptionDraft& draft) -> absl::Status {
-            REPOTXN_ASSIGN_OR_RETURN(draft.options.*field, storage::ParseByteSize(value));
-            return absl::OkStatus();
-          }};
-}
-
-absl::StatusOr<absl::Duration> ParsePositiveDuration(const std::string& value) {
-  REPOTXN_ASSIGN_OR_RETURN(
-      const absl::Duration duration,
-      storage::ParseTimeSpan(value, kOptionDurationMax, storage::BareNumber::kSeconds));
-  if (duration > absl::ZeroDuration()) return duration;
-  return absl::InvalidArgumentError("expected a duration above zero");
-}
-
-ServeOption DurationOption(OptionSpec spec, absl::Duration ServerOptions::*field) {
-  return {std::move(spec), OptionKind::kValue,
-          [field](const std::string& value, OptionDraft& draft) -> absl::Status {
-            REPOTXN_ASSIGN_OR_RETURN(draft.options.*field, ParsePositiveDuration(value));
-            return absl::OkStatus();
-          }};
-}
+constexpr int kHousekeepingWorkersMax = 64;
 
 absl::Status SetListen(const std::string& value, OptionDraft& draft) {
   absl::string_view address = value;
@@ -76,7 +25,7 @@ absl::Status SetListen(const std::string& value, OptionDraft& draft) {
     address = absl::StripSuffix(address.substr(scheme.size() + 3), "/");
   }
   draft.has_listen = true;
-  if (ParseListenAddress(address, &draft.options.host, &draft.options.port).ok()) {
+  if (ParseListenAddress(address, &draft.options.http.host, &draft.options.http.port).ok()) {
     return absl::OkStatus();
   }
   const absl::StatusOr<int64_t> port =
@@ -87,179 +36,128 @@ absl::Status SetListen(const std::string& value, OptionDraft& draft) {
                                                  " for every interface"));
 }
 
-absl::Status SetCreateOnPush(const std::string& value, OptionDraft& draft) {
-  REPOTXN_ASSIGN_OR_RETURN(draft.options.create_on_push, storage::ParseSwitch(value));
-  return absl::OkStatus();
+OptionValue ListenValue(OptionDraft* draft) {
+  return {"HOST:PORT", "", [draft](const std::string& text) { return SetListen(text, *draft); }};
 }
 
-absl::Status SetLocalReads(const std::string& value, OptionDraft& draft) {
-  REPOTXN_ASSIGN_OR_RETURN(draft.options.local_reads, storage::ParseSwitch(value));
-  return absl::OkStatus();
-}
-
-absl::Status SetArchiveLog(const std::string& value, OptionDraft& draft) {
-  REPOTXN_ASSIGN_OR_RETURN(draft.options.archive_log, storage::ParseSwitch(value));
-  return absl::OkStatus();
-}
-
-absl::Status SetWebhook(const std::string& value, OptionDraft& draft) {
-  std::string& url = draft.options.webhook;
-  url = value;
-  if (const size_t end = url.find("://"); end != std::string::npos) {
-    url.replace(0, end, absl::AsciiStrToLower(url.substr(0, end)));
-  }
-  return ParseWebhookUrl(url).status();
-}
-
-absl::Status SetScrubInterval(const std::string& value, OptionDraft& draft) {
-  const absl::StatusOr<absl::Duration> interval =
-      absl::EqualsIgnoreCase(value, "off") ? absl::ZeroDuration() : ParsePositiveDuration(value);
-  if (!interval.ok()) {
-    return absl::InvalidArgumentError(absl::StrCat(interval.status().message(), ", or off"));
-  }
-  draft.options.scrub_interval = *interval;
-  return absl::OkStatus();
-}
-
-absl::Status SetPackCache(const std::string& value, OptionDraft& draft) {
-  const bool is_off = !storage::ParseSwitch(value).value_or(true);
-  const absl::StatusOr<int64_t> bytes = is_off ? 0 : storage::ParseByteSize(value);
-  if (!bytes.ok()) {
-    return absl::InvalidArgumentError(absl::StrCat(bytes.status().message(), "; or 0 or off"));
-  }
-  draft.options.pack_cache_bytes_max = *bytes;
-  return absl::OkStatus();
-}
-
-absl::Status SetAccessLog(const std::string& value, OptionDraft& draft) {
-  if (value.empty() || value.back() == '/') {
-    return absl::InvalidArgumentError("expected a file, - for standard error, or off");
-  }
-  if (IsLogKeyword(value)) {
-    draft.options.access_log = storage::ParseSwitch(value).value_or(true) ? "-" : "";
-  } else {
-    draft.options.access_log = value;
-  }
-  return absl::OkStatus();
-}
-
-std::vector<ServeOption> MakeServeOptions() {
-  using O = ServerOptions;
-  const std::string network = "network";
-  const std::string limits = "limits";
-  std::vector<ServeOption> table = {
-      PathOption({"store", "DIR", "root directory of the store; created if missing"}, &O::store),
-      {{"listen", "HOST:PORT",
-        "address to listen on; [::1]:8080 for IPv6; port 0 picks a free port"},
-       OptionKind::kValue,
-       SetListen},
-      PathOption({"cluster", "FILE", "run as a cluster node; see docs/server/cluster.md"},
-                 &O::cluster_file),
-      {{"local-reads", "", "in a cluster, answer reads without asking etcd; they may be stale",
-        "options", true},
-       OptionKind::kValue,
-       SetLocalReads},
-      {{"create-on-push", "", "create a repository on the first push to it", "options", true},
-       OptionKind::kValue,
-       SetCreateOnPush},
-      PathOption(
-          {"token-file", "FILE",
-           "access tokens, see docs/server/access.md; without it all requests are allowed and "
-           "HOST must be a loopback address"},
-          &O::token_file),
-      PathOption({"git-program", "FILE", "the Git program to run (git on PATH)"}, &O::git_program),
-      PathOption({"hooks-directory", "DIR", "hooks that run for every repository, before its own"},
-                 &O::hooks_directory),
-      PathOption({"events-file", "FILE", "append a line of JSON for every push to FILE"},
-                 &O::events_file),
-      {{"webhook", "URL",
-        "POST each push event to an http:// or https:// URL, in order, retrying until the "
-        "response is 2xx"},
-       OptionKind::kValue,
-       SetWebhook},
-      {{"scrub-interval", "TIME", "how often every repository is verified, or `off` (7d)"},
-       OptionKind::kValue,
-       SetScrubInterval},
-      SizeOption({"scrub-rate", "SIZE", "maximum bytes per second read by scrubbing (16 MiB)"},
-                 &O::scrub_bytes_per_second),
-
-      PathOption({"backup-directory", "DIR",
-                  "where `repotxn backup` may write, outside the store; see docs/server/backup.md",
-                  "backups"},
-                 &O::backup_directory),
-      {{"archive-log", "", "copy every commit to it, to restore any LSN or time", "backups", true},
-       OptionKind::kValue,
-       SetArchiveLog},
-      DurationOption(
-          {"archive-interval", "TIME", "the longest that a commit waits for that (10s)", "backups"},
-          &O::archive_interval),
-      SizeOption({"archive-max-lag", "SIZE",
-                  "log kept while the archive fails; beyond it there is a gap (16 GiB)", "backups"},
-                 &O::archive_lag_bytes_max),
-
-      PathOption(
-          {"tls-cert", "FILE", "PEM certificate chain; with --tls-key, serve HTTPS only", network},
-          &O::tls_cert),
-      PathOption({"tls-key", "FILE", "PEM private key of --tls-cert", network}, &O::tls_key),
-      PathOption(
-          {"tls-ca", "FILE",
-           "PEM authorities to trust for webhooks and other nodes (those of the system)", network},
-          &O::tls_ca),
-      {{"access-log", "FILE",
-        "append a line per request to FILE; `-` is standard error, `off` is no log (-)", network},
-       OptionKind::kLogDestination,
-       SetAccessLog},
-
-      SizeOption(
-          {"max-body-bytes", "SIZE", "maximum request body after decompression (4 GiB)", limits},
-          &O::body_bytes_max),
-      DurationOption({"request-timeout", "TIME", "maximum duration of a request (1h)", limits},
-                     &O::request_timeout),
-      DurationOption(
-          {"idle-timeout", "TIME", "maximum time without traffic on a connection (30s)", limits},
-          &O::idle_timeout),
-      DurationOption({"hook-timeout", "TIME", "maximum duration of a hook (5m)", limits},
-                     &O::hook_timeout),
-      DurationOption({"pin-time", "TIME", "how long advertised refs stay fetchable (60s)", limits},
-                     &O::pin_duration),
-      {{"pack-cache", "SIZE", "disk space for cached fetch responses; 0 is no cache (1 GiB)",
-        limits},
-       OptionKind::kValue,
-       SetPackCache},
-      DurationOption(
-          {"stop-grace", "TIME", "time for running requests to finish at shutdown (30s)", limits},
-          &O::stop_grace),
-      CountOption(
-          {"open-connections", "N", "maximum open connections, idle ones included (16384)", limits},
-          &O::open_connections_max, 1, kSocketCountMax),
-      CountOption({"max-connections", "N", "maximum requests handled at once (256)", limits},
-                  &O::connections_max, 1, kThreadCountMax),
-      CountOption({"concurrent-pushes", "N", "maximum concurrent pushes; others wait (64)", limits},
-                  &O::pushes_max, 1, kThreadCountMax),
-      CountOption(
-          {"concurrent-fetches", "N", "maximum concurrent fetches; others wait (64)", limits},
-          &O::fetches_max, 1, kThreadCountMax),
-      CountOption({"queue-length", "N",
-                   "requests that may wait for each limit; others get 503 (1024)", limits},
-                  &O::queue_length_max, 0, kSocketCountMax),
-      DurationOption(
-          {"queue-timeout", "TIME", "how long a request waits before it gets 503 (5m)", limits},
-          &O::queue_timeout),
-  };
-  AddHousekeepingOptions(&table);
-  return table;
+OptionValue WebhookValue(std::string* url) {
+  return {"URL", *url, [url](const std::string& text) {
+            *url = text;
+            if (const size_t end = text.find("://"); end != std::string::npos) {
+              url->replace(0, end, absl::AsciiStrToLower(text.substr(0, end)));
+            }
+            return ParseWebhookUrl(*url).status();
+          }};
 }
 
 }  // namespace
 
-const std::vector<ServeOption>& ServeOptions() {
-  static const auto* const options = new std::vector<ServeOption>(MakeServeOptions());
-  return *options;
-}
+std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
+  using enum ZeroValue;
+  ServerOptions& o = draft->options;
+  txn::StoreOptions& store = o.store_options;
+  std::vector<ServeOption> table;
+  const auto add_group = [&table](const char* group, std::vector<ServeOption> rows) {
+    for (ServeOption& row : rows) {
+      row.group = group;
+      if (!row.value.range.empty()) absl::StrAppend(&row.help, "; ", row.value.range);
+      table.push_back(std::move(row));
+    }
+  };
 
-bool IsLogKeyword(const std::string& value) {
-  return value == "-" || absl::EqualsIgnoreCase(value, "stderr") ||
-         storage::ParseSwitch(value).ok();
+  // clang-format off
+  add_group("options", {
+      {"store", DirectoryValue(&o.store), "root directory of the store; created if missing"},
+      {"listen", ListenValue(draft),
+       "address to listen on; `[::1]:8470` for IPv6; port 0 picks a free port"},
+      {"cluster", FileValue(&o.cluster_file), "run as the cluster node that FILE describes"},
+      {"local-reads", SwitchValue(&o.local_reads),
+       "in a cluster, answer reads without asking etcd; they may be stale"},
+      {"create-on-push", SwitchValue(&o.push.create_on_push),
+       "create a repository on the first push to it"},
+      {"token-file", FileValue(&o.token_file),
+       "access tokens; without it all requests are allowed and HOST must be a loopback address"},
+      {"git-program", FileValue(&o.git_program), "the Git program to run instead of `git` on PATH"},
+      {"hooks-directory", DirectoryValue(&o.push.hooks_directory),
+       "hooks that run for every repository, before its own"},
+      {"events-file", FileValue(&o.events_file), "append a line of JSON for every push to FILE"},
+      {"webhook", WebhookValue(&o.webhook),
+       "POST each push event to an `http://` or `https://` URL, in order, retrying until the "
+       "response is 2xx"},
+      {"scrub-interval", TimeValue(&store.scrub_interval, kOff),
+       "how often every repository is verified, or `off`"},
+      {"scrub-rate", SizeValue(&store.scrub_bytes_per_second),
+       "maximum bytes per second read by scrubbing"},
+  });
+  add_group("backups", {
+      {"backup-directory", DirectoryValue(&o.backup_directory),
+       "where `repotxn backup` may write; must be outside the store"},
+      {"archive-log", SwitchValue(&o.archive_log),
+       "copy every commit to the backup directory, to restore any LSN or time"},
+      {"archive-interval", TimeValue(&store.archive_interval),
+       "the longest that a commit stays out of the archive"},
+      {"archive-max-lag", SizeValue(&store.archive_lag_bytes_max),
+       "log kept while the archive fails; beyond it there is a gap"},
+  });
+  add_group("network", {
+      {"tls-cert", FileValue(&o.tls_cert),
+       "PEM certificate chain; with `--tls-key`, serve HTTPS only"},
+      {"tls-key", FileValue(&o.tls_key), "PEM private key of `--tls-cert`; give both or neither"},
+      {"tls-ca", FileValue(&o.tls_ca),
+       "PEM authorities to trust for webhooks and other nodes, instead of those of the system"},
+      {"access-log", LogDestinationValue(&o.access_log),
+       "append a line per request to FILE; `-` is standard error, `off` is no log"},
+  });
+  add_group("limits", {
+      {"max-body-bytes", SizeValue(&o.http.body_bytes_max),
+       "maximum request body after decompression, except for imports and restores"},
+      {"request-timeout", TimeValue(&o.http.request_timeout),
+       "maximum duration of a request other than a long command"},
+      {"idle-timeout", TimeValue(&o.http.idle_timeout),
+       "maximum time without traffic on a connection"},
+      {"hook-timeout", TimeValue(&o.push.hook_timeout), "maximum duration of a hook"},
+      {"pin-time", TimeValue(&o.fetch.pin_duration), "how long advertised refs stay fetchable"},
+      {"pack-cache", SizeOrOffValue(&o.fetch.cache_bytes_max),
+       "disk space for cached fetch responses; 0 or `off` is no cache"},
+      {"stop-grace", TimeValue(&o.stop_grace), "time for running requests to finish at shutdown"},
+      {"open-connections", CountValue(&o.http.open_connections_max, 1, kSocketCountMax),
+       "maximum open connections, idle ones included"},
+      {"max-connections", CountValue(&o.http.connections_max, 1, kThreadCountMax),
+       "maximum requests handled at once, each by a thread"},
+      {"concurrent-pushes", CountValue(&o.pushes_max, 1, kThreadCountMax),
+       "maximum concurrent pushes; others wait"},
+      {"concurrent-fetches", CountValue(&o.fetches_max, 1, kThreadCountMax),
+       "maximum concurrent fetches; others wait"},
+      {"queue-length", CountValue(&o.http.queue_length_max, 0, kSocketCountMax),
+       "requests that may wait for each limit; others get 503"},
+      {"queue-timeout", TimeValue(&o.http.queue_timeout),
+       "how long a request waits before it gets 503"},
+  });
+  add_group("housekeeping and retention", {
+      {"housekeeping-interval", LongTimeValue(&store.housekeeping_interval, kNumberOrOff),
+       "time between rounds over the repositories, or `off`"},
+      {"housekeeping-concurrency",
+       CountValue(&store.housekeeping_concurrency, 1, kHousekeepingWorkersMax),
+       "repositories that are maintained at once"},
+      {"repack-interval", LongTimeValue(&store.repack_interval, kNumber),
+       "least time between two repacks of a repository"},
+      {"indexes-interval", LongTimeValue(&store.indexes_interval, kNumber),
+       "how long a new pack may stay out of the indexes"},
+      {"unreachable-grace", RetentionValue(&store.unreachable_grace, kNumber),
+       "how long unreachable objects are kept"},
+      {"undelete-retention", RetentionValue(&store.undelete_retention, kNumber),
+       "how long deleted repositories are kept"},
+      {"outcome-retention", RetentionValue(&store.outcome_retention, kRefused),
+       "how long outcomes and request ids are kept"},
+      {"ref-history-retention", RetentionValue(&store.ref_history_retention, kNumberOrOff),
+       "how long changes of refs are kept; `off` records none"},
+      {"ref-history-objects", RetentionValue(&store.ref_history_objects_kept, kNumber),
+       "how long the objects that such a change names are kept; by default `--unreachable-grace`"},
+      {"max-consumer-bytes", SizeValue(&store.consumer_bytes_max),
+       "log kept for a consumer before it is dropped"},
+  });
+  // clang-format on
+  return table;
 }
 
 }  // namespace repotxn::daemon

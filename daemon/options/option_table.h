@@ -1,17 +1,15 @@
-// The options of `repotxnd serve`: their names, their help, and how each sets ServerOptions. The
-// command line and the configuration file both use this table.
+// The options of `repotxnd serve`, one row each. The command line, the configuration file, --help
+// and docs/reference/options.md all follow from this table. A default is the initializer of the
+// field that the row names.
 //
-// Thread-safe.
-#ifndef REPOTXN_DAEMON_OPTION_TABLE_H_
-#define REPOTXN_DAEMON_OPTION_TABLE_H_
+// Thread-compatible.
+#ifndef REPOTXN_DAEMON_OPTIONS_OPTION_TABLE_H_
+#define REPOTXN_DAEMON_OPTIONS_OPTION_TABLE_H_
 
-#include <cstdint>
-#include <functional>
 #include <string>
 #include <vector>
 
-#include "absl/status/status.h"
-#include "admin/base/arguments.h"
+#include "daemon/options/option_value.h"
 #include "daemon/options/server_options.h"
 
 namespace repotxn::daemon {
@@ -24,20 +22,16 @@ struct OptionDraft {
 };
 
 struct ServeOption {
-  enum class Kind : uint8_t { kValue, kPath, kLogDestination };
-
-  admin::OptionSpec spec;
-  Kind kind = Kind::kValue;
-  // Returns kInvalidArgument with what was expected. The caller names the option.
-  std::function<absl::Status(const std::string& value, OptionDraft& draft)> set;
+  std::string name;  // The key in a file, and the flag without its dashes.
+  OptionValue value;
+  std::string help;        // ServeOptions() appends the range of the value.
+  std::string group = {};  // The heading in help. Set by ServeOptions().
 };
 
-// Every option but --config, in the order of the help page. Lives until the process exits.
-const std::vector<ServeOption>& ServeOptions();
-
-// True for a value of --access-log that does not name a file.
-bool IsLogKeyword(const std::string& value);
+// Returns every option but --config, in the order of the help page. The options write to `draft`,
+// which must outlive them.
+std::vector<ServeOption> ServeOptions(OptionDraft* draft);
 
 }  // namespace repotxn::daemon
 
-#endif  // REPOTXN_DAEMON_OPTION_TABLE_H_
+#endif  // REPOTXN_DAEMON_OPTIONS_OPTION_TABLE_H_

@@ -34,7 +34,11 @@ std::vector<admin::OptionSpec> ServeOptionSpecs() {
       {"config", "FILE",
        "read options from `key = value` lines, without the leading dashes; the command line takes "
        "precedence"}};
-  for (const ServeOption& option : ServeOptions()) specs.push_back(option.spec);
+  OptionDraft defaults;
+  for (const auto& [name, value, help, group] : ServeOptions(&defaults)) {
+    const std::string initial = value.initial.empty() ? "" : absl::StrCat(" (", value.initial, ")");
+    specs.push_back({name, value.name, help + initial, group, /*flag_takes_value=*/true});
+  }
   return specs;
 }
 
@@ -56,25 +60,24 @@ absl::StatusOr<std::string> ReadPathSetting(const Setting& setting) {
   return setting.value;
 }
 
-absl::Status ApplySetting(const ServeOption& option, const Setting& setting, OptionDraft& draft) {
+absl::Status ApplySetting(const ServeOption& option, const Setting& setting) {
   absl::StatusOr<std::string> value = ConfigValue(setting.value);
-  const bool is_path = option.kind == ServeOption::Kind::kLogDestination
+  const bool is_path = option.value.kind == OptionValue::Kind::kLogDestination
                            ? value.ok() && !IsLogKeyword(*value)
-                           : option.kind == ServeOption::Kind::kPath;
+                           : option.value.kind == OptionValue::Kind::kPath;
   if (is_path) value = ReadPathSetting(setting);
-  return value.ok() ? option.set(*value, draft) : value.status();
+  return value.ok() ? option.value.set(*value) : value.status();
 }
 
-absl::Status ApplyConfig(absl::string_view text, OptionDraft& draft) {
-  const std::vector<ServeOption>& options = ServeOptions();
+absl::Status ApplyConfig(absl::string_view text, const std::vector<ServeOption>& options) {
   std::vector<std::string> switches;
   for (const ServeOption& option : options) {
-    if (option.spec.value_name.empty()) switches.push_back(option.spec.name);
+    if (option.value.name.empty()) switches.push_back(option.name);
   }
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<Setting> settings, ParseConfig(text, switches));
   for (const Setting& setting : settings) {
     const auto option = std::find_if(options.begin(), options.end(), [&](const ServeOption& known) {
-      return known.spec.name == setting.key;
+      return known.name == setting.key;
     });
     if (option == options.end()) {
       return ConfigError(setting.line,
@@ -83,7 +86,7 @@ absl::Status ApplyConfig(absl::string_view text, OptionDraft& draft) {
                                           ? ": a file cannot include another; repeat --config"
                                           : ": expected an option listed by --help"));
     }
-    if (const absl::Status status = ApplySetting(*option, setting, draft); !status.ok()) {
+    if (const absl::Status status = ApplySetting(*option, setting); !status.ok()) {
       return ConfigError(setting.line, BadValue(setting.key, status.message()).message());
     }
   }
@@ -91,21 +94,20 @@ absl::Status ApplyConfig(absl::string_view text, OptionDraft& draft) {
 }
 
 absl::Status ApplyConfigFile(const std::string& path, const FileReader& read_file,
-                             OptionDraft& draft) {
+                             const std::vector<ServeOption>& options) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string text, read_file(path));
-  const absl::Status status = ApplyConfig(text, draft);
+  const absl::Status status = ApplyConfig(text, options);
   if (status.ok()) return status;
   return absl::InvalidArgumentError(
       storage::CleanLine(absl::StrCat("configuration file ", path, ", ", status.message())));
 }
 
-absl::Status ApplyArgument(const ServeOption& option, const std::string& value,
-                           OptionDraft& draft) {
+absl::Status ApplyArgument(const ServeOption& option, const std::string& value) {
   // A shell does not expand the ~ in --store=~/git.
-  const bool is_path = option.kind != ServeOption::Kind::kValue;
+  const bool is_path = option.value.kind != OptionValue::Kind::kPlain;
   const absl::Status status =
-      option.set(is_path ? storage::ExpandHomeUnlessPresent(value) : value, draft);
-  return status.ok() ? status : BadValue(option.spec.name, status.message());
+      option.value.set(is_path ? storage::ExpandHomeUnlessPresent(value) : value);
+  return status.ok() ? status : BadValue(option.name, status.message());
 }
 
 absl::Status CheckDraft(const OptionDraft& draft) {
@@ -180,13 +182,14 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& wor
   if (given->words.size() > 1) return BadCommandLine("unknown option " + given->words[1]);
 
   OptionDraft draft;
+  const std::vector<ServeOption> options = ServeOptions(&draft);
   for (const std::string& path : given->options["config"]) {
     REPOTXN_RETURN_IF_ERROR(
-        ApplyConfigFile(storage::ExpandHomeUnlessPresent(path), read_file, draft));
+        ApplyConfigFile(storage::ExpandHomeUnlessPresent(path), read_file, options));
   }
-  for (const ServeOption& option : ServeOptions()) {
-    for (const std::string& value : given->options[option.spec.name]) {
-      REPOTXN_RETURN_IF_ERROR(ApplyArgument(option, value, draft));
+  for (const ServeOption& option : options) {
+    for (const std::string& value : given->options[option.name]) {
+      REPOTXN_RETURN_IF_ERROR(ApplyArgument(option, value));
     }
   }
   REPOTXN_RETURN_IF_ERROR(CheckDraft(draft));
@@ -220,7 +223,7 @@ std::string HelpText() {
       "SIZE is a number of bytes, or has a unit: 64M, 4 GiB. TIME is 500ms, 30s, 5m, 12h or 1d.\n"
       "Times for housekeeping and retention may be as long as 50y.\n"
       "The server prints `listening on URL` when it is ready. It reloads tokens and certificates\n"
-      "on SIGHUP, and stops on SIGTERM or SIGINT.\n";
+      "on SIGHUP, and stops on SIGTERM or SIGINT. See also docs/reference/options.md.\n";
   return admin::FormatHelp(page);
 }
 

@@ -53,11 +53,8 @@ class WatchedWriter final : public ResponseFilter {
 };
 
 ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
-  ReceivePackOptions receive;
-  receive.create_on_push = options.create_on_push;
-  receive.pack_bytes_max = options.body_bytes_max;
-  receive.hook_timeout = options.hook_timeout;
-  receive.hooks_directory = options.hooks_directory;
+  ReceivePackOptions receive = options.push;
+  receive.pack_bytes_max = options.http.body_bytes_max;
   return receive;
 }
 ReceivePack::FailureObserver FailureObserverOf(ClusterRole* cluster) {
@@ -65,12 +62,6 @@ ReceivePack::FailureObserver FailureObserverOf(ClusterRole* cluster) {
   return [cluster](const absl::Status& failure, int64_t bytes) {
     cluster->NoteWriteFailure(failure, bytes);
   };
-}
-UploadPackOptions UploadOptions(const ServerOptions& options) {
-  UploadPackOptions upload;
-  upload.pin_duration = options.pin_duration;
-  upload.cache_bytes_max = options.pack_cache_bytes_max;
-  return upload;
 }
 
 admin::BackupHost BackupHostOf(const ServerOptions& options, ClusterRole* cluster) {
@@ -108,13 +99,13 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
       append_metrics_(std::move(append_metrics)),
       rest_(store, BackupHostOf(options, cluster), cluster),
       receive_pack_(store, ReceiveOptions(options), FailureObserverOf(cluster)),
-      upload_pack_(store, storage::Clock::System(), UploadOptions(options)) {}
+      upload_pack_(store, storage::Clock::System(), options.fetch) {}
 
 std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
   return {{.running_max = options.pushes_max},
           {.running_max = options.fetches_max},
           // After a handover forwarded writes can come back, and must then find a free thread.
-          {.running_max = std::max(1, options.connections_max / 2)},
+          {.running_max = std::max(1, options.http.connections_max / 2)},
           {.running_max = kProbesMax, .is_reserved = true},
           {.running_max = kDenialsMax, .is_reserved = true},
           // Two nodes whose own reads wait for each other must still be able to answer.

@@ -21,7 +21,7 @@ class ServedStore : public ::testing::Test {
  protected:
   ServedStore() {
     options_.store = store_.path() + "/store";
-    options_.create_on_push = true;
+    options_.push.create_on_push = true;
     options_.access_log = store_.path() + "/access.log";
     options_.stop_grace = absl::Seconds(20);
   }

@@ -66,14 +66,14 @@ class ServerTest : public ServedStore {
 };
 
 TEST_F(ServerTest, RefusesToServeTheWorldWithoutTokens) {
-  options_.host = "0.0.0.0";
+  options_.http.host = "0.0.0.0";
   EXPECT_THAT(TryStart(), StatusIs(absl::StatusCode::kFailedPrecondition));
   options_.token_file = store_.path() + "/absent";
   EXPECT_THAT(TryStart(), StatusIs(absl::StatusCode::kNotFound));
 }
 
 TEST_F(ServerTest, ServesAnIpv6Address) {
-  options_.host = "::1";
+  options_.http.host = "::1";
   const absl::StatusOr<std::unique_ptr<Server>> server = Server::Start(options_);
   if (!server.ok()) GTEST_SKIP() << "no IPv6 here";
   EXPECT_THAT((*server)->url(), StartsWith("http://[::1]:"));
@@ -84,7 +84,7 @@ TEST_F(ServerTest, ServesAnIpv6Address) {
 
 TEST_F(ServerTest, APushThatWaitsForItsBodyTakesNoPlace) {
   options_.pushes_max = 1;
-  options_.connections_max = 1;
+  options_.http.connections_max = 1;
   Serve();
   git_.Init("one");
   git_.Commit("one", "a", "x");
@@ -109,7 +109,7 @@ TEST_F(ServerTest, WaitsForNoBodyOfAProbeOrADeniedRequest) {
 }
 
 TEST_F(ServerTest, RefusesAPackAboveTheLimit) {
-  options_.body_bytes_max = 100'000;
+  options_.http.body_bytes_max = 100'000;
   Serve();
   git_.Init("one");
   std::string noise;

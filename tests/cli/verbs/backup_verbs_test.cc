@@ -41,7 +41,7 @@ class BackupVerbsTest : public ::testing::Test {
     options.access_log = "";
     if (!backup_directory.empty()) options.backup_directory = At(backup_directory);
     options.archive_log = archive;
-    options.archive_interval = absl::Hours(1);
+    options.store_options.archive_interval = absl::Hours(1);
     auto server = daemon::Server::Start(options);
     ASSERT_OK(server.status());
     server_ = *std::move(server);

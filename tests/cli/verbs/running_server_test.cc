@@ -15,7 +15,7 @@
 #include "cli/base/session.h"
 #include "cli/verbs/commands.h"
 #include "daemon/http/http_server.h"
-#include "daemon/options/store_option_table.h"
+#include "daemon/options/server_options.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "storage/random.h"
@@ -93,8 +93,8 @@ TEST_F(RunningServerTest, StatusShowsAPause) {
 
 TEST_F(RunningServerTest, OfflineCommandsFollowTheLastServer) {
   constexpr absl::Duration kDay = absl::Hours(24);
-  options_.housekeeping.unreachable_grace = 90 * kDay;
-  options_.housekeeping.outcome_retention = 7 * kDay;
+  options_.store_options.unreachable_grace = 90 * kDay;
+  options_.store_options.outcome_retention = 7 * kDay;
   Serve();
   StopServer();
   EXPECT_EQ(admin::ReadRecordedRetention(options_.store).unreachable_grace, 90 * kDay);
@@ -104,7 +104,7 @@ TEST_F(RunningServerTest, OfflineCommandsFollowTheLastServer) {
       absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::Now() - 3 * kDay, absl::UTCTimeZone());
   EXPECT_THAT(Run(ask), HasSubstr("not committed"));
   Run("verify");
-  options_.housekeeping = {};
+  options_.store_options = {};
   Serve();
   StopServer();
   EXPECT_EQ(admin::ReadRecordedRetention(options_.store).unreachable_grace, 14 * kDay);
@@ -113,8 +113,8 @@ TEST_F(RunningServerTest, OfflineCommandsFollowTheLastServer) {
 
 TEST_F(RunningServerTest, VerifyAndRebuildKeepTheServersRetention) {
   constexpr absl::Duration kDay = absl::Hours(24);
-  options_.housekeeping.unreachable_grace = 90 * kDay;
-  options_.housekeeping.outcome_retention = 7 * kDay;
+  options_.store_options.unreachable_grace = 90 * kDay;
+  options_.store_options.outcome_retention = 7 * kDay;
   Serve();
   StopServer();
   {
@@ -175,9 +175,7 @@ absl::StatusOr<txn::StoreOptions> StoreOptionsFrom(const std::string& file) {
   const auto line = daemon::ParseCommandLine({"serve", "--store=s", "--listen=h:1", "--config=c"},
                                              [&](const std::string&) { return file; });
   if (!line.ok()) return line.status();
-  txn::StoreOptions options;
-  daemon::ApplyHousekeepingOptions(line->options.housekeeping, &options);
-  return options;
+  return line->options.store_options;
 }
 
 TEST(HousekeepingOptionsTest, ReachTheStore) {

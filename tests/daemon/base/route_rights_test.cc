@@ -485,7 +485,7 @@ TEST_F(RouteRightsTest, TheHooksDirectoryMustExist) {
   ServerOptions options;
   options.store = store_.path() + "/second";
   for (const std::string& path : {store_.path() + "/absent", options_.token_file}) {
-    options.hooks_directory = path;
+    options.push.hooks_directory = path;
     EXPECT_THAT(Server::Start(options).status().ToString(), HasSubstr("hooks directory " + path));
   }
 }

@@ -60,17 +60,17 @@ TEST(ConfigFileTest, HoldsEveryOptionAndTheCommandLineWins) {
   ASSERT_THAT(line, IsOk());
   const ServerOptions& options = line->options;
   EXPECT_EQ(options.store, "/s");
-  EXPECT_EQ(options.host, "::1");
-  EXPECT_EQ(options.port, 7);
-  EXPECT_TRUE(options.create_on_push);
+  EXPECT_EQ(options.http.host, "::1");
+  EXPECT_EQ(options.http.port, 7);
+  EXPECT_TRUE(options.push.create_on_push);
   EXPECT_EQ(options.token_file, "/t");
-  EXPECT_EQ(options.body_bytes_max, 1000);
-  EXPECT_EQ(options.request_timeout, absl::Seconds(90));
-  EXPECT_EQ(options.idle_timeout, absl::Milliseconds(500));
-  EXPECT_EQ(options.hook_timeout, absl::Minutes(2));
-  EXPECT_EQ(options.pin_duration, absl::Hours(1));
+  EXPECT_EQ(options.http.body_bytes_max, 1000);
+  EXPECT_EQ(options.http.request_timeout, absl::Seconds(90));
+  EXPECT_EQ(options.http.idle_timeout, absl::Milliseconds(500));
+  EXPECT_EQ(options.push.hook_timeout, absl::Minutes(2));
+  EXPECT_EQ(options.fetch.pin_duration, absl::Hours(1));
   EXPECT_EQ(options.stop_grace, absl::Seconds(1));
-  EXPECT_EQ(options.connections_max, 9);
+  EXPECT_EQ(options.http.connections_max, 9);
   EXPECT_EQ(options.pushes_max, 3);
   EXPECT_EQ(options.fetches_max, 4);
 }

@@ -33,19 +33,19 @@ std::string MeaningOfConfig(const std::string& text, const std::vector<std::stri
     if (value != expected) absl::StrAppend(&out, out.empty() ? "" : " ", name, "=", value);
   };
   note("store", got.store, "s");
-  note("listen", absl::StrCat(got.host, ":", got.port), "h:1");
-  note("create", got.create_on_push, false);
+  note("listen", absl::StrCat(got.http.host, ":", got.http.port), "h:1");
+  note("create", got.push.create_on_push, false);
   note("webhook", got.webhook, "");
-  note("body", got.body_bytes_max, usual.body_bytes_max);
-  note("timeout", absl::FormatDuration(got.request_timeout), "1h");
-  note("scrub", absl::FormatDuration(got.scrub_interval), "168h");
+  note("body", got.http.body_bytes_max, usual.http.body_bytes_max);
+  note("timeout", absl::FormatDuration(got.http.request_timeout), "1h");
+  note("scrub", absl::FormatDuration(got.store_options.scrub_interval), "168h");
   note("tls", got.tls_cert + got.tls_key + got.tls_ca, "");
   note("log", got.access_log, "-");
-  note("open", got.open_connections_max, usual.open_connections_max);
-  note("queue", got.queue_length_max, usual.queue_length_max);
-  note("wait", absl::FormatDuration(got.queue_timeout), "5m");
+  note("open", got.http.open_connections_max, usual.http.open_connections_max);
+  note("queue", got.http.queue_length_max, usual.http.queue_length_max);
+  note("wait", absl::FormatDuration(got.http.queue_timeout), "5m");
   note("git", got.git_program, "");
-  note("hooks", got.hooks_directory, "");
+  note("hooks", got.push.hooks_directory, "");
   return out;
 }
 

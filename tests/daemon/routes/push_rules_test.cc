@@ -317,7 +317,7 @@ TEST_F(PushRulesTest, RunsHooksForDeletionsToo) {
 TEST_F(PushRulesTest, NeedsAnExistingRepositoryUnlessPushesMakeThem) {
   ASSERT_THAT(server_->Stop(), IsOk());
   server_.reset();
-  options_.create_on_push = false;
+  options_.push.create_on_push = false;
   Serve();
   EXPECT_FALSE(git_.Run("one", {"push", Url("fresh"), "main"}).ok());
   EXPECT_EQ(StatusOfAnswer(Get("/fresh.git/info/refs?service=git-receive-pack")), 404);
