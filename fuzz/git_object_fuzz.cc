@@ -1,8 +1,12 @@
 // Any bytes as a commit, tree, tag, entry name, .gitmodules or revision. What passes the checks for
-// new objects must be readable, and encoding a parsed object must not change its links.
+// new objects must be readable, and encoding a parsed object must not change its links. The walks
+// must see every link that a reader of the object sees.
 #include <cstdint>
 #include <string>
+#include <vector>
 
+#include "absl/algorithm/container.h"
+#include "objects/format/raw_commit.h"
 #include "objects/git_objects.h"
 #include "objects/read/object_links.h"
 #include "objects/read/revision.h"
@@ -25,6 +29,21 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     check(ObjectType::kCommit, ParseCommit(bytes, format), FormatCommit);
     check(ObjectType::kTree, ParseTree(bytes, format), FormatTree);
     check(ObjectType::kTag, ParseTag(bytes, format), FormatTag);
+
+    if (const auto commit = ParseCommit(bytes, format); commit.ok()) {
+      RawCommit raw;
+      REPOTXN_DCHECK(ParseRawCommit(bytes, format, &raw, [](const repotxn::ObjectId&) {}).ok());
+      REPOTXN_DCHECK(raw.CommitterTime() == commit->committer.time);
+      auto expected = commit->parents;
+      expected.insert(expected.begin(), commit->tree);
+      const auto links = ParseObjectLinks(ObjectType::kCommit, bytes, format);
+      REPOTXN_DCHECK(links.ok() && *links == expected);
+    }
+    const auto links = ParseObjectLinks(ObjectType::kTree, bytes, format);
+    for (const TreeEntry& entry : ParseTree(bytes, format).value_or(std::vector<TreeEntry>())) {
+      REPOTXN_DCHECK(links.ok() && (entry.mode == EntryMode::kSubmodule ||
+                                    absl::c_linear_search(*links, entry.oid)));
+    }
   }
   if (IsDotGit(bytes) || IsDotGitmodules(bytes) || IsDotGitattributes(bytes))
     REPOTXN_DCHECK(size >= 4);

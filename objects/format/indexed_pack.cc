@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
+#include "storage/base/check.h"
 
 namespace repotxn::objects {
 namespace {
@@ -32,6 +33,8 @@ uint32_t PackedCrc(absl::string_view bytes) {
   return libdeflate_crc32(0, bytes.data(), bytes.size());
 }
 
+std::string StartPack() { return std::string("PACK\0\0\0\2\0\0\0\0", kPackHeaderBytes); }
+
 void AppendPackEntryHeader(PackEntryKind kind, size_t size, std::string* pack) {
   size_t rest = size >> 4;
   uint8_t byte = static_cast<uint8_t>(static_cast<uint32_t>(kind) << 4 | (size & 0x0f));
@@ -40,6 +43,17 @@ void AppendPackEntryHeader(PackEntryKind kind, size_t size, std::string* pack) {
     byte = static_cast<uint8_t>(rest & 0x7f);
   }
   pack->push_back(static_cast<char>(byte));
+}
+
+void AppendOffsetDeltaHeader(size_t size, size_t base_offset, std::string* pack) {
+  REPOTXN_DCHECK(base_offset < pack->size());
+  size_t distance = pack->size() - base_offset;
+  AppendPackEntryHeader(PackEntryKind::kOffsetDelta, size, pack);
+  char bytes[10];
+  size_t at = sizeof bytes - 1;
+  bytes[at] = static_cast<char>(distance & 0x7f);
+  while (distance >>= 7) bytes[--at] = static_cast<char>(0x80 | (--distance & 0x7f));
+  pack->append(bytes + at, sizeof bytes - at);
 }
 
 bool FinishPack(size_t entries, ObjectFormat format, std::string* pack) {

@@ -35,8 +35,12 @@ struct PackedEntry {
 };
 
 uint32_t PackedCrc(absl::string_view bytes);
+// The header of a pack, to which entries are appended. FinishPack() sets their number.
+std::string StartPack();
 // The first bytes of an entry; of a delta the base follows. `size`: of the inflated stream.
 void AppendPackEntryHeader(PackEntryKind kind, size_t size, std::string* pack);
+// The same for a delta whose base is the entry at `base_offset` of `pack`, with the distance to it.
+void AppendOffsetDeltaHeader(size_t size, size_t base_offset, std::string* pack);
 
 // `pack` has its header and its entries; it gets the right number of them and its checksum. False: it is too large, or there is
 // no memory.

@@ -1,7 +1,8 @@
-// Splits a tree into its entries without copying. Private to the library. Thread-safe.
+// The parser of trees. It neither copies nor allocates. Private to the library. Thread-safe.
 #ifndef REPOTXN_OBJECTS_RAW_TREE_ENTRY_H_
 #define REPOTXN_OBJECTS_RAW_TREE_ENTRY_H_
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 
@@ -12,23 +13,38 @@ namespace repotxn::objects {
 
 // The views point into the tree.
 struct RawTreeEntry {
-  absl::string_view bytes;  // The whole entry.
-  absl::string_view name;   // May be empty.
-  absl::string_view id;
+  absl::string_view bytes = {};  // The whole entry.
+  // Git refuses an empty name. The parser does not, so that the links of a stored tree can be read.
+  absl::string_view name = {};
+  absl::string_view id = {};
   uint32_t mode = 0;
 
   bool is_tree() const { return (mode & 0170000) == 0040000; }
+  bool is_blob() const { return (mode & 0170000) == 0100000 || (mode & 0170000) == 0120000; }
+  // Git also takes every unknown mode for a gitlink. A walk must not, or it would let a prune
+  // remove the object of such an entry.
   bool is_gitlink() const { return (mode & 0170000) == 0160000; }
 };
 
+// Git's order, in which the name of a directory ends in a slash.
+inline bool SortsBefore(const RawTreeEntry& a, const RawTreeEntry& b) {
+  const size_t common = std::min(a.name.size(), b.name.size());
+  const int order = a.name.substr(0, common).compare(b.name.substr(0, common));
+  if (order != 0) return order < 0;
+  const auto next = [common](const RawTreeEntry& entry) {
+    if (common < entry.name.size()) return static_cast<uint8_t>(entry.name[common]);
+    return static_cast<uint8_t>(entry.is_tree() ? '/' : '\0');
+  };
+  return next(a) < next(b);
+}
+
 // Decodes the entry at the start of `tree`. Returns false if it is malformed or cut off.
 inline bool ParseRawTreeEntry(absl::string_view tree, ObjectFormat format, RawTreeEntry* entry) {
-  // Old writers padded the mode with zeros.
-  constexpr size_t kModeDigitsMax = 10;
   size_t digits = 0;
   uint32_t mode = 0;
+  // As in Git, the mode may have any number of digits, and bits beyond the 32nd are dropped.
   for (; digits < tree.size() && tree[digits] != ' '; ++digits) {
-    if (digits == kModeDigitsMax || tree[digits] < '0' || tree[digits] > '7') return false;
+    if (tree[digits] < '0' || tree[digits] > '7') return false;
     mode = mode * 8 + static_cast<uint32_t>(tree[digits] - '0');
   }
   const size_t id_bytes = ObjectIdBytes(format);

@@ -5,9 +5,7 @@
 #ifndef REPOTXN_OBJECTS_REFERENCE_CURSOR_H_
 #define REPOTXN_OBJECTS_REFERENCE_CURSOR_H_
 
-#include <algorithm>
 #include <cstddef>
-#include <cstdint>
 
 #include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
@@ -37,18 +35,6 @@ class ReferenceCursor {
   }
 
  private:
-  // Git's order, in which the name of a directory ends in a slash.
-  static bool SortsBefore(const RawTreeEntry& a, const RawTreeEntry& b) {
-    const size_t common = std::min(a.name.size(), b.name.size());
-    const int order = a.name.substr(0, common).compare(b.name.substr(0, common));
-    if (order != 0) return order < 0;
-    const auto next = [common](const RawTreeEntry& entry) {
-      if (common < entry.name.size()) return static_cast<uint8_t>(entry.name[common]);
-      return static_cast<uint8_t>(entry.is_tree() ? '/' : '\0');
-    };
-    return next(a) < next(b);
-  }
-
   bool ParseNext() {
     if (next_.bytes.empty() && !rest_.empty() &&
         (!ParseRawTreeEntry(rest_, format_, &next_) || next_.name.empty())) {

@@ -1,18 +1,17 @@
 #include "objects/git_objects.h"
 
-#include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "objects/format/input_errors.h"
+#include "objects/format/raw_commit.h"
+#include "objects/format/raw_tree_entry.h"
 #include "objects/read/object_reader.h"
 #include "storage/status_macros.h"
 
@@ -32,10 +31,9 @@ bool HasNulOrAnyOf(absl::string_view text, absl::string_view bytes) {
   return absl::StrContains(text, '\0') || text.find_first_of(bytes) != absl::string_view::npos;
 }
 
-// Returns the message. The first `link_lines` lines have been parsed already.
-absl::StatusOr<std::string> SplitHeaders(absl::string_view content, size_t link_lines,
+// Returns the message. `content` starts after the links.
+absl::StatusOr<std::string> SplitHeaders(absl::string_view content,
                                          std::vector<ExtraHeader>* headers) {
-  for (size_t i = 0; i < link_lines; ++i) content = SplitOnce(content, '\n').second;
   while (!content.empty()) {
     const auto [line, rest] = SplitOnce(content, '\n');
     content = rest;
@@ -65,12 +63,11 @@ std::optional<std::string> TakeHeader(absl::string_view name, std::vector<ExtraH
 Identity ParseIdentity(absl::string_view line) {
   const auto [name, rest] = SplitOnce(line, '<');
   Identity identity{std::string(absl::StripTrailingAsciiWhitespace(name)),
-                    std::string(SplitOnce(rest, '>').first)};
+                    std::string(SplitOnce(rest, '>').first), IdentityTime(line)};
   // Some tools wrote two addresses. The date follows the last one.
   const size_t close = rest.rfind('>');
   if (close == absl::string_view::npos) return identity;
-  const auto [time, zone] = SplitOnce(absl::StripAsciiWhitespace(rest.substr(close + 1)), ' ');
-  if (!absl::SimpleAtoi(time, &identity.time)) identity.time = 0;
+  const auto zone = SplitOnce(absl::StripAsciiWhitespace(rest.substr(close + 1)), ' ').second;
   if (!zone.empty()) identity.timezone = std::string(absl::StripAsciiWhitespace(zone));
   return identity;
 }
@@ -112,15 +109,9 @@ EntryMode NormalizeMode(uint32_t mode) {
   }
 }
 
-// Git sorts a directory as if its name ended in a slash.
 bool PrecedesInTree(const TreeEntry& a, const TreeEntry& b) {
-  const size_t common = std::min(a.name.size(), b.name.size());
-  if (const int order = a.name.compare(0, common, b.name, 0, common); order != 0) return order < 0;
-  const auto next_byte = [common](const TreeEntry& entry) -> int {
-    if (entry.name.size() > common) return static_cast<unsigned char>(entry.name[common]);
-    return entry.mode == EntryMode::kDirectory ? '/' : 0;
-  };
-  return next_byte(a) < next_byte(b);
+  return SortsBefore({.name = a.name, .mode = static_cast<uint32_t>(a.mode)},
+                     {.name = b.name, .mode = static_cast<uint32_t>(b.mode)});
 }
 
 }  // namespace
@@ -139,11 +130,11 @@ TreeEdit TreeEdit::Remove(std::string path) {
 
 absl::StatusOr<Commit> ParseCommit(absl::string_view content, ObjectFormat format) {
   Commit commit;
-  REPOTXN_ASSIGN_OR_RETURN(commit.parents, ParseCommitParents(content, format));
-  const absl::string_view tree = absl::StripPrefix(SplitOnce(content, '\n').first, "tree ");
-  REPOTXN_ASSIGN_OR_RETURN(commit.tree, ObjectId::FromHex(tree, format));
-  REPOTXN_ASSIGN_OR_RETURN(commit.message,
-                           SplitHeaders(content, 1 + commit.parents.size(), &commit.extra_headers));
+  RawCommit raw;
+  REPOTXN_RETURN_IF_ERROR(ParseRawCommit(
+      content, format, &raw, [&](const ObjectId& parent) { commit.parents.push_back(parent); }));
+  commit.tree = raw.tree;
+  REPOTXN_ASSIGN_OR_RETURN(commit.message, SplitHeaders(raw.rest, &commit.extra_headers));
   commit.author = ParseIdentity(TakeHeader("author", &commit.extra_headers).value_or(""));
   commit.committer = ParseIdentity(TakeHeader("committer", &commit.extra_headers).value_or(""));
   return commit;
@@ -152,25 +143,20 @@ absl::StatusOr<Commit> ParseCommit(absl::string_view content, ObjectFormat forma
 absl::StatusOr<Tag> ParseTag(absl::string_view content, ObjectFormat format) {
   REPOTXN_ASSIGN_OR_RETURN(const TagTarget target, ParseTagTarget(content, format));
   Tag tag{target.oid, target.type};
-  REPOTXN_ASSIGN_OR_RETURN(tag.message, SplitHeaders(content, 2, &tag.extra_headers));
+  const absl::string_view rest = SplitOnce(SplitOnce(content, '\n').second, '\n').second;
+  REPOTXN_ASSIGN_OR_RETURN(tag.message, SplitHeaders(rest, &tag.extra_headers));
   tag.name = TakeHeader("tag", &tag.extra_headers).value_or("");
   if (const auto line = TakeHeader("tagger", &tag.extra_headers)) tag.tagger = ParseIdentity(*line);
   return tag;
 }
 
 absl::StatusOr<std::vector<TreeEntry>> ParseTree(absl::string_view content, ObjectFormat format) {
-  const size_t id_bytes = ObjectIdBytes(format);
   std::vector<TreeEntry> entries;
-  while (!content.empty()) {
-    const auto [head, rest] = SplitOnce(content, '\0');
-    const auto [digits, name] = SplitOnce(head, ' ');
-    uint32_t mode = 0;
-    const auto [end, error] = std::from_chars(digits.begin(), digits.end(), mode, 8);
-    if (error != std::errc() || end != digits.end() || name.empty() || rest.size() < id_bytes)
+  for (RawTreeEntry entry; !content.empty(); content.remove_prefix(entry.bytes.size())) {
+    if (!ParseRawTreeEntry(content, format, &entry) || entry.name.empty())
       return absl::DataLossError("tree is malformed");
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromBytes(rest.substr(0, id_bytes)));
-    entries.push_back({std::string(name), NormalizeMode(mode), oid});
-    content = rest.substr(id_bytes);
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromBytes(entry.id));
+    entries.push_back({std::string(entry.name), NormalizeMode(entry.mode), oid});
   }
   return entries;
 }

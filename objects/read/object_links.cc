@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "objects/error_detail.h"
+#include "objects/format/raw_commit.h"
 #include "objects/format/raw_tree_entry.h"
 #include "objects/git_stream.h"
 #include "objects/read/object_reader.h"
@@ -19,14 +20,12 @@ namespace {
 constexpr int64_t kShallowBytesMax = 32 << 20;
 
 absl::StatusOr<std::vector<ObjectLink>> CommitLinks(absl::string_view content, ObjectFormat format) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> parents, ParseCommitParents(content, format));
-  // ParseCommitParents has proved the first line.
-  constexpr size_t kTreeKeyword = 5;
-  REPOTXN_ASSIGN_OR_RETURN(
-      const ObjectId tree,
-      ObjectId::FromHex(content.substr(kTreeKeyword, 2 * ObjectIdBytes(format)), format));
-  std::vector<ObjectLink> links = {{tree, ObjectType::kTree}};
-  for (const ObjectId& parent : parents) links.push_back({parent, ObjectType::kCommit});
+  std::vector<ObjectLink> links(1);
+  RawCommit commit;
+  REPOTXN_RETURN_IF_ERROR(ParseRawCommit(content, format, &commit, [&](const ObjectId& parent) {
+    links.push_back({parent, ObjectType::kCommit});
+  }));
+  links.front() = {commit.tree, ObjectType::kTree};
   return links;
 }
 

@@ -5,7 +5,6 @@
 #include <utility>
 #include <vector>
 
-#include "objects/format/big_endian.h"
 #include "objects/format/zlib_stream.h"
 #include "storage/status_macros.h"
 
@@ -27,9 +26,7 @@ const ObjectContent* PendingObjects::Find(const ObjectId& oid) const {
 }
 
 absl::StatusOr<IndexedPack> PendingObjects::ToPack(ObjectFormat format) const {
-  std::string pack = "PACK";
-  AppendBigEndian32(2, &pack);  // version
-  AppendBigEndian32(0, &pack);  // count, set by FinishPack()
+  std::string pack = StartPack();
   std::vector<PackedEntry> entries;
   for (const auto& [oid, object] : objects_) {
     const size_t offset = pack.size();

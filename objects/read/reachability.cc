@@ -1,14 +1,13 @@
 #include "objects/read/reachability.h"
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <queue>
 #include <tuple>
 
 #include "absl/strings/str_cat.h"
+#include "objects/format/raw_commit.h"
 #include "objects/format/reference_cursor.h"
-#include "objects/read/object_links.h"
 #include "objects/read/object_reader.h"
 #include "storage/status_macros.h"
 
@@ -22,14 +21,6 @@ constexpr size_t kLastTreesBytesMax = 64 << 20;
 
 absl::Status IrregularHistory() {
   return absl::FailedPreconditionError("history is incomplete or irregular");
-}
-
-// Only orders the walk, so a malformed time counts as zero.
-int64_t CommitterTime(absl::string_view commit) {
-  const size_t end = commit.find("> ", commit.find("\ncommitter "));
-  int64_t time = 0;
-  if (end != absl::string_view::npos) std::from_chars(commit.data() + end + 2, commit.end(), time);
-  return time;
 }
 
 }  // namespace
@@ -57,14 +48,17 @@ absl::StatusOr<uint32_t> ReachabilityWalk::Peel(const ObjectId& tip, std::vector
 absl::StatusOr<ReachabilityWalk::Commit> ReachabilityWalk::ReadCommit(uint32_t object) {
   if (const auto known = commits_.find(object); known != commits_.end()) return known->second;
   REPOTXN_ASSIGN_OR_RETURN(const PackTable::Content content, table_->Read(object));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectLink> links,
-                           ParseTypedLinks(ObjectType::kCommit, *content, table_->format()));
   Commit commit;
-  commit.time = CommitterTime(*content);
-  for (const ObjectLink& link : links) {
-    uint32_t& target = link.type == ObjectType::kTree ? commit.tree : commit.parents.emplace_back();
-    REPOTXN_ASSIGN_OR_RETURN(target, Resolve(link.oid.bytes(), link.type));
-  }
+  RawCommit raw;
+  bool is_complete = true;
+  REPOTXN_RETURN_IF_ERROR(ParseRawCommit(*content, table_->format(), &raw, [&](const ObjectId& id) {
+    const absl::StatusOr<uint32_t> parent = Resolve(id.bytes(), ObjectType::kCommit);
+    is_complete = is_complete && parent.ok();
+    commit.parents.push_back(parent.value_or(0));
+  }));
+  if (!is_complete) return IrregularHistory();
+  REPOTXN_ASSIGN_OR_RETURN(commit.tree, Resolve(raw.tree.bytes(), ObjectType::kTree));
+  commit.time = raw.CommitterTime();
   return commits_[object] = std::move(commit);
 }
 
@@ -110,11 +104,10 @@ absl::Status ReachabilityWalk::AddChangedEntries(absl::string_view tree, absl::s
     if (!ParseRawTreeEntry(tree, format, &entry)) return IrregularHistory();
     // A submodule's commit is stored elsewhere.
     if (unchanged.Consume(entry) || entry.is_gitlink()) continue;
-    const uint32_t kind = entry.mode >> 12;
-    if (kind != 004 && kind != 010 && kind != 012) return IrregularHistory();
+    if (!entry.is_tree() && !entry.is_blob()) return IrregularHistory();
     REPOTXN_ASSIGN_OR_RETURN(
         const uint32_t child,
-        Resolve(entry.id, kind == 004 ? ObjectType::kTree : ObjectType::kBlob));
+        Resolve(entry.id, entry.is_tree() ? ObjectType::kTree : ObjectType::kBlob));
     if (bits->Has(child)) continue;
     absl::StrAppend(&path_, depth == 0 ? "" : "/", entry.name);
     REPOTXN_RETURN_IF_ERROR(AddAtPath(child, depth + 1, bits));

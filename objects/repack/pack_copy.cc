@@ -11,18 +11,9 @@
 namespace repotxn::objects {
 namespace {
 
-// How far back the base is [gitformat-pack, "offset encoding"].
-void AppendDistance(int64_t distance, std::string* out) {
-  char bytes[10];
-  size_t at = sizeof bytes - 1;
-  bytes[at] = static_cast<char>(distance & 0x7f);
-  while (distance >>= 7) bytes[--at] = static_cast<char>(0x80 | (--distance & 0x7f));
-  out->append(bytes + at, sizeof bytes - at);
-}
-
 class PackCopy {
  public:
-  explicit PackCopy(ObjectFormat format) : format_(format), pack_("PACK\0\0\0\2\0\0\0\0", kPackHeaderBytes) {}
+  explicit PackCopy(ObjectFormat format) : format_(format), pack_(StartPack()) {}
 
   // Notes what a source has. False: it is damaged.
   bool Add(const PackSource& source);
@@ -179,8 +170,7 @@ void PackCopy::Write(Object* object, const Copy& copy) {
     pack_.append(copy.packed.data(), copy.packed.size());
   } else {
     object->chain = objects_[copy.base].chain + 1;
-    AppendPackEntryHeader(PackEntryKind::kOffsetDelta, static_cast<size_t>(copy.header.size), &pack_);
-    AppendDistance(object->offset - objects_[copy.base].offset, &pack_);
+    AppendOffsetDeltaHeader(static_cast<size_t>(copy.header.size), static_cast<size_t>(objects_[copy.base].offset), &pack_);
     const absl::string_view delta = copy.packed.substr(static_cast<size_t>(copy.header.header_bytes));
     pack_.append(delta.data(), delta.size());
     entry.crc = PackedCrc(absl::string_view(pack_).substr(static_cast<size_t>(object->offset)));

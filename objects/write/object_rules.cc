@@ -11,6 +11,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/strip.h"
 #include "objects/format/input_errors.h"
+#include "objects/format/raw_commit.h"
 #include "objects/git_objects.h"
 #include "objects/read/object_reader.h"
 #include "objects/write/special_files.h"
@@ -67,11 +68,14 @@ absl::Status CheckNewCommit(absl::string_view content, ObjectFormat format) {
   if (absl::StrContains(content, '\0'))
     return absl::InvalidArgumentError("invalid commit: expected text without NUL");
   REPOTXN_RETURN_IF_ERROR(CheckHeaderBlock(content));
-  REPOTXN_RETURN_IF_ERROR(RequireIdHeader("tree", format, &content));
-  while (absl::StartsWith(content, "parent "))
-    REPOTXN_RETURN_IF_ERROR(RequireIdHeader("parent", format, &content));
-  REPOTXN_RETURN_IF_ERROR(RequireIdentityHeader("author", &content));
-  return RequireIdentityHeader("committer", &content);
+  RawCommit commit;
+  if (!ParseRawCommit(content, format, &commit, [](const ObjectId&) {}).ok()) {
+    // This only says what is wrong with the line at which the parser stopped.
+    REPOTXN_RETURN_IF_ERROR(
+        RequireIdHeader(commit.tree.empty() ? "tree" : "parent", format, &commit.rest));
+  }
+  REPOTXN_RETURN_IF_ERROR(RequireIdentityHeader("author", &commit.rest));
+  return RequireIdentityHeader("committer", &commit.rest);
 }
 
 absl::Status CheckTagName(absl::string_view name) {

@@ -9,6 +9,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_map.h"
+#include "objects/format/raw_commit.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
@@ -85,9 +86,13 @@ absl::StatusOr<FetchWalk::Commit*> FetchWalk::Load(const ObjectId& oid) {
   if (!entry) {
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, reader_->Read(oid));
     if (object.type != ObjectType::kCommit) return absl::UnimplementedError("expected a commit");
-    REPOTXN_ASSIGN_OR_RETURN(const objects::Commit parsed,
-                             objects::ParseCommit(object.content, oid.format()));
-    entry = {parsed.tree, {parsed.parents.begin(), parsed.parents.end()}, parsed.committer.time};
+    objects::RawCommit raw;
+    entry.emplace();
+    REPOTXN_RETURN_IF_ERROR(
+        objects::ParseRawCommit(object.content, oid.format(), &raw,
+                                [&](const ObjectId& parent) { entry->parents.push_back(parent); }));
+    entry->tree = raw.tree;
+    entry->time = raw.CommitterTime();
     memo_->Add(oid, *entry);
   }
   return &commits_.emplace(oid, Commit{*std::move(entry), oid}).first->second;

@@ -34,7 +34,7 @@ class FetchPackWriter {
   }
 
   absl::StatusOr<std::string> Run() && {
-    pack_.assign("PACK\0\0\0\2\0\0\0\0", objects::kPackHeaderBytes);
+    pack_ = objects::StartPack();
     for (const PackPlan::Object& object : plan_.objects) {
       REPOTXN_RETURN_IF_ERROR(Write(object.oid, 0));
     }
@@ -163,12 +163,6 @@ class FetchPackWriter {
                  std::move(compressed)};
   }
 
-  void AppendDistance(size_t distance) {
-    std::string bytes(1, static_cast<char>(distance & 0x7f));
-    while ((distance >>= 7) != 0) bytes.push_back(static_cast<char>(0x80 | (--distance & 0x7f)));
-    pack_.append(bytes.rbegin(), bytes.rend());
-  }
-
   absl::Status Write(const ObjectId& oid, int nesting) {
     Progress& progress = progress_.at(oid);
     if (std::exchange(progress.is_begun, true)) return absl::OkStatus();
@@ -179,8 +173,7 @@ class FetchPackWriter {
     if (entry.base.empty()) {
       objects::AppendPackEntryHeader(entry.kind, entry.size, &pack_);
     } else if (base != progress_.end() && request_.accepts_offset_deltas) {
-      objects::AppendPackEntryHeader(PackEntryKind::kOffsetDelta, entry.size, &pack_);
-      AppendDistance(progress.offset - base->second.offset);
+      objects::AppendOffsetDeltaHeader(entry.size, base->second.offset, &pack_);
     } else {
       objects::AppendPackEntryHeader(PackEntryKind::kIdDelta, entry.size, &pack_);
       absl::StrAppend(&pack_, entry.base.bytes());

@@ -1,0 +1,77 @@
+// The parser of commits. It neither copies nor allocates, and its views point into the commit. It
+// accepts the irregular commits of old histories; the rules for new ones are in object_rules.h.
+//
+// Private to the library. Thread-safe.
+#ifndef REPOTXN_OBJECTS_FORMAT_RAW_COMMIT_H_
+#define REPOTXN_OBJECTS_FORMAT_RAW_COMMIT_H_
+
+#include <charconv>
+#include <cstddef>
+#include <cstdint>
+
+#include "absl/status/status.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/string_view.h"
+#include "absl/strings/strip.h"
+#include "storage/object_id.h"
+
+namespace repotxn::objects {
+
+// The time in the value of an author, committer or tagger line, or zero if it has none. Some tools
+// wrote two addresses, so it is the number after the last '>'.
+inline int64_t IdentityTime(absl::string_view identity) {
+  const size_t close = identity.rfind('>');
+  if (close == absl::string_view::npos) return 0;
+  const absl::string_view date =
+      absl::StripPrefix(absl::StripLeadingAsciiWhitespace(identity.substr(close + 1)), "+");
+  int64_t time = 0;
+  std::from_chars(date.data(), date.data() + date.size(), time);
+  return time;
+}
+
+struct RawCommit {
+  ObjectId tree;
+  absl::string_view rest;  // The headers after the parents, and the message.
+
+  // The time of the first committer header, or zero if there is none.
+  int64_t CommitterTime() const {
+    for (absl::string_view text = rest;;) {
+      const absl::string_view line = text.substr(0, text.find('\n'));
+      if (line == "committer" || absl::StartsWith(line, "committer ")) return IdentityTime(line);
+      if (line.empty() || line.size() == text.size()) return 0;
+      text.remove_prefix(line.size() + 1);
+    }
+  }
+};
+
+// Decodes the tree and calls `on_parent(oid)` for each parent, in order. As in Git, only the lines
+// directly after the tree name parents.
+//
+// kDataLoss: a link is malformed. `commit->rest` then starts at its line, and `commit->tree` is
+// empty if that line is the first.
+template <typename OnParent>
+absl::Status ParseRawCommit(absl::string_view content, ObjectFormat format, RawCommit* commit,
+                            const OnParent& on_parent) {
+  const size_t digits = 2 * ObjectIdBytes(format);
+  *commit = {ObjectId(), content};
+  for (absl::string_view keyword = "tree "; absl::ConsumePrefix(&content, keyword);
+       keyword = "parent ") {
+    const auto oid = ObjectId::FromHex(content.substr(0, digits), format);
+    if (!oid.ok() || !absl::StartsWith(content.substr(digits), "\n")) {
+      return absl::DataLossError("commit is malformed");
+    }
+    if (commit->tree.empty()) {
+      commit->tree = *oid;
+    } else {
+      on_parent(*oid);
+    }
+    content.remove_prefix(digits + 1);
+    commit->rest = content;
+  }
+  return commit->tree.empty() ? absl::DataLossError("commit is malformed") : absl::OkStatus();
+}
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_FORMAT_RAW_COMMIT_H_
