@@ -15,6 +15,9 @@ constexpr absl::string_view kAlternatesPath = "objects/info/alternates";
 // Room for those of a transaction that changes a ref or two.
 constexpr size_t kLocksOfSmall = 8;
 
+// The same as objects::PackFilePath(), which this folder cannot include. Readers declare that path.
+std::string PathOfPack(absl::string_view name) { return absl::StrCat("objects/pack/", name, ".pack"); }
+
 // Calls `visit` with "a/b", "a" and "" for "a/b/c"; with nothing for the root.
 template <typename Visit>
 void ForEachParent(absl::string_view path, Visit visit) {
@@ -243,14 +246,14 @@ void Deriver::Add(const wal::RemoveDirectory& op) {
 
 void Deriver::Add(const wal::AddPack& op) {
   TouchRoot(op.id);
-  const std::string path = absl::StrCat("objects/pack/", op.name, ".pack");
+  const std::string path = PathOfPack(op.name);
   if (!REPOTXN_PLANT("derive.pack_add")) Push(Lock::Announced(LockKey::Entry(op.id, path)));
   ReadAlternatesOfChain(op.id);
 }
 
 // A removal meets an addition of the same pack after its snapshot, so that it names only packs that it has seen.
 void Deriver::Add(const wal::RemovePack& op) {
-  const std::string path = absl::StrCat("objects/pack/", op.name, ".pack");
+  const std::string path = PathOfPack(op.name);
   if (!REPOTXN_PLANT("derive.pack_remove")) WriteEntry(op.id, path, Effect::kDelete);
 }
 

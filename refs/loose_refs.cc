@@ -17,6 +17,7 @@
 #include "absl/strings/match.h"
 #include "refs/ref_error.h"
 #include "storage/base/check.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {
@@ -45,7 +46,7 @@ bool SaysNoFile(const absl::Status& status) {
   return absl::IsNotFound(status) || absl::IsFailedPrecondition(status);
 }
 
-// Walks directories below refs/ without recursion.
+// Lists the loose refs that have a prefix.
 class LooseRefWalk {
  public:
   LooseRefWalk(storage::FileSystem& fs, const storage::StorePath& repository,
@@ -53,18 +54,21 @@ class LooseRefWalk {
       : fs_(fs), repository_(repository), prefix_(prefix), format_(format) {}
 
   absl::StatusOr<LooseRefListing> Run() {
-    pending_.push_back(StartDirectory());
-    const bool begins_at_root = pending_.back() == kRefsRoot;
-    if (!begins_at_root && DirectoryFault(pending_.back())) return LooseRefListing();
-    bool is_first = true;
-    while (!pending_.empty()) {
-      const std::string directory = std::move(pending_.back());
-      pending_.pop_back();
-      const absl::Status status = TakeDirectory(directory);
-      const bool vanished = SaysNoFile(status) && !(is_first && begins_at_root);
-      if (!status.ok() && !vanished) return status;
-      is_first = false;
+    const std::string start = StartDirectory();
+    if (start != kRefsRoot && DirectoryFault(start)) return LooseRefListing();
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath root, repository_.Child(start));
+    storage::TreeWalk walk(
+        fs_, root,
+        {.vanished = storage::Vanished::kMissingOrReplaced, .needs_root = start == kRefsRoot});
+    while (walk.Next()) {
+      const std::string name = start + "/" + walk.relative();
+      if (walk.kind() == storage::FileKind::kDirectory) {
+        if (!ConsiderDirectory(name)) walk.Prune();
+      } else if (absl::StartsWith(name, prefix_)) {
+        REPOTXN_RETURN_IF_ERROR(TakeFile(name, walk.kind()));
+      }
     }
+    REPOTXN_RETURN_IF_ERROR(walk.status());
     std::sort(listing_.refs.begin(), listing_.refs.end(),
               [](const NamedRef& a, const NamedRef& b) { return a.name < b.name; });
     std::sort(listing_.faults.begin(), listing_.faults.end(),
@@ -85,29 +89,13 @@ class LooseRefWalk {
     return FindRefNameFault(std::string(directory) + "/x");
   }
 
-  absl::Status TakeDirectory(const std::string& directory) {
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, repository_.Child(directory));
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<storage::DirectoryEntry> entries, fs_.List(path));
-    for (const storage::DirectoryEntry& entry : entries) {
-      const std::string name = directory + "/" + entry.name;
-      if (entry.kind == storage::FileKind::kDirectory) {
-        ConsiderDirectory(name);
-      } else if (absl::StartsWith(name, prefix_)) {
-        REPOTXN_RETURN_IF_ERROR(TakeFile(name, entry.kind));
-      }
-    }
-    return absl::OkStatus();
-  }
-
-  void ConsiderDirectory(const std::string& name) {
+  // Returns whether the directory may hold such refs.
+  bool ConsiderDirectory(const std::string& name) {
     const std::string inside = name + "/";
-    if (!absl::StartsWith(inside, prefix_) && !absl::StartsWith(prefix_, inside)) return;
-    if (const auto fault = DirectoryFault(name)) {
-      listing_.faults.push_back(
-          RefFault{name, RefNameError(name, fault->offset, fault->rule)});
-      return;
-    }
-    pending_.push_back(name);
+    if (!absl::StartsWith(inside, prefix_) && !absl::StartsWith(prefix_, inside)) return false;
+    const auto fault = DirectoryFault(name);
+    if (fault) listing_.faults.push_back(RefFault{name, RefNameError(name, fault->offset, fault->rule)});
+    return !fault;
   }
 
   absl::Status TakeFile(const std::string& text, storage::FileKind kind) {
@@ -135,7 +123,6 @@ class LooseRefWalk {
   const storage::StorePath& repository_;
   const absl::string_view prefix_;
   const ObjectFormat format_;
-  std::vector<std::string> pending_;
   LooseRefListing listing_;
 };
 

@@ -13,6 +13,7 @@
 #include "objects/error_detail.h"
 #include "services/replica.h"
 #include "storage/base/errno_status.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "txn/format/layout.h"
 #include "wal/format/format_level.h"
@@ -90,17 +91,13 @@ bool MentionsLocalError(const absl::Status& failure) {
 
 // An estimate, since files come and go meanwhile.
 int64_t BytesBelow(storage::FileSystem* file_system, const storage::StorePath& directory) {
-  const auto entries = file_system->List(directory);
-  if (!entries.ok()) return 0;
+  const auto list = [file_system](const storage::StorePath& path) {
+    return file_system->List(path).value_or(std::vector<storage::DirectoryEntry>());
+  };
   int64_t bytes = 0;
-  for (const storage::DirectoryEntry& entry : *entries) {
-    const auto path = directory.Child(entry.name);
-    if (!path.ok()) continue;
-    if (entry.kind == storage::FileKind::kDirectory) {
-      bytes += BytesBelow(file_system, *path);
-    } else if (const auto info = file_system->Stat(*path); info.ok()) {
-      bytes += info->size;
-    }
+  for (storage::TreeWalk walk(list, directory, {.skips_long_paths = true}); walk.Next();) {
+    if (walk.kind() == storage::FileKind::kDirectory) continue;
+    if (const auto info = file_system->Stat(walk.path()); info.ok()) bytes += info->size;
   }
   return bytes;
 }

@@ -7,6 +7,7 @@
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
 #include "objects/format/big_endian.h"
+#include "objects/format/git_path.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -109,7 +110,7 @@ class Reader {
     while (names.size() < pack_count_) {
       const size_t end = rest.find('\0');
       absl::string_view stem = rest.substr(0, end);
-      if (end == absl::string_view::npos || !absl::ConsumeSuffix(&stem, ".idx") || stem.empty() ||
+      if (end == absl::string_view::npos || !absl::ConsumeSuffix(&stem, PackSuffix(PathKind::kPackIndex)) || stem.empty() ||
           absl::StrContains(stem, "/") || (!names.empty() && stem <= before)) {
         return Damage("invalid or unsorted pack name in multi-pack-index",
                       extent.end - static_cast<int64_t>(rest.size()));

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/error_detail.h"
+#include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
 #include "objects/read/pending_objects.h"
 #include "storage/base/check.h"
@@ -96,7 +96,8 @@ absl::StatusOr<bool> ObjectLookup::IsCruft(const ObjectId& oid) {
   REPOTXN_RETURN_IF_ERROR(CheckFormat(oid));
   std::string times;
   REPOTXN_RETURN_IF_ERROR(Visit(oid, kLooksMax, [&times](const Found& found) {
-    if (found.pack != nullptr) times = absl::StrCat(absl::StripSuffix(found.file.text(), ".pack"), ".mtimes");
+    const absl::string_view stem = absl::StripSuffix(found.file.text(), PackSuffix(PathKind::kPack));
+    if (found.pack != nullptr) times = PackFileName(stem, PathKind::kCruftTimes);
     return absl::OkStatus();
   }));
   if (times.empty()) return false;
@@ -311,7 +312,7 @@ absl::StatusOr<std::shared_ptr<const ObjectLookup::ListedPack>> ObjectLookup::Li
   auto listed = std::make_shared<ListedPack>();
   listed->name = std::string(name.data(), name.size());
   REPOTXN_ASSIGN_OR_RETURN(listed->stem, objects.Child(absl::StrCat("pack/", name)));
-  REPOTXN_ASSIGN_OR_RETURN(listed->file, objects.Child(absl::StrCat("pack/", name, ".pack")));
+  REPOTXN_ASSIGN_OR_RETURN(listed->file, objects.Child("pack/" + PackFileName(name, PathKind::kPack)));
   return std::shared_ptr<const ListedPack>(std::move(listed));
 }
 
@@ -333,10 +334,9 @@ absl::StatusOr<std::shared_ptr<const ObjectLookup::Directory>> ObjectLookup::Lis
   };
   for (const storage::DirectoryEntry& entry : *entries) {
     // The index comes last, so a pack without one is not finished yet.
-    if (!absl::EndsWith(entry.name, ".idx")) continue;
-    const std::string name = entry.name.substr(0, entry.name.size() - 4);
-    if (!has(name + ".pack")) continue;
-    REPOTXN_ASSIGN_OR_RETURN(auto listed, Listed(path, name));
+    const GitPath file = ClassifyInPacks(entry.name);
+    if (file.kind != PathKind::kPackIndex || !has(PackFileName(file.pack, PathKind::kPack))) continue;
+    REPOTXN_ASSIGN_OR_RETURN(auto listed, Listed(path, std::string(file.pack)));
     directory->packs.push_back(std::move(listed));
   }
   return std::shared_ptr<const Directory>(directory);

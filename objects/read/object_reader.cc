@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/types/span.h"
 #include "objects/error_detail.h"
+#include "objects/format/git_path.h"
 #include "objects/format/zlib_stream.h"
 #include "storage/status_macros.h"
 
@@ -62,9 +63,9 @@ absl::StatusOr<std::shared_ptr<const Pack>> Pack::Open(storage::FileSystem& fs,
                                                        absl::string_view name,
                                                        ObjectFormat format) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath idx,
-                           directory.Child(absl::StrCat(name, ".idx")));
+                           directory.Child(PackFileName(name, PathKind::kPackIndex)));
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath pack,
-                           directory.Child(absl::StrCat(name, ".pack")));
+                           directory.Child(PackFileName(name, PathKind::kPack)));
   REPOTXN_ASSIGN_OR_RETURN(auto index, PackIndex::Open(fs, idx, format));
   REPOTXN_ASSIGN_OR_RETURN(auto file, PackFile::Open(fs, pack, format));
   REPOTXN_ASSIGN_OR_RETURN(auto opened, FromParts(std::move(index), std::move(file)));

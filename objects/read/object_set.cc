@@ -6,8 +6,10 @@
 
 #include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "objects/object_type.h"
 #include "objects/read/pack_list.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -18,28 +20,14 @@ using storage::StorePath;
 
 constexpr int64_t kIdsOfSetAtOnce = 1024;
 
-// Entries of a directory; none when it is not there.
-absl::StatusOr<std::vector<storage::DirectoryEntry>> ListIfThere(storage::FileSystem& fs,
-                                                                 const StorePath& directory) {
-  auto entries = fs.List(directory);
-  if (absl::IsNotFound(entries.status())) return std::vector<storage::DirectoryEntry>();
-  return entries;
-}
-
-bool IsFanOut(const storage::DirectoryEntry& entry) {
-  const auto is_hex = [](char c) { return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'); };
-  return entry.kind == FileKind::kDirectory && entry.name.size() == 2 && is_hex(entry.name[0]) &&
-         is_hex(entry.name[1]);
-}
-
 }  // namespace
 
 absl::Status VisitLooseObjects(storage::FileSystem& fs, const StorePath& objects, ObjectFormat format,
                                absl::FunctionRef<absl::Status(const ObjectId&)> visit) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfThere(fs, objects));
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(fs, objects));
   for (const storage::DirectoryEntry& entry : entries) {
-    if (!IsFanOut(entry)) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto files, ListIfThere(fs, objects / entry.name));
+    if (entry.kind != FileKind::kDirectory || !IsFanOutName(entry.name)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto files, storage::ListOrEmpty(fs, objects / entry.name));
     for (const storage::DirectoryEntry& file : files) {
       const auto oid = ObjectId::FromHex(absl::StrCat(entry.name, file.name), format);
       if (!oid.ok() || file.kind != FileKind::kRegular) continue;
@@ -83,11 +71,11 @@ absl::Status ObjectSet::AddPacks(storage::FileSystem& fs, const StorePath& direc
                                  const ObjectLookup::CondemnedPredicate& is_condemned) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names,
                            ListPackNames(fs, directory, [&](absl::string_view name) {
-                             return is_condemned && is_condemned(directory / absl::StrCat(name, ".pack"));
+                             return is_condemned && is_condemned(directory / PackFileName(name, PathKind::kPack));
                            }));
   for (const std::string& name : names) {
     REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<PackIndex> index,
-                             PackIndex::Open(fs, directory / absl::StrCat(name, ".idx"), format_));
+                             PackIndex::Open(fs, directory / PackFileName(name, PathKind::kPackIndex), format_));
     packs_.push_back(std::move(index));
   }
   return absl::OkStatus();

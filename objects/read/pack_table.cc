@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "objects/format/big_endian.h"
+#include "objects/format/git_path.h"
 #include "objects/format/whole_zlib.h"
 #include "storage/status_macros.h"
 
@@ -65,10 +66,11 @@ absl::StatusOr<std::unique_ptr<PackTable>> PackTable::Open(
   table->limit_.cancellation = cancellation;
   std::vector<ObjectId> ids;  // By entry.
   for (const std::string& pack : packs) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                             PackIndex::Open(fs, directory / (pack + ".idx"), format));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto index,
+        PackIndex::Open(fs, directory / PackFileName(pack, PathKind::kPackIndex), format));
     REPOTXN_ASSIGN_OR_RETURN(table->files_.emplace_back(),
-                             fs.OpenForRead(directory / (pack + ".pack")));
+                             fs.OpenForRead(directory / PackFileName(pack, PathKind::kPack)));
     REPOTXN_RETURN_IF_ERROR(table->AddPack(*index, &ids));
   }
   REPOTXN_RETURN_IF_ERROR(table->ResolveTypes());

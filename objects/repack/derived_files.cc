@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/error_detail.h"
 #include "objects/format/derived_path.h"
+#include "objects/format/git_path.h"
 #include "objects/format/multi_pack_index.h"
 #include "objects/format/trailing_checksum.h"
 #include "objects/git_child.h"
@@ -17,6 +18,7 @@
 #include "objects/read/pack_list.h"
 #include "objects/repack/index_coverage.h"
 #include "objects/repack/pack_bitmap.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -44,8 +46,8 @@ absl::StatusOr<std::optional<std::string>> SoundChecksum(storage::FileSystem& fs
   return *std::move(checksum);
 }
 
-std::string BesidePackIndex(absl::string_view hash, absl::string_view suffix) {
-  return absl::StrCat(kMultiPackIndex, "-", hash, suffix);
+std::string BesidePackIndex(absl::string_view hash, PathKind kind) {
+  return absl::StrCat(kMultiPackIndex, "-", hash, PackSuffix(kind));
 }
 
 // Whether `a` and `b` are there and hold the same bytes.
@@ -92,20 +94,20 @@ class Writer {
     REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, objects / "info/alternates", alternates));
     for (const std::string& pack : request_.packs) {
       // A cruft pack has times, and a pack made elsewhere has no reverse index.
-      for (const absl::string_view suffix : {".pack", ".rev", ".mtimes", ".idx"}) {
-        const std::string name = absl::StrCat(kPackDirectory, "/", pack, suffix);
+      for (const PathKind kind : kCruftPackFiles) {
+        const std::string name = PackFilePath(pack, kind);
         absl::Status linked = fs_.Link(request_.live / name, request_.snapshot / name);
         if (absl::IsResourceExhausted(linked)) {  // EMLINK: whoever keeps the snapshot keeps the file as well
           REPOTXN_ASSIGN_OR_RETURN(const std::string target, fs_.AbsolutePath(request_.live / name));
           linked = fs_.Symlink(target, request_.snapshot / name);
         }
-        const bool is_optional = suffix == ".rev" || suffix == ".mtimes";
+        const bool is_optional = kind == PathKind::kReverseIndex || kind == PathKind::kCruftTimes;
         if (!linked.ok() && !(is_optional && absl::IsNotFound(linked))) return linked;
       }
     }
     REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_.List(request_.live / "objects"));
     for (const storage::DirectoryEntry& entry : entries) {
-      if (entry.name.size() != 2 || entry.kind != storage::FileKind::kDirectory) continue;
+      if (!IsFanOutName(entry.name) || entry.kind != storage::FileKind::kDirectory) continue;
       REPOTXN_ASSIGN_OR_RETURN(const StorePath loose, (request_.live / "objects").Child(entry.name));
       REPOTXN_ASSIGN_OR_RETURN(const std::string target, fs_.AbsolutePath(loose));
       REPOTXN_RETURN_IF_ERROR(fs_.Symlink(target, objects / entry.name));
@@ -213,12 +215,12 @@ class Writer {
       if (!request_.is_incremental) return false;
       if (PacksOfCurrentIndex(fs_, request_.live, packs, request_.format).empty()) return false;
     }
-    const std::string bitmap = BesidePackIndex(*checksum, ".bitmap");
+    const std::string bitmap = BesidePackIndex(*checksum, PathKind::kPackBitmap);
     if (request_.has_bitmap) {
       REPOTXN_ASSIGN_OR_RETURN(const auto sound, SoundChecksum(fs_, request_.live / bitmap, request_.format));
       if (!sound) return false;
       wanted_.insert(bitmap);
-      const std::string reverse = BesidePackIndex(*checksum, ".rev");
+      const std::string reverse = BesidePackIndex(*checksum, PathKind::kReverseIndex);
       REPOTXN_ASSIGN_OR_RETURN(const bool has_reverse, storage::Exists(fs_, request_.live / reverse));
       if (has_reverse) {
         REPOTXN_ASSIGN_OR_RETURN(const auto is_sound, SoundChecksum(fs_, request_.live / reverse, request_.format));
@@ -233,7 +235,7 @@ class Writer {
   }
 
   absl::StatusOr<bool> HasBitmapOfItsOwn(const std::string& pack) {
-    return storage::Exists(fs_, request_.live / absl::StrCat(kPackDirectory, "/", pack, ".bitmap"));
+    return storage::Exists(fs_, request_.live / PackFilePath(pack, PathKind::kPackBitmap));
   }
 
   absl::Status WritePackIndex() {
@@ -272,7 +274,7 @@ class Writer {
   absl::Status WriteBuiltPackIndex(const BitmappedIndex& built) {
     REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, request_.snapshot / kMultiPackIndex, built.index));
     REPOTXN_RETURN_IF_ERROR(
-        storage::WriteFile(fs_, request_.snapshot / BesidePackIndex(built.checksum, ".bitmap"), built.bitmap, 0444));
+        storage::WriteFile(fs_, request_.snapshot / BesidePackIndex(built.checksum, PathKind::kPackBitmap), built.bitmap, 0444));
     return NotePackIndex();
   }
 
@@ -293,7 +295,7 @@ class Writer {
     for (const std::string& path : written) {
       wanted_.insert(path);
       result_.has_multi_pack_index |= path == kMultiPackIndex;
-      result_.has_bitmap |= absl::EndsWith(path, ".bitmap");
+      result_.has_bitmap |= absl::EndsWith(path, PackSuffix(PathKind::kPackBitmap));
     }
     return absl::OkStatus();
   }
@@ -329,10 +331,9 @@ absl::StatusOr<DerivedFiles> WriteDerivedFiles(storage::FileSystem& fs, const De
 absl::StatusOr<std::vector<std::string>> ListDerivedFiles(storage::FileSystem& fs, const StorePath& live) {
   std::vector<std::string> found;
   for (const absl::string_view directory : {absl::string_view("objects/info"), kCommitGraphs, kPackDirectory}) {
-    const auto entries = fs.List(live / directory);
-    if (IsAbsent(entries.status())) continue;
-    if (!entries.ok()) return entries.status();
-    for (const storage::DirectoryEntry& entry : *entries) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries,
+                             storage::ListOrEmpty(fs, live / directory, storage::Vanished::kMissingOrReplaced));
+    for (const storage::DirectoryEntry& entry : entries) {
       std::string path = absl::StrCat(directory, "/", entry.name);
       if (entry.kind != storage::FileKind::kDirectory && DerivedKindOf(path)) found.push_back(std::move(path));
     }

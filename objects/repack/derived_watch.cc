@@ -6,12 +6,13 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "objects/format/derived_path.h"
+#include "objects/format/git_path.h"
 #include "objects/format/multi_pack_index.h"
 #include "objects/format/trailing_checksum.h"
 #include "objects/read/alternates.h"
 #include "objects/repack/derived_files.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -46,14 +47,13 @@ absl::StatusOr<bool> DerivedWatch::AreSound(const StorePath& objects, ObjectForm
   const StorePath repository = objects.Parent();
   REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> files, ListDerivedFiles(*fs_, repository));
   std::set<std::string> packs;
-  const auto entries = fs_->List(objects / "pack");
-  if (!entries.ok() && !absl::IsNotFound(entries.status())) return entries.status();
-  for (size_t i = 0; entries.ok() && i < entries->size(); ++i) {
-    absl::string_view name = (*entries)[i].name;
-    if (absl::StartsWith(name, "pack-") && absl::EndsWith(name, ".bitmap")) {
-      files.push_back(absl::StrCat("objects/pack/", name));
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, objects / "pack"));
+  for (const storage::DirectoryEntry& entry : entries) {
+    const GitPath file = ClassifyInPacks(entry.name);
+    if (file.kind == PathKind::kPackBitmap && absl::StartsWith(file.pack, "pack-")) {
+      files.push_back(PackFilePath(file.pack, file.kind));
     }
-    if (absl::ConsumeSuffix(&name, ".idx")) packs.emplace(name.data(), name.size());
+    if (file.kind == PathKind::kPackIndex) packs.emplace(file.pack);
   }
   for (const std::string& file : files) {
     if (file == kCommitGraphChain) {
@@ -68,7 +68,7 @@ absl::StatusOr<bool> DerivedWatch::AreSound(const StorePath& objects, ObjectForm
     for (const std::string& pack : verdict->packs) {
       if (packs.contains(pack)) continue;
       // Added with its index since the listing, or gone.
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_there, storage::Exists(*fs_, objects / absl::StrCat("pack/", pack, ".idx")));
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_there, storage::Exists(*fs_, repository / PackFilePath(pack, PathKind::kPackIndex)));
       if (!is_there) return false;
     }
   }

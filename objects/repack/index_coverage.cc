@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "objects/format/derived_path.h"
+#include "objects/format/git_path.h"
 #include "objects/format/multi_pack_index.h"
 #include "objects/format/pack_file.h"
 #include "objects/read/pack_list.h"
@@ -33,7 +34,7 @@ std::vector<std::string> PacksOfCurrentIndex(storage::FileSystem& fs,
   int64_t covered = 0;
   int64_t uncovered = 0;
   for (const std::string& name : packs) {
-    const auto pack = PackFile::Open(fs, repository / kPackDirectory / (name + ".pack"), format);
+    const auto pack = PackFile::Open(fs, repository / PackFilePath(name, PathKind::kPack), format);
     if (!pack.ok()) return {};
     const bool is_named = std::binary_search(names->begin(), names->end(), name);
     found += is_named ? 1 : 0;

@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/error_detail.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/git_stream.h"
 #include "objects/repack/rewrite_check.h"
@@ -79,7 +80,7 @@ class PackDirectoryGuard {
 // Proves that the finished pack holds exactly the ids asked for.
 absl::Status VerifyPack(storage::FileSystem& fs, const StorePath& snapshot,
                         const std::string& pack_name, const IdFile& ids, ObjectFormat format) {
-  const StorePath path = snapshot / "objects/pack" / absl::StrCat(pack_name, ".idx");
+  const StorePath path = snapshot / PackFilePath(pack_name, PathKind::kPackIndex);
   REPOTXN_ASSIGN_OR_RETURN(const auto index, PackIndex::Open(fs, path, format));
   const auto look_up = [&index](const ObjectId& oid) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const auto offset, index->Find(oid));

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_file.h"
 #include "objects/read/pack_table.h"
 #include "objects/read/reachability.h"
@@ -101,7 +102,8 @@ uint32_t PathHash(absl::string_view path) {
 std::string FormatMultiPackIndex(const PackTable& table, const std::vector<std::string>& names,
                                  uint32_t preferred, const std::vector<uint32_t>& rows) {
   std::string pack_names;
-  for (const std::string& name : names) pack_names.append(name).append(".idx", 5);
+  for (const std::string& name : names)
+    pack_names += PackFileName(name, PathKind::kPackIndex) + '\0';
   pack_names.resize((pack_names.size() + 3) / 4 * 4);
   const bool has_large_offsets =
       std::any_of(table.by_id().begin(), table.by_id().end(),
@@ -275,13 +277,15 @@ absl::StatusOr<BitmappedIndex> BuildBitmappedIndex(storage::FileSystem& fs,
                                                    const std::vector<ObjectId>& tips,
                                                    ObjectFormat format,
                                                    const storage::CancellationToken& cancellation) {
-  std::sort(packs.begin(), packs.end(),
-            [](const std::string& a, const std::string& b) { return a + ".idx" < b + ".idx"; });
+  std::sort(packs.begin(), packs.end(), [](const std::string& a, const std::string& b) {
+    return PackFileName(a, PathKind::kPackIndex) < PackFileName(b, PathKind::kPackIndex);
+  });
   uint32_t preferred = 0;
   int64_t most_objects = 0;
   for (uint32_t i = 0; i < packs.size(); ++i) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto pack,
-                             PackFile::Open(fs, directory / (packs[i] + ".pack"), format));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto pack,
+        PackFile::Open(fs, directory / PackFileName(packs[i], PathKind::kPack), format));
     if (pack->count() <= most_objects) continue;
     preferred = i;
     most_objects = pack->count();

@@ -11,10 +11,10 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "objects/child/id_file.h"
 #include "objects/error_detail.h"
 #include "objects/format/cruft_times.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/read/file_check.h"
 #include "objects/read/object_links.h"
@@ -63,13 +63,13 @@ struct OldPack {
 absl::StatusOr<OldPack> OpenOldPack(storage::FileSystem& fs, const StorePath& packs, const std::string& name,
                                     ObjectFormat format, std::optional<absl::Time> now) {
   OldPack pack;
-  REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, packs, name, ".idx"));
+  REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, packs, name, PathKind::kPackIndex));
   pack.name = name;
-  REPOTXN_ASSIGN_OR_RETURN(pack.index, PackIndex::Open(fs, packs / absl::StrCat(name, ".idx"), format));
-  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(packs / absl::StrCat(name, ".pack")));
+  REPOTXN_ASSIGN_OR_RETURN(pack.index, PackIndex::Open(fs, packs / PackFileName(name, PathKind::kPackIndex), format));
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(packs / PackFileName(name, PathKind::kPack)));
   pack.bytes = info.size;
   pack.time = SecondsOf(now.value_or(info.modified));
-  const auto times = storage::ReadFile(fs, packs / absl::StrCat(name, ".mtimes"), kTimesBytesMax);
+  const auto times = storage::ReadFile(fs, packs / PackFileName(name, PathKind::kCruftTimes), kTimesBytesMax);
   if (absl::IsNotFound(times.status())) return pack;
   REPOTXN_RETURN_IF_ERROR(times.status());
   auto parsed = ParseCruftTimes(*times, pack.index->count(), format);
@@ -168,7 +168,7 @@ class Repacking {
     if (result.kept_packs.size() == packs_.size()) return absl::OkStatus();
     const ReadPacer cancel = [this](int64_t) { return storage::WaitLimit{.cancellation = options_.cancellation}.Check(); };
     for (const std::string& name : result.kept_packs) {
-      REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs_, request_.objects / "pack", name, ".pack", cancel));
+      REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs_, request_.objects / "pack", name, PathKind::kPack, cancel));
     }
     if (result.borrowed.empty()) return absl::OkStatus();
     for (const StorePath& pool : request_.alternates) {
@@ -183,9 +183,9 @@ class Repacking {
                              ObjectSet::Open(fs_, request_.alternates, options_.format, options_.is_condemned));
     const auto is_condemned_or_cruft = [this](const StorePath& file) {
       if (options_.is_condemned && options_.is_condemned(file)) return true;
-      absl::string_view stem = file.Name();
-      if (!absl::ConsumeSuffix(&stem, ".pack")) return false;
-      return storage::Exists(fs_, file.Parent() / absl::StrCat(stem, ".mtimes")).value_or(true);
+      const GitPath name = ClassifyInPacks(file.Name());
+      if (name.kind != PathKind::kPack) return false;
+      return storage::Exists(fs_, file.Parent() / PackFileName(name.pack, PathKind::kCruftTimes)).value_or(true);
     };
     REPOTXN_ASSIGN_OR_RETURN(const auto ordinary,
                              ObjectSet::Open(fs_, request_.alternates, options_.format, is_condemned_or_cruft));
@@ -450,12 +450,12 @@ class Repacking {
     REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed, PackObjects(fs_, request_.snapshot, ids, options_));
     const StorePath packs = request_.snapshot / "objects/pack";
     REPOTXN_ASSIGN_OR_RETURN(
-        const auto index, PackIndex::Open(fs_, packs / absl::StrCat(packed.pack_name, ".idx"), options_.format));
+        const auto index, PackIndex::Open(fs_, packs / PackFileName(packed.pack_name, PathKind::kPackIndex), options_.format));
     REPOTXN_ASSIGN_OR_RETURN(const std::string checksum, index->PackChecksum());
     std::vector<uint32_t> times;
     times.reserve(ids.size());
     for (const ObjectId& oid : ids) times.push_back(own_.times[*own_.Find(oid)]);
-    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, packs / absl::StrCat(packed.pack_name, ".mtimes"),
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs_, packs / PackFileName(packed.pack_name, PathKind::kCruftTimes),
                                                FormatCruftTimes(times, checksum, options_.format), 0444));
     result->cruft_pack = packed.pack_name;
     return absl::OkStatus();

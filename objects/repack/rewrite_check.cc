@@ -8,6 +8,7 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "objects/error_detail.h"
+#include "objects/format/git_path.h"
 #include "objects/format/object_hash.h"
 #include "objects/read/file_check.h"
 #include "objects/read/pack_table.h"
@@ -75,8 +76,8 @@ class EntryScanner {
 absl::Status VerifyPackAndIndex(storage::FileSystem& fs, const storage::StorePath& directory,
                                 const std::string& name, const storage::WaitLimit& limit) {
   const ReadPacer cancel = [&limit](int64_t) { return limit.Check(); };
-  REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, directory, name, ".idx", cancel));
-  return VerifyPackFile(fs, directory, name, ".pack", cancel);
+  REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, directory, name, PathKind::kPackIndex, cancel));
+  return VerifyPackFile(fs, directory, name, PathKind::kPack, cancel);
 }
 
 absl::Status AddFingerprints(storage::FileSystem& fs, const storage::StorePath& directory,
@@ -129,7 +130,7 @@ absl::Status CheckRewrittenPacks(storage::FileSystem& fs, const PacksInDirectory
   }
   for (const std::string& name : output.names) {
     REPOTXN_RETURN_IF_ERROR(VerifyPackAndIndex(fs, output.directory, name, limit));
-    REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, output.directory, name, ".rev"));
+    REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs, output.directory, name, PathKind::kReverseIndex));
   }
   return absl::OkStatus();
 }

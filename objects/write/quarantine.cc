@@ -1,12 +1,13 @@
 #include "objects/write/quarantine.h"
 
-#include <algorithm>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/status_macros.h"
@@ -32,11 +33,6 @@ absl::Status WriteShallow(storage::FileSystem& fs, const StorePath& directory,
   return storage::WriteFile(fs, directory / "shallow", *text);
 }
 
-bool IsLowerHex(absl::string_view text) {
-  return std::all_of(text.begin(), text.end(),
-                     [](char c) { return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'); });
-}
-
 }  // namespace
 
 absl::Status MakeObjectSnapshot(storage::FileSystem& fs, const StorePath& directory,
@@ -55,30 +51,22 @@ absl::Status MakeObjectSnapshot(storage::FileSystem& fs, const StorePath& direct
 
 absl::StatusOr<std::vector<StagedPack>> ListStagedPacks(storage::FileSystem& fs,
                                                         const StorePath& directory) {
-  const StorePath pack_directory = directory / "objects/pack";
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<storage::DirectoryEntry> entries,
-                           fs.List(pack_directory));
-  std::map<std::string, std::vector<std::string>> suffixes;  // by stem
+                           fs.List(directory / kPackDirectory));
+  std::map<absl::string_view, std::set<PathKind>> kinds;  // by stem
   for (const storage::DirectoryEntry& entry : entries) {
-    const size_t dot = entry.name.rfind('.');
-    if (dot == std::string::npos || entry.kind != storage::FileKind::kRegular) continue;
-    if (!absl::StartsWith(entry.name, "pack-")) continue;
-    suffixes[entry.name.substr(0, dot)].push_back(entry.name.substr(dot));
+    const GitPath file = ClassifyInPacks(entry.name);
+    if (entry.kind == storage::FileKind::kRegular && absl::StartsWith(file.pack, "pack-")) {
+      kinds[file.pack].insert(file.kind);
+    }
   }
   std::vector<StagedPack> packs;
-  for (const auto& [stem, found] : suffixes) {
-    const auto has = [&found = found](const char* suffix) {
-      return std::find(found.begin(), found.end(), suffix) != found.end();
-    };
-    if (!has(".pack") || !has(".idx")) continue;
+  for (auto& [stem, found] : kinds) {
+    if (!found.contains(PathKind::kPack) || found.erase(PathKind::kPackIndex) == 0) continue;
     StagedPack pack;
-    pack.name = stem;
-    pack.files.push_back(pack_directory / absl::StrCat(stem, ".pack"));
-    for (const std::string& suffix : found) {
-      if (suffix == ".pack" || suffix == ".idx") continue;
-      pack.files.push_back(pack_directory / absl::StrCat(stem, suffix));
-    }
-    pack.files.push_back(pack_directory / absl::StrCat(stem, ".idx"));
+    pack.name = std::string(stem);
+    for (const PathKind kind : found) pack.files.push_back(directory / PackFilePath(stem, kind));
+    pack.files.push_back(directory / PackFilePath(stem, PathKind::kPackIndex));
     packs.push_back(std::move(pack));
   }
   return packs;
@@ -90,16 +78,13 @@ absl::StatusOr<std::vector<std::string>> ListStagedLooseObjects(storage::FileSys
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<storage::DirectoryEntry> entries, fs.List(objects));
   std::vector<std::string> names;
   for (const storage::DirectoryEntry& entry : entries) {
-    if (entry.kind != storage::FileKind::kDirectory || entry.name.size() != 2 ||
-        !IsLowerHex(entry.name)) {
-      continue;
-    }
+    if (entry.kind != storage::FileKind::kDirectory || !IsFanOutName(entry.name)) continue;
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<storage::DirectoryEntry> files,
                              fs.List(objects / entry.name));
     for (const storage::DirectoryEntry& file : files) {
-      const bool is_object = file.kind == storage::FileKind::kRegular && IsLowerHex(file.name) &&
-                             (file.name.size() == 38 || file.name.size() == 62);
-      if (is_object) names.push_back(absl::StrCat(entry.name, "/", file.name));
+      std::string name = absl::StrCat(entry.name, "/", file.name);
+      const bool is_object = ClassifyInObjects(name).kind == PathKind::kLooseObject;
+      if (is_object && file.kind == storage::FileKind::kRegular) names.push_back(std::move(name));
     }
   }
   return names;

@@ -10,11 +10,12 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "objects/format/checksum.h"
+#include "objects/format/git_path.h"
 #include "refs/ref_storage.h"
 #include "services/backup/data_files.h"
 #include "services/backup/directory_index.h"
@@ -42,17 +43,9 @@ constexpr int kPublicationPollsMax = 1200;
 
 // The hash that ends the file, if it is a pack or one of its indexes.
 std::optional<ObjectFormat> PackFileFormat(const storage::StorePath& path) {
-  absl::string_view name = path.Name();
-  if (!absl::ConsumePrefix(&name, "pack-") ||
-      !absl::EndsWith(path.Parent().text(), ".git/objects/pack")) {
-    return std::nullopt;
-  }
-  for (const absl::string_view suffix : {".pack", ".idx", ".rev"}) {
-    if (!absl::ConsumeSuffix(&name, suffix)) continue;
-    if (name.size() == 40) return ObjectFormat::kSha1;
-    if (name.size() == 64) return ObjectFormat::kSha256;
-  }
-  return std::nullopt;
+  const RepositoryFile part = SplitRepositoryFile(path);
+  const objects::GitPath file = objects::ClassifyPath(part.name);
+  return absl::c_linear_search(objects::kPackFiles, file.kind) ? file.format : std::nullopt;
 }
 
 // Checks the hash at the end of one of Git's files.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
@@ -19,7 +20,22 @@ int64_t DiskUsage::*DiskPartOf(const storage::StorePath& top) {
   return top == layout::Metadata() ? &DiskUsage::metadata : &DiskUsage::other;
 }
 
+absl::StatusOr<std::vector<storage::DirectoryEntry>> ListForDiskUsage(
+    storage::FileSystem& fs, const storage::StorePath& path) {
+  REPOTXN_ASSIGN_OR_RETURN(auto entries,
+                           storage::ListOrEmpty(fs, path, storage::Vanished::kMissingOrReplaced));
+  if (!path.IsRoot()) return entries;
+  // Repositories first: a pack counts there although payload and snapshots link to it.
+  std::stable_partition(entries.begin(), entries.end(),
+                        [](const auto& top) { return top.name == layout::Repositories().text(); });
+  return entries;
+}
+
 }  // namespace
+
+DiskMeter::Walk::Walk(storage::FileSystem* fs)
+    : tree([fs](const storage::StorePath& path) { return ListForDiskUsage(*fs, path); },
+           storage::StorePath(), {.skips_long_paths = true}) {}
 
 absl::StatusOr<std::optional<DiskUsage>> DiskMeter::Measure(absl::Duration patience) {
   bool is_due = false;
@@ -27,7 +43,7 @@ absl::StatusOr<std::optional<DiskUsage>> DiskMeter::Measure(absl::Duration patie
     const storage::MutexLock lock(&mutex_);
     is_due = clock_->Monotonic() >= due_at_;
     if (is_due) {
-      walk_ = std::make_unique<Walk>();
+      walk_ = std::make_unique<Walk>(fs_);
       due_at_ = absl::InfiniteDuration();
     }
   }
@@ -45,13 +61,15 @@ void DiskMeter::Advance(absl::Duration budget) {
   if (walk == nullptr) return;
   const absl::Duration begun = clock_->Monotonic();
   absl::Status status;
-  while (status.ok() && !walk->stack.empty() && clock_->Monotonic() - begun < budget) {
-    status = Step(*walk);
+  bool has_more = true;
+  while (status.ok() && has_more && clock_->Monotonic() - begun < budget) {
+    has_more = walk->tree.Next();
+    status = has_more ? Step(*walk) : walk->tree.status();
     if (absl::IsNotFound(status)) status = absl::OkStatus();  // Removed since it was listed.
   }
   walk->spent += clock_->Monotonic() - begun;
   const storage::MutexLock lock(&mutex_);
-  if (status.ok() && !walk->stack.empty()) {
+  if (status.ok() && has_more) {
     walk_ = std::move(walk);
     return;
   }
@@ -66,26 +84,12 @@ void DiskMeter::Advance(absl::Duration budget) {
 }
 
 absl::Status DiskMeter::Step(Walk& walk) {
-  const Walk::Item item = std::move(walk.stack.back());
-  walk.stack.pop_back();
-  if (item.part != nullptr) {
-    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_->Stat(item.path));
-    if (info.kind == storage::FileKind::kRegular &&
-        (info.link_count <= 1 || walk.linked_inodes.insert(info.inode).second)) {
-      walk.usage.*item.part += info.size;
-    }
-    if (info.kind != storage::FileKind::kDirectory) return absl::OkStatus();
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(item.path));
-  for (const storage::DirectoryEntry& entry : entries) {
-    const auto child = item.path.Child(entry.name);
-    if (!child.ok()) continue;  // The store creates no such name.
-    walk.stack.push_back({*child, item.part != nullptr ? item.part : DiskPartOf(*child)});
-  }
-  if (item.part == nullptr) {
-    // Repositories first: a pack counts there although payload and snapshots link to it.
-    std::partition(walk.stack.begin(), walk.stack.end(),
-                   [](const Walk::Item& top) { return top.part != &DiskUsage::repositories; });
+  if (walk.tree.depth() == 1) walk.part = DiskPartOf(walk.tree.path());
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_->Stat(walk.tree.path()));
+  if (info.kind != storage::FileKind::kDirectory) walk.tree.Prune();
+  if (info.kind == storage::FileKind::kRegular &&
+      (info.link_count <= 1 || walk.linked_inodes.insert(info.inode).second)) {
+    walk.usage.*walk.part += info.size;
   }
   return absl::OkStatus();
 }

@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <vector>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/container/flat_hash_set.h"
@@ -16,6 +15,7 @@
 #include "storage/base/sync.h"
 #include "storage/clock.h"
 #include "storage/file_system.h"
+#include "storage/fs/tree_walk.h"
 #include "txn/activity.h"
 
 namespace repotxn::txn {
@@ -32,17 +32,16 @@ class DiskMeter {
 
  private:
   struct Walk {
-    struct Item {
-      storage::StorePath path;
-      int64_t DiskUsage::*part;  // Null for the root.
-    };
-    std::vector<Item> stack = {{storage::StorePath(), nullptr}};
+    explicit Walk(storage::FileSystem* fs);
+
+    storage::TreeWalk tree;
+    int64_t DiskUsage::*part = nullptr;  // Of the current entry.
     absl::flat_hash_set<uint64_t> linked_inodes;
     DiskUsage usage;
     absl::Duration spent;
   };
 
-  // Takes one item off the stack.
+  // Counts the current entry.
   absl::Status Step(Walk& walk);
 
   storage::FileSystem* const fs_;

@@ -4,12 +4,12 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/string_view.h"
-#include "absl/strings/strip.h"
 #include "objects/format/cruft_times.h"
+#include "objects/format/git_path.h"
 #include "objects/read/object_set.h"
 #include "refs/ref_backend.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
@@ -20,30 +20,17 @@ using storage::StorePath;
 
 constexpr int64_t kTimesBytesMax = int64_t{1} << 30;
 // Levels of directories below refs/.
-constexpr int kRefDepthMax = 64;
+constexpr size_t kRefDepthMax = 64;
+// A migration replaces refs/heads with a file.
+constexpr storage::Vanished kGoneMeanwhile = storage::Vanished::kMissingOrReplaced;
 
-// What is gone meanwhile is an empty directory.
-absl::StatusOr<std::vector<storage::DirectoryEntry>> ListIfThere(storage::FileSystem& fs, const StorePath& path) {
-  auto entries = fs.List(path);
-  // A migration replaces refs/heads with a file.
-  if (absl::IsNotFound(entries.status()) || absl::IsFailedPrecondition(entries.status())) {
-    return std::vector<storage::DirectoryEntry>();
+absl::Status CountFiles(storage::FileSystem& fs, const StorePath& directory, int64_t max, int64_t* count) {
+  storage::TreeWalk walk(fs, directory, {.vanished = kGoneMeanwhile});
+  while (*count <= max && walk.Next()) {
+    if (walk.kind() != storage::FileKind::kDirectory) ++*count;
+    if (walk.depth() > kRefDepthMax) walk.Prune();
   }
-  return entries;
-}
-
-absl::Status CountFiles(storage::FileSystem& fs, const StorePath& directory, int64_t max, int depth, int64_t* count) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfThere(fs, directory));
-  for (const storage::DirectoryEntry& entry : entries) {
-    if (*count > max) return absl::OkStatus();
-    if (entry.kind != storage::FileKind::kDirectory) {
-      ++*count;
-    } else if (depth < kRefDepthMax) {
-      REPOTXN_ASSIGN_OR_RETURN(const StorePath below, directory.Child(entry.name));
-      REPOTXN_RETURN_IF_ERROR(CountFiles(fs, below, max, depth + 1, count));
-    }
-  }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 // Oldest time of a cruft pack; nothing of a file that is damaged, which a repack replaces.
@@ -57,11 +44,10 @@ absl::StatusOr<absl::Time> OldestCruft(storage::FileSystem& fs, const StorePath&
 }
 
 // Of the files that Git derives from objects; the newest.
-absl::StatusOr<absl::Time> IndexedAt(storage::FileSystem& fs, const StorePath& objects) {
+absl::StatusOr<absl::Time> IndexedAt(storage::FileSystem& fs, const StorePath& repository) {
   absl::Time newest = absl::InfinitePast();
-  for (const char* name : {"pack/multi-pack-index", "info/commit-graph", "info/commit-graphs/commit-graph-chain"}) {
-    REPOTXN_ASSIGN_OR_RETURN(const StorePath file, StorePath::Parse(objects.text() + "/" + name));
-    const auto info = fs.Stat(file);
+  for (const absl::string_view name : {objects::kMultiPackIndex, objects::kCommitGraph, objects::kCommitGraphChain}) {
+    const auto info = fs.Stat(repository / name);
     if (info.ok()) {
       newest = std::max(newest, info->modified);
     } else if (!absl::IsNotFound(info.status())) {
@@ -74,7 +60,7 @@ absl::StatusOr<absl::Time> IndexedAt(storage::FileSystem& fs, const StorePath& o
 absl::Status CountPack(storage::FileSystem& fs, const CondemnedFiles& condemned, const RepositoryId& id,
                        ObjectFormat format, absl::string_view name, std::vector<absl::Time>* added,
                        RepositorySizes* sizes) {
-  const auto info = fs.Stat(layout::PackFile(id, name, ".pack"));
+  const auto info = fs.Stat(layout::PackFile(id, name, objects::PathKind::kPack));
   if (absl::IsNotFound(info.status())) return absl::OkStatus();
   if (!info.ok()) return info.status();
   if (condemned.Contains(id, name)) {
@@ -85,7 +71,7 @@ absl::Status CountPack(storage::FileSystem& fs, const CondemnedFiles& condemned,
   ++sizes->packs;
   sizes->pack_bytes += info->size;
   sizes->oldest_pack = std::min(sizes->oldest_pack, info->modified);
-  const auto oldest = OldestCruft(fs, layout::PackFile(id, name, ".mtimes"), format);
+  const auto oldest = OldestCruft(fs, layout::PackFile(id, name, objects::PathKind::kCruftTimes), format);
   if (oldest.ok()) {
     ++sizes->cruft_packs;
     sizes->oldest_cruft = std::min(sizes->oldest_cruft, *oldest);
@@ -110,17 +96,17 @@ absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const
   }));
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, refs::RefBackend::Detect(fs, directory));
   if (backend->traits().needs_packing) {
-    REPOTXN_RETURN_IF_ERROR(CountFiles(fs, directory / "refs", loose_refs_max, 0, &sizes.loose_refs));
+    REPOTXN_RETURN_IF_ERROR(CountFiles(fs, directory / "refs", loose_refs_max, &sizes.loose_refs));
   }
   std::vector<absl::Time> added;
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfThere(fs, object_directory / "pack"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(fs, object_directory / "pack", kGoneMeanwhile));
   for (const storage::DirectoryEntry& entry : entries) {
-    if (absl::EndsWith(entry.name, ".keep")) ++sizes.keep_files;
-    absl::string_view name = entry.name;
-    if (!absl::ConsumeSuffix(&name, ".idx")) continue;
-    REPOTXN_RETURN_IF_ERROR(CountPack(fs, condemned, id, format, name, &added, &sizes));
+    const objects::GitPath file = objects::ClassifyInPacks(entry.name);
+    if (file.kind == objects::PathKind::kKeep) ++sizes.keep_files;
+    if (file.kind != objects::PathKind::kPackIndex) continue;
+    REPOTXN_RETURN_IF_ERROR(CountPack(fs, condemned, id, format, file.pack, &added, &sizes));
   }
-  REPOTXN_ASSIGN_OR_RETURN(sizes.indexed_at, IndexedAt(fs, object_directory));
+  REPOTXN_ASSIGN_OR_RETURN(sizes.indexed_at, IndexedAt(fs, directory));
   for (const absl::Time time : added) {
     if (time <= sizes.indexed_at) continue;
     ++sizes.packs_since_indexes;

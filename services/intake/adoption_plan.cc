@@ -13,6 +13,7 @@
 #include "objects/config/config_rules.h"
 #include "objects/config/served_settings.h"
 #include "objects/error_detail.h"
+#include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "refs/foreign_refs.h"
 #include "refs/ref_name.h"
@@ -22,17 +23,11 @@
 namespace repotxn::txn {
 namespace {
 
-constexpr absl::string_view kPackPrefix = "objects/pack/";
+using objects::PathKind;
 
 bool IsTrue(absl::string_view value) {
   const std::string lower = absl::AsciiStrToLower(value);
   return lower == "true" || lower == "yes" || lower == "on" || lower == "1";
-}
-
-absl::string_view NameOf(absl::string_view path) { return path.substr(path.rfind('/') + 1); }
-
-bool IsLock(absl::string_view path) {
-  return absl::EndsWith(path, ".lock") && !absl::StartsWith(path, "hooks/");
 }
 
 class Planner {
@@ -46,8 +41,8 @@ class Planner {
     JudgeHead();
     FindPacks();
     for (const AdoptionEntry& entry : listing_.entries) {
-      if (!whole_.empty() && absl::StartsWith(entry.path, whole_)) continue;
-      JudgeEntry(entry);
+      const auto holds = [&entry](const std::string& prefix) { return entry.path.starts_with(prefix); };
+      if (std::none_of(whole_.begin(), whole_.end(), holds)) JudgeEntry(entry);
     }
     std::sort(plan_.set_aside.begin(), plan_.set_aside.end(),
               [](const auto& a, const auto& b) { return a.path < b.path; });
@@ -60,7 +55,7 @@ class Planner {
   }
   void SetAside(const AdoptionEntry& entry, absl::string_view reason) {
     plan_.set_aside.push_back({entry.path, std::string(reason.data(), reason.size())});
-    if (entry.kind == storage::FileKind::kDirectory) whole_ = absl::StrCat(entry.path, "/");
+    if (entry.kind == storage::FileKind::kDirectory) whole_.push_back(entry.path + "/");
   }
 
   void JudgeShape() {
@@ -155,7 +150,8 @@ class Planner {
     const std::string& path = entry.path;
     if (entry.kind == storage::FileKind::kSymlink) return Refuse(path, "symbolic link");
     if (entry.kind == storage::FileKind::kOther) return Refuse(path, "special file");
-    if (IsLock(path) || path == "gc.pid") {
+    const objects::GitPath file = objects::ClassifyPath(path);
+    if (file.kind == PathKind::kLock) {
       if (lock_age_min_ > absl::ZeroDuration() && now_ - entry.modified < lock_age_min_)
         return Refuse(path, "lock file may still be in use");
       return SetAside(entry, "stale lock");
@@ -163,57 +159,49 @@ class Planner {
     if (std::string fault = objects::UnsupportedHookMessage(path); !fault.empty()) {
       plan_.notes.push_back({path, std::move(fault)});
     }
-    if (path == "logs") return SetAside(entry, "reflogs");
     if (path == kReadOnlyMarker) return SetAside(entry, "read-only switch of another store");
     if (path == "gitlab-worktree") return SetAside(entry, "temporary work trees of GitLab");
-    if (path == "FETCH_HEAD" || path == "gc.log" || path == "packed-refs.new") {
-      return SetAside(entry, "left by Git");
-    }
     if (path == "info/grafts" && entry.size > 0) return Refuse(path, "grafts");
-    if (path == "objects/info/http-alternates") {
-      return Refuse(path, "HTTP alternates are not supported");
-    }
     if (path == "commondir" || path == ".git") {
       return Refuse(path, "redirects Git to another directory");
     }
     if (absl::StartsWith(path, "worktrees/")) return Refuse(path, "linked work tree");
-    if (absl::StartsWith(path, "objects/")) JudgeObjectFile(entry);
-  }
-
-  void JudgeObjectFile(const AdoptionEntry& entry) {
-    const absl::string_view name = NameOf(entry.path);
-    const std::optional<std::string> stem = PackStemOf(entry.path);
-    if (stem && plan_.packs.contains(*stem)) {
+    if (objects::IsPackContent(file.kind) && plan_.packs.contains(std::string(file.pack))) {
       // Object lookup uses the stem as a path component.
-      if (stem->empty() || *stem == "." || *stem == "..") {
-        Refuse(entry.path, "the pack has no name; rename its files to NAME.pack and NAME.idx");
+      if (file.pack.empty() || file.pack == "." || file.pack == "..") {
+        Refuse(path, "the pack has no name; rename its files to NAME.pack and NAME.idx");
       }
       return;
     }
-    if (absl::StartsWith(name, "tmp_") || absl::StartsWith(name, ".tmp-") ||
-        absl::StartsWith(name, "incoming-")) {
-      return SetAside(entry, "temporary file");
+    if (file.is_temporary && file.kind != PathKind::kOrdinary) return SetAside(entry, "temporary file");
+    if (objects::IsPackContent(file.kind)) return SetAside(entry, "incomplete pack");
+    switch (file.kind) {
+      case PathKind::kReflog: return SetAside(entry, "reflogs");
+      case PathKind::kFetchHead:
+      case PathKind::kLeftover: return SetAside(entry, "left by Git");
+      case PathKind::kKeep: return SetAside(entry, "keep file");
+      case PathKind::kMultiPackChain: return SetAside(entry, "incremental multi-pack index");
+      case PathKind::kPromisor: return Refuse(path, "partial clone");
+      case PathKind::kHttpAlternates: return Refuse(path, "HTTP alternates are not supported");
+      case PathKind::kObjectsOther: return JudgeUnknownInObjects(entry);
+      default: return;
     }
+  }
+
+  void JudgeUnknownInObjects(const AdoptionEntry& entry) {
     const std::vector<absl::string_view> parts = absl::StrSplit(entry.path, '/');
-    if (parts.size() == 3 && parts[1].size() == 2 && entry.kind == storage::FileKind::kRegular) {
-      return SetAside(entry, "not an object");
-    }
-    if (!absl::StartsWith(entry.path, kPackPrefix) || parts.size() != 3) return;
-    if (name == "multi-pack-index.d") return SetAside(entry, "incremental multi-pack index");
-    if (absl::StartsWith(name, "multi-pack-index")) return;
-    if (absl::EndsWith(name, ".promisor")) return Refuse(entry.path, "partial clone");
-    if (absl::EndsWith(name, ".keep")) return SetAside(entry, "keep file");
-    SetAside(entry, stem ? "incomplete pack" : "not a pack");
+    if (parts.size() != 3) return;
+    if (parts[1].size() == 2 && entry.kind == storage::FileKind::kRegular) SetAside(entry, "not an object");
+    if (parts[1] == "pack") SetAside(entry, "not a pack");
   }
 
   // Git reads every pair of NAME.pack and NAME.idx, even if NAME looks like a temporary file.
   void FindPacks() {
-    std::map<std::string, int> halves;
+    std::map<absl::string_view, int> halves;
     for (const AdoptionEntry& entry : listing_.entries) {
-      const std::optional<std::string> stem = PackStemOf(entry.path);
-      if (!stem || entry.kind != storage::FileKind::kRegular) continue;
-      const bool is_half = absl::EndsWith(entry.path, ".pack") || absl::EndsWith(entry.path, ".idx");
-      if (is_half && ++halves[*stem] == 2) plan_.packs.insert(*stem);
+      const objects::GitPath file = objects::ClassifyPath(entry.path);
+      const bool is_half = file.kind == PathKind::kPack || file.kind == PathKind::kPackIndex;
+      if (is_half && entry.kind == storage::FileKind::kRegular && ++halves[file.pack] == 2) plan_.packs.emplace(file.pack);
     }
   }
 
@@ -222,23 +210,18 @@ class Planner {
   const absl::Duration lock_age_min_;
   AdoptionPlan plan_;
   RefFormat ref_format_ = RefFormat::kFiles;
-  std::string whole_;  // prefix of a directory that is set aside whole
+  std::vector<std::string> whole_;  // prefixes of the directories that are set aside whole
 };
 
 }  // namespace
 
 bool IsLooseObjectName(absl::string_view name) {
-  return (name.size() == 38 || name.size() == 62) && std::all_of(name.begin(), name.end(), [](char c) {
-           return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
-         });
+  return objects::ClassifyInObjects(absl::StrCat("00/", name)).kind == PathKind::kLooseObject;
 }
 
 std::optional<std::string> PackStemOf(absl::string_view path) {
-  if (!absl::ConsumePrefix(&path, kPackPrefix) || absl::StrContains(path, '/')) return std::nullopt;
-  for (const absl::string_view suffix : {".pack", ".idx", ".rev", ".bitmap", ".mtimes"}) {
-    if (absl::ConsumeSuffix(&path, suffix)) return std::string(path);
-  }
-  return std::nullopt;
+  const objects::GitPath file = objects::ClassifyPath(path);
+  return objects::IsPackContent(file.kind) ? std::optional<std::string>(file.pack) : std::nullopt;
 }
 
 AdoptionPlan PlanAdoption(const AdoptionListing& listing, absl::Time now, absl::Duration lock_age_min) {

@@ -10,8 +10,10 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "objects/format/derived_path.h"
+#include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/os/host_programs.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
@@ -29,8 +31,7 @@ constexpr size_t kCopiedFilesMax = 1000;
 constexpr int64_t kRepairedFileBytesMax = 1 << 20;
 
 bool MayBeCopiedFromLink(absl::string_view path) {
-  const absl::string_view top = path.substr(0, path.find('/'));
-  return top == "hooks" || top == "custom_hooks" || path == "description" ||
+  return objects::AreaOfPath(path) == objects::PathArea::kHooks || path == "description" ||
          path == "info/exclude" || path == "info/attributes";
 }
 
@@ -83,26 +84,28 @@ std::pair<std::string, int> SplitOffNeedlessExtensions(const std::string& config
 
 absl::Status LinkTreeExcept(storage::FileSystem& fs, const StorePath& from, const StorePath& to,
                             const std::set<StorePath>& left_out) {
-  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, to));
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(from));
-  for (const storage::DirectoryEntry& entry : entries) {
-    REPOTXN_ASSIGN_OR_RETURN(const StorePath source, from.Child(entry.name));
-    REPOTXN_ASSIGN_OR_RETURN(const StorePath target, to.Child(entry.name));
-    if (left_out.contains(source)) continue;
-    REPOTXN_RETURN_IF_ERROR(entry.kind == FileKind::kDirectory
-                                ? LinkTreeExcept(fs, source, target, left_out)
-                                : fs.Link(source, target));
+  storage::TreeWalk walk(fs, from, {.visits_root = true});
+  while (walk.Next()) {
+    REPOTXN_ASSIGN_OR_RETURN(const StorePath target, walk.PathBelow(to));
+    if (left_out.contains(walk.path())) {
+      walk.Prune();
+    } else {
+      REPOTXN_RETURN_IF_ERROR(walk.kind() == FileKind::kDirectory
+                                  ? storage::MakeDirectories(fs, target)
+                                  : fs.Link(walk.path(), target));
+    }
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 absl::Status WriteCurrentPackIndex(storage::FileSystem& fs, const StorePath& repository,
                                    const std::string& stem, absl::Duration timeout,
                                    int lock_descriptor) {
+  const std::string pack = objects::PackFilePath(stem, objects::PathKind::kPack);
   objects::GitCommand command;
   REPOTXN_ASSIGN_OR_RETURN(command.repository, fs.AbsolutePath(repository));
   command.arguments = {"index-pack", "--index-version=2", "--no-rev-index",
-                       absl::StrCat(command.repository, "/objects/pack/", stem, ".pack")};
+                       absl::StrCat(command.repository, "/", pack)};
   command.is_check = true;
   command.lock_fd = lock_descriptor;
   objects::RunLimits limits;
@@ -110,7 +113,7 @@ absl::Status WriteCurrentPackIndex(storage::FileSystem& fs, const StorePath& rep
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
                            objects::RunGit(command, nullptr, limits));
   if (result.exit_code == 0) return absl::OkStatus();
-  return absl::DataLossError(absl::StrCat("Git cannot index objects/pack/", stem, ".pack"));
+  return absl::DataLossError(absl::StrCat("Git cannot index ", pack));
 }
 
 }  // namespace
@@ -140,7 +143,7 @@ std::string WithoutNeedlessExtensions(const std::string& config) {
 
 absl::StatusOr<AdoptionRepairs> RepairPlanner::Plan(const StorePath& repository) {
   AdoptionRepairs repairs;
-  REPOTXN_RETURN_IF_ERROR(PlanBelow(repository, "", &repairs));
+  REPOTXN_RETURN_IF_ERROR(PlanBelow(repository, &repairs));
   REPOTXN_ASSIGN_OR_RETURN(const bool has_head, storage::Exists(*fs_, repository / "HEAD"));
   REPOTXN_ASSIGN_OR_RETURN(const bool has_refs, storage::Exists(*fs_, repository / "refs"));
   REPOTXN_ASSIGN_OR_RETURN(const bool has_objects, storage::Exists(*fs_, repository / "objects"));
@@ -148,25 +151,23 @@ absl::StatusOr<AdoptionRepairs> RepairPlanner::Plan(const StorePath& repository)
   return repairs;
 }
 
-absl::Status RepairPlanner::PlanBelow(const StorePath& directory, const std::string& prefix,
-                                      AdoptionRepairs* repairs) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory));
-  for (const storage::DirectoryEntry& entry : entries) {
-    const std::string path = prefix + entry.name;
-    REPOTXN_ASSIGN_OR_RETURN(const StorePath child, directory.Child(entry.name));
-    if (path == "gitlab-worktree" || (prefix == "worktrees/" && IsGitalyWorkTree(*fs_, child))) {
+absl::Status RepairPlanner::PlanBelow(const StorePath& repository, AdoptionRepairs* repairs) {
+  storage::TreeWalk walk(*fs_, repository);
+  while (walk.Next()) {
+    const std::string& path = walk.relative();
+    const bool is_work_tree = walk.depth() == 2 && path.starts_with("worktrees/");
+    if (path == "gitlab-worktree" || (is_work_tree && IsGitalyWorkTree(*fs_, walk.path()))) {
       repairs->set_aside.push_back({path, "temporary work trees of GitLab"});
-    } else if (entry.kind == FileKind::kDirectory) {
-      REPOTXN_RETURN_IF_ERROR(PlanBelow(child, path + "/", repairs));
-    } else if (entry.kind == FileKind::kSymlink) {
-      REPOTXN_RETURN_IF_ERROR(PlanLink(child, path, repairs));
-    } else if (entry.kind == FileKind::kRegular) {
-      REPOTXN_RETURN_IF_ERROR(PlanFile(child, path, repairs));
-    } else {
+      walk.Prune();
+    } else if (walk.kind() == FileKind::kSymlink) {
+      REPOTXN_RETURN_IF_ERROR(PlanLink(walk.path(), path, repairs));
+    } else if (walk.kind() == FileKind::kRegular) {
+      REPOTXN_RETURN_IF_ERROR(PlanFile(walk.path(), path, repairs));
+    } else if (walk.kind() == FileKind::kOther) {
       repairs->refusals.push_back({path, "special file"});
     }
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 absl::Status RepairPlanner::PlanFile(const StorePath& file, const std::string& path,
@@ -186,13 +187,15 @@ absl::Status RepairPlanner::PlanFile(const StorePath& file, const std::string& p
     if (!header.starts_with("MIDX\1")) {
       repairs->set_aside.push_back({path, "not a version 1 multi-pack index"});
     }
-  } else if (const auto stem = PackStemOf(path); stem && path.ends_with(".idx")) {
+  } else if (const auto name = objects::ClassifyPath(path);
+             name.kind == objects::PathKind::kPackIndex) {
     REPOTXN_ASSIGN_OR_RETURN(const std::string header, ReadFileHeader(*fs_, file));
     if (header.starts_with("\377tOc")) return absl::OkStatus();
-    REPOTXN_ASSIGN_OR_RETURN(const StorePath pack, file.Parent().Child(*stem + ".pack"));
+    REPOTXN_ASSIGN_OR_RETURN(const StorePath pack, file.Parent().Child(objects::PackFileName(
+                                                       name.pack, objects::PathKind::kPack)));
     REPOTXN_ASSIGN_OR_RETURN(const bool has_pack, storage::Exists(*fs_, pack));
     if (!has_pack) return absl::OkStatus();
-    repairs->reindexed_packs.push_back(*stem);
+    repairs->reindexed_packs.emplace_back(name.pack);
     repairs->set_aside.push_back({path, "old or damaged pack index, rebuilt from its pack"});
   }
   return absl::OkStatus();
@@ -291,7 +294,7 @@ absl::Status BuildStandIn(storage::FileSystem& fs, const StorePath& repository,
   }
   // The survey then reports the pack as one that has to be staged again, with its new index.
   for (const std::string& stem : repairs.reindexed_packs) {
-    left_out.insert(repository / absl::StrCat("objects/pack/", stem, ".rev"));
+    left_out.insert(repository / objects::PackFilePath(stem, objects::PathKind::kReverseIndex));
   }
   REPOTXN_RETURN_IF_ERROR(LinkTreeExcept(fs, repository, target, left_out));
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, target / "refs"));

@@ -46,8 +46,7 @@ class RepairPlanner {
   absl::StatusOr<AdoptionRepairs> Plan(const storage::StorePath& repository);
 
  private:
-  absl::Status PlanBelow(const storage::StorePath& directory, const std::string& prefix,
-                         AdoptionRepairs* repairs);
+  absl::Status PlanBelow(const storage::StorePath& repository, AdoptionRepairs* repairs);
   absl::Status PlanFile(const storage::StorePath& file, const std::string& path,
                         AdoptionRepairs* repairs);
   absl::Status PlanLink(const storage::StorePath& link, const std::string& path,

@@ -16,6 +16,7 @@
 #include "objects/config/parsed_config.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/error_detail.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
@@ -24,6 +25,7 @@
 #include "refs/foreign_refs.h"
 #include "refs/ref_backend.h"
 #include "services/intake/adoption_notes.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
@@ -36,7 +38,7 @@ using storage::FileKind;
 using storage::StorePath;
 
 constexpr int64_t kSmallFileBytesMax = 1 << 20;
-constexpr int kDepthMax = 64;  // of directories below a repository
+constexpr size_t kDepthMax = 64;  // of directories below a repository
 constexpr int64_t kFsckOutputBytesMax = int64_t{1} << 30;
 constexpr int kFsckLinesMax = 5;
 constexpr int kFsckDamagedPack = 4;  // bit of git fsck's exit code
@@ -51,26 +53,24 @@ absl::StatusOr<std::string> ReadIfThere(storage::FileSystem& fs, const StorePath
   return text;
 }
 
-absl::Status ListBelow(storage::FileSystem& fs, const StorePath& root, const std::string& prefix, int depth,
-                       std::vector<AdoptionEntry>* entries) {
-  if (depth > kDepthMax) return absl::FailedPreconditionError("directories are nested too deeply");
-  REPOTXN_ASSIGN_OR_RETURN(const StorePath directory, prefix.empty() ? root : root.Child(prefix));
-  REPOTXN_ASSIGN_OR_RETURN(const auto listed, fs.List(directory));
-  const bool is_fan_out = absl::StartsWith(prefix, "objects/") && prefix.size() == 10;
-  for (const storage::DirectoryEntry& item : listed) {
-    if (is_fan_out && item.kind == FileKind::kRegular && IsLooseObjectName(item.name)) continue;
-    AdoptionEntry entry;
-    entry.path = prefix.empty() ? item.name : absl::StrCat(prefix, "/", item.name);
-    REPOTXN_ASSIGN_OR_RETURN(const StorePath path, directory.Child(item.name));
-    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(path));
-    entry.kind = info.kind;
-    entry.size = info.size;
-    entry.modified = info.modified;
-    const bool is_directory = entry.kind == FileKind::kDirectory;
-    entries->push_back(entry);
-    if (is_directory) REPOTXN_RETURN_IF_ERROR(ListBelow(fs, root, entry.path, depth + 1, entries));
+// Leaves out loose objects, which may be millions.
+absl::Status ListBelow(storage::FileSystem& fs, const StorePath& root, std::vector<AdoptionEntry>* entries) {
+  storage::TreeWalk walk(fs, root);
+  while (walk.Next()) {
+    const objects::PathKind kind = objects::ClassifyPath(walk.relative()).kind;
+    if (kind == objects::PathKind::kLooseObject && walk.kind() == FileKind::kRegular) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(walk.path()));
+    entries->push_back({walk.relative(), info.kind, info.size, info.modified});
+    if (info.kind == FileKind::kDirectory && walk.depth() > kDepthMax) {
+      return absl::FailedPreconditionError("directories are nested too deeply");
+    }
   }
-  return absl::OkStatus();
+  return walk.status();
+}
+
+bool IsOfMultiPackIndex(absl::string_view path) {
+  const objects::PathKind kind = objects::ClassifyPath(path).kind;
+  return kind == objects::PathKind::kMultiPackIndex || kind == objects::PathKind::kMultiPackPart;
 }
 
 // A survey on its way.
@@ -109,7 +109,7 @@ class Surveyor {
 
   absl::Status JudgeFiles(absl::Time now) {
     AdoptionListing listing;
-    REPOTXN_RETURN_IF_ERROR(ListBelow(*fs_, survey_.source, "", 0, &listing.entries));
+    REPOTXN_RETURN_IF_ERROR(ListBelow(*fs_, survey_.source, &listing.entries));
     std::sort(listing.entries.begin(), listing.entries.end(),
               [](const auto& a, const auto& b) { return a.path < b.path; });
     REPOTXN_ASSIGN_OR_RETURN(listing.head, ReadIfThere(*fs_, survey_.source / "HEAD"));
@@ -303,8 +303,7 @@ class Surveyor {
     }
     for (const std::string& file : files_) {
       // Both may answer for what is set aside.
-      if (absl::StartsWith(file, "objects/pack/multi-pack-index") || file == "objects/info/commit-graph" ||
-          file == "objects/info/commit-graphs") {
+      if (IsOfMultiPackIndex(file) || file == objects::kCommitGraph || file == objects::kCommitGraphs) {
         SetAside(file, "may refer to objects that are set aside");
       }
     }
@@ -328,13 +327,8 @@ class Surveyor {
   }
 
   absl::StatusOr<std::unique_ptr<objects::PackIndex>> OpenIndex(const std::string& stem) const {
-    return objects::PackIndex::Open(*fs_, survey_.source / absl::StrCat("objects/pack/", stem, ".idx"),
+    return objects::PackIndex::Open(*fs_, survey_.source / objects::PackFilePath(stem, objects::PathKind::kPackIndex),
                                     survey_.report.format);
-  }
-
-  bool IsStandardPackName(const std::string& stem) const {
-    const auto hash = ObjectId::FromHex(absl::StripPrefix(stem, "pack-"), survey_.report.format);
-    return hash.ok() && stem == absl::StrCat("pack-", hash->ToHex());
   }
 
   absl::StatusOr<std::string> NameFromChecksum(const std::string& stem) const {
@@ -346,14 +340,14 @@ class Surveyor {
   // A log entry can only add or remove a pack named pack-<hash>, so every other pack gets such a name.
   absl::Status RenamePacks() {
     std::set<std::string> stems = packs_;
-    std::erase_if(stems, [this](const std::string& stem) { return IsStandardPackName(stem); });
+    std::erase_if(stems, [this](const std::string& stem) { return objects::FormatOfPackName(stem) == survey_.report.format; });
     if (stems.empty()) return absl::OkStatus();
     for (const std::string& stem : stems) {
       REPOTXN_ASSIGN_OR_RETURN(const std::string name, NameFromChecksum(stem));
       if (packs_.contains(name)) {
         REPOTXN_ASSIGN_OR_RETURN(const std::string existing, NameFromChecksum(name));
         if (existing != name) {
-          Refuse(absl::StrCat("objects/pack/", stem, ".pack"),
+          Refuse(objects::PackFilePath(stem, objects::PathKind::kPack),
                  absl::StrCat("needs the name ", name, ", which a different pack has; run `git repack -ad` first"));
           continue;
         }
@@ -363,16 +357,14 @@ class Surveyor {
       SetAsidePack(stem, absl::StrCat("the pack is kept under the name ", name));
     }
     for (const std::string& file : files_) {
-      if (absl::StartsWith(file, "objects/pack/multi-pack-index")) {
-        SetAside(file, "may refer to packs that are renamed");
-      }
+      if (IsOfMultiPackIndex(file)) SetAside(file, "may refer to packs that are renamed");
     }
     return absl::OkStatus();
   }
 
   void FindPacksWithoutRev() {
     for (const std::string& name : packs_) {
-      if (!std::binary_search(files_.begin(), files_.end(), absl::StrCat("objects/pack/", name, ".rev"))) {
+      if (!std::binary_search(files_.begin(), files_.end(), objects::PackFilePath(name, objects::PathKind::kReverseIndex))) {
         survey_.packs_without_rev.push_back(name);
       }
     }

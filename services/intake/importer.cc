@@ -11,6 +11,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/git_child.h"
 #include "objects/repack/borrowed_objects.h"
@@ -67,7 +68,7 @@ absl::StatusOr<std::vector<ObjectId>> ClosedObjects(storage::FileSystem& fs, con
   const std::vector<ObjectId>& open = survey.report.open_objects;
   absl::flat_hash_set<ObjectId> closed;
   for (const std::string& stem : survey.split_packs) {
-    const StorePath path = survey.source / absl::StrCat("objects/pack/", stem, ".idx");
+    const StorePath path = survey.source / objects::PackFilePath(stem, objects::PathKind::kPackIndex);
     REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs, path, survey.report.format));
     REPOTXN_RETURN_IF_ERROR(index->ForEach([&](const ObjectId& oid, int64_t) {
       if (!std::binary_search(open.begin(), open.end(), oid)) closed.insert(oid);
@@ -92,12 +93,9 @@ absl::StatusOr<std::optional<wal::AddPack>> StageClosedObjects(storage::FileSyst
   if (packed.pack_name.empty()) return std::optional<wal::AddPack>();
   wal::AddPack pack;
   pack.name = packed.pack_name;
-  const StorePath stem = snapshot / absl::StrCat("objects/pack/", packed.pack_name);
-  const std::pair<wal::PayloadFile*, absl::string_view> files[] = {
-      {&pack.pack, ".pack"}, {&pack.reverse_index, ".rev"}, {&pack.index, ".idx"}};
-  for (const auto& [file, suffix] : files) {
-    REPOTXN_ASSIGN_OR_RETURN(const StorePath path, StorePath::Parse(absl::StrCat(stem.text(), suffix)));
-    REPOTXN_ASSIGN_OR_RETURN(*file, payload->AddLinked(path));
+  for (const objects::PathKind kind : objects::kPackFiles) {
+    REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(pack, kind),
+                             payload->AddLinked(snapshot / objects::PackFilePath(pack.name, kind)));
   }
   return std::optional<wal::AddPack>(std::move(pack));
 }
@@ -109,8 +107,10 @@ absl::StatusOr<wal::AddPack> StageReverseIndex(storage::FileSystem& fs, const Su
                                                int lock_descriptor, TransactionPayload* payload) {
   const StorePath packs = survey.source / "objects/pack";
   const StorePath staged = snapshot / "objects/pack";
-  REPOTXN_ASSIGN_OR_RETURN(const std::string pack_file, fs.AbsolutePath(packs / absl::StrCat(name, ".pack")));
-  REPOTXN_ASSIGN_OR_RETURN(const std::string index_file, fs.AbsolutePath(staged / absl::StrCat(name, ".idx")));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string pack_file,
+                           fs.AbsolutePath(packs / objects::PackFileName(name, objects::PathKind::kPack)));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string index_file,
+                           fs.AbsolutePath(staged / objects::PackFileName(name, objects::PathKind::kPackIndex)));
   objects::GitCommand command;
   REPOTXN_ASSIGN_OR_RETURN(command.repository, fs.AbsolutePath(snapshot));
   command.arguments = {"index-pack", "--rev-index", "-o", index_file, pack_file};
@@ -122,10 +122,11 @@ absl::StatusOr<wal::AddPack> StageReverseIndex(storage::FileSystem& fs, const Su
   if (result.exit_code != 0) return absl::DataLossError(absl::StrCat("a pack is damaged: ", name));
   wal::AddPack pack;
   pack.name = name;
-  REPOTXN_ASSIGN_OR_RETURN(pack.pack, payload->AddLinked(packs / absl::StrCat(name, ".pack")));
-  REPOTXN_ASSIGN_OR_RETURN(pack.reverse_index, payload->AddLinked(staged / absl::StrCat(name, ".rev")));
-  REPOTXN_ASSIGN_OR_RETURN(pack.index, payload->AddLinked(packs / absl::StrCat(name, ".idx")));
-  const StorePath times = packs / absl::StrCat(name, ".mtimes");
+  for (const objects::PathKind kind : objects::kPackFiles) {
+    const StorePath& directory = kind == objects::PathKind::kReverseIndex ? staged : packs;
+    REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(pack, kind), payload->AddLinked(directory / objects::PackFileName(name, kind)));
+  }
+  const StorePath times = packs / objects::PackFileName(name, objects::PathKind::kCruftTimes);
   REPOTXN_ASSIGN_OR_RETURN(const bool is_cruft, storage::Exists(fs, times));
   if (is_cruft) {
     REPOTXN_ASSIGN_OR_RETURN(pack.cruft_times, payload->AddLinked(times));

@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
@@ -21,9 +22,9 @@ constexpr absl::string_view kNotSearchedInRepository[] = {
     "objects", "refs", "logs", "hooks", "info", "lfs", "modules", "worktrees", "gitlab-worktree"};
 
 // Records what `directory` is, and returns the directories to search below it.
-std::vector<StorePath> ClassifyDirectory(const StorePath& directory,
-                                         const std::vector<DirectoryEntry>& entries,
-                                         RepositoryTree* tree) {
+std::vector<DirectoryEntry> ClassifyDirectory(const StorePath& directory,
+                                              const std::vector<DirectoryEntry>& entries,
+                                              RepositoryTree* tree) {
   using Kind = SkippedDirectory::Kind;
   const auto has = [&entries](absl::string_view name) {
     return absl::c_any_of(entries, [&](const DirectoryEntry& each) { return each.name == name; });
@@ -50,7 +51,7 @@ std::vector<StorePath> ClassifyDirectory(const StorePath& directory,
                         : "has no objects directory; restore it from a backup, or remove it");
   }
   const bool is_git_directory = is_repository || is_damaged;
-  std::vector<StorePath> below;
+  std::vector<DirectoryEntry> below;
   for (const DirectoryEntry& entry : entries) {
     if (entry.kind != FileKind::kDirectory && entry.kind != FileKind::kSymlink) continue;
     if (entry.name == ".git") continue;
@@ -59,7 +60,7 @@ std::vector<StorePath> ClassifyDirectory(const StorePath& directory,
     if (!child.ok()) {
       skip(directory, Kind::kUnreadable, "holds a path that is too long; shorten it");
     } else if (entry.kind == FileKind::kDirectory) {
-      if (!child->IsWithin(layout::RepositoryDirectories())) below.push_back(*std::move(child));
+      if (!child->IsWithin(layout::RepositoryDirectories())) below.push_back(entry);
     } else if (!is_git_directory) {
       skip(*child, Kind::kSymlink,
            "symbolic link; move its target here, or remove the link if it is only a second name");
@@ -74,23 +75,19 @@ absl::StatusOr<RepositoryTree> FindRepositoriesInTree(
     storage::FileSystem& fs, const StorePath& root,
     const storage::CancellationToken& cancellation) {
   RepositoryTree tree;
-  std::vector<StorePath> waiting = {root};
-  while (!waiting.empty()) {
+  const auto list = [&](const StorePath& directory) -> absl::StatusOr<std::vector<DirectoryEntry>> {
     if (cancellation.stop_requested()) return absl::CancelledError("interrupted");
-    const StorePath directory = std::move(waiting.back());
-    waiting.pop_back();
     const auto entries = fs.List(directory);
-    if (entries.ok()) {
-      const std::vector<StorePath> below = ClassifyDirectory(directory, *entries, &tree);
-      waiting.insert(waiting.end(), below.rbegin(), below.rend());
-    } else if (directory == root) {
-      return entries.status();
-    } else {
-      tree.skipped.push_back({directory, SkippedDirectory::Kind::kUnreadable,
-                              absl::StrCat("cannot be searched: ", entries.status().message(), "; ",
-                                           kUnreadableDirectoryRemedy)});
-    }
-  }
+    if (entries.ok()) return ClassifyDirectory(directory, *entries, &tree);
+    if (directory == root) return entries.status();
+    tree.skipped.push_back({directory, SkippedDirectory::Kind::kUnreadable,
+                            absl::StrCat("cannot be searched: ", entries.status().message(), "; ",
+                                         kUnreadableDirectoryRemedy)});
+    return std::vector<DirectoryEntry>();
+  };
+  storage::TreeWalk walk(list, root);
+  while (walk.Next()) continue;
+  REPOTXN_RETURN_IF_ERROR(walk.status());
   return tree;
 }
 

@@ -8,8 +8,10 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/read_only.h"
 
@@ -37,8 +39,7 @@ absl::Status SourceFault(absl::string_view name, absl::string_view reason) {
 }
 
 bool IsSourceHookPath(absl::string_view name) {
-  const absl::string_view top = name.substr(0, name.find('/'));
-  return top == "hooks" || top == "custom_hooks";
+  return objects::AreaOfPath(name) == objects::PathArea::kHooks;
 }
 
 bool IsSourceRefPath(absl::string_view name) {
@@ -144,22 +145,22 @@ absl::StatusOr<std::vector<StorePath>> ReadSourceAlternates(storage::FileSystem&
 }
 
 absl::Status SourceDirectory::Scan() {
-  REPOTXN_RETURN_IF_ERROR(ChangedIfGone(ScanFiles(directory_, "")));
+  REPOTXN_RETURN_IF_ERROR(ChangedIfGone(ScanFiles()));
   files_ = entries_.size();
   return options_.objects == Objects::kNone ? absl::OkStatus() : ChangedIfGone(ScanAllObjects());
 }
 
-absl::Status SourceDirectory::ScanFiles(const StorePath& at, const std::string& prefix) {
-  if (options_.cancellation.stop_requested()) return absl::CancelledError("the copy was cancelled");
-  if (absl::c_linear_search(open_directories_, at))
-    return SourceFault(prefix, "symbolic links form a loop; remove the link");
-  open_directories_.push_back(at);
-  const bool is_hooks_directory = IsSourceHookPath(prefix) && HoldsServerHook(*host_, at);
-  REPOTXN_ASSIGN_OR_RETURN(const auto listed, host_->List(at));
-  for (const storage::DirectoryEntry& item : listed) {
-    Entry entry{prefix + item.name, {}, {}};
+absl::Status SourceDirectory::ScanFiles() {
+  // The directories above the current entry, each with whether it holds a server's hooks.
+  std::vector<std::pair<StorePath, bool>> above = {{directory_, false}};
+  storage::TreeWalk walk(*host_, directory_);
+  while (walk.Next()) {
+    if (options_.cancellation.stop_requested())
+      return absl::CancelledError("the copy was cancelled");
+    above.resize(walk.depth());
+    walk.Prune();  // ScanFile() decides, after a link has been followed.
+    Entry entry{walk.relative(), walk.path(), {}};
     if (IsLeftOut(entry.name)) continue;
-    REPOTXN_ASSIGN_OR_RETURN(entry.at, at.Child(item.name));
     REPOTXN_ASSIGN_OR_RETURN(entry.info, host_->Stat(entry.at));
     const bool is_link = entry.info.kind == FileKind::kSymlink;
     if (is_link && (entry.name == "HEAD" || absl::StartsWith(entry.name, "refs/"))) {
@@ -171,13 +172,17 @@ absl::Status SourceDirectory::ScanFiles(const StorePath& at, const std::string& 
       }
     }
     REPOTXN_RETURN_IF_ERROR(FollowLink(&entry));
-    REPOTXN_RETURN_IF_ERROR(ScanFile(std::move(entry), is_hooks_directory && !is_link));
+    REPOTXN_ASSIGN_OR_RETURN(const bool descends, ScanFile(entry, above.back().second && !is_link));
+    if (!descends) continue;
+    if (absl::c_any_of(above, [&entry](const auto& each) { return each.first == entry.at; }))
+      return SourceFault(entry.name + "/", "symbolic links form a loop; remove the link");
+    above.emplace_back(entry.at, IsSourceHookPath(entry.name) && HoldsServerHook(*host_, entry.at));
+    walk.DescendInto(entry.at);
   }
-  open_directories_.pop_back();
-  return absl::OkStatus();
+  return walk.status();
 }
 
-absl::Status SourceDirectory::ScanFile(Entry entry, bool is_in_hooks_directory) {
+absl::StatusOr<bool> SourceDirectory::ScanFile(const Entry& entry, bool is_in_hooks_directory) {
   const bool is_directory = entry.info.kind == FileKind::kDirectory;
   if (entry.name == "commondir" || entry.name == ".git") {
     return SourceFault(entry.name,
@@ -196,14 +201,13 @@ absl::Status SourceDirectory::ScanFile(Entry entry, bool is_in_hooks_directory) 
                        "; remove the link, or use --follow-links if that may be copied"));
     }
   }
-  if (!is_directory) return Add(std::move(entry));
-  if (!options_.is_snapshot && !IsSourceRefPath(entry.name) && entry.at != directory_ &&
-      HasHeadAndObjects(*host_, entry.at)) {
+  if (is_directory && !options_.is_snapshot && !IsSourceRefPath(entry.name) &&
+      entry.at != directory_ && HasHeadAndObjects(*host_, entry.at)) {
     notes_.push_back({entry.name, "not copied: it is another repository"});
-    return absl::OkStatus();
+    return false;
   }
   REPOTXN_RETURN_IF_ERROR(Add(entry));
-  return ScanFiles(entry.at, entry.name + "/");
+  return is_directory;
 }
 
 absl::Status SourceDirectory::FollowLink(Entry* entry) {
@@ -238,10 +242,11 @@ bool SourceDirectory::IsLeftOut(const std::string& name) {
     notes_.push_back({name, absl::StrCat("not copied: ", reason)});
     return true;
   }
-  return name == "index" || name == "FETCH_HEAD" || name == "gc.pid" || name == "gc.log" ||
-         name == "packed-refs.new" || name == "fsmonitor--daemon.ipc" ||
-         absl::StartsWith(name, "sharedindex.") ||
-         (absl::EndsWith(name, ".lock") && !IsSourceHookPath(name));
+  const objects::PathKind kind = objects::ClassifyPath(name).kind;
+  // The last three belong to a work tree.
+  return kind == objects::PathKind::kLock || kind == objects::PathKind::kFetchHead ||
+         kind == objects::PathKind::kLeftover || name == "index" ||
+         name == "fsmonitor--daemon.ipc" || absl::StartsWith(name, "sharedindex.");
 }
 
 bool SourceDirectory::IsForeign(const StorePath& at) const {
@@ -295,9 +300,11 @@ absl::Status SourceDirectory::ScanObjectFiles(const StorePath& at, const std::st
   for (const storage::DirectoryEntry& item : listed) names.insert(item.name);
   for (const std::string& name : names) {
     if (!IsStreamedObjectFile(absl::StrCat(folder, "/", name))) continue;
-    const std::string stem = name.substr(0, name.rfind('.'));
+    const absl::string_view stem = objects::ClassifyInPacks(name).pack;
     // Git ignores half a pack.
-    if (folder == "pack" && (!names.contains(stem + ".pack") || !names.contains(stem + ".idx")))
+    if (folder == "pack" &&
+        (!names.contains(objects::PackFileName(stem, objects::PathKind::kPack)) ||
+         !names.contains(objects::PackFileName(stem, objects::PathKind::kPackIndex))))
       continue;
     Entry entry{absl::StrCat(parent.name, "/", name), {}, {}};
     REPOTXN_ASSIGN_OR_RETURN(entry.at, parent.at.Child(name));
@@ -339,7 +346,7 @@ absl::StatusOr<std::optional<StreamItem>> SourceDirectory::Next() {
 
 absl::Status SourceDirectory::CheckUnchanged() const {
   SourceDirectory again(host_, directory_, options_);
-  REPOTXN_RETURN_IF_ERROR(ChangedIfGone(again.ScanFiles(directory_, "")));
+  REPOTXN_RETURN_IF_ERROR(ChangedIfGone(again.ScanFiles()));
   const auto is_same = [](const Entry& a, const Entry& b) {
     if (a.name != b.name || a.info.kind != b.info.kind) return false;
     return a.info.kind == FileKind::kDirectory ||

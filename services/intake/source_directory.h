@@ -83,8 +83,9 @@ class SourceDirectory {
         symbolic_ref{};  // The target, if the entry is a link that Git reads as a symbolic ref.
   };
 
-  absl::Status ScanFiles(const storage::StorePath& at, const std::string& prefix);
-  absl::Status ScanFile(Entry entry, bool is_in_hooks_directory);
+  absl::Status ScanFiles();
+  // Returns whether the entry is a directory whose entries are copied.
+  absl::StatusOr<bool> ScanFile(const Entry& entry, bool is_in_hooks_directory);
   absl::Status FollowLink(Entry* entry);
   bool IsLeftOut(const std::string& name);
   bool IsForeign(const storage::StorePath& at) const;
@@ -102,7 +103,6 @@ class SourceDirectory {
   size_t next_ = 0;
   int64_t bytes_ = 0;
   int links_ = 0;
-  std::vector<storage::StorePath> open_directories_;
   StreamLimits limits_;
   std::vector<AdoptionFinding> notes_;
 };

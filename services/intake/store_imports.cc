@@ -12,6 +12,7 @@
 #include "objects/child/git_program.h"
 #include "objects/config/served_settings.h"
 #include "objects/error_detail.h"
+#include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
 #include "refs/ref_backend.h"
 #include "services/adoption_remedy.h"
@@ -19,6 +20,7 @@
 #include "services/intake/stream_format.h"
 #include "services/intake/unpacked_repository.h"
 #include "services/replica/replica_role.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
@@ -174,7 +176,7 @@ class StoreImports::Job {
     if (!lookalike_.IsZero()) return CompareObjects(survey);
     // `git fsck` has not seen the borrowed objects, and the survey does not check their types.
     if (!lenders_.empty()) REPOTXN_RETURN_IF_ERROR(unpacked_.CheckConnected());
-    REPOTXN_RETURN_IF_ERROR(ReadFiles("", survey));
+    REPOTXN_RETURN_IF_ERROR(ReadFiles(survey));
     REPOTXN_RETURN_IF_ERROR(Step("storing packs"));
     REPOTXN_RETURN_IF_ERROR(StagePacks(survey));
     REPOTXN_RETURN_IF_ERROR(Step("committing"));
@@ -329,13 +331,13 @@ class StoreImports::Job {
     return std::move(survey.report);
   }
 
-  absl::Status ReadFiles(const std::string& prefix, const AdoptionReport& survey) {
-    const StorePath directory =
-        prefix.empty() ? unpacked_.directory() : unpacked_.directory() / prefix;
-    REPOTXN_ASSIGN_OR_RETURN(const auto listed, fs_.List(directory));
-    for (const storage::DirectoryEntry& item : listed) {
-      const std::string name = prefix.empty() ? item.name : absl::StrCat(prefix, "/", item.name);
-      if (name == "HEAD" || name == "refs" || name == "packed-refs" || name == "objects" ||
+  absl::Status ReadFiles(const AdoptionReport& survey) {
+    storage::TreeWalk walk(fs_, unpacked_.directory());
+    while (walk.Next()) {
+      walk.Prune();  // Only a directory that is copied is entered.
+      const std::string& name = walk.relative();
+      const objects::PathArea area = objects::AreaOfPath(name);
+      if (area == objects::PathArea::kRefs || area == objects::PathArea::kObjects ||
           name == kReadOnlyMarker)
         continue;
       const auto aside =
@@ -349,18 +351,18 @@ class StoreImports::Job {
         report_.notes.push_back({name, absl::StrCat("not copied: ", aside->reason)});
       } else if (!writable.ok()) {
         report_.notes.push_back({name, absl::StrCat("not copied: ", writable.message())});
-      } else if (item.kind == storage::FileKind::kDirectory) {
+      } else if (walk.kind() == storage::FileKind::kDirectory) {
         files_[name] = FileState{FileState::Kind::kDirectory, 0755, nullptr};
-        REPOTXN_RETURN_IF_ERROR(ReadFiles(name, survey));
+        walk.DescendInto(walk.path());
       } else {
-        REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_.Stat(directory / item.name));
+        REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_.Stat(walk.path()));
         REPOTXN_ASSIGN_OR_RETURN(std::string content,
-                                 storage::ReadFile(fs_, directory / item.name, kFileBytesMax));
+                                 storage::ReadFile(fs_, walk.path(), kFileBytesMax));
         files_[name] = FileState{FileState::Kind::kFile, info.mode & 0777,
                                  std::make_shared<const std::string>(std::move(content))};
       }
     }
-    return absl::OkStatus();
+    return walk.status();
   }
 
   absl::Status StagePacks(const AdoptionReport& survey) {
@@ -370,10 +372,10 @@ class StoreImports::Job {
       REPOTXN_ASSIGN_OR_RETURN(
           auto staged, owner_.transactions_->stager()->StageObjectsOf(
                            id_, nullptr, unpacked_.format(), {.shallow = unpacked_.shallow()}));
-      for (const char* suffix : {".pack", ".rev", ".idx"}) {
+      for (const objects::PathKind kind : objects::kPackFiles) {
         REPOTXN_RETURN_IF_ERROR(
-            fs_.Link(StorePath() / (pack.stem.text() + suffix),
-                     staged->directory() / absl::StrCat("objects/pack/", pack.name, suffix)));
+            fs_.Link(StorePath() / objects::PackFileName(pack.stem.text(), kind),
+                     staged->directory() / objects::PackFilePath(pack.name, kind)));
       }
       staged->UsePack(pack.name);
       REPOTXN_RETURN_IF_ERROR(staged->Seal());

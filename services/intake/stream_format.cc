@@ -9,10 +9,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/format/big_endian.h"
+#include "objects/format/git_path.h"
 #include "refs/packed_refs.h"
 #include "refs/ref_backend.h"
 #include "storage/status_macros.h"
-#include "txn/adoption_plan.h"
 #include "txn/transaction.h"
 
 namespace repotxn::txn {
@@ -57,14 +57,9 @@ bool IsAllowedInStream(absl::string_view path, bool is_file) {
 }  // namespace
 
 bool IsStreamedObjectFile(absl::string_view path) {
-  if (absl::ConsumePrefix(&path, "pack/")) {
-    return !absl::StrContains(path, '/') &&
-           (absl::EndsWith(path, ".pack") || absl::EndsWith(path, ".idx") ||
-            absl::EndsWith(path, ".promisor"));
-  }
-  return path.size() > 3 && path[2] == '/' &&
-         path.substr(0, 2).find_first_not_of("0123456789abcdef") == path.npos &&
-         IsLooseObjectName(path.substr(3));
+  const objects::PathKind kind = objects::ClassifyInObjects(path).kind;
+  return kind == objects::PathKind::kPack || kind == objects::PathKind::kPackIndex ||
+         kind == objects::PathKind::kPromisor || kind == objects::PathKind::kLooseObject;
 }
 
 absl::StatusOr<ByteSource> OpenByteSource(storage::FileSystem& fs, const storage::StorePath& path) {

@@ -12,11 +12,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
 #include "objects/config/config_rules.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/read/alternates.h"
 #include "objects/read/object_set.h"
@@ -46,6 +46,11 @@ absl::StatusOr<std::string> ReadUnpackedOrEmpty(storage::FileSystem& fs, const S
 absl::Status DamagedRef(absl::string_view name, const absl::Status& fault) {
   if (!absl::IsDataLoss(fault) && !absl::IsInvalidArgument(fault)) return fault;
   return absl::DataLossError(absl::StrCat(name, ": ", fault.message()));
+}
+
+// `stem` is a path from the file system's root.
+StorePath FileOfStem(const std::string& stem, objects::PathKind kind) {
+  return StorePath() / objects::PackFileName(stem, kind);
 }
 
 }  // namespace
@@ -146,18 +151,19 @@ absl::StatusOr<std::vector<std::string>> UnpackedRepository::PackStems() const {
   REPOTXN_ASSIGN_OR_RETURN(const auto listed, fs_->List(packs));
   std::vector<std::string> stems;
   for (const storage::DirectoryEntry& item : listed) {
-    absl::string_view name = item.name;
-    if (!absl::ConsumeSuffix(&name, ".pack")) continue;
-    std::string stem = absl::StrCat(packs.text(), "/", name);
-    REPOTXN_ASSIGN_OR_RETURN(const bool has_index,
-                             storage::Exists(*fs_, StorePath() / (stem + ".idx")));
+    const objects::GitPath file = objects::ClassifyInPacks(item.name);
+    if (file.kind != objects::PathKind::kPack) continue;
+    std::string stem = absl::StrCat(packs.text(), "/", file.pack);
+    REPOTXN_ASSIGN_OR_RETURN(
+        const bool has_index,
+        storage::Exists(*fs_, FileOfStem(stem, objects::PathKind::kPackIndex)));
     if (has_index) stems.push_back(std::move(stem));
   }
   return stems;
 }
 
 absl::Status UnpackedRepository::UpgradeIndex(const std::string& stem) {
-  const StorePath index = StorePath() / (stem + ".idx");
+  const StorePath index = FileOfStem(stem, objects::PathKind::kPackIndex);
   REPOTXN_ASSIGN_OR_RETURN(const ByteSource source, OpenByteSource(*fs_, index));
   std::string magic(4, '\0');
   REPOTXN_RETURN_IF_ERROR(source(absl::MakeSpan(magic)).status());
@@ -166,7 +172,7 @@ absl::Status UnpackedRepository::UpgradeIndex(const std::string& stem) {
   objects::GitCommand command;
   REPOTXN_ASSIGN_OR_RETURN(command.repository, fs_->AbsolutePath(work_));
   REPOTXN_ASSIGN_OR_RETURN(const std::string pack,
-                           fs_->AbsolutePath(StorePath() / (stem + ".pack")));
+                           fs_->AbsolutePath(FileOfStem(stem, objects::PathKind::kPack)));
   command.arguments = {"index-pack", pack};
   command.is_check = true;
   command.lock_fd = packing_.lock_fd;
@@ -238,7 +244,8 @@ absl::Status UnpackedRepository::ForEachObject(
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> stems, PackStems());
   for (const std::string& stem : stems) {
     REPOTXN_ASSIGN_OR_RETURN(
-        const auto index, objects::PackIndex::Open(*fs_, StorePath() / (stem + ".idx"), format()));
+        const auto index,
+        objects::PackIndex::Open(*fs_, FileOfStem(stem, objects::PathKind::kPackIndex), format()));
     REPOTXN_RETURN_IF_ERROR(
         index->ForEach([&visit](const ObjectId& oid, int64_t) { return visit(oid); }));
   }
@@ -261,8 +268,8 @@ absl::Status UnpackedRepository::WalkFromRefs(const objects::WalkVisitor& visit)
 
 absl::Status UnpackedRepository::TakeFromWork(const std::string& pack) {
   if (pack.empty()) return absl::OkStatus();
-  for (const char* suffix : {".pack", ".rev", ".idx"}) {
-    const std::string file = absl::StrCat("objects/pack/", pack, suffix);
+  for (const objects::PathKind kind : objects::kPackFiles) {
+    const std::string file = objects::PackFilePath(pack, kind);
     REPOTXN_RETURN_IF_ERROR(fs_->Rename(work_ / file, directory_ / file));
   }
   return absl::OkStatus();
@@ -274,7 +281,7 @@ absl::StatusOr<std::vector<UnpackedRepository::Pack>> UnpackedRepository::Collec
   std::multimap<int64_t, std::string, std::greater<>> by_size;
   for (const std::string& stem : stems) {
     REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info,
-                             fs_->Stat(StorePath() / (stem + ".pack")));
+                             fs_->Stat(FileOfStem(stem, objects::PathKind::kPack)));
     by_size.emplace(info.size, stem);
   }
   REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> rest,
@@ -282,7 +289,8 @@ absl::StatusOr<std::vector<UnpackedRepository::Pack>> UnpackedRepository::Collec
   std::map<std::string, Pack> kept;
   for (const auto& [size, stem] : by_size) {
     REPOTXN_ASSIGN_OR_RETURN(
-        const auto index, objects::PackIndex::Open(*fs_, StorePath() / (stem + ".idx"), format()));
+        const auto index,
+        objects::PackIndex::Open(*fs_, FileOfStem(stem, objects::PathKind::kPackIndex), format()));
     bool is_kept = kept.size() < kImportedPacksMax && index->count() > 0;
     for (auto oid = left_out.begin(); is_kept && oid != left_out.end(); ++oid) {
       REPOTXN_ASSIGN_OR_RETURN(const auto offset, index->Find(*oid));
@@ -319,8 +327,9 @@ absl::StatusOr<std::vector<UnpackedRepository::Pack>> UnpackedRepository::Collec
 // gitformat-pack(5).
 absl::StatusOr<UnpackedRepository::Pack> UnpackedRepository::AddReverseIndex(
     const std::string& stem) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                           objects::PackIndex::Open(*fs_, StorePath() / (stem + ".idx"), format()));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto index,
+      objects::PackIndex::Open(*fs_, FileOfStem(stem, objects::PathKind::kPackIndex), format()));
   std::vector<std::pair<int64_t, uint32_t>> rows;
   rows.reserve(static_cast<size_t>(index->count()));
   for (int64_t row = 0; row < index->count(); ++row) {
@@ -337,7 +346,7 @@ absl::StatusOr<UnpackedRepository::Pack> UnpackedRepository::AddReverseIndex(
   objects::Checksum checksum(format());
   checksum.Add(file);
   REPOTXN_ASSIGN_OR_RETURN(const std::string digest, checksum.Digest());
-  const StorePath reverse = StorePath() / (stem + ".rev");
+  const StorePath reverse = FileOfStem(stem, objects::PathKind::kReverseIndex);
   REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, reverse));
   REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs_, reverse, file + digest, 0444));
   REPOTXN_ASSIGN_OR_RETURN(StorePath path, StorePath::Parse(stem));

@@ -9,6 +9,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "objects/read/object_lookup.h"
 #include "refs/ref_storage.h"
 #include "services/scan/copy_stream.h"
@@ -360,8 +361,9 @@ absl::Status PeerRepair::RepairObjectFiles(const Attempt& attempt,
       names.push_back(one.file);
   }
   // Git takes a pack for complete when it sees the index.
-  absl::c_stable_partition(names,
-                           [](const std::string& name) { return !absl::EndsWith(name, ".idx"); });
+  absl::c_stable_partition(names, [](const std::string& name) {
+    return objects::ClassifyPath(name).kind != objects::PathKind::kPackIndex;
+  });
   absl::Status status;
   for (const std::string& name : names) {
     if (inspector_->IsRemoved(attempt.state->id(), name)) continue;
@@ -376,7 +378,8 @@ absl::Status PeerRepair::RepairObjectFiles(const Attempt& attempt,
   if (std::ssize(attempt.peers) < attempt.majority) return status;
   // A pack is never removed by vote: it may be the last copy.
   for (const auto& [name, digest] : attempt.own.files) {
-    if (objects::IsObjectFile(name) && absl::EndsWith(name, ".pack") &&
+    if (objects::IsObjectFile(name) &&
+        objects::ClassifyPath(name).kind == objects::PathKind::kPack &&
         attempt.PeersWith(name) == 0 && !inspector_->IsRemoved(attempt.state->id(), name)) {
       result->differences.push_back({name, "no other node has this pack"});
     }

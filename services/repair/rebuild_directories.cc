@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/config/ref_format_config.h"
+#include "objects/format/git_path.h"
 #include "refs/ref_backend.h"
 #include "services/repair/rebuild_rows.h"
 #include "storage/fs/file_digest.h"
@@ -93,20 +94,22 @@ absl::StatusOr<bool> DirectoryRebuilder::RestorePayload(const TransactionId& id,
 
 absl::StatusOr<bool> DirectoryRebuilder::WritePack(const LoggedOperation<wal::AddPack>& logged) {
   const wal::AddPack& pack = logged.operation;
-  std::vector<std::pair<const wal::PayloadFile*, absl::string_view>> files = {
-      {&pack.pack, ".pack"}, {&pack.reverse_index, ".rev"}, {&pack.index, ".idx"}};
-  if (pack.is_cruft()) files.emplace_back(&pack.cruft_times, ".mtimes");
-  REPOTXN_ASSIGN_OR_RETURN(const bool has_times,
-                           storage::Exists(*fs_, layout::PackFile(pack.id, pack.name, ".mtimes")));
+  std::vector<objects::PathKind> files(std::begin(objects::kPackFiles),
+                                       std::end(objects::kPackFiles));
+  if (pack.is_cruft()) files.push_back(objects::PathKind::kCruftTimes);
+  REPOTXN_ASSIGN_OR_RETURN(
+      const bool has_times,
+      storage::Exists(*fs_, layout::PackFile(pack.id, pack.name, objects::PathKind::kCruftTimes)));
   bool is_in_place = has_times == pack.is_cruft();
-  for (const auto& [file, suffix] : files) {
+  for (const objects::PathKind kind : files) {
     if (!is_in_place) break;
-    REPOTXN_ASSIGN_OR_RETURN(is_in_place,
-                             Matches(layout::PackFile(pack.id, pack.name, suffix), *file));
+    REPOTXN_ASSIGN_OR_RETURN(is_in_place, Matches(layout::PackFile(pack.id, pack.name, kind),
+                                                  layout::PayloadFileOf(pack, kind)));
   }
   if (is_in_place) return true;
-  for (const auto& [file, suffix] : files) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_intact, RestorePayload(logged.transaction, *file));
+  for (const objects::PathKind kind : files) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_intact,
+                             RestorePayload(logged.transaction, layout::PayloadFileOf(pack, kind)));
     if (!is_intact) return false;
   }
   REPOTXN_RETURN_IF_ERROR(materializer_.LinkPack(pack, logged.transaction, logged.created_at));

@@ -10,10 +10,12 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
 #include "storage/base/check.h"
 #include "storage/base/checksum.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -34,13 +36,11 @@ absl::StatusOr<ObjectFormat> ObjectFormatOnDisk(storage::FileSystem& fs,
                                                 const storage::StorePath& directory,
                                                 const std::string* logged_config) {
   // Pack names come first, because a transaction can replace or remove the config file.
-  const auto packs = fs.List(directory / "objects/pack");
-  if (!absl::IsNotFound(packs.status())) REPOTXN_RETURN_IF_ERROR(packs.status());
-  for (const storage::DirectoryEntry& entry :
-       packs.value_or(std::vector<storage::DirectoryEntry>())) {
-    absl::string_view name = entry.name;
-    if (!absl::ConsumePrefix(&name, "pack-") || !absl::ConsumeSuffix(&name, ".pack")) continue;
-    if (const auto hash = ObjectId::FromHex(name); hash.ok()) return hash->format();
+  REPOTXN_ASSIGN_OR_RETURN(const auto packs,
+                           storage::ListOrEmpty(fs, directory / objects::kPackDirectory));
+  for (const storage::DirectoryEntry& entry : packs) {
+    const objects::GitPath file = objects::ClassifyInPacks(entry.name);
+    if (file.kind == objects::PathKind::kPack && file.format) return *file.format;
   }
   const auto config =
       logged_config != nullptr ? *logged_config : storage::ReadFile(fs, directory / "config");
@@ -64,7 +64,7 @@ class RowRebuilder {
     REPOTXN_RETURN_IF_ERROR(ReadDirectories());
     for (auto& [id, repository] : repositories_)
       REPOTXN_RETURN_IF_ERROR(ReadPools(id, &repository));
-    REPOTXN_RETURN_IF_ERROR(ReadGroup(""));
+    REPOTXN_RETURN_IF_ERROR(ReadGroups());
     NameFromSymlinks();
     NameTheRest();
     AssignPartitions();
@@ -151,27 +151,24 @@ class RowRebuilder {
     return absl::OkStatus();
   }
 
-  absl::Status ReadGroup(const std::string& group) {
-    REPOTXN_ASSIGN_OR_RETURN(
-        const auto entries,
-        fs_.List(group.empty() ? layout::Repositories() : layout::Repositories() / group));
-    for (const storage::DirectoryEntry& entry : entries) {
-      absl::string_view name = entry.name;
+  absl::Status ReadGroups() {
+    storage::TreeWalk walk(fs_, layout::Repositories());
+    while (walk.Next()) {
+      absl::string_view name = walk.relative();
       const bool is_link =
-          entry.kind == storage::FileKind::kSymlink && absl::ConsumeSuffix(&name, ".git");
-      const auto path = RepositoryPath::Parse(absl::StrCat(group, group.empty() ? "" : "/", name));
-      if (!path.ok()) continue;
-      if (is_link) {
-        const storage::StorePath link = layout::RepositoryLink(path->text());
-        REPOTXN_ASSIGN_OR_RETURN(std::string target, fs_.ReadLink(link));
-        REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_.Stat(link));
+          walk.kind() == storage::FileKind::kSymlink && absl::ConsumeSuffix(&name, ".git");
+      const auto path = RepositoryPath::Parse(name);
+      if (!path.ok()) {
+        walk.Prune();
+      } else if (is_link) {
+        REPOTXN_ASSIGN_OR_RETURN(std::string target, fs_.ReadLink(walk.path()));
+        REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_.Stat(walk.path()));
         symlinks_.push_back({*path, std::move(target), info.modified});
-      } else if (entry.kind == storage::FileKind::kDirectory) {
+      } else if (walk.kind() == storage::FileKind::kDirectory) {
         groups_.push_back(*path);
-        REPOTXN_RETURN_IF_ERROR(ReadGroup(path->text()));
       }
     }
-    return absl::OkStatus();
+    return walk.status();
   }
 
   void NameFromSymlinks() {

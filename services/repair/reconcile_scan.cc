@@ -12,9 +12,10 @@
 
 namespace repotxn::txn {
 
-ReconcileScan::ReconcileScan(storage::FileSystem* fs, RowSpace* rows) : fs_(fs), rows_(rows) {
-  entries_.emplace_back(layout::Repositories(), storage::FileKind::kDirectory);
-}
+ReconcileScan::ReconcileScan(storage::FileSystem* fs, RowSpace* rows)
+    : fs_(fs),
+      rows_(rows),
+      walk_(*fs, layout::Repositories(), {.vanished = storage::Vanished::kMissing}) {}
 
 absl::StatusOr<bool> ReconcileScan::Step(wal::Lsn at) {
   int left = kItemsPerStep;
@@ -29,12 +30,9 @@ absl::StatusOr<bool> ReconcileScan::Step(wal::Lsn at) {
     after_ = left == 0 ? rows.back().key : "";
     if (left > 0) prefixes_.pop_back();
   }
-  for (; left > 0 && !entries_.empty(); --left) {
-    const auto [path, kind] = std::move(entries_.back());
-    entries_.pop_back();
-    REPOTXN_RETURN_IF_ERROR(CheckEntry(path, kind, at));
-  }
-  return entries_.empty();
+  for (; left > 0 && walk_.Next(); --left) REPOTXN_RETURN_IF_ERROR(CheckEntry(at));
+  REPOTXN_RETURN_IF_ERROR(walk_.status());
+  return left > 0;
 }
 
 std::vector<Discrepancy> ReconcileScan::TakeFound() {
@@ -78,24 +76,15 @@ absl::Status ReconcileScan::CheckPathRow(const Row& row) {
   return absl::OkStatus();
 }
 
-absl::Status ReconcileScan::Enter(const storage::StorePath& directory) {
-  const auto entries = fs_->List(directory);
-  if (absl::IsNotFound(entries.status())) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(entries.status());
-  for (const storage::DirectoryEntry& entry : *entries) {
-    REPOTXN_ASSIGN_OR_RETURN(storage::StorePath path, directory.Child(entry.name));
-    entries_.emplace_back(std::move(path), entry.kind);
-  }
-  return absl::OkStatus();
-}
-
-absl::Status ReconcileScan::CheckEntry(const storage::StorePath& path, storage::FileKind kind,
-                                       wal::Lsn at) {
+absl::Status ReconcileScan::CheckEntry(wal::Lsn at) {
+  const storage::StorePath& path = walk_.path();
   const storage::StorePath by_id = layout::RepositoryDirectories();
-  const bool is_directory = kind == storage::FileKind::kDirectory;
-  if (path == by_id || (is_directory && path.Parent() == by_id)) return Enter(path);
+  const bool is_directory = walk_.kind() == storage::FileKind::kDirectory;
+  if (path == by_id) walk_.DescendInto(by_id);  // It is an error if that is no directory.
+  if (path == by_id || (is_directory && path.Parent() == by_id)) return absl::OkStatus();
   DiscrepancyKind discrepancy = DiscrepancyKind::kUnregisteredDirectory;
   if (path.IsWithin(by_id)) {
+    walk_.Prune();
     const auto id = RepositoryId::FromHex(absl::StripSuffix(path.Name(), ".git"));
     if (id.ok() && layout::RepositoryDirectory(*id) == path) {
       REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(RepositoryKey(*id), at));
@@ -103,8 +92,9 @@ absl::Status ReconcileScan::CheckEntry(const storage::StorePath& path, storage::
     }
   } else {
     absl::string_view name = path.text();
-    if (!absl::ConsumeSuffix(&name, ".git")) return is_directory ? Enter(path) : absl::OkStatus();
-    if (kind != storage::FileKind::kSymlink) return absl::OkStatus();
+    if (!absl::ConsumeSuffix(&name, ".git")) return absl::OkStatus();
+    walk_.Prune();
+    if (walk_.kind() != storage::FileKind::kSymlink) return absl::OkStatus();
     name.remove_prefix(layout::Repositories().text().size() + 1);
     REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(PathKey(name), at));
     if (row && row->value != Encode(PathRow{})) return absl::OkStatus();

@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "storage/file_system.h"
+#include "storage/fs/tree_walk.h"
 #include "txn/reconciler.h"
 #include "txn/state/row_space.h"
 
@@ -34,8 +35,7 @@ class ReconcileScan {
  private:
   absl::Status CheckRepositoryRow(const Row& row);
   absl::Status CheckPathRow(const Row& row);
-  absl::Status CheckEntry(const storage::StorePath& path, storage::FileKind kind, wal::Lsn at);
-  absl::Status Enter(const storage::StorePath& directory);
+  absl::Status CheckEntry(wal::Lsn at);
   void Note(DiscrepancyKind kind, const storage::StorePath& path, absl::string_view detail = "");
 
   storage::FileSystem* const fs_;
@@ -43,7 +43,7 @@ class ReconcileScan {
   // What is left to check, last first.
   std::vector<std::string> prefixes_ = {"r/", "p/"};
   std::string after_;
-  std::vector<std::pair<storage::StorePath, storage::FileKind>> entries_;
+  storage::TreeWalk walk_;
   std::vector<Discrepancy> found_;
 };
 

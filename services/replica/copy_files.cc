@@ -4,10 +4,10 @@
 #include <optional>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/format/derived_path.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/read/object_lookup.h"
 #include "refs/ref_error.h"
@@ -15,6 +15,7 @@
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
 #include "services/scan/disputes.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/copy_view.h"
@@ -34,7 +35,8 @@ bool IsPackOrLooseFile(absl::string_view name) {
 }
 
 bool IsNamedAfterContent(absl::string_view name) {
-  return IsPackOrLooseFile(name) && !absl::EndsWith(name, ".mtimes");
+  return IsPackOrLooseFile(name) &&
+         objects::ClassifyPath(name).kind != objects::PathKind::kCruftTimes;
 }
 
 // Whether the repository has every object of the loose file or pack index at `path`.
@@ -207,8 +209,8 @@ void FileCopier::AddMissingPackFiles() {
   for (const auto& [path, item] : wanted_) {
     const std::string pack = objects::PackOfFile(SplitRepositoryFile(path).name);
     if (pack.empty() || item.kind != storage::FileKind::kRegular) continue;
-    for (const absl::string_view suffix : objects::kPackSuffixes) {
-      const auto sibling = path.Parent().Child(absl::StrCat(pack, suffix));
+    for (const objects::PathKind kind : objects::kPackFiles) {
+      const auto sibling = path.Parent().Child(objects::PackFileName(pack, kind));
       if (sibling.ok())
         wanted_.try_emplace(*sibling, CopiedItem{item.kind, item.mode, 0, *sibling, ""});
     }
@@ -222,22 +224,26 @@ bool FileCopier::KeepsPlainFiles(const RepositoryId& id) const {
 }
 
 absl::Status FileCopier::RemoveOthers(const storage::StorePath& directory) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory));
-  for (const storage::DirectoryEntry& entry : entries) {
-    const storage::StorePath path = directory / entry.name;
-    if (refs_.Covers(path)) continue;
-    if (entry.kind == storage::FileKind::kDirectory) REPOTXN_RETURN_IF_ERROR(RemoveOthers(path));
+  storage::TreeWalk walk(*fs_, directory, {.revisits_directories = true});
+  while (walk.Next()) {
+    const storage::StorePath& path = walk.path();
+    if (refs_.Covers(path)) {
+      walk.Prune();
+      continue;
+    }
+    // A directory is judged after its files, some of which may have to be kept.
+    if (walk.kind() == storage::FileKind::kDirectory && !walk.is_revisit()) continue;
     const auto wanted = wanted_.find(path);
-    if (wanted != wanted_.end() && wanted->second.kind == entry.kind) continue;
+    if (wanted != wanted_.end() && wanted->second.kind == walk.kind()) continue;
     const RepositoryFile file = SplitRepositoryFile(path);
     const bool may_be_needed =
         objects::IsObjectFile(file.name) ? IsPackOrLooseFile(file.name) : KeepsPlainFiles(file.id);
-    const bool keeps = entry.kind == storage::FileKind::kRegular && may_be_needed &&
+    const bool keeps = walk.kind() == storage::FileKind::kRegular && may_be_needed &&
                        (options_.keeps_history ||
                         !absl::IsNotFound(catalogue_->Get(RepositoryKey(file.id)).status()));
     REPOTXN_RETURN_IF_ERROR(keeps ? MoveToBackup(path) : storage::RemoveTree(*fs_, path));
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 absl::Status FileCopier::Bring(const CopiedItem& item) {
@@ -370,7 +376,8 @@ absl::Status FileCopier::PruneBackup() {
   std::set<storage::StorePath> redundant_packs;
   for (const storage::StorePath& path : backed_up_) {
     const RepositoryFile file = SplitRepositoryFile(path);
-    if (absl::EndsWith(file.name, ".idx") && HasObjectsOf(*fs_, file, backup_ / path.text())) {
+    if (objects::ClassifyPath(file.name).kind == objects::PathKind::kPackIndex &&
+        HasObjectsOf(*fs_, file, backup_ / path.text())) {
       redundant_packs.insert(path.Parent() / objects::PackOfFile(file.name));
     }
   }

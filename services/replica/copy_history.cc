@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -17,18 +18,17 @@ bool IsSpareSegment(const wal::ScannedFile& file) {
 
 absl::Status LinkIntoBackup(storage::FileSystem& fs, const storage::StorePath& directory,
                             const storage::StorePath& backup) {
-  const auto entries = fs.List(directory);
-  if (absl::IsNotFound(entries.status())) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(entries.status());
-  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, backup / directory.text()));
-  for (const storage::DirectoryEntry& entry : *entries) {
-    const storage::StorePath path = directory / entry.name;
-    if (entry.kind == storage::FileKind::kDirectory)
-      REPOTXN_RETURN_IF_ERROR(LinkIntoBackup(fs, path, backup));
-    if (entry.kind == storage::FileKind::kRegular)
-      REPOTXN_RETURN_IF_ERROR(fs.Link(path, backup / path.text()));
+  REPOTXN_ASSIGN_OR_RETURN(const bool exists, storage::Exists(fs, directory));
+  storage::TreeWalk walk(fs, directory,
+                         {.vanished = storage::Vanished::kMissing, .visits_root = true});
+  while (exists && walk.Next()) {
+    const storage::StorePath target = backup / walk.path().text();
+    if (walk.kind() == storage::FileKind::kDirectory)
+      REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, target));
+    if (walk.kind() == storage::FileKind::kRegular)
+      REPOTXN_RETURN_IF_ERROR(fs.Link(walk.path(), target));
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 }  // namespace

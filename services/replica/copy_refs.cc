@@ -9,6 +9,7 @@
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
 #include "storage/base/checksum.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/copy_view.h"
 #include "txn/format/catalogue.h"
@@ -41,11 +42,11 @@ absl::Status VisitRegularFiles(storage::FileSystem& fs, const storage::StorePath
                                absl::FunctionRef<absl::Status(const storage::StorePath&)> visit) {
   if (kind == storage::FileKind::kRegular) return visit(path);
   if (kind != storage::FileKind::kDirectory) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(path));
-  for (const storage::DirectoryEntry& entry : entries) {
-    REPOTXN_RETURN_IF_ERROR(VisitRegularFiles(fs, path / entry.name, entry.kind, visit));
+  storage::TreeWalk walk(fs, path);
+  while (walk.Next()) {
+    if (walk.kind() == storage::FileKind::kRegular) REPOTXN_RETURN_IF_ERROR(visit(walk.path()));
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "services/scan/scrub_records.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/file_checksums.h"
 #include "txn/format/catalogue.h"
@@ -38,17 +39,16 @@ absl::Status VisitCopiedRows(
 absl::Status VisitCopiedItems(
     CopyView& view, const storage::StorePath& directory,
     absl::FunctionRef<absl::Status(const CopiedItem& item, absl::Time modified)> visit) {
-  const auto entries = view.List(directory);
-  if (HasVanished(entries.status())) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(entries.status());
-  for (const storage::DirectoryEntry& entry : *entries) {
-    auto path = directory.Child(entry.name);
-    if (!path.ok()) continue;
-    const auto info = view.Stat(*path);
+  storage::TreeWalk walk(
+      [&view](const storage::StorePath& path) { return view.List(path); }, directory,
+      {.vanished = storage::Vanished::kMissingOrReplaced, .skips_long_paths = true});
+  while (walk.Next()) {
+    walk.Prune();  // The kind may have changed since the listing, so Stat() decides.
+    const auto info = view.Stat(walk.path());
     if (HasVanished(info.status())) continue;
     REPOTXN_RETURN_IF_ERROR(info.status());
     if (info->kind == storage::FileKind::kOther) continue;
-    CopiedItem item{info->kind, info->mode, info->size, *std::move(path), ""};
+    CopiedItem item{info->kind, info->mode, info->size, walk.path(), ""};
     if (item.kind == storage::FileKind::kSymlink) {
       auto target = view.ReadLink(item.path);
       if (HasVanished(target.status())) continue;
@@ -57,11 +57,9 @@ absl::Status VisitCopiedItems(
       item.size = 0;
     }
     REPOTXN_RETURN_IF_ERROR(visit(item, info->modified));
-    if (item.kind == storage::FileKind::kDirectory) {
-      REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(view, item.path, visit));
-    }
+    if (item.kind == storage::FileKind::kDirectory) walk.DescendInto(item.path);
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 bool IsVisitedBefore(const storage::StorePath& a, const storage::StorePath& b) {

@@ -7,6 +7,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/derived_path.h"
+#include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "objects/read/object_lookup.h"
 #include "refs/loose_refs.h"
@@ -14,6 +15,7 @@
 #include "services/scan/ref_content.h"
 #include "storage/base/checksum.h"
 #include "storage/fs/file_digest.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/apply/snapshot_maker.h"
@@ -96,9 +98,7 @@ std::vector<FileDamage> FindMissingFiles(const std::vector<std::string>& names,
   for (const std::string& name : names) {
     const std::string pack = objects::PackOfFile(name);
     if (pack.empty()) continue;
-    for (const absl::string_view suffix : objects::kPackSuffixes) {
-      required.insert(absl::StrCat("objects/pack/", pack, suffix));
-    }
+    for (const auto kind : objects::kPackFiles) required.insert(objects::PackFilePath(pack, kind));
   }
   std::vector<FileDamage> damage;
   for (const std::string& name : required) {
@@ -179,28 +179,23 @@ absl::StatusOr<std::vector<std::string>> ListRepositoryFiles(storage::FileSystem
                                                              const storage::StorePath& repository,
                                                              PackFilter is_live) {
   std::vector<std::string> names;
-  std::vector<storage::StorePath> directories = {repository};
-  while (!directories.empty()) {
-    const storage::StorePath directory = std::move(directories.back());
-    directories.pop_back();
-    const auto entries = fs.List(directory);
-    if (absl::IsNotFound(entries.status()) || absl::IsFailedPrecondition(entries.status()))
+  storage::TreeWalk walk(fs, repository, {.vanished = storage::Vanished::kMissingOrReplaced});
+  while (walk.Next()) {
+    const std::string& name = walk.relative();
+    // Nodes vote on this list, so it must equal that of a released node, which leaves out tmp_*.
+    if (walk.depth() == 1 && name != "objects" &&
+        (IsLeftOutOfSnapshots(name) || objects::ClassifyPath(name).is_temporary)) {
+      walk.Prune();
       continue;
-    REPOTXN_RETURN_IF_ERROR(entries.status());
-    for (const storage::DirectoryEntry& entry : *entries) {
-      if (directory == repository && entry.name != "objects" && IsLeftOutOfSnapshots(entry.name))
-        continue;
-      REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, directory.Child(entry.name));
-      if (entry.kind == storage::FileKind::kDirectory) directories.push_back(path);
-      if (entry.kind != storage::FileKind::kRegular) continue;
-      std::string name = path.text().substr(repository.text().size() + 1);
-      if (absl::StartsWith(name, "objects/") && name != kAlternatesFile &&
-          !objects::IsObjectFile(name))
-        continue;
-      const std::string pack = objects::PackOfFile(name);
-      if (pack.empty() || is_live(pack)) names.push_back(std::move(name));
     }
+    if (walk.kind() != storage::FileKind::kRegular) continue;
+    if (absl::StartsWith(name, "objects/") && name != kAlternatesFile &&
+        !objects::IsObjectFile(name))
+      continue;
+    const std::string pack = objects::PackOfFile(name);
+    if (pack.empty() || is_live(pack)) names.push_back(name);
   }
+  REPOTXN_RETURN_IF_ERROR(walk.status());
   std::sort(names.begin(), names.end());
   return names;
 }

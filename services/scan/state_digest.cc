@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "objects/read/pack_list.h"
 #include "refs/ref_error.h"
 #include "storage/base/checksum.h"
@@ -80,8 +81,8 @@ absl::Status AddPacks(const CommittedState& committed, const RepositoryState& li
     REPOTXN_ASSIGN_OR_RETURN(const bool was_there, live.HadPackAt(name, at));
     if (!was_there) continue;
     REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info,
-                             committed.file_system()->Stat(layout::PackFile(live.id(), name, ".pack")));
-    Add(absl::StrCat("objects/pack/", name, ".pack"), absl::StrCat(info.size), items);
+                             committed.file_system()->Stat(layout::PackFile(live.id(), name, objects::PathKind::kPack)));
+    Add(objects::PackFilePath(name, objects::PathKind::kPack), absl::StrCat(info.size), items);
   }
   return absl::OkStatus();
 }

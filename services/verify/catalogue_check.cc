@@ -4,11 +4,11 @@
 #include <set>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "absl/strings/strip.h"
 #include "storage/base/store_path.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
@@ -16,7 +16,6 @@
 namespace repotxn::txn::verify {
 namespace {
 
-using storage::DirectoryEntry;
 using storage::FileKind;
 using storage::StorePath;
 
@@ -30,56 +29,38 @@ struct Tree {
   std::map<std::string, std::string> links;  // path without ".git" -> target
 };
 
-absl::StatusOr<std::vector<DirectoryEntry>> ListOrNothing(storage::FileSystem& fs,
-                                                          const StorePath& path) {
-  auto entries = fs.List(path);
-  if (absl::IsNotFound(entries.status())) return std::vector<DirectoryEntry>();
-  return entries;
-}
-
 absl::Status ReadIdDirectories(storage::FileSystem& fs, Tree& tree, Findings& findings) {
-  const StorePath ids = Repositories() / "@id";
-  REPOTXN_ASSIGN_OR_RETURN(const auto fans, ListOrNothing(fs, ids));
-  for (const DirectoryEntry& fan : fans) {
-    if (fan.kind != FileKind::kDirectory) {
-      findings.Add(kCatalogue, (ids / fan.name).text(), "expected a directory of repositories");
-      continue;
-    }
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListOrNothing(fs, ids / fan.name));
-    for (const DirectoryEntry& entry : entries) {
-      if (entry.kind == FileKind::kDirectory) {
-        tree.directories.insert((ids / fan.name / entry.name).text());
-      } else {
-        findings.Add(kCatalogue, (ids / fan.name / entry.name).text(),
-                     "not a repository directory");
-      }
+  storage::TreeWalk walk(fs, Repositories() / "@id", {.vanished = storage::Vanished::kMissing});
+  while (walk.Next()) {
+    if (walk.kind() != FileKind::kDirectory) {
+      findings.Add(kCatalogue, walk.path().text(),
+                   walk.depth() == 1 ? "expected a directory of repositories" : "not a repository directory");
+    } else if (walk.depth() == 2) {
+      tree.directories.insert(walk.path().text());
+      walk.Prune();
     }
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
-// `group` is the path below repositories/, empty for repositories/ itself. Paths have at most 8
-// components (txn/repository_path.h), which bounds the recursion; a deeper directory is a finding.
-absl::Status ReadGroup(storage::FileSystem& fs, const std::string& group, int depth, Tree& tree,
-                       Findings& findings) {
-  const StorePath directory = group.empty() ? Repositories() : Repositories() / group;
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListOrNothing(fs, directory));
-  for (const DirectoryEntry& entry : entries) {
-    if (group.empty() && entry.name == "@id") continue;
-    const std::string path = group.empty() ? entry.name : absl::StrCat(group, "/", entry.name);
-    if (entry.kind == FileKind::kSymlink && absl::EndsWith(entry.name, ".git")) {
-      auto target = fs.ReadLink(directory / entry.name);
+// Paths have at most 8 components (txn/repository_path.h), so a deeper directory is a finding.
+absl::Status ReadGroups(storage::FileSystem& fs, Tree& tree, Findings& findings) {
+  storage::TreeWalk walk(fs, Repositories(), {.vanished = storage::Vanished::kMissing});
+  while (walk.Next()) {
+    absl::string_view path = walk.relative();
+    const bool is_named = absl::ConsumeSuffix(&path, ".git");
+    if (walk.relative() == "@id") {
+      walk.Prune();
+    } else if (walk.kind() == FileKind::kSymlink && is_named) {
+      auto target = fs.ReadLink(walk.path());
       if (absl::IsNotFound(target.status())) continue;
-      REPOTXN_ASSIGN_OR_RETURN(tree.links[path.substr(0, path.size() - 4)], std::move(target));
-    } else if (entry.kind == FileKind::kDirectory && !absl::EndsWith(entry.name, ".git") &&
-               depth < 8) {
-      REPOTXN_RETURN_IF_ERROR(ReadGroup(fs, path, depth + 1, tree, findings));
-    } else {
-      findings.Add(kCatalogue, (directory / entry.name).text(),
-                   "neither a group nor the symlink of a repository");
+      REPOTXN_ASSIGN_OR_RETURN(tree.links[std::string(path)], std::move(target));
+    } else if (walk.kind() != FileKind::kDirectory || is_named || walk.depth() >= 8) {
+      findings.Add(kCatalogue, walk.path().text(), "neither a group nor the symlink of a repository");
+      walk.Prune();
     }
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 void MatchDirectory(const txn::RepositoryInfo& row, Tree& tree, Findings& findings) {
@@ -112,7 +93,7 @@ absl::Status CheckCatalogue(storage::FileSystem& fs, const std::vector<txn::Repo
                             const RowChanged& has_changed) {
   Tree tree;
   REPOTXN_RETURN_IF_ERROR(ReadIdDirectories(fs, tree, findings));
-  REPOTXN_RETURN_IF_ERROR(ReadGroup(fs, "", 1, tree, findings));
+  REPOTXN_RETURN_IF_ERROR(ReadGroups(fs, tree, findings));
   findings.Looked(kCatalogue, 0);
   const auto is_stable = [&](absl::string_view key) { return !has_changed || !has_changed(key); };
   const auto match = [&](const txn::RepositoryInfo& row, bool has_link) {

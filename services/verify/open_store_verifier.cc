@@ -5,7 +5,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
+#include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
@@ -13,6 +13,7 @@
 #include "services/verify/layout_check.h"
 #include "services/verify/repository_check.h"
 #include "services/verify/repository_list.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
@@ -263,17 +264,15 @@ absl::Status OpenStoreVerifier::LinkObjects(const RepositoryId& id, ObjectFormat
   REPOTXN_ASSIGN_OR_RETURN(const auto loose, objects::ListLooseObjects(*fs_, source, format));
   for (const ObjectId& oid : loose) REPOTXN_RETURN_IF_ERROR(link(objects::LooseObjectName(oid)));
 
-  const auto entries = fs_->List(source / "pack");
-  if (absl::IsNotFound(entries.status())) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(entries.status());
-  for (const storage::DirectoryEntry& entry : *entries) {
-    absl::string_view pack = entry.name;
-    if (!absl::ConsumeSuffix(&pack, ".idx")) continue;
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, source / "pack"));
+  for (const storage::DirectoryEntry& entry : entries) {
+    const objects::GitPath file = objects::ClassifyInPacks(entry.name);
+    if (file.kind != objects::PathKind::kPackIndex) continue;
     // A removed pack would hide an object that is missing from its replacement.
-    const wal::Lsn removal = state_->condemned().RemovalOf(id, pack);
+    const wal::Lsn removal = state_->condemned().RemovalOf(id, file.pack);
     if (removal != wal::Lsn::Zero() && removal <= at) continue;
-    for (const absl::string_view suffix : {".pack", ".rev", ".idx"}) {
-      REPOTXN_RETURN_IF_ERROR(link(absl::StrCat("pack/", pack, suffix)));
+    for (const objects::PathKind kind : objects::kPackFiles) {
+      REPOTXN_RETURN_IF_ERROR(link("pack/" + objects::PackFileName(file.pack, kind)));
     }
   }
   return absl::OkStatus();

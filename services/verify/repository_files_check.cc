@@ -3,107 +3,84 @@
 #include <string>
 #include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/string_view.h"
+#include "objects/format/git_path.h"
 #include "services/verify/repository_check.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn::verify {
 namespace {
 
+using objects::PathKind;
 using storage::DirectoryEntry;
 using storage::FileKind;
 using storage::StorePath;
 
 // Deeper than any ref name can be; a tree beyond it is not ours.
-constexpr int kDepthMax = 600;
+constexpr size_t kDepthMax = 600;
 
-// Why a file of this name has no business in a repository at rest; empty when it may be there.
-absl::string_view Leftover(const StorePath& directory, const std::string& name) {
-  if (absl::EndsWith(name, ".lock")) return "a stale lock file";
-  if (name == "gc.pid") return "a pid file left by git gc";
-  const bool in_objects =
-      absl::StrContains(absl::StrCat("/", directory.text(), "/"), ".git/objects/");
-  if (in_objects && (absl::StartsWith(name, "tmp_") || absl::StartsWith(name, ".tmp-"))) {
-    return "a temporary file";
+// Why a file at this path has no business in a repository at rest; empty when it may be there.
+absl::string_view Leftover(absl::string_view path) {
+  const objects::GitPath file = objects::ClassifyPath(path);
+  if (file.is_temporary && file.kind != PathKind::kOrdinary) return "a temporary file";
+  switch (file.kind) {
+    case PathKind::kLock: return path == "gc.pid" ? "a pid file left by git gc" : "a stale lock file";
+    case PathKind::kKeep: return "a keep file, which prevents its pack from being removed";
+    default: return "";
   }
-  if (in_objects && absl::EndsWith(name, ".keep"))
-    return "a keep file, which prevents its pack from being removed";
-  return "";
 }
 
-absl::Status Walk(storage::FileSystem& fs, const StorePath& directory, int depth,
-                  Findings& findings) {
-  const auto entries = fs.List(directory);
+absl::Status CheckFileNames(storage::FileSystem& fs, const StorePath& repository, Findings& findings) {
   // In an open store, a commit may remove objects/info/commit-graphs/.
-  if (depth > 0 && absl::IsNotFound(entries.status())) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(entries.status());
-  for (const DirectoryEntry& entry : *entries) {
-    REPOTXN_ASSIGN_OR_RETURN(const StorePath path, directory.Child(entry.name));
-    if (entry.kind == FileKind::kDirectory && depth < kDepthMax) {
-      REPOTXN_RETURN_IF_ERROR(Walk(fs, path, depth + 1, findings));
-      continue;
-    }
+  storage::TreeWalk walk(fs, repository, {.vanished = storage::Vanished::kMissing, .needs_root = true});
+  while (walk.Next()) {
+    if (walk.kind() == FileKind::kDirectory && walk.depth() <= kDepthMax) continue;
+    walk.Prune();
     findings.Looked("files");
-    if (entry.kind != FileKind::kRegular) {
-      findings.Add("files", path.text(), "not a regular file");
-    } else if (const absl::string_view why = Leftover(directory, entry.name); !why.empty()) {
-      findings.Add("files", path.text(), why);
+    if (walk.kind() != FileKind::kRegular) {
+      findings.Add("files", walk.path().text(), "not a regular file");
+    } else if (const absl::string_view why = Leftover(walk.relative()); !why.empty()) {
+      findings.Add("files", walk.path().text(), why);
     }
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 // A loose ref without content hides the packed value of its name, so it is damage although Git only
 // warns.
-absl::Status CheckLooseRefs(storage::FileSystem& fs, const StorePath& directory, int depth,
-                            Findings& findings) {
-  auto entries = fs.List(directory);
-  if (absl::IsNotFound(entries.status())) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(entries.status());
-  for (const DirectoryEntry& entry : *entries) {
-    REPOTXN_ASSIGN_OR_RETURN(const StorePath path, directory.Child(entry.name));
-    if (entry.kind == FileKind::kDirectory && depth < kDepthMax) {
-      REPOTXN_RETURN_IF_ERROR(CheckLooseRefs(fs, path, depth + 1, findings));
-    } else if (entry.kind == FileKind::kRegular) {
-      REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(path));
-      if (info.size == 0) findings.Add("files", path.text(), "an empty loose ref");
-    }
+absl::Status CheckLooseRefs(storage::FileSystem& fs, const StorePath& refs, Findings& findings) {
+  storage::TreeWalk walk(fs, refs, {.vanished = storage::Vanished::kMissing});
+  while (walk.Next()) {
+    if (walk.depth() > kDepthMax) walk.Prune();
+    if (walk.kind() != FileKind::kRegular) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(walk.path()));
+    if (info.size == 0) findings.Add("files", walk.path().text(), "an empty loose ref");
   }
-  return absl::OkStatus();
-}
-
-std::string WithoutSuffix(const std::string& name, absl::string_view suffix) {
-  return name.substr(0, name.size() - suffix.size());
+  return walk.status();
 }
 
 absl::Status CheckPacks(storage::FileSystem& fs, const StorePath& repository, const PackIsLive& is_live,
                         Findings& findings) {
-  const StorePath directory = repository / "objects/pack";
-  auto entries = fs.List(directory);
-  if (absl::IsNotFound(entries.status())) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(entries.status());
+  const StorePath directory = repository / objects::kPackDirectory;
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(fs, directory));
   std::set<std::string> names;
-  for (const DirectoryEntry& entry : *entries) names.insert(entry.name);
+  for (const DirectoryEntry& entry : entries) names.insert(entry.name);
   for (const std::string& name : names) {
-    if (is_live && !is_live(name.substr(0, name.find('.')))) continue;
-    if (absl::EndsWith(name, ".pack")) {
-      findings.Looked("packs");
-      for (const absl::string_view suffix : {".idx", ".rev"}) {
-        if (names.count(absl::StrCat(WithoutSuffix(name, ".pack"), suffix)) == 0) {
-          findings.Add("packs", (directory / name).text(), absl::StrCat("has no ", suffix));
-        }
-      }
-    }
-    for (const absl::string_view suffix : {".idx", ".rev", ".bitmap", ".mtimes"}) {
-      const bool of_pack = !absl::StartsWith(name, "multi-pack-index") && absl::EndsWith(name, suffix);
-      if (of_pack && names.count(WithoutSuffix(name, suffix) + ".pack") == 0) {
-        findings.Add("packs", (directory / name).text(), "has no .pack");
-      }
-    }
+    const objects::GitPath file = objects::ClassifyInPacks(name);
+    if (!objects::IsPackContent(file.kind) || (is_live && !is_live(std::string(file.pack)))) continue;
+    const auto require = [&](PathKind kind) {
+      if (names.contains(objects::PackFileName(file.pack, kind))) return;
+      findings.Add("packs", (directory / name).text(), absl::StrCat("has no ", objects::PackSuffix(kind)));
+    };
+    require(PathKind::kPack);
+    if (file.kind != PathKind::kPack) continue;
+    findings.Looked("packs");
+    require(PathKind::kPackIndex);
+    require(PathKind::kReverseIndex);
   }
   return absl::OkStatus();
 }
@@ -155,8 +132,8 @@ absl::Status CheckAlternates(storage::FileSystem& fs, const StorePath& repositor
 absl::Status CheckRepositoryFiles(storage::FileSystem& fs, const txn::RepositoryInfo& row,
                                   Findings& findings, const PackIsLive& is_live) {
   const StorePath repository = txn::layout::RepositoryDirectory(row.id);
-  REPOTXN_RETURN_IF_ERROR(Walk(fs, repository, 0, findings));
-  REPOTXN_RETURN_IF_ERROR(CheckLooseRefs(fs, repository / "refs", 0, findings));
+  REPOTXN_RETURN_IF_ERROR(CheckFileNames(fs, repository, findings));
+  REPOTXN_RETURN_IF_ERROR(CheckLooseRefs(fs, repository / "refs", findings));
   REPOTXN_RETURN_IF_ERROR(CheckPacks(fs, repository, is_live, findings));
   return CheckAlternates(fs, repository, findings);
 }

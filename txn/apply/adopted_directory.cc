@@ -13,8 +13,10 @@
 // An entry whose directory is at neither place is kDataLoss: somebody took it away, and a new empty one in its place
 // would hide that.
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "refs/foreign_refs.h"
 #include "refs/ref_backend.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/materializer.h"
 #include "txn/format/layout.h"
@@ -89,39 +91,34 @@ absl::Status Materializer::AdoptRepositoryDirectory(const wal::CreateRepository&
 }
 
 absl::Status Materializer::PutBack(const storage::StorePath& directory, const storage::StorePath& trash) {
-  const auto entries = fs_->List(trash);
-  if (absl::IsNotFound(entries.status())) return absl::OkStatus();
-  if (!entries.ok()) return entries.status();
-  for (const storage::DirectoryEntry& entry : *entries) {
-    // It may name packs that housekeeping has removed since, which `git fsck` reports as damage.
-    if (trash.Name() == "pack" && (entry.name == "multi-pack-index" || entry.name == "multi-pack-index.d")) continue;
-    // The refs that it holds are out of date, and the repository may have another format by now.
-    if (trash.Parent() == layout::LostFound() && refs::RefBackend::OwnerOf(entry.name) != nullptr) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath from, trash.Child(entry.name));
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath to, directory.Child(entry.name));
-    const auto there = fs_->Stat(to);
-    if (absl::IsNotFound(there.status())) {
-      REPOTXN_RETURN_IF_ERROR(fs_->Rename(from, to));
-    } else if (there.ok() && there->kind == storage::FileKind::kDirectory &&
-               entry.kind == storage::FileKind::kDirectory) {
-      REPOTXN_RETURN_IF_ERROR(PutBack(to, from));
+  storage::TreeWalk walk(*fs_, trash, {.vanished = storage::Vanished::kMissing});
+  while (walk.Next()) {
+    const objects::PathKind kind = objects::ClassifyPath(walk.relative()).kind;
+    // A multi-pack index may name packs that housekeeping has removed since, which `git fsck` reports as damage.
+    // The refs in a table are out of date, and the repository may have another format by now.
+    if (kind == objects::PathKind::kMultiPackIndex || kind == objects::PathKind::kMultiPackChain ||
+        kind == objects::PathKind::kReftable) {
+      walk.Prune();
+      continue;
     }
-    // What is taken meanwhile stays in lost-found/.
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath to, walk.PathBelow(directory));
+    const auto there = fs_->Stat(to);
+    if (absl::IsNotFound(there.status())) REPOTXN_RETURN_IF_ERROR(fs_->Rename(walk.path(), to));
+    // Two directories are merged. Whatever else is taken meanwhile stays in lost-found/.
+    if (!there.ok() || there->kind != storage::FileKind::kDirectory) walk.Prune();
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 absl::Status Materializer::RemoveEmptyTree(const storage::StorePath& directory) {
-  const auto entries = fs_->List(directory);
-  if (absl::IsNotFound(entries.status())) return absl::OkStatus();
-  if (!entries.ok()) return entries.status();
-  for (const storage::DirectoryEntry& entry : *entries) {
-    if (entry.kind != storage::FileKind::kDirectory) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath below, directory.Child(entry.name));
-    REPOTXN_RETURN_IF_ERROR(RemoveEmptyTree(below));
+  storage::TreeWalk walk(*fs_, directory,
+                         {.vanished = storage::Vanished::kMissing, .visits_root = true, .revisits_directories = true});
+  while (walk.Next()) {
+    if (!walk.is_revisit()) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto left, fs_->List(walk.path()));
+    if (left.empty()) REPOTXN_RETURN_IF_ERROR(fs_->RemoveDirectory(walk.path()));
   }
-  const auto left = fs_->List(directory);
-  return left.ok() && left->empty() ? fs_->RemoveDirectory(directory) : left.status();
+  return walk.status();
 }
 
 absl::Status Materializer::ReleaseDirectory(const RepositoryId& id, absl::string_view target,

@@ -10,6 +10,7 @@
 #include "refs/ref_storage.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
@@ -30,24 +31,24 @@ absl::Status HoldFile(storage::FileSystem& fs, const storage::StorePath& from,
 }
 
 absl::Status HoldEntries(storage::FileSystem& fs, const storage::StorePath& from,
-                         const storage::StorePath& to, bool is_repository) {
-  const auto entries = fs.List(from);
+                         const storage::StorePath& to) {
   // A repository that has lost its directory must not fail the copy of the others.
-  if (absl::IsNotFound(entries.status())) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(entries.status());
-  for (const storage::DirectoryEntry& entry : *entries) {
-    const auto source = from.Child(entry.name);
-    if (!source.ok() || (is_repository && !refs::MayBeRefStorage(entry.name))) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, to.Child(entry.name));
-    if (entry.kind == storage::FileKind::kDirectory) {
-      REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(*source));
+  storage::TreeWalk walk(fs, from,
+                         {.vanished = storage::Vanished::kMissing, .skips_long_paths = true});
+  while (walk.Next()) {
+    if (!refs::MayBeRefStorage(walk.relative())) {
+      walk.Prune();
+      continue;
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, walk.PathBelow(to));
+    if (walk.kind() == storage::FileKind::kDirectory) {
+      REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(walk.path()));
       REPOTXN_RETURN_IF_ERROR(fs.MakeDirectory(target, info.mode | 0700));
-      REPOTXN_RETURN_IF_ERROR(HoldEntries(fs, *source, target, /*is_repository=*/false));
-    } else if (entry.kind != storage::FileKind::kOther) {
-      REPOTXN_RETURN_IF_ERROR(HoldFile(fs, *source, target));
+    } else if (walk.kind() != storage::FileKind::kOther) {
+      REPOTXN_RETURN_IF_ERROR(HoldFile(fs, walk.path(), target));
     }
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 }  // namespace
@@ -81,9 +82,7 @@ absl::Status CopyView::Hold(const RepositoryId& id) {
   const storage::StorePath directory = HeldDirectory(id);
   absl::Status status = storage::RemoveTree(*fs_, directory);  // An attempt on a full disk.
   if (status.ok()) status = storage::MakeDirectories(*fs_, directory);
-  if (status.ok()) {
-    status = HoldEntries(*fs_, layout::RepositoryDirectory(id), directory, /*is_repository=*/true);
-  }
+  if (status.ok()) status = HoldEntries(*fs_, layout::RepositoryDirectory(id), directory);
   if (storage::IsOutOfSpace(status)) return status;
   const storage::MutexLock lock(&mutex_);
   if (status.ok()) {

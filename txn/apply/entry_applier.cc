@@ -10,6 +10,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "objects/format/git_path.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
 #include "storage/log.h"
@@ -151,7 +152,9 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
     }
     if (was_condemned) {
       before = RepositoryState::PackBefore::kCondemned;
-    } else if (root_->file_system()->Stat(layout::PackFile(pack.id, pack.name, ".idx")).ok()) {
+    } else if (root_->file_system()
+                   ->Stat(layout::PackFile(pack.id, pack.name, objects::PathKind::kPackIndex))
+                   .ok()) {
       before = RepositoryState::PackBefore::kLive;
     }
     // Before the file is there: who lists the directory asks since when.

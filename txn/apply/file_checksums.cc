@@ -5,8 +5,10 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "refs/reftable_backend.h"
 #include "storage/base/checksum.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
@@ -21,10 +23,6 @@ std::string ChecksumKey(const RepositoryId& id, absl::string_view path) {
 std::string ChecksumValue(absl::string_view content) {
   return absl::StrCat(
       absl::Hex(storage::Xxh3(content) >> 4));  // Short enough to need no allocation.
-}
-
-bool IsChecksummedAtTop(absl::string_view name) {
-  return name == "HEAD" || name == "packed-refs" || name == "refs" || CheckWritablePath(name).ok();
 }
 
 }  // namespace
@@ -133,38 +131,36 @@ absl::StatusOr<FileChecksums::Checksums> FileChecksums::Recorded(const Repositor
 }
 
 absl::Status FileChecksums::ReadDirectory(const storage::StorePath& directory,
-                                          const std::string& key, bool is_top, Checksums* found) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory));
+                                          const std::string& key, Checksums* found) {
   bool has_tables = false;
-  if (refs::RefBackend::OwnerOf(directory.Name()) != nullptr) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto* backend,
-                             refs::RefBackend::Detect(*fs_, directory.Parent()));
-    has_tables = backend->Owns(directory.Name());
-  }
-  for (const storage::DirectoryEntry& entry : entries) {
-    if ((is_top && !IsChecksummedAtTop(entry.name)) || absl::EndsWith(entry.name, ".lock"))
-      continue;
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, directory.Child(entry.name));
-    if (entry.kind == storage::FileKind::kDirectory) {
-      REPOTXN_RETURN_IF_ERROR(
-          ReadDirectory(path, absl::StrCat(key, entry.name, "/"), false, found));
-    } else if (entry.kind == storage::FileKind::kRegular) {
-      if (has_tables && refs::HasChecksumInName(absl::StrCat(directory.Name(), "/", entry.name)))
-        continue;
-      const absl::StatusOr<std::string> content = storage::ReadFile(*fs_, path);
+  storage::TreeWalk walk(*fs_, directory);
+  while (walk.Next()) {
+    const std::string& name = walk.relative();
+    const objects::PathArea area = objects::AreaOfPath(name);
+    const bool is_checksummed = area == objects::PathArea::kRefs ? !objects::HasLockSuffix(name)
+                                                                 : CheckWritablePath(name).ok();
+    if (!is_checksummed) {
+      walk.Prune();
+    } else if (area == objects::PathArea::kReftable && walk.depth() == 1 &&
+               walk.kind() == storage::FileKind::kDirectory) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto* backend, refs::RefBackend::Detect(*fs_, directory));
+      has_tables = backend->Owns(name);
+    } else if (walk.kind() == storage::FileKind::kRegular) {
+      if (has_tables && walk.depth() == 2 && refs::HasChecksumInName(name)) continue;
+      const absl::StatusOr<std::string> content = storage::ReadFile(*fs_, walk.path());
       if (absl::IsOutOfRange(content.status())) continue;  // Larger than a transaction can write.
       REPOTXN_RETURN_IF_ERROR(content.status());
-      found->emplace(key + entry.name, ChecksumValue(*content));
+      found->emplace(key + name, ChecksumValue(*content));
     }
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 absl::StatusOr<std::vector<std::string>> FileChecksums::Check(const RepositoryId& id, bool accept) {
   const std::string prefix = ChecksumKey(id, "");
   REPOTXN_ASSIGN_OR_RETURN(const Checksums recorded, Recorded(id));
   Checksums found;
-  REPOTXN_RETURN_IF_ERROR(ReadDirectory(layout::RepositoryDirectory(id), prefix, true, &found));
+  REPOTXN_RETURN_IF_ERROR(ReadDirectory(layout::RepositoryDirectory(id), prefix, &found));
   std::vector<std::string> damage;
   for (const auto& [key, expected] : recorded) {
     const std::string& actual = found[key];
@@ -184,7 +180,7 @@ absl::StatusOr<std::map<std::string, FileChecksums::Difference>> FileChecksums::
     const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const Checksums recorded, Recorded(id));
   Checksums found;
-  REPOTXN_RETURN_IF_ERROR(ReadDirectory(layout::RepositoryDirectory(id), "", true, &found));
+  REPOTXN_RETURN_IF_ERROR(ReadDirectory(layout::RepositoryDirectory(id), "", &found));
   std::map<std::string, Difference> differences;
   for (const auto& [key, expected] : recorded) {
     const std::string name = key.substr(ChecksumKey(id, "").size());

@@ -73,7 +73,7 @@ class FileChecksums {
 
   absl::StatusOr<Checksums> Recorded(const RepositoryId& id);
   absl::Status ReadDirectory(const storage::StorePath& directory, const std::string& key,
-                             bool is_top, Checksums* found);
+                             Checksums* found);
 
   storage::FileSystem* const fs_;
   storage::MetadataStore* const metadata_;

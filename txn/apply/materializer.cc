@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/format/derived_path.h"
+#include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_backend.h"
@@ -291,19 +292,17 @@ absl::Status Materializer::LinkPack(const wal::AddPack& pack, const TransactionI
                                     absl::Time created_at) {
   const storage::StorePath packs = layout::RepositoryDirectory(pack.id) / "objects/pack";
   REPOTXN_RETURN_IF_ERROR(writer_.EnsureDirectory(layout::RepositoryDirectory(pack.id), packs));
-  // The index last: Git takes a pack for complete when it sees one.
-  const std::pair<const wal::PayloadFile*, absl::string_view> files[] = {
-      {&pack.pack, ".pack"}, {&pack.reverse_index, ".rev"}, {&pack.cruft_times, ".mtimes"}, {&pack.index, ".idx"}};
-  for (const auto& [file, suffix] : files) {
+  for (const objects::PathKind kind : objects::kCruftPackFiles) {
+    const wal::PayloadFile* const file = &layout::PayloadFileOf(pack, kind);
     if (file->sha256.empty()) {
       // The times of a cruft pack of the same name: its objects are of now again.
-      const absl::Status removed = fs_->Remove(packs / absl::StrCat(pack.name, suffix));
+      const absl::Status removed = fs_->Remove(packs / objects::PackFileName(pack.name, kind));
       if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
       continue;
     }
     const storage::StorePath source =
         wal::PayloadPath(layout::Payload(), transaction_id, file->index);
-    const storage::StorePath target = packs / absl::StrCat(pack.name, suffix);
+    const storage::StorePath target = packs / objects::PackFileName(pack.name, kind);
     absl::Status linked = file->is_inline() ? MovePack(packs, source, file->inline_bytes, target) : fs_->Link(source, target);
     if (absl::IsAlreadyExists(linked)) linked = RelinkPack(source, target);
     if (NeedsCopy(linked)) {

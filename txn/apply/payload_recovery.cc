@@ -1,9 +1,9 @@
 #include "txn/apply/payload_recovery.h"
 
-#include <array>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "storage/fs/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -64,13 +64,11 @@ absl::StatusOr<bool> PayloadRecovery::RepairFile(const wal::PayloadFile& file,
 absl::Status PayloadRecovery::Repair(EntryEffects* effects, CondemnedFiles* condemned,
                                      std::vector<std::string>* damage) {
   for (wal::AddPack& pack : effects->packs) {
-    const std::array<std::pair<wal::PayloadFile*, absl::string_view>, 4> files = {
-        {{&pack.pack, ".pack"},
-         {&pack.index, ".idx"},
-         {&pack.reverse_index, ".rev"},
-         {&pack.cruft_times, ".mtimes"}}};
-    for (const auto& [file, suffix] : files) {
-      const storage::StorePath target = layout::PackFile(pack.id, pack.name, suffix);
+    for (const objects::PathKind kind :
+         {objects::PathKind::kPack, objects::PathKind::kPackIndex, objects::PathKind::kReverseIndex,
+          objects::PathKind::kCruftTimes}) {
+      wal::PayloadFile* const file = &layout::PayloadFileOf(pack, kind);
+      const storage::StorePath target = layout::PackFile(pack.id, pack.name, kind);
       REPOTXN_ASSIGN_OR_RETURN(const bool is_intact, RepairFile(*file, target));
       if (is_intact) continue;
       damage->push_back(absl::StrCat(target.text(), " does not match the digest in the log"));

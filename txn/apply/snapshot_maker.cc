@@ -6,11 +6,12 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_program.h"
+#include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
 #include "refs/ref_backend.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
@@ -22,17 +23,19 @@ namespace {
 constexpr size_t kKeptMax = 256;
 
 absl::Status LinkTree(storage::FileSystem& fs, const storage::StorePath& from,
-                      const storage::StorePath& to, bool is_root) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<storage::DirectoryEntry> entries, fs.List(from));
-  for (const storage::DirectoryEntry& entry : entries) {
-    if (is_root ? IsLeftOutOfSnapshots(entry.name) : absl::EndsWith(entry.name, ".lock")) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath source, from.Child(entry.name));
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, to.Child(entry.name));
-    if (entry.kind == storage::FileKind::kDirectory) {
+                      const storage::StorePath& to) {
+  storage::TreeWalk walk(fs, from);
+  while (walk.Next()) {
+    if (IsLeftOutOfSnapshots(walk.relative())) {
+      walk.Prune();
+      continue;
+    }
+    const storage::StorePath& source = walk.path();
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, walk.PathBelow(to));
+    if (walk.kind() == storage::FileKind::kDirectory) {
       const absl::Status made = fs.MakeDirectory(target);
       if (!made.ok() && !absl::IsAlreadyExists(made)) return made;
-      REPOTXN_RETURN_IF_ERROR(LinkTree(fs, source, target, false));
-    } else if (entry.kind == storage::FileKind::kRegular) {
+    } else if (walk.kind() == storage::FileKind::kRegular) {
       absl::Status linked = fs.Link(source, target);
       if (absl::IsAlreadyExists(linked)) {
         REPOTXN_RETURN_IF_ERROR(fs.Remove(target));
@@ -46,15 +49,16 @@ absl::Status LinkTree(storage::FileSystem& fs, const storage::StorePath& from,
       REPOTXN_RETURN_IF_ERROR(linked);
     }
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 }  // namespace
 
-// Git appends to or truncates these, and a link shares the inode; locks and temporary files are nobody's state.
+// Git appends to or truncates reflogs and its state, and a link shares the inode. Objects are borrowed.
 bool IsLeftOutOfSnapshots(absl::string_view name) {
-  return name == "objects" || name == "logs" || name == "FETCH_HEAD" || name == "gc.pid" ||
-         absl::EndsWith(name, ".lock") || absl::StartsWith(name, "tmp_");
+  const objects::PathArea area = objects::AreaOfPath(name);
+  return area == objects::PathArea::kObjects || area == objects::PathArea::kReflogs ||
+         area == objects::PathArea::kGitState || objects::HasLockSuffix(name);
 }
 
 class SnapshotMaker::Directory final : public SnapshotDirectory {
@@ -116,7 +120,7 @@ absl::Status SnapshotMaker::LinkAt(RepositoryState* repository, wal::Lsn target,
   REPOTXN_RETURN_IF_ERROR(materializer_->MaterializeRepository(repository, target));
   REPOTXN_RETURN_IF_ERROR(RequireGitFor(repository->disk_refs()->backend().format()));
   // The disk equals `target` until the latch is released.
-  return LinkTree(*fs_, repository->directory(), directory, true);
+  return LinkTree(*fs_, repository->directory(), directory);
 }
 
 storage::StorePath SnapshotMaker::NewPath() {

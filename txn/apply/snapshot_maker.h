@@ -31,7 +31,7 @@
 
 namespace repotxn::txn {
 
-// Whether snapshots leave out what has this name at the top of a repository: Git writes it in place, or it is nobody's.
+// Whether snapshots leave out this path and what is below it: Git writes it in place, or it is nobody's.
 bool IsLeftOutOfSnapshots(absl::string_view name);
 
 class SnapshotMaker {

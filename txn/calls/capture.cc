@@ -1,6 +1,5 @@
 #include "txn/capture.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -8,44 +7,32 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "objects/format/git_path.h"
 #include "storage/base/check.h"
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
-#include "txn/apply/snapshot_maker.h"
 #include "txn/calls/capture_copy.h"
 #include "txn/format/entry_effects.h"
 
 namespace repotxn::txn {
 namespace {
 
+using objects::PathKind;
 using storage::FileKind;
 
 constexpr absl::string_view kForeignUrl = "repotxn/foreign-changes";
 constexpr absl::string_view kObjects = "objects/";
-constexpr absl::string_view kPacks = "objects/pack/";
-constexpr absl::string_view kAlternates = "objects/info/alternates";
 
 bool IsScratch(absl::string_view path) {
   return path == "FETCH_HEAD" || path == "COMMIT_EDITMSG" || path == "TAG_EDITMSG" ||
          path == "NOTES_EDITMSG" || path == "EDIT_DESCRIPTION";
 }
 
-bool IsHex(absl::string_view text) {
-  return std::all_of(text.begin(), text.end(),
-                     [](char c) { return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'); });
-}
-
-// "aa/bbbb…" of that format.
-bool IsLooseObject(absl::string_view name, size_t hex_size) {
-  return name.size() == hex_size + 1 && name[2] == '/' && IsHex(name.substr(0, 2)) &&
-         IsHex(name.substr(3));
-}
-
 class Differ {
  public:
   Differ(const DirectoryState& before, const DirectoryState& after, ObjectFormat format,
          const refs::RefCopy* refs = nullptr)
-      : before_(before), after_(after), refs_(refs), hex_size_(format == ObjectFormat::kSha1 ? 40 : 64) {}
+      : before_(before), after_(after), refs_(refs), format_(format) {}
 
   DirectoryDifference Diff() {
     for (const auto& [path, item] : after_) {
@@ -65,7 +52,7 @@ class Differ {
  private:
   // A lock file is one wherever it is.
   bool IsClaimed(const std::string& path) const {
-    if (refs_ == nullptr || absl::EndsWith(path, ".lock")) return false;
+    if (refs_ == nullptr || objects::HasLockSuffix(path)) return false;
     if (refs_->Claims(path)) return true;
     // Git never migrates in a directory that exists already, so such a one holds ordinary files.
     const absl::string_view top = absl::string_view(path).substr(0, path.find('/'));
@@ -104,14 +91,25 @@ class Differ {
 
   // A new or replaced file.
   void JudgeFile(const std::string& path) {
-    if (absl::EndsWith(path, ".lock") || path == "gc.pid") return Report(ForeignKind::kLockFile, path);
-    if (absl::StartsWith(path, "logs/")) return Report(ForeignKind::kReflog, path);
-    if (path == "HEAD" || absl::StartsWith(path, "refs/")) return JudgeRefFile(path, false);
-    if (path == "packed-refs") {
-      result_.packed_refs_touched = true;
-      return;
+    const objects::GitPath file = objects::ClassifyPath(path);
+    switch (file.kind) {
+      case PathKind::kLock:
+      case PathKind::kHookLock: return Report(ForeignKind::kLockFile, path);
+      case PathKind::kReflog: return Report(ForeignKind::kReflog, path);
+      case PathKind::kAlternates: return Report(ForeignKind::kAlternates, path);
+      case PathKind::kHead:
+      case PathKind::kLooseRef: return JudgeRefFile(path, false);
+      case PathKind::kPackedRefs: result_.packed_refs_touched = true; return;
+      case PathKind::kPack:
+      case PathKind::kPackIndex:
+      case PathKind::kReverseIndex: pack_files_[std::string(file.pack)].insert(file.kind); return;
+      case PathKind::kLooseObject:
+        if (file.format != format_) break;
+        result_.loose_objects.emplace_back(absl::StripPrefix(path, kObjects));
+        return;
+      default: break;
     }
-    if (absl::StartsWith(path, kObjects)) return JudgeObjectFile(path);
+    if (absl::StartsWith(path, kObjects)) return Report(ForeignKind::kObjectFile, path);
     if (!IsOrdinary(path)) return Report(ForeignKind::kReservedPath, path);
     result_.put_files.push_back(path);
   }
@@ -123,29 +121,10 @@ class Differ {
     result_.touched_refs.insert(path);
   }
 
-  void JudgeObjectFile(const std::string& path) {
-    if (path == kAlternates) return Report(ForeignKind::kAlternates, path);
-    absl::string_view name(path.data(), path.size());
-    if (absl::ConsumePrefix(&name, kPacks)) {
-      const size_t dot = name.rfind('.');
-      const absl::string_view stem = name.substr(0, dot);
-      const absl::string_view suffix = dot == absl::string_view::npos ? "" : name.substr(dot);
-      const bool is_named = !absl::StrContains(stem, '/');  // Git reads packs of any name
-      if (is_named && (suffix == ".pack" || suffix == ".idx" || suffix == ".rev")) {
-        pack_files_[std::string(stem.data(), stem.size())].insert(std::string(suffix.data(), suffix.size()));
-        return;
-      }
-    } else if (absl::ConsumePrefix(&name, kObjects) && IsLooseObject(name, hex_size_)) {
-      result_.loose_objects.emplace_back(name.data(), name.size());
-      return;
-    }
-    Report(ForeignKind::kObjectFile, path);
-  }
-
   void JudgeNewDirectory(const std::string& path) {
     // Git makes and leaves empty directories there as it likes; files in them are judged by themselves.
-    if (absl::StartsWith(path, "refs/") || absl::StartsWith(path, kObjects) || path == "logs" ||
-        absl::StartsWith(path, "logs/")) {
+    if (absl::StartsWith(path, "refs/") || absl::StartsWith(path, kObjects) ||
+        objects::AreaOfPath(path) == objects::PathArea::kReflogs) {
       return;
     }
     if (!IsOrdinary(path)) return Report(ForeignKind::kReservedPath, path);
@@ -161,14 +140,15 @@ class Differ {
     // A hook's earlier look may have found the lock of a table that Git was still writing.
     if (refs_ != nullptr && refs_->Claims(path)) return;
     if (path == "refs" || path == "objects") return Report(ForeignKind::kReservedPath, path);
-    if (path == kAlternates) return Report(ForeignKind::kAlternates, path);
+    const PathKind kind = objects::ClassifyPath(path).kind;
+    if (kind == PathKind::kAlternates) return Report(ForeignKind::kAlternates, path);
     if (absl::StartsWith(path, kObjects) || IsScratch(path)) return;
-    if (path == "logs" || absl::StartsWith(path, "logs/")) {
+    if (objects::AreaOfPath(path) == objects::PathArea::kReflogs) {
       if (!is_directory) Report(ForeignKind::kReflog, path);
       return;
     }
-    if (path == "HEAD") return Report(ForeignKind::kUnreadableRef, path);
-    if (path == "packed-refs") {
+    if (kind == PathKind::kHead) return Report(ForeignKind::kUnreadableRef, path);
+    if (kind == PathKind::kPackedRefs) {
       result_.packed_refs_touched = true;
     } else if (absl::StartsWith(path, "refs/")) {
       if (!is_directory) result_.touched_refs.insert(path);
@@ -181,29 +161,26 @@ class Differ {
 
   // A pack is one with its index; what is left of an unfinished one is named.
   void TakePacks() {
-    for (const auto& [stem, suffixes] : pack_files_) {
-      if (suffixes.count(".pack") > 0 && suffixes.count(".idx") > 0) {
+    for (const auto& [stem, kinds] : pack_files_) {
+      if (kinds.contains(PathKind::kPack) && kinds.contains(PathKind::kPackIndex)) {
         result_.packs.push_back(stem);
         continue;
       }
-      for (const std::string& suffix : suffixes) {
-        Report(ForeignKind::kObjectFile, absl::StrCat(kPacks, stem, suffix));
-      }
+      for (const PathKind kind : kinds) Report(ForeignKind::kObjectFile, objects::PackFilePath(stem, kind));
     }
   }
 
-  // Whether a file of a repository may have this path and a snapshot shows it.
+  // Whether a file of a repository may have this path, and it does not look like a child's scratch file.
   static bool IsOrdinary(const std::string& path) {
-    return CheckWritablePath(path).ok() &&
-           (path.find('/') != std::string::npos || !IsLeftOutOfSnapshots(path));
+    return CheckWritablePath(path).ok() && !objects::ClassifyPath(path).is_temporary;
   }
 
   const DirectoryState& before_;
   const DirectoryState& after_;
   const refs::RefCopy* const refs_;  // may be null
-  const size_t hex_size_;
+  const ObjectFormat format_;
   std::set<std::string> claimed_;
-  std::map<std::string, std::set<std::string>> pack_files_;  // suffixes by stem
+  std::map<std::string, std::set<PathKind>> pack_files_;  // by stem
   DirectoryDifference result_;
 };
 

@@ -3,7 +3,7 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {
@@ -16,30 +16,15 @@ bool IsUntouched(const DirectoryItem& before, const DirectoryItem& after) {
 absl::StatusOr<DirectoryState> ReadDirectoryState(storage::FileSystem& fs,
                                                   const storage::StorePath& directory) {
   DirectoryState state;
-  // Directories still to be listed, by path inside `directory`: no recursion, a child may nest as deep as it likes.
-  std::vector<std::string> waiting = {""};
-  while (!waiting.empty()) {
-    const std::string at = std::move(waiting.back());
-    waiting.pop_back();
-    storage::StorePath listed = directory;
-    if (!at.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(listed, directory.Child(at));
-    }
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<storage::DirectoryEntry> entries, fs.List(listed));
-    for (const storage::DirectoryEntry& entry : entries) {
-      const std::string path = at.empty() ? entry.name : absl::StrCat(at, "/", entry.name);
-      DirectoryItem item;
-      item.kind = entry.kind;
-      if (entry.kind == storage::FileKind::kDirectory) {
-        waiting.push_back(path);
-      } else if (entry.kind == storage::FileKind::kRegular) {
-        REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, listed.Child(entry.name));
-        REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(file));
-        item = DirectoryItem{info.kind, info.mode, info.size, info.inode, info.link_count, info.modified};
-      }
-      state.emplace(path, item);
-    }
+  storage::TreeWalk walk(fs, directory);
+  while (walk.Next()) {
+    DirectoryItem& item = state[walk.relative()];
+    item.kind = walk.kind();
+    if (item.kind != storage::FileKind::kRegular) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(walk.path()));
+    item = DirectoryItem{info.kind, info.mode, info.size, info.inode, info.link_count, info.modified};
   }
+  REPOTXN_RETURN_IF_ERROR(walk.status());
   return state;
 }
 

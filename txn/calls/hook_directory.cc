@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_reader.h"
@@ -258,8 +259,10 @@ class HookCopy final : public HookDirectory {
 
   absl::Status LinkPack(const storage::StorePath& from, const storage::StorePath& to,
                         const std::string& stem) {
-    REPOTXN_RETURN_IF_ERROR(LinkObjectFile(from, to, absl::StrCat("pack/", stem, ".pack")));
-    return LinkObjectFile(from, to, absl::StrCat("pack/", stem, ".idx"));
+    REPOTXN_RETURN_IF_ERROR(
+        LinkObjectFile(from, to, "pack/" + objects::PackFileName(stem, objects::PathKind::kPack)));
+    return LinkObjectFile(from, to,
+                          "pack/" + objects::PackFileName(stem, objects::PathKind::kPackIndex));
   }
 
   // Leaves out packs without a new object, such as the copy of everything that `git repack -a`
@@ -271,8 +274,9 @@ class HookCopy final : public HookDirectory {
     for (const std::string& stem : stems) {
       REPOTXN_ASSIGN_OR_RETURN(const auto known,
                                pushed_ != nullptr ? pushed_->AllObjects() : live_->Objects());
-      REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file,
-                               copy_.Child(absl::StrCat("objects/pack/", stem, ".idx")));
+      REPOTXN_ASSIGN_OR_RETURN(
+          const storage::StorePath file,
+          copy_.Child(objects::PackFilePath(stem, objects::PathKind::kPackIndex)));
       REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs_, file, format_));
       bool has_new = false;
       REPOTXN_RETURN_IF_ERROR(index->ForEach([&](const ObjectId& oid, int64_t) {

@@ -10,8 +10,9 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
+#include "absl/strings/match.h"
 #include "objects/format/derived_path.h"
+#include "objects/format/git_path.h"
 #include "objects/read/file_check.h"
 #include "objects/read/object_set.h"
 #include "objects/repack/derived_files.h"
@@ -43,7 +44,7 @@ absl::StatusOr<DerivedIndexes> IndexesAfter(storage::FileSystem& fs, const Stage
   for (const std::string& path : paths) {
     indexes.has_commit_graph |= path == objects::kCommitGraph || path == objects::kCommitGraphChain;
     indexes.has_multi_pack_index |= path == objects::kMultiPackIndex;
-    indexes.has_bitmap |= path.ends_with(".bitmap");
+    indexes.has_bitmap |= absl::EndsWith(path, objects::PackSuffix(objects::PathKind::kPackBitmap));
   }
   return indexes;
 }
@@ -99,8 +100,9 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
   DeclareDerivedRead(changes_.get(), id, objects::kMultiPackIndex, before);
   for (const std::string& pack : request.packs) {
     // Git copies the ids into the multi-pack-index without checking them.
-    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*state_->file_system(), request.live / "objects/pack", pack, ".idx"));
-    changes_->reads.files.push_back({id, absl::StrCat("objects/pack/", pack, ".pack")});
+    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*state_->file_system(), request.live / "objects/pack", pack,
+                                                    objects::PathKind::kPackIndex));
+    changes_->reads.files.push_back({id, objects::PackFilePath(pack, objects::PathKind::kPack)});
   }
   const auto list_loose = [&] {
     return objects::ListLooseObjects(*state_->file_system(), request.live / "objects", live->format());

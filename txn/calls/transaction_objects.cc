@@ -11,9 +11,9 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "objects/child/id_file.h"
 #include "objects/error_detail.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_file.h"
 #include "objects/format/pack_index.h"
 #include "objects/read/file_check.h"
@@ -51,10 +51,10 @@ absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& dir
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(directory));
   std::set<std::string> kept;
   for (const storage::DirectoryEntry& entry : entries) {
-    absl::string_view stem = entry.name;
-    if (absl::ConsumeSuffix(&stem, ".keep") || absl::ConsumeSuffix(&stem, ".mtimes")) kept.emplace(stem.data(), stem.size());
+    const objects::GitPath file = objects::ClassifyInPacks(entry.name);
+    if (file.kind == objects::PathKind::kKeep || file.kind == objects::PathKind::kCruftTimes) kept.emplace(file.pack);
     // Of a later Git: a chain of them, which names packs as well.
-    if (entry.name == "multi-pack-index.d") {
+    if (file.kind == objects::PathKind::kMultiPackChain) {
       return absl::FailedPreconditionError(
           absl::StrCat("cannot remove packs while this exists: ", entry.name));
     }
@@ -74,7 +74,9 @@ absl::StatusOr<std::vector<std::string>> ChoosePacks(storage::FileSystem& fs, co
   std::vector<objects::PackSize> sizes;
   for (const std::string& name : names) {
     if (std::binary_search(indexed.begin(), indexed.end(), name)) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto pack, objects::PackFile::Open(fs, layout::PackFile(live.id(), name, ".pack"), live.format()));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto pack,
+        objects::PackFile::Open(fs, layout::PackFile(live.id(), name, objects::PathKind::kPack), live.format()));
     sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
   }
   return objects::PacksToMerge(sizes, kPackGrowth);
@@ -111,7 +113,7 @@ std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, cons
                                                    const std::vector<std::string>& packs, int64_t bytes_max) {
   std::vector<std::string> files;
   for (const std::string& name : packs) {
-    auto file = storage::ReadFile(fs, layout::PackFile(live.id(), name, ".pack"), bytes_max);
+    auto file = storage::ReadFile(fs, layout::PackFile(live.id(), name, objects::PathKind::kPack), bytes_max);
     if (!file.ok()) return std::nullopt;
     bytes_max -= static_cast<int64_t>(file->size());
     files.push_back(*std::move(file));
@@ -142,7 +144,7 @@ absl::Status StagePooledPacks(CommittedState& committed, ObjectStager& stager, S
   for (const storage::StorePath& objects : ObjectDirectories(*changes, {member})) {
     const storage::StorePath packs = objects / "pack";
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, objects::ListPackNames(fs, packs, [&](absl::string_view name) {
-                               return is_removed(packs / absl::StrCat(name, ".pack"));
+                               return is_removed(packs / objects::PackFileName(name, objects::PathKind::kPack));
                              }));
     for (const std::string& name : names) directory_of.emplace(name, packs);
   }
@@ -150,13 +152,11 @@ absl::Status StagePooledPacks(CommittedState& committed, ObjectStager& stager, S
     wal::AddPack& pack = pool->packs.emplace_back();
     pack.id = pool->id;
     pack.name = name;
-    const std::pair<wal::PayloadFile*, absl::string_view> files[] = {
-        {&pack.pack, ".pack"}, {&pack.reverse_index, ".rev"}, {&pack.index, ".idx"}};
-    for (const auto& [file, suffix] : files) {
-      const std::string file_name = absl::StrCat(name, suffix);
+    for (const objects::PathKind kind : objects::kPackFiles) {
+      const std::string file_name = objects::PackFileName(name, kind);
       // The entry would give a damaged file a valid digest and carry it to every node.
-      REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(fs, packs, name, suffix));
-      REPOTXN_ASSIGN_OR_RETURN(*file, changes->payload->AddLinked(packs / file_name));
+      REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(fs, packs, name, kind));
+      REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(pack, kind), changes->payload->AddLinked(packs / file_name));
       REPOTXN_RETURN_IF_ERROR(fs.Link(packs / file_name, pool->pooled_packs->directory() / objects::kPackDirectory / file_name));
     }
   }
@@ -197,7 +197,9 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
                            ChoosePacks(*fs, *live, std::move(names), options.all, changes_->is_incremental));
   std::map<std::string, std::unique_ptr<objects::PackIndex>> indexes;
   for (const std::string& name : chosen) {
-    REPOTXN_ASSIGN_OR_RETURN(indexes[name], objects::PackIndex::Open(*fs, layout::PackFile(id, name, ".idx"), live->format()));
+    REPOTXN_ASSIGN_OR_RETURN(
+        indexes[name],
+        objects::PackIndex::Open(*fs, layout::PackFile(id, name, objects::PathKind::kPackIndex), live->format()));
   }
   PackMerge merge;
   merge.packs_before = packs_before;
@@ -208,7 +210,8 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
   REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), id, chosen));
   // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied.
   for (const std::string& name : chosen) {
-    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, ".idx"));
+    REPOTXN_RETURN_IF_ERROR(
+        objects::VerifyPackFile(*fs, live->directory() / objects::kPackDirectory, name, objects::PathKind::kPackIndex));
   }
   std::optional<objects::IndexedPack> copied;
   if (loose.empty()) {

@@ -11,6 +11,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "objects/read/object_set.h"
 #include "objects/repack/repack.h"
 #include "storage/status_macros.h"
@@ -41,7 +42,7 @@ namespace {
 absl::Status CheckNothingIsKept(storage::FileSystem& fs, const storage::StorePath& packs) {
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(packs));
   for (const storage::DirectoryEntry& entry : entries) {
-    if (!absl::EndsWith(entry.name, ".keep")) continue;
+    if (objects::ClassifyInPacks(entry.name).kind != objects::PathKind::kKeep) continue;
     return absl::FailedPreconditionError(absl::StrCat(
         "cannot repack: found a keep file that the store did not create: ", entry.name));
   }
@@ -182,8 +183,8 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   stays.insert(packed.cruft_pack);
   if (!packed.cruft_pack.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager_->StageObjectsOf(changes_->id, live, live->format()));
-    for (const absl::string_view suffix : {".pack", ".rev", ".mtimes", ".idx"}) {
-      const std::string name = absl::StrCat("objects/pack/", packed.cruft_pack, suffix);
+    for (const objects::PathKind kind : objects::kCruftPackFiles) {
+      const std::string name = objects::PackFilePath(packed.cruft_pack, kind);
       REPOTXN_RETURN_IF_ERROR(fs.Rename(staged->directory() / name, cruft->directory() / name));
     }
     REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_.get(), [&] {

@@ -4,10 +4,10 @@
 #include <map>
 #include <set>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "objects/format/derived_path.h"
+#include "objects/format/git_path.h"
 #include "refs/ref_name.h"
 #include "refs/ref_operations.h"
 #include "storage/base/check.h"
@@ -21,14 +21,6 @@ namespace {
 
 absl::Status Malformed(absl::string_view what) {
   return absl::DataLossError(absl::StrCat("malformed manifest: ", what));
-}
-
-bool IsPackName(absl::string_view name) {
-  if (!absl::ConsumePrefix(&name, "pack-") || (name.size() != 40 && name.size() != 64)) return false;
-  for (const char c : name) {
-    if (!((c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'))) return false;
-  }
-  return true;
 }
 
 bool IsPayload(const wal::PayloadFile& file) { return file.size >= 0 && file.sha256.size() == 32; }
@@ -145,14 +137,14 @@ struct OperationValidator {
   // Compared with the note, line by line, by VerifyRefOperations.
   absl::Status operator()(const wal::EditPackedRefs&) const { return absl::OkStatus(); }
   absl::Status operator()(const wal::AddPack& op) const {
-    if (!IsPackName(op.name)) return Malformed("name of a pack");
+    if (!objects::FormatOfPackName(op.name)) return Malformed("name of a pack");
     return IsPayload(op.pack) && IsPayload(op.index) && IsPayload(op.reverse_index) &&
                    (!op.is_cruft() || IsPayload(op.cruft_times))
                ? absl::OkStatus()
                : Malformed("payload of a pack");
   }
   absl::Status operator()(const wal::RemovePack& op) const {
-    return IsPackName(op.name) ? absl::OkStatus() : Malformed("name of a pack");
+    return objects::FormatOfPackName(op.name) ? absl::OkStatus() : Malformed("name of a pack");
   }
   absl::Status operator()(const wal::ReplaceDerived& op) const {
     if (!objects::DerivedKindOf(op.path)) return Malformed("path of a derived file");
@@ -251,14 +243,16 @@ absl::Status CheckWritablePath(absl::string_view path) {
   const auto parsed = storage::StorePath::Parse(path);
   if (!parsed.ok()) return parsed.status();
   if (path.empty()) return absl::InvalidArgumentError("file path is empty");
-  const std::vector<absl::string_view> components = absl::StrSplit(path, '/');
-  static const std::set<std::string>* const reserved = new std::set<std::string>{
-      "HEAD", "packed-refs", "refs", "objects", "logs", "FETCH_HEAD", "gc.pid"};
-  if (reserved->count(std::string(components[0].data(), components[0].size())) > 0) {
-    return absl::InvalidArgumentError("path is reserved for refs, objects or git itself");
+  switch (objects::AreaOfPath(path)) {
+    case objects::PathArea::kObjects:
+    case objects::PathArea::kRefs:
+    case objects::PathArea::kReflogs:
+    case objects::PathArea::kGitState:
+      return absl::InvalidArgumentError("path is reserved for refs, objects or git itself");
+    default: break;
   }
-  for (const absl::string_view component : components) {
-    if (absl::EndsWith(component, ".lock")) {
+  for (const absl::string_view component : absl::StrSplit(path, '/')) {
+    if (objects::HasLockSuffix(component)) {
       return absl::InvalidArgumentError("path ends in .lock");
     }
   }

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "objects/format/git_path.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -15,7 +16,9 @@ namespace repotxn::txn {
 namespace {
 
 // The index first: a reader takes a pack without one for unfinished.
-constexpr absl::string_view kSuffixes[] = {".idx", ".rev", ".bitmap", ".mtimes", ".pack"};
+constexpr objects::PathKind kUnlinkOrder[] = {
+    objects::PathKind::kPackIndex, objects::PathKind::kReverseIndex, objects::PathKind::kPackBitmap,
+    objects::PathKind::kCruftTimes, objects::PathKind::kPack};
 
 absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const RepositoryId& id,
                          const std::vector<CondemnedFiles::Pack>& packs) {
@@ -34,8 +37,8 @@ absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const
   for (const CondemnedFiles::Pack& pack : packs) {
     // Added again meanwhile; and perhaps removed once more, for which others are still there.
     if (committed.condemned().RemovalOf(id, pack.name) != pack.lsn) continue;
-    for (const absl::string_view suffix : kSuffixes) {
-      const absl::Status removed = committed.file_system()->Remove(layout::PackFile(id, pack.name, suffix));
+    for (const objects::PathKind kind : kUnlinkOrder) {
+      const absl::Status removed = committed.file_system()->Remove(layout::PackFile(id, pack.name, kind));
       if (!removed.ok() && !absl::IsNotFound(removed)) return removed;
     }
     state->NotePackRemoved(pack.name);
@@ -80,7 +83,7 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
 int64_t CondemnedBytes(const CommittedState& committed) {
   int64_t bytes = 0;
   for (const CondemnedFiles::Pack& pack : committed.condemned().RemovedUpTo(committed.committed_lsn())) {
-    const auto info = committed.file_system()->Stat(layout::PackFile(pack.id, pack.name, ".pack"));
+    const auto info = committed.file_system()->Stat(layout::PackFile(pack.id, pack.name, objects::PathKind::kPack));
     if (info.ok()) bytes += info->size;  // else it has gone meanwhile
   }
   return bytes;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "storage/child_process.h"
 #include "storage/os/descriptor.h"
@@ -23,7 +24,7 @@ absl::StatusOr<PackIndexes> OpenIndexes(storage::FileSystem& fs, const storage::
   PackIndexes indexes;
   for (const std::string& stem : stems) {
     REPOTXN_ASSIGN_OR_RETURN(
-        auto index, objects::PackIndex::Open(fs, packs / absl::StrCat(stem, ".idx"), format));
+        auto index, objects::PackIndex::Open(fs, packs / objects::PackFileName(stem, objects::PathKind::kPackIndex), format));
     indexes.push_back(std::move(index));
   }
   return indexes;
@@ -101,7 +102,7 @@ absl::StatusOr<int64_t> StageNewObjects(storage::FileSystem* fs, const storage::
   for (const auto& index : indexes) count += index->count();
   ByteSource source;
   if (found.loose.empty() && found.packs.size() == 1) {
-    REPOTXN_ASSIGN_OR_RETURN(source, FileSource(*fs, packs / absl::StrCat(found.packs[0], ".pack")));
+    REPOTXN_ASSIGN_OR_RETURN(source, FileSource(*fs, packs / objects::PackFileName(found.packs[0], objects::PathKind::kPack)));
   } else {
     REPOTXN_ASSIGN_OR_RETURN(source, PackedSource(command, found.loose, indexes));
   }

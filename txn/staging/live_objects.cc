@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "objects/format/git_path.h"
 #include "objects/read/pack_list.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -49,7 +50,9 @@ absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& commi
 absl::StatusOr<bool> PacksOf::Contains(const ObjectId& oid) {
   if (indexes_.empty()) {
     for (const std::string& name : names_) {
-      REPOTXN_ASSIGN_OR_RETURN(auto index, objects::PackIndex::Open(*fs_, layout::PackFile(id_, name, ".idx"), format_));
+      REPOTXN_ASSIGN_OR_RETURN(
+          auto index,
+          objects::PackIndex::Open(*fs_, layout::PackFile(id_, name, objects::PathKind::kPackIndex), format_));
       indexes_.push_back(std::move(index));
     }
   }

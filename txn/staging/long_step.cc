@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <memory>
 
-#include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "txn/state/committed_state.h"
 
 namespace repotxn::txn {
@@ -31,7 +31,7 @@ absl::Status GuardPacks(CommittedState& committed, StagedChanges* changes, const
                         const std::vector<std::string>& packs) {
   auto& files = changes->long_step_guards;
   for (const std::string& pack : packs)
-    files.push_back({id, absl::StrCat("objects/pack/", pack, ".pack")});
+    files.push_back({id, objects::PackFilePath(pack, objects::PathKind::kPack)});
   absl::Status failure;
   for (const RepositoryId& each : committed.ChainOf(id, changes->snapshot_lsn, &failure)) {
     files.push_back({each, "objects/info/alternates"});

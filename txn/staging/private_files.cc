@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {
@@ -39,19 +40,21 @@ absl::Status CopyToNewInode(storage::FileSystem& fs, const storage::StorePath& f
 
 absl::Status CopyTree(storage::FileSystem& fs, const storage::StorePath& from,
                       const storage::StorePath& to) {
-  const auto info = fs.Stat(from);
-  if (absl::IsNotFound(info.status())) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(info.status());
-  if (info->kind == storage::FileKind::kRegular) return CopyToNewInode(fs, from, *info, to);
-  if (info->kind != storage::FileKind::kDirectory) return absl::OkStatus();
-  if (from != to) REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, to));
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(from));
-  for (const storage::DirectoryEntry& entry : entries) {
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath source, from.Child(entry.name));
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, to.Child(entry.name));
-    REPOTXN_RETURN_IF_ERROR(CopyTree(fs, source, target));
+  storage::TreeWalk walk(fs, from, {.visits_root = true});
+  while (walk.Next()) {
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, walk.PathBelow(to));
+    const auto info = fs.Stat(walk.path());
+    if (!absl::IsNotFound(info.status())) REPOTXN_RETURN_IF_ERROR(info.status());
+    const storage::FileKind kind = info.ok() ? info->kind : storage::FileKind::kOther;
+    if (kind == storage::FileKind::kRegular)
+      REPOTXN_RETURN_IF_ERROR(CopyToNewInode(fs, walk.path(), *info, target));
+    if (kind != storage::FileKind::kDirectory) {
+      walk.Prune();
+    } else if (from != to) {
+      REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs, target));
+    }
   }
-  return absl::OkStatus();
+  return walk.status();
 }
 
 absl::Status BreakHardLinks(storage::FileSystem& fs, const storage::StorePath& snapshot) {

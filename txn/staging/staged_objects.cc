@@ -7,6 +7,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "objects/read/object_links.h"
 #include "objects/write/pack_indexer.h"
 #include "objects/write/quarantine.h"
@@ -163,11 +164,11 @@ absl::Status StagedObjects::StageIndexedPack(absl::string_view name, absl::strin
                                              absl::string_view reverse_index) {
   const storage::StorePath packs = directory_ / "objects/pack";
   if (!is_directory_made_) REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*context_.fs, packs));
-  const std::pair<absl::string_view, absl::string_view> files[] = {
-      {".pack", pack}, {".rev", reverse_index}, {".idx", index}};
-  for (const auto& [suffix, content] : files) {
+  const std::pair<objects::PathKind, absl::string_view> files[] = {
+      {objects::PathKind::kPack, pack}, {objects::PathKind::kReverseIndex, reverse_index}, {objects::PathKind::kPackIndex, index}};
+  for (const auto& [kind, content] : files) {
     REPOTXN_RETURN_IF_ERROR(
-        storage::WriteFile(*context_.fs, packs / absl::StrCat(name, suffix), content, 0444));
+        storage::WriteFile(*context_.fs, packs / objects::PackFileName(name, kind), content, 0444));
   }
   pack_name_ = std::string(name.data(), name.size());
   return absl::OkStatus();
@@ -193,18 +194,12 @@ absl::Status StagedObjects::CompleteWithRefs() {
 absl::Status StagedObjects::Seal() {
   if (!has_pack() || is_sealed_) return absl::OkStatus();
   payload_ = context_.payloads->Of(id_);
-  const storage::StorePath packs = directory_ / "objects/pack";
   operation_.name = pack_name_;
-  REPOTXN_ASSIGN_OR_RETURN(operation_.pack,
-                           payload_->AddLinked(packs / absl::StrCat(pack_name_, ".pack")));
-  REPOTXN_ASSIGN_OR_RETURN(operation_.reverse_index,
-                           payload_->AddLinked(packs / absl::StrCat(pack_name_, ".rev")));
-  if (is_cruft_) {
-    REPOTXN_ASSIGN_OR_RETURN(operation_.cruft_times,
-                             payload_->AddLinked(packs / absl::StrCat(pack_name_, ".mtimes")));
+  for (const objects::PathKind kind : objects::kCruftPackFiles) {
+    if (kind == objects::PathKind::kCruftTimes && !is_cruft_) continue;
+    REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(operation_, kind),
+                             payload_->AddLinked(directory_ / objects::PackFilePath(pack_name_, kind)));
   }
-  REPOTXN_ASSIGN_OR_RETURN(operation_.index,
-                           payload_->AddLinked(packs / absl::StrCat(pack_name_, ".idx")));
   REPOTXN_RETURN_IF_ERROR(payload_->Seal());
   is_sealed_ = true;
   return absl::OkStatus();

@@ -4,12 +4,13 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn {
 
 void CondemnedFiles::Condemn(Pack pack) {
-  const storage::StorePath file = layout::PackFile(pack.id, pack.name, ".pack");
+  const storage::StorePath file = layout::PackFile(pack.id, pack.name, objects::PathKind::kPack);
   const storage::MutexLock lock(&mutex_);
   if (const auto pardoned = pardoned_.find(file); pardoned != pardoned_.end()) {
     pardoned->second = true;
@@ -27,11 +28,11 @@ bool CondemnedFiles::Contains(const storage::StorePath& file) const {
 }
 
 bool CondemnedFiles::Contains(const RepositoryId& id, absl::string_view name) const {
-  return size_.load() > 0 && Contains(layout::PackFile(id, name, ".pack"));
+  return size_.load() > 0 && Contains(layout::PackFile(id, name, objects::PathKind::kPack));
 }
 
 bool CondemnedFiles::PardonAhead(const RepositoryId& id, absl::string_view name) {
-  const storage::StorePath file = layout::PackFile(id, name, ".pack");
+  const storage::StorePath file = layout::PackFile(id, name, objects::PathKind::kPack);
   const storage::MutexLock lock(&mutex_);
   if (packs_.contains(file)) return false;
   pardoned_.try_emplace(file, false);
@@ -39,7 +40,7 @@ bool CondemnedFiles::PardonAhead(const RepositoryId& id, absl::string_view name)
 }
 
 bool CondemnedFiles::Pardon(const RepositoryId& id, absl::string_view name) {
-  const storage::StorePath file = layout::PackFile(id, name, ".pack");
+  const storage::StorePath file = layout::PackFile(id, name, objects::PathKind::kPack);
   const storage::MutexLock lock(&mutex_);
   const bool was_condemned = packs_.erase(file) > 0;
   pardoned_[file] |= was_condemned;
@@ -48,7 +49,7 @@ bool CondemnedFiles::Pardon(const RepositoryId& id, absl::string_view name) {
 }
 
 bool CondemnedFiles::Settle(const RepositoryId& id, absl::string_view name) {
-  const storage::StorePath file = layout::PackFile(id, name, ".pack");
+  const storage::StorePath file = layout::PackFile(id, name, objects::PathKind::kPack);
   const storage::MutexLock lock(&mutex_);
   bool was_condemned = packs_.erase(file) > 0;
   if (const auto pardoned = pardoned_.find(file); pardoned != pardoned_.end()) {
@@ -61,7 +62,7 @@ bool CondemnedFiles::Settle(const RepositoryId& id, absl::string_view name) {
 
 wal::Lsn CondemnedFiles::RemovalOf(const RepositoryId& id, absl::string_view name) const {
   if (size_.load() == 0) return wal::Lsn::Zero();
-  return RemovalOf(layout::PackFile(id, name, ".pack"));
+  return RemovalOf(layout::PackFile(id, name, objects::PathKind::kPack));
 }
 
 wal::Lsn CondemnedFiles::RemovalOf(const storage::StorePath& file) const {
@@ -95,7 +96,7 @@ std::vector<CondemnedFiles::Pack> CondemnedFiles::RemovedUpTo(wal::Lsn lsn) cons
 
 void CondemnedFiles::Forget(const RepositoryId& id, absl::string_view name) {
   const storage::MutexLock lock(&mutex_);
-  packs_.erase(layout::PackFile(id, name, ".pack"));
+  packs_.erase(layout::PackFile(id, name, objects::PathKind::kPack));
   size_.store(static_cast<int64_t>(packs_.size()));
 }
 

@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
 #include "refs/ref_backend.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -380,7 +381,7 @@ bool RepositoryState::MayHaveCruftPack() {
   const auto entries = fs_->List(directory_ / "objects/pack");
   if (!entries.ok()) return true;
   const bool has_cruft = std::any_of(entries->begin(), entries->end(), [](const storage::DirectoryEntry& entry) {
-    return absl::EndsWith(entry.name, ".mtimes");
+    return objects::ClassifyInPacks(entry.name).kind == objects::PathKind::kCruftTimes;
   });
   const storage::MutexLock lock(&mutex_);
   if (changes != cruft_changes_) return true;

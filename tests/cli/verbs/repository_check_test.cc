@@ -87,6 +87,14 @@ TEST_F(RepositoryFilesCheckTest, TellsTemporaryAndKeepFiles) {
                                    HasSubstr("tmp_pack_abc: a temporary file")));
 }
 
+TEST_F(RepositoryFilesCheckTest, AgreesWithAdoptionOnWhatIsLeftOver) {
+  for (const char* kept : {"hooks/Gemfile.lock", "tmp_notes", "refs/heads/gc.pid"}) Put(kept, "x");
+  EXPECT_THAT(Check(), IsEmpty());
+
+  Put("objects/incoming-x/ab/cd", "x");
+  EXPECT_THAT(Check(), ElementsAre(HasSubstr("incoming-x/ab/cd: a temporary file")));
+}
+
 // C013
 TEST_F(RepositoryFilesCheckTest, TellsALooseRefWithoutContent) {
   Put("refs/heads/empty", "");

@@ -92,6 +92,24 @@ TEST_F(AdoptionPlanTest, SetsAsideWhatCrashedProcessesLeft) {
                                    "objects/pack/pack-3.rev", "packed-refs.new", "objects/incoming-x"));
 }
 
+TEST_F(AdoptionPlanTest, KeepsTheDataOfHooksAndFilesThatOnlyLookTemporary) {
+  for (const char* path : {"hooks/Gemfile.lock", "custom_hooks/Gemfile.lock", "tmp_notes", "refs/heads/gc.pid"}) {
+    File(path, absl::Seconds(1));
+  }
+
+  EXPECT_THAT(SetAside(), IsEmpty());
+  EXPECT_THAT(Refused(), IsEmpty());
+}
+
+// "tmp_a-b" sorts between "tmp_a" and "tmp_a/x".
+TEST_F(AdoptionPlanTest, DoesNotNameWhatIsBelowADirectoryThatIsSetAside) {
+  Directory("objects/tmp_a");
+  Directory("objects/tmp_a-b");
+  File("objects/tmp_a/tmp_obj_x");
+
+  EXPECT_THAT(SetAside(), ElementsAre("objects/tmp_a", "objects/tmp_a-b"));
+}
+
 TEST_F(AdoptionPlanTest, SetsReflogsAsideWhole) {
   Directory("logs");
   File("logs/HEAD");

@@ -98,6 +98,18 @@ TEST(ImportTest, ReachesEveryNodeAndIsNotRepeated) {
   EXPECT_EQ(Visible(cluster.world(0)), seen);
 }
 
+TEST(ImportTest, CopiesAFileWithATemporaryNameButNoLock) {
+  ImportHost host;
+  host.Put("site/a.git/tmp_notes", "mine");
+  host.Put("site/a.git/config.lock", "");
+  World world;
+  ASSERT_THAT(world.Open(), IsOk());
+  ASSERT_THAT(ImportStatus(host.Into(world)), IsOk());
+
+  EXPECT_THAT(Visible(world), HasSubstr("tmp_notes "));
+  EXPECT_THAT(Visible(world), ::testing::Not(HasSubstr("config.lock")));
+}
+
 TEST(ImportTest, RaisesTheFormatLevelOnlyWhenItCommits) {
   ImportHost host;
   Replicas cluster(3);

@@ -130,6 +130,7 @@ TEST_F(SnapshotTest, HasEveryFileThatGitNeedsAndNoneThatGitWritesInPlace) {
   ASSERT_TRUE(store_->Run({}, [&](Transaction& txn) {
     absl::Status status = txn.PutFile(id_, "shallow", {shallow, 0444});
     status.Update(txn.PutFile(id_, "description", {"about\n", 0644}));
+    status.Update(txn.PutFile(id_, "tmp_notes", {"mine\n", 0644}));
     status.Update(txn.PutFile(id_, "info/attributes", {"*.png binary\n", 0644}));
     status.Update(txn.PutFile(id_, "hooks/update", {"#!/bin/sh\nexit 0\n", 0755}));
     return status;
@@ -145,6 +146,8 @@ TEST_F(SnapshotTest, HasEveryFileThatGitNeedsAndNoneThatGitWritesInPlace) {
   EXPECT_THAT(storage::ReadFile(*fs_, snapshot->path() / "description"), IsOkAndHolds("about\n"));
   EXPECT_THAT(storage::ReadFile(*fs_, snapshot->path() / "info/attributes"), IsOkAndHolds("*.png binary\n"));
   EXPECT_EQ(fs_->Stat(snapshot->path() / "hooks/update")->mode, 0755u);
+  // Exports and restores copy a snapshot, so it must show every file that a transaction can write.
+  EXPECT_THAT(storage::ReadFile(*fs_, snapshot->path() / "tmp_notes"), IsOkAndHolds("mine\n"));
   for (const char* absent : {"logs", "FETCH_HEAD", "config.lock"}) {
     EXPECT_THAT(fs_->Stat(snapshot->path() / absent), StatusIs(absl::StatusCode::kNotFound)) << absent;
   }
