@@ -9,6 +9,7 @@
 #include "absl/types/span.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
+#include "objects/format/raw_commit.h"
 #include "objects/format/zlib_stream.h"
 #include "storage/status_macros.h"
 
@@ -226,20 +227,10 @@ absl::StatusOr<TagTarget> ParseTagTarget(absl::string_view content, ObjectFormat
 
 absl::StatusOr<std::vector<ObjectId>> ParseCommitParents(absl::string_view content,
                                                          ObjectFormat format) {
-  const absl::Status bad = absl::DataLossError("commit is malformed");
-  const size_t hex_digits = 2 * ObjectIdBytes(format);
-  constexpr absl::string_view kTree = "tree ";
-  constexpr absl::string_view kParent = "parent ";
-  if (!absl::StartsWith(content, kTree)) return bad;
   std::vector<ObjectId> parents;
-  for (absl::string_view keyword = kTree; absl::StartsWith(content, keyword); keyword = kParent) {
-    content.remove_prefix(keyword.size());
-    if (content.size() <= hex_digits || content[hex_digits] != '\n') return bad;
-    const auto oid = ObjectId::FromHex(content.substr(0, hex_digits), format);
-    if (!oid.ok()) return bad;
-    if (keyword == kParent) parents.push_back(*oid);
-    content.remove_prefix(hex_digits + 1);
-  }
+  RawCommit commit;
+  REPOTXN_RETURN_IF_ERROR(ParseRawCommit(
+      content, format, &commit, [&](const ObjectId& parent) { parents.push_back(parent); }));
   return parents;
 }
 
