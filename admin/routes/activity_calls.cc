@@ -1,5 +1,4 @@
-#include "admin/routes/activity_calls.h"
-
+// The routes that show what a store is doing.
 #include <algorithm>
 #include <cstddef>
 #include <optional>
@@ -10,6 +9,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "admin/routes/routes.h"
 #include "services/backup.h"
 #include "storage/status_macros.h"
 #include "txn/activity.h"
@@ -88,8 +88,6 @@ Json LastBackupJson(const txn::BackupStatus& status) {
   }
   return json;
 }
-
-}  // namespace
 
 absl::StatusOr<Reply> ShowStoreStatus(const Matched& matched) {
   txn::Store& store = matched.store;
@@ -198,6 +196,21 @@ absl::StatusOr<Reply> AbortOpenTransaction(const Matched& matched) {
   Reply reply;
   reply.body = {{"id", id.ToHex()}, {"aborted", true}};
   return reply;
+}
+
+}  // namespace
+
+std::vector<RouteRule> ActivityRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  const RouteTraits list = {.query = {"limit"}, .prefers_owner = true};
+  return {
+      {"GET", "status", ShowStoreStatus, kRead, kStore, {.is_local = true, .shows_cluster = true}},
+      {"GET", "activity", ShowActivity, kRead, kStore, {.prefers_owner = true}},
+      {"GET", "conflicts", ListConflicts, kRead, kStore, list},
+      {"GET", "transactions", ListOpenTransactions, kRead, kStore, list},
+      {"POST", "transactions/-/abort", AbortOpenTransaction, kAdmin, kStore},
+  };
 }
 
 }  // namespace repotxn::admin

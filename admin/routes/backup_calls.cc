@@ -189,6 +189,11 @@ absl::Status WithRestoreRemedy(const absl::Status& status) {
       status.message(), "; restore beside it with --to NEW-PATH, or move it away first"));
 }
 
+template <BackupRoute kRoute>
+absl::StatusOr<Reply> WithBackupHost(const Matched& matched) {
+  return kRoute(&matched.store, *matched.backup_host, matched.call);
+}
+
 }  // namespace
 
 absl::StatusOr<Reply> ServeBackupCreate(txn::Store* store, const BackupHost& host,
@@ -307,6 +312,22 @@ absl::StatusOr<Reply> ServeBackupReceive(txn::Store* store, const BackupHost& /*
   const auto report = txn::ImportBackedUpRepository(*store, path, call.input, options);
   if (!report.ok()) return WithRestoreRemedy(report.status());
   return RestoredRepositoryReply(*store, *report);
+}
+
+std::vector<RouteRule> BackupRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  const RouteTraits get = {.query = {"directory"}, .kind = CallKind::kLong, .is_local = true};
+  const RouteTraits post = {.takes_body = true, .kind = CallKind::kLong, .is_local = true};
+  const RouteTraits upload = {.query = {"path"}, .kind = CallKind::kUpload};
+  return {
+      {"GET", "backups", WithBackupHost<ServeBackupList>, kAdmin, kStore, get},
+      {"POST", "backups", WithBackupHost<ServeBackupCreate>, kAdmin, kStore, post},
+      {"POST", "backups/verify", WithBackupHost<ServeBackupVerify>, kAdmin, kStore, post},
+      {"POST", "backups/prune", WithBackupHost<ServeBackupPrune>, kAdmin, kStore, post},
+      {"POST", "backups/restore", WithBackupHost<ServeBackupRestore>, kAdmin, kStore, post},
+      {"POST", "backups/receive", WithBackupHost<ServeBackupReceive>, kAdmin, kStore, upload},
+  };
 }
 
 }  // namespace repotxn::admin

@@ -32,8 +32,6 @@ absl::StatusOr<uint32_t> CurrentFileMode(txn::Transaction& transaction, const Re
   return file->mode;
 }
 
-}  // namespace
-
 absl::StatusOr<Reply> GetFile(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *transaction));
@@ -87,6 +85,19 @@ absl::StatusOr<Reply> ListFiles(const Matched& matched) {
     reply.body["entries"].push_back(std::move(item));
   }
   return reply;
+}
+
+}  // namespace
+
+std::vector<RouteRule> FileRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  return {
+      {"GET", "repositories/-/files", ListFiles, kRead, kOwner, {.query = {"below"}}},
+      {"GET", "repositories/-/files/*", GetFile, kRead, kOwner},
+      {"PUT", "repositories/-/files/*", PutFile, kAdmin, kOwner, {.takes_body = true}},
+      {"DELETE", "repositories/-/files/*", DeleteFile, kAdmin, kOwner},
+  };
 }
 
 }  // namespace repotxn::admin

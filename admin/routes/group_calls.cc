@@ -6,6 +6,7 @@
 #include "storage/status_macros.h"
 
 namespace repotxn::admin {
+namespace {
 
 absl::StatusOr<Reply> ListGroup(const Matched& matched) {
   // The groups above the prefix can be listed too, and show only the way to it.
@@ -31,6 +32,18 @@ absl::StatusOr<Reply> RemoveGroup(const Matched& matched) {
   return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) {
     return transaction.RemoveGroup(matched.item);
   });
+}
+
+}  // namespace
+
+std::vector<RouteRule> GroupRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  return {
+      {"GET", "groups", ListGroup, kRead, kHandler},
+      {"GET", "groups/*", ListGroup, kRead, kHandler},
+      {"DELETE", "groups/*", RemoveGroup, kAdmin, kHandler},
+  };
 }
 
 }  // namespace repotxn::admin

@@ -153,8 +153,6 @@ absl::Status ForEachRepository(const Matched& matched,
   }
 }
 
-}  // namespace
-
 absl::StatusOr<Reply> ShowHousekeeping(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, txn::RepositoryPath::Parse(matched.owner));
   REPOTXN_ASSIGN_OR_RETURN(const txn::HousekeepingPlan plan, matched.store.PlanHousekeeping(path));
@@ -244,6 +242,20 @@ absl::StatusOr<Reply> ControlHousekeeping(const Matched& matched) {
   }));
   reply.body["tasks"] = std::move(tasks);
   return reply;
+}
+
+}  // namespace
+
+std::vector<RouteRule> HousekeepingRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  const RouteTraits run = {.takes_body = true, .kind = CallKind::kLong, .on_repeat = OnRepeat::kRunAgain};
+  return {
+      {"GET", "repositories/-/housekeeping", ShowHousekeeping, kRead, kOwner, {.prefers_owner = true}},
+      {"POST", "repositories/-/housekeeping", RunHousekeeping, kAdmin, kOwner, run},
+      {"GET", "housekeeping", ShowAllHousekeeping, kRead, kHandler, {.query = {"look"}, .prefers_owner = true}},
+      {"POST", "housekeeping", ControlHousekeeping, kAdmin, kHandler, run},
+  };
 }
 
 }  // namespace repotxn::admin

@@ -83,8 +83,6 @@ absl::StatusOr<Reply> Keys(const Matched& matched, SpaceOf space_of) {
                                       : Delete(matched, space_of, found->second);
 }
 
-}  // namespace
-
 absl::StatusOr<Reply> StoreKeys(const Matched& matched) {
   return Keys(matched, [](const Matched&, txn::Transaction&) -> absl::StatusOr<txn::KeySpace> {
     return txn::KeySpace::OfStore();
@@ -108,6 +106,27 @@ absl::StatusOr<Reply> RepositoryKeys(const Matched& matched) {
                 REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(call, transaction));
                 return txn::KeySpace::OfRepository(id);
               });
+}
+
+}  // namespace
+
+std::vector<RouteRule> KeyRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  const RouteTraits read = {.query = {"key", "first", "end", "limit"}};
+  const RouteTraits put = {.takes_body = true, .query = {"key"}};
+  const RouteTraits remove = {.query = {"key"}};
+  return {
+      {"GET", "keys", StoreKeys, kRead, kStore, read},
+      {"PUT", "keys", StoreKeys, kAdmin, kStore, put},
+      {"DELETE", "keys", StoreKeys, kAdmin, kStore, remove},
+      {"GET", "partitions/-/keys", PartitionKeys, kRead, kStore, read},
+      {"PUT", "partitions/-/keys", PartitionKeys, kAdmin, kStore, put},
+      {"DELETE", "partitions/-/keys", PartitionKeys, kAdmin, kStore, remove},
+      {"GET", "repositories/-/keys", RepositoryKeys, kRead, kOwner, read},
+      {"PUT", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, put},
+      {"DELETE", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, remove},
+  };
 }
 
 }  // namespace repotxn::admin

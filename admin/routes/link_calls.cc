@@ -6,6 +6,7 @@
 #include "txn/ref_history.h"
 
 namespace repotxn::admin {
+namespace {
 
 absl::StatusOr<Reply> ForkRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
@@ -63,6 +64,19 @@ absl::StatusOr<Reply> UnlinkAlternate(const Matched& matched) {
     return transaction.UnlinkAlternate(member, pool);
   };
   return Commit(matched.store, matched.call, body);
+}
+
+}  // namespace
+
+std::vector<RouteRule> LinkRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  return {
+      {"POST", "repositories/-/fork", ForkRepository, kAdmin, kOwner, {.takes_body = true}},
+      {"POST", "repositories/-/pool", CreatePool, kAdmin, kOwner, {.takes_body = true}},
+      {"POST", "repositories/-/alternates", LinkAlternate, kAdmin, kOwner, {.takes_body = true}},
+      {"DELETE", "repositories/-/alternates", UnlinkAlternate, kAdmin, kOwner, {.query = {"pool"}}},
+  };
 }
 
 }  // namespace repotxn::admin

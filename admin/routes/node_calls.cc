@@ -1,3 +1,4 @@
+// The routes that concern the node that is asked: verification and log consumers.
 #include "admin/routes/node_calls.h"
 
 #include <string>
@@ -5,6 +6,7 @@
 #include <vector>
 
 #include "admin/base/json_fields.h"
+#include "admin/routes/routes.h"
 #include "services/replica.h"
 #include "storage/status_macros.h"
 #include "txn/consumers.h"
@@ -29,19 +31,6 @@ Json VerifyFindingsToJson(const std::vector<txn::VerifyFinding>& findings) {
 Reply ReplyFromThisNode(txn::Store& store, Json body) {
   if (store.replica() != nullptr) body["node"] = store.replica()->log()->self().plain().text();
   return {200, std::move(body)};
-}
-
-}  // namespace
-
-Json VerifyReportToJson(const txn::VerifyReport& report) {
-  Json document;
-  document["ok"] = report.is_healthy();
-  document["findings"] = VerifyFindingsToJson(report.findings);
-  document["notes"] = VerifyFindingsToJson(report.notes);
-  Json looked = Json::object();
-  for (const auto& [check, count] : report.examined) looked[check] = count;
-  document["looked_at"] = std::move(looked);
-  return document;
 }
 
 absl::StatusOr<Reply> VerifyNode(const Matched& matched) {
@@ -78,6 +67,31 @@ absl::StatusOr<Reply> ListLogConsumers(const Matched& matched) {
 absl::StatusOr<Reply> DropLogConsumer(const Matched& matched) {
   REPOTXN_RETURN_IF_ERROR(matched.store.DropConsumer(matched.item));
   return ReplyFromThisNode(matched.store, {{"ok", true}, {"name", matched.item}});
+}
+
+}  // namespace
+
+Json VerifyReportToJson(const txn::VerifyReport& report) {
+  Json document;
+  document["ok"] = report.is_healthy();
+  document["findings"] = VerifyFindingsToJson(report.findings);
+  document["notes"] = VerifyFindingsToJson(report.notes);
+  Json looked = Json::object();
+  for (const auto& [check, count] : report.examined) looked[check] = count;
+  document["looked_at"] = std::move(looked);
+  return document;
+}
+
+std::vector<RouteRule> NodeRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  const RouteTraits verify = {
+      .query = {"repository", "accept_files"}, .kind = CallKind::kLong, .is_local = true};
+  return {
+      {"POST", "verify", VerifyNode, kAdmin, kStore, verify},
+      {"GET", "consumers", ListLogConsumers, kRead, kStore, {.is_local = true}},
+      {"DELETE", "consumers/*", DropLogConsumer, kAdmin, kStore, {.is_local = true}},
+  };
 }
 
 }  // namespace repotxn::admin

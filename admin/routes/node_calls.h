@@ -1,19 +1,13 @@
-// The routes that concern the node that is asked: verification and log consumers.
+// The JSON form of a verification, which the command-line tool also prints without a route.
 //
 // Thread-safe.
 #ifndef REPOTXN_ADMIN_NODE_CALLS_H_
 #define REPOTXN_ADMIN_NODE_CALLS_H_
 
-#include "absl/status/statusor.h"
 #include "admin/base/call.h"
-#include "admin/routes/routes.h"
 #include "txn/verify.h"
 
 namespace repotxn::admin {
-
-absl::StatusOr<Reply> VerifyNode(const Matched& matched);
-absl::StatusOr<Reply> ListLogConsumers(const Matched& matched);
-absl::StatusOr<Reply> DropLogConsumer(const Matched& matched);
 
 // {"ok": ..., "findings": [...], "notes": [...], "looked_at": {...}}
 Json VerifyReportToJson(const txn::VerifyReport& report);

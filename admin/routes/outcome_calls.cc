@@ -26,8 +26,6 @@ Reply ToReply(const txn::CommitResult& result) {
   return reply;
 }
 
-}  // namespace
-
 absl::StatusOr<Reply> OutcomeOfTransaction(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const TransactionId id, TransactionId::FromHex(matched.item));
   return ToReply(matched.store.OutcomeOf(id));
@@ -45,6 +43,17 @@ absl::StatusOr<Reply> OutcomeOfRequest(const Matched& matched) {
                       "issued_at");
   }
   return ToReply(matched.store.OutcomeOfRequest(StoredRequestId(matched.call.prefix, id), issued_at));
+}
+
+}  // namespace
+
+std::vector<RouteRule> OutcomeRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  return {
+      {"GET", "transactions/*", OutcomeOfTransaction, kPush, kStore},
+      {"GET", "requests", OutcomeOfRequest, kAdmin, kHandler, {.query = {"id", "issued_at"}}},
+  };
 }
 
 }  // namespace repotxn::admin

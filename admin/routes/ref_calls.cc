@@ -24,6 +24,24 @@ absl::StatusOr<RefName> NameOf(const Matched& matched) {
   return RefName::Parse(absl::StrCat("refs/", matched.item));
 }
 
+// "absent", "ref: <name>" or an object id in hex: as RefValue::ToString() writes it.
+absl::StatusOr<RefValue> ParseRefValue(const std::string& text) {
+  if (absl::EqualsIgnoreCase(text, "absent")) return RefValue::Absent();
+  absl::string_view rest = text;
+  if (absl::ConsumePrefix(&rest, "ref: ")) {
+    REPOTXN_ASSIGN_OR_RETURN(RefName target, RefName::Parse(rest));
+    if (target.IsHead()) {
+      return absl::InvalidArgumentError("invalid symbolic ref target: expected a name under refs/");
+    }
+    return RefValue::Symbolic(std::move(target));
+  }
+  const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(text);
+  if (!oid.ok()) {
+    return FieldError("invalid ref value: expected 'absent', 'ref: NAME' or an object id", "value");
+  }
+  return RefValue::Object(*oid);
+}
+
 Json ToJson(const RefName& name, const RefValue& value) {
   Json item;
   SetBytes(item, "name", name.text());
@@ -57,25 +75,6 @@ Reply Update(const Matched& matched, const std::vector<RefUpdate>& updates) {
     }
     return absl::OkStatus();
   });
-}
-
-}  // namespace
-
-absl::StatusOr<RefValue> ParseRefValue(const std::string& text) {
-  if (absl::EqualsIgnoreCase(text, "absent")) return RefValue::Absent();
-  absl::string_view rest = text;
-  if (absl::ConsumePrefix(&rest, "ref: ")) {
-    REPOTXN_ASSIGN_OR_RETURN(RefName target, RefName::Parse(rest));
-    if (target.IsHead()) {
-      return absl::InvalidArgumentError("invalid symbolic ref target: expected a name under refs/");
-    }
-    return RefValue::Symbolic(std::move(target));
-  }
-  const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(text);
-  if (!oid.ok()) {
-    return FieldError("invalid ref value: expected 'absent', 'ref: NAME' or an object id", "value");
-  }
-  return RefValue::Object(*oid);
 }
 
 absl::StatusOr<Reply> GetHead(const Matched& matched) {
@@ -164,6 +163,22 @@ absl::StatusOr<Reply> UpdateRefs(const Matched& matched) {
     updates.push_back(std::move(update));
   }
   return Update(matched, updates);
+}
+
+}  // namespace
+
+std::vector<RouteRule> RefRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  return {
+      {"GET", "repositories/-/head", GetHead, kRead, kOwner},
+      {"PUT", "repositories/-/head", SetHead, kAdmin, kOwner, {.takes_body = true}},
+      {"GET", "repositories/-/refs", ListRefs, kRead, kOwner, {.query = {"prefix", "after", "limit"}}},
+      {"POST", "repositories/-/refs", UpdateRefs, kAdmin, kOwner, {.takes_body = true}},
+      {"GET", "repositories/-/refs/*", GetRef, kRead, kOwner},
+      {"PUT", "repositories/-/refs/*", PutRef, kAdmin, kOwner, {.takes_body = true}},
+      {"DELETE", "repositories/-/refs/*", DeleteRef, kAdmin, kOwner, {.query = {"expected"}}},
+  };
 }
 
 }  // namespace repotxn::admin

@@ -13,6 +13,34 @@
 #include "storage/status_macros.h"
 
 namespace repotxn::admin {
+namespace {
+
+absl::StatusOr<Reply> MigrateRepository(const Matched& matched) {
+  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RefFormat> given, ReadRefFormatField(fields));
+  REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  if (!given) return FieldError("missing ref format: expected files or reftable", "ref_format");
+  const RefFormat format = *given;
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path,
+                           txn::RepositoryPath::Parse(matched.owner));
+  // Unset if the request id had committed before, because then the body does not run.
+  std::optional<bool> is_changed;
+  const auto body = [&](txn::Transaction& transaction) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenSame(matched, transaction, path));
+    REPOTXN_ASSIGN_OR_RETURN(const RefFormat before, transaction.ReadRefFormat(id));
+    is_changed = before != format;
+    return transaction.SetRefFormat(id, format);
+  };
+  Reply reply = Commit(matched.store, matched.call, body);
+  if (!reply.ok() || !reply.body.contains("lsn")) return reply;
+  reply.body["path"] = path.text();
+  reply.body["ref_format"] = std::string(RefFormatName(format));
+  if (is_changed) reply.body["changed"] = *is_changed;
+  ConvertDirectory(matched, path, format, reply);
+  return reply;
+}
+
+}  // namespace
 
 absl::StatusOr<std::optional<RefFormat>> ReadRefFormatField(JsonFields& fields) {
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> name,
@@ -44,29 +72,12 @@ void ConvertDirectory(const Matched& matched, const txn::RepositoryPath& path, R
                    converted.message()));
 }
 
-absl::StatusOr<Reply> MigrateRepository(const Matched& matched) {
-  REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RefFormat> given, ReadRefFormatField(fields));
-  REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  if (!given) return FieldError("missing ref format: expected files or reftable", "ref_format");
-  const RefFormat format = *given;
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path,
-                           txn::RepositoryPath::Parse(matched.owner));
-  // Unset if the request id had committed before, because then the body does not run.
-  std::optional<bool> is_changed;
-  const auto body = [&](txn::Transaction& transaction) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenSame(matched, transaction, path));
-    REPOTXN_ASSIGN_OR_RETURN(const RefFormat before, transaction.ReadRefFormat(id));
-    is_changed = before != format;
-    return transaction.SetRefFormat(id, format);
+std::vector<RouteRule> RefFormatRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  return {
+      {"POST", "repositories/-/migrate", MigrateRepository, kAdmin, kOwner, {.takes_body = true}},
   };
-  Reply reply = Commit(matched.store, matched.call, body);
-  if (!reply.ok() || !reply.body.contains("lsn")) return reply;
-  reply.body["path"] = path.text();
-  reply.body["ref_format"] = std::string(RefFormatName(format));
-  if (is_changed) reply.body["changed"] = *is_changed;
-  ConvertDirectory(matched, path, format, reply);
-  return reply;
 }
 
 }  // namespace repotxn::admin

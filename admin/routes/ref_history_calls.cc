@@ -100,8 +100,6 @@ absl::StatusOr<RefTransitions> RefChangesAt(const Matched& matched, wal::Lsn lsn
   return changes;
 }
 
-}  // namespace
-
 absl::StatusOr<Reply> ListRefLog(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const txn::RefLogQuery query, ReadRefLogQuery(matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const auto transaction, BeginRead(matched.store, matched.call));
@@ -159,6 +157,22 @@ absl::StatusOr<Reply> RestoreRefs(const Matched& matched) {
   }
   reply.body["changes"] = RefTransitionsToJson(changes);
   return reply;
+}
+
+}  // namespace
+
+std::vector<RouteRule> RefHistoryRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  return {
+      {"GET",
+       "repositories/-/ref-log",
+       ListRefLog,
+       kRead,
+       kOwner,
+       {.query = {"ref", "after", "limit"}}},
+      {"POST", "repositories/-/restore-refs", RestoreRefs, kAdmin, kOwner, {.takes_body = true}},
+  };
 }
 
 }  // namespace repotxn::admin

@@ -73,41 +73,6 @@ std::optional<RefFormat> AddRowAndRefFormat(const Matched& matched, const txn::R
   return AddRefFormat(**transaction, *id, reply.body);
 }
 
-}  // namespace
-
-absl::StatusOr<std::vector<txn::RepositoryInfo>> ListCovered(const Matched& matched, const std::string& begins_with,
-                                                             const std::string& after, int limit) {
-  const PathPrefix& prefix = matched.call.prefix;
-  const std::string below = prefix.path() + "/";
-  if (prefix.is_whole_store() || absl::StartsWith(begins_with, below)) {
-    return matched.store.ListRepositories(begins_with, after, limit);
-  }
-  if (!absl::StartsWith(below, begins_with)) return std::vector<txn::RepositoryInfo>();
-  // The prefix is either one repository or a group. Paths such as "team-b" sort between "team" and "team/".
-  REPOTXN_ASSIGN_OR_RETURN(auto first, matched.store.ListRepositories(prefix.path(), after, 1));
-  if (!first.empty() && first.front().path == prefix.path()) return first;
-  return matched.store.ListRepositories(below, after, limit);
-}
-
-void AddRow(const txn::RepositoryInfo& row, Json& body) {
-  body["path"] = row.path;
-  body["id"] = row.id.ToHex();
-  const absl::string_view format = ObjectFormatName(row.format);
-  body["format"] = std::string(format.data(), format.size());
-  body["version"] = row.version.value();
-  // All 64 bits are in use, more than a JSON number holds everywhere.
-  body["partition"] = absl::StrCat(row.partition);
-}
-
-void AddRowAt(const Matched& matched, const txn::RepositoryPath& path, Reply& reply) {
-  AddRowAndRefFormat(matched, path, reply);
-}
-
-void AddNewRowAt(const Matched& matched, const txn::RepositoryPath& path, Reply& reply) {
-  const std::optional<RefFormat> format = AddRowAndRefFormat(matched, path, reply);
-  if (format && *format != RefFormat::kFiles) ConvertDirectory(matched, path, *format, reply);
-}
-
 absl::StatusOr<Reply> ListRepositories(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const int limit, LimitOf(matched.call));
   const std::string prefix = QueryOr(matched.call, "prefix", "");
@@ -273,6 +238,58 @@ absl::StatusOr<Reply> PutReadOnly(const Matched& matched) {
   });
   if (reply.ok()) reply.body["read_only"] = read_only;
   return reply;
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<txn::RepositoryInfo>> ListCovered(const Matched& matched, const std::string& begins_with,
+                                                             const std::string& after, int limit) {
+  const PathPrefix& prefix = matched.call.prefix;
+  const std::string below = prefix.path() + "/";
+  if (prefix.is_whole_store() || absl::StartsWith(begins_with, below)) {
+    return matched.store.ListRepositories(begins_with, after, limit);
+  }
+  if (!absl::StartsWith(below, begins_with)) return std::vector<txn::RepositoryInfo>();
+  // The prefix is either one repository or a group. Paths such as "team-b" sort between "team" and "team/".
+  REPOTXN_ASSIGN_OR_RETURN(auto first, matched.store.ListRepositories(prefix.path(), after, 1));
+  if (!first.empty() && first.front().path == prefix.path()) return first;
+  return matched.store.ListRepositories(below, after, limit);
+}
+
+void AddRow(const txn::RepositoryInfo& row, Json& body) {
+  body["path"] = row.path;
+  body["id"] = row.id.ToHex();
+  const absl::string_view format = ObjectFormatName(row.format);
+  body["format"] = std::string(format.data(), format.size());
+  body["version"] = row.version.value();
+  // All 64 bits are in use, more than a JSON number holds everywhere.
+  body["partition"] = absl::StrCat(row.partition);
+}
+
+void AddRowAt(const Matched& matched, const txn::RepositoryPath& path, Reply& reply) {
+  AddRowAndRefFormat(matched, path, reply);
+}
+
+void AddNewRowAt(const Matched& matched, const txn::RepositoryPath& path, Reply& reply) {
+  const std::optional<RefFormat> format = AddRowAndRefFormat(matched, path, reply);
+  if (format && *format != RefFormat::kFiles) ConvertDirectory(matched, path, *format, reply);
+}
+
+std::vector<RouteRule> RepositoryRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  return {
+      {"GET", "repositories", ListRepositories, kRead, kHandler, {.query = {"prefix", "after", "limit", "ref_formats"}}},
+      {"POST", "repositories", CreateRepository, kAdmin, kHandler, {.takes_body = true}},
+      {"GET", "repositories/*", ShowRepository, kRead, kItem},
+      {"DELETE", "repositories/*", DeleteRepository, kAdmin, kItem},
+      {"GET", "deleted", ListDeletedRepositories, kRead, kHandler},
+      {"POST", "purge", PurgeRepository, kAdmin, kHandler, {.takes_body = true, .on_repeat = OnRepeat::kReplay}},
+      {"POST", "undelete", UndeleteRepository, kAdmin, kHandler, {.takes_body = true}},
+      {"POST", "repositories/-/move", MoveRepository, kAdmin, kOwner, {.takes_body = true}},
+      {"GET", "repositories/-/read-only", GetReadOnly, kRead, kOwner},
+      {"PUT", "repositories/-/read-only", PutReadOnly, kAdmin, kOwner, {.takes_body = true}},
+  };
 }
 
 }  // namespace repotxn::admin

@@ -1,9 +1,10 @@
-// The routes of the administration, for admin_api.cc; each takes a call that matched it.
+// The rows of the route table, and what their handlers share.
 //
 // Thread-safe.
 #ifndef REPOTXN_ADMIN_ROUTES_H_
 #define REPOTXN_ADMIN_ROUTES_H_
 
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
@@ -13,7 +14,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "admin/base/call.h"
-#include "refs/ref_value.h"
+#include "admin/routes/commit_reply.h"
 #include "storage/ref_format.h"
 #include "txn/repository_path.h"
 #include "txn/store.h"
@@ -34,62 +35,64 @@ struct Matched {
   const BackupHost* backup_host = nullptr;
 };
 
-using Route = absl::StatusOr<Reply> (*)(const Matched& matched);
+// How a call travels. All but kShort can report progress and be cancelled, and have no time limit.
+enum class CallKind : uint8_t {
+  kShort,
+  kLong,
+  kUpload,    // It reads Call::input instead of Call::body.
+  kDownload,  // It writes Call::output.
+};
 
-// repository_calls.cc
-absl::StatusOr<Reply> ListRepositories(const Matched& matched);
-absl::StatusOr<Reply> CreateRepository(const Matched& matched);
-absl::StatusOr<Reply> ShowRepository(const Matched& matched);
-absl::StatusOr<Reply> DeleteRepository(const Matched& matched);
-absl::StatusOr<Reply> UndeleteRepository(const Matched& matched);
-absl::StatusOr<Reply> ListDeletedRepositories(const Matched& matched);
-absl::StatusOr<Reply> PurgeRepository(const Matched& matched);
-absl::StatusOr<Reply> MoveRepository(const Matched& matched);
-absl::StatusOr<Reply> GetReadOnly(const Matched& matched);
-absl::StatusOr<Reply> PutReadOnly(const Matched& matched);
-// ref_format_calls.cc
-absl::StatusOr<Reply> MigrateRepository(const Matched& matched);
-// link_calls.cc
-absl::StatusOr<Reply> ForkRepository(const Matched& matched);
-absl::StatusOr<Reply> CreatePool(const Matched& matched);
-absl::StatusOr<Reply> LinkAlternate(const Matched& matched);
-absl::StatusOr<Reply> UnlinkAlternate(const Matched& matched);
-// group_calls.cc
-absl::StatusOr<Reply> ListGroup(const Matched& matched);
-absl::StatusOr<Reply> RemoveGroup(const Matched& matched);
-// ref_calls.cc
-absl::StatusOr<Reply> GetHead(const Matched& matched);
-absl::StatusOr<Reply> SetHead(const Matched& matched);
-absl::StatusOr<Reply> ListRefs(const Matched& matched);
-absl::StatusOr<Reply> GetRef(const Matched& matched);
-absl::StatusOr<Reply> PutRef(const Matched& matched);
-absl::StatusOr<Reply> DeleteRef(const Matched& matched);
-absl::StatusOr<Reply> UpdateRefs(const Matched& matched);
-// ref_history_calls.cc
-absl::StatusOr<Reply> ListRefLog(const Matched& matched);
-absl::StatusOr<Reply> RestoreRefs(const Matched& matched);
-// file_calls.cc
-absl::StatusOr<Reply> GetFile(const Matched& matched);
-absl::StatusOr<Reply> PutFile(const Matched& matched);
-absl::StatusOr<Reply> DeleteFile(const Matched& matched);
-absl::StatusOr<Reply> ListFiles(const Matched& matched);
-// key_calls.cc
-absl::StatusOr<Reply> StoreKeys(const Matched& matched);
-absl::StatusOr<Reply> PartitionKeys(const Matched& matched);
-absl::StatusOr<Reply> RepositoryKeys(const Matched& matched);
-// housekeeping_calls.cc
-absl::StatusOr<Reply> ShowHousekeeping(const Matched& matched);
-absl::StatusOr<Reply> RunHousekeeping(const Matched& matched);
-absl::StatusOr<Reply> ShowAllHousekeeping(const Matched& matched);
-absl::StatusOr<Reply> ControlHousekeeping(const Matched& matched);
-// scrub_calls.cc
-absl::StatusOr<Reply> ShowScrub(const Matched& matched);
-absl::StatusOr<Reply> RunScrub(const Matched& matched);
-// outcome_calls.cc
-absl::StatusOr<Reply> OutcomeOfTransaction(const Matched& matched);
-absl::StatusOr<Reply> OutcomeOfRequest(const Matched& matched);
+// How a route is limited to the caller's path prefix. In every case the handler checks the paths in
+// the body and the query.
+enum class PrefixRule : uint8_t {
+  kStore,    // It is refused.
+  kOwner,    // The repository before "/-/" must be covered.
+  kItem,     // The repository after the resource must be covered.
+  kHandler,  // The handler checks or filters every path.
+};
 
-// For all of them.
+struct RouteTraits {
+  bool takes_body = false;
+  std::vector<const char*> query = {};  // Any other parameter is refused.
+  CallKind kind = CallKind::kShort;
+  // Set for a write that does not go through Commit().
+  std::optional<OnRepeat> on_repeat = std::nullopt;
+  // It concerns the node that is asked. Otherwise a cluster forwards a write to the log's owner.
+  bool is_local = false;
+  // It reads what only the log's owner has in memory, so that node answers if it can.
+  bool prefers_owner = false;
+  // A cluster node adds the nodes and risks of the cluster to the reply.
+  bool shows_cluster = false;
+};
+
+struct RouteRule {
+  const char* method;
+  // The path without what stands before "/-/". It ends in "/*" if an item follows.
+  const char* resource;
+  absl::StatusOr<Reply> (*handler)(const Matched& matched);
+  // A write runs no hook and ignores the repository's push settings, so each one needs kAdmin.
+  Right needs;
+  PrefixRule prefix_rule;
+  RouteTraits traits = {};
+};
+
+// The rows of each *_calls.cc. AdminRoutes() joins them.
+std::vector<RouteRule> RepositoryRoutes();
+std::vector<RouteRule> RefFormatRoutes();
+std::vector<RouteRule> LinkRoutes();
+std::vector<RouteRule> TransferRoutes();
+std::vector<RouteRule> GroupRoutes();
+std::vector<RouteRule> RefRoutes();
+std::vector<RouteRule> RefHistoryRoutes();
+std::vector<RouteRule> FileRoutes();
+std::vector<RouteRule> KeyRoutes();
+std::vector<RouteRule> HousekeepingRoutes();
+std::vector<RouteRule> ScrubRoutes();
+std::vector<RouteRule> NodeRoutes();
+std::vector<RouteRule> ActivityRoutes();
+std::vector<RouteRule> BackupRoutes();
+std::vector<RouteRule> OutcomeRoutes();
 
 // A query parameter; `fallback` when absent.
 std::string QueryOr(const Call& call, const std::string& name, const std::string& fallback);
@@ -121,8 +124,6 @@ std::optional<RefFormat> AddRefFormat(txn::Transaction& transaction, const Repos
 // For a committed reply: brings this node's directory of the repository to `format` now. A failure only adds `warning`,
 // because the commit stands and the background tries again.
 void ConvertDirectory(const Matched& matched, const txn::RepositoryPath& path, RefFormat format, Reply& reply);
-// "absent", "ref: <name>" or an object id in hex: as RefValue::ToString() writes it.
-absl::StatusOr<refs::RefValue> ParseRefValue(const std::string& text);
 
 }  // namespace repotxn::admin
 

@@ -57,8 +57,6 @@ void AddScrubFindings(const std::vector<txn::RepositoryScrub>& repositories,
   body["summary"] = absl::StrCat(summary, last_line, "\n");
 }
 
-}  // namespace
-
 absl::StatusOr<Reply> ShowScrub(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(const auto path, ScrubbedPath(matched.call));
   Reply reply;
@@ -106,6 +104,21 @@ absl::StatusOr<Reply> RunScrub(const Matched& matched) {
                                 "; files repaired: ", report.files_repaired),
                    reply.body);
   return reply;
+}
+
+}  // namespace
+
+std::vector<RouteRule> ScrubRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  const RouteTraits run = {.query = {"repository"},
+                           .kind = CallKind::kLong,
+                           .on_repeat = OnRepeat::kRunAgain,
+                           .is_local = true};
+  return {
+      {"GET", "scrub", ShowScrub, kRead, kHandler, {.query = {"repository"}, .is_local = true}},
+      {"POST", "scrub", RunScrub, kAdmin, kHandler, run},
+  };
 }
 
 }  // namespace repotxn::admin

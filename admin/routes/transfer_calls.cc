@@ -11,6 +11,7 @@
 #include "absl/strings/str_split.h"
 #include "admin/base/error_json.h"
 #include "admin/base/json_fields.h"
+#include "admin/routes/routes.h"
 #include "services/export.h"
 #include "storage/status_macros.h"
 
@@ -37,6 +38,66 @@ std::vector<txn::AdoptionFinding> ImportFindingsFromJson(const Json& list) {
   for (const Json& item : list)
     findings.push_back({item.at("path").get<std::string>(), item.at("reason").get<std::string>()});
   return findings;
+}
+
+absl::StatusOr<Reply> ImportRepository(const Matched& matched) {
+  const Call& call = matched.call;
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, matched.owner));
+  txn::ImportOptions options;
+  const auto mode =
+      std::find(kImportModeNames.begin(), kImportModeNames.end(), QueryOr(call, "mode", "import"));
+  if (mode == kImportModeNames.end())
+    return FieldError("invalid mode: expected import, dry-run or check-path", "mode");
+  options.mode = static_cast<txn::ImportMode>(mode - kImportModeNames.begin());
+  const std::vector<std::string> lenders =
+      absl::StrSplit(QueryOr(call, "lenders", ""), ',', absl::SkipEmpty());
+  for (const std::string& lender : lenders) {
+    REPOTXN_RETURN_IF_ERROR(call.prefix.Check(lender));
+    REPOTXN_ASSIGN_OR_RETURN(options.lenders.emplace_back(), txn::RepositoryPath::Parse(lender));
+  }
+  if (call.query.contains("ref_format")) {
+    const absl::StatusOr<RefFormat> format = ParseRefFormat(QueryOr(call, "ref_format", ""));
+    if (!format.ok())
+      return FieldError("invalid ref_format: expected files or reftable", "ref_format");
+    options.ref_format = *format;
+  }
+  if (!call.input)
+    return absl::InvalidArgumentError("expected a repository stream as the request body");
+  options.actor = call.actor;
+  options.origin = call.origin;
+  options.progress = call.progress;
+  options.cancellation = call.cancellation;
+  const absl::StatusOr<txn::ImportReport> report =
+      matched.store.imports()->Import(path, call.input, options);
+  if (!report.ok()) {
+    Reply failure = ErrorReply(report.status());
+    if (absl::IsUnknown(report.status())) failure.body["outcome"] = "unknown";
+    return failure;
+  }
+  Reply reply = {report->verdict == txn::ImportVerdict::kImported ? 201 : 200,
+                 ImportReportToJson(*report)};
+  if (const absl::Status refusal = report->ToStatus(); !refusal.ok()) {
+    reply.status = HttpStatusOf(refusal);
+    reply.body["error"] = ErrorToJson(refusal);
+  }
+  return reply;
+}
+
+absl::StatusOr<Reply> ExportRepository(const Matched& matched) {
+  const Call& call = matched.call;
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path,
+                           txn::RepositoryPath::Parse(matched.owner));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto exported,
+      txn::OpenExport(matched.store, path, {call.progress, call.cancellation}));
+  if (!call.output) return absl::InvalidArgumentError("expected a client that takes a download");
+  const txn::ByteSource source = exported->source();
+  std::string buffer(128 << 10, '\0');
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const size_t got, source(absl::MakeSpan(buffer)));
+    if (got == 0) return Reply{200, Json{{"path", path.text()}, {"lsn", exported->lsn().value()}}};
+    REPOTXN_RETURN_IF_ERROR(call.output(absl::string_view(buffer).substr(0, got)));
+  }
 }
 
 }  // namespace
@@ -103,64 +164,23 @@ Call ImportCall(const txn::RepositoryPath& path, const txn::ByteSource& stream,
   return call;
 }
 
-absl::StatusOr<Reply> ImportRepository(const Matched& matched) {
-  const Call& call = matched.call;
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, matched.owner));
-  txn::ImportOptions options;
-  const auto mode =
-      std::find(kImportModeNames.begin(), kImportModeNames.end(), QueryOr(call, "mode", "import"));
-  if (mode == kImportModeNames.end())
-    return FieldError("invalid mode: expected import, dry-run or check-path", "mode");
-  options.mode = static_cast<txn::ImportMode>(mode - kImportModeNames.begin());
-  const std::vector<std::string> lenders =
-      absl::StrSplit(QueryOr(call, "lenders", ""), ',', absl::SkipEmpty());
-  for (const std::string& lender : lenders) {
-    REPOTXN_RETURN_IF_ERROR(call.prefix.Check(lender));
-    REPOTXN_ASSIGN_OR_RETURN(options.lenders.emplace_back(), txn::RepositoryPath::Parse(lender));
-  }
-  if (call.query.contains("ref_format")) {
-    const absl::StatusOr<RefFormat> format = ParseRefFormat(QueryOr(call, "ref_format", ""));
-    if (!format.ok())
-      return FieldError("invalid ref_format: expected files or reftable", "ref_format");
-    options.ref_format = *format;
-  }
-  if (!call.input)
-    return absl::InvalidArgumentError("expected a repository stream as the request body");
-  options.actor = call.actor;
-  options.origin = call.origin;
-  options.progress = call.progress;
-  options.cancellation = call.cancellation;
-  const absl::StatusOr<txn::ImportReport> report =
-      matched.store.imports()->Import(path, call.input, options);
-  if (!report.ok()) {
-    Reply failure = ErrorReply(report.status());
-    if (absl::IsUnknown(report.status())) failure.body["outcome"] = "unknown";
-    return failure;
-  }
-  Reply reply = {report->verdict == txn::ImportVerdict::kImported ? 201 : 200,
-                 ImportReportToJson(*report)};
-  if (const absl::Status refusal = report->ToStatus(); !refusal.ok()) {
-    reply.status = HttpStatusOf(refusal);
-    reply.body["error"] = ErrorToJson(refusal);
-  }
-  return reply;
-}
-
-absl::StatusOr<Reply> ExportRepository(const Matched& matched) {
-  const Call& call = matched.call;
-  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path,
-                           txn::RepositoryPath::Parse(matched.owner));
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto exported,
-      txn::OpenExport(matched.store, path, {call.progress, call.cancellation}));
-  if (!call.output) return absl::InvalidArgumentError("expected a client that takes a download");
-  const txn::ByteSource source = exported->source();
-  std::string buffer(128 << 10, '\0');
-  while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const size_t got, source(absl::MakeSpan(buffer)));
-    if (got == 0) return Reply{200, Json{{"path", path.text()}, {"lsn", exported->lsn().value()}}};
-    REPOTXN_RETURN_IF_ERROR(call.output(absl::string_view(buffer).substr(0, got)));
-  }
+std::vector<RouteRule> TransferRoutes() {
+  using enum Right;
+  using enum PrefixRule;
+  return {
+      {"POST",
+       "repositories/-/import",
+       ImportRepository,
+       kAdmin,
+       kOwner,
+       {.query = {"mode", "lenders", "ref_format"}, .kind = CallKind::kUpload}},
+      {"GET",
+       "repositories/-/export",
+       ExportRepository,
+       kAdmin,
+       kOwner,
+       {.kind = CallKind::kDownload}},
+  };
 }
 
 }  // namespace repotxn::admin

@@ -1,17 +1,12 @@
-// The routes that import and export a repository, and the JSON form of an import's report.
-// Thread-safe.
+// What a client needs of the route that imports a repository. Thread-safe.
 #ifndef REPOTXN_ADMIN_TRANSFER_CALLS_H_
 #define REPOTXN_ADMIN_TRANSFER_CALLS_H_
 
 #include "absl/status/statusor.h"
 #include "admin/base/call.h"
-#include "admin/routes/routes.h"
 #include "services/import.h"
 
 namespace repotxn::admin {
-
-absl::StatusOr<Reply> ImportRepository(const Matched& matched);
-absl::StatusOr<Reply> ExportRepository(const Matched& matched);
 
 // The call that does what Imports::Import() does. It refers to `stream`.
 Call ImportCall(const txn::RepositoryPath& path, const txn::ByteSource& stream,

@@ -40,8 +40,11 @@ class ClusterRole {
   // Learns of fetches that broke off.
   virtual void NoteFinished(const FinishedRequest& finished) = 0;
 
-  // Answers a request for one of the cluster's own routes.
-  virtual void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) = 0;
+  // The cluster's own routes, which live until the process exits. Does not block.
+  virtual absl::Span<const ClusterRoute> routes() const = 0;
+  // Answers a request for one of them.
+  virtual void Handle(const ClusterRoute& route, const HttpRequest& request, const BodyReader& body,
+                      ResponseWriter& out) = 0;
   // Runs `serve` if this node owns the log, and otherwise forwards the request to the owner.
   virtual void Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
                      const std::function<void()>& serve) = 0;

@@ -1,13 +1,11 @@
 #include "daemon/base/routing.h"
 
 #include <array>
-#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
-#include "admin/routes/admin_api.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -19,14 +17,15 @@ constexpr absl::string_view kReceiveService = "git-receive-pack";
 
 struct ProbeRule {
   absl::string_view path;
+  ProbeKind probe;
   Right needs;
 };
 
 constexpr std::array<ProbeRule, 4> kProbeRules = {{
-    {"/healthz", Right::kNone},
-    {"/readyz", Right::kNone},
-    {"/readyz/read", Right::kNone},
-    {"/metrics", Right::kRead},
+    {"/healthz", ProbeKind::kAlive, Right::kNone},
+    {"/readyz", ProbeKind::kWritable, Right::kNone},
+    {"/readyz/read", ProbeKind::kReadable, Right::kNone},
+    {"/metrics", ProbeKind::kMetrics, Right::kRead},
 }};
 
 struct GitRule {
@@ -46,38 +45,53 @@ constexpr std::array<GitRule, 5> kGitRules = {{
     {"POST", "/git-receive-pack", "", RequestKind::kPush, Right::kPush},
 }};
 
-Route RestRouteOf(absl::string_view method, absl::string_view path) {
-  admin::RouteFacts facts = admin::AdminApi::Describe(method, path);
+Route RestRouteOf(absl::string_view method, absl::string_view path,
+                  absl::Span<const ClusterRoute> cluster_routes) {
   Route route;
   route.kind = RequestKind::kRest;
-  route.needs = facts.needs;
-  route.is_store_wide = facts.is_store_wide;
-  route.is_cluster = facts.is_cluster;
-  route.runs_on_owner = facts.runs_on_owner;
-  route.is_read = !facts.is_cluster && (method == "GET" || method == "HEAD");
-  route.is_node_local = facts.is_local || absl::StripSuffix(path, "/") == "scrub";
-  route.prefers_owner = facts.prefers_owner;
-  route.is_status = route.is_read && absl::StripSuffix(path, "/") == "status";
-  route.is_long = facts.kind != admin::CallKind::kShort;
-  route.streams_body = facts.kind == admin::CallKind::kUpload;
-  route.repository = std::move(facts.repository);
+  for (const ClusterRoute& rule : cluster_routes) {
+    if (method != rule.method || path != rule.path) continue;
+    route.cluster = &rule;
+    route.needs = rule.needs;
+    return route;
+  }
+  route.is_read = method == "GET";
+  route.match = admin::MatchRoute(method, path);
+  if (route.match.rule == nullptr) {
+    // No handler runs; the right only decides between 403 and 404.
+    if (route.is_read) route.needs = Right::kRead;
+    return route;
+  }
+  const admin::RouteRule& rule = *route.match.rule;
+  const admin::RouteTraits& traits = rule.traits;
+  route.needs = rule.needs;
+  route.is_store_wide = rule.prefix_rule == admin::PrefixRule::kStore;
+  route.runs_on_owner =
+      rule.needs > Right::kRead && !traits.is_local && traits.kind != admin::CallKind::kDownload;
+  route.is_node_local = traits.is_local;
+  route.prefers_owner = traits.prefers_owner;
+  route.is_long = traits.kind != admin::CallKind::kShort;
+  route.streams_body = traits.kind == admin::CallKind::kUpload;
+  if (rule.prefix_rule == admin::PrefixRule::kOwner) route.repository = route.match.owner;
+  if (rule.prefix_rule == admin::PrefixRule::kItem) route.repository = route.match.item;
   return route;
 }
 
 }  // namespace
 
-Route RouteOf(const HttpRequest& request) {
+Route RouteOf(const HttpRequest& request, absl::Span<const ClusterRoute> cluster_routes) {
+  const std::string method = request.method == "HEAD" ? "GET" : request.method;
   absl::string_view path = request.path;
-  if (absl::ConsumePrefix(&path, kRestPrefix)) return RestRouteOf(request.method, path);
+  if (absl::ConsumePrefix(&path, kRestPrefix)) return RestRouteOf(method, path, cluster_routes);
   Route route;
   for (const ProbeRule& rule : kProbeRules) {
     if (path != rule.path) continue;
     route.kind = RequestKind::kProbe;
+    route.probe = rule.probe;
     route.needs = rule.needs;
     route.is_store_wide = rule.needs != Right::kNone;
     return route;
   }
-  const std::string method = request.method == "HEAD" ? "GET" : request.method;
   if (method == "GET" && (path == "/" || absl::StartsWith(path, kPageFilesPrefix))) {
     route.needs = Right::kRead;
     route.is_page = true;
@@ -115,15 +129,18 @@ bool NamesGitService(const HttpRequest& request) {
   return service == kUploadService || service == kReceiveService;
 }
 
-std::vector<std::string> RouteNames() {
+std::vector<std::string> RouteNames(absl::Span<const ClusterRoute> cluster_routes) {
   std::vector<std::string> names = {"GET /", absl::StrCat("GET ", kPageFilesPrefix, "*")};
   for (const ProbeRule& rule : kProbeRules) names.push_back(absl::StrCat("GET ", rule.path));
   for (const GitRule& rule : kGitRules) {
     names.push_back(absl::StrCat(rule.method, " /*", rule.suffix,
                                  rule.service.empty() ? "" : "?service=", rule.service));
   }
-  for (const auto& [method, resource] : admin::AdminApi::Routes()) {
-    names.push_back(absl::StrCat(method, " ", kRestPrefix, resource));
+  for (const admin::RouteRule& rule : admin::AdminRoutes()) {
+    names.push_back(absl::StrCat(rule.method, " ", kRestPrefix, rule.resource));
+  }
+  for (const ClusterRoute& rule : cluster_routes) {
+    names.push_back(absl::StrCat(rule.method, " ", kRestPrefix, rule.path));
   }
   return names;
 }

@@ -4,18 +4,20 @@
 //   /<path>.git/git-upload-pack, /<path>.git/git-receive-pack      the suffix .git is optional
 //   /healthz, /readyz, /readyz/read, /metrics
 //   /, /-/<file>                                                   the status page
-//   /api/...                                                       the table in
-//   admin/routes/admin_api.cc
+//   /api/...                                                       AdminRoutes() and ClusterRoute
 //
 // Pure and thread-safe.
 #ifndef REPOTXN_DAEMON_ROUTING_H_
 #define REPOTXN_DAEMON_ROUTING_H_
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/types/span.h"
 #include "admin/base/permission.h"
+#include "admin/routes/admin_api.h"
 #include "daemon/base/metrics.h"
 #include "daemon/http/http_message.h"
 
@@ -24,6 +26,19 @@ namespace repotxn::daemon {
 inline constexpr absl::string_view kRestPrefix = "/api/";
 // The status page's other files are below this path, with which no repository's URL can start.
 inline constexpr absl::string_view kPageFilesPrefix = "/-/";
+
+class ClusterApi;
+
+// A route that only a cluster node has. It is store-wide, and its handler does its own forwarding.
+struct ClusterRoute {
+  const char* method;
+  const char* path;  // Behind kRestPrefix.
+  void (ClusterApi::*handler)(const HttpRequest& request, const BodyReader& body,
+                              ResponseWriter& out);
+  admin::Right needs;
+};
+
+enum class ProbeKind : uint8_t { kAlive, kWritable, kReadable, kMetrics };
 
 // The defaults describe an unknown route.
 struct Route {
@@ -35,10 +50,6 @@ struct Route {
   bool is_upload = false;
   // The status page or one of its files.
   bool is_page = false;
-  // GET /api/status.
-  bool is_status = false;
-  // Handled by ClusterApi, which does its own forwarding.
-  bool is_cluster = false;
   // In a cluster, it is forwarded to the node that owns the log.
   bool runs_on_owner = false;
   // It reads the store, and its handler changes nothing.
@@ -54,6 +65,11 @@ struct Route {
   // The repository that the URL names, or empty. Not validated. For a Git route it is as in the
   // URL, with the leading slash and any ".git".
   std::string repository;
+  // Of kProbe.
+  ProbeKind probe = ProbeKind::kAlive;
+  // Of kRest: the row of a cluster node, or else what the administration makes of the path.
+  const ClusterRoute* cluster = nullptr;
+  admin::RouteMatch match = {};
 
   bool is_git() const {
     return kind == RequestKind::kAdvertise || kind == RequestKind::kFetch ||
@@ -61,7 +77,8 @@ struct Route {
   }
 };
 
-Route RouteOf(const HttpRequest& request);
+// `cluster_routes` is empty outside a cluster, and must outlive the result.
+Route RouteOf(const HttpRequest& request, absl::Span<const ClusterRoute> cluster_routes);
 
 // Returns kInvalidArgument if the path has an encoded slash, backslash or NUL. A proxy would split
 // such a path into other components than the server does.
@@ -71,7 +88,7 @@ absl::Status CheckNoEncodedSeparator(const HttpRequest& request);
 bool NamesGitService(const HttpRequest& request);
 
 // Returns the name of every route, such as "POST /*/git-upload-pack" or "GET /api/groups/*".
-std::vector<std::string> RouteNames();
+std::vector<std::string> RouteNames(absl::Span<const ClusterRoute> cluster_routes);
 
 }  // namespace repotxn::daemon
 

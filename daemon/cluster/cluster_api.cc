@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "admin/base/call.h"
 #include "daemon/base/error_reply.h"
 #include "daemon/base/metrics.h"
@@ -31,25 +29,27 @@ void ReplyJsonText(const Json& json, ResponseWriter& out) {
 ClusterApi::ClusterApi(cluster::Node* node, absl::Duration idle_timeout, http::TlsContext::Shared tls)
     : node_(node),
       forwarder_(node, idle_timeout, std::move(tls)),
-      recovery_(node),
       router_(node) {}
 
-void ClusterApi::Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
-  const bool is_get = request.method == "GET" || request.method == "HEAD";
-  const bool asks_others = request.path == absl::StrCat(kClusterPrefix, "/status");
-  if (is_get && (request.path == kClusterPrefix || asks_others)) return ShowStatus(asks_others, out);
-  absl::string_view verb = request.path;
-  if (request.method == "POST" && absl::ConsumePrefix(&verb, absl::StrCat(kClusterPrefix, "/"))) {
-    if (verb == "transfer") return Transfer(request, body, out);
-    if (IsMemberVerb(verb)) return ChangeMembers(verb, request, body, out);
-  }
-  if (recovery_.Handle(request, body, out)) return;
-  ReplyJsonError(absl::NotFoundError("no such endpoint"), out);
+const std::vector<ClusterRoute>& ClusterApi::Routes() {
+  static const auto* const routes = [] {
+    auto* const all = new std::vector<ClusterRoute>{
+        {"GET", "cluster", &ClusterApi::ShowMembers, admin::Right::kRead},
+        {"GET", "cluster/status", &ClusterApi::ShowStatus, admin::Right::kRead},
+    };
+    for (const auto& rows : {MemberRoutes(), RecoveryRoutes()}) all->insert(all->end(), rows.begin(), rows.end());
+    return all;
+  }();
+  return *routes;
 }
 
-void ClusterApi::ShowStatus(bool asks_others, ResponseWriter& out) {
-  const absl::StatusOr<Json> json = asks_others ? ClusterStatusJson(node_) : ClusterMembersJson(node_);
+void ClusterApi::ShowMembers(const HttpRequest& /*request*/, const BodyReader& /*body*/, ResponseWriter& out) {
+  const absl::StatusOr<Json> json = ClusterMembersJson(node_);
   json.ok() ? ReplyJsonText(*json, out) : ReplyJsonError(json.status(), out);
+}
+
+void ClusterApi::ShowStatus(const HttpRequest& /*request*/, const BodyReader& /*body*/, ResponseWriter& out) {
+  ReplyJsonText(ClusterStatusJson(node_), out);
 }
 
 void ClusterApi::GiveLogAway(absl::Duration patience) {

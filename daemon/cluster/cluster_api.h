@@ -1,17 +1,5 @@
-// A node's part in a cluster over HTTP.
-//
-//   GET  /api/cluster            who is there, who owns the log, how far each is; at once
-//   GET  /api/cluster/status     the same beside what each node says itself: "is anything at risk?" (cluster_status.h)
-//   POST /api/cluster/transfer   {"to": NODE}: hands the log over without a failed write; any node takes it
-//   POST /api/cluster/add        {"node": NODE, "peer": ADDRESS, "url": URL}: a node that was started becomes a member; the addresses
-//                                may be left out, else they must be those that it tells
-//   POST /api/cluster/remove     {"node": NODE}
-//   POST /api/cluster/replace    {"node": NODE, "by": NODE}: both at once; without `by`: the same name with another disk
-//   POST /api/cluster/drain      {"node": NODE}: it owns the log no more; "may_stop" says whether it may be stopped, else "reason"
-//   POST /api/cluster/undrain    {"node": NODE}
-//
-// any node takes them, and each may be repeated (daemon/cluster/cluster_members.cc); what an operator does when something was lost
-// (cluster_recovery.h), and the way of a write: served here by the owner, else forwarded to it (forwarder.h).
+// A node's part in a cluster over HTTP: the routes below /api/cluster (docs/reference/http-api.md), which any node takes and
+// which may be repeated, and the way of a write: served here by the owner, else forwarded to it (forwarder.h).
 //
 // Thread-safe.
 #ifndef REPOTXN_DAEMON_CLUSTER_API_H_
@@ -21,20 +9,21 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "admin/base/json_fields.h"
 #include "cluster/node.h"
 #include "cluster/write_router.h"
-#include "daemon/cluster/cluster_recovery.h"
+#include "daemon/base/routing.h"
 #include "daemon/cluster/forwarder.h"
 #include "daemon/http/http_message.h"
 
 namespace repotxn::daemon {
 
-inline constexpr absl::string_view kClusterPrefix = "/api/cluster";
+enum class MemberVerb : uint8_t { kAdd, kRemove, kReplace, kDrain, kUndrain };
 
 // If `former` is no longer a member, drops the consumer of its --events-file, which would hold the log on every node.
 // While that node runs, it keeps the consumer alive. Logs a failure.
@@ -47,8 +36,8 @@ class ClusterApi {
 
   Forwarder* forwarder() { return &forwarder_; }
 
-  // Answers a request at or below kClusterPrefix.
-  void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
+  // The rows live until the process exits.
+  static const std::vector<ClusterRoute>& Routes();
 
   // Runs `serve` when this node owns the log, else forwards the request to the node that does. While nobody does, or the one that
   // did cannot be reached, it waits for the next owner, for a lease and two seconds; then the client gets 503.
@@ -70,21 +59,28 @@ class ClusterApi {
                               const std::function<void()>& serve);
   // Why a request reached no owner, given the `failure` of the last Forward(), if any. Logs that at most once a minute.
   absl::Status ExplainUnrouted(const absl::Status& failure) ABSL_LOCKS_EXCLUDED(mutex_);
-  void ShowStatus(bool asks_others, ResponseWriter& out);
+  void ShowMembers(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
+  void ShowStatus(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
   cluster::ForwardResult Forward(const cluster::OwnerAddress& owner, const HttpRequest& request, const BodyReader& body,
                                  ResponseWriter& out, absl::Status* failure);
 
   // Of members (daemon/cluster/cluster_members.cc).
-  static bool IsMemberVerb(absl::string_view verb);
+  static std::vector<ClusterRoute> MemberRoutes();
   void Transfer(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
   // Calls `serve` on the owner, and forwards the request with the body `text` otherwise. If `serve` returns false, this node
   // no longer owns the log, and the request is routed again.
   void ServeOnOwner(const HttpRequest& request, const std::string& text, ResponseWriter& out, const std::function<bool()>& serve);
-  void ChangeMembers(absl::string_view verb, const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
+  template <MemberVerb kVerb>
+  void ChangeMembers(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
+
+  // For when nodes or etcd have lost something (daemon/cluster/cluster_recovery.cc).
+  static std::vector<ClusterRoute> RecoveryRoutes();
+  // Replies with what `kServe` makes of the fields of the body.
+  template <absl::StatusOr<admin::Json> (*kServe)(cluster::Node*, admin::JsonFields)>
+  void ServeJson(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);
 
   cluster::Node* const node_;
   Forwarder forwarder_;
-  ClusterRecovery recovery_;
   cluster::WriteRouter router_;
   std::atomic<int64_t> forwarded_{0};
 

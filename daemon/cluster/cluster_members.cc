@@ -25,16 +25,16 @@ struct MemberRequest {
   cluster::NodeAddresses expected;  // of a new member
 };
 
-absl::StatusOr<MemberRequest> ReadMemberRequest(absl::string_view verb, absl::string_view text) {
+absl::StatusOr<MemberRequest> ReadMemberRequest(MemberVerb verb, absl::string_view text) {
   REPOTXN_ASSIGN_OR_RETURN(admin::JsonFields fields, admin::JsonFields::Parse(text));
   MemberRequest request;
   REPOTXN_ASSIGN_OR_RETURN(const std::string node, fields.String("node"));
   REPOTXN_ASSIGN_OR_RETURN(request.node, wal::NodeName::Parse(node));
-  if (verb == "replace") {
+  if (verb == MemberVerb::kReplace) {
     REPOTXN_ASSIGN_OR_RETURN(const std::string by, fields.StringOr("by", node));
     REPOTXN_ASSIGN_OR_RETURN(request.by, wal::NodeName::Parse(by));
   }
-  if (verb == "add") {
+  if (verb == MemberVerb::kAdd) {
     REPOTXN_ASSIGN_OR_RETURN(request.expected.peer, fields.StringOr("peer", ""));
     REPOTXN_ASSIGN_OR_RETURN(request.expected.url, fields.StringOr("url", ""));
   }
@@ -42,22 +42,22 @@ absl::StatusOr<MemberRequest> ReadMemberRequest(absl::string_view verb, absl::st
   return request;
 }
 
-absl::StatusOr<Json> Change(absl::string_view verb, const MemberRequest& request, cluster::Node* node) {
+absl::StatusOr<Json> Change(MemberVerb verb, const MemberRequest& request, cluster::Node* node) {
   cluster::Members* const members = node->members();
   Json done = {{"node", request.node.text()}};
-  if (verb == "add") {
+  if (verb == MemberVerb::kAdd) {
     REPOTXN_RETURN_IF_ERROR(members->Add(request.node, request.expected));
     done["member"] = true;
-  } else if (verb == "remove") {
+  } else if (verb == MemberVerb::kRemove) {
     REPOTXN_RETURN_IF_ERROR(members->Remove(request.node));
     DropEventsFileOf(request.node, node);
     done["member"] = false;
-  } else if (verb == "replace") {
+  } else if (verb == MemberVerb::kReplace) {
     REPOTXN_RETURN_IF_ERROR(members->Replace(request.node, request.by));
     DropEventsFileOf(request.node, node);
     done["by"] = request.by.text();
   } else {
-    const bool is_drained = verb == "drain";
+    const bool is_drained = verb == MemberVerb::kDrain;
     REPOTXN_RETURN_IF_ERROR(members->SetDrained(request.node, is_drained));
     done["drained"] = is_drained;
     if (!is_drained) return done;
@@ -77,9 +77,9 @@ absl::StatusOr<wal::NodeName> ReadTransferTarget(absl::string_view text) {
 }
 
 // Whether the change takes this node out of service. Refuses unknown names before anything changes.
-absl::StatusOr<bool> MakesOwnerLeave(absl::string_view verb, const MemberRequest& request, cluster::Members* members) {
-  if (verb == "add" || verb == "undrain" || request.node.plain() != members->self().plain()) return false;
-  if (verb != "replace") {
+absl::StatusOr<bool> MakesOwnerLeave(MemberVerb verb, const MemberRequest& request, cluster::Members* members) {
+  if (verb == MemberVerb::kAdd || verb == MemberVerb::kUndrain || request.node.plain() != members->self().plain()) return false;
+  if (verb != MemberVerb::kReplace) {
     REPOTXN_RETURN_IF_ERROR(members->Find(request.node).status());
     return true;
   }
@@ -116,23 +116,19 @@ void DropEventsFileOf(const wal::NodeName& former, cluster::Node* node) {
   storage::LogWarning(absl::StrCat("cannot drop consumer ", name, " of a removed node: ", dropped.message()));
 }
 
-bool ClusterApi::IsMemberVerb(absl::string_view verb) {
-  return verb == "add" || verb == "remove" || verb == "replace" || verb == "drain" || verb == "undrain";
-}
-
-void ClusterApi::ChangeMembers(absl::string_view verb, const HttpRequest& request, const BodyReader& body,
-                               ResponseWriter& out) {
+template <MemberVerb kVerb>
+void ClusterApi::ChangeMembers(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
   const absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);
   if (!text.ok()) return ReplyJsonError(text.status(), out);
-  const auto wanted = ReadMemberRequest(verb, *text);
+  const auto wanted = ReadMemberRequest(kVerb, *text);
   if (!wanted.ok()) return ReplyJsonError(wanted.status(), out);
   ServeOnOwner(request, *text, out, [&] {
-    const absl::StatusOr<bool> leaves = MakesOwnerLeave(verb, *wanted, node_->members());
+    const absl::StatusOr<bool> leaves = MakesOwnerLeave(kVerb, *wanted, node_->members());
     if (!leaves.ok()) return ReplyUnlessMoved(leaves.status(), *node_, out);
-    if (!*leaves) return ReplyUnlessMoved(Change(verb, *wanted, node_), *node_, out);
+    if (!*leaves) return ReplyUnlessMoved(Change(kVerb, *wanted, node_), *node_, out);
     // Who is to go hands the log over first, unless it is in vain; the next owner does the rest.
-    const absl::Status moved = router_.HandOverToDepart(verb == "drain" ? cluster::Departure::kDrain : cluster::Departure::kRemove,
-                                                        [&] { return CheckStillWanted(request, out); });
+    const auto departure = kVerb == MemberVerb::kDrain ? cluster::Departure::kDrain : cluster::Departure::kRemove;
+    const absl::Status moved = router_.HandOverToDepart(departure, [&] { return CheckStillWanted(request, out); });
     return !moved.ok() && ReplyUnlessMoved(moved, *node_, out);
   });
 }
@@ -162,6 +158,18 @@ void ClusterApi::ServeOnOwner(const HttpRequest& request, const std::string& tex
     if (is_answered) return;
   }
   ReplyJsonError(absl::UnavailableError("ownership keeps changing; try again"), out);
+}
+
+std::vector<ClusterRoute> ClusterApi::MemberRoutes() {
+  using enum admin::Right;
+  return {
+      {"POST", "cluster/transfer", &ClusterApi::Transfer, kAdmin},
+      {"POST", "cluster/add", &ClusterApi::ChangeMembers<MemberVerb::kAdd>, kAdmin},
+      {"POST", "cluster/remove", &ClusterApi::ChangeMembers<MemberVerb::kRemove>, kAdmin},
+      {"POST", "cluster/replace", &ClusterApi::ChangeMembers<MemberVerb::kReplace>, kAdmin},
+      {"POST", "cluster/drain", &ClusterApi::ChangeMembers<MemberVerb::kDrain>, kAdmin},
+      {"POST", "cluster/undrain", &ClusterApi::ChangeMembers<MemberVerb::kUndrain>, kAdmin},
+  };
 }
 
 }  // namespace repotxn::daemon

@@ -34,8 +34,10 @@ class ClusterNode final : public ClusterRole {
   }
   void NoteFinished(const FinishedRequest& finished) override { reads_.NoteFinished(finished); }
 
-  void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) override {
-    api_.Handle(request, body, out);
+  absl::Span<const ClusterRoute> routes() const override { return ClusterApi::Routes(); }
+  void Handle(const ClusterRoute& route, const HttpRequest& request, const BodyReader& body,
+              ResponseWriter& out) override {
+    (api_.*route.handler)(request, body, out);
   }
   void Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
              const std::function<void()>& serve) override {

@@ -1,7 +1,5 @@
-#include "daemon/cluster/cluster_recovery.h"
-
+// ClusterApi: what an operator does when nodes, or etcd, have lost something.
 #include <algorithm>
-#include <map>
 #include <string>
 #include <utility>
 #include <vector>
@@ -9,7 +7,6 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "absl/strings/strip.h"
 #include "admin/base/call.h"
 #include "admin/base/json_fields.h"
 #include "daemon/base/error_reply.h"
@@ -179,48 +176,28 @@ absl::StatusOr<Json> AcceptLoss(cluster::Node* node, JsonFields fields) {
 
 }  // namespace
 
-std::vector<std::string> DamageLines(const std::vector<cluster::NodeDamage>& nodes) {
-  std::vector<std::string> lines;
-  for (const cluster::NodeDamage& node : nodes) {
-    for (const std::string& finding : node.findings) lines.push_back(absl::StrCat("damaged on node ", node.node.text(), ": ", finding));
-  }
-  return lines;
-}
-
-absl::Status ClusterRecovery::AddRisks(Json& status) {
-  const Json full = ClusterStatusJson(node_);
-  if (!full.value("etcd_reachable", false)) return absl::UnavailableError("cannot read the cluster's state: etcd does not answer");
-  for (Json& member : status["members"]) {
-    member["answers"] = false;
-    for (const Json& surveyed : full["members"]) {
-      if (surveyed.value("id", "") == member.value("id", "")) member.update(surveyed);
-    }
-  }
-  for (const char* const field : {"at_risk", "risks", "payload_copies_min"}) {
-    if (full.contains(field)) status[field] = full[field];
-  }
-  return absl::OkStatus();
-}
-
-bool ClusterRecovery::Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
-  absl::string_view verb = request.path;
-  if (request.method != "POST" || !absl::ConsumePrefix(&verb, absl::StrCat(kClusterPrefix, "/"))) return false;
-  using Serve = absl::StatusOr<Json> (*)(cluster::Node*, JsonFields);
-  static const auto* const verbs = new std::map<absl::string_view, Serve>{
-      {"accept-loss", AcceptLoss}, {"repair", Repair}, {"restore", Restore}, {"verify", Verify}};
-  const auto serve = verbs->find(verb);
-  if (serve == verbs->end()) return false;
+template <absl::StatusOr<Json> (*kServe)(cluster::Node*, JsonFields)>
+void ClusterApi::ServeJson(const HttpRequest& /*request*/, const BodyReader& body, ResponseWriter& out) {
   const auto answer = [&]() -> absl::StatusOr<Json> {
     REPOTXN_ASSIGN_OR_RETURN(const std::string text, ReadText(body, admin::kBodyBytesMax));
     REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(text.empty() ? "{}" : text));
-    return serve->second(node_, std::move(fields));
+    return kServe(node_, std::move(fields));
   }();
   if (answer.ok()) {
     out.Reply(200, "application/json", admin::JsonText(*answer));
   } else {
     ReplyJsonError(answer.status(), out);
   }
-  return true;
+}
+
+std::vector<ClusterRoute> ClusterApi::RecoveryRoutes() {
+  using enum admin::Right;
+  return {
+      {"POST", "cluster/restore", &ClusterApi::ServeJson<Restore>, kAdmin},
+      {"POST", "cluster/verify", &ClusterApi::ServeJson<Verify>, kAdmin},
+      {"POST", "cluster/repair", &ClusterApi::ServeJson<Repair>, kAdmin},
+      {"POST", "cluster/accept-loss", &ClusterApi::ServeJson<AcceptLoss>, kAdmin},
+  };
 }
 
 }  // namespace repotxn::daemon

@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "cluster/health/risks.h"
-#include "daemon/cluster/cluster_recovery.h"
 #include "daemon/cluster/etcd_space.h"
 #include "storage/status_macros.h"
 
@@ -119,6 +118,15 @@ Json ClusterStatusJson(cluster::Node* node) {
   AddEtcdUsage(usage.get(), json);
   AddOwnState(node, json);
   return json;
+}
+
+std::vector<std::string> DamageLines(const std::vector<cluster::NodeDamage>& nodes) {
+  std::vector<std::string> lines;
+  for (const cluster::NodeDamage& node : nodes) {
+    for (const std::string& finding : node.findings)
+      lines.push_back(absl::StrCat("damaged on node ", node.node.text(), ": ", finding));
+  }
+  return lines;
 }
 
 }  // namespace repotxn::daemon

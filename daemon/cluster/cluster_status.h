@@ -2,6 +2,9 @@
 #ifndef REPOTXN_DAEMON_CLUSTER_STATUS_H_
 #define REPOTXN_DAEMON_CLUSTER_STATUS_H_
 
+#include <string>
+#include <vector>
+
 #include "absl/status/statusor.h"
 #include "admin/base/call.h"
 #include "cluster/node.h"
@@ -13,6 +16,9 @@ absl::StatusOr<admin::Json> ClusterMembersJson(cluster::Node* node);
 
 // The same with what the nodes say themselves, and the risks. Whatever does not answer is a risk.
 admin::Json ClusterStatusJson(cluster::Node* node);
+
+// One printable line for each damaged file.
+std::vector<std::string> DamageLines(const std::vector<cluster::NodeDamage>& nodes);
 
 }  // namespace repotxn::daemon
 

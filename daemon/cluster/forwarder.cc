@@ -150,7 +150,8 @@ absl::Status Forwarder::Run(const wal::NodeName& node, bool is_owner, const Http
     return absl::FailedPreconditionError("the request has passed through too many nodes");
   if (out.client_state() == ClientState::kGone)
     return absl::FailedPreconditionError("the request was abandoned");
-  Call call{TunnelCall(node_->link()), node, is_owner, &out, RouteOf(request).is_cluster, start_by};
+  const bool is_command = request.route != nullptr && request.route->cluster != nullptr;
+  Call call{TunnelCall(node_->link()), node, is_owner, &out, is_command, start_by};
   {
     const storage::MutexLock lock(&mutex_);
     calls_.insert(&call);

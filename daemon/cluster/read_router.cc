@@ -188,8 +188,8 @@ bool ReadRouter::HasDamage(const Read& read) {
 
 void ReadRouter::NoteFinished(const FinishedRequest& finished) {
   if (finished.transfer.status == 200 && !finished.transfer.is_complete &&
-      finished.notes.result != kResultForwarded) {
-    NoteBrokenFetch(RouteOf(finished.request));
+      finished.notes.result != kResultForwarded && finished.request.route != nullptr) {
+    NoteBrokenFetch(*finished.request.route);
   }
 }
 

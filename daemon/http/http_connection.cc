@@ -155,6 +155,7 @@ void HttpConnection::BeginRequest() {
     request.deadline = absl::InfiniteFuture();
     request_->deadline = absl::InfiniteDuration();
   }
+  request.route = std::move(request_->admission.route);
   request_->exchange = dispatcher_.Open(std::move(request), socket_->Waker());
   HttpExchange& exchange = *request_->exchange;
 

@@ -27,6 +27,8 @@ class TrackedTransaction;
 
 namespace repotxn::daemon {
 
+struct Route;
+
 struct HttpRequest {
   std::string method;  // upper case
   std::string path;    // decoded, without the query
@@ -42,6 +44,8 @@ struct HttpRequest {
   bool is_delegated = false;
   // Of a push: how it has been listed since its head arrived. May be null.
   std::shared_ptr<txn::TrackedTransaction> transaction = {};
+  // What Admission::route was when its head arrived. Null for a request that was never admitted.
+  std::shared_ptr<const Route> route = {};
 
   // Empty when absent. `name` in lower case.
   absl::string_view Header(absl::string_view name) const;

@@ -42,6 +42,8 @@ struct Admission {
   bool limits_own_body = false;
   // See HttpExchange::Track().
   std::shared_ptr<txn::TrackedTransaction> transaction = {};
+  // Becomes HttpRequest::route, so that a request is matched only once.
+  std::shared_ptr<const Route> route = {};
 };
 
 // A request that has been answered or abandoned. The references are valid during the call.

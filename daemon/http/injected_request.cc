@@ -95,6 +95,7 @@ absl::Status InjectedRequest::Run(HttpRequest request, const BodyReader& body,
 bool InjectedRequest::Admit(HttpRequest request) {
   if (options_.admit) admission_ = options_.admit(request);
   if (admission_.is_long) request.deadline = absl::InfiniteFuture();
+  request.route = std::move(admission_.route);
   exchange_ = dispatcher_.Open(std::move(request), [wakeup = wakeup_] { wakeup->Notify(); });
   exchange_->Track(std::move(admission_.transaction));
   int64_t length = 0;

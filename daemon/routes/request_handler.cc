@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <memory>
 #include <system_error>
 #include <utility>
 
@@ -10,6 +11,7 @@
 #include "daemon/base/error_reply.h"
 #include "daemon/http/read_ahead.h"
 #include "daemon/routes/status_page.h"
+#include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
@@ -115,7 +117,14 @@ std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
 }
 
 Admission RequestHandler::Admit(const HttpRequest& request) const {
-  const Route route = RouteOf(request);
+  auto route = std::make_shared<const Route>(RouteOf(
+      request, cluster_ != nullptr ? cluster_->routes() : absl::Span<const ClusterRoute>()));
+  Admission admission = Schedule(*route, request);
+  admission.route = std::move(route);
+  return admission;
+}
+
+Admission RequestHandler::Schedule(const Route& route, const HttpRequest& request) const {
   // A client without a token can use neither the spool nor the shared threads.
   const Authorization authorization = authorizer_->Authorize(request, route);
   if (!authorization.status.ok()) {
@@ -143,7 +152,7 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
   if (cluster_ == nullptr) return admission;
   if (request.is_delegated && !route.is_long) admission.lane = kDelegatedLane;
   if (route.runs_on_owner && !cluster_->is_owner()) admission.lane = kForwardLane;
-  admission.watches_client = route.runs_on_owner || route.is_cluster;
+  admission.watches_client = route.runs_on_owner || route.cluster != nullptr;
   // The sender has not heard of the handover yet, and can no longer send the body elsewhere.
   admission.runs_while_stopping = !request.is_delegated && cluster_->IsForwarded(request);
   return admission;
@@ -152,7 +161,8 @@ Admission RequestHandler::Admit(const HttpRequest& request) const {
 void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,
                             ResponseWriter& response) {
   const absl::Time begun = absl::Now();
-  const Route route = RouteOf(request);
+  REPOTXN_DCHECK(request.route != nullptr);
+  const Route& route = *request.route;
   WatchedWriter out(&response);
   requests_.Begin();
   const Authorization authorization = authorizer_->Authorize(request, route);
@@ -162,8 +172,8 @@ void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,
   if (!authorization.status.ok()) {
     out.notes().detail = std::string(authorization.status.message());
     ReplyDenied(authorization.status, out);
-  } else if (cluster_ != nullptr && route.is_cluster) {
-    cluster_->Handle(request, body, out);
+  } else if (route.cluster != nullptr) {
+    cluster_->Handle(*route.cluster, request, body, out);
   } else if (cluster_ != nullptr && route.runs_on_owner) {
     // New slow uploads would keep a planned hand-over waiting for ever.
     const BodyReader whole =
@@ -203,24 +213,23 @@ absl::Status RequestHandler::Read(const Route& route, const HttpRequest& request
 
 void RequestHandler::Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
                               const BodyReader& body, ResponseWriter& out) {
-  if (route.kind == RequestKind::kProbe) return Probe(request, out);
+  if (route.kind == RequestKind::kProbe) return Probe(route.probe, out);
   if (route.is_page) return ServeStatusPage(request, out);
-  if (route.is_status && cluster_ != nullptr) return ServeNodeStatus(*cluster_, request, out);
   if (route.kind == RequestKind::kOther)
     return ReplyTextError(absl::NotFoundError("no such endpoint"), out);
   if (const absl::Status url = CheckNoEncodedSeparator(request); !url.ok())
     return ReplyTextError(url, out);
   route.is_git() ? Git(route, caller, request, body, out)
-                 : rest_.Handle(caller, request, body, out);
+                 : rest_.Handle(route.match, caller, request, body, out);
 }
 
-void RequestHandler::Probe(const HttpRequest& request, ResponseWriter& out) {
-  if (request.path == "/healthz") return out.Reply(200, "text/plain", "alive\n");
-  if (request.path == "/readyz/read") {
+void RequestHandler::Probe(ProbeKind probe, ResponseWriter& out) {
+  if (probe == ProbeKind::kAlive) return out.Reply(200, "text/plain", "alive\n");
+  if (probe == ProbeKind::kReadable) {
     const absl::Status ready = cluster_ != nullptr ? cluster_->ReadReadiness() : absl::OkStatus();
     return ready.ok() ? out.Reply(200, "text/plain", "ready\n") : ReplyTextError(ready, out);
   }
-  if (request.path == "/readyz") {
+  if (probe == ProbeKind::kWritable) {
     if (const absl::Status ready = store_->Readiness(); !ready.ok()) {
       // The probe needs no token, so it does not show messages, which may name repositories.
       const int error = storage::ErrnoOf(ready);

@@ -31,6 +31,7 @@ class RequestHandler {
   static std::vector<LaneLimits> Lanes(const ServerOptions& options);
   // Does not block.
   Admission Admit(const HttpRequest& request) const;
+  // Takes a request that has been admitted, and so has its route.
   void Handle(const HttpRequest& request, const BodyReader& body, ResponseWriter& response);
 
   void CancelLongCalls() { rest_.CancelLongCalls(); }
@@ -41,6 +42,7 @@ class RequestHandler {
   }
 
  private:
+  Admission Schedule(const Route& route, const HttpRequest& request) const;
   // Answers a request that need not go to the owner, or has reached it.
   void Serve(const Route& route, const Caller& caller, const HttpRequest& request,
              const BodyReader& body, ResponseWriter& out);
@@ -49,7 +51,7 @@ class RequestHandler {
                     ResponseWriter& out, ClusterRole::LocalRead local);
   void Dispatch(const Route& route, const Caller& caller, const HttpRequest& request,
                 const BodyReader& body, ResponseWriter& out);
-  void Probe(const HttpRequest& request, ResponseWriter& out);
+  void Probe(ProbeKind probe, ResponseWriter& out);
   void Git(const Route& route, const Caller& caller, const HttpRequest& request,
            const BodyReader& body, ResponseWriter& out);
 

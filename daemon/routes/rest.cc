@@ -3,7 +3,6 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/strip.h"
 #include "daemon/base/error_reply.h"
 #include "daemon/routes/long_call.h"
@@ -27,35 +26,31 @@ admin::Call ToCall(const HttpRequest& request) {
 
 }  // namespace
 
-bool RestApi::NeedsWrite(const HttpRequest& request) {
-  return admin::AdminApi::NeedsWrite(ToCall(request));
-}
-
-void RestApi::Handle(absl::string_view actor, const HttpRequest& request, const BodyReader& body,
-                     ResponseWriter& out) {
-  Handle(Caller{Right::kAdmin, std::string(actor)}, request, body, out);
-}
-
-void RestApi::Handle(const Caller& caller, const HttpRequest& request, const BodyReader& body,
-                     ResponseWriter& out) {
+void RestApi::Handle(const admin::RouteMatch& match, const Caller& caller, const HttpRequest& request,
+                     const BodyReader& body, ResponseWriter& out) {
   admin::Call call = ToCall(request);
   call.actor = caller.name;
   call.prefix = caller.prefix;
   call.right = caller.right;
-  const admin::CallKind kind = admin::AdminApi::Describe(call.method, call.path).kind;
+  if (cluster_ != nullptr && match.rule != nullptr && match.rule->traits.shows_cluster) {
+    admin::Reply reply = api_.Handle(match, call, backup_host_);
+    if (reply.ok()) cluster_->AddToStatus(reply.body);
+    return ReplyJson(reply, out);
+  }
+  const admin::CallKind kind = match.rule != nullptr ? match.rule->traits.kind : admin::CallKind::kShort;
   if (request.has_body && kind != admin::CallKind::kUpload) {
     absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);
     if (!text.ok()) return ReplyJsonError(text.status(), out);
     call.body = *std::move(text);
   }
-  if (kind == admin::CallKind::kShort) return ReplyJson(api_.Handle(call), out);
+  if (kind == admin::CallKind::kShort) return ReplyJson(api_.Handle(match, call, backup_host_), out);
   LongCall running(kind, request, &body, &out, stop_.get_token());
   running.Attach(&call);
   admin::BackupHost host = backup_host_;
   if (cluster_ != nullptr) {
     host.send_to_owner = [&](const admin::Call& upload) { return UploadToOwner(*cluster_, api_, request, upload); };
   }
-  running.Finish(api_.Handle(call, host));
+  running.Finish(api_.Handle(match, call, host));
 }
 
 }  // namespace repotxn::daemon

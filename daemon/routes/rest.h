@@ -12,7 +12,6 @@
 
 #include <utility>
 
-#include "absl/strings/string_view.h"
 #include "admin/routes/admin_api.h"
 #include "admin/routes/backup_calls.h"
 #include "daemon/base/access.h"
@@ -26,28 +25,20 @@ namespace repotxn::daemon {
 
 class RestApi {
  public:
-  // `store` must outlive it.
-  explicit RestApi(txn::Store* store) : api_(store) {}
-  // With the backup routes. `cluster` is null outside a cluster, and must outlive it.
+  // `cluster` is null outside a cluster. The pointers must outlive it.
   RestApi(txn::Store* store, admin::BackupHost backup_host, ClusterRole* cluster)
       : api_(store), backup_host_(std::move(backup_host)), cluster_(cluster) {}
 
-  // Answers any request below /api/. The caller has checked the right to do it; `actor` is who, for
-  // the log, and may be empty.
-  void Handle(absl::string_view actor, const HttpRequest& request, const BodyReader& body,
+  // Answers a request below /api/, limited to the caller's path prefix. Its right has been checked.
+  void Handle(const admin::RouteMatch& match, const Caller& caller, const HttpRequest& request, const BodyReader& body,
               ResponseWriter& out);
-  // The same, limited to the caller's path prefix.
-  void Handle(const Caller& caller, const HttpRequest& request, const BodyReader& body,
-              ResponseWriter& out);
-  // Whether more than the right to read is needed.
-  static bool NeedsWrite(const HttpRequest& request);
   // Cancels the long calls that run, and all later ones.
   void CancelLongCalls() { stop_.request_stop(); }
 
  private:
   const admin::AdminApi api_;
-  const admin::BackupHost backup_host_ = {};
-  ClusterRole* const cluster_ = nullptr;
+  const admin::BackupHost backup_host_;
+  ClusterRole* const cluster_;
   storage::CancellationSource stop_;
 };
 

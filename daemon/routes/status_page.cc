@@ -3,7 +3,6 @@
 #include <string>
 
 #include "absl/strings/match.h"
-#include "admin/routes/admin_api.h"
 #include "daemon/base/error_reply.h"
 #include "daemon/routes/page_files.h"
 
@@ -37,16 +36,6 @@ void ServeStatusPage(const HttpRequest& request, ResponseWriter& out) {
              {"X-Content-Type-Options", "nosniff"},
              {"Referrer-Policy", "no-referrer"},
              {"Cache-Control", "no-cache"}});
-}
-
-void ServeNodeStatus(ClusterRole& cluster, const HttpRequest& request, ResponseWriter& out) {
-  admin::Call call;
-  call.path = "status";
-  call.query = request.query;
-  call.deadline = request.deadline;
-  admin::Reply reply = admin::AdminApi(cluster.store()).Handle(call);
-  if (reply.ok()) cluster.AddToStatus(reply.body);
-  ReplyJson(reply, out);
 }
 
 }  // namespace repotxn::daemon

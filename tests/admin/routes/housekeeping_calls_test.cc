@@ -121,10 +121,7 @@ TEST_F(HousekeepingCallsTest, RefusesWhatMakesNoSense) {
 
 TEST_F(HousekeepingCallsTest, NeedsTheRightToWriteForWhatActs) {
   const auto needs_write = [](const std::string& method, const std::string& path) {
-    Call call;
-    call.method = method;
-    call.path = path;
-    return AdminApi::NeedsWrite(call);
+    return MatchRoute(method, path).rule->needs > Right::kRead;
   };
   EXPECT_FALSE(needs_write("GET", kDemo));
   EXPECT_FALSE(needs_write("GET", "housekeeping"));

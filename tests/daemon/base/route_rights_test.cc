@@ -12,6 +12,7 @@
 #include "absl/time/clock.h"
 #include "daemon/base/access.h"
 #include "daemon/base/routing.h"
+#include "daemon/cluster/cluster_api.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
@@ -241,7 +242,7 @@ TEST(RouteTableTest, EveryRouteHasACase) {
     covered.insert(absl::StrCat(test.request.substr(0, test.request.find(' ')), " ",
                                 test.route[0] == '/' ? "" : "/api/", test.route));
   }
-  EXPECT_THAT(covered, ::testing::UnorderedElementsAreArray(RouteNames()));
+  EXPECT_THAT(covered, ::testing::UnorderedElementsAreArray(RouteNames(ClusterApi::Routes())));
 }
 
 TEST(RouteTableTest, OnlyWritesToTheLogAreForwarded) {
@@ -251,15 +252,15 @@ TEST(RouteTableTest, OnlyWritesToTheLogAreForwarded) {
     request.method = parts[0];
     request.path = parts[1];
     if (parts.size() > 3) request.query[parts[2]] = parts[3];
-    const Route route = RouteOf(request);
-    EXPECT_EQ(route.is_cluster, absl::StartsWith(test.route, "cluster")) << test.request;
+    const Route route = RouteOf(request, ClusterApi::Routes());
+    EXPECT_EQ(route.cluster != nullptr, absl::StartsWith(test.route, "cluster")) << test.request;
     if (absl::StartsWith(test.route, "backups")) {
       EXPECT_EQ(route.runs_on_owner, test.route == "backups/receive") << test.request;
       continue;
     }
     const std::set<std::string> local = {"scrub", "verify", "consumers/*", "repositories/-/export"};
     EXPECT_EQ(route.runs_on_owner,
-              test.needs > Right::kRead && !route.is_cluster && !local.contains(test.route))
+              test.needs > Right::kRead && route.cluster == nullptr && !local.contains(test.route))
         << test.request;
   }
 }
