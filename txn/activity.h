@@ -43,7 +43,7 @@ struct OpenTransaction {
 
 // The thing that two transactions met on.
 struct ConflictKey {
-  std::string kind;        // Such as "ref", "file" or "key"; see docs/server/running.md.
+  std::string kind;        // Such as "ref", "file" or "key"; see docs/reference/http-api.md.
   std::string repository;  // Its present path, or else its id. Empty if it is not in a repository.
   std::string name;        // Any bytes.
 };
@@ -153,7 +153,7 @@ class Activity {
 };
 
 struct HealthReason {
-  std::string code;  // Stable; docs/server/running.md lists them.
+  std::string code;  // Stable; docs/server/troubleshooting.md lists them.
   std::string message;
   bool is_warning = false;  // It needs attention, but the store counts as healthy.
 };

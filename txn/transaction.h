@@ -278,7 +278,7 @@ class Transaction {
   // Files of a repository. Not HEAD, packed-refs, refs/, objects/, logs/, *.lock, gc.pid, or reftable/ in a repository of that
   // format: kInvalidArgument.
   // PutFile() and MakeDirectory() create missing parents; kFailedPrecondition when a parent is a file.
-  // A change that would make the repository unreadable to Git is refused (the rules are in docs/server/running.md): kInvalidArgument
+  // A change that would make the repository unreadable to Git is refused (the rules are in docs/reference/limits.md): kInvalidArgument
   // for a file's path, content or mode; kFailedPrecondition for a removal, a directory, or a `shallow` that exposes a hole.
   absl::StatusOr<FileValue> ReadFile(const RepositoryId& id, absl::string_view path);
   absl::Status PutFile(const RepositoryId& id, absl::string_view path, FileValue value);

@@ -19,8 +19,6 @@
 namespace repotxn::cli {
 namespace {
 
-constexpr absl::string_view kVersion = "0.1.0";
-
 absl::Status Usage(absl::string_view text) { return absl::InvalidArgumentError(text); }
 
 // By name without dashes. A flag has an empty value, and no other option has.
@@ -217,6 +215,6 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arg
 
 std::string UsageText() { return HelpFor({}).value_or(""); }
 
-std::string VersionText() { return absl::StrCat("repotxn ", kVersion, "\n"); }
+std::string VersionText() { return absl::StrCat("repotxn ", REPOTXN_VERSION_TEXT, "\n"); }
 
 }  // namespace repotxn::cli

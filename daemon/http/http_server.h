@@ -2,7 +2,7 @@
 //
 // One thread runs an event loop for all connections, and handlers run on a pool. A connection uses
 // a thread of the pool only while its handler runs. Bodies may be chunked and gzipped; a request is
-// bounded in bytes (after decompression) and in time. docs/server/running.md lists the limits.
+// bounded in bytes (after decompression) and in time. docs/reference/limits.md lists the limits.
 //
 // Thread-safe. The handler runs on one thread a request, many at once.
 #ifndef REPOTXN_DAEMON_HTTP_SERVER_H_

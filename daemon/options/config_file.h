@@ -1,5 +1,5 @@
 // The syntax of the configuration file of repotxnd: one `key = value` per line.
-// docs/server/running.md describes it for users. This file does not know which keys exist.
+// docs/reference/options.md describes it for users. This file does not know which keys exist.
 //
 // Errors are kInvalidArgument. Thread-compatible.
 #ifndef REPOTXN_DAEMON_CONFIG_FILE_H_

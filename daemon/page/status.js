@@ -1,4 +1,4 @@
-// Fills index.html from the routes in docs/server/running.md. Text from the server is only ever set as text.
+// Fills index.html from the routes in docs/reference/http-api.md. Text from the server is only ever set as text.
 "use strict";
 
 /**

@@ -3,8 +3,8 @@
 // until a newer feature is used.
 //
 // To add a level: add its constant, report it from FormatLevelOf(), store a sample in
-// tests/released/ and extend the table in docs/server/running.md. The commit path, followers and
-// store copies need no change.
+// tests/released/ and extend the tables in docs/internals/formats.md and docs/server/upgrading.md.
+// The commit path, followers and store copies need no change.
 //
 // Thread-safe (pure functions).
 #ifndef REPOTXN_WAL_FORMAT_FORMAT_LEVEL_H_
