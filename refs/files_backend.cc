@@ -10,6 +10,7 @@
 #include "refs/loose_refs.h"
 #include "refs/reftable/stack.h"
 #include "refs/reftable/stubs.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {
@@ -157,8 +158,7 @@ class FilesRefBackend final : public RefBackend {
   absl::StatusOr<std::shared_ptr<const RefImage>> Load(storage::FileSystem& fs,
                                                        const storage::StorePath& repository,
                                                        ObjectFormat format) const override {
-    auto content = storage::ReadFile(fs, repository / kPackedRefsPath, kPackedRefsBytesMax);
-    if (absl::IsNotFound(content.status())) content = std::string();
+    auto content = storage::ReadOrEmpty(fs, repository / kPackedRefsPath, kPackedRefsBytesMax);
     REPOTXN_RETURN_IF_ERROR(content.status());
     REPOTXN_ASSIGN_OR_RETURN(PackedRefs packed, PackedRefs::Parse(*std::move(content), format));
     REPOTXN_ASSIGN_OR_RETURN(const LooseRefListing listing,

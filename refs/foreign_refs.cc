@@ -14,31 +14,18 @@
 #include "refs/ref_error.h"
 #include "refs/reftable/stack.h"
 #include "refs/reftable/stubs.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {
 namespace {
 
-bool SaysNoSuchForeignFile(const absl::Status& status) {
-  return absl::IsNotFound(status) || absl::IsFailedPrecondition(status) ||
-         absl::IsInvalidArgument(status) || absl::IsOutOfRange(status);
-}
-
 // -1 if nothing is there.
 absl::StatusOr<int64_t> SizeOfForeignFile(storage::FileSystem& fs, const storage::StorePath& path) {
   const absl::StatusOr<storage::FileInfo> info = fs.Stat(path);
-  if (SaysNoSuchForeignFile(info.status())) return -1;
+  if (storage::IsUnusableFile(info.status())) return -1;
   REPOTXN_RETURN_IF_ERROR(info.status());
   return info->size;
-}
-
-// The stub in refs/heads alone is no proof: it may be the file of a ref with that name.
-absl::StatusOr<bool> HasForeignHeadStub(storage::FileSystem& fs,
-                                        const storage::StorePath& repository) {
-  const auto head = storage::ReadFile(fs, repository / kHeadText, kLooseRefBytesMax);
-  if (SaysNoSuchForeignFile(head.status())) return false;
-  REPOTXN_RETURN_IF_ERROR(head.status());
-  return absl::StripAsciiWhitespace(*head) == absl::StripAsciiWhitespace(reftable::kHeadStub);
 }
 
 RefFinding DescribeForeignDamage(std::string name, const absl::Status& status, RefFormat format) {
@@ -104,7 +91,8 @@ absl::StatusOr<ForeignRefs> ReadForeignRefs(storage::FileSystem& fs,
   ForeignRefs refs;
   const bool has_tables = declared == RefFormat::kReftable;
   REPOTXN_ASSIGN_OR_RETURN(const RefBackend* const backend, RefBackend::Detect(fs, repository));
-  REPOTXN_ASSIGN_OR_RETURN(const bool has_head_stub, HasForeignHeadStub(fs, repository));
+  // The stub in refs/heads alone is no proof: it may be the file of a ref with that name.
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_head_stub, reftable::HasHeadStub(fs, repository));
   if (backend->format() != declared || has_head_stub != has_tables) {
     refs.faults.push_back({"config", DescribeFormatMismatch(declared)});
     return refs;

@@ -17,6 +17,7 @@
 #include "absl/strings/match.h"
 #include "refs/ref_error.h"
 #include "storage/base/check.h"
+#include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
@@ -38,12 +39,6 @@ absl::StatusOr<RefValue> ParseSymbolic(absl::string_view target, absl::string_vi
   auto name = RefName::Parse(target);
   if (!name.ok() || name->IsHead()) return Damaged(path, "malformed target of a symbolic ref");
   return RefValue::Symbolic(std::move(name).value());
-}
-
-// Whether a failed read only says that no file is at that place: nothing, or a directory there or a
-// file in place of a parent.
-bool SaysNoFile(const absl::Status& status) {
-  return absl::IsNotFound(status) || absl::IsFailedPrecondition(status);
 }
 
 // Lists the loose refs that have a prefix.
@@ -153,7 +148,7 @@ absl::StatusOr<RefValue> ReadLooseRef(storage::FileSystem& fs, const storage::St
                                       const RefName& name, ObjectFormat format) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, repository.Child(name.view()));
   const auto content = storage::ReadFile(fs, path, kLooseRefBytesMax);
-  if (SaysNoFile(content.status())) return RefValue::Absent();
+  if (storage::HasVanished(content.status())) return RefValue::Absent();
   if (absl::IsOutOfRange(content.status())) return Damaged(name.view(), "file too large");
   REPOTXN_RETURN_IF_ERROR(content.status());
   return ParseLooseRef(*content, format, name.view());

@@ -17,6 +17,7 @@
 #include "refs/reftable/stack.h"
 #include "refs/reftable/stubs.h"
 #include "refs/reftable_backend.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {
@@ -37,10 +38,7 @@ absl::StatusOr<std::optional<std::string>> ReadCopiedFile(storage::FileSystem& f
                                                           int64_t bytes_max) {
   absl::StatusOr<std::string> content = storage::ReadFile(fs, file, bytes_max);
   if (content.ok()) return std::optional(*std::move(content));
-  const absl::Status& status = content.status();
-  const bool is_unusable = absl::IsNotFound(status) || absl::IsFailedPrecondition(status) ||
-                           absl::IsInvalidArgument(status) || absl::IsOutOfRange(status);
-  if (!is_unusable) return status;
+  if (!storage::IsUnusableFile(content.status())) return content.status();
   return std::optional<std::string>();
 }
 
@@ -49,9 +47,7 @@ absl::StatusOr<std::optional<storage::FileKind>> KindInCopy(storage::FileSystem&
                                                             absl::string_view path) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, directory.Child(path));
   const absl::StatusOr<storage::FileInfo> info = fs.Stat(file);
-  if (absl::IsNotFound(info.status()) || absl::IsFailedPrecondition(info.status())) {
-    return std::optional<storage::FileKind>();
-  }
+  if (storage::HasVanished(info.status())) return std::optional<storage::FileKind>();
   REPOTXN_RETURN_IF_ERROR(info.status());
   return std::optional(info->kind);
 }

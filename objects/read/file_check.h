@@ -19,10 +19,6 @@
 
 namespace repotxn::objects {
 
-// The suffixes of kPackFiles.
-inline constexpr absl::string_view kPackSuffixes[] = {
-    PackSuffix(kPackFiles[0]), PackSuffix(kPackFiles[1]), PackSuffix(kPackFiles[2])};
-
 // Called with the size of each read. It may sleep; an error ends the verification.
 using ReadPacer = std::function<absl::Status(int64_t bytes)>;
 

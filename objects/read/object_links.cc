@@ -12,6 +12,7 @@
 #include "objects/format/raw_tree_entry.h"
 #include "objects/git_stream.h"
 #include "objects/read/object_reader.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
@@ -150,8 +151,7 @@ absl::StatusOr<ShallowCommits> ReadShallow(storage::FileSystem& fs,
                                            const storage::StorePath& repository,
                                            ObjectFormat format) {
   ShallowCommits commits;
-  const auto text = storage::ReadFile(fs, repository / "shallow", kShallowBytesMax);
-  if (absl::IsNotFound(text.status())) return commits;
+  const auto text = storage::ReadOrEmpty(fs, repository / "shallow", kShallowBytesMax);
   if (!text.ok()) return text.status();
   for (const absl::string_view line : absl::StrSplit(*text, '\n', absl::SkipEmpty())) {
     const auto oid = ObjectId::FromHex(line, format);

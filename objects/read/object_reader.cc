@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -42,9 +43,8 @@ absl::StatusOr<LooseHeader> ParseLooseHeader(absl::string_view inflated) {
   header.info.type = *type;
   const absl::string_view digits = text.substr(blank + 1);
   // SimpleAtoi takes signs and blanks; Git does not write them.
-  const bool is_number = !digits.empty() && std::all_of(digits.begin(), digits.end(), [](char c) {
-    return c >= '0' && c <= '9';
-  });
+  const bool is_number =
+      !digits.empty() && std::all_of(digits.begin(), digits.end(), absl::ascii_isdigit);
   if (!is_number || !absl::SimpleAtoi(digits, &header.info.size)) return BadLoose();
   header.bytes = end + 1;
   return header;

@@ -18,6 +18,7 @@
 #include "objects/read/pack_list.h"
 #include "objects/repack/index_coverage.h"
 #include "objects/repack/pack_bitmap.h"
+#include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
@@ -29,16 +30,11 @@ using storage::StorePath;
 constexpr size_t kPieceBytes = 256 << 10;
 constexpr absl::string_view kGraphMagic = "CGPH\1";
 
-bool IsAbsent(const absl::Status& status) {
-  // ENOTDIR: a parent is a file.
-  return absl::IsNotFound(status) || absl::IsFailedPrecondition(status);
-}
-
 // The trailing checksum of a file, in hex; nothing when it is absent or does not end in it.
 absl::StatusOr<std::optional<std::string>> SoundChecksum(storage::FileSystem& fs, const StorePath& path,
                                                          ObjectFormat format) {
   const auto file = fs.OpenForRead(path);
-  if (IsAbsent(file.status())) return std::nullopt;
+  if (storage::HasVanished(file.status())) return std::nullopt;
   if (!file.ok()) return file.status();
   auto checksum = VerifyTrailingChecksum(**file, path.text(), format);
   if (absl::IsDataLoss(checksum.status())) return std::nullopt;
@@ -53,7 +49,7 @@ std::string BesidePackIndex(absl::string_view hash, PathKind kind) {
 // Whether `a` and `b` are there and hold the same bytes.
 absl::StatusOr<bool> AreAlike(storage::FileSystem& fs, const StorePath& a, const StorePath& b) {
   const auto file_a = fs.OpenForRead(a), file_b = fs.OpenForRead(b);
-  if (IsAbsent(file_a.status()) || IsAbsent(file_b.status())) return false;
+  if (storage::HasVanished(file_a.status()) || storage::HasVanished(file_b.status())) return false;
   if (!file_a.ok()) return file_a.status();
   if (!file_b.ok()) return file_b.status();
   REPOTXN_ASSIGN_OR_RETURN(const int64_t size, (*file_a)->Size());
@@ -149,7 +145,7 @@ class Writer {
   // Hashes of the layers that the chain of `repository` names; nothing when it or one of them is damaged or absent.
   absl::StatusOr<std::optional<std::vector<std::string>>> SoundLayers(const StorePath& repository) {
     const auto chain = storage::ReadFile(fs_, repository / kCommitGraphChain, kCommitGraphChainBytesMax);
-    if (IsAbsent(chain.status()) || absl::IsOutOfRange(chain.status())) return std::nullopt;
+    if (storage::HasVanished(chain.status()) || absl::IsOutOfRange(chain.status())) return std::nullopt;
     if (!chain.ok()) return chain.status();
     std::optional<std::vector<std::string>> hashes = ParseCommitGraphChain(*chain);
     if (!hashes) return std::nullopt;

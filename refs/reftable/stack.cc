@@ -16,6 +16,7 @@
 #include "refs/reftable/table_writer.h"
 #include "storage/base/check.h"
 #include "storage/base/checksum.h"
+#include "storage/base/errno_status.h"
 #include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
 
@@ -27,12 +28,6 @@ constexpr int kLoadAttemptsMax = 16;
 constexpr int64_t kListBytesMax = 16 << 20;
 // Leaves room for more batches than a repository can ever have.
 constexpr uint64_t kUpdateIndexMax = uint64_t{1} << 62;
-
-// Whether a read failed because there is no regular file of an acceptable size at the path.
-bool IsUnusableFile(const absl::Status& status) {
-  return absl::IsNotFound(status) || absl::IsFailedPrecondition(status) ||
-         absl::IsInvalidArgument(status) || absl::IsOutOfRange(status);
-}
 
 absl::StatusOr<NamedTable> NameNewTable(std::string bytes, ObjectFormat format) {
   REPOTXN_ASSIGN_OR_RETURN(Table table, Table::Parse(std::move(bytes), format));
@@ -143,7 +138,7 @@ absl::StatusOr<Stack> Stack::Load(storage::FileSystem& fs, const storage::StoreP
   absl::Status missing;
   for (int attempt = 0; attempt < kLoadAttemptsMax; ++attempt) {
     absl::StatusOr<std::string> list = storage::ReadFile(fs, repository / kListPath, kListBytesMax);
-    if (IsUnusableFile(list.status())) return StackDamage(kListPath, "file is missing");
+    if (storage::IsUnusableFile(list.status())) return StackDamage(kListPath, "file is missing");
     REPOTXN_RETURN_IF_ERROR(list.status());
     // A compaction replaces the list before it removes a table.
     if (!missing.ok() && *list == failed_list) return missing;
@@ -152,7 +147,7 @@ absl::StatusOr<Stack> Stack::Load(storage::FileSystem& fs, const storage::StoreP
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, ParseTableList(*list));
     for (const std::string& name : names) {
       auto bytes = storage::ReadFile(fs, repository / PathOfTable(name), kTableBytesMax);
-      if (IsUnusableFile(bytes.status())) {
+      if (storage::IsUnusableFile(bytes.status())) {
         missing = StackDamage(PathOfTable(name), "file is missing");
         break;
       }

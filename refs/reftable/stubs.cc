@@ -5,21 +5,16 @@
 #include "absl/strings/ascii.h"
 #include "refs/loose_refs.h"
 #include "refs/reftable/stack.h"
+#include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs::reftable {
 namespace {
 
-// Whether an error only says that the path is absent or is not a small regular file.
-bool IsOtherThanStub(const absl::Status& status) {
-  return absl::IsNotFound(status) || absl::IsFailedPrecondition(status) ||
-         absl::IsInvalidArgument(status) || absl::IsOutOfRange(status);
-}
-
 absl::StatusOr<bool> HasKind(storage::FileSystem& fs, const storage::StorePath& path,
                              storage::FileKind kind) {
   const absl::StatusOr<storage::FileInfo> info = fs.Stat(path);
-  if (IsOtherThanStub(info.status())) return false;
+  if (storage::IsUnusableFile(info.status())) return false;
   REPOTXN_RETURN_IF_ERROR(info.status());
   return info->kind == kind;
 }
@@ -35,12 +30,16 @@ absl::StatusOr<bool> HasBranchesStub(storage::FileSystem& fs,
 
 }  // namespace
 
-absl::StatusOr<bool> HasStubs(storage::FileSystem& fs, const storage::StorePath& repository) {
+absl::StatusOr<bool> HasHeadStub(storage::FileSystem& fs, const storage::StorePath& repository) {
   const auto head = storage::ReadFile(fs, repository / kHeadText, kLooseRefBytesMax);
-  if (!head.ok() && !IsOtherThanStub(head.status())) return head.status();
-  if (head.ok() && absl::StripAsciiWhitespace(*head) == absl::StripAsciiWhitespace(kHeadStub)) {
-    return true;
-  }
+  if (storage::IsUnusableFile(head.status())) return false;
+  REPOTXN_RETURN_IF_ERROR(head.status());
+  return absl::StripAsciiWhitespace(*head) == absl::StripAsciiWhitespace(kHeadStub);
+}
+
+absl::StatusOr<bool> HasStubs(storage::FileSystem& fs, const storage::StorePath& repository) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_head_stub, HasHeadStub(fs, repository));
+  if (has_head_stub) return true;
   return HasBranchesStub(fs, repository);
 }
 

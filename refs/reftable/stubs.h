@@ -19,6 +19,7 @@ inline constexpr absl::string_view kHeadStub = "ref: refs/heads/.invalid\n";
 inline constexpr absl::string_view kBranchesStubPath = "refs/heads";
 inline constexpr absl::string_view kBranchesStub = "this repository uses the reftable format\n";
 
+absl::StatusOr<bool> HasHeadStub(storage::FileSystem& fs, const storage::StorePath& repository);
 absl::StatusOr<bool> HasStubs(storage::FileSystem& fs, const storage::StorePath& repository);
 // Does nothing unless refs/heads is a regular file and reftable/ exists.
 absl::Status RemoveBranchesStub(storage::FileSystem& fs, const storage::StorePath& repository);

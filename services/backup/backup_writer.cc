@@ -22,6 +22,7 @@
 #include "services/backup/entry_stream.h"
 #include "services/scan/copy_walk.h"
 #include "services/scan/scrub_records.h"
+#include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -195,7 +196,8 @@ class BackupPass {
       REPOTXN_RETURN_IF_ERROR(row.status());
       if (!row->has_value()) continue;
       const absl::Status checked = view->CheckLinkedFiles(id, (*row)->format);
-      if (!absl::IsDataLoss(checked) && !HasVanished(checked)) REPOTXN_RETURN_IF_ERROR(checked);
+      if (!absl::IsDataLoss(checked) && !storage::HasVanished(checked))
+        REPOTXN_RETURN_IF_ERROR(checked);
       if (!checked.ok()) damaged.push_back(id);
     }
     return damaged;
@@ -223,7 +225,7 @@ class BackupPass {
       return Count(found.size);
     }
     const auto file = view.OpenForRead(found.path);
-    if (HasVanished(file.status())) return absl::OkStatus();
+    if (storage::HasVanished(file.status())) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(file.status());
     // The name may belong to another file by now. A file is replaced, never changed in place.
     REPOTXN_ASSIGN_OR_RETURN(item.file.size, (*file)->Size());
@@ -287,7 +289,7 @@ class BackupPass {
     const auto check = [&](absl::string_view key, absl::string_view) {
       REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(key.substr(2)));
       absl::Status found = store_->Stat(layout::RepositoryDirectory(id)).status();
-      if (!HasVanished(found)) return found;
+      if (!storage::HasVanished(found)) return found;
       missing.push_back(id);
       return absl::OkStatus();
     };

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/frame_io.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::backup {
@@ -77,7 +78,7 @@ absl::StatusOr<DirectoryIndex> DirectoryIndex::Load(storage::FileSystem* fs, Sco
   std::set<std::string> ids;
   for (const auto& [directory, suffix] :
        {std::pair(CompletedDirectory(), ".backup"), std::pair(BackupsDirectory(), "")}) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs, directory));
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs, directory));
     for (const storage::DirectoryEntry& entry : entries) {
       if (const auto id = ParseDescriptorName(entry.name + suffix)) ids.insert(*id);
     }
@@ -86,12 +87,12 @@ absl::StatusOr<DirectoryIndex> DirectoryIndex::Load(storage::FileSystem* fs, Sco
   std::sort(index.backups_.begin(), index.backups_.end(), [](const auto& a, const auto& b) {
     return std::tie(a.sequence, a.info.id) < std::tie(b.sequence, b.info.id);
   });
-  REPOTXN_ASSIGN_OR_RETURN(const auto marks, ListIfPresent(fs, DamagedDirectory()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto marks, storage::ListOrEmpty(*fs, DamagedDirectory()));
   for (const storage::DirectoryEntry& entry : marks) {
     if (const auto id = ParseFileId(entry.name)) index.marks_.emplace(*id, "");
   }
   if (scope == Scope::kBackups) return index;
-  REPOTXN_ASSIGN_OR_RETURN(const auto histories, ListIfPresent(fs, ArchiveDirectory()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto histories, storage::ListOrEmpty(*fs, ArchiveDirectory()));
   for (const storage::DirectoryEntry& entry : histories) {
     const auto incarnation = StoreId::FromHex(entry.name);
     if (incarnation.ok()) REPOTXN_RETURN_IF_ERROR(index.LoadHistory(*incarnation));
@@ -118,11 +119,12 @@ absl::Status DirectoryIndex::LoadBackup(const std::string& id) {
 
 absl::Status DirectoryIndex::LoadHistory(const StoreId& incarnation) {
   const storage::StorePath directory = ArchiveDirectory() / incarnation.ToHex();
-  REPOTXN_ASSIGN_OR_RETURN(const auto buckets, ListIfPresent(fs_, directory));
+  REPOTXN_ASSIGN_OR_RETURN(const auto buckets, storage::ListOrEmpty(*fs_, directory));
   std::vector<SegmentFile> files;
   for (const storage::DirectoryEntry& bucket : buckets) {
     if (bucket.kind != storage::FileKind::kDirectory) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs_, directory / bucket.name));
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries,
+                             storage::ListOrEmpty(*fs_, directory / bucket.name));
     for (const storage::DirectoryEntry& entry : entries) {
       const auto name = ParseSegmentName(entry.name);
       if (!name) continue;

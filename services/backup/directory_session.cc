@@ -9,6 +9,7 @@
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "storage/base/errno_status.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/os/host_paths.h"
 #include "storage/posix_file_system.h"
@@ -184,7 +185,7 @@ absl::Status DirectorySession::Publish(const std::vector<Finished>& files) {
 absl::StatusOr<std::vector<storage::StorePath>> DirectorySession::ListLeftovers() {
   std::vector<storage::StorePath> leftovers;
   for (const storage::StorePath& directory : {TemporaryDirectory(), LocksDirectory()}) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs_, directory));
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, directory));
     for (const storage::DirectoryEntry& entry : entries) {
       const std::string owner = entry.name.substr(0, entry.name.find('.'));
       if (!IsSessionName(owner)) continue;
@@ -248,13 +249,6 @@ bool IsHostPathWithin(const std::string& path, const std::string& directory) {
     at.resize(slash == std::string::npos ? 0 : slash);
   }
   return false;
-}
-
-absl::StatusOr<std::vector<storage::DirectoryEntry>> ListIfPresent(
-    storage::FileSystem* fs, const storage::StorePath& directory) {
-  auto entries = fs->List(directory);
-  if (absl::IsNotFound(entries.status())) return std::vector<storage::DirectoryEntry>();
-  return entries;
 }
 
 FileId NewFileId() { return storage::NextUint64(*storage::SystemRandom()) | 1; }

@@ -75,9 +75,6 @@ absl::Status CheckBackupDirectory(storage::FileSystem* fs);
 absl::StatusOr<std::unique_ptr<storage::FileSystem>> OpenBackupDirectory(const std::string& path);
 // Whether `path`, which need not exist, is `directory` or below it. Follows symbolic links.
 bool IsHostPathWithin(const std::string& path, const std::string& directory);
-// A missing directory is empty.
-absl::StatusOr<std::vector<storage::DirectoryEntry>> ListIfPresent(
-    storage::FileSystem* fs, const storage::StorePath& directory);
 // A file id. It never comes from the store's seeded generator: two stores may share a directory.
 FileId NewFileId();
 

@@ -11,6 +11,7 @@
 #include "services/backup.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -313,7 +314,7 @@ class DirectoryPruner {
     for (const Descriptor* backup : kept_) {
       for (const auto& [id, use] : backup->data) needed.insert(id);
     }
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs_, DataDirectory()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, DataDirectory()));
     for (const storage::DirectoryEntry& entry : entries) {
       const auto id = ParseDataName(entry.name);
       if (id && !needed.contains(*id)) REPOTXN_RETURN_IF_ERROR(RemoveWithMark(DataPath(*id), *id));

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/entry_stream.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/retention/log_holds.h"
@@ -117,7 +118,7 @@ absl::StatusOr<std::optional<wal::LogPosition>> LogArchiver::FindArchived(
   storage::FileSystem* const fs = round->directory;
   const StoreId& incarnation = round->identity.incarnation;
   const storage::StorePath bucket = BucketPath(incarnation, held.lsn.Next());
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, ListIfPresent(fs, bucket));
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs, bucket));
   for (const storage::DirectoryEntry& entry : entries) {
     const auto name = ParseSegmentName(entry.name);
     if (!name || name->first > held.lsn.Next() || name->last <= held.lsn) continue;

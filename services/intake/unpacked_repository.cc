@@ -26,6 +26,7 @@
 #include "services/intake/adoption_repairs.h"
 #include "services/intake/adoption_survey.h"
 #include "services/intake/stream_format.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/adoption_plan.h"
 
@@ -36,12 +37,6 @@ using storage::StorePath;
 
 // Each pack slows down every lookup, and is three payload files of the entry.
 constexpr size_t kImportedPacksMax = 32;
-
-absl::StatusOr<std::string> ReadUnpackedOrEmpty(storage::FileSystem& fs, const StorePath& path) {
-  absl::StatusOr<std::string> text = storage::ReadFile(fs, path);
-  if (absl::IsNotFound(text.status())) return std::string();
-  return text;
-}
 
 absl::Status DamagedRef(absl::string_view name, const absl::Status& fault) {
   if (!absl::IsDataLoss(fault) && !absl::IsInvalidArgument(fault)) return fault;
@@ -69,8 +64,8 @@ absl::Status UnpackedRepository::Load() {
   for (const char* name : {"objects/info", "objects/pack", "refs"}) {
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory_ / name));
   }
-  REPOTXN_ASSIGN_OR_RETURN(config_, ReadUnpackedOrEmpty(*fs_, directory_ / "config"));
-  REPOTXN_ASSIGN_OR_RETURN(shallow_, ReadUnpackedOrEmpty(*fs_, directory_ / "shallow"));
+  REPOTXN_ASSIGN_OR_RETURN(config_, storage::ReadOrEmpty(*fs_, directory_ / "config"));
+  REPOTXN_ASSIGN_OR_RETURN(shallow_, storage::ReadOrEmpty(*fs_, directory_ / "shallow"));
   AdoptionListing listing;
   listing.config = config_;
   packing_.format = PlanAdoption(listing, absl::UnixEpoch(), absl::ZeroDuration()).format;

@@ -15,6 +15,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "services/replica/log_restore.h"
@@ -30,10 +31,6 @@ namespace {
 constexpr int kHeldRowsAtOnce = 100;
 constexpr absl::Duration kPatience = absl::Seconds(10);
 constexpr size_t kDigestBytes = 8;
-
-bool IsAmong(const wal::NodeName& node, const std::vector<wal::NodeName>& nodes) {
-  return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
-}
 
 absl::StatusOr<LostEntry> Describe(const wal::LogRow& row) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::EntryHeader header, wal::HeaderOfRow(row));
@@ -56,7 +53,7 @@ std::string DigestOf(const AcceptedLoss& loss, const wal::LogPosition& kept, con
 absl::StatusOr<AcceptedLoss> LogRestore::FindLoss(const wal::DecidingRows& rows, const std::vector<wal::NodeName>& gone) {
   AcceptedLoss loss;
   for (const wal::NodeName& node : rows.record->replicas) {
-    if (IsAmong(node, gone)) loss.nodes.push_back(node);
+    if (absl::c_linear_search(gone, node)) loss.nodes.push_back(node);
   }
   absl::StatusOr<int> applied = 1;
   while (applied.ok() && *applied > 0) applied = replica_->Follow();  // 2
@@ -87,7 +84,7 @@ absl::StatusOr<AcceptedLoss> LogRestore::AcceptLoss(const std::vector<wal::NodeN
   const wal::NodeName& self = replica_->log()->self();
   std::vector<wal::NodeName> left;
   for (const wal::NodeName& node : nodes) {
-    if (!IsAmong(node, gone)) {
+    if (!absl::c_linear_search(gone, node)) {
       left.push_back(node);
     } else if (node == self || !absl::IsUnavailable(link_->Call(node, kLogViewMethod, "", {}, {}, kPatience).status())) {
       return absl::FailedPreconditionError(

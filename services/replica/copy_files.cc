@@ -15,6 +15,7 @@
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
 #include "services/scan/disputes.h"
+#include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -327,7 +328,7 @@ absl::Status FileCopier::BringFile(const CopiedItem& item, bool exists) {
         is_same ? absl::OkStatus() : node->Download(item, *fs_, arrived);
     REPOTXN_RETURN_IF_ERROR(voters_.front()->health());
     // A file that no node has was removed by an entry that this node will apply.
-    if (!HasVanished(downloaded) && node->health().ok()) failure.Update(downloaded);
+    if (!storage::HasVanished(downloaded) && node->health().ok()) failure.Update(downloaded);
     if (!downloaded.ok()) continue;
     result_.used.insert(node);
     absl::Status verified = is_same ? own : VerifyRepositoryFile(*fs_, arrived, file.name);

@@ -9,6 +9,7 @@
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
 #include "storage/base/checksum.h"
+#include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/copy_view.h"
@@ -111,7 +112,7 @@ absl::StatusOr<std::string> RefCopier::Fetch(const Listing& listing, const Repos
     } else if (item.kind == storage::FileKind::kSymlink) {
       REPOTXN_RETURN_IF_ERROR(fs_->Symlink(item.target, to));
     } else if (absl::Status fetched = FetchFile(listing.node, item, to, counts); !fetched.ok()) {
-      if (!HasVanished(fetched) || !listing.node->health().ok()) return fetched;
+      if (!storage::HasVanished(fetched) || !listing.node->health().ok()) return fetched;
       // A loose ref that was deleted or packed, or the whole repository has gone.
       REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, to));
     }

@@ -6,6 +6,7 @@
 
 #include "absl/strings/match.h"
 #include "services/scan/scrub_records.h"
+#include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/file_checksums.h"
@@ -45,13 +46,13 @@ absl::Status VisitCopiedItems(
   while (walk.Next()) {
     walk.Prune();  // The kind may have changed since the listing, so Stat() decides.
     const auto info = view.Stat(walk.path());
-    if (HasVanished(info.status())) continue;
+    if (storage::HasVanished(info.status())) continue;
     REPOTXN_RETURN_IF_ERROR(info.status());
     if (info->kind == storage::FileKind::kOther) continue;
     CopiedItem item{info->kind, info->mode, info->size, walk.path(), ""};
     if (item.kind == storage::FileKind::kSymlink) {
       auto target = view.ReadLink(item.path);
-      if (HasVanished(target.status())) continue;
+      if (storage::HasVanished(target.status())) continue;
       REPOTXN_ASSIGN_OR_RETURN(item.target, std::move(target));
       item.mode = 0;
       item.size = 0;

@@ -34,11 +34,6 @@ absl::Status VisitCopiedItems(
 // Compares paths component by component.
 bool IsVisitedBefore(const storage::StorePath& a, const storage::StorePath& b);
 
-// Whether an error means that a path was removed, or replaced by something of another kind.
-inline bool HasVanished(const absl::Status& status) {
-  return absl::IsNotFound(status) || absl::IsFailedPrecondition(status);
-}
-
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_REPLICATION_COPY_WALK_H_

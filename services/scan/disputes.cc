@@ -2,6 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
@@ -22,10 +23,8 @@ absl::StatusOr<bool> Disputes::Contains(const RepositoryId& id) const {
 
 absl::StatusOr<std::set<RepositoryId>> Disputes::List() const {
   std::set<RepositoryId> ids;
-  const auto entries = fs_->List(layout::LostFound());
-  if (absl::IsNotFound(entries.status())) return ids;
-  REPOTXN_RETURN_IF_ERROR(entries.status());
-  for (const storage::DirectoryEntry& entry : *entries) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, layout::LostFound()));
+  for (const storage::DirectoryEntry& entry : entries) {
     absl::string_view name = entry.name;
     if (!absl::ConsumePrefix(&name, kDisputeFilePrefix)) continue;
     if (const auto id = RepositoryId::FromHex(name); id.ok()) ids.insert(*id);

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/rebuild_catalogue.h"
 #include "storage/base/store_path.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 
@@ -26,9 +27,8 @@ const std::set<std::string>& RootNames() {
 absl::Status CheckEmpty(storage::FileSystem& fs, absl::string_view directory,
                         absl::string_view text, Findings& findings) {
   findings.Looked("left-over");
-  auto entries = fs.List(StorePath::Literal(directory));
   // Absent is as good as empty: opening makes it.
-  if (absl::IsNotFound(entries.status())) return absl::OkStatus();
+  const auto entries = storage::ListOrEmpty(fs, StorePath::Literal(directory));
   REPOTXN_RETURN_IF_ERROR(entries.status());
   for (const storage::DirectoryEntry& entry : *entries) {
     const std::string subject = absl::StrCat(directory, "/", entry.name);

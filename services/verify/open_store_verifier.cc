@@ -236,9 +236,9 @@ absl::Status OpenStoreVerifier::CompareAlternates(const RepositoryId& id, wal::L
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, state_->AlternatesOf(id, at));
   const storage::StorePath directory = layout::RepositoryDirectory(id) / "objects";
   const storage::StorePath file = directory / "info/alternates";
-  const auto text = storage::ReadFile(*fs_, file, objects::kAlternatesBytesMax);
-  if (!absl::IsNotFound(text.status())) REPOTXN_RETURN_IF_ERROR(text.status());
-  const auto lines = objects::ParseAlternates(text.value_or(""), directory, "");
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text,
+                           storage::ReadOrEmpty(*fs_, file, objects::kAlternatesBytesMax));
+  const auto lines = objects::ParseAlternates(text, directory, "");
   const auto names = [](const storage::StorePath& line, const RepositoryId& pool) {
     return line == layout::RepositoryDirectory(pool) / "objects";
   };

@@ -77,6 +77,14 @@ bool IsOutOfSpace(const absl::Status& status) {
   return error == ENOSPC || error == EDQUOT;
 }
 
+bool HasVanished(const absl::Status& status) {
+  return absl::IsNotFound(status) || absl::IsFailedPrecondition(status);
+}
+
+bool IsUnusableFile(const absl::Status& status) {
+  return HasVanished(status) || absl::IsInvalidArgument(status) || absl::IsOutOfRange(status);
+}
+
 bool IsFailedSync(const absl::Status& status) {
   const int error = ErrnoOf(status);
   return !status.ok() && error != EMFILE && error != ENFILE && error != ENOENT && error != ENOTDIR && error != EACCES;

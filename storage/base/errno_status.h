@@ -23,6 +23,10 @@ absl::Status ErrnoStatus(int error, absl::string_view operation, const StorePath
 int ErrnoOf(const absl::Status& status);
 // ENOSPC or EDQUOT.
 bool IsOutOfSpace(const absl::Status& status);
+// Whether an error means that a path was removed, or that it or a parent is of another kind.
+bool HasVanished(const absl::Status& status);
+// Whether a read failed because there is no regular file of an acceptable size at the path.
+bool IsUnusableFile(const absl::Status& status);
 // For the result of a sync by path. False if the file could not be opened, so that the sync never
 // ran and may be tried again.
 bool IsFailedSync(const absl::Status& status);

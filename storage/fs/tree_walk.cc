@@ -21,6 +21,11 @@ absl::StatusOr<std::vector<DirectoryEntry>> ListOrEmpty(FileSystem& fs, const St
   return entries;
 }
 
+absl::StatusOr<std::string> ReadOrEmpty(FileSystem& fs, const StorePath& path, int64_t bytes_max) {
+  absl::StatusOr<std::string> content = ReadFile(fs, path, bytes_max);
+  return absl::IsNotFound(content.status()) ? std::string() : std::move(content);
+}
+
 TreeWalk::TreeWalk(FileSystem& fs, StorePath root, TreeWalkOptions options)
     : TreeWalk([&fs](const StorePath& path) { return fs.List(path); }, std::move(root), options) {}
 

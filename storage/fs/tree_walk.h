@@ -36,6 +36,9 @@ enum class Vanished : uint8_t {
 // FileSystem::List(), but a directory that has vanished has no entries.
 absl::StatusOr<std::vector<DirectoryEntry>> ListOrEmpty(FileSystem& fs, const StorePath& directory,
                                                         Vanished vanished = Vanished::kMissing);
+// ReadFile(), but a file that is missing is empty.
+absl::StatusOr<std::string> ReadOrEmpty(FileSystem& fs, const StorePath& path,
+                                        int64_t bytes_max = 1 << 30);
 
 struct TreeWalkOptions {
   Vanished vanished = Vanished::kNone;

@@ -21,6 +21,7 @@
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_backend.h"
 #include "refs/ref_reader.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/capture_copy.h"
@@ -240,8 +241,7 @@ class Stager {
   storage::FileSystem& fs() { return *state_->file_system(); }
 
   absl::StatusOr<std::string> Shallow() {
-    auto text = storage::ReadFile(fs(), found_->part->path / "shallow");
-    return absl::IsNotFound(text.status()) ? std::string() : text;
+    return storage::ReadOrEmpty(fs(), found_->part->path / "shallow");
   }
 
   absl::Status StageObjects() {

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/staging/shallow_file.h"
 #include "txn/staging/staged_objects.h"
@@ -25,10 +26,8 @@ std::string WithShallowCommits(absl::string_view content, const std::vector<Obje
 absl::Status ExtendShallowFile(storage::FileSystem& fs, const storage::StorePath& directory,
                                const std::vector<ObjectId>& commits) {
   if (commits.empty()) return absl::OkStatus();
-  const absl::StatusOr<std::string> content = storage::ReadFile(fs, directory / "shallow");
-  if (!content.ok() && !absl::IsNotFound(content.status())) return content.status();
-  return storage::WriteFile(fs, directory / "shallow",
-                            WithShallowCommits(content.value_or(""), commits));
+  REPOTXN_ASSIGN_OR_RETURN(const auto content, storage::ReadOrEmpty(fs, directory / "shallow"));
+  return storage::WriteFile(fs, directory / "shallow", WithShallowCommits(content, commits));
 }
 
 absl::Status AssumeShallow(ObjectStaging& staging, const std::vector<ObjectId>& commits) {

@@ -98,10 +98,7 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
   const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* original, Touch(*state_, changes_.get(), source));
-  if (original->live == nullptr) {
-    return absl::FailedPreconditionError(
-        "operation is not supported on a repository created in the same transaction");
-  }
+  if (original->live == nullptr) return CreatedInSameTransaction();
   const std::shared_ptr<RepositoryState> live = original->live;
   // Read, and not declared: the fork is what the source was at the snapshot, and nobody can have seen it since.
   const absl::StatusOr<refs::RefValue> head = live->ReadRef(refs::RefName::Head(), changes_->snapshot_lsn);

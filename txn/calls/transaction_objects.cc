@@ -183,10 +183,7 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
-  if (live == nullptr) {
-    return absl::FailedPreconditionError(
-        "operation is not supported on a repository created in the same transaction");
-  }
+  if (live == nullptr) return CreatedInSameTransaction();
   if (repository->removes_packs()) return absl::FailedPreconditionError("transaction already repacks a repository");
   storage::FileSystem* const fs = state_->file_system();
   // Whatever was there at the snapshot stays until this transaction ends; what was added since waits for the next [hard
@@ -249,10 +246,7 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* borrower, Touch(*state_, changes_.get(), member));
   const std::shared_ptr<RepositoryState> live = borrower->live;
-  if (live == nullptr) {
-    return absl::FailedPreconditionError(
-        "operation is not supported on a repository created in the same transaction");
-  }
+  if (live == nullptr) return CreatedInSameTransaction();
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, LinkGraph(*state_, changes_.get()).Pools(member));
   if (!alternates.empty()) {
     return absl::FailedPreconditionError(

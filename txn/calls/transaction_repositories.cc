@@ -219,10 +219,7 @@ absl::Status Transaction::DeleteRepository(const RepositoryId& id) {
   const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  if (IsOwnCreation(*repository)) {
-    return absl::FailedPreconditionError(
-        "operation is not supported on a repository created in the same transaction");
-  }
+  if (IsOwnCreation(*repository)) return CreatedInSameTransaction();
   if (Undeletion(repository) != nullptr) {
     return absl::FailedPreconditionError(
         "operation is not supported on a repository undeleted in the same transaction");
@@ -250,10 +247,7 @@ absl::Status Transaction::MoveRepository(const RepositoryId& id, const Repositor
   const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-  if (IsOwnCreation(*repository)) {
-    return absl::FailedPreconditionError(
-        "operation is not supported on a repository created in the same transaction");
-  }
+  if (IsOwnCreation(*repository)) return CreatedInSameTransaction();
   REPOTXN_ASSIGN_OR_RETURN(const std::string from, PathOf(*state_, *changes_, *repository));
   if (from == to.text()) {
     changes_->reads.repository_paths.push_back(from);

@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "objects/format/derived_path.h"
@@ -27,10 +28,6 @@ bool IsPayload(const wal::PayloadFile& file) { return file.size >= 0 && file.sha
 
 absl::Status ValidateMode(uint32_t mode) {
   return (mode & ~uint32_t{0777}) == 0 ? absl::OkStatus() : Malformed("mode of a file");
-}
-
-bool IsAmong(const RepositoryId& id, const std::vector<RepositoryId>& ids) {
-  return std::find(ids.begin(), ids.end(), id) != ids.end();
 }
 
 // What a repository borrows from: each once, and never itself.
@@ -107,11 +104,11 @@ struct OperationValidator {
   }
   absl::Status operator()(const wal::LinkAlternate& op) const {
     REPOTXN_RETURN_IF_ERROR(ValidateLink(op.member, op.pool, op.alternates));
-    return IsAmong(op.pool, op.alternates) ? absl::OkStatus() : Malformed("alternates");
+    return absl::c_linear_search(op.alternates, op.pool) ? absl::OkStatus() : Malformed("alternates");
   }
   absl::Status operator()(const wal::UnlinkAlternate& op) const {
     REPOTXN_RETURN_IF_ERROR(ValidateLink(op.member, op.pool, op.alternates));
-    return !IsAmong(op.pool, op.alternates) ? absl::OkStatus() : Malformed("alternates");
+    return !absl::c_linear_search(op.alternates, op.pool) ? absl::OkStatus() : Malformed("alternates");
   }
   absl::Status operator()(const wal::PutKey& op) const { return ValidateKey(op.key); }
   absl::Status operator()(const wal::DeleteKey& op) const { return ValidateKey(op.key); }

@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/commit/outcome_table.h"
@@ -100,6 +101,11 @@ absl::StatusOr<std::optional<PathRow>> LookUp(CommittedState& committed, const S
   return committed.LookUpPath(path, changes.snapshot_lsn);
 }
 
+absl::Status CreatedInSameTransaction() {
+  return absl::FailedPreconditionError(
+      "operation is not supported on a repository created in the same transaction");
+}
+
 void DeclareAllKeysRead(StagedChanges* changes, const StagedRepository& repository, const RepositoryId& id) {
   const wal::PartitionId partition =
       repository.live != nullptr ? repository.live->partition() : repository.created->partition;
@@ -144,8 +150,7 @@ absl::StatusOr<std::string> ReadContentOrEmpty(CommittedState& committed, Staged
   if (staged != nullptr && staged->files.contains(path)) return content_of(staged->files.at(path));
   if (staged != nullptr && staged->created && staged->created->is_adopted()) {
     REPOTXN_ASSIGN_OR_RETURN(const auto source, storage::StorePath::Parse(staged->created->adopted_from));
-    auto content = storage::ReadFile(*committed.file_system(), source / path, kFileBytesMax);
-    return absl::IsNotFound(content.status()) ? std::string() : content;
+    return storage::ReadOrEmpty(*committed.file_system(), source / path, kFileBytesMax);
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(id, changes->snapshot_lsn));
   if (!row) return std::string();

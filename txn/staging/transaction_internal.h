@@ -46,6 +46,9 @@ void DeclareRepositoryRead(StagedChanges* changes, const RepositoryId& id, bool 
 // transaction.
 absl::StatusOr<StagedRepository*> Touch(CommittedState& committed, StagedChanges* changes, const RepositoryId& id);
 
+// kFailedPrecondition, for an operation that needs a committed repository.
+absl::Status CreatedInSameTransaction();
+
 // Declares every key of a repository as read, those that are not there included: the lock on its subtree, which covers
 // refs, files and objects, does not reach into the key space.
 void DeclareAllKeysRead(StagedChanges* changes, const StagedRepository& repository, const RepositoryId& id);

@@ -3,27 +3,17 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
 
 namespace repotxn::txn {
-namespace {
-
-absl::StatusOr<std::string> ReadOrEmpty(storage::FileSystem& fs, const storage::StorePath& path) {
-  absl::StatusOr<std::string> content = storage::ReadFile(fs, path);
-  if (absl::IsNotFound(content.status())) return std::string();
-  return content;
-}
-
-}  // namespace
 
 absl::StatusOr<bool> HasStoreData(storage::FileSystem& fs) {
   for (const storage::StorePath& directory : {layout::Log(), layout::RepositoryDirectories()}) {
-    const auto entries = fs.List(directory);
-    if (absl::IsNotFound(entries.status()) || absl::IsFailedPrecondition(entries.status()))
-      continue;
+    const auto entries = storage::ListOrEmpty(fs, directory, storage::Vanished::kMissingOrReplaced);
     REPOTXN_RETURN_IF_ERROR(entries.status());
     for (const storage::DirectoryEntry& entry : *entries) {
       // An unrelated directory may have a log/ too.
@@ -36,7 +26,7 @@ absl::StatusOr<bool> HasStoreData(storage::FileSystem& fs) {
 storage::StorePath StoreFileCopy() { return layout::Metadata() / "STORE"; }
 
 absl::Status CheckStoreFileCopy(storage::FileSystem& fs, const std::string& content) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string copy, ReadOrEmpty(fs, StoreFileCopy()));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string copy, storage::ReadOrEmpty(fs, StoreFileCopy()));
   if (!ParseStoreFile(copy).ok()) return absl::OkStatus();
   // A crash can interrupt a raise of the level, on the first line, between the two files.
   if (absl::EndsWith(content, copy.substr(copy.find('\n')))) return absl::OkStatus();
@@ -46,7 +36,7 @@ absl::Status CheckStoreFileCopy(storage::FileSystem& fs, const std::string& cont
 }
 
 absl::Status WriteStoreFileCopy(storage::FileSystem& fs, const std::string& content) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string copy, ReadOrEmpty(fs, StoreFileCopy()));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string copy, storage::ReadOrEmpty(fs, StoreFileCopy()));
   return copy == content ? absl::OkStatus() : storage::WriteFile(fs, StoreFileCopy(), content);
 }
 
@@ -61,7 +51,8 @@ std::string CleanMarkerContent(const wal::LogPosition& position) {
 }
 
 absl::StatusOr<bool> CheckCleanMarker(storage::FileSystem& fs, const wal::LogPosition& applied) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadOrEmpty(fs, layout::CleanMarker()));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           storage::ReadOrEmpty(fs, layout::CleanMarker()));
   const std::string expected = CleanMarkerContent(applied);
   if (content == expected) return true;
   if (absl::StartsWith(expected, content.substr(0, content.find('\0')))) return false;

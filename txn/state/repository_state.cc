@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 #include "refs/ref_backend.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -297,17 +298,12 @@ absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::st
   const storage::MutexLock latch(&latch_);  // the disk equals one LSN
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
-  auto listed = fs_->List(directory);
-  if (!listed.ok() && !absl::IsNotFound(listed.status()) &&
-      !absl::IsFailedPrecondition(listed.status())) {
-    return listed.status();
-  }
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto listed, storage::ListOrEmpty(*fs_, directory, storage::Vanished::kMissingOrReplaced));
   std::set<std::string> names;
-  if (listed.ok()) {
-    for (const storage::DirectoryEntry& entry : *listed) {
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(prefix + entry.name, at));
-      if (!is_hidden) names.insert(entry.name);
-    }
+  for (const storage::DirectoryEntry& entry : listed) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_hidden, HoldsRefStorage(prefix + entry.name, at));
+    if (!is_hidden) names.insert(entry.name);
   }
   std::set<std::string> present, absent;
   {

@@ -111,8 +111,7 @@ std::vector<NodeName> PayloadCopies::Stage(const TransactionId& id, absl::Span<c
   const auto staging = std::make_shared<Staging>(id, InOrder(files), epoch, nodes.size(), timeout);
   {
     const storage::MutexLock lock(&mutex_);
-    stagings_.erase(std::remove_if(stagings_.begin(), stagings_.end(), [](const auto& s) { return s.expired(); }),
-                    stagings_.end());
+    std::erase_if(stagings_, [](const auto& s) { return s.expired(); });
     stagings_.push_back(staging);
   }
   for (const NodeName& node : nodes) {
