@@ -35,6 +35,7 @@
 #if REPOTXN_CLUSTER
 #include "cluster/health/local_condition.h"
 #include "daemon/cluster/cluster_node.h"
+#include "storage/os/host_paths.h"
 #endif
 
 namespace repotxn::daemon {
@@ -55,27 +56,19 @@ absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const auto&...) {
 }
 #endif
 
-// Keeps symbolic links, which an operator may change while the server runs.
-absl::StatusOr<std::string> AbsolutePath(const std::string& path) {
-  if (absl::StartsWith(path, "/")) return path;
-  const std::unique_ptr<char, decltype(&std::free)> here(realpath(".", nullptr), &std::free);
-  if (here == nullptr) return absl::UnavailableError("the current directory cannot be read");
-  return absl::StrCat(here.get(), "/", path);
-}
-
 // Hooks run in another working directory, so they need an absolute path.
 absl::StatusOr<std::string> AbsoluteHooksDirectory(const std::string& path) {
   if (const absl::Status usable = storage::CheckSearchableDirectory(path); !usable.ok()) {
     return absl::NotFoundError(absl::StrCat("cannot use the hooks directory ", path, ": ", usable.message()));
   }
-  return AbsolutePath(path);
+  return storage::AbsoluteHostPath(path);
 }
 
 // A backup disk that fails must not keep the server from starting.
 absl::Status PrepareBackups(const ServerOptions& options, txn::StoreOptions& store_options) {
   REPOTXN_RETURN_IF_ERROR(CheckBackupOptions(options));
   if (options.backup_directory.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, AbsolutePath(options.backup_directory));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, storage::AbsoluteHostPath(options.backup_directory));
   if (const absl::Status made = storage::MakeRootDirectory(directory); !made.ok()) {
     storage::LogError(absl::StrCat("cannot create the backup directory ", directory, ": ",
                                    absl::StripPrefix(made.message(), "cannot create the store's root directory: ")));
@@ -263,7 +256,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   if (!options.push.hooks_directory.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(resolved.push.hooks_directory, AbsoluteHooksDirectory(options.push.hooks_directory));
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::string root, AbsolutePath(options.store));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string root, storage::AbsoluteHostPath(options.store));
   txn::StoreOptions store_options = options.store_options;
   store_options.create_if_missing = true;
   REPOTXN_RETURN_IF_ERROR(PrepareBackups(options, store_options));

@@ -9,6 +9,7 @@
 #include "daemon/http/gzip_body.h"
 #include "http/message_parser.h"
 #include "http/url.h"
+#include "objects/git_child.h"
 
 namespace repotxn::http {
 namespace {
@@ -34,7 +35,7 @@ std::string DescribeMessage(MessageParser::Kind kind, absl::string_view bytes, s
   }
   constexpr int64_t kInflatedBytesMax = 1 << 16;
   const auto inflated =
-      daemon::ReadText(daemon::GzipBody(daemon::TextBody(body), kInflatedBytesMax), SIZE_MAX);
+      daemon::ReadText(daemon::GzipBody(repotxn::objects::TextSource(body), kInflatedBytesMax), SIZE_MAX);
   if (inflated.ok() && std::ssize(*inflated) > kInflatedBytesMax) std::abort();
   return absl::StrCat(parser.head().target, "|", parser.head().headers.size(), "|", body, "|",
                       parser.TakeRest());

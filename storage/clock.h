@@ -20,6 +20,8 @@ class Clock {
   static Clock* System();
 };
 
+inline absl::Duration MonotonicNow() { return Clock::System()->Monotonic(); }
+
 }  // namespace repotxn::storage
 
 #endif  // REPOTXN_STORAGE_CLOCK_H_

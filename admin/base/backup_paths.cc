@@ -1,9 +1,6 @@
 #include "admin/base/backup_paths.h"
 
 #include <algorithm>
-#include <cstdlib>
-#include <memory>
-#include <optional>
 #include <vector>
 
 #include "absl/strings/match.h"
@@ -12,6 +9,8 @@
 #include "absl/strings/str_split.h"
 #include "objects/error_detail.h"
 #include "storage/base/store_path.h"
+#include "storage/os/host_paths.h"
+#include "storage/os/host_programs.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 
@@ -30,19 +29,6 @@ std::string JoinBackupPath(const BackupPathParts& parts) {
   return absl::StrCat("/", absl::StrJoin(parts, "/"));
 }
 
-std::optional<std::string> ExistingRealPath(const std::string& path) {
-  const std::unique_ptr<char, decltype(&std::free)> real(realpath(path.c_str(), nullptr),
-                                                         &std::free);
-  return real != nullptr ? std::optional<std::string>(real.get()) : std::nullopt;
-}
-
-absl::StatusOr<std::string> AbsoluteBackupPath(const std::string& path) {
-  if (absl::StartsWith(path, "/")) return path;
-  const std::optional<std::string> here = ExistingRealPath(".");
-  if (!here) return absl::UnavailableError("the current directory cannot be read");
-  return absl::StrCat(*here, "/", path);
-}
-
 // Resolves the links and ".." of an absolute path whose end need not exist.
 BackupPathParts RealBackupPath(const std::string& path) {
   BackupPathParts real;
@@ -52,7 +38,7 @@ BackupPathParts RealBackupPath(const std::string& path) {
     } else if (!real.empty()) {
       real.pop_back();
     }
-    if (const auto found = ExistingRealPath(JoinBackupPath(real))) real = SplitBackupPath(*found);
+    real = SplitBackupPath(storage::ResolvedPath(JoinBackupPath(real)));
   }
   return real;
 }
@@ -85,8 +71,8 @@ BackupPaths BackupPaths::Anywhere() {
 
 absl::StatusOr<BackupPaths> BackupPaths::Below(const std::string& root, const std::string& store) {
   BackupPaths paths;
-  REPOTXN_ASSIGN_OR_RETURN(paths.root_, AbsoluteBackupPath(root));
-  REPOTXN_ASSIGN_OR_RETURN(paths.store_, AbsoluteBackupPath(store));
+  REPOTXN_ASSIGN_OR_RETURN(paths.root_, storage::AbsoluteHostPath(root));
+  REPOTXN_ASSIGN_OR_RETURN(paths.store_, storage::AbsoluteHostPath(store));
   if (IsBackupPathWithin(RealBackupPath(paths.root_), RealBackupPath(paths.store_))) {
     return absl::InvalidArgumentError(
         "the directory is inside the store: expected one outside it, best on another disk");
@@ -97,7 +83,7 @@ absl::StatusOr<BackupPaths> BackupPaths::Below(const std::string& root, const st
 absl::StatusOr<std::string> BackupPaths::Resolve(const std::string& name,
                                                  const std::string& field) const {
   absl::StatusOr<std::string> path =
-      is_unlimited_ ? AbsoluteBackupPath(name) : ResolveBelowRoot(name);
+      is_unlimited_ ? storage::AbsoluteHostPath(name) : ResolveBelowRoot(name);
   if (path.ok()) return path;
   return objects::WithDetail(path.status(), "field", field);
 }

@@ -1,26 +1,14 @@
 #include "admin/base/call.h"
 
 #include "absl/strings/escaping.h"
+#include "storage/text/text_file.h"
 
 namespace repotxn::admin {
-namespace {
-
-bool IsUtf8(const std::string& bytes) {
-  // A strict dump refuses anything else; there is no cheaper question to ask the library.
-  try {
-    const std::string text = Json(bytes).dump();
-    return !text.empty();
-  } catch (const Json::type_error&) {
-    return false;
-  }
-}
-
-}  // namespace
 
 void SetBytes(Json& object, absl::string_view field, const std::string& bytes) {
   const std::string key(field.data(), field.size());
   object[key] = bytes;
-  if (!IsUtf8(bytes)) {
+  if (!storage::IsUtf8(bytes)) {
     object[key + "_hex"] = absl::BytesToHexString(absl::string_view(bytes.data(), bytes.size()));
   }
 }

@@ -2,7 +2,6 @@
 #include <optional>
 #include <string>
 
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_format.h"
 #include "admin/base/json_fields.h"
 #include "admin/routes/commit_reply.h"

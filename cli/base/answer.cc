@@ -2,13 +2,12 @@
 
 #include <bit>
 #include <cstdint>
-#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "admin/routes/node_calls.h"
+#include "storage/text/text_file.h"
 
 namespace repotxn::cli {
 namespace {
@@ -31,14 +30,11 @@ Character FirstCharacter(absl::string_view text) {
   const auto lead = static_cast<unsigned char>(text[0]);
   if (lead < 0x80) return {lead, 1, true};
   const auto size = static_cast<size_t>(std::countl_one(lead));
-  if (size < 2 || size > 4 || size > text.size()) return {};
+  if (!storage::IsUtf8(text.substr(0, size))) return {};
   uint32_t code = lead & (0x7fU >> size);
   for (const char c : text.substr(1, size - 1)) {
-    if ((c & 0xc0) != 0x80) return {};
     code = code << 6 | static_cast<uint32_t>(c & 0x3f);
   }
-  const uint32_t least = size == 2 ? 0x80 : size == 3 ? 0x800 : 0x10000;
-  if (code < least || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff)) return {};
   return {code, size, true};
 }
 
@@ -89,8 +85,6 @@ Json ErrorToJson(const absl::Status& status) {
   error["message"] = std::string(status.message().data(), status.message().size());
   return error;
 }
-
-Json FindingsToJson(const txn::VerifyReport& report) { return admin::VerifyReportToJson(report); }
 
 void WriteFindings(std::ostream& out, const txn::VerifyReport& report) {
   WriteList(out, "wrong", report.findings);

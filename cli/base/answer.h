@@ -24,8 +24,6 @@ void WriteJson(std::ostream& out, const Json& document);
 // {"code": "not_found", "message": ...}
 Json ErrorToJson(const absl::Status& status);
 
-// {"ok": ..., "findings": [...], "notes": [...], "looked_at": {...}}
-Json FindingsToJson(const txn::VerifyReport& report);
 void WriteFindings(std::ostream& out, const txn::VerifyReport& report);
 
 // `text` with \xNN for each byte that is not UTF-8 or belongs to a control character, a line

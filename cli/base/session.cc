@@ -1,19 +1,16 @@
 #include "cli/base/session.h"
 
 #include <algorithm>
-#include <cstdlib>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "admin/base/retention_record.h"
 #include "services/scan/offline_options.h"
+#include "storage/os/host_paths.h"
 
 namespace repotxn::cli {
 
 std::string AbsoluteStorePath(const std::string& typed) {
-  if (!typed.empty() && typed[0] == '/') return typed;
-  const std::unique_ptr<char, decltype(&std::free)> here(realpath(".", nullptr), &std::free);
-  return here == nullptr ? typed : absl::StrCat(here.get(), "/", typed);
+  return storage::AbsoluteHostPath(typed).value_or(typed);
 }
 
 txn::StoreOptions OpenOptions() {

@@ -15,8 +15,8 @@
 #include "cli/verbs/backup_text.h"
 #include "cli/verbs/verb_context.h"
 #include "cli/verbs/verb_groups.h"
-#include "storage/status_macros.h"
 #include "storage/text/setting_value.h"
+#include "storage/text/text_file.h"
 #include "txn/format/layout.h"
 #include "txn/repository_path.h"
 
@@ -32,9 +32,7 @@ absl::StatusOr<admin::Call> BackupPost(const std::string& path, const AdminArgum
                                        Json body) {
   if (!arguments.operands.empty()) body["directory"] = arguments.Operand(0);
   for (const std::string& operand : arguments.operands) {
-    Json probe;
-    SetBytes(probe, "name", operand);
-    if (operand.empty() || probe.contains("name_hex")) {
+    if (operand.empty() || !storage::IsUtf8(operand)) {
       return absl::InvalidArgumentError("invalid directory: expected a path in UTF-8");
     }
   }

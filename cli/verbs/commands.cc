@@ -22,7 +22,6 @@
 #include "objects/git_child.h"
 #include "storage/log.h"
 #include "storage/os/standard_streams.h"
-#include "storage/status_macros.h"
 
 namespace repotxn::cli {
 namespace {

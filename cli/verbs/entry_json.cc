@@ -13,10 +13,6 @@
 namespace repotxn::cli {
 namespace {
 
-std::string Hex(const std::string& bytes) {
-  return absl::BytesToHexString(absl::string_view(bytes.data(), bytes.size()));
-}
-
 Json Start(const char* operation, const RepositoryId& id) {
   return {{"operation", operation}, {"repository", id.ToHex()}};
 }
@@ -131,7 +127,7 @@ struct DescribeOperation {
 std::string ValueText(const wal::LoggedRefValue& value) {
   switch (value.kind) {
     case wal::LoggedRefValue::Kind::kAbsent: return "absent";
-    case wal::LoggedRefValue::Kind::kObject: return Hex(value.bytes);
+    case wal::LoggedRefValue::Kind::kObject: return absl::BytesToHexString(value.bytes);
     case wal::LoggedRefValue::Kind::kSymbolic: return absl::StrCat("ref: ", value.bytes);
   }
   return "unknown";

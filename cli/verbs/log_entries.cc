@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "absl/functional/function_ref.h"
-#include "absl/strings/str_cat.h"
 #include "cli/base/answer.h"
 #include "cli/verbs/entry_json.h"
 #include "cli/verbs/verify.h"

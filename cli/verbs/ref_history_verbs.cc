@@ -24,28 +24,24 @@ namespace {
 
 constexpr int64_t kRefLogPageMax = 1000;
 
-absl::StatusOr<admin::Call> RefHistoryCall(const char* method, const char* resource,
+absl::StatusOr<admin::Call> RefHistoryCall(const char* method, const char* path,
                                            const AdminArguments& arguments) {
   if (arguments.operands.size() > 1 && !refs::RefName::Parse(arguments.Operand(1)).ok()) {
     return absl::InvalidArgumentError(
         "invalid ref name: expected HEAD or a full name such as refs/heads/main");
   }
-  admin::Call call;
-  call.method = method;
-  call.path = absl::StrCat("repositories/", arguments.Operand(0), "/-/", resource);
-  call.request_id = arguments.Option("request-id");
-  return call;
+  return VerbCall(method, path)(arguments);
 }
 
 absl::StatusOr<admin::Call> RefsLogCall(const AdminArguments& arguments) {
-  REPOTXN_ASSIGN_OR_RETURN(admin::Call call, RefHistoryCall("GET", "ref-log", arguments));
+  REPOTXN_ASSIGN_OR_RETURN(admin::Call call, RefHistoryCall("GET", "repositories/$1/-/ref-log", arguments));
   if (arguments.operands.size() > 1) call.query["ref"] = arguments.Operand(1);
   if (arguments.options.contains("after")) call.query["after"] = arguments.Option("after");
   return call;
 }
 
 absl::StatusOr<admin::Call> RefsRestoreCall(const AdminArguments& arguments) {
-  REPOTXN_ASSIGN_OR_RETURN(admin::Call call, RefHistoryCall("POST", "restore-refs", arguments));
+  REPOTXN_ASSIGN_OR_RETURN(admin::Call call, RefHistoryCall("POST", "repositories/$1/-/restore-refs", arguments));
   const bool is_before = arguments.options.contains("before");
   if (is_before == arguments.options.contains("at")) {
     return absl::InvalidArgumentError(

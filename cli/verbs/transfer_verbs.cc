@@ -1,13 +1,10 @@
 // `repo import` and `repo export`. The directories are on this machine, also with --server.
-#include <memory>
 #include <optional>
 #include <ostream>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "admin/base/error_json.h"
 #include "admin/routes/transfer_calls.h"
@@ -168,9 +165,7 @@ Outcome RunImportVerb(VerbContext& context) {
 absl::StatusOr<admin::Call> ExportCallOf(const AdminArguments& arguments) {
   if (arguments.Operand(1).empty())
     return absl::InvalidArgumentError("repo export needs a directory");
-  admin::Call call;
-  call.path = absl::StrCat("repositories/", arguments.Operand(0), "/-/export");
-  return call;
+  return VerbCall("GET", "repositories/$1/-/export")(arguments);
 }
 
 Outcome RunExportVerb(VerbContext& context) {

@@ -1,5 +1,6 @@
 #include "cli/verbs/verify.h"
 
+#include "admin/routes/node_calls.h"
 #include "cli/base/answer.h"
 #include "txn/verify.h"
 
@@ -26,7 +27,7 @@ void WriteLog(std::ostream& out, const txn::VerifiedLog& log) {
 Outcome Answer(const CommandLine& command, const txn::VerifyReport& report, std::ostream& out) {
   const auto& log = report.log;
   if (command.json) {
-    Json document = FindingsToJson(report);
+    Json document = admin::VerifyReportToJson(report);
     if (log.has_value()) AddLogTo(document, *log);
     WriteJson(out, document);
   } else {

@@ -1,7 +1,5 @@
 #include "cluster/base/json_file.h"
 
-#include <optional>
-
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "nlohmann/json.hpp"

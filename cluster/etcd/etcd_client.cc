@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <stop_token>
-#include <utility>
 
 #include "absl/strings/match.h"
 #include "cluster/etcd.grpc.pb.h"

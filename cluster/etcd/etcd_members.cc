@@ -23,8 +23,6 @@ constexpr absl::Duration kPauseMax = absl::Milliseconds(50);
 // A new token can be rejected too, if users or roles change at that moment.
 constexpr int kEtcdTokensMax = 3;
 
-absl::Duration MonotonicNow() { return storage::Clock::System()->Monotonic(); }
-
 grpc::ChannelArguments ArgumentsOfChannels(const Timeouts& timeouts) {
   const auto at_least = [](int floor_ms, absl::Duration time) {
     return std::max(floor_ms, static_cast<int>(absl::ToInt64Milliseconds(time)));
@@ -71,8 +69,8 @@ class EtcdMembers::HedgedCall {
       : members_(members),
         make_(make),
         token_(std::move(token)),
-        send_until_(MonotonicNow() + timeout),
-        wait_until_(MonotonicNow() + members->timeouts_.Stretch(timeout)),
+        send_until_(storage::MonotonicNow() + timeout),
+        wait_until_(storage::MonotonicNow() + members->timeouts_.Stretch(timeout)),
         patience_(members->patience()),
         next_member_(members->current_),
         ready_at_(members->size(), -absl::InfiniteDuration()) {}
@@ -90,14 +88,14 @@ class EtcdMembers::HedgedCall {
     while (true) {
       const absl::Duration send_at =
           std::max(hedge_at_, *std::min_element(ready_at_.begin(), ready_at_.end()));
-      const bool may_send = std::max(send_at, MonotonicNow()) < send_until_;
-      if (may_send && send_at <= MonotonicNow()) {
+      const bool may_send = std::max(send_at, storage::MonotonicNow()) < send_until_;
+      if (may_send && send_at <= storage::MonotonicNow()) {
         Send();
       } else if (flights_.empty()) {
         if (!may_send) return failure_;
-        Pause(send_at - MonotonicNow());
+        Pause(send_at - storage::MonotonicNow());
       } else if (const auto ended =
-                     Await(may_send ? send_at - MonotonicNow() : absl::InfiniteDuration())) {
+                     Await(may_send ? send_at - storage::MonotonicNow() : absl::InfiniteDuration())) {
         absl::Status status = Finish(**ended);
         flights_.erase(*ended);
         if (!absl::IsUnavailable(status)) return status;
@@ -121,7 +119,7 @@ class EtcdMembers::HedgedCall {
 
   // Sends to the next member that is ready. There must be one.
   void Send() {
-    const absl::Duration now = MonotonicNow();
+    const absl::Duration now = storage::MonotonicNow();
     size_t member = next_member_;
     while (ready_at_[member] > now) member = (member + 1) % ready_at_.size();
     next_member_ = (member + 1) % ready_at_.size();
@@ -160,7 +158,7 @@ class EtcdMembers::HedgedCall {
   absl::Status Finish(Flight& flight) {
     const grpc::Status ended = flight.sending->status();
     absl::Status status = members_->StatusOf(ended);
-    const absl::Duration now = MonotonicNow();
+    const absl::Duration now = storage::MonotonicNow();
     if (!absl::IsUnavailable(status)) {
       ++flight.connection->answers;
       answered_by_ = flight.member;

@@ -36,8 +36,6 @@ constexpr absl::Duration kCallOverrunMax = absl::Milliseconds(250);
 // An entry normally arrives through the follower's watch within this time.
 constexpr absl::Duration kPullAfter = absl::Milliseconds(10);
 
-absl::Duration ReadClock() { return storage::Clock::System()->Monotonic(); }
-
 // A call that one thread repeats on demand. Rounds are numbered from 1.
 struct IndexSource {
   std::function<absl::StatusOr<ReadPoint>()> ask;
@@ -48,7 +46,7 @@ struct IndexSource {
   absl::Duration down_until = -absl::InfiniteDuration();
   storage::Worker worker;
 
-  bool IsDown() const { return ReadClock() < down_until; }
+  bool IsDown() const { return storage::MonotonicNow() < down_until; }
 };
 
 }  // namespace
@@ -89,7 +87,7 @@ class ReadIndex::Impl {
   }
 
   absl::StatusOr<ReadPoint> Locate(absl::Duration timeout) {
-    const absl::Duration begun = ReadClock();
+    const absl::Duration begun = storage::MonotonicNow();
     const std::vector<wal::NodeName> names = Peers();
     const wal::Lsn local = store_->committed_lsn();
     const storage::MutexLock lock(&mutex_);
@@ -100,7 +98,7 @@ class ReadIndex::Impl {
     while (!is_stopped_) {
       if (own.IsAnswered()) return etcd_.answer;
       Request(own);
-      const absl::Duration waited = ReadClock() - begun;
+      const absl::Duration waited = storage::MonotonicNow() - begun;
       const bool asks_peers = etcd_.IsDown() || waited >= kAskPeersAfter;
       if (asks_peers) {
         if (std::optional<ReadPoint> point = PollPeers(others, local)) return *point;
@@ -113,21 +111,21 @@ class ReadIndex::Impl {
   }
 
   absl::StatusOr<ReadPoint> Confirm(absl::Duration timeout) {
-    const absl::Duration until = ReadClock() + timeout;
+    const absl::Duration until = storage::MonotonicNow() + timeout;
     do {
-      REPOTXN_ASSIGN_OR_RETURN(ReadPoint point, Locate(until - ReadClock()));
+      REPOTXN_ASSIGN_OR_RETURN(ReadPoint point, Locate(until - storage::MonotonicNow()));
       if (point.is_confirmed) return point;
       const storage::MutexLock lock(&mutex_);
       Pause();
-    } while (ReadClock() < until);
+    } while (storage::MonotonicNow() < until);
     return Unconfirmed();
   }
 
   bool AwaitApplied(wal::Lsn lsn, absl::Duration timeout) {
-    const absl::Duration until = ReadClock() + timeout;
+    const absl::Duration until = storage::MonotonicNow() + timeout;
     for (absl::Duration step = kPullAfter; store_->committed_lsn() < lsn;
          step = kSourceRetryPause) {
-      const absl::Duration left = until - ReadClock();
+      const absl::Duration left = until - storage::MonotonicNow();
       if (left <= absl::ZeroDuration()) return false;
       txn::BeginOptions begin;
       begin.access = txn::Access::kReadOnly;
@@ -214,8 +212,8 @@ class ReadIndex::Impl {
   absl::Duration PeerTimeout() const { return 2 * etcd_timeout_; }
 
   void Pause() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    const absl::Duration until = ReadClock() + kSourceRetryPause;
-    while (!is_stopped_ && ReadClock() < until) finished_.WaitFor(&mutex_, until - ReadClock());
+    const absl::Duration until = storage::MonotonicNow() + kSourceRetryPause;
+    while (!is_stopped_ && storage::MonotonicNow() < until) finished_.WaitFor(&mutex_, until - storage::MonotonicNow());
   }
 
   void Run(IndexSource* source) {
@@ -231,19 +229,19 @@ class ReadIndex::Impl {
         continue;
       }
       const uint64_t round = ++source->started;
-      const absl::Duration begun = ReadClock();
+      const absl::Duration begun = storage::MonotonicNow();
       mutex_.Unlock();
       const absl::StatusOr<ReadPoint> answer = source->ask();
       mutex_.Lock();
       source->finished = round;
       const absl::Duration round_max = timeouts_.Stretch(source->timeout) + kCallOverrunMax;
-      was_suspended = !answer.ok() && !was_suspended && ReadClock() - begun > round_max;
+      was_suspended = !answer.ok() && !was_suspended && storage::MonotonicNow() - begun > round_max;
       if (answer.ok()) {
         source->answered = round;
         source->answer = *answer;
         source->down_until = -absl::InfiniteDuration();
       } else if (!was_suspended) {
-        source->down_until = ReadClock() + kSourceRetryPause + round_max;
+        source->down_until = storage::MonotonicNow() + kSourceRetryPause + round_max;
       }
       finished_.SignalAll();
       if (answer.ok()) continue;

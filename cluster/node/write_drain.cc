@@ -13,19 +13,17 @@ namespace {
 
 constexpr absl::Duration kDrainPollPeriod = absl::Milliseconds(50);
 
-absl::Duration DrainNow() { return storage::Clock::System()->Monotonic(); }
-
 }  // namespace
 
 uint64_t WriteDrain::Enter(absl::string_view key) {
   std::string own_key(key);
   const storage::MutexLock lock(&mutex_);
   while (hold_ == Hold::kEverything || (hold_ == Hold::kSlowKeys && slow_keys_.contains(own_key))) {
-    const absl::Duration left = hold_until_ - DrainNow();
+    const absl::Duration left = hold_until_ - storage::MonotonicNow();
     if (left <= absl::ZeroDuration()) break;
     changed_.WaitFor(&mutex_, left);
   }
-  writes_.emplace(next_ticket_, Write{std::move(own_key), DrainNow()});
+  writes_.emplace(next_ticket_, Write{std::move(own_key), storage::MonotonicNow()});
   return next_ticket_++;
 }
 
@@ -34,14 +32,14 @@ void WriteDrain::Leave(uint64_t ticket) {
   const auto write = writes_.extract(ticket);
   REPOTXN_DCHECK(!write.empty());
   if (!is_turn_taken_) return;
-  const absl::Duration took = DrainNow() - write.mapped().begun;
+  const absl::Duration took = storage::MonotonicNow() - write.mapped().begun;
   slowest_ = std::max(slowest_, took);
   if (took >= slow_after_) slow_keys_.insert(write.mapped().key);
   changed_.SignalAll();
 }
 
 bool WriteDrain::NoteSlowWrites() {
-  const absl::Duration slow_before = DrainNow() - slow_after_;
+  const absl::Duration slow_before = storage::MonotonicNow() - slow_after_;
   auto write = writes_.begin();
   for (; write != writes_.end() && write->second.begun <= slow_before; ++write) {
     slow_keys_.insert(write->second.key);
@@ -76,7 +74,7 @@ absl::Status WriteDrain::RunRounds(KeepWaiting keep_waiting, absl::FunctionRef<b
       const storage::MutexLock lock(&mutex_);
       first_new = next_ticket_;
       hold_ = kHolds[round % std::size(kHolds)];
-      hold_begun_ = DrainNow();
+      hold_begun_ = storage::MonotonicNow();
       hold_until_ = hold_begun_ + 2 * slowest_;
       changed_.SignalAll();
     }
@@ -115,7 +113,7 @@ bool WriteDrain::is_running() const {
 absl::Duration WriteDrain::longest_hold() const {
   const storage::MutexLock lock(&mutex_);
   if (hold_ == Hold::kNothing) return absl::ZeroDuration();
-  return std::min(DrainNow(), hold_until_) - hold_begun_;
+  return std::min(storage::MonotonicNow(), hold_until_) - hold_begun_;
 }
 
 void WriteDrain::Interrupt() {

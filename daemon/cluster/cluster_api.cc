@@ -1,6 +1,5 @@
 #include "daemon/cluster/cluster_api.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -10,7 +9,6 @@
 #include "daemon/cluster/cluster_status.h"
 #include "storage/clock.h"
 #include "storage/log.h"
-#include "storage/status_macros.h"
 #include "txn/activity.h"
 
 namespace repotxn::daemon {

@@ -1,7 +1,6 @@
 // ClusterApi: nodes come and go, and the log changes hands.
 #include <algorithm>
 #include <string>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
@@ -9,6 +8,7 @@
 #include "admin/base/json_fields.h"
 #include "daemon/base/error_reply.h"
 #include "daemon/cluster/cluster_api.h"
+#include "objects/git_child.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -153,7 +153,7 @@ void ClusterApi::ServeOnOwner(const HttpRequest& request, const std::string& tex
                               const std::function<bool()>& serve) {
   for (int i = 0; i < kRoutingsMax; ++i) {
     bool is_answered = true;
-    const absl::Status routed = ForwardToOwner(request, TextBody(text), out, [&] { is_answered = serve(); });
+    const absl::Status routed = ForwardToOwner(request, objects::TextSource(text), out, [&] { is_answered = serve(); });
     if (!routed.ok()) return ReplyJsonError(routed, out);
     if (is_answered) return;
   }

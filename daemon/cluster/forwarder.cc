@@ -13,7 +13,6 @@
 #include "daemon/cluster/url_forwarding.h"
 #include "storage/clock.h"
 #include "storage/log.h"
-#include "storage/status_macros.h"
 
 namespace repotxn::daemon {
 namespace {

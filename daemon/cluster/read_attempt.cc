@@ -5,7 +5,6 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "storage/status_macros.h"
 
 namespace repotxn::daemon {
 namespace {

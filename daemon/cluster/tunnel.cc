@@ -20,8 +20,6 @@ constexpr absl::string_view kTunnelProbeMethod = "http.probe";
 constexpr absl::Duration kTunnelCloseGrace = absl::Seconds(1);
 constexpr size_t kTunnelPieceBytes = 128 << 10;
 
-absl::Duration TunnelNow() { return storage::Clock::System()->Monotonic(); }
-
 // Interprets the outcome of a probe. A node of this version also lacks the tunnel while it starts
 // or stops, and must not get requests at its url, which may be unencrypted.
 absl::Status ProbeWith(
@@ -174,10 +172,10 @@ void TunnelServer::Open(HttpServer* server) {
 
 void TunnelServer::Close() {
   {
-    const absl::Duration until = TunnelNow() + kTunnelCloseGrace;
+    const absl::Duration until = storage::MonotonicNow() + kTunnelCloseGrace;
     const storage::MutexLock lock(&mutex_);
     server_ = nullptr;
-    while (calls_ > 0 && TunnelNow() < until) ended_.WaitFor(&mutex_, until - TunnelNow());
+    while (calls_ > 0 && storage::MonotonicNow() < until) ended_.WaitFor(&mutex_, until - storage::MonotonicNow());
     if (calls_ == 0) return;
   }
   // Replacing the handler ends its calls.
@@ -260,12 +258,12 @@ absl::Status TunnelCall::Send(const wal::NodeName& node, const HttpRequest& requ
 }
 
 void TunnelCall::SetWaitsForNode(bool waits) {
-  silent_since_ns_.store(waits ? absl::ToInt64Nanoseconds(TunnelNow()) : -1);
+  silent_since_ns_.store(waits ? absl::ToInt64Nanoseconds(storage::MonotonicNow()) : -1);
 }
 
 absl::Duration TunnelCall::silence() const {
   const int64_t since = silent_since_ns_.load();
-  return since < 0 ? absl::ZeroDuration() : TunnelNow() - absl::Nanoseconds(since);
+  return since < 0 ? absl::ZeroDuration() : storage::MonotonicNow() - absl::Nanoseconds(since);
 }
 
 }  // namespace repotxn::daemon

@@ -9,6 +9,7 @@
 #include "http/url.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "wal/format/byte_order.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -64,9 +65,7 @@ absl::StatusOr<HeadFields> DecodeHeadFields(absl::string_view bytes, size_t fixe
 std::string EncodeFrame(FrameType type, absl::string_view payload) {
   REPOTXN_DCHECK(payload.size() <= kFrameBytesMax);
   std::string frame(1, static_cast<char>(type));
-  for (size_t i = 1; i < kFrameHeadBytes; ++i) {
-    frame.push_back(static_cast<char>(payload.size() >> (8 * (i - 1))));
-  }
+  wal::AppendLittle(payload.size(), kFrameHeadBytes - 1, &frame);
   absl::StrAppend(&frame, payload);
   return frame;
 }
@@ -79,10 +78,7 @@ void FrameReader::Feed(absl::string_view bytes) {
 absl::StatusOr<std::optional<Frame>> FrameReader::Next() {
   const absl::string_view rest = absl::string_view(input_).substr(taken_);
   if (rest.size() < kFrameHeadBytes) return std::nullopt;
-  size_t size = 0;
-  for (size_t i = kFrameHeadBytes - 1; i > 0; --i) {
-    size = size << 8 | static_cast<unsigned char>(rest[i]);
-  }
+  const size_t size = wal::Load32(rest, 1);
   if (size > kFrameBytesMax) return MalformedTunnel("a frame of at most 256 KiB");
   if (rest.size() < kFrameHeadBytes + size) return std::nullopt;
   taken_ += kFrameHeadBytes + size;

@@ -1,23 +1,13 @@
 #include "daemon/events/event_sink.h"
 
-#include <nlohmann/json.hpp>
-
-#include "absl/strings/escaping.h"
 #include "absl/time/time.h"
+#include "admin/base/call.h"
 
 namespace repotxn::daemon {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
-std::string Dump(const Json& json) { return json.dump(-1, ' ', false, Json::error_handler_t::replace); }
-
-void SetBytes(Json& object, const std::string& field, const std::string& bytes) {
-  object[field] = bytes;
-  // What comes back differs exactly when something had to be replaced.
-  const Json back = Json::parse(Dump(Json(bytes)), nullptr, false);
-  if (back != Json(bytes)) object[field + "_hex"] = absl::BytesToHexString(bytes);
-}
+using admin::Json;
+using admin::SetBytes;
 
 void SetValue(Json& object, const std::string& field, const refs::RefValue& value) {
   if (value.is_absent()) {
@@ -49,7 +39,7 @@ std::string EventJson(const StoreId& incarnation, const txn::ConsumedEntry& entr
     changes.push_back(std::move(item));
   }
   event["changes"] = std::move(changes);
-  return Dump(event);
+  return event.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
 }  // namespace repotxn::daemon

@@ -24,8 +24,6 @@ constexpr int64_t kDrainRefusedBytes = 1 << 20;
 constexpr size_t kChunkFramingBytes = 32;
 constexpr absl::Duration kLingerSilence = absl::Seconds(2);
 
-absl::Duration MonotonicNow() { return storage::Clock::System()->Monotonic(); }
-
 HttpRequest ToRequest(const http::Head& head, const std::string& peer, absl::Duration timeout) {
   HttpRequest request;
   request.method = head.method;
@@ -142,7 +140,7 @@ void HttpConnection::BeginRequest() {
   const http::Head& head = parser_->head();
   request_ = Request();
   HttpRequest request = ToRequest(head, socket_->peer(), options_.request_timeout);
-  request_->deadline = MonotonicNow() + options_.request_timeout;
+  request_->deadline = storage::MonotonicNow() + options_.request_timeout;
   std::optional<http::ParseError> refusal =
       parser_->has_head() ? CheckHead(request) : parser_->error();
   if (!refusal && options_.admit) request_->admission = options_.admit(request);
@@ -188,7 +186,7 @@ bool HttpConnection::ReadBody() {
       exchange.record().bytes_received + std::ssize(input_body_) > options_.body_bytes_max) {
     return FailBody(absl::ResourceExhaustedError(BodyTooLarge(options_.body_bytes_max)));
   }
-  if (MonotonicNow() >= request_->deadline) {
+  if (storage::MonotonicNow() >= request_->deadline) {
     return FailBody(absl::DeadlineExceededError("the request timed out"));
   }
   if (const absl::Status aborted = exchange.CheckNotAborted(); !aborted.ok()) {
@@ -231,7 +229,7 @@ bool HttpConnection::DeliverBody() {
   if (!written.ok()) request_->dropped_bytes += static_cast<int64_t>(size);
   request_->exchange->record().bytes_received += static_cast<int64_t>(size);
   // Time spent waiting for the handler is not the client's silence.
-  last_progress_ = MonotonicNow();
+  last_progress_ = storage::MonotonicNow();
   input_body_.substr(size).swap(input_body_);
   return input_body_.empty();
 }
@@ -251,7 +249,7 @@ bool HttpConnection::FailBody(const absl::Status& reason) {
 
 void HttpConnection::Submit() {
   if (std::exchange(request_->is_submitted, true)) return;
-  request_->queued_at = MonotonicNow();
+  request_->queued_at = storage::MonotonicNow();
   request_->ticket = dispatcher_.Submit(request_->exchange, request_->admission.lane);
 }
 
@@ -263,7 +261,7 @@ absl::Duration HttpConnection::CheckQueueTimeout() {
   if (!IsQueued()) return request_->deadline;
   const absl::Duration limit =
       std::min(request_->queued_at + options_.queue_timeout, request_->deadline);
-  if (MonotonicNow() < limit) return limit;
+  if (storage::MonotonicNow() < limit) return limit;
   dispatcher_.Withdraw(request_->admission.lane, *request_->ticket);
   dispatcher_.RefuseAsBusy(*request_->exchange);
   return request_->deadline;
@@ -273,7 +271,7 @@ bool HttpConnection::AwaitResponse() {
   const absl::Duration limit = CheckQueueTimeout();
   if (const HttpExchange::Head* head = request_->exchange->head()) {
     BeginResponse(*head);
-  } else if (IsQueued() || MonotonicNow() < request_->deadline) {
+  } else if (IsQueued() || storage::MonotonicNow() < request_->deadline) {
     socket_->WakeAt(limit);
     // A push must not commit minutes after its client has given up.
     const bool watches = IsQueued() || request_->admission.watches_client;
@@ -320,7 +318,7 @@ bool HttpConnection::WriteResponse() {
   std::array<char, kBulkTransferBytes> buffer;
   HttpExchange& exchange = *request_->exchange;
   const auto piece = exchange.response().TryRead({buffer.data(), exchange.ResponsePieceBytes()});
-  const absl::Duration now = MonotonicNow();
+  const absl::Duration now = storage::MonotonicNow();
   if (!piece.ok() || (!piece->is_last && now >= request_->deadline)) {
     Close();  // The client sees a response that is cut off.
     return false;
@@ -377,7 +375,7 @@ void HttpConnection::EndRequest() {
 bool HttpConnection::Linger() {
   const absl::Duration end = entered_at_ + options_.idle_timeout;
   const Input input =
-      MonotonicNow() < end ? Receive(last_progress_ + kLingerSilence) : Input::kEnded;
+      storage::MonotonicNow() < end ? Receive(last_progress_ + kLingerSilence) : Input::kEnded;
   if (input == Input::kEnded) Close();
   return input == Input::kBytes;
 }
@@ -390,7 +388,7 @@ HttpConnection::Input HttpConnection::Receive(absl::Duration limit) {
     return WaitForSocket(read->wait, limit) ? Input::kWaiting : Input::kEnded;
   }
   if (read->bytes == 0) return Input::kEnded;
-  last_progress_ = MonotonicNow();
+  last_progress_ = storage::MonotonicNow();
   if (parser_) parser_->Feed(absl::string_view(buffer.data(), read->bytes), &input_body_);
   return Input::kBytes;
 }
@@ -401,7 +399,7 @@ bool HttpConnection::Flush() {
     if (written.ok() && written->wait == http::Wait::kNone) {
       output_.erase(0, written->bytes);
       request_->exchange->record().bytes_sent += static_cast<int64_t>(written->bytes);
-      last_progress_ = MonotonicNow();
+      last_progress_ = storage::MonotonicNow();
       continue;
     }
     const absl::Duration limit =
@@ -413,7 +411,7 @@ bool HttpConnection::Flush() {
 }
 
 bool HttpConnection::WaitForSocket(http::Wait wait, absl::Duration limit) {
-  if (MonotonicNow() >= limit) return false;
+  if (storage::MonotonicNow() >= limit) return false;
   socket_->WakeWhen(wait);
   socket_->WakeAt(limit);
   return true;
@@ -422,7 +420,7 @@ bool HttpConnection::WaitForSocket(http::Wait wait, absl::Duration limit) {
 void HttpConnection::Enter(State state) {
   REPOTXN_DCHECK(state_ != State::kClosed);
   state_ = state;
-  entered_at_ = last_progress_ = MonotonicNow();
+  entered_at_ = last_progress_ = storage::MonotonicNow();
 }
 
 }  // namespace repotxn::daemon

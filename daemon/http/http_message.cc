@@ -1,8 +1,6 @@
 #include "daemon/http/http_message.h"
 
-#include <algorithm>
 #include <array>
-#include <memory>
 
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -38,16 +36,6 @@ absl::Status BufferedResponse::Write(absl::string_view bytes) {
   REPOTXN_DCHECK(status_ != 0);
   body_.append(bytes.data(), bytes.size());
   return absl::OkStatus();
-}
-
-BodyReader TextBody(std::string text) {
-  auto rest = std::make_shared<std::pair<std::string, size_t>>(std::move(text), 0);
-  return [rest](absl::Span<char> out) -> absl::StatusOr<size_t> {
-    const size_t size = std::min(out.size(), rest->first.size() - rest->second);
-    std::copy_n(rest->first.data() + rest->second, size, out.data());
-    rest->second += size;
-    return size;
-  };
 }
 
 absl::StatusOr<std::string> ReadText(const BodyReader& body, size_t bytes_max) {

@@ -164,8 +164,6 @@ class BufferedResponse final : public ResponseWriter {
   HeaderList headers_;
 };
 
-// Gives the bytes of `text`.
-BodyReader TextBody(std::string text);
 // All of a body. kResourceExhausted when it is larger than `bytes_max`.
 absl::StatusOr<std::string> ReadText(const BodyReader& body, size_t bytes_max);
 

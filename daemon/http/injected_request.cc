@@ -19,8 +19,6 @@ namespace {
 constexpr absl::Duration kHeartbeatPeriod = absl::Milliseconds(200);
 constexpr size_t kInjectedPieceBytes = 128 << 10;
 
-absl::Duration InjectedNow() { return storage::Clock::System()->Monotonic(); }
-
 }  // namespace
 
 // Shared with the exchange and the loop, which may use it after the request has ended.
@@ -51,7 +49,7 @@ InjectedRequest::InjectedRequest(const HttpServerOptions* options, HttpDispatche
       post_(std::move(post)),
       heartbeat_(std::move(heartbeat)),
       wakeup_(std::make_shared<Wakeup>()),
-      next_heartbeat_(InjectedNow() + kHeartbeatPeriod) {}
+      next_heartbeat_(storage::MonotonicNow() + kHeartbeatPeriod) {}
 
 InjectedRequest::~InjectedRequest() {
   if (exchange_ == nullptr) return;
@@ -115,7 +113,7 @@ bool InjectedRequest::Admit(HttpRequest request) {
 
 void InjectedRequest::Submit() {
   if (std::exchange(is_submitted_, true)) return;
-  queued_at_ = InjectedNow();
+  queued_at_ = storage::MonotonicNow();
   OnLoop([this] { ticket_ = dispatcher_.Submit(exchange_, admission_.lane); });
 }
 
@@ -187,14 +185,14 @@ absl::Status InjectedRequest::SendResponse(const HttpExchange::Head& head, Respo
 }
 
 absl::Status InjectedRequest::Wait(absl::Duration timeout) {
-  wakeup_->Wait(std::min(timeout, next_heartbeat_ - InjectedNow()));
-  if (InjectedNow() < next_heartbeat_) return absl::OkStatus();
-  next_heartbeat_ = InjectedNow() + kHeartbeatPeriod;
+  wakeup_->Wait(std::min(timeout, next_heartbeat_ - storage::MonotonicNow()));
+  if (storage::MonotonicNow() < next_heartbeat_) return absl::OkStatus();
+  next_heartbeat_ = storage::MonotonicNow() + kHeartbeatPeriod;
   if (ticket_) {
     OnLoop([this] {
       if (!dispatcher_.IsWaiting(admission_.lane, *ticket_)) {
         ticket_.reset();
-      } else if (InjectedNow() - queued_at_ >= options_.queue_timeout) {
+      } else if (storage::MonotonicNow() - queued_at_ >= options_.queue_timeout) {
         dispatcher_.Withdraw(admission_.lane, *ticket_);
         dispatcher_.RefuseAsBusy(*exchange_);
       }

@@ -1,6 +1,5 @@
 #include "daemon/http/read_ahead.h"
 
-#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>

@@ -18,8 +18,6 @@ constexpr absl::Duration kKeepAliveLinePeriod = absl::Milliseconds(300);
 // A route that has not read for this long may have seen all that it needs of its upload.
 constexpr absl::Duration kUploadPause = absl::Seconds(2);
 
-absl::Duration LongCallNow() { return storage::Clock::System()->Monotonic(); }
-
 absl::string_view AcceptedStreamType(admin::CallKind kind, const HttpRequest& request) {
   const absl::string_view type =
       kind == admin::CallKind::kDownload ? admin::kDownloadStreamType : admin::kCallStreamType;
@@ -35,8 +33,8 @@ LongCall::LongCall(admin::CallKind kind, const HttpRequest& request, const BodyR
       body_(*body),
       out_(*out),
       on_server_stop_(server_stop, [this] { cancellation_.request_stop(); }),
-      line_sent_at_(LongCallNow()),
-      upload_active_until_(kind == admin::CallKind::kUpload ? LongCallNow() + kUploadPause
+      line_sent_at_(storage::MonotonicNow()),
+      upload_active_until_(kind == admin::CallKind::kUpload ? storage::MonotonicNow() + kUploadPause
                                                             : -absl::InfiniteDuration()) {
   watcher_.Start([this] { Watch(); });
 }
@@ -55,7 +53,7 @@ void LongCall::Attach(admin::Call* call) {
 }
 
 bool LongCall::IsLineDue(absl::Duration period) const {
-  const absl::Duration now = LongCallNow();
+  const absl::Duration now = storage::MonotonicNow();
   return !stream_type_.empty() && now >= upload_active_until_ && now - line_sent_at_ >= period;
 }
 
@@ -76,7 +74,7 @@ void LongCall::Report(const storage::Progress& progress) {
     unsent_ = progress;
     if (!IsLineDue(is_started_ ? kProgressLinePeriod : absl::ZeroDuration())) return;
     unsent_.reset();
-    line_sent_at_ = LongCallNow();
+    line_sent_at_ = storage::MonotonicNow();
     is_broken = !Send(admin::ProgressStreamLine(progress)).ok();
   }
   if (is_broken) cancellation_.request_stop();
@@ -90,7 +88,7 @@ absl::StatusOr<size_t> LongCall::Receive(absl::Span<char> buffer) {
   }
   absl::StatusOr<size_t> size = body_(buffer);
   const storage::MutexLock lock(&mutex_);
-  upload_active_until_ = size.ok() && *size == 0 ? LongCallNow() : LongCallNow() + kUploadPause;
+  upload_active_until_ = size.ok() && *size == 0 ? storage::MonotonicNow() : storage::MonotonicNow() + kUploadPause;
   return size;
 }
 
@@ -111,7 +109,7 @@ void LongCall::Watch() {
     const std::string line =
         unsent_ ? admin::ProgressStreamLine(*unsent_) : std::string(admin::kKeepAliveLine);
     unsent_.reset();
-    line_sent_at_ = LongCallNow();
+    line_sent_at_ = storage::MonotonicNow();
     is_gone = !Send(line).ok();
   }
   // Cancelling runs the callbacks of the store, so it needs the mutex released.

@@ -7,7 +7,6 @@
 #include "daemon/base/error_reply.h"
 #include "daemon/routes/long_call.h"
 #include "daemon/routes/owner_call.h"
-#include "storage/status_macros.h"
 
 namespace repotxn::daemon {
 namespace {

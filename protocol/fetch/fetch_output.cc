@@ -1,7 +1,5 @@
 #include "protocol/fetch/fetch_output.h"
 
-#include <algorithm>
-
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "protocol/fetch/fetch_relay.h"

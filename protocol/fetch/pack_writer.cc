@@ -1,6 +1,5 @@
 #include "protocol/fetch/pack_writer.h"
 
-#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>

@@ -1,7 +1,5 @@
 #include "protocol/fetch/small_fetch.h"
 
-#include <vector>
-
 #include "absl/strings/str_cat.h"
 #include "protocol/fetch/fetch_walk.h"
 #include "protocol/fetch/pack_writer.h"

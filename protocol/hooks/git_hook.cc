@@ -158,11 +158,4 @@ absl::StatusOr<bool> CallHook(const HookPlace& place, const HookCall& call, absl
   return exit->ok();
 }
 
-absl::StatusOr<bool> RunHook(const HookPlace& place, absl::string_view name,
-                             const std::vector<std::string>& arguments, absl::string_view input,
-                             absl::Duration timeout, const HookOutput& output) {
-  return CallHook(place, {absl::StrCat("hooks/", name), arguments, input}, timeout, output,
-                  /*remains=*/nullptr);
-}
-
 }  // namespace repotxn::protocol

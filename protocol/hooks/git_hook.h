@@ -72,11 +72,6 @@ struct HookRemains {
 absl::StatusOr<bool> CallHook(const HookPlace& place, const HookCall& call, absl::Duration timeout,
                               const HookOutput& output, HookRemains* remains);
 
-// Calls `hooks/<name>` of the place and kills what it leaves running.
-absl::StatusOr<bool> RunHook(const HookPlace& place, absl::string_view name,
-                             const std::vector<std::string>& arguments, absl::string_view input,
-                             absl::Duration timeout, const HookOutput& output);
-
 }  // namespace repotxn::protocol
 
 #endif  // REPOTXN_PROTOCOL_GIT_HOOK_H_

@@ -91,14 +91,6 @@ absl::StatusOr<PushPolicy> PushPolicy::Parse(const objects::ParsedConfig& config
   return policy;
 }
 
-PushPolicy PushPolicy::FromConfig(const GitConfig& config) {
-  return Parse(config.parsed())
-      .value_or(PushPolicy{.deny_deletes = true,
-                           .deny_non_fast_forwards = true,
-                           .fsck_objects = true,
-                           .hidden = {"refs"}});
-}
-
 bool PushPolicy::IsHidden(absl::string_view name) const {
   return objects::IsRefHidden(hidden, name);
 }

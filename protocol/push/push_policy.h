@@ -14,7 +14,6 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "objects/config/parsed_config.h"
-#include "protocol/wire/git_config.h"
 #include "storage/id128.h"
 #include "txn/object_staging.h"
 #include "txn/transaction.h"
@@ -50,8 +49,6 @@ struct PushPolicy {
   // kFailedPrecondition if one of these settings has an invalid value or the configuration includes
   // another file, because the push may be one that it is meant to forbid.
   static absl::StatusOr<PushPolicy> Parse(const objects::ParsedConfig& config);
-  // Like Parse(), but where that fails the policy hides every ref and so refuses every push.
-  static PushPolicy FromConfig(const GitConfig& config);
 
   // The last pattern that is the name or a directory of it decides.
   bool IsHidden(absl::string_view name) const;

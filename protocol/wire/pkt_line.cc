@@ -1,6 +1,6 @@
 #include "protocol/wire/pkt_line.h"
 
-#include <algorithm>
+#include <charconv>
 #include <utility>
 
 #include "absl/status/status.h"
@@ -10,23 +10,11 @@
 namespace repotxn::protocol {
 namespace {
 
-// Value of a hex digit, -1 for anything else.
-int HexValue(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
-
 // The four length digits; -1 when one is no digit.
 int ParseLength(absl::string_view digits) {
-  int length = 0;
-  for (const char c : digits) {
-    const int value = HexValue(c);
-    if (value < 0) return -1;
-    length = length * 16 + value;
-  }
-  return length;
+  uint16_t length = 0;
+  const char* const end = digits.data() + digits.size();
+  return std::from_chars(digits.data(), end, length, 16).ptr == end ? length : -1;
 }
 
 void AppendLength(size_t length, std::string* out) {

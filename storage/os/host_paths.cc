@@ -44,10 +44,17 @@ std::optional<std::string> FindExecutable(const std::string& name, absl::string_
     return std::nullopt;
   }
   if (!IsExecutableFile(name)) return std::nullopt;
-  if (name.front() == '/') return name;
+  const absl::StatusOr<std::string> path = AbsoluteHostPath(name);
+  return path.ok() ? std::optional(*path) : std::nullopt;
+}
+
+absl::StatusOr<std::string> AbsoluteHostPath(const std::string& path) {
+  if (absl::StartsWith(path, "/")) return path;
   std::string directory(PATH_MAX, '\0');
-  if (getcwd(directory.data(), directory.size()) == nullptr) return std::nullopt;
-  return absl::StrCat(directory.substr(0, directory.find('\0')), "/", name);
+  if (getcwd(directory.data(), directory.size()) == nullptr) {
+    return absl::UnavailableError("the current directory cannot be read");
+  }
+  return absl::StrCat(directory.substr(0, directory.find('\0')), "/", path);
 }
 
 bool IsSameHostFile(const std::string& a, const std::string& b) {

@@ -19,6 +19,10 @@ std::string ProcessSearchPath();
 // directory; any other is looked up in the directories of `search_path`.
 std::optional<std::string> FindExecutable(const std::string& name, absl::string_view search_path);
 
+// Puts the working directory in front of a relative `path`. Keeps its symbolic links, which an
+// operator may change while a server runs. kUnavailable if the working directory cannot be read.
+absl::StatusOr<std::string> AbsoluteHostPath(const std::string& path);
+
 // Whether both paths exist and lead to the same file.
 bool IsSameHostFile(const std::string& a, const std::string& b);
 

@@ -13,6 +13,7 @@
 #include "daemon/cluster/url_forwarding.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "objects/git_child.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
 
@@ -94,7 +95,7 @@ class TunnelTest : public ::testing::Test {
     auto ended = std::async(std::launch::async, [this] {
       BufferedResponse response;
       Writer out(&response, &written_);
-      return Send("/slow", TextBody(""), out);
+      return Send("/slow", objects::TextSource(""), out);
     });
     written_.WaitForNotification();
     return ended;
@@ -120,12 +121,12 @@ TEST_F(TunnelTest, OldNodesAreReachedAtTheirUrl) {
   request.deadline = absl::InfiniteFuture();
   BufferedResponse out;
   const ForwardOutcome unsent =
-      ForwardToUrl({"no url", kLong, nullptr}, request, TextBody("text"), out, {});
+      ForwardToUrl({"no url", kLong, nullptr}, request, objects::TextSource("text"), out, {});
   EXPECT_FALSE(unsent.status.ok());
   EXPECT_FALSE(unsent.may_have_sent);
   EXPECT_FALSE(out.is_started());
   const UrlTarget target{absl::StrCat("http://127.0.0.1:", server_->port()), kLong, nullptr};
-  EXPECT_OK(ForwardToUrl(target, request, TextBody("text"), out, {}).status);
+  EXPECT_OK(ForwardToUrl(target, request, objects::TextSource("text"), out, {}).status);
   EXPECT_EQ(out.status(), 201);
   EXPECT_THAT(out.body(), ::testing::EndsWith(" value text"));
 }
@@ -135,9 +136,9 @@ TEST_F(TunnelTest, PreservesRequestsResponsesAndBodyErrors) {
   const std::string large(1 << 20, 'x');
   const std::string echo = "PUT /a b 1 192.0.2.7 value ";
   const std::vector<std::pair<BodyReader, std::string>> cases = {
-      {TextBody(""), echo},
-      {TextBody(large), echo + large},
-      {TextBody(std::string(3 << 20, 'x')),
+      {objects::TextSource(""), echo},
+      {objects::TextSource(large), echo + large},
+      {objects::TextSource(std::string(3 << 20, 'x')),
        "RESOURCE_EXHAUSTED: the body is too large: expected at most 2097152 bytes"},
       {[](absl::Span<char>) { return absl::InvalidArgumentError("bad gzip"); },
        "INVALID_ARGUMENT: bad gzip"},
@@ -174,10 +175,10 @@ TEST_F(TunnelTest, QueuedRequestEndsWithItsTimeoutDeadlineOrClient) {
   std::future<absl::Status> slow = BeginSlowRequest();
   BufferedResponse unused, refused;
   LeftClient left(&unused);
-  EXPECT_THAT(Send("/", TextBody(""), left), StatusIs(absl::StatusCode::kCancelled));
-  EXPECT_THAT(Send("/", TextBody(""), unused, absl::InfinitePast()),
+  EXPECT_THAT(Send("/", objects::TextSource(""), left), StatusIs(absl::StatusCode::kCancelled));
+  EXPECT_THAT(Send("/", objects::TextSource(""), unused, absl::InfinitePast()),
               StatusIs(absl::StatusCode::kDeadlineExceeded));
-  EXPECT_OK(Send("/", TextBody(""), refused));
+  EXPECT_OK(Send("/", objects::TextSource(""), refused));
   EXPECT_EQ(refused.status(), 503);
   release_.Notify();
   slow.wait();
@@ -215,7 +216,7 @@ TEST(ReadAttemptTest, WithholdsOnlyFailures) {
 
 TEST(ReadAttemptTest, ReplaysABodyWithinItsLimit) {
   const std::string text(10'000, 'x');
-  const BodyReader source = TextBody(text), too_large = TextBody(text);
+  const BodyReader source = objects::TextSource(text), too_large = objects::TextSource(text);
   ReplayableBody body(&source, text.size());
   EXPECT_FALSE(ReadText(body.NewReader(), 1).ok());  // Reads a part.
   for (int i = 0; i < 2; ++i) EXPECT_EQ(ReadText(body.NewReader(), text.size()).value_or(""), text);

@@ -14,6 +14,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "http/client.h"
+#include "objects/git_child.h"
 #include "tests/daemon/raw_http.h"
 #include "tests/support/notification.h"
 #include "tests/support/status_matchers.h"
@@ -269,7 +270,7 @@ TEST_F(HttpLimitsTest, TheClientReconnectsAfterTheServerClosedItsConnection) {
   EXPECT_THAT(client.Send({}), StatusIs(absl::StatusCode::kUnavailable));
   EXPECT_FALSE(client.may_have_sent());
   Serve();
-  EXPECT_EQ(client.Send({.method = "DELETE", .body_source = TextBody("ab")}).value().body, "ab#2");
+  EXPECT_EQ(client.Send({.method = "DELETE", .body_source = objects::TextSource("ab")}).value().body, "ab#2");
 }
 
 TEST_F(HttpLimitsTest, TheClientCanBeCancelledAndTimesOut) {

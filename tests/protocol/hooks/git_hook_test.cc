@@ -42,9 +42,9 @@ class GitHookTest : public ::testing::Test {
                            const std::string& input = "",
                            absl::Duration timeout = absl::Seconds(60)) {
     output_.clear();
-    return RunHook(place_, name, arguments, input, timeout, [this](absl::string_view text) {
-      output_.append(text.data(), text.size());
-    });
+    const auto keep = [this](absl::string_view text) { output_.append(text.data(), text.size()); };
+    return CallHook(place_, {"hooks/" + name, arguments, input}, timeout, keep,
+                    /*remains=*/nullptr);
   }
 
   testing::TempDirectory directory_;

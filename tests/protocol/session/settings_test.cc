@@ -94,10 +94,8 @@ TEST(StrictPolicyTest, AProtectionThatCannotBeReadIsAnError) {
         "[receive]denyDeleteCurrent=wran", "[http]receivepack=nope", "[receive]maxInputSize=1 MB",
         "[transfer]hideRefs", "[receive \"fsck\"]badDate=off", "[core]hooksPath=../hooks",
         "[core]hooksPath=~no-such-user/hooks", "[include]path=x"}) {
-    ASSERT_OK_AND_ASSIGN(const GitConfig config, GitConfig::Parse(text));
-    EXPECT_THAT(PushPolicy::Parse(config.parsed()), StatusIs(StatusCode::kFailedPrecondition))
-        << text;
-    EXPECT_TRUE(PushPolicy::FromConfig(config).IsHidden("refs/heads/main")) << text;
+    ASSERT_OK_AND_ASSIGN(const ParsedConfig config, ParsedConfig::Parse(text));
+    EXPECT_THAT(PushPolicy::Parse(config), StatusIs(StatusCode::kFailedPrecondition)) << text;
   }
 }
 
