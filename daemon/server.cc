@@ -26,6 +26,7 @@
 #include "storage/log.h"
 #include "storage/os/descriptor.h"
 #include "storage/os/host_checks.h"
+#include "storage/os/host_paths.h"
 #include "storage/os/host_programs.h"
 #include "storage/os/lock_holders.h"
 #include "storage/posix_file_system.h"
@@ -35,7 +36,6 @@
 #if REPOTXN_CLUSTER
 #include "cluster/health/local_condition.h"
 #include "daemon/cluster/cluster_node.h"
-#include "storage/os/host_paths.h"
 #endif
 
 namespace repotxn::daemon {

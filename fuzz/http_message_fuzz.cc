@@ -34,8 +34,8 @@ std::string DescribeMessage(MessageParser::Kind kind, absl::string_view bytes, s
     if (!again.ok() || again->host != url->host || again->port != url->port) std::abort();
   }
   constexpr int64_t kInflatedBytesMax = 1 << 16;
-  const auto inflated =
-      daemon::ReadText(daemon::GzipBody(repotxn::objects::TextSource(body), kInflatedBytesMax), SIZE_MAX);
+  const auto inflated = daemon::ReadText(
+      daemon::GzipBody(repotxn::objects::TextSource(body), kInflatedBytesMax), SIZE_MAX);
   if (inflated.ok() && std::ssize(*inflated) > kInflatedBytesMax) std::abort();
   return absl::StrCat(parser.head().target, "|", parser.head().headers.size(), "|", body, "|",
                       parser.TakeRest());

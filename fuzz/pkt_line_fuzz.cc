@@ -33,7 +33,7 @@ size_t EncodedBytes(const Pkt& pkt) {
     case PktKind::kData: repotxn::protocol::AppendPkt(pkt.payload, &bytes); break;
     case PktKind::kFlush: repotxn::protocol::AppendFlush(&bytes); break;
     case PktKind::kDelimiter: repotxn::protocol::AppendDelimiter(&bytes); break;
-    case PktKind::kResponseEnd: repotxn::protocol::AppendResponseEnd(&bytes); break;
+    case PktKind::kResponseEnd: bytes += "0002"; break;
   }
   PktDecoder decoder;
   decoder.Feed(bytes);

@@ -20,6 +20,7 @@ class Clock {
   static Clock* System();
 };
 
+// Monotonic() of the machine's clock.
 inline absl::Duration MonotonicNow() { return Clock::System()->Monotonic(); }
 
 }  // namespace repotxn::storage

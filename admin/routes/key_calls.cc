@@ -1,5 +1,4 @@
 // The key space of the store, of a partition, of a repository: one key, or a range.
-
 #include "absl/strings/numbers.h"
 #include "admin/base/json_fields.h"
 #include "admin/routes/commit_reply.h"

@@ -23,12 +23,11 @@ namespace {
 
 using admin::Call;
 using admin::Json;
+using admin::JsonText;
 using Arguments = AdminArguments;
 using CallOr = absl::StatusOr<Call>;
 
 constexpr int64_t kGraceDaysMax = 36'500;
-
-std::string Body(const Json& json) { return admin::JsonText(json); }
 
 // Bytes as a field of a body: what is not UTF-8 travels as hex.
 Json BytesField(const std::string& name, const std::string& bytes) {
@@ -55,7 +54,7 @@ CallOr RepoReadOnly(const Arguments& a) {
   Call call = Of("PUT", Repository(a, "read-only"), a);
   // The route refuses any other word.
   const bool is_state = a.Operand(1) == "on" || a.Operand(1) == "off";
-  call.body = Body({{"read_only", is_state ? Json(a.Operand(1) == "on") : Json()}});
+  call.body = JsonText({{"read_only", is_state ? Json(a.Operand(1) == "on") : Json()}});
   return call;
 }
 CallOr RepoMigrate(const Arguments& a) {
@@ -63,7 +62,7 @@ CallOr RepoMigrate(const Arguments& a) {
     return absl::InvalidArgumentError("repo migrate needs --ref-format files or --ref-format reftable");
   }
   Call call = Of("POST", Repository(a, "migrate"), a);
-  call.body = Body({{"ref_format", a.Option("ref-format")}});
+  call.body = JsonText({{"ref_format", a.Option("ref-format")}});
   return call;
 }
 std::string MigrateHeading(const Json& body) {
@@ -82,7 +81,7 @@ CallOr RefCall(const std::string& method, const Arguments& a) {
 std::string ValueBody(const std::string& value, const Arguments& a) {
   Json body = {{"value", value}};
   if (a.options.count("old") > 0) body["expected"] = a.Option("old");
-  return Body(body);
+  return JsonText(body);
 }
 CallOr RefsGet(const Arguments& a) { return RefCall("GET", a); }
 CallOr RefsSet(const Arguments& a) {
@@ -109,7 +108,7 @@ CallOr FilePut(const Arguments& a) {
   Call call = Of("PUT", Repository(a, absl::StrCat("files/", a.Operand(1))), a);
   Json body = BytesField("content", a.Operand(2));
   if (a.options.count("mode") > 0) body["mode"] = a.Option("mode");
-  call.body = Body(body);
+  call.body = JsonText(body);
   return call;
 }
 
@@ -134,7 +133,7 @@ CallOr KeyCall(const std::string& method, const Arguments& a) {
 CallOr KeyGet(const Arguments& a) { return KeyCall("GET", a); }
 CallOr KeyPut(const Arguments& a) {
   REPOTXN_ASSIGN_OR_RETURN(Call call, KeyCall("PUT", a));
-  call.body = Body(BytesField("value", a.Operand(1)));
+  call.body = JsonText(BytesField("value", a.Operand(1)));
   return call;
 }
 CallOr KeyDelete(const Arguments& a) { return KeyCall("DELETE", a); }
@@ -195,12 +194,12 @@ CallOr HousekeepingRun(const Arguments& a) {
     REPOTXN_ASSIGN_OR_RETURN(body["grace_seconds"], ReadGrace(a.Option("expire")));
   }
   Call call = HousekeepingCall("POST", a);
-  call.body = Body(body);
+  call.body = JsonText(body);
   return call;
 }
 CallOr PauseCall(const Arguments& a, bool is_paused) {
   Call call = Of("POST", "housekeeping", a);
-  call.body = Body({{"paused", is_paused}});
+  call.body = JsonText({{"paused", is_paused}});
   return call;
 }
 CallOr HousekeepingPause(const Arguments& a) { return PauseCall(a, true); }
@@ -214,19 +213,19 @@ Json WithoutNodes(const Arguments& a) {
 }
 CallOr ClusterRestore(const Arguments& a) {
   Call call = Of("POST", "cluster/restore", a);
-  call.body = Body(WithoutNodes(a));
+  call.body = JsonText(WithoutNodes(a));
   return call;
 }
 CallOr ClusterAcceptLoss(const Arguments& a) {
   Call call = Of("POST", "cluster/accept-loss", a);
   Json body = WithoutNodes(a);
   if (a.options.count("confirm") > 0) body["confirm"] = a.Option("confirm");
-  call.body = Body(body);
+  call.body = JsonText(body);
   return call;
 }
 CallOr ClusterReplace(const Arguments& a) {
   Call call = Of("POST", "cluster/replace", a);
-  call.body = Body({{"by", a.operands.back()}, {"node", a.Operand(0)}});
+  call.body = JsonText({{"by", a.operands.back()}, {"node", a.Operand(0)}});
   return call;
 }
 
@@ -289,7 +288,7 @@ absl::StatusOr<Call> VerbCall::operator()(const AdminArguments& arguments) const
   for (const auto& [name, source] : body_) {
     if (const std::string* value = FindSource(source, arguments)) body[name] = *value;
   }
-  if (!body_.empty()) call.body = Body(body);
+  if (!body_.empty()) call.body = JsonText(body);
   return call;
 }
 

@@ -34,14 +34,16 @@ absl::StatusOr<admin::Call> RefHistoryCall(const char* method, const char* path,
 }
 
 absl::StatusOr<admin::Call> RefsLogCall(const AdminArguments& arguments) {
-  REPOTXN_ASSIGN_OR_RETURN(admin::Call call, RefHistoryCall("GET", "repositories/$1/-/ref-log", arguments));
+  REPOTXN_ASSIGN_OR_RETURN(admin::Call call,
+                           RefHistoryCall("GET", "repositories/$1/-/ref-log", arguments));
   if (arguments.operands.size() > 1) call.query["ref"] = arguments.Operand(1);
   if (arguments.options.contains("after")) call.query["after"] = arguments.Option("after");
   return call;
 }
 
 absl::StatusOr<admin::Call> RefsRestoreCall(const AdminArguments& arguments) {
-  REPOTXN_ASSIGN_OR_RETURN(admin::Call call, RefHistoryCall("POST", "repositories/$1/-/restore-refs", arguments));
+  REPOTXN_ASSIGN_OR_RETURN(admin::Call call,
+                           RefHistoryCall("POST", "repositories/$1/-/restore-refs", arguments));
   const bool is_before = arguments.options.contains("before");
   if (is_before == arguments.options.contains("at")) {
     return absl::InvalidArgumentError(

@@ -94,8 +94,8 @@ class EtcdMembers::HedgedCall {
       } else if (flights_.empty()) {
         if (!may_send) return failure_;
         Pause(send_at - storage::MonotonicNow());
-      } else if (const auto ended =
-                     Await(may_send ? send_at - storage::MonotonicNow() : absl::InfiniteDuration())) {
+      } else if (const auto ended = Await(may_send ? send_at - storage::MonotonicNow()
+                                                   : absl::InfiniteDuration())) {
         absl::Status status = Finish(**ended);
         flights_.erase(*ended);
         if (!absl::IsUnavailable(status)) return status;

@@ -213,7 +213,8 @@ class ReadIndex::Impl {
 
   void Pause() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const absl::Duration until = storage::MonotonicNow() + kSourceRetryPause;
-    while (!is_stopped_ && storage::MonotonicNow() < until) finished_.WaitFor(&mutex_, until - storage::MonotonicNow());
+    while (!is_stopped_ && storage::MonotonicNow() < until)
+      finished_.WaitFor(&mutex_, until - storage::MonotonicNow());
   }
 
   void Run(IndexSource* source) {

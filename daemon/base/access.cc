@@ -37,9 +37,9 @@ AccessList AccessList::Open() {
   return list;
 }
 
-absl::StatusOr<AccessList> AccessList::Parse(absl::string_view text) {
+absl::StatusOr<AccessList> AccessList::Parse(absl::string_view text, absl::string_view file) {
   AccessList list;
-  REPOTXN_ASSIGN_OR_RETURN(list.tokens_, admin::ParseTokenFile(text));
+  REPOTXN_ASSIGN_OR_RETURN(list.tokens_, admin::ParseTokenFile(text, file));
   return list;
 }
 
@@ -49,9 +49,7 @@ absl::StatusOr<AccessList> AccessList::Load(const std::string& file) {
   if (!stream || !(text << stream.rdbuf())) {
     return absl::NotFoundError(absl::StrCat("the token file ", file, " cannot be read, or is empty"));
   }
-  AccessList list;
-  REPOTXN_ASSIGN_OR_RETURN(list.tokens_, admin::ParseTokenFile(text.str(), file));
-  return list;
+  return Parse(text.str(), file);
 }
 
 std::string AccessList::Warning() const {

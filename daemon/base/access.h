@@ -33,7 +33,7 @@ class AccessList {
   // Everybody has the right admin.
   static AccessList Open();
   // Errors: those of admin::ParseTokenFile().
-  static absl::StatusOr<AccessList> Parse(absl::string_view text);
+  static absl::StatusOr<AccessList> Parse(absl::string_view text, absl::string_view file = "");
   // Reads the file; kNotFound when it cannot be read.
   static absl::StatusOr<AccessList> Load(const std::string& file);
 

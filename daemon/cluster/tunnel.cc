@@ -175,7 +175,8 @@ void TunnelServer::Close() {
     const absl::Duration until = storage::MonotonicNow() + kTunnelCloseGrace;
     const storage::MutexLock lock(&mutex_);
     server_ = nullptr;
-    while (calls_ > 0 && storage::MonotonicNow() < until) ended_.WaitFor(&mutex_, until - storage::MonotonicNow());
+    while (calls_ > 0 && storage::MonotonicNow() < until)
+      ended_.WaitFor(&mutex_, until - storage::MonotonicNow());
     if (calls_ == 0) return;
   }
   // Replacing the handler ends its calls.

@@ -5,15 +5,6 @@
 
 namespace repotxn::daemon {
 
-void ElasticPool::Run(std::function<void()> task) {
-  storage::MutexLock lock(&mutex_);
-  if (is_shut_) return;
-  // Without another thread the task waits for one that there is.
-  static_cast<void>(HasThreadForOneMore());
-  tasks_.push_back(std::move(task));
-  changed_.Signal();
-}
-
 bool ElasticPool::TryRun(std::function<void()> task) {
   storage::MutexLock lock(&mutex_);
   if (is_shut_ || !HasThreadForOneMore()) return false;

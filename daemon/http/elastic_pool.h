@@ -24,8 +24,7 @@ class ElasticPool {
   ~ElasticPool() { Shutdown(); }
 
   // Runs `task` on a thread of the pool, soon or when one becomes free.
-  void Run(std::function<void()> task) ABSL_LOCKS_EXCLUDED(mutex_);
-  // The same; false when the machine has no thread left that the pool could still make.
+  // False when the machine has no thread left that the pool could still make.
   bool TryRun(std::function<void()> task) ABSL_LOCKS_EXCLUDED(mutex_);
   // Runs what is queued, takes nothing more, joins. Idempotent.
   void Shutdown() ABSL_LOCKS_EXCLUDED(mutex_);

@@ -88,7 +88,8 @@ absl::StatusOr<size_t> LongCall::Receive(absl::Span<char> buffer) {
   }
   absl::StatusOr<size_t> size = body_(buffer);
   const storage::MutexLock lock(&mutex_);
-  upload_active_until_ = size.ok() && *size == 0 ? storage::MonotonicNow() : storage::MonotonicNow() + kUploadPause;
+  upload_active_until_ =
+      size.ok() && *size == 0 ? storage::MonotonicNow() : storage::MonotonicNow() + kUploadPause;
   return size;
 }
 

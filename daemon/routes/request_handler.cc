@@ -13,7 +13,6 @@
 #include "daemon/routes/status_page.h"
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
-#include "storage/clock.h"
 #include "storage/status_macros.h"
 #include "txn/activity.h"
 #include "txn/format/layout.h"
@@ -54,16 +53,10 @@ class WatchedWriter final : public ResponseFilter {
   int status_ = 500;
 };
 
-ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
-  ReceivePackOptions receive = options.push;
+protocol::ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
+  protocol::ReceivePackOptions receive = options.push;
   receive.pack_bytes_max = options.http.body_bytes_max;
   return receive;
-}
-ReceivePack::FailureObserver FailureObserverOf(ClusterRole* cluster) {
-  if (cluster == nullptr) return nullptr;
-  return [cluster](const absl::Status& failure, int64_t bytes) {
-    cluster->NoteWriteFailure(failure, bytes);
-  };
 }
 
 admin::BackupHost BackupHostOf(const ServerOptions& options, ClusterRole* cluster) {
@@ -100,8 +93,7 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
       store_directory_(options.store),
       append_metrics_(std::move(append_metrics)),
       rest_(store, BackupHostOf(options, cluster), cluster),
-      receive_pack_(store, ReceiveOptions(options), FailureObserverOf(cluster)),
-      upload_pack_(store, storage::Clock::System(), options.fetch) {}
+      git_(store, {.push = ReceiveOptions(options), .fetch = options.fetch}, cluster) {}
 
 std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
   return {{.running_max = options.pushes_max},
@@ -133,7 +125,7 @@ Admission RequestHandler::Schedule(const Route& route, const HttpRequest& reques
   if (route.kind == RequestKind::kProbe) return {.lane = kProbeLane, .drops_body = true};
   Admission admission = {kGeneralLane, admin::kBodyBytesMax};
   if (route.is_git() && route.is_upload) {
-    admission = {kFetchLane, static_cast<int64_t>(UploadPackOptions().request_bytes_max)};
+    admission = {kFetchLane, static_cast<int64_t>(protocol::UploadPackOptions().request_bytes_max)};
   } else if (route.is_git()) {
     admission = {kPushLane, std::numeric_limits<int64_t>::max()};
   } else if (route.is_long) {
@@ -245,7 +237,7 @@ void RequestHandler::Probe(ProbeKind probe, ResponseWriter& out) {
   std::string text;
   requests_.AppendText(&text);
   append_metrics_(&text);
-  AppendFetchMetrics(upload_pack_.Metrics(), &text);
+  AppendFetchMetrics(git_.Metrics(), &text);
   AppendStoreMetrics(store_->Metrics(), &text);
   AppendScrubMetrics(store_->ScrubStatus(), &text);
   AppendBackupMetrics(store_->backups()->Status(), &text);
@@ -262,11 +254,10 @@ void RequestHandler::Git(const Route& route, const Caller& caller, const HttpReq
   const auto path = txn::RepositoryPath::ParseUrl(route.repository);
   if (!path.ok()) return ReplyTextError(path.status(), out);
   if (route.kind == RequestKind::kAdvertise) {
-    route.is_upload ? upload_pack_.Advertise(*path, request, out)
-                    : receive_pack_.Advertise(*path, request, out);
+    git_.Advertise(route.is_upload, *path, request, out);
   } else {
-    route.is_upload ? upload_pack_.Serve(*path, request, body, out)
-                    : receive_pack_.Push(*path, caller.name, request, body, out);
+    route.is_upload ? git_.Fetch(*path, request, body, out)
+                    : git_.Push(*path, caller.name, request, body, out);
   }
 }
 

@@ -13,9 +13,8 @@
 #include "daemon/base/routing.h"
 #include "daemon/http/http_server.h"
 #include "daemon/options/server_options.h"
-#include "daemon/routes/receive_pack.h"
+#include "daemon/routes/git_routes.h"
 #include "daemon/routes/rest.h"
-#include "daemon/routes/upload_pack.h"
 #include "txn/store.h"
 
 namespace repotxn::daemon {
@@ -36,10 +35,7 @@ class RequestHandler {
 
   void CancelLongCalls() { rest_.CancelLongCalls(); }
   // Releases what is kept for clients and for hooks. Call it before the store closes.
-  void Shutdown() {
-    receive_pack_.Shutdown();
-    upload_pack_.DropPins();
-  }
+  void Shutdown() { git_.Shutdown(); }
 
  private:
   Admission Schedule(const Route& route, const HttpRequest& request) const;
@@ -61,8 +57,7 @@ class RequestHandler {
   const std::string store_directory_;
   const std::function<void(std::string*)> append_metrics_;
   RestApi rest_;
-  ReceivePack receive_pack_;
-  UploadPack upload_pack_;
+  GitRoutes git_;
   RequestMetrics requests_;
 };
 

@@ -33,7 +33,6 @@ void AppendPkt(absl::string_view payload, std::string* out) {
 
 void AppendFlush(std::string* out) { out->append("0000"); }
 void AppendDelimiter(std::string* out) { out->append("0001"); }
-void AppendResponseEnd(std::string* out) { out->append("0002"); }
 
 void AppendBand(Band band, absl::string_view data, std::string* out) {
   while (!data.empty()) {

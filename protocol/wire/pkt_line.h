@@ -43,7 +43,6 @@ enum class Band : char { kData = 1, kProgress = 2, kFatal = 3 };
 void AppendPkt(absl::string_view payload, std::string* out);
 void AppendFlush(std::string* out);
 void AppendDelimiter(std::string* out);
-void AppendResponseEnd(std::string* out);
 // Appends `data` on `band`, in as many frames as it takes; none for empty data.
 void AppendBand(Band band, absl::string_view data, std::string* out);
 // An empty frame on band 1: says "still here" to a waiting client.

@@ -270,7 +270,9 @@ TEST_F(HttpLimitsTest, TheClientReconnectsAfterTheServerClosedItsConnection) {
   EXPECT_THAT(client.Send({}), StatusIs(absl::StatusCode::kUnavailable));
   EXPECT_FALSE(client.may_have_sent());
   Serve();
-  EXPECT_EQ(client.Send({.method = "DELETE", .body_source = objects::TextSource("ab")}).value().body, "ab#2");
+  EXPECT_EQ(
+      client.Send({.method = "DELETE", .body_source = objects::TextSource("ab")}).value().body,
+      "ab#2");
 }
 
 TEST_F(HttpLimitsTest, TheClientCanBeCancelledAndTimesOut) {

@@ -94,15 +94,14 @@ TEST_F(PushPolicyTest, TakesTheSettingsOfTheRepository) {
              "[transfer]\nfsckObjects = true\n"));
   EXPECT_TRUE(policy.deny_deletes && policy.deny_non_fast_forwards && policy.fsck_objects);
   EXPECT_FALSE(policy.deny_delete_current);
-  EXPECT_FALSE(PolicyOf(
-                   Parsed("[transfer]\nfsckObjects = true\n[receive]\nfsckObjects = false\n"))
+  EXPECT_FALSE(PolicyOf(Parsed("[transfer]\nfsckObjects = true\n[receive]\nfsckObjects = false\n"))
                    .fsck_objects);
 }
 
 TEST_F(PushPolicyTest, HidesWholeComponentsAndTheLastMatchDecides) {
-  const PushPolicy policy = PolicyOf(
-      Parsed("[transfer]\nhideRefs = refs/internal/\nhideRefs = refs/pull\n"
-             "[receive]\nhideRefs = !refs/pull/open\n"));
+  const PushPolicy policy =
+      PolicyOf(Parsed("[transfer]\nhideRefs = refs/internal/\nhideRefs = refs/pull\n"
+                      "[receive]\nhideRefs = !refs/pull/open\n"));
   EXPECT_TRUE(policy.IsHidden("refs/internal/x"));
   EXPECT_TRUE(policy.IsHidden("refs/pull/1"));
   EXPECT_FALSE(policy.IsHidden("refs/pull/open/1"));

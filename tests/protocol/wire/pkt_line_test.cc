@@ -44,7 +44,7 @@ TEST_F(PktLineTest, GivesTheSameFramesHoweverTheBytesAreCut) {
   AppendDelimiter(&bytes);
   AppendPkt(std::string("a\0b", 3), &bytes);
   AppendFlush(&bytes);
-  AppendResponseEnd(&bytes);
+  bytes += "0002";
   const std::vector<Pkt> expected = {{PktKind::kData, "hello\n"},
                                      {PktKind::kData, ""},
                                      {PktKind::kDelimiter, ""},

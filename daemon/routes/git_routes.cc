@@ -1,0 +1,90 @@
+#include "daemon/routes/git_routes.h"
+
+#include <string>
+
+#include "absl/strings/str_split.h"
+#include "daemon/routes/git_stream.h"
+
+namespace repotxn::daemon {
+namespace {
+
+// `Git-Protocol` as far as it may reach a child: `version=1` or `version=2`, else empty.
+std::string AcceptedProtocol(absl::string_view header) {
+  for (const absl::string_view word : absl::StrSplit(header, ':')) {
+    if (word == "version=1" || word == "version=2") return std::string(word.data(), word.size());
+  }
+  return "";
+}
+
+protocol::Request FetchOf(const txn::RepositoryPath& path, const HttpRequest& request) {
+  return {.service = protocol::Service::kUploadPack,
+          .path = path,
+          .version = protocol::ParseVersion(AcceptedProtocol(request.Header("git-protocol"))),
+          .deadline = request.deadline};
+}
+
+protocol::Request PushOf(const txn::RepositoryPath& path, absl::string_view actor,
+                         const HttpRequest& request) {
+  return {.service = protocol::Service::kReceivePack,
+          .path = path,
+          .actor = std::string(actor),
+          .origin = request.peer,
+          .deadline = request.deadline,
+          .transaction = request.transaction};
+}
+
+}  // namespace
+
+void GitRoutes::Advertise(bool is_upload, const txn::RepositoryPath& path,
+                          const HttpRequest& request, ResponseWriter& out) {
+  HttpGitStream stream(nullptr, out,
+                       is_upload ? "application/x-git-upload-pack-advertisement"
+                                 : "application/x-git-receive-pack-advertisement");
+  const protocol::Result result =
+      server_.Advertise(is_upload ? FetchOf(path, request) : PushOf(path, "", request), stream);
+  if (!is_upload) NoteFailure(path, result.status, 0);
+  stream.Finish(result);
+}
+
+void GitRoutes::Fetch(const txn::RepositoryPath& path, const HttpRequest& request,
+                      const BodyReader& body, ResponseWriter& out) {
+  if (request.Header("content-type") != "application/x-git-upload-pack-request") {
+    return out.Reply(415, "text/plain",
+                     "invalid Content-Type: expected application/x-git-upload-pack-request\n");
+  }
+  HttpGitStream stream(&body, out, "application/x-git-upload-pack-result");
+  stream.Finish(server_.ServeStateless(FetchOf(path, request), stream));
+}
+
+void GitRoutes::Push(const txn::RepositoryPath& path, absl::string_view actor,
+                     const HttpRequest& request, const BodyReader& body, ResponseWriter& out) {
+  if (request.Header("content-type") != "application/x-git-receive-pack-request") {
+    return out.Reply(415, "text/plain",
+                     "invalid Content-Type: expected application/x-git-receive-pack-request\n");
+  }
+  int64_t bytes = 0;
+  bool is_body_broken = false;
+  const BodyReader counted = [&](absl::Span<char> buffer) {
+    absl::StatusOr<size_t> size = body(buffer);
+    bytes += static_cast<int64_t>(size.value_or(0));
+    is_body_broken = !size.ok();
+    return size;
+  };
+  HttpGitStream stream(&counted, out, "application/x-git-receive-pack-result");
+  const protocol::Result result = server_.ServeStateless(PushOf(path, actor, request), stream);
+  if (!is_body_broken && !result.committed()) NoteFailure(path, result.status, bytes);
+  stream.Finish(result);
+}
+
+void GitRoutes::NoteFailure(const txn::RepositoryPath& path, const absl::Status& failure,
+                            int64_t bytes) {
+  if (failure.ok() || cluster_ == nullptr) return;
+  // A damaged base object makes a valid pack look invalid or incomplete. The scrubber tells which
+  // it is.
+  if (absl::IsDataLoss(failure) || absl::IsInvalidArgument(failure) ||
+      absl::IsFailedPrecondition(failure))
+    store_->SuspectDamage(path);
+  cluster_->NoteWriteFailure(failure, bytes);
+}
+
+}  // namespace repotxn::daemon

@@ -1,0 +1,44 @@
+// The HTTP routes of `git push`, `git fetch` and `git clone`. Thread-safe.
+#ifndef REPOTXN_DAEMON_GIT_ROUTES_H_
+#define REPOTXN_DAEMON_GIT_ROUTES_H_
+
+#include <cstdint>
+
+#include "daemon/base/cluster_role.h"
+#include "daemon/http/http_message.h"
+#include "protocol/server.h"
+
+namespace repotxn::daemon {
+
+class GitRoutes {
+ public:
+  // The pointers must outlive it. `cluster` is null outside a cluster. In one, it is told of each
+  // failed push, and a failure that damage may have caused also starts a scrub.
+  GitRoutes(txn::Store* store, const protocol::ServerOptions& options, ClusterRole* cluster)
+      : store_(store), cluster_(cluster), server_(store, options) {}
+
+  // Answers GET info/refs. 404 when the repository is absent and would not be created by a push.
+  void Advertise(bool is_upload, const txn::RepositoryPath& path, const HttpRequest& request,
+                 ResponseWriter& out);
+  // Answers POST git-upload-pack.
+  void Fetch(const txn::RepositoryPath& path, const HttpRequest& request, const BodyReader& body,
+             ResponseWriter& out);
+  // Answers POST git-receive-pack. `actor` is who pushes, for the log; may be empty.
+  void Push(const txn::RepositoryPath& path, absl::string_view actor, const HttpRequest& request,
+            const BodyReader& body, ResponseWriter& out);
+  protocol::FetchMetrics Metrics() const { return server_.Metrics(); }
+  // Commits what the background jobs of hooks have written, and lets go of all pinned snapshots;
+  // before the store closes.
+  void Shutdown() { server_.Shutdown(); }
+
+ private:
+  void NoteFailure(const txn::RepositoryPath& path, const absl::Status& failure, int64_t bytes);
+
+  txn::Store* const store_;
+  ClusterRole* const cluster_;
+  protocol::Server server_;
+};
+
+}  // namespace repotxn::daemon
+
+#endif  // REPOTXN_DAEMON_GIT_ROUTES_H_
