@@ -130,7 +130,7 @@ class Server::Impl {
       REPOTXN_RETURN_IF_ERROR(StartDelivery("events-file", NodeName(), std::move(file)));
     }
     if (!options_.webhook.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(const WebhookUrl url, ParseWebhookUrl(options_.webhook));
+      REPOTXN_ASSIGN_OR_RETURN(const http::Url url, ParseWebhookUrl(options_.webhook));
       REPOTXN_RETURN_IF_ERROR(
           StartDelivery("webhook", WebhookDigest(url), MakeWebhook(url, {.tls = client_tls_}, store_->incarnation())));
     }

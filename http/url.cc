@@ -126,4 +126,13 @@ std::string PercentEncode(absl::string_view bytes, absl::string_view kept) {
   return text;
 }
 
+std::string EncodeQuery(const std::map<std::string, std::string>& query) {
+  std::string text;
+  for (const auto& [name, value] : query) {
+    absl::StrAppend(&text, text.empty() ? "?" : "&", PercentEncode(name), "=",
+                    PercentEncode(value));
+  }
+  return text;
+}
+
 }  // namespace repotxn::http

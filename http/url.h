@@ -39,6 +39,8 @@ std::string OriginForm(absl::string_view target);
 
 // Encodes all bytes except letters, digits, "-._~" and those in `kept`.
 std::string PercentEncode(absl::string_view bytes, absl::string_view kept = "");
+// Returns "?name=value&...", encoded, or "" for an empty query.
+std::string EncodeQuery(const std::map<std::string, std::string>& query);
 
 }  // namespace repotxn::http
 

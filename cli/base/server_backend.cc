@@ -24,14 +24,7 @@ namespace {
 constexpr absl::Duration kAnswerTimeout = absl::Hours(1);
 
 std::string Target(const admin::Call& call) {
-  std::string target = absl::StrCat("/api/", http::PercentEncode(call.path, /*kept=*/"/"));
-  char separator = '?';
-  for (const auto& [name, value] : call.query) {
-    target += absl::StrCat(std::string(1, separator), http::PercentEncode(name), "=",
-                           http::PercentEncode(value));
-    separator = '&';
-  }
-  return target;
+  return absl::StrCat("/api/", http::PercentEncode(call.path, /*kept=*/"/"), http::EncodeQuery(call.query));
 }
 
 // Takes a response as it arrives: a stream, or one document.

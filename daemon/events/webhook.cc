@@ -14,10 +14,10 @@ constexpr size_t kWebhookResponseBytesMax = 64 << 10;
 
 class Webhook final : public EventSink {
  public:
-  Webhook(const WebhookUrl& url, const WebhookOptions& options, const StoreId& incarnation)
+  Webhook(const http::Url& url, const WebhookOptions& options, const StoreId& incarnation)
       : target_(url.target),
         incarnation_(incarnation),
-        client_({.is_https = url.is_https, .host = url.host, .port = url.port},
+        client_(url,
                 {.connect_timeout = options.connect_timeout,
                  .write_timeout = options.idle_timeout,
                  .read_timeout = options.idle_timeout,
@@ -49,21 +49,21 @@ class Webhook final : public EventSink {
 
 }  // namespace
 
-absl::StatusOr<WebhookUrl> ParseWebhookUrl(const std::string& url) {
+absl::StatusOr<http::Url> ParseWebhookUrl(const std::string& url) {
   const absl::StatusOr<http::Url> parsed = http::ParseUrl(url);
   if (!parsed.ok()) {
     return absl::InvalidArgumentError("invalid value for --webhook: expected http[s]://HOST[:PORT][/PATH]");
   }
-  return WebhookUrl{parsed->host, parsed->port, parsed->target, parsed->is_https};
+  return *parsed;
 }
 
-std::string WebhookDigest(const WebhookUrl& url) {
+std::string WebhookDigest(const http::Url& url) {
   const std::string text = absl::StrCat(url.is_https ? "https://" : "http://", absl::AsciiStrToLower(url.host), ":",
                                         url.port, url.target);
   return absl::BytesToHexString(storage::Sha256(text).substr(0, 8));
 }
 
-std::unique_ptr<EventSink> MakeWebhook(const WebhookUrl& url, const WebhookOptions& options,
+std::unique_ptr<EventSink> MakeWebhook(const http::Url& url, const WebhookOptions& options,
                                        const StoreId& incarnation) {
   return std::make_unique<Webhook>(url, options, incarnation);
 }

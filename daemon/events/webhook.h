@@ -18,20 +18,15 @@
 #include "absl/time/time.h"
 #include "daemon/events/event_sink.h"
 #include "http/tls_context.h"
+#include "http/url.h"
 
 namespace repotxn::daemon {
 
-struct WebhookUrl {
-  std::string host;  // without brackets
-  int port = 80;
-  std::string target;  // path and query
-  bool is_https = false;
-};
 // http[s]://HOST[:PORT][/PATH]; kInvalidArgument for anything else.
-absl::StatusOr<WebhookUrl> ParseWebhookUrl(const std::string& url);
+absl::StatusOr<http::Url> ParseWebhookUrl(const std::string& url);
 
 // 16 hex digits that identify the URL without showing it, since it may contain a secret.
-std::string WebhookDigest(const WebhookUrl& url);
+std::string WebhookDigest(const http::Url& url);
 
 struct WebhookOptions {
   absl::Duration connect_timeout = absl::Seconds(10);
@@ -41,7 +36,7 @@ struct WebhookOptions {
   http::TlsContext::Shared tls = nullptr;
 };
 
-std::unique_ptr<EventSink> MakeWebhook(const WebhookUrl& url, const WebhookOptions& options,
+std::unique_ptr<EventSink> MakeWebhook(const http::Url& url, const WebhookOptions& options,
                                        const StoreId& incarnation);
 
 }  // namespace repotxn::daemon

@@ -18,12 +18,7 @@ HttpRequest OwnerUploadRequest(const HttpRequest& cause, const admin::Call& uplo
   request.method = upload.method;
   request.path = absl::StrCat(kRestPrefix, upload.path);
   request.query = upload.query;
-  request.raw_target = request.path;
-  const char* separator = "?";
-  for (const auto& [name, value] : upload.query) {
-    absl::StrAppend(&request.raw_target, std::exchange(separator, "&"), http::PercentEncode(name),
-                    "=", http::PercentEncode(value));
-  }
+  request.raw_target = request.path + http::EncodeQuery(upload.query);
   for (const char* const name : {"authorization", "host"}) {
     if (cause.headers.contains(name)) request.headers[name] = cause.headers.at(name);
   }
