@@ -8,7 +8,6 @@
 #include "services/backup/backup_format.h"
 #include "services/backup/directory_session.h"
 #include "services/scan/copy_walk.h"
-#include "storage/log.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -73,9 +72,7 @@ void BackupSource::SaveStatus(storage::MetadataSync sync) {
   const storage::MutexLock lock(&save_mutex_);
   storage::MetadataBatch batch;
   batch.Put(BackupStatusKey(), EncodeBackupStatus(status()));
-  if (const absl::Status saved = state_->metadata()->Write(batch, sync); !saved.ok()) {
-    storage::LogWarning(absl::StrCat("cannot save the status of backups: ", saved.message()));
-  }
+  WarnOnFailure("cannot save the status of backups", state_->metadata()->Write(batch, sync));
 }
 
 }  // namespace repotxn::txn::backup

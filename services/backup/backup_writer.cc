@@ -19,11 +19,12 @@
 #include "refs/ref_storage.h"
 #include "services/backup/data_files.h"
 #include "services/backup/directory_index.h"
+#include "services/backup/directory_session.h"
 #include "services/backup/entry_stream.h"
 #include "services/scan/copy_walk.h"
+#include "services/scan/scoped_snapshot.h"
 #include "services/scan/scrub_records.h"
 #include "storage/base/errno_status.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/retention/log_holds.h"
@@ -115,9 +116,7 @@ class BackupPass {
   void ShareWith(const Descriptor& previous, std::map<FileId, DataFileUse> files) {
     expected_bytes_ = previous.info.bytes;
     previous_.Open(session_->file_system(), previous);
-    if (const absl::Status read = data_.ShareWith(previous, std::move(files)); !read.ok()) {
-      storage::LogWarning(absl::StrCat("cannot read the previous backup: ", read.message()));
-    }
+    WarnOnFailure("cannot read the previous backup", data_.ShareWith(previous, std::move(files)));
   }
 
   // The data is durable on return. It is a usable backup only if obstacle() is OK.
@@ -190,12 +189,10 @@ class BackupPass {
     std::vector<RepositoryId> damaged;
     for (const RepositoryId& id : linked) {
       REPOTXN_RETURN_IF_ERROR(meter_->Add(0));
-      const wal::Lsn at = state->registry()->Enter();
-      const auto row = state->RowOf(id, at);
-      state->registry()->Leave(at);
-      REPOTXN_RETURN_IF_ERROR(row.status());
-      if (!row->has_value()) continue;
-      const absl::Status checked = view->CheckLinkedFiles(id, (*row)->format);
+      REPOTXN_ASSIGN_OR_RETURN(const auto row,
+                               state->RowOf(id, ScopedSnapshot(state->registry()).lsn()));
+      if (!row) continue;
+      const absl::Status checked = view->CheckLinkedFiles(id, row->format);
       if (!absl::IsDataLoss(checked) && !storage::HasVanished(checked))
         REPOTXN_RETURN_IF_ERROR(checked);
       if (!checked.ok()) damaged.push_back(id);
@@ -303,11 +300,10 @@ class BackupPass {
     // The copy cannot tell that a file is missing or that a ref is wrong, but the scrubber can.
     REPOTXN_ASSIGN_OR_RETURN(const auto scrubbed, ScrubRecords(state->metadata()).LoadDamage());
     for (const auto& [id, files] : scrubbed) damaged.push_back(id);
-    const wal::Lsn at = state->registry()->Enter();
-    const auto leave = absl::MakeCleanup([&] { state->registry()->Leave(at); });
+    const ScopedSnapshot snapshot(state->registry());
     for (const RepositoryId& id : damaged) {
       if (!result_.info.damaged_source.empty()) break;
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, state->RowOf(id, at));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, state->RowOf(id, snapshot.lsn()));
       if (row) result_.info.damaged_source = layout::RepositoryDirectory(id).text();
     }
     return absl::OkStatus();

@@ -60,6 +60,7 @@ class DirectoryIndex {
   const std::map<std::string, std::string>& unreadable() const { return unreadable_; }
   // By first LSN.
   const std::map<StoreId, std::vector<SegmentFile>>& archive() const { return archive_; }
+  const std::vector<SegmentFile>& SegmentsOf(const StoreId& incarnation) const;
   const std::map<FileId, std::string>& marks() const { return marks_; }
   void set_marks(std::map<FileId, std::string> marks) { marks_ = std::move(marks); }
   bool has_several_families() const;
@@ -81,7 +82,6 @@ class DirectoryIndex {
   explicit DirectoryIndex(storage::FileSystem* fs) : fs_(fs) {}
   absl::Status LoadBackup(const std::string& id);
   absl::Status LoadHistory(const StoreId& incarnation);
-  const std::vector<SegmentFile>& SegmentsOf(const StoreId& incarnation) const;
   std::string ProblemOfSegment(const SegmentFile& file) const;
   std::string MarkOf(FileId id, const storage::StorePath& path) const;
   bool Continues(const SegmentFile& file, const wal::LogPosition& position) const;

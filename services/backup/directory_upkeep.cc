@@ -242,10 +242,9 @@ class DirectoryPruner {
   }
 
   bool HasArchivedSince(const StoreId& incarnation, absl::Time time) const {
-    const auto files = index_.archive().find(incarnation);
-    return files != index_.archive().end() &&
-           std::any_of(files->second.begin(), files->second.end(),
-                       [time](const SegmentFile& file) { return file.segment.written_at >= time; });
+    return std::ranges::any_of(index_.SegmentsOf(incarnation), [time](const SegmentFile& file) {
+      return file.segment.written_at >= time;
+    });
   }
 
   bool StartsArchive(const Descriptor& backup) const {

@@ -118,10 +118,9 @@ class RestorePlanner {
     for (const Descriptor& backup : index_.backups()) {
       if (backup.info.incarnation == incarnation && backup.end.lsn >= *options_.lsn) return true;
     }
-    const auto files = index_.archive().find(incarnation);
-    return files != index_.archive().end() &&
-           std::any_of(files->second.begin(), files->second.end(),
-                       [this](const SegmentFile& file) { return file.name.last >= *options_.lsn; });
+    return std::ranges::any_of(index_.SegmentsOf(incarnation), [this](const SegmentFile& file) {
+      return file.name.last >= *options_.lsn;
+    });
   }
 
   // Names the complete backup that comes closest to the wanted point, if there is one.

@@ -4,8 +4,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "services/backup/directory_session.h"
 #include "storage/id128.h"
-#include "storage/log.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
@@ -16,10 +16,8 @@ namespace {
 constexpr absl::string_view kRestoreScratchPrefix = "repotxn-restore-";
 
 void RemoveRestoreScratch(storage::FileSystem& parent, const storage::StorePath& name) {
-  if (const absl::Status removed = storage::RemoveTree(parent, name); !removed.ok()) {
-    storage::LogWarning(
-        absl::StrCat("cannot remove the scratch data of a restore: ", removed.message()));
-  }
+  backup::WarnOnFailure("cannot remove the scratch data of a restore",
+                        storage::RemoveTree(parent, name));
 }
 
 absl::Status RemoveAbandonedRestoreScratch(storage::FileSystem& parent) {

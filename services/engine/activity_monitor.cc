@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
@@ -112,9 +112,8 @@ void ActivityMonitor::RunRound() {
 
 std::string ActivityMonitor::NameOf(const RepositoryId& id) {
   if (root_->is_closed()) return id.ToHex();
-  const wal::Lsn at = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
-  const auto row = state_->RowOf(id, at);
+  const ScopedSnapshot snapshot(state_->registry());
+  const auto row = state_->RowOf(id, snapshot.lsn());
   return row.ok() && row->has_value() ? (*row)->path : id.ToHex();
 }
 

@@ -5,10 +5,10 @@
 #include <set>
 #include <utility>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "services/engine/store_open.h"
 #include "services/replica/node_directory.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/base/errno_status.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -295,11 +295,10 @@ absl::Status Store::Impl::Readiness() {
 
 absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapshot(
     const RepositoryPath& path) {
-  const wal::Lsn at = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), at));
+  const ScopedSnapshot newest(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
   if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
-  REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(*row->repository, at));
+  REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(*row->repository, newest.lsn()));
   maintenance_->housekeeper.NoteRead(live.get());
   auto snapshot = applier_->snapshots()->Share(live.get());
   if (!storage::IsOutOfSpace(snapshot.status())) return snapshot;

@@ -5,12 +5,12 @@
 #include <string>
 #include <utility>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/repack/index_coverage.h"
 #include "services/housekeeping/loose_objects.h"
 #include "services/housekeeping/ref_packer.h"
 #include "services/housekeeping/repository_sizes.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
@@ -251,11 +251,10 @@ absl::StatusOr<std::vector<RepositoryId>> Housekeeper::NextSlice() {
     const storage::MutexLock lock(&mutex_);
     byte = next_slice_;
   }
-  const wal::Lsn at = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  const ScopedSnapshot snapshot(state_->registry());
   for (int n = 0; n < 256 && (n < kSliceBytesMin || slice.size() < kSliceRepositoriesMin); ++n, ++byte) {
     const std::string prefix = {'r', '/', static_cast<char>(byte)};
-    REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->rows()->Scan(prefix, "", at, std::numeric_limits<int>::max()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->rows()->Scan(prefix, "", snapshot.lsn(), std::numeric_limits<int>::max()));
     for (const Row& row : rows) {
       REPOTXN_ASSIGN_OR_RETURN(slice.emplace_back(), RepositoryId::FromBytes(row.key.substr(2)));
     }
@@ -309,19 +308,16 @@ absl::Status Housekeeper::Tend(const RepositoryId& id, const Work& work) {
 }
 
 absl::StatusOr<std::shared_ptr<RepositoryState>> Housekeeper::Open(const RepositoryId& id) {
-  const wal::Lsn at = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
-  return state_->StateOf(id, at);
+  return state_->StateOf(id, ScopedSnapshot(state_->registry()).lsn());
 }
 
 absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
-  const wal::Lsn at = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, at));
+  const ScopedSnapshot snapshot(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot.lsn()));
   if (!row || row->is_removed()) return absl::NotFoundError("repository does not exist");
   REPOTXN_ASSIGN_OR_RETURN(RepositorySizes sizes, MeasureRepository(*root_->file_system(), state_->condemned(), id,
                                                                     row->format, rules_.loose_refs_max));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, at));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, snapshot.lsn()));
   sizes.borrows = static_cast<int64_t>(alternates.size());
   // Not opened only to be counted: its refs would stay in memory.
   const std::optional<ClosedRepository> closed = state_->repositories()->FindClosed(id);
@@ -612,11 +608,10 @@ HousekeepingOverview Housekeeper::Overview() {
       overview.repositories.push_back({id, "", record.tasks});
     }
   }
-  const wal::Lsn at = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  const ScopedSnapshot snapshot(state_->registry());
   std::vector<RepositoryHousekeeping> live;
   for (RepositoryHousekeeping& repository : overview.repositories) {
-    absl::StatusOr<RepositoryInfo> row = state_->Describe(repository.id, at);
+    absl::StatusOr<RepositoryInfo> row = state_->Describe(repository.id, snapshot.lsn());
     if (!row.ok()) continue;  // deleted; a round forgets it
     repository.path = std::move(row->path);
     live.push_back(std::move(repository));

@@ -4,9 +4,9 @@
 #include <utility>
 #include <vector>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "refs/ref_operations.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -16,8 +16,7 @@ absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, in
   if (repository->loose_refs_bound() <= loose_max) return 0;
   // The snapshot first: whatever is written after it is dropped from the packing by the critical
   // section.
-  const wal::Lsn snapshot = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
+  const ScopedSnapshot snapshot(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<refs::NamedRef> loose, repository->NewestLooseRefs());
   if (loose.size() <= static_cast<size_t>(loose_max)) return 0;
   REPOTXN_ASSIGN_OR_RETURN(const auto objects, repository->Objects());
@@ -26,7 +25,7 @@ absl::StatusOr<int64_t> RefPacker::PackLooseRefs(RepositoryState* repository, in
   wal::RefsPacked packing;
   packing.id = repository->id();
   auto commit = std::make_unique<PendingCommit>();
-  commit->snapshot_lsn = snapshot;
+  commit->snapshot_lsn = snapshot.lsn();
   PendingCommit::Packing names;
   names.id = repository->id();
   const std::shared_ptr<Partition> pin = pipeline_->partitions()->Pin(repository->partition());

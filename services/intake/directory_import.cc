@@ -244,22 +244,12 @@ class TreeImport {
     return paths;
   }
 
-  // A dry run creates nothing, so the store cannot see conflicts within the tree.
-  std::optional<std::string> FindConflict(const RepositoryPath& path) const {
-    for (const std::string& ancestor : path.Ancestors()) {
-      if (taken_.contains(ancestor)) return ancestor;
-    }
-    if (taken_.contains(path.text())) return path.text();
-    const auto below = taken_.lower_bound(path.text() + "/");
-    if (below != taken_.end() && absl::StartsWith(*below, path.text() + "/")) return *below;
-    return std::nullopt;
-  }
-
   absl::StatusOr<ImportReport> SendFound(const Found& found, const RepositoryPath& path,
                                          int depth) {
     REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryPath> lenders, ImportLenders(found, depth));
-    if (const std::optional<std::string> other = FindConflict(path)) {
-      return RefusedImport(absl::StrCat("its path conflicts with the repository ", *other,
+    // A dry run creates nothing, so the store cannot see conflicts within the tree.
+    if (const std::string other = CollidingPath(taken_, path); !other.empty()) {
+      return RefusedImport(absl::StrCat("its path conflicts with the repository ", other,
                                         " of this tree; import it separately, at another path"),
                            ImportVerdict::kPathTaken);
     }

@@ -21,6 +21,7 @@
 #include "services/intake/adoption_links.h"
 #include "services/intake/release.h"
 #include "services/intake/repository_finder.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -186,16 +187,6 @@ absl::Status StageAdoptee(Transaction& txn, Adoptee* adoptee) {
     staged.packs.back().id = adoptee->id;
   }
   return absl::OkStatus();
-}
-
-// A member of `paths` that is `path`, one of its parents, or below it; empty if there is none.
-std::string CollidingPath(const std::set<std::string>& paths, const RepositoryPath& path) {
-  if (paths.contains(path.text())) return path.text();
-  for (const std::string& ancestor : path.Ancestors()) {
-    if (paths.contains(ancestor)) return ancestor;
-  }
-  const auto below = paths.lower_bound(path.text() + "/");
-  return below != paths.end() && below->starts_with(path.text() + "/") ? *below : "";
 }
 
 // Refuses the other members if one is refused, and returns whether one is.
@@ -456,9 +447,8 @@ absl::Status Importer::Unadopt(const RepositoryId& id, absl::string_view target)
 }
 
 absl::Status Importer::ReleaseDeleted(const RepositoryId& id, absl::string_view target) {
-  const wal::Lsn snapshot = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
-  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, snapshot));
+  const ScopedSnapshot snapshot(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, snapshot.lsn()));
   if (!row || !row->is_removed()) return absl::UnavailableError("repository was undeleted");
   const std::shared_ptr<RepositoryState> state = state_->repositories()->Find(id);
   if (state != nullptr && (state->has_dirty() || !state->fault().ok())) {
@@ -466,7 +456,7 @@ absl::Status Importer::ReleaseDeleted(const RepositoryId& id, absl::string_view 
         absl::StrCat("committed changes are not in its directory yet: ", state->fault().message()));
   }
   REPOTXN_ASSIGN_OR_RETURN(const bool is_released,
-                           purger_->PurgeRepository(RemovedRow{row->removed_at_ns, id}, snapshot,
+                           purger_->PurgeRepository(RemovedRow{row->removed_at_ns, id}, snapshot.lsn(),
                                                     std::string(target.data(), target.size())));
   return is_released ? absl::OkStatus()
                      : absl::UnavailableError("repository is in use by a reader");

@@ -105,4 +105,13 @@ absl::StatusOr<RepositoryPath> PathForFoundRepository(const StorePath& root,
                    "; rename the directory, or give it a path in a command of its own"));
 }
 
+std::string CollidingPath(const std::set<std::string>& paths, const RepositoryPath& path) {
+  if (paths.contains(path.text())) return path.text();
+  for (const std::string& ancestor : path.Ancestors()) {
+    if (paths.contains(ancestor)) return ancestor;
+  }
+  const auto below = paths.lower_bound(path.text() + "/");
+  return below != paths.end() && below->starts_with(path.text() + "/") ? *below : "";
+}
+
 }  // namespace repotxn::txn

@@ -3,6 +3,7 @@
 #define REPOTXN_TXN_MAINTENANCE_REPOSITORY_FINDER_H_
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -53,6 +54,9 @@ absl::StatusOr<RepositoryTree> FindRepositoriesInTree(
 absl::StatusOr<RepositoryPath> PathForFoundRepository(const storage::StorePath& root,
                                                       const storage::StorePath& directory,
                                                       absl::string_view prefix);
+
+// A member of `paths` that is `path`, one of its parents, or below it; empty if there is none.
+std::string CollidingPath(const std::set<std::string>& paths, const RepositoryPath& path);
 
 }  // namespace repotxn::txn
 

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "services/repair/reconcile_scan.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
@@ -21,12 +21,6 @@ using storage::StorePath;
 // Steps of a background scan in one reconcile_interval. A store that needs more is scanned less
 // often, so that the cost per second does not grow with the store.
 constexpr int kReconcileStepsPerInterval = 60;
-
-absl::StatusOr<bool> StepAtNewest(ReconcileScan* scan, SnapshotRegistry* registry) {
-  const wal::Lsn at = registry->Enter();
-  const auto leave = absl::MakeCleanup([&] { registry->Leave(at); });
-  return scan->Step(at);
-}
 
 }  // namespace
 
@@ -73,12 +67,11 @@ std::vector<Discrepancy> Reconciler::Decide(const std::vector<Discrepancy>& foun
 
 absl::StatusOr<bool> CatalogueChecker::ActOn(const Discrepancy& discrepancy) {
   REPOTXN_ASSIGN_OR_RETURN(const StorePath path, StorePath::Parse(discrepancy.path));
-  const wal::Lsn at = state_->registry()->Enter();
-  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
+  const ScopedSnapshot snapshot(state_->registry());
   if (discrepancy.kind == DiscrepancyKind::kUnregisteredDirectory) {
     const auto id = RepositoryId::FromHex(absl::StripSuffix(path.Name(), ".git"));
     if (id.ok()) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(*id, at));
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(*id, snapshot.lsn()));
       if (row) return false;  // it has come meanwhile
       if (applier_->deferred()->Concerns(*id)) return false;  // a committed entry has yet to move it
     }
@@ -89,7 +82,7 @@ absl::StatusOr<bool> CatalogueChecker::ActOn(const Discrepancy& discrepancy) {
       !absl::ConsumeSuffix(&name, ".git")) {
     return false;
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, state_->rows()->Get(PathKey(name), at));
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, state_->rows()->Get(PathKey(name), snapshot.lsn()));
   std::optional<std::string> value;
   if (row) value = row->value;
   return applier_->materializer()->RepairPath(name, value).ok();
@@ -109,7 +102,7 @@ absl::StatusOr<std::optional<ReconcileReport>> CatalogueChecker::ReconcileStep(R
                                                                                const ReconcileOptions& options) {
   // What lags is no discrepancy.
   REPOTXN_RETURN_IF_ERROR(checkpointer_->MaterializeTo(state_->committed_lsn(), Materializer::Try::kWhatIsWorthIt).status());
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_complete, StepAtNewest(scan, state_->registry()));
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_complete, scan->Step(ScopedSnapshot(state_->registry()).lsn()));
   if (!is_complete) return std::nullopt;
   ReconcileReport report;
   report.found = scan->TakeFound();

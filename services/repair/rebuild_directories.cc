@@ -9,7 +9,7 @@
 #include "objects/format/git_path.h"
 #include "refs/ref_backend.h"
 #include "services/repair/rebuild_rows.h"
-#include "storage/fs/file_digest.h"
+#include "services/scan/damage_scan.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
 #include "txn/format/layout.h"
@@ -77,13 +77,10 @@ absl::StatusOr<bool> DirectoryRebuilder::Create(const RepositoryId& id,
 
 absl::StatusOr<bool> DirectoryRebuilder::Matches(const storage::StorePath& path,
                                                  const wal::PayloadFile& file) {
-  const auto opened = fs_->OpenForRead(path);
-  if (absl::IsNotFound(opened.status())) return false;
-  REPOTXN_RETURN_IF_ERROR(opened.status());
-  REPOTXN_ASSIGN_OR_RETURN(
-      const storage::FileDigest digest,
-      storage::ReadThrough(**opened, [](absl::string_view) { return absl::OkStatus(); }));
-  return digest.sha256 == file.sha256;
+  const auto digest = Sha256OfFile(*fs_, path);
+  if (absl::IsNotFound(digest.status())) return false;
+  REPOTXN_RETURN_IF_ERROR(digest.status());
+  return *digest == file.sha256;
 }
 
 absl::StatusOr<bool> DirectoryRebuilder::RestorePayload(const TransactionId& id,

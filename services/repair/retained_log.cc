@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_name.h"
+#include "services/verify/closed_store.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "wal/format/manifest_codec.h"
@@ -39,25 +40,17 @@ class RetainedLogReader {
 
   absl::Status Read(const storage::ReadableFile& file, uint64_t salt,
                     const wal::ScannedEntry& scanned) {
-    std::string bytes;
-    REPOTXN_ASSIGN_OR_RETURN(const wal::EntryHeader header,
-                             wal::ReadEntryRecord(file, salt, scanned.offset, scanned.lsn, &bytes));
-    const absl::string_view parts = absl::string_view(bytes).substr(wal::kEntryHeaderBytes);
-    absl::StatusOr<std::string> body = std::string(parts.substr(0, header.body_bytes));
-    if (header.body_is_payload) {
-      body = storage::ReadFile(*fs_, payloads_.path(header.transaction_id, header.payload_index));
-    }
-    if (absl::IsNotFound(body.status())) {
+    REPOTXN_ASSIGN_OR_RETURN(const verify::LogRecord record,
+                             verify::ReadLogRecord(*fs_, file, salt, scanned));
+    if (!record.entry) {
       // A checkpoint removed the manifest, so everything up to here is on disk. The entry may have
       // overwritten whatever the earlier ones say.
-      log_->start = header.lsn;
+      log_->start = record.header.lsn;
       log_->rows.clear();
       log_->repositories.clear();
       return absl::OkStatus();
     }
-    REPOTXN_RETURN_IF_ERROR(body.status());
-    REPOTXN_ASSIGN_OR_RETURN(const wal::DecodedEntry entry,
-                             wal::DecodeEntry(header, *body, parts.substr(header.body_bytes)));
+    const wal::DecodedEntry& entry = *record.entry;
     REPOTXN_RETURN_IF_ERROR(ValidateManifest(entry.manifest));
     const auto read_content = [&](const wal::PutFile& put) {
       return ReadContent(entry.transaction_id, put.content.payload);

@@ -25,6 +25,12 @@ namespace {
 
 constexpr absl::Duration kSilenceMax = absl::Minutes(2);
 constexpr size_t kPieceBytes = 256 << 10;
+constexpr absl::string_view kCopyMethods[] = {kCopyBeginMethod,  kCopyRowsMethod, kCopyListMethod,
+                                              kCopyDigestMethod, kCopyReadMethod, kCopyEndMethod};
+
+absl::Status NoCopySession() {
+  return absl::FailedPreconditionError("no copy session is open for this node");
+}
 
 // Collects small items, so that each does not become a message of its own.
 class Gatherer {
@@ -57,42 +63,28 @@ absl::Status CheckReceiverReads(const wal::PeerRequest& request, wal::FormatLeve
 CopySource::CopySource(StoreRoot* root, CommittedState* state, CopyViews* views, Checkpointer* checkpointer,
                        Replica* replica, wal::PeerLink* link)
     : root_(root), state_(state), views_(views), checkpointer_(checkpointer), replica_(replica), link_(link) {
-  link_->Serve(kCopyBeginMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
-    return Begin(request);
-  });
-  link_->Serve(kCopyEndMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
-    return End(request);
-  });
-  const auto serve = [this](absl::string_view method, auto answer) {
-    link_->Serve(method, [this, answer](const wal::PeerRequest& request, const wal::ByteSource&,
-                                        const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
-      REPOTXN_RETURN_IF_ERROR(Hear(request));
-      return answer(request, reply);
-    });
-  };
-  serve(kCopyRowsMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
-    REPOTXN_RETURN_IF_ERROR(SendRows(request.header, reply));
-    return std::string();
-  });
-  serve(kCopyListMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) -> absl::StatusOr<std::string> {
-    REPOTXN_RETURN_IF_ERROR(SendList(request, reply));
-    return std::string();
-  });
-  serve(kCopyDigestMethod, [this](const wal::PeerRequest& request, const wal::ByteSink&) {
-    return ReadThrough(request, {});
-  });
-  serve(kCopyReadMethod, [this](const wal::PeerRequest& request, const wal::ByteSink& reply) {
-    return ReadThrough(request, reply);
-  });
+  for (const absl::string_view method : kCopyMethods) {
+    link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&,
+                                const wal::ByteSink& reply) { return Answer(request, reply); });
+  }
 }
 
 CopySource::~CopySource() {
-  for (const absl::string_view method :
-       {kCopyBeginMethod, kCopyRowsMethod, kCopyListMethod, kCopyDigestMethod, kCopyReadMethod, kCopyEndMethod}) {
-    link_->Serve(method, nullptr);
-  }
+  for (const absl::string_view method : kCopyMethods) link_->Serve(method, nullptr);
   const storage::MutexLock lock(&mutex_);
   for (const auto& [node, copy] : copies_) state_->registry()->LeaveDirectory(copy.pinned);
+}
+
+absl::StatusOr<std::string> CopySource::Answer(const wal::PeerRequest& request,
+                                               const wal::ByteSink& reply) {
+  if (request.method == kCopyBeginMethod) return Begin(request);
+  if (request.method == kCopyEndMethod) return End(request);
+  REPOTXN_RETURN_IF_ERROR(Hear(request));
+  if (request.method == kCopyDigestMethod) return ReadThrough(request, {});
+  if (request.method == kCopyReadMethod) return ReadThrough(request, reply);
+  REPOTXN_RETURN_IF_ERROR(request.method == kCopyRowsMethod ? SendRows(request.header, reply)
+                                                            : SendList(request, reply));
+  return std::string();
 }
 
 absl::StatusOr<std::string> CopySource::Begin(const wal::PeerRequest& request) {
@@ -129,9 +121,7 @@ absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
   {
     const storage::MutexLock lock(&mutex_);
     const auto found = copies_.find(request.from);
-    if (found == copies_.end()) {
-      return absl::FailedPreconditionError("no copy session is open for this node");
-    }
+    if (found == copies_.end()) return NoCopySession();
     state_->registry()->LeaveDirectory(found->second.pinned);
     closed = std::move(found->second.view);
     copies_.erase(found);
@@ -148,9 +138,7 @@ absl::StatusOr<std::string> CopySource::End(const wal::PeerRequest& request) {
 absl::Status CopySource::Hear(const wal::PeerRequest& request) {
   const storage::MutexLock lock(&mutex_);
   const auto found = copies_.find(request.from);
-  if (found == copies_.end()) {
-    return absl::FailedPreconditionError("no copy session is open for this node");
-  }
+  if (found == copies_.end()) return NoCopySession();
   found->second.heard_at = root_->clock()->Monotonic();
   return absl::OkStatus();
 }
@@ -191,7 +179,7 @@ absl::Status CopySource::SendList(const wal::PeerRequest& request, const wal::By
   {
     const storage::MutexLock lock(&mutex_);
     const auto found = copies_.find(request.from);
-    if (found == copies_.end()) return absl::FailedPreconditionError("no copy session is open for this node");
+    if (found == copies_.end()) return NoCopySession();
     closed = std::exchange(found->second.view, view);
   }
   Gatherer gatherer(reply);
@@ -212,7 +200,7 @@ absl::StatusOr<std::string> CopySource::ReadThrough(const wal::PeerRequest& requ
   {
     const storage::MutexLock lock(&mutex_);
     const auto found = copies_.find(request.from);
-    if (found == copies_.end()) return absl::FailedPreconditionError("no copy session is open for this node");
+    if (found == copies_.end()) return NoCopySession();
     view = found->second.view;
   }
   // A witness may be asked for single files without a listing.

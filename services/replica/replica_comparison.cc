@@ -6,6 +6,7 @@
 
 #include "services/replica.h"
 #include "services/scan/copy_stream.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/status_macros.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/store_root.h"
@@ -44,20 +45,6 @@ absl::StatusOr<wal::Lsn> DecodeLsn(absl::string_view bytes) {
 
 }  // namespace
 
-// A snapshot in use, until nobody reads it any more.
-class ReplicaComparison::HeldSnapshot {
- public:
-  HeldSnapshot(SnapshotRegistry* registry, wal::Lsn at) : registry_(registry), at_(at) {}
-  ~HeldSnapshot() { registry_->Leave(at_); }
-  HeldSnapshot(const HeldSnapshot&) = delete;
-  HeldSnapshot& operator=(const HeldSnapshot&) = delete;
-  wal::Lsn at() const { return at_; }
-
- private:
-  SnapshotRegistry* const registry_;
-  const wal::Lsn at_;
-};
-
 ReplicaComparison::ReplicaComparison(StoreRoot* root, CommittedState* state, Replica* replica, wal::PeerLink* link)
     : root_(root), state_(state), replica_(replica), link_(link) {
   for (const absl::string_view method : {kPauseMethod, kOpenMethod, kPartsMethod, kItemsMethod, kCloseMethod}) {
@@ -86,8 +73,8 @@ absl::StatusOr<std::string> ReplicaComparison::Answer(const wal::PeerRequest& re
     snapshots_.erase(request.from);
     return std::string();
   }
-  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<HeldSnapshot> held, Hear(request.from));
-  const StateDigest digest(state_, held->at());
+  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<ScopedSnapshot> held, Hear(request.from));
+  const StateDigest digest(state_, held->lsn());
   const auto send = [&reply](absl::string_view name, absl::string_view value) {
     std::string item;
     AppendCopiedRow(name, value, &item);
@@ -107,8 +94,8 @@ absl::StatusOr<std::string> ReplicaComparison::Answer(const wal::PeerRequest& re
 
 absl::StatusOr<wal::Lsn> ReplicaComparison::Open(const wal::NodeName& asker, absl::string_view header) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn wanted, DecodeLsn(header));
-  wal::Lsn at;
-  const auto enter = [&] { at = state_->registry()->Enter(); };
+  std::shared_ptr<ScopedSnapshot> held;
+  const auto enter = [&] { held = std::make_shared<ScopedSnapshot>(state_->registry()); };
   if (replica_->log()->is_owner()) {
     if (!state_->publisher()->AwaitCommitted(
             wanted, {.clock = root_->clock(), .deadline = root_->clock()->Now() + kStandMax})) {
@@ -120,11 +107,11 @@ absl::StatusOr<wal::Lsn> ReplicaComparison::Open(const wal::NodeName& asker, abs
   }
   const absl::Duration now = root_->clock()->Monotonic();
   const storage::MutexLock lock(&mutex_);
-  snapshots_[asker] = {std::make_shared<HeldSnapshot>(state_->registry(), at), now, now};
-  return at;
+  snapshots_[asker] = {held, now, now};
+  return held->lsn();
 }
 
-absl::StatusOr<std::shared_ptr<ReplicaComparison::HeldSnapshot>> ReplicaComparison::Hear(const wal::NodeName& asker) {
+absl::StatusOr<std::shared_ptr<ScopedSnapshot>> ReplicaComparison::Hear(const wal::NodeName& asker) {
   const storage::MutexLock lock(&mutex_);
   const auto found = snapshots_.find(asker);
   if (found == snapshots_.end()) return absl::FailedPreconditionError("comparison has expired or was not started");

@@ -33,6 +33,7 @@ namespace repotxn::txn {
 
 class CommittedState;
 class Replica;
+class ScopedSnapshot;
 class StoreRoot;
 
 struct ReplicaDifference {
@@ -68,9 +69,8 @@ class ReplicaComparison {
   void EndSilent() ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
-  class HeldSnapshot;
   struct Snapshot {
-    std::shared_ptr<HeldSnapshot> held;
+    std::shared_ptr<ScopedSnapshot> held;  // In use until nobody reads it any more.
     absl::Duration taken_at, heard_at;
   };
   // What is asked of a node, this one included. `reply` gets the items.
@@ -79,7 +79,7 @@ class ReplicaComparison {
   absl::StatusOr<std::string> Answer(const wal::PeerRequest& request, const wal::ByteSink& reply);
   absl::StatusOr<wal::Lsn> Open(const wal::NodeName& asker, absl::string_view header) ABSL_LOCKS_EXCLUDED(mutex_);
   // The snapshot of a node that asks. kFailedPrecondition: it has none, or none any more.
-  absl::StatusOr<std::shared_ptr<HeldSnapshot>> Hear(const wal::NodeName& asker) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<std::shared_ptr<ScopedSnapshot>> Hear(const wal::NodeName& asker) ABSL_LOCKS_EXCLUDED(mutex_);
 
   absl::StatusOr<std::vector<DigestedItem>> AskForItems(const wal::NodeName& node, absl::string_view method,
                                                         absl::string_view header);

@@ -73,6 +73,7 @@ class CopySource {
     absl::Duration heard_at;
     std::shared_ptr<CopyView> view;  // opened by the listing, which follows the rows
   };
+  absl::StatusOr<std::string> Answer(const wal::PeerRequest& request, const wal::ByteSink& reply);
   absl::StatusOr<std::string> Begin(const wal::PeerRequest& request) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<std::string> End(const wal::PeerRequest& request) ABSL_LOCKS_EXCLUDED(mutex_);
   // kFailedPrecondition unless the node has begun a copy.

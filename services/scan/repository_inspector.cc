@@ -1,7 +1,7 @@
 #include "services/scan/repository_inspector.h"
 
 #include "absl/algorithm/container.h"
-#include "absl/cleanup/cleanup.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
@@ -9,9 +9,7 @@
 namespace repotxn::txn {
 
 absl::StatusOr<std::optional<Row>> RepositoryInspector::NewestRow(absl::string_view key) {
-  const wal::Lsn at = registry_->Enter();
-  const absl::Cleanup leave = [&] { registry_->Leave(at); };
-  return rows_->Get(key, at);
+  return rows_->Get(key, ScopedSnapshot(registry_).lsn());
 }
 
 absl::StatusOr<RepositoryRow> RepositoryInspector::RowOf(const RepositoryId& id) {
@@ -28,9 +26,9 @@ absl::StatusOr<std::vector<RepositoryId>> RepositoryInspector::AlternatesOf(
 }
 
 absl::StatusOr<std::optional<RepositoryId>> RepositoryInspector::NextAfter(const RepositoryId& id) {
-  const wal::Lsn at = registry_->Enter();
-  const absl::Cleanup leave = [&] { registry_->Leave(at); };
-  REPOTXN_ASSIGN_OR_RETURN(const auto rows, rows_->Scan("r/", RepositoryKey(id), at, 1));
+  const ScopedSnapshot snapshot(registry_);
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows,
+                           rows_->Scan("r/", RepositoryKey(id), snapshot.lsn(), 1));
   if (rows.empty()) return std::nullopt;
   REPOTXN_ASSIGN_OR_RETURN(const auto next, RepositoryId::FromBytes(rows.front().key.substr(2)));
   return next;
@@ -126,13 +124,14 @@ absl::StatusOr<RepositoryInspector::ExactInventory> RepositoryInspector::TakeExa
 absl::Status RepositoryInspector::ReadLatched(RepositoryState* state, Reader read) {
   const storage::MutexLock latch(state->latch());
   if (!state->CheckNotPurged().ok()) return absl::NotFoundError("repository does not exist");
-  const wal::Lsn at = registry_->Enter();
-  const absl::Cleanup leave = [&] { registry_->Leave(at); };
+  const ScopedSnapshot snapshot(registry_);
   const absl::Status materialized =
-      state->has_dirty() ? materializer_->MaterializeRepository(state, at) : state->fault();
+      state->has_dirty() ? materializer_->MaterializeRepository(state, snapshot.lsn())
+                         : state->fault();
   // A commit links the files of a new pack one by one, without the latch.
-  return read(at, materialized, [&](absl::string_view pack) {
-    return !condemned_->Contains(state->id(), pack) && state->HadPackAt(pack, at).value_or(false);
+  return read(snapshot.lsn(), materialized, [&](absl::string_view pack) {
+    return !condemned_->Contains(state->id(), pack) &&
+           state->HadPackAt(pack, snapshot.lsn()).value_or(false);
   });
 }
 

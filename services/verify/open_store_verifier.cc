@@ -9,6 +9,7 @@
 #include "objects/read/alternates.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
+#include "services/scan/scoped_snapshot.h"
 #include "services/verify/catalogue_check.h"
 #include "services/verify/layout_check.h"
 #include "services/verify/repository_check.h"
@@ -23,21 +24,6 @@ namespace repotxn::txn::verify {
 namespace {
 
 constexpr int kCopyAttemptsMax = 100;
-
-class ScopedSnapshot {
- public:
-  explicit ScopedSnapshot(SnapshotRegistry* registry)
-      : registry_(registry), lsn_(registry->Enter()) {}
-  ScopedSnapshot(const ScopedSnapshot&) = delete;
-  ScopedSnapshot& operator=(const ScopedSnapshot&) = delete;
-  ~ScopedSnapshot() { registry_->Leave(lsn_); }
-
-  wal::Lsn lsn() const { return lsn_; }
-
- private:
-  SnapshotRegistry* const registry_;
-  const wal::Lsn lsn_;
-};
 
 absl::string_view CheckNameFor(const RepositoryRow& row) {
   return row.is_removed() ? "deleted" : "repositories";
