@@ -2,7 +2,7 @@
 
 if(CMAKE_SCRIPT_MODE_FILE)
   # The build step: writes FindPageFile() for FILES to OUTPUT.
-  set(code "#include \"daemon/routes/page_files.h\"\n\n")
+  set(code "#include \"daemon/routes/status_page.h\"\n\n")
   string(APPEND code "std::optional<std::string_view> repotxn::daemon::FindPageFile(std::string_view name) {\n")
   foreach(name file IN ZIP_LISTS NAMES FILES)
     file(READ ${file} hex HEX)

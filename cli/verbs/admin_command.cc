@@ -1,5 +1,4 @@
-#include "cli/verbs/admin_command.h"
-
+// RunAdminVerb(): sends the call of a verb and shows its answer.
 #include <algorithm>
 #include <cerrno>
 #include <fstream>

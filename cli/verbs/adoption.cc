@@ -1,11 +1,11 @@
-#include "cli/verbs/adoption.h"
-
+// The commands that take repositories in, give them back, and mend what differs.
 #include <algorithm>
 #include <utility>
 #include <vector>
 
 #include "cli/base/answer.h"
 #include "cli/base/exit_code.h"
+#include "cli/verbs/store_verbs.h"
 #include "services/adoption_remedy.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"

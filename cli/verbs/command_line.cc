@@ -11,7 +11,7 @@
 #include "absl/strings/string_view.h"
 #include "admin/base/arguments.h"
 #include "cli/verbs/help.h"
-#include "cli/verbs/node_verbs.h"
+#include "cli/verbs/store_verbs.h"
 #include "storage/status_macros.h"
 #include "storage/text/setting_value.h"
 
@@ -95,7 +95,7 @@ absl::Status ReadStoreOperand(const std::string& name, const std::string& text,
     return text.empty() ? Usage("log show needs an LSN") : ReadLogBounds(text, "", command);
   }
   if (name != "PATH") {
-    (name == "NAME" ? command.consumer : command.directory) = text;
+    command.directory = text;
     return absl::OkStatus();
   }
   auto path = txn::RepositoryPath::ParseUrl(text);
@@ -109,9 +109,10 @@ absl::Status ReadStoreOperand(const std::string& name, const std::string& text,
 
 absl::Status ReadStoreVerb(const StoreVerb& verb, const std::vector<std::string>& words,
                            GivenOptions options, CommandLine& command) {
-  command.verb = verb.verb;
+  command.verb = Verb::kStore;
+  command.store_verb = &verb;
   if (command.store.empty()) return Usage("--store is missing");
-  if (verb.verb == Verb::kLogList || verb.verb == Verb::kLogShow) {
+  if (verb.run == RunLogList || verb.run == RunLogShow) {
     // Accepted for compatibility; these verbs change nothing.
     options.erase("dry-run");
     options.erase("tree");
@@ -119,16 +120,22 @@ absl::Status ReadStoreVerb(const StoreVerb& verb, const std::vector<std::string>
   const std::vector<std::string> operands(
       words.begin() + static_cast<std::ptrdiff_t>(verb.words.size()), words.end());
   REPOTXN_RETURN_IF_ERROR(verb.Check(operands, options));
+  if (verb.run == nullptr) {
+    command.verb = Verb::kAdmin;
+    command.admin = &verb.on_server.value();
+    command.arguments.operands = operands;
+    return absl::OkStatus();
+  }
   command.dry_run = options.contains("dry-run");
   command.tree = options.contains("tree");
   command.accept_files = options.contains("accept-files");
   for (size_t i = 0; i < operands.size(); ++i) {
     REPOTXN_RETURN_IF_ERROR(ReadStoreOperand(verb.operands[i], operands[i], command));
   }
-  if (verb.verb == Verb::kAdopt && !command.tree && !command.has_repository) {
+  if (verb.run == RunAdopt && !command.tree && !command.has_repository) {
     return Usage("adopt needs a repository path");
   }
-  if (verb.verb != Verb::kLogList) return absl::OkStatus();
+  if (verb.run != RunLogList) return absl::OkStatus();
   command.from_lsn = 1;
   return ReadLogBounds(options["from"], options["limit"], command);
 }
@@ -147,9 +154,8 @@ absl::Status ReadVerb(const std::vector<std::string>& words, GivenOptions option
   }
   for (const StoreVerb& verb : StoreVerbs()) {
     if (!verb.Starts(words)) continue;
-    const AdminVerb* const on_server = AdminFormOf(verb.verb);
-    if (on_server != nullptr && command.store.empty()) {
-      return ReadAdminVerb(*on_server, words, std::move(options), command);
+    if (verb.on_server && command.store.empty()) {
+      return ReadAdminVerb(*verb.on_server, words, std::move(options), command);
     }
     return ReadStoreVerb(verb, words, std::move(options), command);
   }
@@ -157,36 +163,6 @@ absl::Status ReadVerb(const std::vector<std::string>& words, GivenOptions option
 }
 
 }  // namespace
-
-const std::vector<StoreVerb>& StoreVerbs() {
-  static const auto* const verbs = new std::vector<StoreVerb>{
-      {{{"init"}, "create an empty store at DIR", {}, 0, {}}, Verb::kInit},
-      {{{"adopt"}, "move the bare repository SOURCE, a directory under DIR, into the store",
-        {"SOURCE", "PATH"}, 1, {"dry-run", "tree"}}, Verb::kAdopt},
-      {{{"unadopt"}, "move a repository out of the store to TARGET, under DIR",
-        {"TARGET", "PATH"}, 2, {}}, Verb::kUnadopt},
-      {{{"reconcile"}, "compare the catalogue with the disk and fix differences where possible",
-        {}, 0, {"dry-run"}}, Verb::kReconcile},
-      {{{"log", "verify"}, "check every write-ahead log entry without opening the store",
-        {}, 0, {}}, Verb::kLogVerify},
-      {{{"log", "list"}, "list log entries: LSN, transaction, size, summary",
-        {}, 0, {"from", "limit"}}, Verb::kLogList},
-      {{{"log", "show"}, "decode one log entry", {"LSN"}, 1, {}}, Verb::kLogShow},
-      {{{"recover"}, "open the store, replay its log and close it cleanly", {}, 0, {}},
-       Verb::kRecover},
-      {{{"rebuild-catalogue"},
-        "rebuild a lost or damaged meta/ from the directories and the log; prints what could not "
-        "be recovered", {}, 0, {}}, Verb::kRebuildCatalogue},
-      {{{"verify"},
-        "check the store or one repository: log, catalogue, leftover files, git fsck, "
-        "refs (compared with Git), file checksums", {"PATH"}, 0, {"accept-files"}}, Verb::kVerify},
-      {{{"consumers", "list"}, "list log consumers with their position and lag", {}, 0, {}},
-       Verb::kConsumersList},
-      {{{"consumers", "drop"}, "remove a consumer; its unacknowledged entries are never delivered",
-        {"NAME"}, 1, {}}, Verb::kConsumersDrop},
-  };
-  return *verbs;
-}
 
 absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arguments) {
   const std::vector<admin::OptionSpec> known = AllOptions();

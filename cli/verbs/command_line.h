@@ -1,7 +1,7 @@
 // Command line of `repotxn` as a value.
 //
 //   repotxn --store DIR VERB                      (StoreVerbs(), AdminVerbs())
-//   repotxn --server URL [--token-file FILE] VERB (AdminVerbs(), AdminFormOf())
+//   repotxn --server URL [--token-file FILE] VERB (AdminVerbs(), StoreVerb::on_server)
 //   repotxn help [VERB] | [VERB] --help | --version
 //
 // `--json` turns the answer into one JSON document on standard output. Options may stand before,
@@ -15,7 +15,6 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "cli/base/verb_syntax.h"
 #include "cli/verbs/admin_verbs.h"
 #include "storage/progress.h"
 #include "storage/wait_limit.h"
@@ -23,30 +22,9 @@
 
 namespace repotxn::cli {
 
-enum class Verb : uint8_t {
-  kHelp,
-  kVersion,
-  kInit,
-  kAdmin,
-  kLogVerify,
-  kLogList,
-  kLogShow,
-  kRecover,
-  kVerify,
-  kConsumersList,
-  kConsumersDrop,
-  kAdopt,
-  kUnadopt,
-  kReconcile,
-  kRebuildCatalogue,
-};
+enum class Verb : uint8_t { kHelp, kVersion, kStore, kAdmin };
 
-// A verb that works on the files of a store. Some also run on a server (cli/verbs/node_verbs.h).
-struct StoreVerb : VerbSyntax {
-  Verb verb;
-};
-
-const std::vector<StoreVerb>& StoreVerbs();
+struct StoreVerb;
 
 struct CommandLine {
   Verb verb = Verb::kHelp;
@@ -65,13 +43,14 @@ struct CommandLine {
   // Of kAdmin. A flag among the options has an empty value.
   const AdminVerb* admin = nullptr;
   AdminArguments arguments;
+  // Of kStore (cli/verbs/store_verbs.h).
+  const StoreVerb* store_verb = nullptr;
   // Of `log list` (first LSN, most entries; 0: all) and `log show` (the LSN).
   uint64_t from_lsn = 0;
   size_t limit = 0;
   // Repository of `unadopt` and, optionally, `verify`; where `adopt` puts what it takes: with `--tree` a group, optionally.
   txn::RepositoryPath repository;
   bool has_repository = false;
-  std::string consumer;  // of `consumers drop`
   // Directory of `adopt` (taken from) and `unadopt` (given to), below the store's root.
   std::string directory;
   bool dry_run = false;

@@ -4,7 +4,6 @@
 #include <iostream>
 #include <optional>
 #include <system_error>
-#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "cli/base/answer.h"
@@ -12,77 +11,15 @@
 #include "cli/base/interruption.h"
 #include "cli/base/progress_line.h"
 #include "cli/base/session.h"
-#include "cli/verbs/admin_command.h"
-#include "cli/verbs/adoption.h"
 #include "cli/verbs/help.h"
-#include "cli/verbs/log_entries.h"
-#include "cli/verbs/node_verbs.h"
-#include "cli/verbs/rebuild_catalogue.h"
-#include "cli/verbs/verify.h"
+#include "cli/verbs/store_verbs.h"
+#include "cli/verbs/verb_context.h"
 #include "objects/git_child.h"
 #include "storage/log.h"
 #include "storage/os/standard_streams.h"
 
 namespace repotxn::cli {
 namespace {
-
-Outcome RunInit(const CommandLine& command, const std::string& root, std::ostream& out) {
-  if (OpenRoot(root).ok())
-    return Outcome::Refused(absl::AlreadyExistsError("a store already exists in this directory"));
-  txn::StoreOptions options = OpenOptions();
-  options.create_if_missing = true;
-  const Outcome outcome = WithStore(root, options, [](txn::Store&) { return Outcome{}; });
-  if (outcome.code != ExitCode::kOk) return outcome;
-  if (command.json) {
-    WriteJson(out, Json{{"ok", true}});
-  } else {
-    out << "made an empty store\n";
-  }
-  return outcome;
-}
-
-Outcome RunRecover(const CommandLine& command, const std::string& root, std::ostream& out) {
-  txn::StoreOptions options = OpenOptions();
-  options.lock_wait = txn::StoreOptions().lock_wait;  // children of a dead daemon may still be going
-  txn::RecoveryReport report;
-  uint64_t committed = 0;
-  Outcome outcome = WithStore(root, options, [&](txn::Store& store) -> Outcome {
-    report = store.recovery_report();
-    committed = store.committed_lsn().value();
-    if (const absl::Status written = store.Materialize(); !written.ok()) {
-      report.damage.push_back(absl::StrCat("committed changes are kept in meta/ but cannot be written: ", written.message()));
-    }
-    return {};
-  });
-  if (outcome.code != ExitCode::kOk) return outcome;
-  if (!report.damage.empty()) outcome.code = ExitCode::kFoundWrong;
-  if (command.json) {
-    Json document;
-    document["damage"] = report.damage;
-    document["was_clean"] = report.was_clean;
-    document["entries_redone"] = report.entries_redone;
-    document["torn_bytes_cut"] = report.torn_bytes_cut;
-    document["lost_found"] = report.lost_found;
-    document["committed_lsn"] = committed;
-    WriteJson(out, document);
-    return outcome;
-  }
-  out << (report.was_clean ? "the store had been closed cleanly\n"
-                           : "the store had not been closed cleanly\n")
-      << "entries redone: " << report.entries_redone << "\n"
-      << "bytes of a torn tail cut: " << report.torn_bytes_cut << "\n";
-  for (const std::string& path : report.lost_found)
-    out << "moved to lost-found: " << Printable(path) << "\n";
-  for (const std::string& damage : report.damage) out << "damaged: " << Printable(damage) << "\n";
-  out << "at rest at LSN " << committed << (report.damage.empty() ? "; stock Git may read its repositories now\n" : "\n");
-  return outcome;
-}
-
-Outcome RunConsumersVerb(CommandLine command, const std::string& root, std::ostream& out, std::ostream& err) {
-  command.admin = AdminFormOf(command.verb);
-  command.arguments.operands = {command.consumer};
-  return RunAdminVerb(std::move(command), root, out, err);
-}
 
 Outcome Dispatch(const CommandLine& command, std::ostream& out, std::ostream& err) {
   if (!command.git_program.empty()) {
@@ -97,31 +34,10 @@ Outcome Dispatch(const CommandLine& command, std::ostream& out, std::ostream& er
     case Verb::kVersion:
       out << VersionText();
       return {};
-    case Verb::kInit:
-      return RunInit(command, root, out);
     case Verb::kAdmin:
       return RunAdminVerb(command, root, out, err);
-    case Verb::kLogList:
-      return RunLogList(command, root, out);
-    case Verb::kLogShow:
-      return RunLogShow(command, root, out);
-    case Verb::kAdopt:
-      return RunAdopt(command, root, out);
-    case Verb::kUnadopt:
-      return RunUnadopt(command, root, out);
-    case Verb::kReconcile:
-      return RunReconcile(command, root, out);
-    case Verb::kLogVerify:
-      return RunLogVerify(command, root, out);
-    case Verb::kRebuildCatalogue:
-      return RunRebuildCatalogue(command, root, out);
-    case Verb::kRecover:
-      return RunRecover(command, root, out);
-    case Verb::kVerify:
-      return RunVerify(command, root, out);
-    case Verb::kConsumersList:
-    case Verb::kConsumersDrop:
-      return RunConsumersVerb(command, root, out, err);
+    case Verb::kStore:
+      return command.store_verb->run(command, root, out);
   }
   return {ExitCode::kUsage, absl::InvalidArgumentError("unknown command")};
 }
@@ -137,9 +53,8 @@ std::string Details(const absl::Status& status) {
 }
 
 // The other verbs open no store, so a signal can simply end them.
-bool IsInterruptible(Verb verb) {
-  return verb != Verb::kHelp && verb != Verb::kVersion && verb != Verb::kLogList && verb != Verb::kLogShow &&
-         verb != Verb::kLogVerify;
+bool IsInterruptible(const CommandLine& command) {
+  return command.verb == Verb::kAdmin || (command.verb == Verb::kStore && command.store_verb->opens_store);
 }
 
 std::string StateAfterInterruption(const CommandLine& command) {
@@ -157,7 +72,7 @@ ExitCode RunCommand(const CommandLine& command, std::ostream& out, std::ostream&
   CommandLine running = command;
   if (!running.progress) running.progress = [&line](const storage::Progress& progress) { line.Update(progress); };
   std::optional<Interruption> interruption;
-  if (!running.cancellation.stop_possible() && IsInterruptible(command.verb)) {
+  if (!running.cancellation.stop_possible() && IsInterruptible(command)) {
     running.cancellation = interruption.emplace().token();
   }
   const Outcome outcome = Dispatch(running, answers, complaints);

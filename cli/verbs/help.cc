@@ -7,8 +7,7 @@
 #include "admin/base/arguments.h"
 #include "cli/base/verb_syntax.h"
 #include "cli/verbs/admin_verbs.h"
-#include "cli/verbs/command_line.h"
-#include "cli/verbs/node_verbs.h"
+#include "cli/verbs/store_verbs.h"
 
 namespace repotxn::cli {
 namespace {
@@ -27,7 +26,7 @@ std::vector<HelpTopic> HelpTopics() {
   }
   for (const bool works_on_server : {true, false}) {
     for (const StoreVerb& verb : StoreVerbs()) {
-      if ((AdminFormOf(verb.verb) != nullptr) != works_on_server) continue;
+      if (verb.on_server.has_value() != works_on_server) continue;
       topics.push_back({&verb, true, works_on_server});
     }
   }

@@ -1,9 +1,10 @@
-#include "cli/verbs/rebuild_catalogue.h"
+// The command `rebuild-catalogue` (services/rebuild_catalogue.h).
+#include "services/rebuild_catalogue.h"
 
 #include "absl/strings/str_cat.h"
 #include "admin/base/retention_record.h"
 #include "cli/base/answer.h"
-#include "services/rebuild_catalogue.h"
+#include "cli/verbs/store_verbs.h"
 #include "storage/log.h"
 #include "storage/os/host_checks.h"
 

@@ -109,9 +109,6 @@ absl::StatusOr<admin::Call> CheckImportArguments(const AdminArguments& arguments
   if (!arguments.options.contains("tree") && arguments.operands.size() < 2) {
     return absl::InvalidArgumentError("repo import needs a repository path, or --tree");
   }
-  if (arguments.options.contains("ref-format") && !RefFormatOfImport(arguments)) {
-    return absl::InvalidArgumentError("invalid value for --ref-format: expected files or reftable");
-  }
   // RunImportVerb() sends a call like this one for each repository.
   return VerbCall("POST", "repositories/$2/-/import")(arguments);
 }

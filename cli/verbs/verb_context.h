@@ -66,6 +66,12 @@ class VerbContext {
   std::unique_ptr<Backend> backend_;
 };
 
+// Runs command.admin in a context of its own and shows the answer. It reads a list page by page to
+// its end, or to --limit, and the file that --content-of names. A status that is not OK is still to
+// be printed.
+Outcome RunAdminVerb(CommandLine command, const std::string& root, std::ostream& out,
+                     std::ostream& err);
+
 }  // namespace repotxn::cli
 
 #endif  // REPOTXN_CLI_VERB_CONTEXT_H_

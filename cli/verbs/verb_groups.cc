@@ -10,29 +10,11 @@
 namespace repotxn::cli {
 namespace {
 
-std::vector<VerbGroup> AllVerbGroups() {
-  std::vector<VerbGroup> groups;
-  groups.push_back(BasicVerbs());
-
-  // Import and export.
-  groups.push_back(TransferVerbs());
-
-  // Ref history.
-  groups.push_back(RefHistoryVerbs());
-
-  // Backups.
-  groups.push_back(BackupVerbs());
-
-  // The state of a running store.
-  groups.push_back(ActivityVerbs());
-
-  return groups;
-}
-
 // The groups merged into one.
 VerbGroup MergeVerbGroups() {
   VerbGroup all = {{}, CommonVerbOptions()};
-  for (VerbGroup& group : AllVerbGroups()) {
+  for (const auto rows : {BasicVerbs, TransferVerbs, RefHistoryVerbs, BackupVerbs, ActivityVerbs}) {
+    VerbGroup group = rows();
     for (const admin::OptionSpec& option : group.options) {
       for (AdminVerb& verb : group.verbs) {
         if (absl::c_linear_search(verb.options, option.name)) verb.own_options.push_back(option);

@@ -1,7 +1,7 @@
-#include "cli/verbs/verify.h"
-
+// The commands `verify` and `log verify`.
 #include "admin/routes/node_calls.h"
 #include "cli/base/answer.h"
+#include "cli/verbs/store_verbs.h"
 #include "txn/verify.h"
 
 namespace repotxn::cli {

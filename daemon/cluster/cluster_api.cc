@@ -18,11 +18,11 @@ using admin::Json;
 
 constexpr absl::Duration kForwardingLogPeriod = absl::Minutes(1);
 
-void ReplyJsonText(const Json& json, ResponseWriter& out) {
-  out.Reply(200, "application/json", admin::JsonText(json));
-}
-
 }  // namespace
+
+void ReplyClusterJson(const absl::StatusOr<Json>& answer, ResponseWriter& out) {
+  answer.ok() ? out.Reply(200, "application/json", admin::JsonText(*answer)) : ReplyJsonError(answer.status(), out);
+}
 
 ClusterApi::ClusterApi(cluster::Node* node, absl::Duration idle_timeout, http::TlsContext::Shared tls)
     : node_(node),
@@ -42,12 +42,11 @@ const std::vector<ClusterRoute>& ClusterApi::Routes() {
 }
 
 void ClusterApi::ShowMembers(const HttpRequest& /*request*/, const BodyReader& /*body*/, ResponseWriter& out) {
-  const absl::StatusOr<Json> json = ClusterMembersJson(node_);
-  json.ok() ? ReplyJsonText(*json, out) : ReplyJsonError(json.status(), out);
+  ReplyClusterJson(ClusterMembersJson(node_), out);
 }
 
 void ClusterApi::ShowStatus(const HttpRequest& /*request*/, const BodyReader& /*body*/, ResponseWriter& out) {
-  ReplyJsonText(ClusterStatusJson(node_), out);
+  ReplyClusterJson(ClusterStatusJson(node_), out);
 }
 
 void ClusterApi::GiveLogAway(absl::Duration patience) {
@@ -80,13 +79,6 @@ absl::Status ClusterApi::ExplainUnrouted(const absl::Status& failure) {
   }
   if (is_due) storage::LogWarning(message);
   return absl::UnavailableError(message);
-}
-
-absl::Status ClusterApi::ForwardToOwner(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
-                                        const std::function<void()>& serve) {
-  absl::Status failure;
-  const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out, &failure); };
-  return router_.RunOnOwner(serve, forward).ok() ? absl::OkStatus() : ExplainUnrouted(failure);
 }
 
 void ClusterApi::Write(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,

@@ -29,6 +29,9 @@ enum class MemberVerb : uint8_t { kAdd, kRemove, kReplace, kDrain, kUndrain };
 // While that node runs, it keeps the consumer alive. Logs a failure.
 void DropEventsFileOf(const wal::NodeName& former, cluster::Node* node);
 
+// Replies with 200 and the JSON, or with the error. Unlike ReplyJson(), it notes no LSN in the access log.
+void ReplyClusterJson(const absl::StatusOr<admin::Json>& answer, ResponseWriter& out);
+
 class ClusterApi {
  public:
   // `tls`: the authorities to trust when a node has an https URL; null for those of the system.
@@ -54,9 +57,6 @@ class ClusterApi {
   void GiveLogAway(absl::Duration patience);
 
  private:
-  // Of a request whose body nobody has read yet. kUnavailable: no owner could be reached in time.
-  absl::Status ForwardToOwner(const HttpRequest& request, const BodyReader& body, ResponseWriter& out,
-                              const std::function<void()>& serve);
   // Why a request reached no owner, given the `failure` of the last Forward(), if any. Logs that at most once a minute.
   absl::Status ExplainUnrouted(const absl::Status& failure) ABSL_LOCKS_EXCLUDED(mutex_);
   void ShowMembers(const HttpRequest& request, const BodyReader& body, ResponseWriter& out);

@@ -99,7 +99,7 @@ bool ReplyUnlessMoved(const absl::StatusOr<Json>& answer, const cluster::Node& n
   if (absl::IsUnavailable(answer.status()) && !node.is_owner() && !cluster::WriteRouter::IsFailedTransfer(answer.status())) {
     return false;
   }
-  answer.ok() ? out.Reply(200, "application/json", admin::JsonText(*answer)) : ReplyJsonError(answer.status(), out);
+  ReplyClusterJson(answer, out);
   return true;
 }
 
@@ -153,8 +153,11 @@ void ClusterApi::ServeOnOwner(const HttpRequest& request, const std::string& tex
                               const std::function<bool()>& serve) {
   for (int i = 0; i < kRoutingsMax; ++i) {
     bool is_answered = true;
-    const absl::Status routed = ForwardToOwner(request, objects::TextSource(text), out, [&] { is_answered = serve(); });
-    if (!routed.ok()) return ReplyJsonError(routed, out);
+    absl::Status failure;
+    const BodyReader body = objects::TextSource(text);
+    const auto forward = [&](const cluster::OwnerAddress& owner) { return Forward(owner, request, body, out, &failure); };
+    const absl::Status routed = router_.RunOnOwner([&] { is_answered = serve(); }, forward);
+    if (!routed.ok()) return ReplyJsonError(ExplainUnrouted(failure), out);
     if (is_answered) return;
   }
   ReplyJsonError(absl::UnavailableError("ownership keeps changing; try again"), out);

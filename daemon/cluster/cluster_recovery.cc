@@ -9,7 +9,6 @@
 #include "absl/strings/str_join.h"
 #include "admin/base/call.h"
 #include "admin/base/json_fields.h"
-#include "daemon/base/error_reply.h"
 #include "daemon/cluster/cluster_api.h"
 #include "daemon/cluster/cluster_status.h"
 #include "storage/status_macros.h"
@@ -183,11 +182,7 @@ void ClusterApi::ServeJson(const HttpRequest& /*request*/, const BodyReader& bod
     REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(text.empty() ? "{}" : text));
     return kServe(node_, std::move(fields));
   }();
-  if (answer.ok()) {
-    out.Reply(200, "application/json", admin::JsonText(*answer));
-  } else {
-    ReplyJsonError(answer.status(), out);
-  }
+  ReplyClusterJson(answer, out);
 }
 
 std::vector<ClusterRoute> ClusterApi::RecoveryRoutes() {

@@ -1,12 +1,16 @@
 #include "daemon/routes/rest.h"
 
+#include <optional>
 #include <string>
 #include <utility>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "admin/base/bounded_json.h"
 #include "daemon/base/error_reply.h"
 #include "daemon/routes/long_call.h"
-#include "daemon/routes/owner_call.h"
+#include "http/url.h"
 
 namespace repotxn::daemon {
 namespace {
@@ -21,6 +25,42 @@ admin::Call ToCall(const HttpRequest& request) {
   call.origin = request.peer;
   call.deadline = request.deadline;
   return call;
+}
+
+HttpRequest OwnerUploadRequest(const HttpRequest& cause, const admin::Call& upload) {
+  HttpRequest request;
+  request.method = upload.method;
+  request.path = absl::StrCat(kRestPrefix, upload.path);
+  request.query = upload.query;
+  request.raw_target = request.path + http::EncodeQuery(upload.query);
+  for (const char* const name : {"authorization", "host"}) {
+    if (cause.headers.contains(name)) request.headers[name] = cause.headers.at(name);
+  }
+  request.headers["content-type"] = "application/octet-stream";
+  request.peer = cause.peer;
+  request.has_body = true;
+  request.deadline = cause.deadline;
+  return request;
+}
+
+// Sends an upload that this node makes itself to the owner, and returns the reply; `api` gives it if
+// this node is the owner. Another node checks the token of the client's request `cause`. If it does
+// not answer, the reply is 503 and may have an unknown outcome.
+admin::Reply UploadToOwner(ClusterRole& cluster, const admin::AdminApi& api,
+                           const HttpRequest& cause, const admin::Call& upload) {
+  std::optional<admin::Reply> served;
+  BufferedResponse response;
+  cluster.Write(OwnerUploadRequest(cause, upload), upload.input, response,
+                [&] { served = api.Handle(upload); });
+  if (served) return *std::move(served);
+
+  constexpr size_t kReplyDepthMax = 16;
+  absl::StatusOr<admin::Json> body = admin::ParseBoundedJson(response.body(), kReplyDepthMax);
+  if (body.ok() && body->is_object()) return {response.status(), *std::move(body)};
+  admin::Reply reply = admin::ErrorReply(absl::UnavailableError(absl::StrCat(
+      "the owner did not take the upload: ", absl::StripAsciiWhitespace(response.body()))));
+  if (response.notes().result == kResultUnknown) reply.body["outcome"] = "unknown";
+  return reply;
 }
 
 }  // namespace

@@ -4,7 +4,7 @@
 
 #include "absl/strings/match.h"
 #include "daemon/base/error_reply.h"
-#include "daemon/routes/page_files.h"
+#include "daemon/base/routing.h"
 
 namespace repotxn::daemon {
 namespace {

@@ -11,6 +11,7 @@
 #include "absl/strings/str_split.h"
 #include "cli/verbs/command_line.h"
 #include "cli/verbs/commands.h"
+#include "cli/verbs/store_verbs.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 

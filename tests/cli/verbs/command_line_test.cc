@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "cli/verbs/store_verbs.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/support/status_matchers.h"
@@ -23,20 +24,21 @@ std::string MessageFor(const std::vector<std::string>& arguments) {
 }
 
 TEST(CommandLineTest, TakesEachCommand) {
-  const std::vector<std::pair<std::vector<std::string>, Verb>> cases = {
-      {{"init"}, Verb::kInit},
-      {{"log", "verify"}, Verb::kLogVerify},
-      {{"log", "list", "--from", "7", "--limit", "2"}, Verb::kLogList},
-      {{"log", "show", "7"}, Verb::kLogShow},
-      {{"recover"}, Verb::kRecover},
-      {{"verify"}, Verb::kVerify},
-      {{"verify", "a"}, Verb::kVerify},
+  const std::vector<std::pair<std::vector<std::string>, std::string>> cases = {
+      {{"init"}, "init"},
+      {{"log", "verify"}, "log verify"},
+      {{"log", "list", "--from", "7", "--limit", "2"}, "log list"},
+      {{"log", "show", "7"}, "log show"},
+      {{"recover"}, "recover"},
+      {{"verify"}, "verify"},
+      {{"verify", "a"}, "verify"},
   };
   for (const auto& [words, verb] : cases) {
     std::vector<std::string> arguments = {"--store", "some/dir"};
     arguments.insert(arguments.end(), words.begin(), words.end());
     ASSERT_OK_AND_ASSIGN(const CommandLine command, ParseCommandLine(arguments));
-    EXPECT_EQ(command.verb, verb);
+    ASSERT_EQ(command.verb, Verb::kStore);
+    EXPECT_EQ(command.store_verb->name(), verb);
     EXPECT_EQ(command.store, "some/dir");
     EXPECT_FALSE(command.json);
   }
@@ -146,7 +148,8 @@ TEST(CommandLineTest, UsageNamesEveryCommandAndExitCode) {
 TEST(CommandLineTest, TakesDirectoriesAndPathsOfAdoptions) {
   ASSERT_OK_AND_ASSIGN(CommandLine one,
                        ParseCommandLine({"--store", "d", "adopt", "--dry-run", "in/x.git", "g/x"}));
-  EXPECT_EQ(one.verb, Verb::kAdopt);
+  ASSERT_EQ(one.verb, Verb::kStore);
+  EXPECT_EQ(one.store_verb->run, &RunAdopt);
   EXPECT_EQ(one.directory, "in/x.git");
   EXPECT_EQ(one.repository.text(), "g/x");
   EXPECT_TRUE(one.dry_run);
@@ -156,7 +159,8 @@ TEST(CommandLineTest, TakesDirectoriesAndPathsOfAdoptions) {
   EXPECT_EQ(tree.directory, "in");
   EXPECT_FALSE(tree.has_repository);
   ASSERT_OK_AND_ASSIGN(CommandLine back, ParseCommandLine({"--store", "d", "unadopt", "out/x.git", "g/x"}));
-  EXPECT_EQ(back.verb, Verb::kUnadopt);
+  ASSERT_EQ(back.verb, Verb::kStore);
+  EXPECT_EQ(back.store_verb->run, &RunUnadopt);
   EXPECT_EQ(back.directory, "out/x.git");
 
   for (const std::vector<std::string>& words : std::vector<std::vector<std::string>>{

@@ -12,7 +12,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "cli/verbs/command_line.h"
-#include "cli/verbs/node_verbs.h"
+#include "cli/verbs/store_verbs.h"
 #include "daemon/base/routing.h"
 #include "daemon/cluster/cluster_api.h"
 #include "gtest/gtest.h"
@@ -128,7 +128,9 @@ TEST(ReferenceTest, ListsEveryCommandWithItsOptionsAndRight) {
   Rows wanted;
   const auto want = [&](const std::string& row) { wanted[row] = row; };
   for (const AdminVerb& verb : AdminVerbs()) want(CommandRow(verb, &verb));
-  for (const StoreVerb& verb : StoreVerbs()) want(CommandRow(verb, AdminFormOf(verb.verb)));
+  for (const StoreVerb& verb : StoreVerbs()) {
+    want(CommandRow(verb, verb.on_server ? &*verb.on_server : nullptr));
+  }
   Rows written;
   for (const std::string& row : RowsOf("commands.md", "Command")) written[row] = row;
   ExpectSameRows("commands.md", written, wanted);
