@@ -19,17 +19,15 @@ constexpr size_t kNameBytesMax = 64;
 constexpr int kEntriesMax = 10'000;
 constexpr int64_t kEntryOverheadBytes = 200;
 
-using Kind = ConsumedRepositoryChange::Kind;
-
 std::vector<ConsumedRepositoryChange> RepositoryChangesOf(const wal::Manifest& manifest) {
   std::vector<ConsumedRepositoryChange> changes;
   for (const wal::Operation& operation : manifest.operations) {
     if (const auto* create = std::get_if<wal::CreateRepository>(&operation)) {
-      changes.push_back({Kind::kCreated, create->id, create->path});
+      changes.push_back({ConsumedRepositoryChange::Kind::kCreated, create->id, create->path});
     } else if (const auto* remove = std::get_if<wal::RemoveRepository>(&operation)) {
-      if (!remove->purge) changes.push_back({Kind::kRemoved, remove->id, ""});
+      if (!remove->purge) changes.push_back({ConsumedRepositoryChange::Kind::kRemoved, remove->id, ""});
     } else if (const auto* move = std::get_if<wal::SetPath>(&operation)) {
-      changes.push_back({Kind::kMoved, move->id, move->path});
+      changes.push_back({ConsumedRepositoryChange::Kind::kMoved, move->id, move->path});
     }
   }
   return changes;
@@ -223,7 +221,7 @@ absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry
   REPOTXN_ASSIGN_OR_RETURN(consumed.key_changes, DecodeKeyChanges(manifest));
   std::map<RepositoryId, std::string> paths;
   for (const ConsumedRepositoryChange& change : consumed.repository_changes) {
-    if (change.kind != Kind::kRemoved) paths[change.repository] = change.path;
+    if (change.kind != ConsumedRepositoryChange::Kind::kRemoved) paths[change.repository] = change.path;
   }
   const wal::Lsn at = state_->registry()->Enter();
   const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
