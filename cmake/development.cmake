@@ -25,6 +25,10 @@ if(REPOTXN_SANITIZE)
   add_compile_options(-fsanitize=${REPOTXN_SANITIZE} -fno-omit-frame-pointer)
   if(REPOTXN_SANITIZE MATCHES "undefined")
     add_compile_options(-fno-sanitize-recover=undefined)
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND NOT REPOTXN_FUZZ)
+      # These checks precede nearly every access. A trap in place of a message saves a sixth of the build.
+      add_compile_options(-fsanitize-trap=null,alignment,pointer-overflow,nonnull-attribute)
+    endif()
     # UBSan's source locations need millions of relocations, which a PIE applies at every start.
     add_link_options(-no-pie)
   endif()

@@ -61,7 +61,7 @@ foreach(folder storage wal locks refs objects txn protocol cluster admin daemon 
   if(REPOTXN_THREADED_TESTS_ONLY AND folder MATCHES "^(storage|wal|locks|txn)$")
     repotxn_keep_threaded(sources)
   endif()
-  if(sources)
+  if(sources AND (NOT REPOTXN_TEST_FOLDERS OR folder IN_LIST REPOTXN_TEST_FOLDERS))
     add_executable(${folder}_tests ${sources})
     target_link_libraries(${folder}_tests PRIVATE repotxn_${folder} repotxn_test_support GTest::gmock_main
       repotxn_flags)
