@@ -219,9 +219,13 @@ absl::Status TransactionCommitter::Prepare(const StagedChanges& changes,
   commit->snapshot_lsn = changes.snapshot_lsn;
   commit->limit = changes.limit;
   REPOTXN_RETURN_IF_ERROR(pipeline_->PrepareManifest(manifest, changes.reads, payload, commit));
-  REPOTXN_ASSIGN_OR_RETURN(commit->effects, MakeEffects(manifest, [&](const wal::PutFile& put) {
-                             return changes.repositories.at(put.id).files.at(put.path).content;
-                           }));
+  const auto content = [&](const wal::PutFile& put) {
+    return changes.repositories.at(put.id).files.at(put.path).content;
+  };
+  if (absl::Status made = FillEffects(manifest, content, &commit->effects); !made.ok()) {
+    commit->effects = {};  // The caller cleans up what they name.
+    return made;
+  }
   commit->effects.history = applier_->history()->Encode(manifest);
   for (const wal::CreateRepository& created : commit->effects.created) {
     if (created.is_adopted()) continue;

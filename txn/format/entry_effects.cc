@@ -288,42 +288,48 @@ absl::Status ValidateManifest(const wal::Manifest& manifest) {
   return refs::VerifyRefOperations(manifest);
 }
 
-absl::StatusOr<EntryEffects> MakeEffects(const wal::Manifest& manifest,
-                                         const ContentReader& read_content) {
-  EntryEffects effects;
-  effects.created_at = manifest.created_at;
+absl::Status FillEffects(const wal::Manifest& manifest, const ContentReader& read_content, EntryEffects* effects) {
+  REPOTXN_DCHECK(effects->repositories.empty() && effects->keys.empty() && !effects->has_directory_work());
+  effects->created_at = manifest.created_at;
   EffectsBuilder builder;
   int unlinks = 0;
   for (const wal::Operation& operation : manifest.operations) {
     if (const auto* create = std::get_if<wal::CreateRepository>(&operation)) {
-      effects.created.push_back(*create);
+      effects->created.push_back(*create);
     } else if (const auto* pack = std::get_if<wal::AddPack>(&operation)) {
-      effects.packs.push_back(*pack);
+      effects->packs.push_back(*pack);
     } else if (const auto* removed = std::get_if<wal::RemovePack>(&operation)) {
-      effects.removed_packs.push_back(*removed);
+      effects->removed_packs.push_back(*removed);
     } else if (const auto* derived = std::get_if<wal::ReplaceDerived>(&operation)) {
-      effects.derived.push_back(*derived);
+      effects->derived.push_back(*derived);
     } else if (const auto* link = std::get_if<wal::LinkAlternate>(&operation)) {
-      effects.alternates.push_back(ChangedAlternates{link->member, link->alternates});
+      effects->alternates.push_back(ChangedAlternates{link->member, link->alternates});
     } else if (const auto* unlink = std::get_if<wal::UnlinkAlternate>(&operation)) {
       // Before all links, so that the files on disk never form a cycle or too long a chain.
-      effects.alternates.insert(effects.alternates.begin() + unlinks++, ChangedAlternates{unlink->member, unlink->alternates});
-      effects.has_unlink = true;
+      effects->alternates.insert(effects->alternates.begin() + unlinks++, ChangedAlternates{unlink->member, unlink->alternates});
+      effects->has_unlink = true;
     } else if (const auto* remove = std::get_if<wal::RemoveRepository>(&operation)) {
-      if (remove->purge) effects.purged.push_back(remove->id);
-      if (!remove->released_to.empty()) effects.released.emplace_back(remove->id, remove->released_to);
+      if (remove->purge) effects->purged.push_back(remove->id);
+      if (!remove->released_to.empty()) effects->released.emplace_back(remove->id, remove->released_to);
     } else if (!refs::IsRefOperation(operation)) {
       REPOTXN_RETURN_IF_ERROR(AddFileEffects(operation, read_content, &builder));
     }
   }
   for (const wal::ObjectsRemoved& removed : manifest.note.objects_removed) {
-    effects.objects_removed.push_back(removed.id);
+    effects->objects_removed.push_back(removed.id);
   }
-  SortDerived(&effects.derived);
+  SortDerived(&effects->derived);
   REPOTXN_RETURN_IF_ERROR(AddRefEffects(manifest, &builder));
   for (const wal::RefFormatChange& change : manifest.note.ref_formats) builder.Of(change.id).ref_format = change.format;
-  effects.repositories = builder.Take();
-  effects.keys = CatalogueChanges(manifest);
+  effects->repositories = builder.Take();
+  effects->keys = CatalogueChanges(manifest);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<EntryEffects> MakeEffects(const wal::Manifest& manifest,
+                                         const ContentReader& read_content) {
+  EntryEffects effects;
+  REPOTXN_RETURN_IF_ERROR(FillEffects(manifest, read_content, &effects));
   return effects;
 }
 

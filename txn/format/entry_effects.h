@@ -96,6 +96,8 @@ absl::Status ValidateManifest(const wal::Manifest& manifest);
 using ContentReader = std::function<absl::StatusOr<std::shared_ptr<const std::string>>(const wal::PutFile&)>;
 // The manifest is valid.
 absl::StatusOr<EntryEffects> MakeEffects(const wal::Manifest& manifest, const ContentReader& read_content);
+// The same in place, which saves a commit two moves. `*effects` must be empty, and is incomplete after an error.
+absl::Status FillEffects(const wal::Manifest& manifest, const ContentReader& read_content, EntryEffects* effects);
 
 // The repositories whose directories the entry changes before it is published.
 std::set<RepositoryId> DirectoriesOf(const EntryEffects& effects);
