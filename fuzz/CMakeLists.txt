@@ -35,19 +35,24 @@ else()
   # Conflict scenarios have their own replay program.
   list(FILTER targets EXCLUDE REGEX "/conflict_scenario[^/]*$")
   set(formats "")
+  set(unit "")
   foreach(source ${targets})
     get_filename_component(name ${source} NAME_WE)
     string(REPLACE "_fuzz" "" format ${name})
-    set_source_files_properties(${source} PROPERTIES
-      COMPILE_DEFINITIONS LLVMFuzzerTestOneInput=Fuzz_${format})
+    string(APPEND unit "#define LLVMFuzzerTestOneInput Fuzz_${format}\n#include \"${source}\"\n"
+      "#undef LLVMFuzzerTestOneInput\n")
     string(APPEND formats "REPOTXN_FUZZ_FORMAT(${format})\n")
     add_test(NAME Fuzz.${format}.CorpusReplays
       COMMAND corpus_replay ${format} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${format})
     set_tests_properties(Fuzz.${format}.CorpusReplays PROPERTIES LABELS fuzz TIMEOUT 120)
   endforeach()
   file(CONFIGURE OUTPUT fuzz_formats.inc CONTENT "${formats}")
-  add_executable(corpus_replay replay_main.cc ${targets})
+  # One translation unit, so a name at file level stands in one target only. scripts/lint looks for it in Unity/.
+  file(CONFIGURE OUTPUT Unity/targets.cc CONTENT "${unit}")
+  add_executable(corpus_replay replay_main.cc ${CMAKE_CURRENT_BINARY_DIR}/Unity/targets.cc)
+  set_target_properties(corpus_replay PROPERTIES UNITY_BUILD OFF)
   target_include_directories(corpus_replay PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
   target_link_libraries(corpus_replay PRIVATE repotxn_daemon repotxn_scenario repotxn_flags)
+  target_compile_options(corpus_replay PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
   repotxn_use_pch(corpus_replay ${pch})
 endif()

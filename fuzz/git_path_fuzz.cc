@@ -10,14 +10,7 @@
 #include "objects/format/git_path.h"
 #include "objects/read/file_check.h"
 #include "refs/ref_storage.h"
-
-namespace {
-
-void Require(bool condition) {
-  if (!condition) std::abort();
-}
-
-}  // namespace
+#include "tests/support/require.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   namespace objects = repotxn::objects;

@@ -7,14 +7,11 @@
 
 #include "absl/strings/string_view.h"
 #include "storage/base/store_path.h"
+#include "tests/support/require.h"
 
 namespace {
 
 using repotxn::storage::StorePath;
-
-void Require(bool condition) {
-  if (!condition) std::abort();
-}
 
 std::vector<std::string> Split(const std::string& path) {
   std::vector<std::string> parts(1);

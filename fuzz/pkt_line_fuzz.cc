@@ -6,16 +6,13 @@
 #include <vector>
 
 #include "protocol/wire/pkt_line.h"
+#include "tests/support/require.h"
 
 namespace {
 
 using repotxn::protocol::Pkt;
 using repotxn::protocol::PktDecoder;
 using repotxn::protocol::PktKind;
-
-void Require(bool holds) {
-  if (!holds) std::abort();
-}
 
 // Frames until more bytes are needed; false after a malformed length.
 bool Drain(PktDecoder& decoder, std::vector<Pkt>* pkts) {

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "protocol/push/push_request.h"
+#include "tests/support/require.h"
 
 namespace {
 
@@ -13,10 +14,6 @@ using repotxn::protocol::PushCommand;
 using repotxn::protocol::PushRequest;
 using repotxn::protocol::PushRequestLimits;
 using repotxn::protocol::PushRequestParser;
-
-void Require(bool holds) {
-  if (!holds) std::abort();
-}
 
 PushRequestLimits SmallLimits() {
   PushRequestLimits limits;
