@@ -50,7 +50,9 @@ absl::StatusOr<ObjectId> WriteSample(txn::RepositoryObjects& git, const SampleOb
 // The model checks the result of ListRefs(), and SelectRefs() must agree with that.
 absl::StatusOr<std::string> ListRefsBothWays(txn::Transaction& txn, const RepositoryId& id,
                                              const std::string& prefix) {
-  return Shown(txn.ListRefs(id, prefix), [&](const auto& refs) {
+  // The transaction can be aborted between the two calls, for example when its lease ends.
+  absl::Status aborted;
+  auto shown = Shown(txn.ListRefs(id, prefix), [&](const auto& refs) {
     std::string result = "ok";
     std::string expected;
     for (const auto& [name, value] : refs) {
@@ -58,6 +60,7 @@ absl::StatusOr<std::string> ListRefsBothWays(txn::Transaction& txn, const Reposi
       absl::StrAppend(&expected, " ", name.text(), "=", value.oid().ToHex());
     }
     const auto selection = txn.SelectRefs(id, {prefix});
+    if (absl::IsAborted(selection.status())) aborted = selection.status();
     if (!selection.ok()) return "SelectRefs failed: " + selection.status().ToString();
     std::string selected;
     selection->refs.ForEach([&](const refs::RefList::Ref& ref) {
@@ -66,6 +69,8 @@ absl::StatusOr<std::string> ListRefsBothWays(txn::Transaction& txn, const Reposi
     });
     return selected == expected ? result : "SelectRefs differs:" + selected;
   });
+  if (!aborted.ok()) return aborted;
+  return shown;
 }
 
 }  // namespace
