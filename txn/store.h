@@ -388,8 +388,8 @@ class Store {
   Replica* replica();
   // Parts of the store with headers of their own. Never null; they live as long as the store.
   Activity* activity();       // txn/activity.h
-  Backups* backups();         // services/backup.h
-  Imports* imports();         // services/import.h
+  Backups* backups();         // txn/backup.h
+  Imports* imports();         // txn/import.h
   RefHistory* ref_history();  // txn/ref_history.h
 
   wal::Lsn committed_lsn() const;
