@@ -220,7 +220,8 @@ absl::Status CommitPipeline::CheckFootprint(const PendingCommit& check) {
 }
 
 void CommitPipeline::AwaitWinner(wal::Lsn lsn, const storage::WaitLimit& limit) {
-  // Nobody may be on the way to write it.
+  // Nobody may be on the way to write it, and without threads nobody will if it is detached later.
+  if (!root_->options().background_thread) queue_->AwaitDecided(lsn, limit);
   committer_->AdvanceDetached(lsn, limit);
   state_->publisher()->AwaitCommitted(lsn, limit);
 }

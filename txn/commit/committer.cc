@@ -111,6 +111,9 @@ void DropWrittenRefs(PendingCommit* commit) {
 absl::Status Committer::Admit(const PendingCommit& commit) {
   REPOTXN_RETURN_IF_ERROR(queue_->refusal());
   if (!commit.is_of_store && commit.limit.Check().ok() && admission_.TryEnter()) return absl::OkStatus();
+  // A commit that is detached after the next line sees this count, so one of the two writes it.
+  admission_waiters_.fetch_add(1);
+  const absl::Cleanup uncount = [this] { admission_waiters_.fetch_sub(1); };
   if (!commit.is_of_store) AdvanceUnattended(newest_detached(), commit.limit);
   std::vector<wal::PartitionId> partitions;
   partitions.reserve(commit.parts.size());
@@ -305,6 +308,7 @@ CommitResult Committer::AwaitPublished(PendingCommit* commit) {
 void Committer::Detach(std::unique_ptr<PendingCommit> commit) {
   REPOTXN_PROBE("txn.detached_commit");
   commit->detached_at = clock_->Monotonic();
+  const storage::WaitLimit limit = commit->limit;
   bool may_proceed = false;
   {
     const storage::MutexLock lock(&detached_mutex_);
@@ -319,6 +323,7 @@ void Committer::Detach(std::unique_ptr<PendingCommit> commit) {
   }
   queue_->WakeLeaderIfGathered();
   if (may_proceed) SettleDetached();
+  if (admission_waiters_.load() > 0) AdvanceUnattended(newest_detached(), limit);
   WakeDrain();
 }
 

@@ -93,7 +93,9 @@ class Committer {
   // one writes it first: in admission, and through AdvanceUnattended().
   void NoteUnattendedCommits() { has_unattended_.store(true); }
   void AdvanceUnattended(wal::Lsn wait_for, const storage::WaitLimit& limit) {
-    if (has_unattended_.load()) AdvanceDetached(wait_for, limit);
+    if (!has_unattended_.load()) return;
+    queue_->AwaitDecided(wait_for, limit);  // It may be reserved, and not detached yet.
+    AdvanceDetached(wait_for, limit);
   }
   // Like AdvanceDetached(), for one group of queued entries.
   void WriteNextGroup() ABSL_LOCKS_EXCLUDED(detached_mutex_);
@@ -159,6 +161,7 @@ class Committer {
   std::atomic<bool> is_draining_{false};
   std::atomic<bool> has_unattended_{false};
   std::atomic<int> drain_waiters_{0};
+  std::atomic<int> admission_waiters_{0};
   storage::Mutex drain_mutex_{storage::MutexRank::kLeaf};
   storage::CondVar drained_;
   // Taken with no partition held; the log's and the publisher's mutexes are taken below it.
