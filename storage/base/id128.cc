@@ -6,12 +6,15 @@ namespace repotxn::internal {
 namespace {
 
 // Value of a hex digit, -1 for anything else.
-int HexValue(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
+constexpr std::array<int8_t, 256> kHexValues = [] {
+  std::array<int8_t, 256> values{};
+  values.fill(-1);
+  for (size_t i = 0; i < 16; ++i) {
+    values[static_cast<uint8_t>("0123456789abcdef"[i])] = static_cast<int8_t>(i);
+    values[static_cast<uint8_t>("0123456789ABCDEF"[i])] = static_cast<int8_t>(i);
+  }
+  return values;
+}();
 
 }  // namespace
 
@@ -28,8 +31,8 @@ std::string HexOf(const uint8_t* bytes, size_t size) {
 bool BytesOfHex(absl::string_view hex, uint8_t* bytes, size_t size) {
   if (hex.size() != 2 * size) return false;
   for (size_t i = 0; i < size; ++i) {
-    const int high = HexValue(hex[2 * i]);
-    const int low = HexValue(hex[2 * i + 1]);
+    const int high = kHexValues[static_cast<uint8_t>(hex[2 * i])];
+    const int low = kHexValues[static_cast<uint8_t>(hex[2 * i + 1])];
     if (high < 0 || low < 0) return false;
     bytes[i] = static_cast<uint8_t>(high * 16 + low);
   }
