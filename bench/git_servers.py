@@ -1,8 +1,10 @@
 """repotxnd and stock Git behind one interface, for replaying prepared smart-HTTP requests."""
 
+import ctypes
 import http.client
 import os
 import re
+import resource
 import shutil
 import subprocess
 import time
@@ -79,6 +81,11 @@ class Server(ABC):
         if tip.encode() not in self._command("ls-refs", "peel", "symrefs", "ref-prefix refs/heads/main"):
             raise BenchmarkError(f"{self.name} does not show {tip} as main")
 
+    def count_refs(self) -> int:
+        """Lists every ref."""
+        self.request("upload-pack", None)
+        return self._command("ls-refs", "peel", "symrefs").count(b" refs/")
+
     def fetch(self, tip: str, *arguments: str) -> bytes:
         self.poll(tip)
         return self._command("fetch", "thin-pack", "ofs-delta", "no-progress", "include-tag", f"want {tip}", *arguments)
@@ -89,15 +96,15 @@ class Server(ABC):
 
 
 class Repotxnd(Server):
-    """The server with its default options, over HTTP on loopback. Call stop()."""
+    """The server with its default options and `flags`, over HTTP on loopback. Call stop()."""
 
-    def __init__(self, binaries: Path, directory: Path, object_format: str) -> None:
+    def __init__(self, binaries: Path, directory: Path, object_format: str, flags: Sequence[str] = ()) -> None:
         super().__init__("repotxn", object_format)
         self._cli = binaries / "repotxn"
         self._store = directory
         with open(f"{directory}.log", "wb") as log:
             self._process = subprocess.Popen(
-                [binaries / "repotxnd", "serve", "--store", directory, "--listen", "127.0.0.1:0"],
+                [binaries / "repotxnd", "serve", "--store", directory, "--listen", "127.0.0.1:0", *flags],
                 stdout=subprocess.PIPE, stderr=log, text=True)
         assert self._process.stdout is not None
         address = re.search(r"127\.0\.0\.1:(\d+)", self._process.stdout.readline())
@@ -106,12 +113,30 @@ class Repotxnd(Server):
             raise BenchmarkError(f"repotxnd did not start: {Path(f'{directory}.log').read_text()}")
         self._port = int(address[1])
 
-    def create_repository(self) -> None:
-        self._admin("repo", "create", "r", "--object-format", self.object_format)
+    def create_repository(self, ref_format: str = "files") -> None:
+        self._admin("repo", "create", "r", "--object-format", self.object_format, "--ref-format", ref_format)
 
-    def stop(self) -> None:
-        self._process.terminate()
-        self._process.communicate()
+    def import_repository(self, source: Path) -> None:
+        self._admin("repo", "import", str(source), "r")
+
+    def migrate(self, ref_format: str) -> None:
+        self._admin("repo", "migrate", "r", "--ref-format", ref_format)
+
+    def stop(self) -> float:
+        """Returns the CPU seconds of the server's whole life, with its children; 0 if it was stopped before."""
+        before = resource.getrusage(resource.RUSAGE_CHILDREN)
+        if self._process.returncode is None:
+            self._process.terminate()
+            self._process.communicate()
+        after = resource.getrusage(resource.RUSAGE_CHILDREN)
+        return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
+    def cpu_seconds(self) -> float:
+        """The CPU time so far, without that of children."""
+        clock = ctypes.c_int()
+        if ctypes.CDLL(None).clock_getcpuclockid(self._process.pid, ctypes.byref(clock)) != 0:
+            raise BenchmarkError("cannot read the CPU time of repotxnd")
+        return time.clock_gettime(clock.value)
 
     def peak_memory_mib(self) -> float:
         status = Path(f"/proc/{self._process.pid}/status").read_text()

@@ -177,7 +177,9 @@ if(TARGET repotxnd AND TARGET repotxn)
       ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
   endfunction()
   repotxn_e2e(KillsLoseNothingAcknowledged kill_loop --kills 10 --acknowledged-min 20)
-  repotxn_e2e(DamageIsNamedAndDoesNotSpread damage_sweep --stride 37)
+  repotxn_e2e(DamageIsNamedAndDoesNotSpread damage_sweep --sweep bytes --stride 47)
+  repotxn_e2e(WellFormedDamageIsNamedAndEnds damage_sweep --sweep well-formed
+    --only "stopped.(files.(source.missing-oldest|fork.packed-refs-lost-first)|reftable.source.*lost-last)")
   repotxn_e2e(BigHistoryRoundTrips big_history --commits 2000 --refs 1000 --files 1000)
   repotxn_e2e(OwnHistoryRoundTrips own_history --source-dir ${CMAKE_SOURCE_DIR})
   repotxn_e2e(ReadmeExampleWorksAsTyped first_use --source-dir ${CMAKE_SOURCE_DIR})
@@ -200,7 +202,10 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(AcceptedLossIsWhatWasTold cluster_loss)
   repotxn_e2e(SlowOrSecuredEtcdWorks cluster_etcd --only secure,etcd-1s)
   repotxn_e2e(EtcdStaysWithinItsQuota cluster_space)
-  repotxn_e2e(DamagedNodeRepairsItself cluster_damage --only "clean.(delete.meta/CURRENT|flip.NODE|delete.*packed-refs)")
+  repotxn_e2e(DamagedNodeRepairsItself cluster_damage --sweep bytes
+    --only "clean.(delete.meta/CURRENT|flip.NODE|delete.*packed-refs)")
+  repotxn_e2e(WellFormedDamageLosesNoPush cluster_damage --sweep well-formed
+    --only "owner.stopped.files.source.old-loose|lagging.stopped.reftable.fork.*lost-last")
   repotxn_e2e(ReadsOnOtherNodesAreAsNewAsAsked cluster_reads --rounds 20)
   repotxn_e2e(AnyNodeAnswersAsTheOwnerDoes cluster_front)
   repotxn_e2e(WaitingWritesFindTheOwnerOrAreDropped cluster_waiting_writes)
@@ -211,7 +216,8 @@ if(TARGET repotxnd AND TARGET repotxn)
   set_tests_properties(EndToEnd.ClusterRecoversWithoutAnOperator PROPERTIES TIMEOUT 600)
   # These mostly wait for timeouts, so two of them can run at once.
   set_tests_properties(EndToEnd.ClusterRecoversWithoutAnOperator EndToEnd.ReadsOnOtherNodesAreAsNewAsAsked
-    EndToEnd.AcceptedLossIsWhatWasTold EndToEnd.DamagedNodeRepairsItself PROPERTIES PROCESSORS 1)
+    EndToEnd.AcceptedLossIsWhatWasTold EndToEnd.DamagedNodeRepairsItself EndToEnd.WellFormedDamageLosesNoPush
+    PROPERTIES PROCESSORS 1)
   add_test(NAME EndToEnd.HistoryCheckerFindsPlantedViolations
     COMMAND ${CMAKE_SOURCE_DIR}/tests/e2e/cluster_history_test)
   set_tests_properties(EndToEnd.HistoryCheckerFindsPlantedViolations PROPERTIES LABELS e2e

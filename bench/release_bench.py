@@ -1,0 +1,164 @@
+#!/usr/bin/env python3
+"""Compares repotxnd with that of another release, in both ref formats. See bench/README.md."""
+
+import argparse
+import hashlib
+import json
+import os
+import signal
+import statistics
+import sys
+import tempfile
+import time
+import zlib
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from git_servers import BenchmarkError, Repotxnd, git
+from report import Row, print_table
+from repository_bench import MAIN, Step, positive, push
+
+PACK_TYPES = {"commit": 1, "tree": 2, "blob": 3}
+# Neither task may open the repository before the listing does.
+NO_BACKGROUND = ("--scrub-interval", "off", "--housekeeping-interval", "off")
+
+
+def pack_entry(kind: str, content: bytes) -> tuple[bytes, bytes]:
+    """Returns the id of an object of less than 2 KiB, and its entry in a pack."""
+    size = len(content)
+    assert size < 2048
+    header = bytes([0x80 | PACK_TYPES[kind] << 4 | size & 15, size >> 4])
+    return hashlib.sha1(b"%s %d\0%s" % (kind.encode(), size, content)).digest(), header + zlib.compress(content)
+
+
+def make_history(count: int) -> list[Step]:
+    """Each push changes one small file."""
+    steps: list[Step] = []
+    for number in range(count):
+        blob, blob_entry = pack_entry("blob", b"version %d of the file\n" % number)
+        tree, tree_entry = pack_entry("tree", b"100644 file\0" + blob)
+        parent = f"parent {steps[-1].new}\n" if steps else ""
+        person = f"A <a@example.org> {1_700_000_000 + number} +0000"
+        text = f"tree {tree.hex()}\n{parent}author {person}\ncommitter {person}\n\nnext\n"
+        commit, commit_entry = pack_entry("commit", text.encode())
+        pack = b"PACK\0\0\0\2\0\0\0\3" + commit_entry + tree_entry + blob_entry
+        steps.append(Step(steps[-1].new if steps else "0" * 40, commit.hex(), pack + hashlib.sha1(pack).digest()))
+    return steps
+
+
+class Comparison:
+    """Measures this build and the previous release in turns, so that both meet the same noise."""
+
+    def __init__(self, options: argparse.Namespace, directory: Path, current_git: str | None) -> None:
+        self._binaries: list[Path] = [options.binaries, options.previous]
+        self._rounds: int = options.rounds
+        self._directory = directory
+        self._flags = ["--git-program", current_git] if current_git else []
+        self._formats = ["files", "reftable"] if current_git else ["files"]
+        self.rows: list[Row] = []
+
+    def pushes(self, count: int) -> None:
+        steps = make_history(count)
+        for ref_format in self._formats:
+            self._report(f"server CPU per push, {ref_format}", "us",
+                         [self._push_round(steps, ref_format, number) for number in range(self._rounds)])
+
+    def listings(self, refs: int) -> None:
+        source = self._make_source(refs)
+        for ref_format in self._formats:
+            for side in range(2):
+                with self._server(side, "listing", NO_BACKGROUND) as server:
+                    if ref_format == "files":
+                        server.import_repository(source)
+                    else:
+                        server.migrate(ref_format)
+            self._report(f"first listing of {refs:,} refs, {ref_format}", "ms",
+                         [[self._first_listing(side, refs) for side in range(2)] for _ in range(self._rounds)])
+
+    @contextmanager
+    def _server(self, side: int, store: str, flags: Sequence[str] = ()) -> Iterator[Repotxnd]:
+        server = Repotxnd(self._binaries[side], self._directory / f"{store}-{side}", "sha1", [*self._flags, *flags])
+        try:
+            yield server
+        finally:
+            server.stop()
+
+    def _push_round(self, steps: list[Step], ref_format: str, number: int) -> list[float]:
+        """Includes housekeeping and the final checkpoint, so work that is put off still counts."""
+        with ExitStack() as stack:
+            servers = [stack.enter_context(self._server(side, f"push-{ref_format}-{number}")) for side in range(2)]
+            for server in servers:
+                server.create_repository(ref_format)
+            before = [server.cpu_seconds() for server in servers]
+            for at, step in enumerate(steps):
+                for server in servers if at % 2 else reversed(servers):
+                    push(server, step)
+            return [1e6 * (server.stop() - start) / len(steps) for server, start in zip(servers, before)]
+
+    def _make_source(self, refs: int) -> Path:
+        source = self._directory / "source.git"
+        [step] = make_history(1)
+        git(source, "init", "-q", "--bare", "-b", "main")
+        git(source, "index-pack", "--stdin", data=step.pack)
+        names = sorted([MAIN, *(f"refs/changes/{n % 100:02}/{n}/1" for n in range(refs - 1))])
+        (source / "packed-refs").write_text("# pack-refs with: peeled fully-peeled sorted \n"
+                                            + "".join(f"{step.new} {name}\n" for name in names))
+        return source
+
+    def _first_listing(self, side: int, refs: int) -> float:
+        with self._server(side, "listing", NO_BACKGROUND) as server:
+            start = time.perf_counter()
+            listed = server.count_refs()
+            elapsed = time.perf_counter() - start
+        if listed != refs:
+            raise BenchmarkError(f"{self._binaries[side]} listed {listed} refs: expected {refs}")
+        return 1000 * elapsed
+
+    def _report(self, question: str, unit: str, rounds: list[list[float]]) -> None:
+        print(f"{question}: " + ", ".join(f"{ours:.0f}/{theirs:.0f}" for ours, theirs in rounds), unit, flush=True)
+        value, peer_value = (statistics.median(values) for values in zip(*rounds))
+        self.rows.append({"question": question, "benchmark": "Release", "value": value, "unit": unit,
+                          "peer": "previous release", "peer_value": peer_value, "ratio": value / peer_value,
+                          "runs": len(rounds)})
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--binaries", type=Path, required=True, help="the directory of repotxnd and repotxn")
+    parser.add_argument("--previous", type=Path, required=True, help="the same, of the other release")
+    parser.add_argument("--dir", type=Path, required=True, help="scratch space")
+    parser.add_argument("--table", type=Path, help="file for the results as JSON")
+    parser.add_argument("--only", choices=("push", "listing"), help="take only this measurement")
+    parser.add_argument("--pushes", type=positive, default=1000, help="pushes in a round (1000)")
+    parser.add_argument("--refs", type=positive, default=1_000_000, help="refs in a listing (1000000)")
+    parser.add_argument("--rounds", type=positive, default=5, help="rounds, of which the median is reported (5)")
+    options = parser.parse_args()
+    if not options.dir.is_dir():
+        parser.error(f"--dir {options.dir}: expected an existing directory")
+    for binaries in (options.binaries, options.previous):
+        if not (binaries / "repotxnd").is_file():
+            parser.error(f"{binaries}: expected a directory with repotxnd and repotxn")
+    current_git = os.environ.get("REPOTXN_CURRENT_GIT")
+    if not current_git:
+        print("REPOTXN_CURRENT_GIT is not set: only the files format is measured")
+    # Unwinds, so that the servers are stopped.
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    try:
+        with tempfile.TemporaryDirectory(dir=options.dir.resolve()) as name:
+            comparison = Comparison(options, Path(name), current_git)
+            if options.only != "listing":
+                comparison.pushes(options.pushes)
+            if options.only != "push":
+                comparison.listings(options.refs)
+        print_table(comparison.rows)
+        if options.table:
+            options.table.write_text(json.dumps(comparison.rows, indent=1) + "\n")
+    except (BenchmarkError, OSError) as error:
+        print(f"release_bench: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
