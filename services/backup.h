@@ -9,8 +9,8 @@
 // Killing any of them harms neither the store nor an existing backup.
 //
 // Restoring an archived LSN takes an earlier backup and every entry since. If the directory has
-// backups but the archive continues none of them (after an adoption, a long outage or a restore),
-// the archiving store writes a backup by itself.
+// backups but the archive continues none of them (after an adoption, a long outage, a restore or a
+// rebuild of the catalogue), the archiving store writes a backup by itself.
 //
 // Errors of all functions
 //   kCancelled           the cancellation token was triggered.
@@ -92,6 +92,19 @@ struct BackupStatus {
   int64_t archive_failures = 0;   // Since the store was opened.
   // The newest gap that no backup by this node has followed yet.
   std::optional<ArchiveGap> archive_gap;
+
+  // What the store last saw in its backup directory. It looks once per archive_interval.
+  //
+  // Empty, or why the directory has no backup of this store to restore from.
+  std::string missing_backup{};
+  // That is only because the first backup is still to be taken.
+  bool awaits_first_backup = false;
+  // Set if a restore without options takes this other history in place of the store's own.
+  std::optional<StoreId> displaced_by{};
+  // Of the newest complete backup that is in the directory or that this node has written.
+  absl::Time newest_backup_time = absl::InfinitePast();
+  // That is longer ago than StoreOptions::backup_age_max.
+  bool is_overdue = false;
 };
 
 // The part of a store that writes backups; see Store::backups().
@@ -181,6 +194,9 @@ struct PruneBackupsOptions {
   std::optional<absl::Time> keep_since{};  // Everything needed to restore any later time.
   bool dry_run = false;
   BackupControl control{};
+  // That of the store which prunes. Its backups, like those of the directory's current history,
+  // make way only for newer ones of the same history.
+  std::optional<StoreId> own_incarnation{};
 };
 
 struct PruneBackupsReport {
@@ -215,6 +231,8 @@ struct RestoreOptions {
   // files. The result is a scratch store, good only for reading that repository.
   std::string only_repository{};
   BackupControl control{};
+  // That of the store which asks. If the directory has this history, it counts as the newest.
+  std::optional<StoreId> own_incarnation{};
 };
 
 struct RestoreReport {

@@ -13,6 +13,7 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -25,9 +26,30 @@ namespace repotxn::txn {
 
 class Store;
 
+// A repository had this path at the restorable LSNs from `first` to `last` of one history.
+struct RepositorySpan {
+  StoreId incarnation;
+  std::string path;
+  RepositoryId id;
+  wal::Lsn first, last;
+  absl::Time until;        // When it lost the path, or else the time of `last`.
+  bool is_latest = false;  // It still has the path where the history ends.
+};
+
+struct RepositoryListing {
+  std::vector<RepositorySpan> spans;  // By history, then by path, then oldest first.
+  std::vector<std::string> problems;  // Parts of the directory that could not be read.
+};
+
+// Lists every repository that can be restored. Reads the rows of every backup and the whole
+// archive, and needs no Git. Errors: kUnavailable during pruning; those of ListBackups().
+absl::StatusOr<RepositoryListing> ListBackedUpRepositories(const std::string& directory,
+                                                           const BackupControl& control);
+
 struct RestoreRepositoryOptions {
   // The point to restore. `only_repository` is required, and is the path at that point. Without
-  // a point, a repository that is gone by now is restored as it last was, with a warning.
+  // a point, a repository that is gone by now is restored as it last was, with a warning. Another
+  // warning names the repository that had the path before it.
   RestoreOptions source{};
   // An existing directory with room for the repository and its pools. The best choice is staging/
   // of the store, which is also emptied when the store opens.

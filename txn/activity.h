@@ -109,6 +109,13 @@ class TrackedTransaction {
   virtual bool has_ended() const = 0;
 };
 
+// Repositories in a format that the Git program (objects/git_child.h) is too old for.
+struct UnreadableRepositories {
+  int64_t count = 0;
+  std::string example;  // The path of one of them.
+  std::string reason;
+};
+
 // See Store::activity(). Thread-safe. After Store::Close(), calls that return a status give
 // kUnavailable, and repositories are named by their ids.
 class Activity {
@@ -150,6 +157,9 @@ class Activity {
   virtual absl::StatusOr<int64_t> FreeBytes() = 0;
   // "path: cause" for each of the first 10 repositories that are set aside.
   virtual std::vector<std::string> RepositoriesSetAside() = 0;
+  // Costs nothing while Git is new enough or the store has never used such a format. Otherwise it
+  // runs Git and may look at every repository, but keeps the result for a hundred times that long.
+  virtual UnreadableRepositories RepositoriesGitCannotRead() { return {}; }
 };
 
 struct HealthReason {

@@ -60,6 +60,21 @@ Json BackupResultJson(const txn::BackupListing& listing) {
           {"problems", listing.problems}};
 }
 
+Json BackupResultJson(const std::vector<txn::RepositorySpan>& spans) {
+  Json list = Json::array();
+  for (const txn::RepositorySpan& span : spans) {
+    list.push_back({{"path", span.path},
+                    {"id", span.id.ToHex()},
+                    {"incarnation", span.incarnation.ToHex()},
+                    {"first_lsn", span.first.value()},
+                    {"last_lsn", span.last.value()},
+                    {"position", PositionText(span.incarnation, span.last)},
+                    {"until", ExactBackupTime(span.until)},
+                    {"latest", span.is_latest}});
+  }
+  return list;
+}
+
 Json BackupResultJson(const txn::BackupVerifyReport& report) {
   Json json = {{"ok", report.ok()},
                {"files", report.files},

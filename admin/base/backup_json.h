@@ -5,13 +5,17 @@
 #ifndef REPOTXN_ADMIN_BACKUP_JSON_H_
 #define REPOTXN_ADMIN_BACKUP_JSON_H_
 
+#include <vector>
+
 #include "admin/base/call.h"
 #include "services/backup.h"
+#include "services/restore_repository.h"
 
 namespace repotxn::admin {
 
 Json BackupResultJson(const txn::BackupInfo& backup);
 Json BackupResultJson(const txn::BackupListing& listing);
+Json BackupResultJson(const std::vector<txn::RepositorySpan>& spans);
 Json BackupResultJson(const txn::BackupVerifyReport& report);
 Json BackupResultJson(const txn::PruneBackupsReport& report);
 Json BackupResultJson(const txn::RestoreReport& report);

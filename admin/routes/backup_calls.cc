@@ -224,7 +224,17 @@ absl::StatusOr<Reply> ServeBackupList(txn::Store* /*store*/, const BackupHost& h
                                       const Call& call) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory,
                            ExistingBackupDirectory(host, QueryOr(call, "directory", "")));
-  return BackupReply(txn::ListBackups(directory));
+  REPOTXN_ASSIGN_OR_RETURN(Reply reply, BackupReply(txn::ListBackups(directory)));
+  const auto with_repositories = storage::ParseSwitch(QueryOr(call, "repositories", "false"));
+  if (!with_repositories.ok()) {
+    return FieldError(with_repositories.status().message(), "repositories");
+  }
+  if (!*with_repositories) return reply;
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryListing listing,
+                           txn::ListBackedUpRepositories(directory, BackupControlOf(call)));
+  reply.body["repositories"] = BackupResultJson(listing.spans);
+  for (const std::string& problem : listing.problems) reply.body["problems"].push_back(problem);
+  return reply;
 }
 
 absl::StatusOr<Reply> ServeBackupVerify(txn::Store* store, const BackupHost& host,
@@ -260,7 +270,10 @@ absl::StatusOr<Reply> ServeBackupPrune(txn::Store* store, const BackupHost& host
   if (seconds) options.keep_since = absl::Now() - absl::Seconds(*seconds);
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FinishWithBackupDirectory(host, fields));
   // A server that has restarted on an empty disk must not prune the backups of the lost store.
-  if (store != nullptr) REPOTXN_RETURN_IF_ERROR(store->backups()->CheckOwnsDirectory(directory));
+  if (store != nullptr) {
+    REPOTXN_RETURN_IF_ERROR(store->backups()->CheckOwnsDirectory(directory));
+    options.own_incarnation = store->incarnation();
+  }
   REPOTXN_ASSIGN_OR_RETURN(Reply reply, BackupReply(txn::PruneBackups(directory, options)));
   reply.body["dry_run"] = options.dry_run;
   return reply;
@@ -277,6 +290,7 @@ absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& ho
   if (target.has_value() == repository.has_value() || (to && !repository)) {
     return FieldError("expected either target, or repository and optionally to", "target");
   }
+  if (store != nullptr) point.own_incarnation = store->incarnation();
   const Json warnings = CatchUpArchive(store, host);
   if (target) {
     const absl::StatusOr<std::string> root = host.paths.Resolve(*target, "target");
@@ -317,7 +331,8 @@ absl::StatusOr<Reply> ServeBackupReceive(txn::Store* store, const BackupHost& /*
 std::vector<RouteRule> BackupRoutes() {
   using enum Right;
   using enum PrefixRule;
-  const RouteTraits get = {.query = {"directory"}, .kind = CallKind::kLong, .is_local = true};
+  const RouteTraits get = {
+      .query = {"directory", "repositories"}, .kind = CallKind::kLong, .is_local = true};
   const RouteTraits post = {.takes_body = true, .kind = CallKind::kLong, .is_local = true};
   const RouteTraits upload = {.query = {"path"}, .kind = CallKind::kUpload};
   return {

@@ -8,7 +8,9 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "admin/base/error_json.h"
 #include "admin/base/point_in_time.h"
 #include "admin/routes/backup_calls.h"
@@ -47,6 +49,12 @@ absl::StatusOr<admin::Call> BackupPost(const std::string& path, const AdminArgum
 
 absl::StatusOr<admin::Call> BackupCreateCall(const AdminArguments& arguments) {
   return BackupPost("backups", arguments, {{"full", arguments.options.contains("full")}});
+}
+
+absl::StatusOr<admin::Call> BackupListCall(const AdminArguments& arguments) {
+  absl::StatusOr<admin::Call> call = VerbCall("GET", "backups", {{"directory", "$1"}})(arguments);
+  if (call.ok() && arguments.options.contains("repositories")) call->query["repositories"] = "true";
+  return call;
 }
 
 absl::StatusOr<admin::Call> BackupVerifyCall(const AdminArguments& arguments) {
@@ -133,6 +141,25 @@ Outcome RunBackupCall(VerbContext& context, const AdminArguments& arguments,
 template <admin::BackupRoute kRoute, bool kNeedsStore = false>
 Outcome RunBackupVerb(VerbContext& context) {
   return RunBackupCall(context, context.arguments(), kRoute, kNeedsStore);
+}
+
+// Whether a duration has the unit m, which is months in restic. After hours it is plainly minutes.
+bool HasDoubtfulMinutes(const std::string& text) {
+  std::string previous;
+  for (const absl::string_view unit :
+       absl::StrSplit(text, absl::ByAnyChar("0123456789.,_' "), absl::SkipEmpty())) {
+    if (unit == "m" && !previous.starts_with('h')) return true;
+    previous = absl::AsciiStrToLower(unit);
+  }
+  return false;
+}
+
+Outcome RunBackupPrune(VerbContext& context) {
+  if (HasDoubtfulMinutes(context.arguments().Option("keep-within"))) {
+    context.err() << "repotxn: warning: m in --keep-within means minutes; write min for minutes, "
+                     "or mo for months\n";
+  }
+  return RunBackupVerb<admin::ServeBackupPrune>(context);
 }
 
 // Uses the directory of this machine if the server does not have it or may not read it.
@@ -239,6 +266,15 @@ void WriteBackupListing(const Json& body, std::ostream& out) {
   for (const Json& gap : body.at("gaps")) {
     out << "gap: " << BackupLsnRange(gap) << ": " << BackupField(gap, "reason") << line_end(gap);
   }
+  for (const Json& span : body.value("repositories", Json::array())) {
+    out << "repository " << BackupField(span, "path") << "  " << BackupField(span, "id") << "  "
+        << BackupLsnRange(span);
+    if (!span.at("latest").get<bool>()) {
+      out << "  until " << BackupField(span, "until") << "; restore with --at "
+          << BackupField(span, incarnations.size() > 1 ? "position" : "last_lsn");
+    }
+    out << line_end(span);
+  }
   for (const Json& problem : body.at("problems")) {
     out << "unreadable: " << PrintableValue(problem) << "\n";
   }
@@ -306,9 +342,8 @@ VerbGroup BackupVerbs() {
                   "list the backups in DIR and the restorable LSNs and times",
                   {"DIR"},
                   0,
-                  {}},
-                 {"GET", "backups", {{"directory", "$1"}}}, WriteBackupListing,
-                 RunBackupVerb<admin::ServeBackupList>),
+                  {"repositories"}},
+                 BackupListCall, WriteBackupListing, RunBackupVerb<admin::ServeBackupList>),
       BackupVerb({{"backup", "verify"},
                   "check every byte of the backups and the archive in DIR",
                   {"DIR"},
@@ -326,7 +361,7 @@ VerbGroup BackupVerbs() {
                   {"DIR"},
                   0,
                   {"keep", "keep-within", "dry-run"}},
-                 BackupPruneCall, WriteBackupsPruned, RunBackupVerb<admin::ServeBackupPrune>),
+                 BackupPruneCall, WriteBackupsPruned, RunBackupPrune),
   };
   return {std::move(verbs),
           {{"at", "TIME|LSN", "the point to restore (the newest)"},
@@ -334,6 +369,7 @@ VerbGroup BackupVerbs() {
            {"full", "", "copy everything again and share no data with earlier backups"},
            {"keep", "N", "keep the newest N backups"},
            {"keep-within", "TIME", "keep what is needed to restore the last TIME, such as 30d"},
+           {"repositories", "", "also list each repository and the LSNs that have it"},
            {"repository", "PATH", "restore only the repository that had this path"},
            {"to", "NEW-PATH", "give the restored repository another path"}}};
 }

@@ -91,6 +91,7 @@ absl::StatusOr<DirectoryIndex> DirectoryIndex::Load(storage::FileSystem* fs, Sco
   for (const storage::DirectoryEntry& entry : marks) {
     if (const auto id = ParseFileId(entry.name)) index.marks_.emplace(*id, "");
   }
+  REPOTXN_ASSIGN_OR_RETURN(index.claims_, HistoryClaims::Load(fs));
   if (scope == Scope::kBackups) return index;
   REPOTXN_ASSIGN_OR_RETURN(const auto histories, storage::ListOrEmpty(*fs, ArchiveDirectory()));
   for (const storage::DirectoryEntry& entry : histories) {

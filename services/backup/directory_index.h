@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "services/backup.h"
 #include "services/backup/backup_format.h"
+#include "services/backup/history_claims.h"
 #include "storage/file_system.h"
 
 namespace repotxn::txn::backup {
@@ -64,6 +65,7 @@ class DirectoryIndex {
   const std::map<FileId, std::string>& marks() const { return marks_; }
   void set_marks(std::map<FileId, std::string> marks) { marks_ = std::move(marks); }
   bool has_several_families() const;
+  const HistoryClaims& claims() const { return claims_; }
 
   // Empty, or what is wrong, beginning with the name of the file.
   std::string ProblemOfData(FileId id, int64_t size, Marked marked) const;
@@ -92,6 +94,7 @@ class DirectoryIndex {
   std::map<FileId, absl::StatusOr<int64_t>> data_sizes_;
   std::map<StoreId, std::vector<SegmentFile>> archive_;
   std::map<FileId, std::string> marks_;  // The text is empty if it is not known.
+  HistoryClaims claims_;
 };
 
 // Such as "entries 5 to 9 are not in the archive: ...".

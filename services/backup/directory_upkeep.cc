@@ -200,6 +200,11 @@ class DirectoryPruner {
     return newer_good < options_.keep_last.value_or(1);
   }
 
+  // The backups of a restore drill must not take the place of those of such a history.
+  bool IsInUse(const StoreId& incarnation) const {
+    return incarnation == options_.own_incarnation || incarnation == index_.claims().current();
+  }
+
   void ChooseBackups() {
     // Of each incarnation, the good backup with the highest LSN. A follower that lags writes a
     // later backup of an earlier state.
@@ -210,7 +215,9 @@ class DirectoryPruner {
     for (auto it = index_.backups().rbegin(); it != index_.backups().rend(); ++it) {
       const BackupInfo info = index_.InfoOf(*it);
       const bool is_good = info.problem.empty() && info.damaged_source.empty();
-      bool is_kept = IsKeptByCount(std::ssize(good_));
+      bool is_kept = IsKeptByCount(std::ranges::count_if(good_, [&](const Descriptor* newer) {
+        return newer->info.incarnation == info.incarnation || !IsInUse(info.incarnation);
+      }));
       if (options_.keep_since && info.time > *options_.keep_since) {
         is_kept = true;
       } else if (options_.keep_since && is_good && has_start.insert(info.incarnation).second) {
@@ -227,7 +234,7 @@ class DirectoryPruner {
     }
     // A store goes on archiving while a restored copy of it writes newer backups.
     for (const auto& [incarnation, backup] : newest) {
-      if (incarnation != good_.front()->info.incarnation &&
+      if (incarnation != good_.front()->info.incarnation && !IsInUse(incarnation) &&
           !HasArchivedSince(incarnation, oldest_kept)) {
         continue;
       }

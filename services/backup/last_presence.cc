@@ -9,48 +9,13 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
-#include "services/backup/restore_filter.h"
+#include "services/backup/path_history.h"
 #include "services/backup/restore_plan.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
-#include "txn/format/catalogue.h"
 
 namespace repotxn::txn::backup {
 namespace {
-
-absl::StatusOr<bool> PathRowHasRepository(const std::optional<std::string>& value) {
-  if (!value) return false;
-  REPOTXN_ASSIGN_OR_RETURN(const PathRow row, DecodePathRow(*value));
-  return row.repository.has_value();
-}
-
-// Considers the LSNs from the plan's backup to its end.
-absl::StatusOr<std::optional<wal::Lsn>> LastPresenceIn(storage::FileSystem* directory,
-                                                       const RestorePlan& plan,
-                                                       const std::string& path_key,
-                                                       ProgressMeter* meter) {
-  const Descriptor& backup = *plan.route.backup;
-  bool is_present = false;
-  REPOTXN_RETURN_IF_ERROR(
-      VisitBackupRows(directory, backup, [&](absl::string_view key, absl::string_view value) {
-        if (key != path_key) return absl::OkStatus();
-        REPOTXN_ASSIGN_OR_RETURN(const auto versioned, SplitVersion(value));
-        REPOTXN_ASSIGN_OR_RETURN(is_present, PathRowHasRepository(versioned.second));
-        return absl::OkStatus();
-      }));
-  std::optional<wal::Lsn> last;
-  const auto add_entry = [&](const wal::DecodedEntry& entry, PieceReader* payload) {
-    if (is_present && entry.lsn > backup.end.lsn) last = entry.lsn.Previous();
-    for (const auto& [key, value] : CatalogueChanges(entry.manifest)) {
-      if (key != path_key) continue;
-      REPOTXN_ASSIGN_OR_RETURN(is_present, PathRowHasRepository(value));
-    }
-    REPOTXN_RETURN_IF_ERROR(meter->Add(0));
-    return SkipPayload(entry.manifest, payload);
-  };
-  REPOTXN_RETURN_IF_ERROR(VisitPlannedEntries(directory, plan, add_entry));
-  return is_present ? plan.lsn : last;
-}
 
 const Descriptor* BackupBefore(const DirectoryIndex& index, const Descriptor& later) {
   const Descriptor* best = nullptr;
@@ -98,10 +63,11 @@ class PresenceSearch {
       REPOTXN_RETURN_IF_ERROR(meter_.Begin("looking for the repository"));
       REPOTXN_ASSIGN_OR_RETURN(const RestorePlan plan, PlanRestore(fs_, index_, point));
       const Descriptor& backup = *plan.route.backup;
-      REPOTXN_ASSIGN_OR_RETURN(point.lsn,
-                               LastPresenceIn(fs_, plan, PathKey(point.only_repository), &meter_));
+      REPOTXN_ASSIGN_OR_RETURN(const auto spans,
+                               ReadPathSpans(fs_, plan, point.only_repository, &meter_));
       point.backup = backup.info.id;
-      if (point.lsn) {
+      if (!spans.empty()) {
+        point.lsn = spans.back().last;
         if (point.lsn == backup.end.lsn && plan.route.segments.empty()) {
           found.warnings.push_back(BackupOnlyWarning(backup.info));
         }

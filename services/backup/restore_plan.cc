@@ -99,7 +99,8 @@ class RestorePlanner {
     return activity;
   }
 
-  // The one that was written to last comes first.
+  // The caller's own comes first, then the one that the directory names as current, and then the
+  // one that was written to last.
   std::vector<StoreId> Histories(const Activity& activity) const {
     std::vector<StoreId> histories;
     for (const auto& [incarnation, newest] : activity) {
@@ -109,6 +110,14 @@ class RestorePlanner {
     }
     std::sort(histories.begin(), histories.end(),
               [&](const StoreId& a, const StoreId& b) { return activity.at(a) > activity.at(b); });
+    const auto put_first = [&histories](const std::optional<StoreId>& first) {
+      std::stable_partition(histories.begin(), histories.end(),
+                            [&first](const StoreId& history) { return history == first; });
+    };
+    if (!histories.empty() && index_.claims().Includes(histories.front())) {
+      put_first(index_.claims().current());
+    }
+    put_first(options_.own_incarnation);
     return histories;
   }
 

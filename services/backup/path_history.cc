@@ -1,0 +1,237 @@
+#include "services/backup/path_history.h"
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
+#include "services/backup/directory_index.h"
+#include "services/backup/restore_filter.h"
+#include "storage/status_macros.h"
+#include "txn/format/catalogue.h"
+
+namespace repotxn::txn {
+namespace backup {
+namespace {
+
+// Follows the rows of paths through a backup and the entries after it.
+class PathTracker {
+ public:
+  PathTracker(const BackupInfo& backup, const std::string& only) : backup_(backup), only_(only) {}
+
+  bool IsWanted(absl::string_view key) const {
+    return absl::ConsumePrefix(&key, prefix_) && (only_.empty() || key == only_);
+  }
+
+  // The row has this value from `lsn` on. States before the backup's LSN cannot be restored.
+  absl::Status Set(absl::string_view key, const std::optional<std::string>& value, wal::Lsn lsn,
+                   absl::Time time) {
+    PathRow row;
+    if (value) {
+      REPOTXN_ASSIGN_OR_RETURN(row, DecodePathRow(*value));
+    }
+    const std::string path(key.substr(prefix_.size()));
+    std::vector<RepositorySpan>& spans = spans_[path];
+    if (!spans.empty() && spans.back().is_latest) {
+      if (spans.back().id == row.repository) return absl::OkStatus();
+      if (lsn <= backup_.lsn) {
+        spans.pop_back();
+      } else {
+        spans.back().last = lsn.Previous();
+        spans.back().until = time;
+        spans.back().is_latest = false;
+      }
+    }
+    if (!row.repository) return absl::OkStatus();
+    const wal::Lsn first = std::max(lsn, backup_.lsn);
+    spans.push_back({backup_.incarnation, path, *row.repository, first, first, time, true});
+    return absl::OkStatus();
+  }
+
+  std::vector<RepositorySpan> Finish(wal::Lsn end, absl::Time end_time) {
+    std::vector<RepositorySpan> all;
+    for (auto& [path, spans] : spans_) {
+      for (RepositorySpan& span : spans) {
+        if (span.is_latest) {
+          span.last = end;
+          span.until = end_time;
+        }
+        all.push_back(std::move(span));
+      }
+    }
+    return all;
+  }
+
+ private:
+  const BackupInfo& backup_;
+  const std::string& only_;
+  const std::string prefix_ = PathKey("");
+  std::map<std::string, std::vector<RepositorySpan>> spans_;
+};
+
+// One plan for each backup of the history, up to the next backup or to `last`, lowest LSN first.
+std::vector<RestorePlan> PlansOfHistory(const DirectoryIndex& index, const StoreId& incarnation,
+                                        wal::Lsn last) {
+  std::map<wal::Lsn, const Descriptor*> backups;
+  for (const Descriptor& backup : index.backups()) {
+    if (backup.info.incarnation != incarnation || backup.end.lsn > last) continue;
+    const Descriptor*& chosen = backups[backup.end.lsn];
+    if (chosen == nullptr || index.ProblemOf(backup, DirectoryIndex::Marked::kAvoid).empty()) {
+      chosen = &backup;
+    }
+  }
+  std::vector<RestorePlan> plans;
+  for (const auto& [lsn, backup] : backups) {
+    if (!plans.empty()) plans.back().lsn = std::min(plans.back().lsn, lsn);
+    RestorePlan& plan = plans.emplace_back();
+    plan.route = index.Follow(*backup, DirectoryIndex::Marked::kTry);
+    plan.lsn = std::min(plan.route.end.lsn, last);
+  }
+  return plans;
+}
+
+// Appends the spans of the next plan of a history to those of their paths.
+void ContinueSpans(std::vector<RepositorySpan> next,
+                   std::map<std::string, std::vector<RepositorySpan>>* by_path) {
+  std::set<const std::string*> open;
+  for (auto& [path, spans] : *by_path) {
+    if (std::exchange(spans.back().is_latest, false)) open.insert(&path);
+  }
+  for (RepositorySpan& span : next) {
+    auto& [path, spans] = *by_path->try_emplace(span.path).first;
+    if (open.erase(&path) > 0 && spans.back().id == span.id) {
+      span.first = spans.back().first;
+      spans.pop_back();
+    }
+    spans.push_back(std::move(span));
+  }
+}
+
+// The session keeps the directory from being pruned while it is read.
+struct DirectoryForPaths {
+  std::unique_ptr<storage::FileSystem> fs;
+  std::unique_ptr<DirectorySession> session;
+  DirectoryIndex index;
+};
+
+absl::StatusOr<DirectoryForPaths> OpenForPathHistory(const std::string& directory) {
+  REPOTXN_ASSIGN_OR_RETURN(auto fs, OpenBackupDirectory(directory));
+  REPOTXN_RETURN_IF_ERROR(CheckBackupDirectory(fs.get()));
+  REPOTXN_ASSIGN_OR_RETURN(auto session,
+                           DirectorySession::Begin(fs.get(), DirectorySession::Purpose::kRead));
+  REPOTXN_ASSIGN_OR_RETURN(auto index, DirectoryIndex::Load(fs.get(), DirectoryIndex::Scope::kAll));
+  return DirectoryForPaths{std::move(fs), std::move(session), std::move(index)};
+}
+
+// Skips the archive between two points at which the restored repository had the path, so that the
+// usual case reads the rows of two backups and no more of the archive than the restore did.
+absl::StatusOr<std::optional<RepositorySpan>> FindEarlierHolder(const std::string& directory,
+                                                                const RestoreOptions& options,
+                                                                const RestoreReport& restored) {
+  REPOTXN_ASSIGN_OR_RETURN(const DirectoryForPaths opened, OpenForPathHistory(directory));
+  const std::vector<RestorePlan> plans =
+      PlansOfHistory(opened.index, restored.source_incarnation, restored.lsn);
+  ProgressMeter meter(options.control);
+  REPOTXN_RETURN_IF_ERROR(meter.Begin("looking for earlier repositories at the path"));
+  std::optional<RepositoryId> id;
+  const auto read = [&](const RestorePlan& plan) {
+    return ReadPathSpans(opened.fs.get(), plan, options.only_repository, &meter);
+  };
+  const auto has_it_at_start = [&](RestorePlan plan) {
+    plan.lsn = plan.route.backup->end.lsn;
+    const auto spans = read(plan);
+    return spans.ok() && !spans->empty() && spans->front().id == id;
+  };
+  for (auto plan = plans.rbegin(); plan != plans.rend(); ++plan) {
+    if (id && has_it_at_start(*plan)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositorySpan> spans, read(*plan));
+    for (auto span = spans.rbegin(); span != spans.rend(); ++span) {
+      if (!id) id = span->id;
+      if (span->id != *id) return *span;
+    }
+    if (plan == plans.rbegin() && plans.size() > 1 && has_it_at_start(plans.front())) break;
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+absl::StatusOr<std::vector<RepositorySpan>> ReadPathSpans(storage::FileSystem* directory,
+                                                          const RestorePlan& plan,
+                                                          const std::string& path,
+                                                          ProgressMeter* meter) {
+  const Descriptor& backup = *plan.route.backup;
+  PathTracker tracker(backup.info, path);
+  absl::Time time = backup.info.time;
+  REPOTXN_RETURN_IF_ERROR(
+      VisitBackupRows(directory, backup, [&](absl::string_view key, absl::string_view value) {
+        if (!tracker.IsWanted(key)) return absl::OkStatus();
+        REPOTXN_ASSIGN_OR_RETURN(const auto versioned, SplitVersion(value));
+        return tracker.Set(key, versioned.second, backup.end.lsn, time);
+      }));
+  const auto add_entry = [&](const wal::DecodedEntry& entry, PieceReader* payload) {
+    if (entry.lsn > backup.end.lsn) time = entry.manifest.created_at;
+    for (const auto& [key, value] : CatalogueChanges(entry.manifest)) {
+      if (tracker.IsWanted(key)) REPOTXN_RETURN_IF_ERROR(tracker.Set(key, value, entry.lsn, time));
+    }
+    REPOTXN_RETURN_IF_ERROR(meter->Add(0));
+    return SkipPayload(entry.manifest, payload);
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitPlannedEntries(directory, plan, add_entry));
+  return tracker.Finish(plan.lsn, time);
+}
+
+std::vector<std::string> EarlierHolderWarnings(const std::string& directory,
+                                               const RestoreOptions& options,
+                                               const RestoreReport& restored) {
+  const std::string& path = options.only_repository;
+  const auto earlier = FindEarlierHolder(directory, options, restored);
+  if (!earlier.ok()) {
+    return {absl::StrCat("cannot tell whether another repository had the path ", path,
+                         " before: ", earlier.status().message())};
+  }
+  const std::optional<RepositorySpan>& span = *earlier;
+  if (!span) return {};
+  return {absl::StrCat(
+      "this is the newest repository at ", path, ". Another one, ", span->id.ToHex(),
+      ", had that path until ",
+      absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", span->until, absl::UTCTimeZone()),
+      "; to restore that one, use --at ", span->incarnation.ToHex(), ".", span->last.value())};
+}
+
+}  // namespace backup
+
+absl::StatusOr<RepositoryListing> ListBackedUpRepositories(const std::string& directory,
+                                                           const BackupControl& control) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened, backup::OpenForPathHistory(directory));
+  backup::ProgressMeter meter(control);
+  REPOTXN_RETURN_IF_ERROR(meter.Begin("listing repositories"));
+  RepositoryListing listing;
+  std::set<StoreId> listed;
+  for (const backup::Descriptor& first : opened.index.backups()) {
+    const StoreId& history = first.info.incarnation;
+    if (!listed.insert(history).second) continue;
+    std::map<std::string, std::vector<RepositorySpan>> by_path;
+    for (const auto& plan : backup::PlansOfHistory(opened.index, history, wal::Lsn::Max())) {
+      auto spans = backup::ReadPathSpans(opened.fs.get(), plan, "", &meter);
+      if (absl::IsCancelled(spans.status())) return spans.status();
+      if (spans.ok()) {
+        backup::ContinueSpans(*std::move(spans), &by_path);
+        continue;
+      }
+      listing.problems.push_back(absl::StrCat("cannot list the repositories from backup ",
+                                              plan.route.backup->info.id, " on: ",
+                                              spans.status().message()));
+    }
+    for (const auto& [path, spans] : by_path) {
+      listing.spans.insert(listing.spans.end(), spans.begin(), spans.end());
+    }
+  }
+  return listing;
+}
+
+}  // namespace repotxn::txn

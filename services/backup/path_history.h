@@ -1,0 +1,30 @@
+// Reads from a backup directory which repository had which path, and when. Thread-safe.
+#ifndef REPOTXN_TXN_BACKUP_PATH_HISTORY_H_
+#define REPOTXN_TXN_BACKUP_PATH_HISTORY_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "services/backup/directory_session.h"
+#include "services/backup/restore_plan.h"
+#include "services/restore_repository.h"
+
+namespace repotxn::txn::backup {
+
+// The spans from the plan's backup to its LSN, by path and then oldest first. They are those of
+// `path`, or of all paths if it is empty. Errors: those of reading the backup and the archive.
+absl::StatusOr<std::vector<RepositorySpan>> ReadPathSpans(storage::FileSystem* directory,
+                                                          const RestorePlan& plan,
+                                                          const std::string& path,
+                                                          ProgressMeter* meter);
+
+// For a finished restore of `options.only_repository`: names the repository that had the path
+// before the restored one in the same history, if there was one, or says why that is unknown.
+std::vector<std::string> EarlierHolderWarnings(const std::string& directory,
+                                               const RestoreOptions& options,
+                                               const RestoreReport& restored);
+
+}  // namespace repotxn::txn::backup
+
+#endif  // REPOTXN_TXN_BACKUP_PATH_HISTORY_H_
