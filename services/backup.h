@@ -103,7 +103,7 @@ struct BackupStatus {
   std::optional<StoreId> displaced_by{};
   // Of the newest complete backup that is in the directory or that this node has written.
   absl::Time newest_backup_time = absl::InfinitePast();
-  // That is longer ago than StoreOptions::backup_age_max.
+  // That is longer ago than Backups::Watch() allows.
   bool is_overdue = false;
 };
 
@@ -143,6 +143,11 @@ class Backups {
 
   // Does no I/O.
   virtual BackupStatus Status() const = 0;
+
+  // Names the store's usual backup directory, by its absolute path, and the age at which a backup
+  // is overdue; zero means never. Without this call, or with an empty path, that directory is the
+  // one of the archive. The store looks at it in the background, for Status() and CheckHealth().
+  virtual void Watch(const std::string& /*directory*/, absl::Duration /*age_max*/) {}
 };
 
 // Every LSN from `first` to `last` can be restored.
