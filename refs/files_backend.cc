@@ -1,6 +1,8 @@
 #include "refs/files_backend.h"
 
 #include <algorithm>
+#include <array>
+#include <functional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,7 +12,9 @@
 #include "refs/loose_refs.h"
 #include "refs/reftable/stack.h"
 #include "refs/reftable/stubs.h"
+#include "storage/base/check.h"
 #include "storage/fs/tree_walk.h"
+#include "storage/id128.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {
@@ -59,6 +63,34 @@ FilesPlan PlanFiles(absl::Span<const RefWrite> writes) {
     }
   }
   return plan;
+}
+
+// Reads HEAD and everything below refs/.
+absl::Status ReadSingles(storage::FileSystem& fs, const storage::StorePath& repository,
+                         ObjectFormat format, RefImage::Singles* loose, RefImage::Faults* faults) {
+  REPOTXN_ASSIGN_OR_RETURN(const LooseRefListing listing,
+                           ListLooseRefs(fs, repository, "refs/", format));
+  for (const NamedRef& ref : listing.refs) loose->emplace(ref.name.text(), ref.value);
+  for (const RefFault& fault : listing.faults) faults->emplace(fault.name, fault.status);
+  const absl::StatusOr<RefValue> head = ReadLooseRef(fs, repository, RefName::Head(), format);
+  if (absl::IsDataLoss(head.status())) {
+    faults->emplace(kHeadText, head.status());
+  } else if (!head.ok()) {
+    return head.status();
+  } else if (!head->is_absent()) {
+    loose->emplace(kHeadText, *head);
+  }
+  return absl::OkStatus();
+}
+
+// The first name that only one of the maps has, or for which `is_same` is false.
+template <typename Map, typename IsSame>
+std::string FirstChangedName(const Map& a, const Map& b, const IsSame& is_same) {
+  const auto [x, y] = std::ranges::mismatch(a, b, [&is_same](const auto& one, const auto& other) {
+    return one.first == other.first && is_same(one.second, other.second);
+  });
+  if (x == a.end()) return y == b.end() ? "" : y->first;
+  return y == b.end() ? x->first : std::min(x->first, y->first);
 }
 
 class FilesImage final : public RefImage {
@@ -132,7 +164,34 @@ class FilesImage final : public RefImage {
                                               written);
   }
 
+  absl::StatusOr<std::string> FindChangedFile(storage::FileSystem& fs,
+                                              const storage::StorePath& repository,
+                                              int64_t bytes_max) const override {
+    REPOTXN_ASSIGN_OR_RETURN(const bool has_packed, HasContent(fs, repository / kPackedRefsPath,
+                                                               packed_->content(), bytes_max));
+    if (!has_packed) return std::string(kPackedRefsPath);
+    Singles loose;
+    Faults left;
+    REPOTXN_RETURN_IF_ERROR(ReadSingles(fs, repository, object_format(), &loose, &left));
+    std::string name = FirstChangedName(singles(), loose, std::mem_fn(&RefValue::SameAs));
+    if (!name.empty()) return name;
+    return FirstChangedName(faults(), left, [](const auto&, const auto&) { return true; });
+  }
+
  private:
+  // The default would build a value for each ref, which takes several times as long.
+  RefDigest DigestBulk() const override {
+    RefDigest digest;
+    std::array<uint8_t, ObjectIdBytes(ObjectFormat::kSha256)> oid{};
+    const size_t size = ObjectIdBytes(object_format());
+    for (size_t position = 0; position < packed_->size(); ++position) {
+      const PackedRefs::Text text = packed_->TextAt(position);
+      if (REPOTXN_NEVER(!repotxn::internal::BytesOfHex(text.hex, oid.data(), size))) continue;
+      digest.AddObject(text.name, {reinterpret_cast<const char*>(oid.data()), size});
+    }
+    return digest;
+  }
+
   RefValue FindInBulk(absl::string_view name) const override {
     const std::optional<PackedRefs::Entry> entry = packed_->Find(name);
     return entry ? entry->value() : RefValue::Absent();
@@ -161,20 +220,9 @@ class FilesRefBackend final : public RefBackend {
     auto content = storage::ReadOrEmpty(fs, repository / kPackedRefsPath, kPackedRefsBytesMax);
     REPOTXN_RETURN_IF_ERROR(content.status());
     REPOTXN_ASSIGN_OR_RETURN(PackedRefs packed, PackedRefs::Parse(*std::move(content), format));
-    REPOTXN_ASSIGN_OR_RETURN(const LooseRefListing listing,
-                             ListLooseRefs(fs, repository, "refs/", format));
     RefImage::Singles loose;
     RefImage::Faults faults;
-    for (const NamedRef& ref : listing.refs) loose.emplace(ref.name.text(), ref.value);
-    for (const RefFault& fault : listing.faults) faults.emplace(fault.name, fault.status);
-    const absl::StatusOr<RefValue> head = ReadLooseRef(fs, repository, RefName::Head(), format);
-    if (absl::IsDataLoss(head.status())) {
-      faults.emplace(kHeadText, head.status());
-    } else if (!head.ok()) {
-      return head.status();
-    } else if (!head->is_absent()) {
-      loose.emplace(kHeadText, *head);
-    }
+    REPOTXN_RETURN_IF_ERROR(ReadSingles(fs, repository, format, &loose, &faults));
     return std::make_shared<const FilesImage>(std::make_shared<const PackedRefs>(std::move(packed)),
                                               std::move(loose), std::move(faults));
   }

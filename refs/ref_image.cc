@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "absl/strings/match.h"
+#include "storage/base/errno_status.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::refs {
 
@@ -35,6 +37,39 @@ void RefImage::Walk(absl::string_view prefix, absl::string_view from, Visitor vi
     return goes_on;
   });
   for (; goes_on && has_single(); ++single) goes_on = visit(single->first, single->second);
+}
+
+RefDigest RefImage::Digest() const {
+  RefDigest digest = DigestBulk();
+  for (const auto& [name, value] : *singles_) digest.Replace(name, FindInBulk(name), value);
+  for (const auto& [name, fault] : faults_) digest.Replace(name, Find(name), RefValue());
+  return digest;
+}
+
+RefDigest RefImage::DigestBulk() const {
+  RefDigest digest;
+  WalkBulk("", [&digest](absl::string_view name, const RefValue& value) {
+    digest.AddObject(name, value.oid().bytes());
+    return true;
+  });
+  return digest;
+}
+
+absl::StatusOr<std::string> RefImage::FindChangedFile(storage::FileSystem& /*fs*/,
+                                                      const storage::StorePath& /*repository*/,
+                                                      int64_t /*bytes_max*/) const {
+  return "HEAD";  // An image that cannot tell has to be loaded again.
+}
+
+absl::StatusOr<bool> RefImage::HasContent(storage::FileSystem& fs, const storage::StorePath& path,
+                                          absl::string_view content, int64_t bytes_max) {
+  const absl::StatusOr<storage::FileInfo> info = fs.Stat(path);
+  if (storage::HasVanished(info.status())) return content.empty();
+  REPOTXN_RETURN_IF_ERROR(info.status());
+  if (info->kind != storage::FileKind::kRegular || info->size != std::ssize(content)) return false;
+  if (info->size > bytes_max) return true;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string found, storage::ReadFile(fs, path, info->size));
+  return found == content;
 }
 
 }  // namespace repotxn::refs

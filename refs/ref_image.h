@@ -5,11 +5,12 @@
 // objects. The *singles* are kept one by one and take precedence: HEAD, symbolic refs and loose
 // refs.
 //
-// Immutable and thread-safe. Reading does no I/O.
+// Immutable and thread-safe. Reading refs does no I/O.
 #ifndef REPOTXN_REFS_REF_IMAGE_H_
 #define REPOTXN_REFS_REF_IMAGE_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <string>
@@ -19,8 +20,10 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
+#include "refs/ref_digest.h"
 #include "refs/ref_state.h"
 #include "refs/ref_value.h"
+#include "storage/file_system.h"
 #include "storage/object_id.h"
 
 namespace repotxn::refs {
@@ -69,6 +72,13 @@ class RefImage {
   virtual bool IsPeelingKnown() const = 0;
   // An upper bound on the number of refs in the bulk.
   virtual size_t bulk_size() const = 0;
+  // Of all refs that Read() gives, HEAD included. Takes time in proportion to their number.
+  RefDigest Digest() const;
+  // A file of the directory that does not have what this image shows, or "" if there is none. Of a
+  // file above `bytes_max`, only the size is compared. Errors: those of the file system.
+  virtual absl::StatusOr<std::string> FindChangedFile(storage::FileSystem& fs,
+                                                      const storage::StorePath& repository,
+                                                      int64_t bytes_max) const;
   // How many bytes of the bulk the Write() that made this image wrote.
   size_t written_bytes() const { return written_bytes_; }
 
@@ -90,6 +100,10 @@ class RefImage {
   virtual RefValue FindInBulk(absl::string_view name) const = 0;
   // Visits the bulk from `from` on.
   virtual void WalkBulk(absl::string_view from, Visitor visit) const = 0;
+  virtual RefDigest DigestBulk() const;
+  // For FindChangedFile(). A file that is missing counts as empty.
+  static absl::StatusOr<bool> HasContent(storage::FileSystem& fs, const storage::StorePath& path,
+                                         absl::string_view content, int64_t bytes_max);
 
  private:
   const std::shared_ptr<const Singles> singles_;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -157,9 +158,10 @@ absl::StatusOr<bool> SetAsideLostTables(RefDirectory& directory, const Stack& st
 class ReftableImage final : public RefImage {
  public:
   ReftableImage(Stack stack, std::shared_ptr<const Singles> singles, Faults faults,
-                size_t written_bytes = 0)
+                size_t written_bytes = 0, std::optional<RefDigest> bulk_digest = std::nullopt)
       : RefImage(std::move(singles), std::move(faults), written_bytes),
         stack_(std::move(stack)),
+        bulk_digest_(bulk_digest),
         has_damage_(std::any_of(this->faults().begin(), this->faults().end(),
                                 [](const auto& fault) { return absl::IsDataLoss(fault.second); })) {
   }
@@ -239,6 +241,24 @@ class ReftableImage final : public RefImage {
         std::move(next), changed != nullptr ? changed : shared_singles(), std::move(left), written);
   }
 
+  absl::StatusOr<std::string> FindChangedFile(storage::FileSystem& fs,
+                                              const storage::StorePath& repository,
+                                              int64_t bytes_max) const override {
+    REPOTXN_ASSIGN_OR_RETURN(const bool has_stubs, reftable::HasStubs(fs, repository));
+    if (!has_stubs) return std::string(kHeadText);
+    REPOTXN_ASSIGN_OR_RETURN(
+        const bool has_list,
+        HasContent(fs, repository / reftable::kListPath, stack_.list(), reftable::kTableBytesMax));
+    if (!has_list) return std::string(reftable::kListPath);
+    for (const NamedTable& each : stack_.tables()) {
+      std::string path = reftable::PathOfTable(each.name);
+      REPOTXN_ASSIGN_OR_RETURN(const bool has_table,
+                               HasContent(fs, repository / path, each.table->bytes(), bytes_max));
+      if (!has_table) return path;
+    }
+    return std::string();
+  }
+
  private:
   // For a record below refs/. A table can hold any bytes as a name, and readers trust the bulk.
   bool IsInBulk(const Record& record) const {
@@ -261,7 +281,12 @@ class ReftableImage final : public RefImage {
     }
   }
 
+  RefDigest DigestBulk() const override {
+    return bulk_digest_ ? *bulk_digest_ : RefImage::DigestBulk();
+  }
+
   const Stack stack_;
+  const std::optional<RefDigest> bulk_digest_;  // Loading visits every record anyway.
   const bool has_damage_;
 };
 
@@ -283,6 +308,7 @@ class ReftableRefBackend final : public RefBackend {
     }
     auto singles = std::make_shared<RefImage::Singles>();
     RefImage::Faults faults;
+    RefDigest bulk;
     for (MergedCursor cursor(stack.tables(), ""); !cursor.done(); cursor.Next()) {
       const Record record = cursor.record();
       if (record.kind == Record::Kind::kDeletion) continue;
@@ -293,10 +319,12 @@ class ReftableRefBackend final : public RefBackend {
         singles->emplace(record.name, RefValue::Symbolic(std::move(target)));
       } else if (record.name == kHeadText) {
         singles->emplace(record.name, ObjectValueOf(record, format));
+      } else {
+        bulk.AddObject(record.name, record.value.substr(0, ObjectIdBytes(format)));
       }
     }
     return std::make_shared<const ReftableImage>(std::move(stack), std::move(singles),
-                                                 std::move(faults));
+                                                 std::move(faults), 0, bulk);
   }
 
   absl::StatusOr<std::shared_ptr<const RefImage>> Rewrite(RefDirectory& directory,

@@ -62,6 +62,14 @@ struct ScrubOverview {
   int64_t repositories_damaged = 0;
   std::vector<RepositoryScrub> damaged;  // The first 100 of them.
   absl::Status metadata;                 // kDataLoss if meta/ is damaged.
+
+  // As of the last look (StoreOptions::inventory_interval). Deleted repositories do not count.
+  int64_t repositories_without_inventory = 0;
+  struct WithoutInventory {
+    std::string path;
+    std::string reason;  // Why this node could not log one; empty if it has not tried.
+  };
+  std::vector<WithoutInventory> without_inventory = {};  // The first 100 of them.
 };
 
 }  // namespace repotxn::txn

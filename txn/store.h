@@ -42,6 +42,7 @@
 #include "txn/adoption.h"
 #include "txn/consumers.h"
 #include "txn/housekeeping_status.h"
+#include "txn/inventory.h"
 #include "txn/object_staging.h"
 #include "txn/outcome.h"
 #include "txn/reconciler.h"
@@ -145,6 +146,11 @@ struct StoreOptions {
   absl::Duration archive_interval = absl::Seconds(10);
   // Bytes of log and payload that are kept for the archive. Beyond this the archive gets a gap.
   int64_t archive_lag_bytes_max = int64_t{16} << 30;
+  // Whether repositories get an inventory (txn/inventory.h). One that has it keeps it in any case. Logging one, for an existing
+  // or adopted repository or in a cluster, raises the format level to 4.
+  bool keep_inventories = true;
+  // Period in which the background looks whether a repository lacks its inventory; zero: only EstablishInventories() does.
+  absl::Duration inventory_interval = absl::Seconds(5);
 };
 
 // What makes a store one of several replicas (services/replica.h). All must outlive it.
@@ -414,8 +420,21 @@ class Store {
   absl::Status Readiness();
   // Describes each file of a repository, outside objects/, that is missing or differs from what was committed. Files that the
   // store has not written are compared from the first call on. With `accept` their present state counts as right afterwards,
-  // durably from the next checkpoint. Always empty on a replica, which is compared with its peers instead. kNotFound.
+  // durably from the next checkpoint. Refs and files that disagree with the inventory are accepted as by AcceptDamage().
+  // Always empty on a replica, which repairs itself instead. kNotFound.
   absl::StatusOr<std::vector<std::string>> CheckFiles(const RepositoryId& id, bool accept = false);
+
+  // The size of a repository according to its newest inventory. Reads no file of the repository, so it works on a damaged one.
+  // Errors: kNotFound; kFailedPrecondition it has no inventory yet.
+  absl::StatusOr<InventorySummary> Inventory(const RepositoryPath& path);
+  // Logs an inventory for each repository that has none, as the background does: after the deepest scan passes and, in a cluster,
+  // a majority agrees. Returns the first error, after trying all: kDataLoss damage; kUnavailable this node does not own the log,
+  // or another does not answer; kFailedPrecondition another node is too old, or keep_inventories is off; kAborted constant writes.
+  absl::Status EstablishInventories();
+  // Logs what this node's disk holds as the inventory, which unblocks the repository, and returns the differences. Durable on
+  // success. Open transactions that use the repository are aborted, other nodes adopt the state, and the log archive needs a new
+  // backup. Errors: kNotFound; kDataLoss the refs cannot be read; otherwise as above.
+  absl::StatusOr<std::vector<FileDamage>> AcceptDamage(const RepositoryId& id, Accepted what);
 
   // Writes everything committed into the repositories (not synced).
   absl::Status Materialize();

@@ -217,6 +217,15 @@ struct RefFormatChange {
   friend bool operator==(const RefFormatChange&, const RefFormatChange&) = default;
 };
 
+// The repository has this inventory from here on (txn/format/inventory.h).
+struct LoggedInventory {
+  RepositoryId id;
+  std::string content;  // Empty if the entry creates the repository, which says all.
+  // It replaces an inventory with what one disk held, so replaying the log cannot produce that state.
+  bool is_override = false;
+  friend bool operator==(const LoggedInventory&, const LoggedInventory&) = default;
+};
+
 // Logical facts beside the file operations.
 struct Note {
   std::vector<RefChange> ref_changes;
@@ -228,6 +237,7 @@ struct Note {
   // This entry only fences request_id of the manifest: a later commit with it is refused.
   bool fences_request = false;
   std::vector<RefFormatChange> ref_formats = {};  // sorted by id, strictly
+  std::vector<LoggedInventory> inventories = {};  // sorted by id, strictly
   friend bool operator==(const Note&, const Note&) = default;
 };
 

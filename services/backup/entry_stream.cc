@@ -46,6 +46,8 @@ std::vector<wal::PayloadFile> PayloadFilesBeside(const wal::Manifest& manifest) 
 }
 
 bool AdoptsDirectory(const wal::Manifest& manifest) {
+  if (std::ranges::any_of(manifest.note.inventories, &wal::LoggedInventory::is_override))
+    return true;
   return std::any_of(manifest.operations.begin(), manifest.operations.end(),
                      [](const wal::Operation& operation) {
                        const auto* const create = std::get_if<wal::CreateRepository>(&operation);

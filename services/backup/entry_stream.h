@@ -18,7 +18,8 @@ namespace repotxn::txn::backup {
 
 // The payload files whose content is not in the manifest, each once, by index.
 std::vector<wal::PayloadFile> PayloadFilesBeside(const wal::Manifest& manifest);
-// Whether the entry takes in a directory, whose files the log does not have.
+// Whether the entry takes in a directory, or accepts a change to one, whose files the log does not
+// have.
 bool AdoptsDirectory(const wal::Manifest& manifest);
 
 // Reads the payload from `store`. kDataLoss if it is missing or damaged; part of the entry may have

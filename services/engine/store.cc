@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/repair/scrub_worker.h"
+#include "services/scan/scoped_snapshot.h"
 #include "services/verify/open_store_verifier.h"
 #include "storage/log.h"
 #include "storage/os/host_checks.h"
@@ -136,8 +137,49 @@ absl::Status Store::Readiness() { return impl_->Readiness(); }
 RefHistory* Store::ref_history() { return &impl_->ref_history(); }
 Activity* Store::activity() { return &impl_->activity(); }
 absl::StatusOr<std::vector<std::string>> Store::CheckFiles(const RepositoryId& id, bool accept) {
-  return impl_->applier().CheckFiles(id, accept);
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  if (!impl_->role().is_only_copy()) return impl_->applier().CheckFiles(id, accept);
+  RepositoryInspector inspector(&impl_->root(), &impl_->state(), &impl_->applier());
+  REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector.Open(id));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> damage, state->CompareWithInventory());
+  std::erase_if(damage, [](const FileDamage& one) { return IsPackItem(one.file); });
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> texts, impl_->applier().CheckFiles(id, accept));
+  REPOTXN_ASSIGN_OR_RETURN(const auto summary, state->SummaryOfInventory());
+  if (accept && summary && (!damage.empty() || !texts.empty())) {
+    REPOTXN_RETURN_IF_ERROR(AcceptDamage(id, Accepted::kRefsAndFiles).status());
+  }
+  for (const FileDamage& one : damage) {
+    const auto names_it = [&](const std::string& text) { return text.starts_with(one.file + " "); };
+    if (std::ranges::none_of(texts, names_it)) texts.push_back(one.file + ": " + one.problem);
+  }
+  return texts;
 }
+
+absl::StatusOr<InventorySummary> Store::Inventory(const RepositoryPath& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, impl_->state().IdOf(path));
+  const ScopedSnapshot snapshot(impl_->state().registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto state, impl_->state().StateOf(id, snapshot.lsn()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto summary, state->SummaryOfInventory());
+  if (summary) return *summary;
+  return absl::FailedPreconditionError("repository has no inventory yet");
+}
+
+absl::Status Store::EstablishInventories() {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  return impl_->scrub().EstablishInventories();
+}
+
+absl::StatusOr<std::vector<FileDamage>> Store::AcceptDamage(const RepositoryId& id, Accepted what) {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_ASSIGN_OR_RETURN(auto accepted, impl_->maintenance().inventories.Accept(id, what));
+  // This node's checksums and the last scrub would go on reporting what is right now.
+  if (what != Accepted::kRefs) REPOTXN_RETURN_IF_ERROR(impl_->applier().CheckFiles(id, true).status());
+  if (!impl_->scrub().StatusOf(id).damage.empty()) {
+    IgnoreBecause(impl_->scrub().Run(id, {}).status(), "the next scrub brings the status up to date");
+  }
+  return accepted;
+}
+
 absl::Status Store::Materialize() {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
   return impl_->checkpointer().Materialize();
@@ -229,8 +271,7 @@ absl::StatusOr<VerifyReport> Store::Verify(const VerifyOptions& options) {
     REPOTXN_ASSIGN_OR_RETURN(only, impl_->state().IdOf(*options.repository));
   }
   verify::OpenStoreVerifier verifier(options, this, &impl_->root(), &impl_->state(),
-                                     impl_->applier().snapshots(), impl_->applier().deferred(),
-                                     impl_->pipeline().log());
+                                     &impl_->applier(), impl_->pipeline().log());
   return verifier.Run(only,
                       [this] { return wal::LowWaterMark(impl_->feed().table()->positions()).lsn; });
 }
@@ -243,10 +284,10 @@ absl::StatusOr<ScrubReport> Store::Scrub(const ScrubRequest& request) {
 
 absl::StatusOr<RepositoryScrub> Store::ScrubStatus(const RepositoryPath& path) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, impl_->state().IdOf(path));
-  return impl_->scrub().scrubber().StatusOf(id);
+  return impl_->scrub().StatusOf(id);
 }
 
-ScrubOverview Store::ScrubStatus() { return impl_->scrub().scrubber().Overview(); }
+ScrubOverview Store::ScrubStatus() { return impl_->scrub().Overview(); }
 
 void Store::SuspectDamage(const RepositoryPath& path) {
   if (const auto id = impl_->state().IdOf(path); id.ok()) impl_->scrub().Suspect(*id);

@@ -34,10 +34,18 @@ Maintenance::Maintenance(StoreRoot* root, CommittedState* state, NodeRole* role,
       purger(root, state, applier, pipeline, checkpointer),
       ref_packer(root, state, pipeline),
       housekeeper(root, state, pipeline, transactions, &ref_packer, applier->history()),
+      inventories(root, state, applier, pipeline, &housekeeper),
       importer(root, state, role, payloads, outcomes, transactions, checkpointer, &purger,
                &ref_packer),
       imports(root, state, role, outcomes, transactions),
-      checker(root, state, applier, pipeline, checkpointer) {}
+      checker(root, state, applier, pipeline, checkpointer) {
+  if (!root->options().keep_inventories) return;
+  // The adoption has checked the objects, as far as its caller wanted.
+  importer.set_after_adoption([this](const RepositoryId& id) {
+    const auto alone = [](const RepositoryId&) { return absl::OkStatus(); };
+    return inventories.Establish(id, ScanDepth::kNames, alone, nullptr);
+  });
+}
 
 Store::Impl::Impl(const Environment& environment, std::shared_ptr<storage::FileSystem> owned,
                   const StoreOptions& options)
@@ -128,6 +136,13 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
                                               if (maintenance_ != nullptr)
                                                 maintenance_->housekeeper.NotePackAdded(repository);
                                             });
+  REPOTXN_RETURN_IF_ERROR(state_->inventories()->Open(
+      applied,
+      {.is_replica = role_->is_replica(),
+       .begins_at_creation = role_->is_only_copy() && root_.options().keep_inventories,
+       .keeps_rows = !role_->is_replica() || root_.format_level() >= wal::kInventoryFormatLevel,
+       .changed_ref_files =
+           std::bind_front(&FileChecksums::ChangedRefFiles, applier_->checksums_or_hints())}));
   REPOTXN_ASSIGN_OR_RETURN(auto set_aside,
                            LoadTail(*state_, *applier_, *log, tail.last, &recovery_report_));
   // In a cluster, another node may have committed what this node's log does not have yet.
@@ -213,19 +228,24 @@ void Store::Impl::Start(const Replication* replication) {
     background_.Start([this] { return RunBackgroundWork(); });
     maintenance_->housekeeper.Start();
     scrub.interval = root_.options().scrub_interval;
+    scrub.inventory_interval = root_.options().inventory_interval;
+    scrub.has_threads = true;
   }
-  auto inspector = std::make_unique<RepositoryInspector>(
-      root_.file_system(), state_->rows(), state_->repositories(), state_->registry(),
-      &state_->condemned(), applier_->materializer(), applier_->checksums());
+  auto inspector = std::make_unique<RepositoryInspector>(&root_, state_.get(), applier_.get());
   std::unique_ptr<PeerRepair> peers;
   if (replication != nullptr) {
     peers = std::make_unique<PeerRepair>(&root_, inspector.get(), state_->registry(),
                                          applier_->snapshots(), state_->publisher(), replica_.get(),
-                                         replication->link);
+                                         replication->link, &maintenance_->inventories);
   }
-  scrub_ =
-      std::make_unique<ScrubWorker>(scrub, root_.file_system(), root_.clock(), state_->metadata(),
-                                    std::move(inspector), std::move(peers));
+  scrub_ = std::make_unique<ScrubWorker>(scrub, root_.file_system(), root_.clock(),
+                                         state_->metadata(), std::move(inspector), std::move(peers),
+                                         &maintenance_->inventories);
+  scrub_->scrubber().SetDerivedWriter([this](const RepositoryId& id) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto results, maintenance_->housekeeper.Run(
+                                                     id, {.tasks = {HousekeepingTask::kIndexes}}));
+    return results.front().status;
+  });
 }
 
 // A failed step does not stop the later ones, which may free the space or the memory that it
@@ -364,6 +384,8 @@ absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
 }
 
 absl::Status Store::Impl::Close() {
+  // The scrubber may be waiting for a task that it has asked for.
+  if (maintenance_ != nullptr) maintenance_->housekeeper.Stop();
   if (scrub_ != nullptr) scrub_->Stop();
   if (shared_ != nullptr) shared_->Stop();
   absl::Status closed = root_.Close([this] { return ShutDown(); });

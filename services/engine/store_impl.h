@@ -16,6 +16,7 @@
 #include "services/intake/importer.h"
 #include "services/intake/store_imports.h"
 #include "services/repair/catalogue_checker.h"
+#include "services/repair/inventory_keeper.h"
 #include "services/repair/scrub_worker.h"
 #include "services/replica.h"
 #include "services/replica/replica_role.h"
@@ -51,6 +52,7 @@ struct Maintenance {
   Purger purger;
   RefPacker ref_packer;
   Housekeeper housekeeper;
+  InventoryKeeper inventories;
   Importer importer;
   StoreImports imports;
   CatalogueChecker checker;

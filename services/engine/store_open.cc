@@ -136,7 +136,7 @@ absl::Status PrepareForWriting(StoreRoot& root, storage::MetadataStore& metadata
 absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, EntryApplier& applier, wal::Replicator& log,
                                                 wal::Lsn last, RecoveryReport* report) {
   wal::Lsn applied = applier.materialized_lsn();
-  if (applier.checksums() != nullptr) REPOTXN_RETURN_IF_ERROR(applier.checksums()->DropUnlessAt(applied));
+  REPOTXN_RETURN_IF_ERROR(applier.checksums_or_hints()->DropUnlessAt(applied));
   if (absl::Status emptied = applier.materializer()->EmptyPendingDelete(); !emptied.ok()) {
     storage::LogError(
         absl::StrCat("cannot free the space of purged repositories: ", emptied.message()));

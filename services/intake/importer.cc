@@ -22,6 +22,7 @@
 #include "services/intake/release.h"
 #include "services/intake/repository_finder.h"
 #include "services/scan/scoped_snapshot.h"
+#include "storage/log.h"
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -357,6 +358,11 @@ absl::Status Importer::AdoptAll(std::vector<Adoptee>* adoptees, const Repository
       if (!result.committed() && root_->space()->is_full()) return result.status;
       for (Adoptee* adoptee : group) adoptee->RefuseUnlessOk(result.status);
       if (!result.committed()) continue;
+      for (const Adoptee* adoptee : group) {
+        // The repository works without it, `status` lists it, and the background tries again.
+        const absl::Status after = after_adoption_ ? after_adoption_(adoptee->id) : absl::OkStatus();
+        if (!after.ok()) storage::LogWarning(after.message());
+      }
     }
     for (const Adoptee* adoptee : group) {
       so_far.paths.insert(adoptee->path.text());

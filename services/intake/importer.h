@@ -3,6 +3,7 @@
 #ifndef REPOTXN_TXN_MAINTENANCE_IMPORTER_H_
 #define REPOTXN_TXN_MAINTENANCE_IMPORTER_H_
 
+#include <functional>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -47,6 +48,11 @@ class Importer {
                                                         const AdoptOptions& options);
   absl::Status Unadopt(const RepositoryId& id, absl::string_view target);
 
+  // `callback` logs the inventory of a repository that was just adopted. Set it before any call.
+  void set_after_adoption(std::function<absl::Status(const RepositoryId&)> callback) {
+    after_adoption_ = std::move(callback);
+  }
+
  private:
   // Adopts or refuses each of `adoptees`. An error is one that ends the whole call.
   absl::Status AdoptAll(std::vector<Adoptee>* adoptees, const RepositoryTree& neighbours,
@@ -72,6 +78,7 @@ class Importer {
   Checkpointer* const checkpointer_;
   Purger* const purger_;
   RefPacker* const ref_packer_;
+  std::function<absl::Status(const RepositoryId&)> after_adoption_;
 };
 
 }  // namespace repotxn::txn

@@ -15,12 +15,14 @@
 #include "services/scan/copy_stream.h"
 #include "services/scan/disputes.h"
 #include "services/scan/ref_content.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/base/check.h"
 #include "storage/base/checksum.h"
 #include "storage/fs/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/state/inventory_check.h"
 #include "wal/format/byte_order.h"
 #include "wal/replicated/replica_rows.h"
 
@@ -122,7 +124,7 @@ struct PeerRepair::Attempt {
 
 PeerRepair::PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
                        SnapshotMaker* snapshots, Publisher* publisher, Replica* replica,
-                       wal::PeerLink* link)
+                       wal::PeerLink* link, InventoryKeeper* keeper)
     : root_(root),
       fs_(root->file_system()),
       clock_(root->clock()),
@@ -131,7 +133,8 @@ PeerRepair::PeerRepair(StoreRoot* root, RepositoryInspector* inspector, Snapshot
       snapshots_(snapshots),
       publisher_(publisher),
       replica_(replica),
-      link_(link) {
+      link_(link),
+      keeper_(keeper) {
   for (const absl::string_view method : kScrubMethods) {
     link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&,
                                 const wal::ByteSink& reply) { return Answer(request, reply); });
@@ -178,11 +181,13 @@ absl::StatusOr<std::string> PeerRepair::Answer(const wal::PeerRequest& request,
 absl::StatusOr<std::string> PeerRepair::AnswerList(const RepositoryId& id, wal::Lsn at_least,
                                                    Refs refs, const wal::ByteSink& reply) {
   REPOTXN_RETURN_IF_ERROR(CatchUp(at_least));
+  if (!inspector_->state()->inventories()->is_caught_up())
+    REPOTXN_RETURN_IF_ERROR(CatchUpWithLog());
   REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_->Open(id));
   REPOTXN_ASSIGN_OR_RETURN(const auto inventory, inspector_->TakeExactInventory(state.get(), refs));
   REPOTXN_RETURN_IF_ERROR(inventory.materialized);
   const wal::LogPosition position = publisher_->committed_position();
-  REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_->CheckStructure(id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_->Scan(id, ScanDepth::kNames));
   REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
   const bool has_refs = refs == Refs::kByFile || inventory.files.at(kRefsItem) != kUnreadableItem;
   const bool is_undamaged =
@@ -224,6 +229,14 @@ absl::Status PeerRepair::CatchUp(wal::Lsn lsn) {
   }
   if (publisher_->committed_lsn() >= lsn) return absl::OkStatus();
   return absl::UnavailableError(absl::StrCat("node has not reached LSN ", lsn.value()));
+}
+
+absl::Status PeerRepair::CatchUpWithLog() {
+  REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, replica_->log()->ReadRows());
+  if (!rows.head) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(CatchUp(rows.head->position.lsn));
+  inspector_->state()->inventories()->NoteCaughtUp();
+  return absl::OkStatus();
 }
 
 PeerRepair::Result PeerRepair::Run(const RepositoryId& id, const std::vector<FileDamage>& damage,
@@ -285,6 +298,8 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
           absl::StrCat("cannot remove the temporary files of a repair: ", removed.message()));
     }
   };
+  // It keeps the versions of all refs that change from now on.
+  const ScopedSnapshot snapshot(registry_);
   attempt.pacer = pacer;
   REPOTXN_ASSIGN_OR_RETURN(attempt.state, inspector_->Open(id));
   REPOTXN_ASSIGN_OR_RETURN(attempt.alternates, inspector_->AlternatesOf(id));
@@ -299,13 +314,15 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   }
   if (attempt.peers.empty()) return refusal;
   // A directory may show the work of an entry that its node has not published yet.
-  REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, log->ReadRows());
-  if (rows.head) REPOTXN_RETURN_IF_ERROR(CatchUp(rows.head->position.lsn));
+  REPOTXN_RETURN_IF_ERROR(CatchUpWithLog());
   REPOTXN_RETURN_IF_ERROR(inspector_->RowOf(id).status());
 
   // Objects first, since refs need them.
   const size_t repaired_before = result->repaired.size();
   absl::Status status = RepairObjectFiles(attempt, damage, result);
+  if (const absl::Status by_inventory = RepairByInventory(&attempt, result); !by_inventory.ok()) {
+    return status.ok() ? by_inventory : status;
+  }
   const auto has_other_refs = [&](const PeerListing& peer) {
     return peer.files.at(kRefsItem) != attempt.own.files.at(kRefsItem);
   };
@@ -434,8 +451,168 @@ absl::Status PeerRepair::RestoreObjectFile(const Attempt& attempt, const std::st
   return InstallRepairedFile(*fs_, fetched, target);
 }
 
+absl::Status PeerRepair::RepairByInventory(Attempt* attempt, Result* result) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, attempt->state->Inventory());
+  if (!inventory) return absl::OkStatus();
+  if (attempt->refs != Refs::kByContent) return absl::AbortedError("format level has risen");
+  REPOTXN_ASSIGN_OR_RETURN(auto damage, inspector_->Scan(attempt->state->id(), ScanDepth::kNames));
+  const auto is_in_refs = [&](const FileDamage& one) {
+    return refs::MayBeRefStorage(one.file) && inventory->Find(one.file) == nullptr;
+  };
+  // A ref whose object is missing looks damaged too, and is right.
+  const auto is_in_objects = [](const FileDamage& one) { return IsPackItem(one.file); };
+  REPOTXN_ASSIGN_OR_RETURN(const auto differences, attempt->state->CompareWithInventory());
+  absl::Status status;
+  if (absl::c_any_of(differences, is_in_refs) ||
+      attempt->own.files.at(kRefsItem) == kUnreadableItem ||
+      (absl::c_any_of(damage, is_in_refs) && absl::c_none_of(damage, is_in_objects))) {
+    status = RestoreRefs(*attempt, result);
+  }
+  for (const auto& [name, item] : inventory->items()) {
+    if (IsPackItem(name)) continue;
+    // The listing has read the large files too. One that has changed since is left to
+    // RestoreItem().
+    const auto own = attempt->own.files.find(name);
+    if (own == attempt->own.files.end() || own->second != item.sha256() ||
+        NamesFile(damage, name)) {
+      const absl::StatusOr<bool> restored = RestoreItem(*attempt, name);
+      status.Update(restored.status());
+      if (restored.value_or(false)) result->repaired.push_back(name);
+    }
+    attempt->own.files.erase(name);
+    for (PeerListing& peer : attempt->peers) peer.files.erase(name);
+  }
+  attempt->own.files[kRefsItem] = "";
+  for (PeerListing& peer : attempt->peers) peer.files[kRefsItem] = "";
+  return status;
+}
+
+absl::StatusOr<bool> PeerRepair::RestoreItem(const Attempt& attempt, const std::string& name) {
+  RepositoryState* const state = attempt.state.get();
+  REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, state->directory().Child(name));
+  // Nothing if the file is right, or is about to be written or removed.
+  const auto needed_digest = [&]() -> std::optional<std::string> {
+    state->latch()->AssertHeld();
+    const std::optional<ExpectedDirectory> expected = state->Expected();
+    const InventoryItem* const item = expected ? expected->inventory.Find(name) : nullptr;
+    if (item == nullptr || expected->unwritten_files.contains(name) ||
+        Sha256OfFile(*fs_, target).value_or("") == item->sha256()) {
+      return std::nullopt;
+    }
+    return std::string(item->sha256());
+  };
+  std::optional<std::string> digest;
+  {
+    const storage::MutexLock latch(state->latch());
+    digest = needed_digest();
+  }
+  if (!digest) return false;
+  const storage::StorePath fetched = attempt.scratch / "item";
+  absl::Status status = absl::UnavailableError(absl::StrCat("no reachable node has ", name));
+  for (const PeerListing& peer : attempt.peers) {
+    const auto theirs = peer.files.find(name);
+    if (status.ok() || theirs == peer.files.end() || theirs->second != *digest) continue;
+    status = Fetch(attempt, peer, name, fetched);
+  }
+  REPOTXN_RETURN_IF_ERROR(status);
+  {
+    const storage::MutexLock latch(state->latch());
+    REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
+    if (needed_digest() != digest)
+      return absl::AbortedError("a commit replaced the file during its repair");
+    if (attempt.own.files.contains(name)) REPOTXN_RETURN_IF_ERROR(KeepFiles(attempt, {name}));
+    REPOTXN_RETURN_IF_ERROR(InstallRepairedFile(*fs_, fetched, target));
+  }
+  snapshots_->Invalidate(state->id());
+  return true;
+}
+
+absl::Status PeerRepair::RestoreRefs(const Attempt& attempt, Result* result) {
+  absl::Status failure;
+  const auto try_peer = [&](const PeerListing& peer, bool must_match) {
+    const absl::StatusOr<bool> installed = [&]() -> absl::StatusOr<bool> {
+      REPOTXN_ASSIGN_OR_RETURN(const std::string content, FetchNewestRefs(attempt, peer));
+      REPOTXN_RETURN_IF_ERROR(CatchUpWithLog());
+      return InstallRefs(attempt, content, must_match);
+    }();
+    failure.Update(installed.status());
+    if (!installed.value_or(false)) return false;
+    snapshots_->Invalidate(attempt.state->id());
+    result->repaired.emplace_back(kRefsItem);
+    return true;
+  };
+  std::map<std::string, int64_t> votes = {{attempt.own.files.at(kRefsItem), attempt.own_vote}};
+  for (const PeerListing& peer : attempt.peers) {
+    if (peer.files.at(kRefsItem) == kUnreadableItem) continue;
+    if (try_peer(peer, /*must_match=*/true)) return absl::OkStatus();
+    ++votes[peer.files.at(kRefsItem)];
+  }
+  REPOTXN_RETURN_IF_ERROR(failure);
+  votes.erase(kUnreadableItem);
+  // A replica that has not answered may be the one that is right, and so may this one.
+  REPOTXN_ASSIGN_OR_RETURN(const auto differences, attempt.state->CompareWithInventory());
+  const auto is_in_refs = [](const FileDamage& one) { return refs::MayBeRefStorage(one.file); };
+  if (replica_->log()->is_owner() && std::ssize(attempt.peers) == attempt.other_replicas &&
+      absl::c_any_of(differences, is_in_refs) && CheckUnchanged(attempt).ok()) {
+    if (votes[attempt.own.files.at(kRefsItem)] >= attempt.majority) {
+      storage::LogWarning(absl::StrCat("no node has the refs of the inventory of repository ",
+                                       attempt.state->id().ToHex(),
+                                       "; taking those of the majority"));
+      return keeper_->Accept(attempt.state->id(), Accepted::kRefs).status();
+    }
+    for (const PeerListing& peer : attempt.peers) {
+      if (votes[peer.files.at(kRefsItem)] < attempt.majority) continue;
+      if (try_peer(peer, /*must_match=*/false)) return absl::AbortedError("refs were replaced");
+    }
+  }
+  return absl::UnavailableError("no reachable node has the refs of the inventory");
+}
+
+absl::StatusOr<bool> PeerRepair::InstallRefs(const Attempt& attempt, absl::string_view content,
+                                             bool must_match) {
+  RepositoryState* const state = attempt.state.get();
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefBackend* const backend, BackendOfRefContent(content));
+  std::map<std::string, refs::RefValue> values;
+  REPOTXN_RETURN_IF_ERROR(VisitRefContent(content, state->format(),
+                                          [&](absl::string_view name, const refs::RefValue& value) {
+                                            values.emplace_hint(values.end(), name, value);
+                                          }));
+  const storage::MutexLock latch(state->latch());
+  REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
+  const ScopedSnapshot snapshot(registry_);
+  IgnoreBecause(inspector_->materializer()->MaterializeRepository(state, snapshot.lsn()),
+                "what it cannot write stays in memory, and is written after the repair");
+  // The peer may have had the refs in the format from before a migration.
+  if (state->RefFormatChangedAfter(attempt.own.lsn))
+    return absl::AbortedError("ref format has changed");
+  for (auto& [name, value] : state->RefVersionsAt(snapshot.lsn())) values[name] = std::move(value);
+  const std::optional<ExpectedDirectory> expected = state->Expected();
+  if (!expected) return false;
+  refs::RefDigest digest;
+  for (const auto& [name, value] : values) digest.Replace(name, {}, value);
+  for (const auto& [name, value] : expected->unwritten_refs)
+    digest.Replace(name, values[name], value);
+  if (must_match && digest != expected->inventory.refs) return false;
+
+  REPOTXN_ASSIGN_OR_RETURN(
+      std::vector<std::string> kept,
+      ListRepositoryFiles(*fs_, state->directory(), [](absl::string_view) { return false; }));
+  std::erase_if(kept, [](const std::string& name) { return !refs::MayBeRefStorage(name); });
+  REPOTXN_RETURN_IF_ERROR(KeepFiles(attempt, kept));
+  absl::Status status = inspector_->materializer()->ReplaceRefs(state, *backend, [&](auto add) {
+    for (const auto& [name, value] : values) {
+      if (!value.is_absent()) add(name, value);
+    }
+    return absl::OkStatus();
+  });
+  status.Update(inspector_->materializer()->ReloadRefs(state));
+  REPOTXN_RETURN_IF_ERROR(status);
+  return true;
+}
+
 absl::Status PeerRepair::RepairPlainFiles(const Attempt& attempt, Result* result) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_->CheckStructure(attempt.state->id()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto damage,
+                           inspector_->Scan(attempt.state->id(), ScanDepth::kNames));
   const auto agrees = [&](const PeerListing& peer) {
     return DifferentPlainFiles(attempt.own.files, peer.files).empty();
   };
@@ -570,7 +747,8 @@ absl::Status PeerRepair::KeepFiles(const Attempt& attempt, const std::vector<std
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::string> PeerRepair::FetchRefs(const Attempt& attempt, const PeerListing& peer) {
+absl::StatusOr<std::string> PeerRepair::FetchNewestRefs(const Attempt& attempt,
+                                                        const PeerListing& peer) {
   std::string content;
   const wal::ByteSink append = [&](absl::string_view bytes) {
     absl::StrAppend(&content, bytes);
@@ -580,6 +758,11 @@ absl::StatusOr<std::string> PeerRepair::FetchRefs(const Attempt& attempt, const 
                               ->Call(peer.node, kScrubRefsMethod, attempt.state->id().bytes(), {},
                                      append, kScrubTransferTimeout)
                               .status());
+  return content;
+}
+
+absl::StatusOr<std::string> PeerRepair::FetchRefs(const Attempt& attempt, const PeerListing& peer) {
+  REPOTXN_ASSIGN_OR_RETURN(std::string content, FetchNewestRefs(attempt, peer));
   if (storage::Sha256(content) == peer.files.at(kRefsItem)) return content;
   return absl::AbortedError("refs changed on the other node");
 }
@@ -609,9 +792,15 @@ absl::Status PeerRepair::Fetch(const Attempt& attempt, const PeerListing& peer,
   REPOTXN_RETURN_IF_ERROR(fs_->SetPermissions(to, wal::Load32(mode, 0) & 0777));
   REPOTXN_RETURN_IF_ERROR(file->Sync());
   REPOTXN_RETURN_IF_ERROR(file->Close());
-  if (objects::IsObjectFile(name))
+  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, attempt.state->Inventory());
+  const InventoryItem* const item = inventory && IsPackItem(name) ? inventory->Find(name) : nullptr;
+  if (item == nullptr && objects::IsObjectFile(name))
     return objects::VerifyObjectFile(*fs_, to, name, [&](int64_t) { return attempt.pacer(0); });
   REPOTXN_ASSIGN_OR_RETURN(const std::string digest, Sha256OfFile(*fs_, to));
+  if (item != nullptr) {
+    if (digest == item->sha256()) return absl::OkStatus();
+    return absl::DataLossError(absl::StrCat(name, " is damaged on node ", peer.node.text()));
+  }
   return digest == peer.files.at(name) ? absl::OkStatus()
                                        : absl::AbortedError("file changed on the other node");
 }

@@ -1,9 +1,11 @@
 // Compares one repository with the other nodes and repairs it while the store serves: private to
 // txn/. It works the same on the owner and on a follower, and only changes this node's disk.
 //
-// Object files verify themselves, so a damaged one is replaced by any copy that passes. Refs and
-// other plain files have no checksum. They are replaced by what a majority of the replicas has or,
-// for a file that is known to be damaged, by what all undamaged peers that answer have.
+// Whatever the inventory describes is replaced by any copy that agrees with it, also while commits
+// go on. So are other object files, which verify themselves. The rest, and the refs and files of a
+// repository without an inventory, are replaced by what a majority of the replicas has or, for a
+// file that is known to be damaged, by what all undamaged peers that answer have. If no replica has
+// the refs of the inventory, the owner takes those of the majority, and a new inventory is logged.
 //
 // A node does not vote on a disputed repository (services/scan/disputes.h): its digest is empty
 // and its list counts as damaged. The dispute ends when it has the same plain files as the others.
@@ -34,6 +36,7 @@
 #include <string>
 #include <vector>
 
+#include "services/repair/inventory_keeper.h"
 #include "services/replica.h"
 #include "services/scan/repository_inspector.h"
 #include "storage/clock.h"
@@ -47,7 +50,8 @@ namespace repotxn::txn {
 class PeerRepair {
  public:
   PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
-             SnapshotMaker* snapshots, Publisher* publisher, Replica* replica, wal::PeerLink* link);
+             SnapshotMaker* snapshots, Publisher* publisher, Replica* replica, wal::PeerLink* link,
+             InventoryKeeper* keeper);
   ~PeerRepair();
 
   struct Result {
@@ -58,6 +62,9 @@ class PeerRepair {
   // `damage` is what this node has found by itself. `pacer` is called while files arrive.
   Result Run(const RepositoryId& id, const std::vector<FileDamage>& damage,
              const objects::ReadPacer& pacer);
+
+  // Applies the log up to its present end, after which the disk is not ahead of it.
+  absl::Status CatchUpWithLog();
 
  private:
   struct PeerListing;
@@ -80,6 +87,17 @@ class PeerRepair {
   absl::StatusOr<std::vector<std::string>> FindMissingObjectFiles(const Attempt& attempt,
                                                                   bool is_damaged);
   absl::Status RestoreObjectFile(const Attempt& attempt, const std::string& name);
+  // Repairs the refs and the ordinary files that the inventory describes, and takes them out of the
+  // listings, so that no vote can overrule it.
+  absl::Status RepairByInventory(Attempt* attempt, Result* result);
+  // Returns whether the file needed it.
+  absl::StatusOr<bool> RestoreItem(const Attempt& attempt, const std::string& name);
+  absl::Status RestoreRefs(const Attempt& attempt, Result* result);
+  // Replaces the refs by `content`, which a peer had at some time since the attempt began, and the
+  // changes since then. Returns false, with nothing changed, if they `must_match` the inventory
+  // and do not.
+  absl::StatusOr<bool> InstallRefs(const Attempt& attempt, absl::string_view content,
+                                   bool must_match);
   absl::Status RepairPlainFiles(const Attempt& attempt, Result* result);
   absl::Status ReplacePlainFiles(const Attempt& attempt, const PeerListing& source,
                                  std::vector<std::string> names);
@@ -90,7 +108,8 @@ class PeerRepair {
   // Writes a verified, synced copy of the peer's file to `to`.
   absl::Status Fetch(const Attempt& attempt, const PeerListing& peer, const std::string& name,
                      const storage::StorePath& to);
-  // The peer's refs, verified against its listing.
+  // The peer's refs as they are now, and the same verified against its listing.
+  absl::StatusOr<std::string> FetchNewestRefs(const Attempt& attempt, const PeerListing& peer);
   absl::StatusOr<std::string> FetchRefs(const Attempt& attempt, const PeerListing& peer);
 
   const StoreRoot* const root_;
@@ -102,6 +121,7 @@ class PeerRepair {
   Publisher* const publisher_;
   Replica* const replica_;
   wal::PeerLink* const link_;
+  InventoryKeeper* const keeper_;
   std::atomic<uint64_t> attempts_{0};
 };
 

@@ -9,6 +9,8 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
+#include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -28,6 +30,14 @@ constexpr int64_t kScrubRepositoryCostBytes = 64 << 10;
 constexpr int kSpotCheckPauseFactor = 100;
 constexpr int kClusterSpotCheckPauseFactor = 20;
 constexpr absl::Duration kSpotCheckPauseMin = absl::Seconds(1);
+
+// How long a request waits for the repair of its repository on a cluster node.
+constexpr absl::Duration kRepairPatience = absl::Seconds(3);
+// As promised in txn/scrub.h.
+constexpr size_t kBlockingFilesNamedMax = 16;
+constexpr size_t kBlockedListedMax = 100;
+constexpr absl::Duration kRepairPauseMin = absl::Milliseconds(200);
+constexpr absl::Duration kRepairPauseMax = absl::Seconds(30);
 
 void LogScrubFailure(const absl::Status& status) {
   if (status.ok() || absl::IsCancelled(status)) return;
@@ -69,18 +79,26 @@ class CostMeter {
 ScrubWorker::ScrubWorker(const Options& options, storage::FileSystem* fs, storage::Clock* clock,
                          storage::MetadataStore* metadata,
                          std::unique_ptr<RepositoryInspector> inspector,
-                         std::unique_ptr<PeerRepair> peers)
+                         std::unique_ptr<PeerRepair> peers, InventoryKeeper* keeper)
     : options_(options),
       clock_(clock),
       inspector_(std::move(inspector)),
       peers_(std::move(peers)),
+      keeper_(keeper),
+      inventories_(inspector_->state()->inventories()),
       scrubber_(fs, clock, metadata, inspector_.get()) {
-  if (options_.interval > absl::ZeroDuration()) worker_.Start([this] { Loop(); });
+  if (!options_.has_threads) return;
+  worker_.Start([this] { Loop(); });
+  repairer_.Start([this] { RepairLoop(); });
+  inventories_->SetRepairer([this] { repairer_.Wake(); },
+                            peers_ != nullptr ? kRepairPatience : absl::ZeroDuration());
 }
 
 void ScrubWorker::Stop() {
   // Run() checks for a stop under the mutex, so a call is either counted below or refused.
   worker_.RequestStop();
+  inventories_->SetRepairer(nullptr, absl::ZeroDuration());
+  repairer_.Stop();
   {
     const storage::MutexLock lock(&mutex_);
     while (calls_ > 0) call_ended_.Wait(&mutex_);
@@ -89,8 +107,7 @@ void ScrubWorker::Stop() {
   std::call_once(stop_once_, [this] { peers_.reset(); });
 }
 
-absl::StatusOr<ScrubReport> ScrubWorker::Run(const std::optional<RepositoryId>& id,
-                                             const ScrubRequest& request) {
+absl::Status ScrubWorker::Enter(absl::FunctionRef<absl::Status()> call) {
   {
     const storage::MutexLock lock(&mutex_);
     if (worker_.stop_requested()) return absl::UnavailableError("store is closing");
@@ -101,6 +118,11 @@ absl::StatusOr<ScrubReport> ScrubWorker::Run(const std::optional<RepositoryId>& 
     --calls_;
     call_ended_.SignalAll();
   };
+  return call();
+}
+
+absl::StatusOr<ScrubReport> ScrubWorker::Run(const std::optional<RepositoryId>& id,
+                                             const ScrubRequest& request) {
   const storage::WaitLimit limit{clock_, request.deadline, request.cancellation};
   Scrubber::Options options;
   options.pacer = [&](int64_t) -> absl::Status {
@@ -111,19 +133,116 @@ absl::StatusOr<ScrubReport> ScrubWorker::Run(const std::optional<RepositoryId>& 
   options.may_clear_damage = options.peers == peers_.get();
 
   ScrubReport report;
-  storage::ReportProgress(request.progress, {"scrubbing"});
-  const absl::Status status =
-      id ? RunOne(*id, options, &report) : RunAll(options, request.progress, &report);
-  scrubber_.Sync();
-  report.is_complete = status.ok();
-  report.metadata = scrubber_.Overview().metadata;
-  if (status.ok() || absl::IsDeadlineExceeded(status) || !report.metadata.ok()) return report;
+  REPOTXN_RETURN_IF_ERROR(Enter([&] {
+    storage::ReportProgress(request.progress, {"scrubbing"});
+    const absl::Status status =
+        id ? RunOne(*id, options, &report) : RunAll(options, request.progress, &report);
+    scrubber_.Sync();
+    report.is_complete = status.ok();
+    report.metadata = scrubber_.Overview().metadata;
+    return absl::IsDeadlineExceeded(status) || !report.metadata.ok() ? absl::OkStatus() : status;
+  }));
+  return report;
+}
+
+absl::StatusOr<Scrubber::Result> ScrubWorker::Scrub(const RepositoryId& id,
+                                                    const Scrubber::Options& options) {
+  if (options.peers != nullptr && !inventories_->is_caught_up()) {
+    IgnoreBecause(peers_->CatchUpWithLog(), "the scan fails if that matters");
+  }
+  return scrubber_.ScrubRepository(id, options);
+}
+
+absl::Status ScrubWorker::Establish(const RepositoryId& id, bool is_throttled) {
+  const objects::ReadPacer pacer = [&](int64_t bytes) {
+    return Throttle(is_throttled ? bytes : 0);
+  };
+  const auto poll = [&](const RepositoryId& /*id*/) {
+    if (peers_ == nullptr) return absl::OkStatus();
+    const PeerRepair::Result compared = peers_->Run(id, {}, pacer);
+    if (!compared.status.ok() || compared.differences.empty()) return compared.status;
+    const FileDamage& first = compared.differences.front();
+    return absl::UnavailableError(absl::StrCat(first.file, ": ", first.problem));
+  };
+  return keeper_->Establish(id, ScanDepth::kFsck, poll, pacer);
+}
+
+absl::Status ScrubWorker::EstablishInventories() {
+  return Enter([this]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto missing, keeper_->FindMissing(/*looks_always=*/true));
+    absl::Status status;
+    for (const RepositoryId& id : missing) status.Update(Establish(id, /*is_throttled=*/false));
+    return status;
+  });
+}
+
+absl::Duration ScrubWorker::AdvanceInventories(std::vector<RepositoryId>* due) {
+  if (due->empty()) {
+    CostMeter meter(clock_);
+    auto missing = keeper_->FindMissing(/*looks_always=*/false);
+    LogScrubFailure(missing.status());
+    *due = std::move(missing).value_or(std::vector<RepositoryId>());
+    // A follower of a large store looks again and again while the owner works through it.
+    const absl::Duration pause =
+        std::max(options_.inventory_interval, kSpotCheckPauseFactor * meter.cost());
+    if (due->empty()) return clock_->Monotonic() + pause;
+  }
+  LogScrubFailure(Establish(due->back(), /*is_throttled=*/true));
+  due->pop_back();
+  return clock_->Monotonic() + (due->empty() ? options_.inventory_interval : absl::ZeroDuration());
+}
+
+void ScrubWorker::RepairLoop() {
+  Scrubber::Options options;
+  options.pacer = [this](int64_t) { return Throttle(0); };
+  options.peers = peers_.get();
+  for (absl::Duration pause = absl::InfiniteDuration(); repairer_.Wait(pause);) {
+    const InventoryTable::Blocked blocked = inventories_->blocked();
+    for (const auto& [id, damage] : blocked) {
+      options.reads_checksums = false;
+      LogScrubFailure(Scrub(id, options).status());
+      // Only the checksums can show that recorded damage is gone, or let an index be made again.
+      const bool is_index = absl::c_all_of(damage, [](const FileDamage& one) {
+        const objects::PathKind kind = objects::ClassifyPath(one.file).kind;
+        return kind == objects::PathKind::kPackIndex || kind == objects::PathKind::kReverseIndex;
+      });
+      const bool is_blocked = inventories_->blocked().contains(id);
+      if (is_blocked ? is_index && pause == absl::InfiniteDuration()
+                     : !scrubber_.StatusOf(id).damage.empty()) {
+        options.reads_checksums = true;
+        LogScrubFailure(Scrub(id, options).status());
+      }
+    }
+    if (inventories_->blocked().empty()) {
+      pause = absl::InfiniteDuration();
+    } else {
+      pause = pause == absl::InfiniteDuration() ? kRepairPauseMin
+                                                : std::min(2 * pause, kRepairPauseMax);
+    }
+  }
+}
+
+RepositoryScrub ScrubWorker::StatusOf(const RepositoryId& id) {
+  RepositoryScrub status = scrubber_.StatusOf(id);
+  if (status.damage.empty()) status.damage = inventories_->blocked()[id];
+  status.damage.resize(std::min(status.damage.size(), kBlockingFilesNamedMax));
   return status;
+}
+
+ScrubOverview ScrubWorker::Overview() {
+  ScrubOverview overview = scrubber_.Overview();
+  for (const auto& [id, damage] : inventories_->blocked()) {
+    if (!scrubber_.StatusOf(id).damage.empty()) continue;
+    ++overview.repositories_damaged;
+    if (overview.damaged.size() < kBlockedListedMax) overview.damaged.push_back(StatusOf(id));
+  }
+  keeper_->AddTo(&overview);
+  return overview;
 }
 
 absl::Status ScrubWorker::RunOne(const RepositoryId& id, const Scrubber::Options& options,
                                  ScrubReport* report) {
-  REPOTXN_ASSIGN_OR_RETURN(const Scrubber::Result result, scrubber_.ScrubRepository(id, options));
+  REPOTXN_ASSIGN_OR_RETURN(const Scrubber::Result result, Scrub(id, options));
   ++report->repositories_checked;
   report->files_repaired += result.files_repaired;
   if (result.is_damaged) {
@@ -173,6 +292,7 @@ void ScrubWorker::Suspect(const RepositoryId& id) {
 }
 
 void ScrubWorker::Offer(const RepositoryId& id) {
+  if (options_.interval == absl::ZeroDuration()) return;
   const storage::MutexLock lock(&mutex_);
   if (!std::exchange(offered_, id)) worker_.Wake();
 }
@@ -199,7 +319,13 @@ void ScrubWorker::Enqueue(const ScrubQueue::Task& task) {
 
 void ScrubWorker::Loop() {
   const absl::Duration delay = peers_ != nullptr ? kScrubClusterStartDelay : kScrubStartDelay;
-  absl::Duration pass_due = clock_->Monotonic() + std::min(delay, options_.interval / 10);
+  const auto first_due = [this](absl::Duration interval, absl::Duration after) {
+    return interval > absl::ZeroDuration() ? clock_->Monotonic() + after : absl::InfiniteDuration();
+  };
+  absl::Duration pass_due = first_due(options_.interval, std::min(delay, options_.interval / 10));
+  absl::Duration inventories_due =
+      first_due(options_.inventory_interval, options_.inventory_interval);
+  std::vector<RepositoryId> without_inventory;
   absl::Duration spot_check_due = clock_->Monotonic();
   std::optional<ScrubPass> pass;
   while (!worker_.stop_requested()) {
@@ -210,13 +336,15 @@ void ScrubWorker::Loop() {
     {
       const storage::MutexLock lock(&mutex_);
       task = queue_.TakeDue(now);
-      due = std::min({pass_due, queue_.NextDue(), offered_ ? spot_check_due : pass_due});
+      due = std::min(
+          {pass_due, inventories_due, queue_.NextDue(), offered_ ? spot_check_due : pass_due});
       if (now >= spot_check_due) offered.swap(offered_);
     }
     if (!task && now < due) worker_.Wait(due - now);
-    // The three kinds of work take turns, so that none can starve another.
+    // The four kinds of work take turns, so that none can starve another.
     if (task) RunTask(*task, /*is_scheduled=*/false);
     if (offered) spot_check_due = SpotCheck(*offered);
+    if (now >= inventories_due) inventories_due = AdvanceInventories(&without_inventory);
     if (now < pass_due) continue;
     if (!pass) {
       pass.emplace(options_.interval, scrubber_.LoadCursor(), now);
@@ -261,7 +389,7 @@ void ScrubWorker::RunTask(ScrubQueue::Task task, bool is_scheduled) {
   options.peers = peers_.get();
   options.reads_checksums = task.reason != Reason::kUncompared;
   const absl::Duration start = clock_->Monotonic();
-  const auto result = scrubber_.ScrubRepository(task.id, options);
+  const auto result = Scrub(task.id, options);
   LogScrubFailure(result.status());
   const absl::Duration now = clock_->Monotonic();
 

@@ -76,6 +76,7 @@ absl::StatusOr<bool> Replica::IsIdleFollower() {
   if (has_committed_ || !pulled_.empty() || !pipeline_->poison().ok()) return false;
   REPOTXN_ASSIGN_OR_RETURN(const bool is_idle, log_->IsIdleFollower());
   if (is_idle) complete_at_ns_.store(absl::ToInt64Nanoseconds(root_->clock()->Monotonic()));
+  if (is_idle) state_->inventories()->NoteCaughtUp();
   return is_idle;
 }
 
@@ -122,6 +123,7 @@ absl::StatusOr<int> Replica::FollowOnce(int entries_max) {
     for (wal::DecodedEntry& entry : entries) pulled_.push_back(std::move(entry));
   }
   if (pulled_.empty()) complete_at_ns_.store(absl::ToInt64Nanoseconds(root_->clock()->Monotonic()));
+  if (pulled_.empty()) state_->inventories()->NoteCaughtUp();
   return ApplyPulled(entries_max);
 }
 
@@ -192,6 +194,7 @@ absl::Status Replica::TakeOver(const std::optional<wal::ReplicaRecord>& judged) 
   state_->publisher()->BeginAnew();
   outcomes_->live()->SettleUnknown();
   has_committed_ = true;
+  state_->inventories()->NoteCaughtUp();
   taken_over_.fetch_add(1, std::memory_order_relaxed);
   pipeline_->Resume(tail);
   storage::LogInfo(absl::StrCat("this node owns the store from LSN ", tail.last.value(), " on, epoch ", tail.epoch));

@@ -19,6 +19,7 @@ inline constexpr absl::Duration kRetentionMax = absl::Hours(50 * 365 * 24);
 inline StoreOptions OfflineStoreOptions() {
   StoreOptions options;
   options.housekeeping_interval = absl::ZeroDuration();
+  options.inventory_interval = absl::ZeroDuration();
   options.unreachable_grace = kRetentionMax;
   options.undelete_retention = kRetentionMax;
   options.ref_history_retention = kRetentionMax;

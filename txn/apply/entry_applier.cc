@@ -32,6 +32,22 @@ absl::Status Located(const absl::Status& status, const RepositoryId& id) {
   return storage::WithPayloadsOf(std::move(located), status);
 }
 
+// The repositories in which `note` replaces another value of a ref than this node has.
+std::vector<std::shared_ptr<RepositoryState>> FindOtherOldValues(RepositoryTable& repositories,
+                                                                 const wal::Note& note) {
+  std::vector<std::shared_ptr<RepositoryState>> found;
+  for (absl::Span<const wal::RefChange> rest = note.ref_changes; !rest.empty();) {
+    size_t count = 1;
+    while (count < rest.size() && rest[count].id == rest.front().id) ++count;
+    auto state = repositories.Find(rest.front().id);
+    if (state != nullptr && !state->HasOldValuesOf(rest.first(count))) {
+      found.push_back(std::move(state));
+    }
+    rest.remove_prefix(count);
+  }
+  return found;
+}
+
 }  // namespace
 
 EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* role,
@@ -45,9 +61,8 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
       history_(history),
       wake_background_(std::move(wake_background)),
       on_pack_added_(std::move(on_pack_added)),
-      checksums_(role->is_only_copy()
-                     ? std::make_unique<FileChecksums>(root->file_system(), state->metadata())
-                     : nullptr),
+      checksums_(std::make_unique<FileChecksums>(root->file_system(), state->metadata(),
+                                                 /*are_hints=*/!role->is_only_copy())),
       materializer_(std::make_unique<Materializer>(root->file_system(), state->repositories(),
                                                    state->rows(), state->registry(),
                                                    checksums_.get())),
@@ -69,7 +84,7 @@ absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, Recove
     REPOTXN_RETURN_IF_ERROR(PayloadRecovery(root_->file_system(), entry.transaction_id)
                                 .Repair(&effects, &state_->condemned(), &report->damage));
     for (const RepositoryEffects& changed : effects.repositories) {
-      if (checksums_ == nullptr || changed.refs.empty()) continue;
+      if (checksums() == nullptr || changed.refs.empty()) continue;
       const auto edits_packed_refs = [](const auto& ref) {
         return ref.second.is_packed || ref.second.value.is_absent();
       };
@@ -102,9 +117,14 @@ absl::Status EntryApplier::ApplyFollowed(const wal::DecodedEntry& entry) {
   // Recovery has to find a release in this node's log, or it would apply earlier entries to a
   // directory that has left.
   if (!effects.released.empty()) REPOTXN_RETURN_IF_ERROR(role_->FlushLog());
+  const auto surprised = FindOtherOldValues(*state_->repositories(), entry.manifest.note);
   deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
   state_->publisher()->PublishFollowed({entry.lsn, entry.chain},
                                        [&] { state_->PublishEntry(effects, entry.lsn); });
+  // The entry is committed, so it counts. The digest is now wrong, which blocks the repository.
+  for (const auto& state : surprised) {
+    IgnoreBecause(state->CompareWithInventory().status(), "a scrub compares it again");
+  }
   // Whoever sees the new LSN may look for repositories/<path>.git next.
   if (!effects.created.empty()) wake_background_();
   return absl::OkStatus();
@@ -196,7 +216,7 @@ absl::Status EntryApplier::DoPurgeWork(const EntryEffects& effects) {
   }
   for (const RepositoryId& id : effects.purged) {
     if (const auto state = state_->repositories()->Find(id)) state->NotePurged();
-    if (checksums_ != nullptr) checksums_->NotePurged(id);
+    checksums_->NotePurged(id);
   }
   for (const auto& [id, target] : effects.released) {
     REPOTXN_RETURN_IF_ERROR(
@@ -222,7 +242,7 @@ absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFiles(const Reposito
   const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(at); });
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
   if (!row) return absl::NotFoundError("repository does not exist");
-  if (checksums_ == nullptr) return std::vector<std::string>();
+  if (checksums() == nullptr) return std::vector<std::string>();
   return CheckFilesOf(state_->repositories()->Get(id, *row).get(), at, accept);
 }
 
@@ -243,7 +263,7 @@ absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFilesOf(RepositorySt
         absl::StrCat("cannot accept the files: ", absl::StrJoin(damage, "; ")));
   }
   if (damage.empty()) REPOTXN_RETURN_IF_ERROR(materialized);
-  if (checksums_ == nullptr) return damage;
+  if (checksums() == nullptr) return damage;
   if (damage.empty()) return checksums_->Check(state->id(), accept);
   // No file gets its first checksum now: without the stubs, tables pass for ordinary files.
   REPOTXN_ASSIGN_OR_RETURN(const auto differences, checksums_->Differences(state->id()));

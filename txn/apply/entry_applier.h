@@ -57,7 +57,9 @@ class EntryApplier {
   SnapshotMaker* snapshots() { return &snapshots_; }
   HistoryTable* history() { return history_; }
   // Null on a node of a cluster.
-  FileChecksums* checksums() { return checksums_.get(); }
+  FileChecksums* checksums() { return checksums_->are_hints() ? nullptr : checksums_.get(); }
+  // Never null.
+  FileChecksums* checksums_or_hints() { return checksums_.get(); }
 
  private:
   absl::StatusOr<EntryEffects> MakeEffectsOf(const wal::DecodedEntry& entry);

@@ -6,12 +6,14 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
+#include "refs/ref_storage.h"
 #include "refs/reftable_backend.h"
 #include "storage/base/checksum.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/entry_effects.h"
 #include "txn/format/layout.h"
+#include "txn/state/inventory_check.h"
 
 namespace repotxn::txn {
 namespace {
@@ -99,6 +101,7 @@ void FileChecksums::NotePurged(const RepositoryId& id) {
 
 absl::StatusOr<bool> FileChecksums::Matches(const RepositoryId& id, absl::string_view path,
                                             absl::string_view content) {
+  if (are_hints_) return true;
   const std::string key = ChecksumKey(id, path);
   const std::string value = ChecksumValue(content);
   {
@@ -190,6 +193,17 @@ absl::StatusOr<std::map<std::string, FileChecksums::Difference>> FileChecksums::
   }
   for (const auto& [name, value] : found) differences.emplace(name, Difference::kUnrecorded);
   return differences;
+}
+
+std::vector<FileDamage> FileChecksums::ChangedRefFiles(const RepositoryId& id) {
+  std::vector<FileDamage> damage;
+  const auto differences = Differences(id);
+  if (!differences.ok()) return damage;
+  for (const auto& [name, difference] : *differences) {
+    if (difference == Difference::kUnrecorded || !refs::MayBeRefStorage(name)) continue;
+    damage.push_back({name, difference == Difference::kMissing ? kItemIsMissing : kItemDiffers});
+  }
+  return damage;
 }
 
 absl::Status FileChecksums::AddRows(wal::Lsn applied, storage::MetadataBatch* batch) {

@@ -22,6 +22,7 @@
 #include "storage/file_system.h"
 #include "storage/id128.h"
 #include "storage/kv/metadata_store.h"
+#include "txn/scrub.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
@@ -30,8 +31,12 @@ inline constexpr absl::string_view kFileChecksumPrefix = "m/sum/";
 
 class FileChecksums {
  public:
-  FileChecksums(storage::FileSystem* fs, storage::MetadataStore* metadata)
-      : fs_(fs), metadata_(metadata) {}
+  // On a node of a cluster, copies and repairs replace files unnoticed. Its checksums are only
+  // hints, which name the file once the inventory has shown that the refs are wrong.
+  FileChecksums(storage::FileSystem* fs, storage::MetadataStore* metadata, bool are_hints = false)
+      : fs_(fs), metadata_(metadata), are_hints_(are_hints) {}
+
+  bool are_hints() const { return are_hints_; }
 
   // Drops the rows unless they were written with this applied position.
   absl::Status DropUnlessAt(wal::Lsn applied);
@@ -62,6 +67,9 @@ class FileChecksums {
   enum class Difference : uint8_t { kMissing, kChanged, kUnrecorded };
   absl::StatusOr<std::map<std::string, Difference>> Differences(const RepositoryId& id);
 
+  // The files of the refs among them. Empty if they cannot be read.
+  std::vector<FileDamage> ChangedRefFiles(const RepositoryId& id);
+
   // Adds the rows for `applied` to `batch`. Call NoteStored() once the batch is durable.
   absl::Status AddRows(wal::Lsn applied, storage::MetadataBatch* batch);
   void NoteStored(const storage::MetadataBatch& batch);
@@ -77,6 +85,7 @@ class FileChecksums {
 
   storage::FileSystem* const fs_;
   storage::MetadataStore* const metadata_;
+  const bool are_hints_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   Checksums unstored_ ABSL_GUARDED_BY(mutex_);
   std::map<RepositoryId, Replayed> replayed_ ABSL_GUARDED_BY(mutex_);

@@ -117,7 +117,10 @@ absl::StatusOr<wal::Lsn> SnapshotMaker::LinkInto(RepositoryState* repository,
 
 absl::Status SnapshotMaker::LinkAt(RepositoryState* repository, wal::Lsn target,
                                    const storage::StorePath& directory) {
-  REPOTXN_RETURN_IF_ERROR(materializer_->MaterializeRepository(repository, target));
+  const absl::Status materialized = materializer_->MaterializeRepository(repository, target);
+  // If damage was the obstacle, this error names the way back.
+  if (IsSettledAfter(materialized)) REPOTXN_RETURN_IF_ERROR(repository->CheckDirectory());
+  REPOTXN_RETURN_IF_ERROR(materialized);
   REPOTXN_RETURN_IF_ERROR(RequireGitFor(repository->disk_refs()->backend().format()));
   // The disk equals `target` until the latch is released.
   return LinkTree(*fs_, repository->directory(), directory);

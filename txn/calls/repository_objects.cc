@@ -186,6 +186,7 @@ class TransactionObjects final : public StoredObjects {
     const ActiveCall call(outcomes_, changes_);
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
     REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(id_, changes_->snapshot_lsn));
+    REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
     return live->Objects();
   }
 

@@ -301,7 +301,11 @@ absl::Status Transaction::UpdateRef(const RepositoryId& id, const refs::RefUpdat
     if (is_named && named) return *named;
     auto value = ReadSnapshotRef(changes_.get(), *repository, name);
     // A damaged file holds no value: writing the ref is what repairs it. That does not hold for packed-refs or a table.
-    if (absl::IsDataLoss(value.status()) && repository->live->disk_refs() != nullptr) value = refs::RefValue::Absent();
+    // Nor with an inventory, whose digest has the value that was lost.
+    if (absl::IsDataLoss(value.status()) && repository->live->disk_refs() != nullptr &&
+        !repository->live->SummaryOfInventory().value_or(InventorySummary())) {
+      value = refs::RefValue::Absent();
+    }
     if (value.ok() && value->is_object()) old_tip = value->oid();
     if (value.ok() && is_named) named = *value;
     return value;

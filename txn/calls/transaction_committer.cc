@@ -39,6 +39,24 @@ bool ChangesFiles(const StagedChanges& changes) {
                      [](const auto& entry) { return !entry.second.files.empty(); });
 }
 
+// In a cluster, a new repository has an inventory only if its entry says so.
+void LogNewInventories(const StagedChanges& changes, CommitPipeline& pipeline, wal::Note* note) {
+  for (const auto& [id, repository] : changes.repositories) {
+    if (!repository.created) continue;
+    if (note->inventories.empty() && !pipeline.TryInventoryLevel()) return;
+    note->inventories.push_back({id, ""});
+  }
+}
+
+// This also loads the inventories that the entry changes, which its publication needs.
+absl::Status CheckNoneIsBlocked(const StagedChanges& changes, const EntryEffects& effects) {
+  for (const InventoryChange& change : effects.inventories) {
+    const std::shared_ptr<RepositoryState>& live = changes.repositories.at(change.id).live;
+    if (live != nullptr) REPOTXN_RETURN_IF_ERROR(live->CheckWritable());
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 CommitResult TransactionCommitter::CommitChanges(StagedChanges* changes) {
@@ -147,6 +165,8 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
     cleanup->payload = payloads_->Of(changes->id);
   auto manifest = BuildManifest(*root_, *changes, cleanup->payload.get());
   if (!manifest.ok()) return NotCommitted(changes->id, manifest.status());
+  if (root_->options().keep_inventories && pipeline_->is_replicated())
+    LogNewInventories(*changes, *pipeline_, &manifest->note);
   cleanup->file_bytes = LargeFileBytes(*manifest);
   const wal::FormatLevel level = wal::FormatLevelOf(*manifest);
   const absl::Status prepared = Prepare(*changes, *manifest, &cleanup->payload, commit);
@@ -162,6 +182,8 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
   if (!prepared.ok()) return refuse(prepared);
   if (absl::Status set_aside = CheckNotSetAside(commit->effects); !set_aside.ok())
     return refuse(std::move(set_aside));
+  if (absl::Status intact = CheckNoneIsBlocked(*changes, commit->effects); !intact.ok())
+    return refuse(std::move(intact));
   if (absl::Status writable = CheckNoneIsReadOnly(*state_, *changes); !writable.ok())
     return refuse(std::move(writable));
   if (!changes->has_turn) {

@@ -55,6 +55,11 @@ absl::Status CheckNoRefIsLost(storage::FileSystem& fs, EntryApplier& applier, Re
     return absl::DataLossError(
         absl::StrCat("cannot prune objects while repository ", live->id().ToHex(), " is damaged: ", finding));
   };
+  // The last comparison may be long ago.
+  const auto differences = live->CompareWithInventory();
+  if (!live->CheckNotPurged().ok()) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(differences.status());
+  if (!differences->empty()) return damaged(absl::StrCat(differences->front().file, ": ", differences->front().problem));
   const auto findings = applier.CheckFilesOf(live, at, /*accept=*/false);
   if (!live->CheckNotPurged().ok()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(findings.status());

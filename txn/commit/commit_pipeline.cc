@@ -106,6 +106,11 @@ absl::Status CommitPipeline::SplitFootprint(const wal::Manifest& manifest,
     // under way. Unlike a lock on the subtree, it does not lose to those that commit first.
     derived.push_back(locks::Lock::Exclusive(locks::LockKey::Root(put->id)));
   }
+  for (const wal::LoggedInventory& inventory : manifest.note.inventories) {
+    // The writers under way have read values that the new digest may not contain.
+    if (inventory.is_override)
+      derived.push_back(locks::Lock::Exclusive(locks::LockKey::Root(inventory.id)));
+  }
   locks::GroupByPartition(
       std::move(derived),
       [&](const RepositoryId& id) {
@@ -132,6 +137,15 @@ absl::Status CommitPipeline::RequireFormatLevel(wal::FormatLevel level) {
   REPOTXN_RETURN_IF_ERROR(refusal());
   REPOTXN_RETURN_IF_ERROR(role_->AgreeOnFormatLevel(level));
   return root_->RaiseFormatLevel(level);
+}
+
+bool CommitPipeline::TryInventoryLevel() {
+  constexpr absl::Duration kPause = absl::Seconds(10);
+  const auto now = [this] { return absl::ToInt64Nanoseconds(root_->clock()->Monotonic()); };
+  if (!refusal().ok() || now() < inventory_level_due_ns_.load()) return false;
+  if (RequireFormatLevel(wal::kInventoryFormatLevel).ok()) return true;
+  inventory_level_due_ns_.store(now() + absl::ToInt64Nanoseconds(kPause));
+  return false;
 }
 
 absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
@@ -183,8 +197,10 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
   auto payload = payloads_->Of(manifest.transaction_id);
   const auto prepare = [&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(RequireFormatLevel(wal::FormatLevelOf(manifest)));
-    REPOTXN_RETURN_IF_ERROR(
-        PrepareManifest(manifest, locks::DeclaredReads(), &payload, commit.get()));
+    locks::DeclaredReads reads;
+    for (const wal::LoggedInventory& inventory : manifest.note.inventories)
+      reads.whole_repositories.push_back(inventory.id);
+    REPOTXN_RETURN_IF_ERROR(PrepareManifest(manifest, reads, &payload, commit.get()));
     REPOTXN_ASSIGN_OR_RETURN(commit->effects, MakeEffects(manifest, nullptr));
     return absl::OkStatus();
   };

@@ -5,6 +5,7 @@
 #define REPOTXN_TXN_COMMIT_COMMIT_PIPELINE_H_
 
 #include <atomic>
+#include <limits>
 #include <memory>
 
 #include "absl/status/statusor.h"
@@ -40,6 +41,9 @@ class CommitPipeline {
                                std::shared_ptr<TransactionPayload>* payload, PendingCommit* commit);
   // Raises the format level of the store, and of its cluster, before an entry of `level` is logged.
   absl::Status RequireFormatLevel(wal::FormatLevel level);
+  // Tries RequireFormatLevel() for inventories, which no commit should fail or keep waiting for.
+  // After a failure it returns false for a while without asking the other nodes.
+  bool TryInventoryLevel();
   // Both return kAborted with the conflict if a locked key was written after the snapshot.
   absl::Status CheckFootprint(const PendingCommit& check);
   absl::Status CheckReadsSince(const locks::DeclaredReads& reads, wal::Lsn since);
@@ -70,6 +74,7 @@ class CommitPipeline {
   absl::Status poison() const { return queue_->poison(); }
   // Not OK while poisoned or suspended.
   absl::Status refusal() const { return queue_->refusal(); }
+  bool is_replicated() const { return role_->is_replica(); }
   bool is_follower() const { return role_->is_replica() && !refusal().ok(); }
 
   wal::Replicator* log() { return replicator_.get(); }
@@ -95,6 +100,7 @@ class CommitPipeline {
   std::atomic<int64_t> log_syncs_{0};
   storage::TimeHistogram payload_times_;
   std::unique_ptr<AsyncCommits> async_;  // last, because its threads use the members above
+  std::atomic<int64_t> inventory_level_due_ns_{std::numeric_limits<int64_t>::min()};  // Monotonic.
 };
 
 }  // namespace repotxn::txn

@@ -16,6 +16,7 @@
 //   q/<request id>            "C<transaction id>" committed, "F" fenced: a later commit with it is refused
 //   o/<lsn, big endian>       the same outcome row, in LSN order: finds outcomes that are due to be forgotten
 //   h/...                     the ref history, without the LSN prefix (txn/history/history_row.h)
+//   i/...                     the inventories (txn/state/inventory_table.h)
 //   m/positions               applied position and consumers (wal/log/positions.h)
 //   m/large-files/<consumer>  empty value: this consumer of this node has ConsumerStart::large_files
 //   m/shared/...              this node's copy of replicated consumers and settings (services/shared/shared_table.cc)

@@ -285,6 +285,7 @@ absl::Status ValidateManifest(const wal::Manifest& manifest) {
     if (!(previous < change.id) || !CheckIsRefFormat(change.format).ok()) return Malformed("change of a ref format");
     previous = change.id;
   }
+  if (!manifest.note.inventories.empty()) REPOTXN_RETURN_IF_ERROR(ValidateInventories(manifest));
   return refs::VerifyRefOperations(manifest);
 }
 
@@ -311,6 +312,8 @@ absl::Status FillEffects(const wal::Manifest& manifest, const ContentReader& rea
     } else if (const auto* remove = std::get_if<wal::RemoveRepository>(&operation)) {
       if (remove->purge) effects->purged.push_back(remove->id);
       if (!remove->released_to.empty()) effects->released.emplace_back(remove->id, remove->released_to);
+    } else if (const auto* moved = std::get_if<wal::SetPath>(&operation)) {
+      effects->has_undeletion |= moved->old_path.empty();
     } else if (!refs::IsRefOperation(operation)) {
       REPOTXN_RETURN_IF_ERROR(AddFileEffects(operation, read_content, &builder));
     }
@@ -323,6 +326,7 @@ absl::Status FillEffects(const wal::Manifest& manifest, const ContentReader& rea
   for (const wal::RefFormatChange& change : manifest.note.ref_formats) builder.Of(change.id).ref_format = change.format;
   effects->repositories = builder.Take();
   effects->keys = CatalogueChanges(manifest);
+  effects->inventories = InventoryChanges(manifest);
   return absl::OkStatus();
 }
 

@@ -21,6 +21,7 @@
 #include "refs/ref_value.h"
 #include "storage/id128.h"
 #include "txn/format/catalogue.h"
+#include "txn/format/inventory.h"
 #include "wal/operation.h"
 
 namespace repotxn::txn {
@@ -82,6 +83,8 @@ struct EntryEffects {
   std::vector<std::shared_ptr<RepositoryState>> released_states = {};
   // For the ref history; filled in by HistoryTable::Encode().
   std::string history = {};
+  std::vector<InventoryChange> inventories = {};  // sorted by id
+  bool has_undeletion = false;
 
   bool has_directory_work() const {
     return !created.empty() || !packs.empty() || !derived.empty() || !alternates.empty() || !purged.empty();

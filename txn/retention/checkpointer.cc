@@ -61,8 +61,7 @@ bool Checkpointer::CheckpointIsDue() {
   const storage::MutexLock lock(&checkpoint_mutex_);
   const absl::Duration age = root_->clock()->Monotonic() - checkpointed_at_;
   if (!checkpoint_failure_.ok()) return age >= kCheckpointRetryDelay;
-  const size_t checksums =
-      applier_->checksums() == nullptr ? 0 : applier_->checksums()->unstored_count();
+  const size_t checksums = applier_->checksums_or_hints()->unstored_count();
   if (state_->committed_lsn().value() == applied_lsn_.load() && checksums == 0) return false;
   // Payload files keep the packs of purged and repacked repositories on the disk.
   if (checksums > kUnstoredChecksumsMax ||
@@ -102,8 +101,9 @@ absl::Status Checkpointer::TryCheckpoint() {
   // Before the sync: who is not among them is on disk, and durable with it.
   std::set<RepositoryId> set_aside;
   storage::MetadataBatch local_rows = SetAsideRows(behind, position.lsn, &set_aside);
-  if (applier_->checksums() != nullptr)
-    REPOTXN_RETURN_IF_ERROR(applier_->checksums()->AddRows(position.lsn, &local_rows));
+  REPOTXN_RETURN_IF_ERROR(applier_->checksums_or_hints()->AddRows(position.lsn, &local_rows));
+  REPOTXN_RETURN_IF_ERROR(state_->StoreInventories());
+  state_->inventories()->AddApplied(position.lsn, &local_rows);
   REPOTXN_RETURN_IF_ERROR(
       outcomes_->empty_commits()->Flush(*state_->metadata(), 1, root_->clock()->Now()));
   REPOTXN_RETURN_IF_ERROR(outcomes_->expiry()->Expire(position.lsn));
@@ -121,7 +121,7 @@ absl::Status Checkpointer::TryCheckpoint() {
   // A failed batch may have been written all the same; the next one has to replace its rows.
   if (!mark.ok()) set_aside_.merge(set_aside);
   REPOTXN_RETURN_IF_ERROR(NoteMetadataResult(mark.status()));
-  if (applier_->checksums() != nullptr) applier_->checksums()->NoteStored(local_rows);
+  applier_->checksums_or_hints()->NoteStored(local_rows);
   set_aside_ = std::move(set_aside);
   applied_lsn_.store(position.lsn.value());
   checkpoints_.fetch_add(1, std::memory_order_relaxed);

@@ -9,6 +9,7 @@
 
 #include "locks/footprint.h"
 #include "locks/verdict.h"
+#include "storage/base/check.h"
 #include "storage/log.h"
 #include "txn/staging/long_step.h"
 
@@ -60,6 +61,7 @@ void MemoryLimiter::CloseUnusedRepositories() {
   const absl::Duration now = root_->clock()->Monotonic();
   if (now < closed_unused_at_ + root_->options().unused_repositories_kept) return;
   closed_unused_at_ = now;
+  IgnoreBecause(state_->StoreInventories(), "a repository stays open until its inventory is stored");
   state_->repositories()->CloseUnused();
 }
 

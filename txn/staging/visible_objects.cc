@@ -102,6 +102,8 @@ absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
 
 absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* changes,
                                  const StagedRepository& repository) {
+  // An object in a lost pack would pass for one that was never there.
+  if (repository.live != nullptr) REPOTXN_RETURN_IF_ERROR(repository.live->CheckReadable());
   // An ordinary push: nothing is staged elsewhere on the chain.
   if (changes->repositories.size() == 1 && repository.live != nullptr && !repository.alternates) {
     REPOTXN_ASSIGN_OR_RETURN(Lookup live, repository.live->Objects());

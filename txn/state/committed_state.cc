@@ -36,7 +36,8 @@ CommittedState::CommittedState(StoreRoot* root, std::unique_ptr<storage::Metadat
 
 void CommittedState::Start(const wal::LogTail& tail) {
   REPOTXN_DCHECK(publisher_ == nullptr);
-  repositories_ = std::make_unique<RepositoryTable>(root_->file_system(), &condemned_);
+  repositories_ =
+      std::make_unique<RepositoryTable>(root_->file_system(), &condemned_, &inventories_);
   publisher_ = std::make_unique<Publisher>(
       wal::LogPosition{tail.last, tail.chain},
       [this](PendingCommit& commit) { PublishEntry(commit.effects, commit.ticket.lsn()); },
@@ -211,11 +212,15 @@ absl::StatusOr<std::vector<std::shared_ptr<RepositoryState>>> CommittedState::Op
   std::set<RepositoryId> ids = DirectoriesOf(effects);
   ids.insert(effects.objects_removed.begin(), effects.objects_removed.end());
   for (const RepositoryEffects& changed : effects.repositories) ids.insert(changed.id);
+  for (const InventoryChange& change : effects.inventories) ids.insert(change.id);
   std::vector<std::shared_ptr<RepositoryState>> states;
   for (const RepositoryId& id : ids) {
     if (states.emplace_back(repositories_->Find(id)) != nullptr) continue;
     REPOTXN_ASSIGN_OR_RETURN(const auto row, RowOf(id, at));
     if (row) states.back() = repositories_->Get(id, *row);
+  }
+  for (const std::shared_ptr<RepositoryState>& state : states) {
+    if (state != nullptr) REPOTXN_RETURN_IF_ERROR(state->LoadInventory());
   }
   return states;
 }
@@ -240,10 +245,23 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
   // Before the rows go, so that WasPurgedAfter() looks at them.
   if (!effects.purged.empty()) purged_lsn_.store(lsn.value());
   int64_t bytes = rows_->Publish(std::move(effects.keys), lsn);
+  if (effects.has_undeletion) inventories_.NoteMissing();
   for (const wal::CreateRepository& created : effects.created) {
     repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});
   }
+  // Both lists are sorted by id. An inventory changes in the same step as the refs that it covers.
+  auto inventory = effects.inventories.cbegin();
+  const auto publish_inventories_before = [&](const RepositoryId* id) {
+    for (; inventory != effects.inventories.cend() && (id == nullptr || inventory->id < *id);
+         ++inventory) {
+      if (const auto open = repositories_->Find(inventory->id))
+        open->PublishInventory(*inventory, lsn);
+    }
+  };
   for (const RepositoryEffects& changed : effects.repositories) {
+    publish_inventories_before(&changed.id);
+    const bool has_change = inventory != effects.inventories.cend() && inventory->id == changed.id;
+    const InventoryChange* const change = has_change ? &*inventory++ : nullptr;
     std::shared_ptr<RepositoryState> state = repositories_->Find(changed.id);
     if (state == nullptr) {
       // Only in recovery: whoever commits has opened the repository. The tables may be ahead of the
@@ -252,9 +270,10 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
       if (REPOTXN_NEVER(!row.ok()) || !*row) continue;
       state = repositories_->Get(changed.id, **row);
     }
-    bytes += state->Publish(changed, lsn);
+    bytes += state->Publish(changed, change, lsn);
     repositories_->MarkDirty(changed.id);
   }
+  publish_inventories_before(nullptr);
   for (const wal::AddPack& pack : effects.packs) {
     if (!condemned_.Settle(pack.id, pack.name)) continue;
     bytes += rows_->Publish({{CondemnedKey(pack.id, pack.name), std::nullopt}}, lsn);
@@ -274,6 +293,7 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
     condemned_.Condemn({pack.id, pack.name, lsn});
   for (const RepositoryId& id : effects.purged) {
     repositories_->Remove(id);
+    inventories_.NotePurged(id);
     on_purged_(id);
   }
   const int64_t before = overlay_bytes_.fetch_add(bytes, std::memory_order_relaxed);

@@ -15,6 +15,7 @@
 #include "absl/status/statusor.h"
 #include "storage/kv/metadata_store.h"
 #include "txn/state/condemned_files.h"
+#include "txn/state/inventory_table.h"
 #include "txn/state/publisher.h"
 #include "txn/state/repository_table.h"
 #include "txn/state/row_space.h"
@@ -98,6 +99,9 @@ class CommittedState {
   storage::FileSystem* file_system() const { return root_->file_system(); }
   storage::MetadataStore* metadata() { return metadata_.get(); }
   RowSpace* rows() { return rows_.get(); }
+  InventoryTable* inventories() { return &inventories_; }
+  // Writes the inventories that have changed to the metadata store, without a sync.
+  absl::Status StoreInventories() { return inventories_.Store(repositories_->All()); }
   CondemnedFiles& condemned() { return condemned_; }
   const CondemnedFiles& condemned() const { return condemned_; }
   RepositoryTable* repositories() { return repositories_.get(); }
@@ -117,6 +121,7 @@ class CommittedState {
   const std::unique_ptr<storage::MetadataStore> metadata_;
   const std::unique_ptr<RowSpace> rows_;
   CondemnedFiles condemned_;
+  InventoryTable inventories_{metadata_.get(), root_->clock()};
   std::unique_ptr<RepositoryTable> repositories_;
   std::unique_ptr<Publisher> publisher_;
   std::shared_ptr<SnapshotRegistry> registry_;

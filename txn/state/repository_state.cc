@@ -13,9 +13,14 @@
 #include "txn/format/layout.h"
 #include "txn/read_only.h"
 #include "txn/ref_selection.h"
+#include "txn/state/inventory_check.h"
+#include "txn/state/inventory_table.h"
 
 namespace repotxn::txn {
 namespace {
+
+// Reading a larger file for each snapshot would cost more than starting Git, so its size has to do.
+constexpr int64_t kQuickRefFileBytesMax = 1 << 20;
 
 // What belongs to refs, objects or Git itself and is no file of the API.
 bool IsHiddenFromListing(absl::string_view directory, absl::string_view name) {
@@ -26,7 +31,8 @@ bool IsHiddenFromListing(absl::string_view directory, absl::string_view name) {
 
 RepositoryState::RepositoryState(storage::FileSystem* fs, const CondemnedFiles* condemned,
                                  std::shared_ptr<objects::OpenPacks> open_packs, const RepositoryId& id,
-                                 const ClosedRepository& closed, std::shared_ptr<std::atomic<int64_t>> set_aside_count)
+                                 const ClosedRepository& closed, std::shared_ptr<std::atomic<int64_t>> set_aside_count,
+                                 InventoryTable* inventories)
     : PackCounts(closed.packs_added, closed.were_packs_counted),
       fs_(fs),
       condemned_(condemned),
@@ -35,15 +41,19 @@ RepositoryState::RepositoryState(storage::FileSystem* fs, const CondemnedFiles* 
       partition_(closed.partition),
       format_(closed.format),
       directory_(layout::RepositoryDirectory(id)),
+      inventories_(inventories),
+      access_(inventories == nullptr ? Allowed::kWrites : Allowed::kNothing),
       objects_removed_(closed.objects_removed.value()),
       versions_(closed.changed, closed.materialized),
-      set_aside_(std::move(set_aside_count)) {}
+      set_aside_(std::move(set_aside_count)) {
+  if (inventories == nullptr) inventory_.Load(std::nullopt);
+}
 
 std::optional<ClosedRepository> RepositoryState::AsClosed() const {
   const storage::MutexLock lock(&mutex_);
   const bool is_at_rest = versions_.empty() && set_aside_.fault().ok() && !set_aside_.owes_directory_work() &&
                           !versions_.has_unfinished_batch() && (objects_ == nullptr || objects_.use_count() == 1);
-  if (!is_at_rest) return std::nullopt;
+  if (!is_at_rest || inventory_.unstored() != nullptr || inventory_.is_damaged()) return std::nullopt;
   return ClosedRepository{.partition = partition_,
                           .format = format_,
                           .were_packs_counted = were_packs_counted(),
@@ -54,6 +64,7 @@ std::optional<ClosedRepository> RepositoryState::AsClosed() const {
 }
 
 absl::Status RepositoryState::EnsureImage() {
+  REPOTXN_RETURN_IF_ERROR(CheckReadable());
   {
     const storage::MutexLock lock(&mutex_);
     if (versions_.disk() != nullptr) return absl::OkStatus();
@@ -82,13 +93,186 @@ absl::Status RepositoryState::ReloadImage() {
   }
   const storage::MutexLock lock(&mutex_);
   versions_.SetDisk(std::move(disk));
+  inventory_.Doubt();
+  AnnounceVerdict();
   return absl::OkStatus();
+}
+
+absl::Status RepositoryState::LoadInventory() {
+  if (Lock(&inventory_)->is_loaded()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(std::optional<RepositoryInventory> stored, inventories_->Load(id_));
+  const storage::MutexLock lock(&mutex_);
+  inventory_.Load(std::move(stored));
+  AnnounceVerdict();
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::optional<RepositoryInventory>> RepositoryState::Inventory() {
+  REPOTXN_RETURN_IF_ERROR(LoadInventory());
+  const storage::MutexLock lock(&mutex_);
+  return inventory_.get() == nullptr ? std::nullopt : std::optional(*inventory_.get());
+}
+
+absl::StatusOr<std::optional<InventorySummary>> RepositoryState::SummaryOfInventory() {
+  REPOTXN_RETURN_IF_ERROR(LoadInventory());
+  const storage::MutexLock lock(&mutex_);
+  return inventory_.get() == nullptr ? std::nullopt : std::optional(inventory_.get()->Summary());
+}
+
+std::optional<std::pair<wal::Lsn, std::string>> RepositoryState::UnstoredInventory() const {
+  const storage::MutexLock lock(&mutex_);
+  const RepositoryInventory* const inventory = inventory_.unstored();
+  if (inventory == nullptr || is_purged_.load()) return std::nullopt;
+  return std::pair(inventory->lsn, inventory->Encode());
+}
+
+void RepositoryState::AnnounceVerdict() {
+  access_.store(inventory_.is_writable() ? Allowed::kWrites : inventory_.is_readable() ? Allowed::kReads : Allowed::kNothing);
+  const bool was_blocked = std::exchange(is_announced_blocked_, inventory_.is_damaged());
+  if ((!was_blocked && !is_announced_blocked_) || is_purged_.load()) return;
+  inventories_->SetBlocked(id_, inventory_.damage().empty() ? inventory_.corrupt() : inventory_.damage());
+}
+
+absl::Status RepositoryState::CheckAccess(Allowed wanted) {
+  const auto check = [&] {
+    REPOTXN_RETURN_IF_ERROR(LoadInventory());
+    if (access_.load() >= wanted) return absl::OkStatus();
+    const storage::MutexLock latch(&latch_);
+    return CheckAccessLatched(wanted);
+  };
+  absl::Status status = check();
+  return absl::IsDataLoss(status) && inventories_->AwaitRepair(id_) ? check() : status;
+}
+
+absl::Status RepositoryState::CheckAccessLatched(Allowed wanted) {
+  REPOTXN_RETURN_IF_ERROR(LoadInventory());
+  // It repeats only if an entry has replaced the inventory meanwhile.
+  while (access_.load() < wanted) {
+    {
+      const storage::MutexLock lock(&mutex_);
+      if (inventory_.is_compared() && inventory_.is_damaged()) {
+        const auto& damage = inventory_.damage().empty() ? inventory_.corrupt() : inventory_.damage();
+        return BlockedError(id_, damage.front(), inventories_->options().is_replica);
+      }
+    }
+    REPOTXN_RETURN_IF_ERROR(CompareLatched().status());
+  }
+  return absl::OkStatus();
+}
+
+absl::Status RepositoryState::CheckDirectory() {
+  REPOTXN_RETURN_IF_ERROR(CheckAccessLatched(Allowed::kReads));
+  std::optional<ExpectedDirectory> expected = Expected();
+  if (!expected) return absl::OkStatus();
+  expected->has_packs = false;  // Git fails when it misses an object, but not when it misses a ref or a hook.
+  REPOTXN_ASSIGN_OR_RETURN(const auto damage, CompareItems(*fs_, directory_, *expected));
+  const auto disk = disk_refs();
+  if (damage.empty() && disk != nullptr && disk->FindChangedFile(*fs_, directory_, kQuickRefFileBytesMax).value_or("?").empty()) {
+    return absl::OkStatus();
+  }
+  REPOTXN_RETURN_IF_ERROR(CompareLatched().status());
+  return CheckAccessLatched(Allowed::kReads);
+}
+
+absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareWithInventory() {
+  REPOTXN_RETURN_IF_ERROR(LoadInventory());
+  const storage::MutexLock latch(&latch_);
+  return CompareLatched();
+}
+
+std::optional<ExpectedDirectory> RepositoryState::Expected() const {
+  const storage::MutexLock lock(&mutex_);
+  if (inventory_.get() == nullptr) return std::nullopt;
+  ExpectedDirectory expected{*inventory_.get()};
+  for (const auto& dirty : versions_.refs().dirty()) {
+    expected.unwritten_refs.emplace(dirty->first, dirty->second.back().state.value);
+  }
+  for (const auto& dirty : versions_.files().dirty()) expected.unwritten_files.insert(dirty->first);
+  for (const FileDamage& earlier : inventory_.damage()) expected.suspects.insert(earlier.file);
+  expected.has_packs = !set_aside_.owes_directory_work();
+  return expected;
+}
+
+absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched() {
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
+  REPOTXN_RETURN_IF_ERROR(CheckCreated());
+  // Both are read before the disk, which may be ahead of an earlier state of the log.
+  const bool is_conclusive = inventories_ == nullptr || inventories_->is_caught_up();
+  const uint64_t starts = Lock(&inventory_)->starts();
+  const std::optional<ExpectedDirectory> expected = Expected();
+  if (!expected) return std::vector<FileDamage>();
+  const KnownRefs known{disk_refs(), Lock(&inventory_)->is_image_right(), Lock(&versions_)->has_unfinished_batch()};
+  REPOTXN_ASSIGN_OR_RETURN(ComparedDirectory found, CompareDirectory(*fs_, directory_, format_, *expected, known, [this] {
+                             return inventories_->options().changed_ref_files(id_);
+                           }));
+  if (!found.damage.empty() && !is_conclusive) return NotCaughtUpError();
+  const storage::MutexLock lock(&mutex_);
+  // What was found says nothing about an inventory that came meanwhile.
+  if (starts != inventory_.starts()) return std::vector<FileDamage>();
+  if (found.image != known.image) versions_.SetDisk(std::move(found.image));
+  inventory_.NoteCompared(found.damage, found.is_image_right);
+  AnnounceVerdict();
+  return std::move(found.damage);
+}
+
+void RepositoryState::NoteCorruptItems(std::vector<FileDamage> corrupt) {
+  const storage::MutexLock lock(&mutex_);
+  if (inventory_.get() == nullptr) return;
+  inventory_.NoteCorrupt(std::move(corrupt));
+  AnnounceVerdict();
+}
+
+absl::Status RepositoryState::CheckFileOnDisk(absl::string_view path, const FileState& found) {
+  REPOTXN_RETURN_IF_ERROR(LoadInventory());
+  InventoryItem item;
+  {
+    const storage::MutexLock lock(&mutex_);
+    const InventoryItem* const known = inventory_.get() == nullptr ? nullptr : inventory_.get()->Find(path);
+    // If the file has a version, the inventory describes a later state than the one that was read.
+    if (known == nullptr || versions_.files().chains().contains(path)) return absl::OkStatus();
+    item = *known;
+  }
+  if (found.content != nullptr && InventoryItem::OfContent(*found.content) == item) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
+  if (!inventories_->is_caught_up()) return NotCaughtUpError();
+  const FileDamage damage{std::string(path), found.content == nullptr ? kItemIsMissing : kItemDiffers};
+  const storage::MutexLock lock(&mutex_);
+  inventory_.AddDamage(damage);
+  AnnounceVerdict();
+  return BlockedError(id_, damage, inventories_->options().is_replica);
+}
+
+bool RepositoryState::HasOldValuesOf(absl::Span<const wal::RefChange> changes) {
+  if (inventories_ == nullptr || !inventories_->is_caught_up()) return true;
+  if (access_.load() == Allowed::kNothing) {
+    const storage::MutexLock latch(&latch_);
+    if (!CheckAccessLatched(Allowed::kReads).ok()) return true;
+  }
+  const storage::MutexLock lock(&mutex_);
+  if (inventory_.get() == nullptr || versions_.disk() == nullptr) return true;
+  for (const wal::RefChange& change : changes) {
+    const auto* const version = versions_.refs().FindAt(change.name, wal::Lsn::Max());
+    const refs::RefValue own = version != nullptr ? version->state.value : versions_.disk()->Find(change.name);
+    if (!own.SameAs(refs::RefValue::FromLogged(change.old_value).value_or(own))) return false;
+  }
+  return true;
+}
+
+std::map<std::string, refs::RefValue> RepositoryState::RefVersionsAt(wal::Lsn at) const {
+  std::map<std::string, refs::RefValue> values;
+  const storage::MutexLock lock(&mutex_);
+  for (const auto& [name, chain] : versions_.refs().chains()) {
+    // A base was captured from the disk, which may be damaged.
+    const auto* const version = VersionTable<RefState>::NewestAt(chain, at);
+    if (version != nullptr && version->lsn != wal::Lsn::Zero()) values.emplace(name, version->state.value);
+  }
+  return values;
 }
 
 absl::StatusOr<refs::RefValue> RepositoryState::ReadRef(const refs::RefName& name, wal::Lsn at) {
   {
     const storage::MutexLock lock(&mutex_);
-    if (versions_.disk() != nullptr) return ReadLoadedRef(name, at);
+    if (versions_.disk() != nullptr && access_.load() != Allowed::kNothing) return ReadLoadedRef(name, at);
   }
   REPOTXN_RETURN_IF_ERROR(EnsureImage());
   const storage::MutexLock lock(&mutex_);
@@ -271,6 +455,7 @@ absl::StatusOr<FileState> RepositoryState::ReadFile(absl::string_view path, wal:
   // Overwritten meanwhile: the materializer has captured what stood there.
   if (auto state = find()) return *std::move(state);
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
+  if (on_disk.ok()) REPOTXN_RETURN_IF_ERROR(CheckFileOnDisk(path, *on_disk));
   return on_disk;
 }
 
@@ -295,6 +480,7 @@ absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::st
     REPOTXN_ASSIGN_OR_RETURN(directory, directory_.Child(path));
   }
   const std::string prefix = path.empty() ? "" : absl::StrCat(path, "/");
+  REPOTXN_RETURN_IF_ERROR(LoadInventory());
   const storage::MutexLock latch(&latch_);  // the disk equals one LSN
   REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   REPOTXN_RETURN_IF_ERROR(CheckCreated());
@@ -309,6 +495,14 @@ absl::StatusOr<std::vector<std::string>> RepositoryState::ListDirectory(absl::st
   {
     const storage::MutexLock lock(&mutex_);
     const auto& chains = versions_.files().chains();
+    // A file that the disk has lost stays listed, so that its reader fails and does not go on without it.
+    if (const RepositoryInventory* const inventory = inventory_.get()) {
+      for (auto it = inventory->items().lower_bound(prefix);
+           it != inventory->items().end() && absl::StartsWith(it->first, prefix); ++it) {
+        if (chains.contains(it->first)) continue;
+        names.insert(it->first.substr(prefix.size(), it->first.find('/', prefix.size()) - prefix.size()));
+      }
+    }
     for (auto it = chains.lower_bound(prefix);
          it != chains.end() && absl::StartsWith(it->first, prefix); ++it) {
       const auto* version = VersionTable<FileState>::NewestAt(it->second, at);
@@ -432,8 +626,22 @@ void RepositoryState::NotePackRemoved(absl::string_view name) {
   if (objects != nullptr) objects->NotePackRemoved(name);
 }
 
-int64_t RepositoryState::Publish(const RepositoryEffects& effects, wal::Lsn lsn) {
+void RepositoryState::ApplyToInventory(const InventoryChange& change, wal::Lsn lsn) {
+  if (inventories_ == nullptr) return;
+  inventory_.Apply(change, lsn, inventories_->options().begins_at_creation);
+  if (change.start == InventoryChange::Start::kNone) return;
+  if (inventory_.get() == nullptr) inventories_->NoteMissing();
+  AnnounceVerdict();
+}
+
+void RepositoryState::PublishInventory(const InventoryChange& change, wal::Lsn lsn) {
   const storage::MutexLock lock(&mutex_);
+  ApplyToInventory(change, lsn);
+}
+
+int64_t RepositoryState::Publish(const RepositoryEffects& effects, const InventoryChange* change, wal::Lsn lsn) {
+  const storage::MutexLock lock(&mutex_);
+  if (change != nullptr) ApplyToInventory(*change, lsn);
   const int64_t bytes = versions_.Publish(effects, lsn, [&](const std::string& path) {
     if (path == kReadOnlyMarker) switched_at_.store(lsn.value());
   });

@@ -5,8 +5,10 @@
 // mutex, so a read cannot fall between a version that left and an image that has not come. Files are read overlay, disk,
 // overlay again [hard case A13].
 //
-// The versions, the set-aside state and the pacing are objects of their own. They share one mutex, because a batch changes
-// them together, so callers reach them through this class, which also does their I/O. The pack counts need no lock.
+// Neither refs nor files are believed before they have been compared with the inventory, if the repository has one.
+//
+// The versions, the inventory, the set-aside state and the pacing are objects of their own. They share one mutex, because they
+// change together, so callers reach them through this class, which also does their I/O. The pack counts need no lock.
 //
 // Thread-safe. Two locks: the *latch*, held by the materializer for a batch, by whoever lists a directory, links a
 // snapshot, or loads the image; and a mutex held for an instant. The disk equals exactly one LSN
@@ -37,6 +39,7 @@
 #include "txn/format/entry_effects.h"
 #include "txn/state/batch_pacing.h"
 #include "txn/state/condemned_files.h"
+#include "txn/state/inventory_state.h"
 #include "txn/state/pack_counts.h"
 #include "txn/state/repository_versions.h"
 #include "txn/state/set_aside_state.h"
@@ -44,6 +47,9 @@
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
+
+class InventoryTable;
+struct ExpectedDirectory;
 
 // What has to be known of a repository that is not open: the rest is on disk.
 struct ClosedRepository {
@@ -73,10 +79,12 @@ class RepositoryState : public PackCounts {
   using Batch = RepositoryVersions::Batch;
   using PackBefore = RepositoryVersions::PackBefore;
 
-  // `fs` and `condemned` must outlive it. It adds one to `*set_aside_count` while it is set aside.
+  // `fs`, `condemned` and `inventories`, which may be null, must outlive it.
+  // It adds one to `*set_aside_count` while it is set aside.
   RepositoryState(storage::FileSystem* fs, const CondemnedFiles* condemned,
                   std::shared_ptr<objects::OpenPacks> open_packs, const RepositoryId& id,
-                  const ClosedRepository& closed, std::shared_ptr<std::atomic<int64_t>> set_aside_count = nullptr);
+                  const ClosedRepository& closed, std::shared_ptr<std::atomic<int64_t>> set_aside_count = nullptr,
+                  InventoryTable* inventories = nullptr);
   // Nothing while it holds more: versions, young packs, a fault, objects that somebody reads.
   std::optional<ClosedRepository> AsClosed() const ABSL_LOCKS_EXCLUDED(mutex_);
 
@@ -85,7 +93,7 @@ class RepositoryState : public PackCounts {
   ObjectFormat format() const { return format_; }
   const storage::StorePath& directory() const { return directory_; }
 
-  // Reads at `at`, a snapshot in use. Errors: those of the disk; kDataLoss damaged refs.
+  // Reads at `at`, a snapshot in use. Errors: those of the disk; kDataLoss damaged refs; those of CheckReadable().
   absl::StatusOr<refs::RefValue> ReadRef(const refs::RefName& name, wal::Lsn at);
   absl::StatusOr<std::vector<refs::NamedRef>> ListRefs(absl::string_view prefix, wal::Lsn at);
   // `prefixes` come from refs::DisjointPrefixes().
@@ -104,6 +112,35 @@ class RepositoryState : public PackCounts {
   bool IsKnownWritable(wal::Lsn at) const;
   // Entries of a directory, files and directories, without what belongs to refs and objects.
   absl::StatusOr<std::vector<std::string>> ListDirectory(absl::string_view path, wal::Lsn at);
+
+  // The newest inventory, or its summary; nothing if there is none. Errors: those of the metadata store.
+  absl::StatusOr<std::optional<RepositoryInventory>> Inventory() ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<std::optional<InventorySummary>> SummaryOfInventory() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Both compare the directory with the inventory unless that was done, and on a replica wait briefly for a repair.
+  // Errors: kDataLoss the repository is blocked; those of CompareWithInventory().
+  absl::Status CheckReadable() { return access_.load() >= Allowed::kReads ? absl::OkStatus() : CheckAccess(Allowed::kReads); }
+  absl::Status CheckWritable() { return access_.load() == Allowed::kWrites ? absl::OkStatus() : CheckAccess(Allowed::kWrites); }
+  // CheckReadable() for a caller who lets Git read the directory, which may have changed since the refs were loaded.
+  absl::Status CheckDirectory() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
+  // Compares now (txn/state/inventory_check.h), and blocks or unblocks the repository. Empty without an inventory.
+  // Errors: those of the disk; kAborted purged; kUnavailable it differs on a replica that has not caught up yet.
+  absl::StatusOr<std::vector<FileDamage>> CompareWithInventory() ABSL_LOCKS_EXCLUDED(mutex_, latch_);
+  // The items whose content a scan has found wrong. They block writes, until a later call names none.
+  void NoteCorruptItems(std::vector<FileDamage> corrupt) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether `changes`, the next of another node, replace the values that this node has. Waits for no repair.
+  // True if this node cannot tell, or knows of damage already.
+  bool HasOldValuesOf(absl::Span<const wal::RefChange> changes) ABSL_LOCKS_EXCLUDED(mutex_, latch_);
+  // The value at `at` of each ref that has a version, which all have that changed after a snapshot in use. Checks nothing.
+  std::map<std::string, refs::RefValue> RefVersionsAt(wal::Lsn at) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // `at` is a snapshot in use.
+  bool RefFormatChangedAfter(wal::Lsn at) const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->RefFormatChangedAfter(at); }
+  // What the directory should hold now. Nothing without an inventory, or before it is loaded.
+  std::optional<ExpectedDirectory> Expected() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Must precede the publication of an entry that changes the inventory, unless the entry begins it.
+  absl::Status LoadInventory() ABSL_LOCKS_EXCLUDED(mutex_);
+  // For InventoryTable: the LSN and encoding of an inventory whose row is out of date.
+  std::optional<std::pair<wal::Lsn, std::string>> UnstoredInventory() const ABSL_LOCKS_EXCLUDED(mutex_);
+  void NoteInventoryStored(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_) { Lock(&inventory_)->NoteStored(lsn); }
 
   // Objects of the repository and its alternates; opened at first use.
   absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Objects() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -140,7 +177,11 @@ class RepositoryState : public PackCounts {
   void NoteObjectsRemoved(wal::Lsn lsn) { objects_removed_.store(lsn.value(), std::memory_order_relaxed); }
 
   // Adds the versions of an entry. In LSN order, by the publisher. Returns the bytes that they take.
-  int64_t Publish(const RepositoryEffects& effects, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
+  int64_t Publish(const RepositoryEffects& effects, wal::Lsn lsn) { return Publish(effects, nullptr, lsn); }
+  // The same together with the entry's change of the inventory, which may be null.
+  int64_t Publish(const RepositoryEffects& effects, const InventoryChange* change, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
+  // For an entry that adds no versions here.
+  void PublishInventory(const InventoryChange& change, wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // What is not on disk as of `target`.
   Changes DirtyAt(wal::Lsn target) const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->DirtyAt(target); }
@@ -199,6 +240,16 @@ class RepositoryState : public PackCounts {
 
  private:
   enum class Cruft : uint8_t { kUnknown, kNone, kSome };
+  enum class Allowed : uint8_t { kNothing, kReads, kWrites };
+
+  absl::Status CheckAccess(Allowed wanted) ABSL_LOCKS_EXCLUDED(mutex_, latch_);
+  absl::Status CheckAccessLatched(Allowed wanted) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<std::vector<FileDamage>> CompareLatched() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Fails if the file at `path` was read from the disk as `found`, and the inventory has another.
+  absl::Status CheckFileOnDisk(absl::string_view path, const FileState& found) ABSL_LOCKS_EXCLUDED(mutex_);
+  void ApplyToInventory(const InventoryChange& change, wal::Lsn lsn) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Follows every change of the verdict, so that the table lists exactly the blocked repositories.
+  void AnnounceVerdict() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // Fails while the creation of the directory is deferred: it would read as empty.
   absl::Status CheckCreated() const ABSL_LOCKS_EXCLUDED(mutex_);
@@ -224,7 +275,9 @@ class RepositoryState : public PackCounts {
   const wal::PartitionId partition_;
   const ObjectFormat format_;
   const storage::StorePath directory_;
+  InventoryTable* const inventories_;
 
+  std::atomic<Allowed> access_;  // written under mutex_
   std::atomic<bool> is_purged_{false};
   std::atomic<uint64_t> objects_removed_{0};
   std::atomic<uint64_t> live_at_{0};
@@ -236,6 +289,8 @@ class RepositoryState : public PackCounts {
 
   mutable storage::Mutex mutex_{storage::MutexRank::kOverlay};
   RepositoryVersions versions_ ABSL_GUARDED_BY(mutex_);
+  InventoryState inventory_ ABSL_GUARDED_BY(mutex_);
+  bool is_announced_blocked_ ABSL_GUARDED_BY(mutex_) = false;
   SetAsideState set_aside_ ABSL_GUARDED_BY(mutex_);
   BatchPacing pacing_ ABSL_GUARDED_BY(mutex_);
   std::shared_ptr<objects::ObjectLookup> objects_ ABSL_GUARDED_BY(mutex_);

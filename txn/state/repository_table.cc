@@ -6,7 +6,7 @@
 namespace repotxn::txn {
 
 std::shared_ptr<RepositoryState> RepositoryTable::OpenLocked(const RepositoryId& id, const ClosedRepository& closed) {
-  Open open{std::make_shared<RepositoryState>(fs_, condemned_, open_packs_, id, closed, set_aside_count_), true};
+  Open open{std::make_shared<RepositoryState>(fs_, condemned_, open_packs_, id, closed, set_aside_count_, inventories_), true};
   return open_.emplace(id, std::move(open)).first->second.state;
 }
 
@@ -41,19 +41,38 @@ void RepositoryTable::CloseUnused() {
       if (!std::exchange(open.is_used, false) && open.state.use_count() == 1) unused.push_back(open.state);
     }
   }
-  for (std::shared_ptr<RepositoryState>& state : unused) {
-    const std::optional<ClosedRepository> closed = state->AsClosed();
-    if (!closed) continue;
+  for (const std::shared_ptr<RepositoryState>& state : unused) CloseIfAtRest(state);
+}
+
+bool RepositoryTable::IsOpen(const RepositoryId& id) const {
+  const storage::MutexLock lock(&mutex_);
+  return open_.contains(id);
+}
+
+void RepositoryTable::CloseIfIdle(const RepositoryId& id) {
+  std::shared_ptr<RepositoryState> state;
+  {
     const storage::MutexLock lock(&mutex_);
-    const auto open = open_.find(state->id());
-    // Whoever came since has asked for it here; he may be gone again, and have changed what we know. Ends outside of the mutex.
-    if (open == open_.end() || open->second.state != state || open->second.is_used || state.use_count() > 2) continue;
-    closed_.insert_or_assign(state->id(), *closed);
-    dirty_.erase(state->id());
-    keeping_.erase(state->id());
-    Account(&open->second, wal::Lsn::Max(), 0);
-    open_.erase(open);
+    const auto open = open_.find(id);
+    if (open == open_.end() || open->second.state.use_count() > 1) return;
+    open->second.is_used = false;
+    state = open->second.state;
   }
+  CloseIfAtRest(state);
+}
+
+void RepositoryTable::CloseIfAtRest(const std::shared_ptr<RepositoryState>& state) {
+  const std::optional<ClosedRepository> closed = state->AsClosed();
+  if (!closed) return;
+  const storage::MutexLock lock(&mutex_);
+  const auto open = open_.find(state->id());
+  // Whoever came since has asked for it here; he may be gone again, and have changed what we know. Ends outside of the mutex.
+  if (open == open_.end() || open->second.state != state || open->second.is_used || state.use_count() > 2) return;
+  closed_.insert_or_assign(state->id(), *closed);
+  dirty_.erase(state->id());
+  keeping_.erase(state->id());
+  Account(&open->second, wal::Lsn::Max(), 0);
+  open_.erase(open);
 }
 
 void RepositoryTable::Remove(const RepositoryId& id) {

@@ -28,10 +28,11 @@ namespace repotxn::txn {
 
 class RepositoryTable {
  public:
-  // Both must outlive the table.
-  RepositoryTable(storage::FileSystem* fs, const CondemnedFiles* condemned)
+  // All must outlive the table. Without `inventories` no repository has one.
+  RepositoryTable(storage::FileSystem* fs, const CondemnedFiles* condemned, InventoryTable* inventories = nullptr)
       : fs_(fs),
         condemned_(condemned),
+        inventories_(inventories),
         open_packs_(std::make_shared<objects::OpenPacks>(objects::OpenPacks::LimitsOfProcess())) {}
 
   // The state of a repository, made from its row when it is not open yet.
@@ -44,6 +45,9 @@ class RepositoryTable {
 
   // Closes what Get() and Find() were not asked for since the last call and nobody holds. Cost: a look at each that is open.
   void CloseUnused() ABSL_LOCKS_EXCLUDED(mutex_);
+  bool IsOpen(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Closes one repository now, if nobody holds it.
+  void CloseIfIdle(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Forgets a repository that was purged.
   void Remove(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -84,10 +88,13 @@ class RepositoryTable {
   std::shared_ptr<RepositoryState> OpenLocked(const RepositoryId& id, const ClosedRepository& closed)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::vector<std::shared_ptr<RepositoryState>> StatesOf(const Ids& ids) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // `state` must be the only pointer beside that of the table, and not marked as used.
+  void CloseIfAtRest(const std::shared_ptr<RepositoryState>& state) ABSL_LOCKS_EXCLUDED(mutex_);
   void Account(Open* open, wal::Lsn next_trim, int64_t bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   storage::FileSystem* const fs_;
   const CondemnedFiles* const condemned_;
+  InventoryTable* const inventories_;
   const std::shared_ptr<objects::OpenPacks> open_packs_;  // of all repositories
   const std::shared_ptr<std::atomic<int64_t>> set_aside_count_ = std::make_shared<std::atomic<int64_t>>(0);
   storage::Mutex trim_mutex_{storage::MutexRank::kSnapshot};  // one Trim() at a time

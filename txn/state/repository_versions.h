@@ -62,6 +62,10 @@ class RepositoryVersions {
   void SetDisk(std::shared_ptr<const refs::RefImage> disk);
   // Nothing if no version says it and there is no image.
   std::optional<RefFormat> RefFormatAt(wal::Lsn at) const;
+  bool RefFormatChangedAfter(wal::Lsn at) const {
+    const auto* const newest = formats_.FindAt(kFormatName, wal::Lsn::Max());
+    return newest != nullptr && newest->lsn > at;
+  }
   // Whether a conversion has begun, or a reader at `at` sees one that is not yet on disk.
   bool IsConvertingAt(wal::Lsn at) const;
   // Needs the image. Makes loose_refs_bound() exact.

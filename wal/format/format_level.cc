@@ -34,6 +34,7 @@ FormatLevel FormatLevelOf(RefFormat format) {
 }
 
 FormatLevel FormatLevelOf(const Manifest& manifest) {
+  if (!manifest.note.inventories.empty()) return kInventoryFormatLevel;
   FormatLevel level = manifest.note.ref_formats.empty() ? kBaseFormatLevel : kReftableFormatLevel;
   for (const Operation& operation : manifest.operations) {
     level = std::max(level, std::visit(OperationLevel{}, operation));

@@ -25,7 +25,9 @@ inline constexpr FormatLevel kBaseFormatLevel = 1;
 inline constexpr FormatLevel kDotPathFormatLevel = 2;
 // A repository may store its refs as reftables, and an entry may change the ref format.
 inline constexpr FormatLevel kReftableFormatLevel = 3;
-inline constexpr FormatLevel kNewestFormatLevel = kReftableFormatLevel;
+// An entry may carry the inventory of a repository.
+inline constexpr FormatLevel kInventoryFormatLevel = 4;
+inline constexpr FormatLevel kNewestFormatLevel = kInventoryFormatLevel;
 
 // The lowest level that can record the path of a repository or group.
 FormatLevel FormatLevelOfPath(absl::string_view path);

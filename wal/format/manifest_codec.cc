@@ -232,6 +232,13 @@ void Encode(const Note& note, MessageBuffer* out) {
       out->Number(pb::RefFormatChange::kFormatFieldNumber, static_cast<uint32_t>(change.format));
     });
   }
+  for (const LoggedInventory& inventory : note.inventories) {
+    out->Message(M::kInventoriesFieldNumber, [&] {
+      out->Bytes(pb::LoggedInventory::kIdFieldNumber, inventory.id.bytes());
+      out->Bytes(pb::LoggedInventory::kContentFieldNumber, inventory.content);
+      out->Number(pb::LoggedInventory::kIsOverrideFieldNumber, inventory.is_override ? 1 : 0);
+    });
+  }
 }
 
 // --- Decoding. Takes strings out of the parsed message instead of copying them. ---
@@ -462,6 +469,12 @@ bool Decode(pb::Note* from, Note* note) {
     RefFormatChange& to = note->ref_formats.emplace_back();
     if (!Decode(change.id(), &to.id) || (change.format() != 1 && change.format() != 2)) return false;
     to.format = static_cast<RefFormat>(change.format());
+  }
+  for (pb::LoggedInventory& inventory : *from->mutable_inventories()) {
+    LoggedInventory& to = note->inventories.emplace_back();
+    if (!Decode(inventory.id(), &to.id)) return false;
+    to.content = std::move(*inventory.mutable_content());
+    to.is_override = inventory.is_override();
   }
   return true;
 }

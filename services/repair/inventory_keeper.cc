@@ -1,0 +1,279 @@
+#include "services/repair/inventory_keeper.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "locks/verdict.h"
+#include "objects/format/git_path.h"
+#include "objects/read/object_set.h"
+#include "refs/ref_backend.h"
+#include "services/scan/scoped_snapshot.h"
+#include "storage/base/errno_status.h"
+#include "storage/fs/file_digest.h"
+#include "storage/fs/tree_walk.h"
+#include "storage/status_macros.h"
+#include "txn/staging/live_objects.h"
+#include "txn/state/inventory_check.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr int kInventoryAttemptsMax = 50;
+constexpr int kInventoryRowsAtOnce = 1000;
+constexpr size_t kMissingInventoriesListedMax = 100;
+
+absl::StatusOr<InventoryItem> ReadItem(storage::FileSystem& fs, const storage::StorePath& path,
+                                       const objects::ReadPacer& pacer) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, fs.OpenForRead(path));
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileDigest digest,
+                           storage::ReadThrough(*file, [&pacer](absl::string_view piece) {
+                             return pacer ? pacer(std::ssize(piece)) : absl::OkStatus();
+                           }));
+  return InventoryItem::OfDigest(digest.size, digest.sha256);
+}
+
+absl::Status AddOrdinaryFiles(storage::FileSystem& fs, const storage::StorePath& directory,
+                              const refs::RefBackend& backend, RepositoryInventory* inventory) {
+  storage::TreeWalk walk(fs, directory);
+  while (walk.Next()) {
+    const std::string& name = walk.relative();
+    if (!CheckWritablePath(name).ok() || backend.Owns(name)) {
+      walk.Prune();
+    } else if (walk.kind() == storage::FileKind::kRegular) {
+      REPOTXN_ASSIGN_OR_RETURN(const InventoryItem item, ReadItem(fs, walk.path(), nullptr));
+      inventory->Set(name, item);
+    }
+  }
+  return walk.status();
+}
+
+// The image in memory if the disk still has it, since a large one takes long to load.
+absl::StatusOr<std::shared_ptr<const refs::RefImage>> IntactRefsOnDisk(storage::FileSystem& fs,
+                                                                       RepositoryState* state) {
+  std::shared_ptr<const refs::RefImage> image = state->disk_refs();
+  if (!image->FindChangedFile(fs, state->directory(), INT64_MAX).value_or("?").empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(image, refs::LoadRefImage(fs, state->directory(), state->format()));
+  }
+  for (const auto& [name, fault] : image->faults()) {
+    if (absl::IsDataLoss(fault)) return fault;
+  }
+  if (image->Find("HEAD").is_absent()) return absl::DataLossError("HEAD is missing");
+  return image;
+}
+
+}  // namespace
+
+absl::Status InventoryKeeper::Establish(const RepositoryId& id, ScanDepth depth, Poll poll,
+                                        const objects::ReadPacer& pacer) {
+  absl::Status status = [&]() -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_.Open(id));
+    REPOTXN_ASSIGN_OR_RETURN(const auto summary, state->SummaryOfInventory());
+    return summary ? absl::OkStatus() : ScanAndLog(state.get(), depth, poll, pacer);
+  }();
+  const auto row = inspector_.RowOf(id);
+  if (absl::IsNotFound(row.status()) || (row.ok() && row->is_removed())) status = absl::OkStatus();
+  const absl::Duration now = root_->clock()->Monotonic();
+  const storage::MutexLock lock(&mutex_);
+  if (status.ok()) {
+    missing_.erase(id);
+    return status;
+  }
+  Missing& missing = missing_[id];
+  if (row.ok()) missing.path = row->path;
+  missing.reason = std::string(status.message());
+  // Damage stays until somebody acts, and each attempt reads the whole repository.
+  const absl::Duration patience_max =
+      absl::IsDataLoss(status) ? absl::Hours(24) : absl::Minutes(10);
+  missing.patience = std::clamp(2 * missing.patience, absl::Seconds(1), patience_max);
+  missing.due = now + missing.patience;
+  return absl::Status(status.code(), absl::StrCat("cannot take the inventory of ", missing.path,
+                                                  ": ", status.message()));
+}
+
+absl::Status InventoryKeeper::CheckCanLog() {
+  if (!root_->options().keep_inventories) {
+    return absl::FailedPreconditionError("inventories are turned off");
+  }
+  // A single node keeps its level until a scan has passed.
+  return pipeline_->is_replicated() ? pipeline_->RequireFormatLevel(wal::kInventoryFormatLevel)
+                                    : pipeline_->refusal();
+}
+
+absl::Status InventoryKeeper::ScanAndLog(RepositoryState* state, ScanDepth depth, Poll poll,
+                                         const objects::ReadPacer& pacer) {
+  REPOTXN_RETURN_IF_ERROR(CheckCanLog());
+  REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_.Scan(state->id(), depth, pacer));
+  if (!damage.empty()) {
+    return absl::DataLossError(absl::StrCat(damage.front().file, ": ", damage.front().problem));
+  }
+  REPOTXN_RETURN_IF_ERROR(PackLooseObjects(*state));
+  REPOTXN_RETURN_IF_ERROR(poll(state->id()));
+  return Log(state, std::nullopt, pacer);
+}
+
+absl::Status InventoryKeeper::PackLooseObjects(const RepositoryState& state) {
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto loose, objects::ListLooseObjects(*root_->file_system(),
+                                                  state.directory() / "objects", state.format()));
+  if (loose.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto results,
+      housekeeper_->Run(state.id(), {.tasks = {HousekeepingTask::kMergePacks}}));
+  return results.front().status;
+}
+
+absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::Accept(const RepositoryId& id,
+                                                                Accepted what) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_.Open(id));
+  REPOTXN_RETURN_IF_ERROR(pipeline_->refusal());
+  REPOTXN_ASSIGN_OR_RETURN(const auto before, state->Inventory());
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> differences, state->CompareWithInventory());
+  if (!before) REPOTXN_RETURN_IF_ERROR(PackLooseObjects(*state));
+  REPOTXN_RETURN_IF_ERROR(Log(state.get(), what, nullptr));
+  REPOTXN_ASSIGN_OR_RETURN(const auto after, state->Inventory());
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<FileDamage> left, state->CompareWithInventory());
+  std::erase_if(differences, [&](const FileDamage& one) { return std::ranges::count(left, one); });
+  if (!before || !after) return differences;
+  // The comparison reads no large file.
+  for (const auto& [name, item] : before->items()) {
+    const InventoryItem* const now = after->Find(name);
+    if (now == nullptr || *now == item ||
+        std::ranges::count(differences, name, &FileDamage::file)) {
+      continue;
+    }
+    differences.push_back({name, kItemDiffers});
+  }
+  return differences;
+}
+
+absl::Status InventoryKeeper::Log(RepositoryState* state, std::optional<Accepted> accepted,
+                                  const objects::ReadPacer& pacer) {
+  PackItems hashed;
+  absl::Status status;
+  for (int attempt = 0; attempt < kInventoryAttemptsMax; ++attempt) {
+    status = TryToLog(state, accepted, pacer, &hashed);
+    if (!absl::IsAborted(status)) break;
+    if (const auto conflict = locks::ConflictDetailOf(status)) {
+      pipeline_->AwaitWinner(conflict->conflicting_lsn, {});
+    }
+  }
+  return status;
+}
+
+absl::Status InventoryKeeper::TryToLog(RepositoryState* state, std::optional<Accepted> accepted,
+                                       const objects::ReadPacer& pacer, PackItems* hashed) {
+  storage::FileSystem& fs = *root_->file_system();
+  std::optional<ScopedSnapshot> snapshot;
+  std::optional<RepositoryInventory> old;
+  RepositoryInventory inventory;
+  {
+    // The snapshot is taken under the latch, so that the disk cannot be ahead of it.
+    const storage::MutexLock latch(state->latch());
+    snapshot.emplace(state_->registry());
+    REPOTXN_ASSIGN_OR_RETURN(old, state->Inventory());
+    if (old && !accepted) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(
+        applier_->materializer()->MaterializeRepository(state, snapshot->lsn()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto image, IntactRefsOnDisk(fs, state));
+    inventory.refs = image->Digest();
+    if (!old || accepted != Accepted::kRefs) {
+      REPOTXN_RETURN_IF_ERROR(
+          AddOrdinaryFiles(fs, state->directory(), image->backend(), &inventory));
+    }
+  }
+  if (!old || accepted == Accepted::kEverything) {
+    REPOTXN_RETURN_IF_ERROR(AddPacks(*state, snapshot->lsn(), pacer, hashed, &inventory));
+  } else {
+    for (const auto& [name, item] : old->items()) {
+      if (IsPackItem(name) || accepted == Accepted::kRefs) inventory.Set(name, item);
+    }
+  }
+  wal::Manifest manifest = pipeline_->NewOwnManifest();
+  manifest.note.inventories.push_back({state->id(), inventory.Encode(), accepted.has_value()});
+  auto commit = std::make_unique<PendingCommit>();
+  commit->snapshot_lsn = snapshot->lsn();
+  return pipeline_->CommitOwn(manifest, std::move(commit)).status;
+}
+
+absl::Status InventoryKeeper::AddPacks(const RepositoryState& state, wal::Lsn at,
+                                       const objects::ReadPacer& pacer, PackItems* hashed,
+                                       RepositoryInventory* inventory) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> packs, ListPacksAt(*state_, state, at));
+  for (const std::string& pack : packs) {
+    for (const objects::PathKind kind : objects::kPackFiles) {
+      const std::string name = objects::PackFilePath(pack, kind);
+      if (!hashed->contains(name)) {
+        const auto item = ReadItem(*root_->file_system(), state.directory() / name, pacer);
+        // After a scan they are all there. An operator may accept a pack that has lost some.
+        if (storage::HasVanished(item.status())) continue;
+        REPOTXN_ASSIGN_OR_RETURN((*hashed)[name], item);
+      }
+      inventory->Set(name, hashed->at(name));
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<RepositoryId>> InventoryKeeper::FindMissing(bool looks_always) {
+  bool had_missing = false;
+  {
+    const storage::MutexLock lock(&mutex_);
+    had_missing = !missing_.empty();
+  }
+  InventoryTable* const table = state_->inventories();
+  if (!table->TakeMissing() && !had_missing && !looks_always) return std::vector<RepositoryId>();
+  std::map<RepositoryId, Missing> found;
+  const auto look = [&]() -> absl::Status {
+    for (std::string after;;) {
+      REPOTXN_ASSIGN_OR_RETURN(
+          const std::vector<Row> rows,
+          state_->rows()->Scan("r/", after, ScopedSnapshot(state_->registry()).lsn(),
+                               kInventoryRowsAtOnce));
+      if (rows.empty()) return absl::OkStatus();
+      after = rows.back().key;
+      for (const Row& row : rows) {
+        REPOTXN_ASSIGN_OR_RETURN(const auto id, RepositoryId::FromBytes(row.key.substr(2)));
+        REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow decoded, DecodeRepositoryRow(row.value));
+        const absl::Status stored = state_->metadata()->Get(InventoryKey(id)).status();
+        if (decoded.is_removed() || stored.ok()) continue;
+        if (!absl::IsNotFound(stored)) return stored;
+        // Only an open repository can have an inventory that is not stored.
+        const auto state = state_->FindState(id);
+        if (state != nullptr && state->SummaryOfInventory().value_or(std::nullopt)) continue;
+        found[id].path = decoded.path;
+      }
+    }
+  };
+  if (absl::Status looked = look(); !looked.ok()) {
+    table->NoteMissing();
+    return looked;
+  }
+  std::vector<RepositoryId> due;
+  const absl::Duration now = root_->clock()->Monotonic();
+  // What stops all of them is asked once, and postpones none.
+  const absl::Status obstacle = found.empty() || looks_always ? absl::OkStatus() : CheckCanLog();
+  const storage::MutexLock lock(&mutex_);
+  for (auto& [id, missing] : found) {
+    if (auto earlier = missing_.extract(id)) {
+      earlier.mapped().path = std::move(missing.path);
+      missing = std::move(earlier.mapped());
+    }
+    if (!obstacle.ok()) missing.reason = std::string(obstacle.message());
+    if (obstacle.ok() && (looks_always || missing.due <= now)) due.push_back(id);
+  }
+  missing_ = std::move(found);
+  return due;
+}
+
+void InventoryKeeper::AddTo(ScrubOverview* overview) const {
+  const storage::MutexLock lock(&mutex_);
+  overview->repositories_without_inventory = std::ssize(missing_);
+  for (const auto& [id, missing] : missing_) {
+    if (overview->without_inventory.size() == kMissingInventoriesListedMax) break;
+    overview->without_inventory.push_back({missing.path, missing.reason});
+  }
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,146 @@
+#include "txn/state/inventory_check.h"
+
+#include <limits>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "refs/ref_backend.h"
+#include "refs/ref_error.h"
+#include "storage/base/errno_status.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn {
+namespace {
+
+// This covers `config` and the usual hooks. Larger files are compared when they are read.
+constexpr int64_t kComparedContentBytesMax = 16 << 10;
+constexpr size_t kItemFindingsMax = 64;
+
+// Null if the file is right.
+absl::StatusOr<const char*> ProblemOfItem(storage::FileSystem& fs, const storage::StorePath& path,
+                                          const InventoryItem& item, bool reads_content) {
+  const absl::StatusOr<storage::FileInfo> info = fs.Stat(path);
+  if (storage::HasVanished(info.status())) return kItemIsMissing;
+  REPOTXN_RETURN_IF_ERROR(info.status());
+  if (info->kind != storage::FileKind::kRegular) return kItemIsMissing;
+  if (info->size != item.size) return kItemDiffers;
+  if (!reads_content) return nullptr;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(fs, path));
+  return InventoryItem::OfContent(content) == item ? nullptr : kItemDiffers;
+}
+
+// The finding for an error of loading refs, or the error if it is no damage.
+absl::StatusOr<FileDamage> DamageOfUnloadableRefs(const absl::Status& status) {
+  if (const auto detail = refs::RefFileDamageDetail(status)) {
+    return FileDamage{detail->file, detail->line == 0
+                                        ? detail->rule
+                                        : absl::StrCat("line ", detail->line, ": ", detail->rule)};
+  }
+  if (!absl::IsDataLoss(status) && !storage::HasVanished(status)) return status;
+  return FileDamage{kAllRefs, std::string(status.message())};
+}
+
+}  // namespace
+
+bool IsReadByComparison(absl::string_view path, const InventoryItem& item) {
+  return !IsPackItem(path) && item.size <= kComparedContentBytesMax;
+}
+
+absl::StatusOr<std::vector<FileDamage>> CompareItems(storage::FileSystem& fs,
+                                                     const storage::StorePath& directory,
+                                                     const ExpectedDirectory& expected) {
+  std::vector<FileDamage> damage;
+  for (const auto& [name, item] : expected.inventory.items()) {
+    if (damage.size() == kItemFindingsMax) break;
+    const bool is_pack = IsPackItem(name);
+    if (is_pack ? !expected.has_packs : expected.unwritten_files.contains(name)) continue;
+    const bool reads_content =
+        IsReadByComparison(name, item) || (!is_pack && expected.suspects.contains(name));
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, directory.Child(name));
+    REPOTXN_ASSIGN_OR_RETURN(const char* const problem,
+                             ProblemOfItem(fs, path, item, reads_content));
+    if (problem != nullptr) damage.push_back({name, problem});
+  }
+  return damage;
+}
+
+std::vector<FileDamage> CompareRefs(const refs::RefImage& image,
+                                    const ExpectedDirectory& expected) {
+  refs::RefDigest found = image.Digest();
+  for (const auto& [name, value] : expected.unwritten_refs) {
+    found.Replace(name, image.Read(name).value_or(refs::RefValue()), value);
+  }
+  std::vector<FileDamage> damage;
+  if (found == expected.inventory.refs) return damage;
+  for (const auto& [name, fault] : image.faults()) {
+    if (!absl::IsDataLoss(fault) || expected.unwritten_refs.contains(name)) continue;
+    if (damage.size() < kItemFindingsMax) damage.push_back(*DamageOfUnloadableRefs(fault));
+  }
+  if (!damage.empty()) return damage;
+  if (image.Find("HEAD").is_absent() && !expected.unwritten_refs.contains("HEAD")) {
+    return {{"HEAD", kItemIsMissing}};
+  }
+  const uint64_t count = expected.inventory.refs.count;
+  return {{kAllRefs, found.count == count
+                         ? "have other values than were committed"
+                         : absl::StrCat("are ", found.count, ", but ", count, " were committed")}};
+}
+
+absl::StatusOr<ComparedDirectory> CompareDirectory(
+    storage::FileSystem& fs, const storage::StorePath& directory, ObjectFormat format,
+    const ExpectedDirectory& expected, const KnownRefs& known,
+    absl::FunctionRef<std::vector<FileDamage>()> changed_ref_files) {
+  std::shared_ptr<const refs::RefImage> image = known.image;
+  std::string changed;
+  if (image != nullptr && !known.has_unfinished_batch) {
+    // Loading tells whether an error is damage.
+    changed = image->FindChangedFile(fs, directory, std::numeric_limits<int64_t>::max())
+                  .value_or(kAllRefs);
+  }
+  std::vector<FileDamage> damage;
+  if (image == nullptr || !changed.empty()) {
+    auto loaded = refs::LoadRefImage(fs, directory, format);
+    if (!loaded.ok()) {
+      REPOTXN_ASSIGN_OR_RETURN(damage.emplace_back(), DamageOfUnloadableRefs(loaded.status()));
+    }
+    image = std::move(loaded).value_or(nullptr);
+  }
+  if (image != nullptr) damage = CompareRefs(*image, expected);
+
+  ComparedDirectory result{{}, image, damage.empty()};
+  if (!damage.empty() && image != known.image && (known.is_right || image == nullptr)) {
+    result = {{}, known.image, known.is_right};
+  }
+  if (!damage.empty() && damage.front().file == kAllRefs) {
+    std::vector<FileDamage> named = changed_ref_files();
+    std::erase_if(named, [&expected](const FileDamage& one) {
+      return expected.unwritten_refs.contains(one.file) || expected.inventory.Find(one.file);
+    });
+    if (named.empty() && known.is_right && !changed.empty()) {
+      named.push_back({changed, kItemDiffers});
+    }
+    if (!named.empty()) damage = std::move(named);
+  }
+  REPOTXN_ASSIGN_OR_RETURN(result.damage, CompareItems(fs, directory, expected));
+  result.damage.insert(result.damage.begin(), damage.begin(), damage.end());
+  return result;
+}
+
+absl::Status NotCaughtUpError() {
+  return absl::UnavailableError("this node cannot check the repository until it has caught up");
+}
+
+absl::Status BlockedError(const RepositoryId& id, const FileDamage& damage, bool is_replica) {
+  return absl::DataLossError(absl::StrCat(
+      "repository is damaged: ", layout::RepositoryDirectory(id).text(), "/", damage.file, ": ",
+      damage.problem,
+      is_replica ? "; this node repairs it from the others: try again, or see `scrub status`"
+                 : "; put the file back and run `scrub run`, restore the repository from a backup, "
+                   "or accept the change with `verify --accept-",
+      is_replica                ? ""
+      : IsPackItem(damage.file) ? "objects`"
+                                : "files`"));
+}
+
+}  // namespace repotxn::txn
