@@ -79,7 +79,7 @@ std::optional<Finding> Checker::Check(const History& history, const Restart& res
   for (const Observation& observation : history.observations) {
     if (!finding_) finding_ = CheckObservation(RowsAt(observation.lsn), observation);
   }
-  for (const Abort& abort : std::exchange(aborts_, {})) CheckAbort(abort);
+  for (const Abort& abort : std::exchange(aborts_, {})) CheckAbort(history, abort);
   CheckAnswers(history, restart);
   entries_.resize(restart.recovered_lsn + 1);
   return finding_;
@@ -164,7 +164,7 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
   }
 }
 
-void Checker::CheckAbort(const Abort& abort) {
+void Checker::CheckAbort(const History& history, const Abort& abort) {
   for (uint64_t lsn = abort.snapshot + 1; lsn < entries_.size(); ++lsn) {
     const Entry& entry = entries_[lsn];
     if (entry.begun_tick > abort.call->ended.tick || lsn == abort.record->lsn) continue;
@@ -172,6 +172,11 @@ void Checker::CheckAbort(const Abort& abort) {
             entry.is_internal ? InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock)
                               : entry.writes))
       return;
+    for (const Acceptance& accepted : history.acceptances) {
+      if (entry.is_internal && lsn > accepted.after_lsn && lsn <= accepted.until_lsn &&
+          abort.view.Overlaps({{accepted.repository + ":repository", {}}}))
+        return;
+    }
   }
   Report("abort without overlap", abort.call->line,
          "no concurrent commit wrote anything that it used");

@@ -39,7 +39,7 @@ class Checker {
   struct Entry {
     std::shared_ptr<const Rows> rows;
     RowWrites writes;
-    bool is_internal = true;  // written by the store itself: a purge, ref packing or a fence
+    bool is_internal = true;  // written by the store itself, such as a purge or a fence
     int64_t begun_tick = 0;
   };
   // An abort whose cause is looked for once all entries are known.
@@ -56,7 +56,7 @@ class Checker {
   // Runs the first memos->size() calls again at `lsn`.
   ModelTransaction Replay(const TransactionRecord& record, uint64_t lsn, ObjectCheck check,
                           std::vector<CallMemo>* memos);
-  void CheckAbort(const Abort& abort);
+  void CheckAbort(const History& history, const Abort& abort);
   void CheckAnswers(const History& history, const Restart& restart);
 
   std::deque<Entry> entries_;  // by LSN

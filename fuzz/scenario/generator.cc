@@ -375,6 +375,7 @@ Scenario Generate(uint64_t seed, bool with_git) { return Generator(seed, with_gi
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git) {
   Scenario mutated = Generator(seed, with_git).Mutate(std::move(scenario));
   if (seed % 5 == 0) mutated = WithRefFormats(std::move(mutated), seed);
+  if (seed % 7 == 0) mutated = WithAccepts(std::move(mutated), seed);
   return seed % 3 == 0 ? WithAsyncCommits(std::move(mutated), seed) : mutated;
 }
 
@@ -384,6 +385,27 @@ Scenario WithAsyncCommits(Scenario scenario, uint64_t seed) {
     if (step.verb != Verb::kCommit && step.verb != Verb::kCommitAsync) continue;
     step.verb = random() % 3 == 0 ? Verb::kCommit : Verb::kCommitAsync;
   }
+  return scenario;
+}
+
+Scenario WithAccepts(Scenario scenario, uint64_t seed) {
+  if (scenario.empty()) return scenario;
+  std::mt19937_64 random(seed ^ 0x414343455054);
+  const std::vector<std::string>& kinds = InfoOf(Argument::kAccepted).samples;
+  for (uint64_t n = 1 + random() % 2; n > 0; --n) {
+    const auto before = scenario.begin() + static_cast<ptrdiff_t>(random() % scenario.size());
+    const std::vector<Argument>& arguments = InfoOf(before->verb).arguments;
+    const bool has_repository = !arguments.empty() && arguments[0] == Argument::kRepository;
+    Step step{0, Verb::kAccept, {has_repository ? before->arguments[0] : "A"}};
+    step.arguments.push_back(kinds[random() % kinds.size()]);
+    if (random() % 3 == 0) {
+      step.pause.point = static_cast<PausePoint>(random() % kPausePoints);
+      step.pause.count = static_cast<int>(1 + random() % 8);
+    }
+    scenario.insert(before + 1, std::move(step));
+  }
+  int line = 0;
+  for (Step& step : scenario) step.line = ++line;
   return scenario;
 }
 

@@ -13,6 +13,8 @@ Scenario Generate(uint64_t seed, bool with_git);
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git);
 // Makes about two thirds of the commits asynchronous and the others blocking.
 Scenario WithAsyncCommits(Scenario scenario, uint64_t seed);
+// Inserts one or two `accept` steps, a third of them with a pause.
+Scenario WithAccepts(Scenario scenario, uint64_t seed);
 
 }  // namespace repotxn::scenario
 

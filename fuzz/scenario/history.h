@@ -105,11 +105,19 @@ struct Answer {
   int line = 0;
 };
 
+// A call of Store::AcceptDamage(). Its entry, if it has one, is after `after_lsn` and at most
+// `until_lsn`.
+struct Acceptance {
+  std::string repository;
+  uint64_t after_lsn = 0, until_lsn = 0;
+};
+
 // Everything between one opening of the store and its close or crash.
 struct History {
   std::deque<TransactionRecord> transactions;
   std::vector<Observation> observations;
   std::vector<Answer> answers;
+  std::vector<Acceptance> acceptances;
   uint64_t last_lsn = 0;
   int callbacks_owed = 0;  // of asynchronous commits
 };

@@ -206,6 +206,7 @@ const ArgumentInfo& InfoOf(Argument argument) {
        "lose, keep or a number from 1",
        {"lose", "keep", "1", "2", "3", "4", "5", "6"}},
       {"files|reftable", nullptr, {"reftable", "files"}},
+      {"refs|files|everything", nullptr, {"everything", "files", "refs"}},
   };
   return all->at(static_cast<size_t>(argument));
 }
@@ -286,6 +287,7 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kForkAs, "fork-as", kWrite, {kRepository, kNewRepository, kPath, kFormat}},
       {kRefFormat, "ref-format", kRead, {kRepository}},
       {kMigrate, "migrate", kWrite, {kRepository, kFormat}},
+      {kAccept, "accept", kStore, {kRepository, kAccepted}},
   };
   return *all;
 }

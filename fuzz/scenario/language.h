@@ -85,6 +85,7 @@ enum class Verb : uint8_t {
   kForkAs,
   kRefFormat,
   kMigrate,
+  kAccept,
 };
 
 enum class VerbKind : uint8_t {
@@ -120,6 +121,7 @@ enum class Argument : uint8_t {
   kDuration,
   kCrashKind,
   kFormat,
+  kAccepted,
 };
 
 struct ArgumentInfo {

@@ -8,6 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "fuzz/scenario/checker.h"
+#include "fuzz/scenario/inventory_check.h"
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
@@ -15,6 +16,7 @@
 #include "storage/base/check.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
+#include "tests/support/intact_store.h"
 #include "tests/support/seeded_random.h"
 
 namespace repotxn::scenario {
@@ -125,6 +127,7 @@ class Runner {
         ObserveApi();
         if (recorder_.Require(store_->Materialize(), "materialize", line_))
           ObserveDisk(store_->committed_lsn().value());
+        Scrub();
         break;
       default:
         RestartStore(step);
@@ -152,6 +155,7 @@ class Runner {
 
   void Finish() {
     ObserveApi();
+    Scrub();
     Close();
     const uint64_t lsn = recorder_.history().last_lsn;
     if (ObserveDisk(lsn) && disk_.has_git())
@@ -173,8 +177,15 @@ class Runner {
   void ObserveApi() {
     scheduler_.FinishAll();
     recorder_.Require(store_->Health(), "the health check", line_);
-    Observe(false, store_->committed_lsn().value(), ReadThroughApi(*store_, recorder_.names()));
+    const uint64_t lsn = store_->committed_lsn().value();
+    if (!Observe(false, lsn, ReadThroughApi(*store_, recorder_.names()))) return;
+    const Rows& rows = recorder_.history().observations.back().rows;
+    recorder_.Require(CheckInventoryCounts(*store_, rows), "the inventory check", line_);
+    recorder_.Require(testing::CheckInventoriesAgree(*store_), "the inventory check", line_);
   }
+
+  // A scrub syncs, so it does not follow a recovery, which the next crash may have to undo.
+  void Scrub() { recorder_.Require(testing::CheckScrubFindsNothing(*store_), "the scrub", line_); }
 
   bool ObserveDisk(uint64_t lsn) {
     return Observe(true, lsn, ReadFromDisk(disk_.files(), recorder_.names()));

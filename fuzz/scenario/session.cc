@@ -3,6 +3,7 @@
 #include <climits>
 
 #include "absl/strings/str_replace.h"
+#include "fuzz/scenario/inventory_check.h"
 #include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
 
@@ -208,10 +209,30 @@ std::string Session::PerformOnStore(const Call& call) {
       if (absl::IsNotFound(status) || absl::IsAborted(status)) return WordOf(status);
       break;
     }
+    case Verb::kAccept:
+      return Accept(call);
     default:
       return AskOutcome(call);
   }
   recorder_.Require(status, InfoOf(call.verb).name, call.line);
+  return WordOf(status);
+}
+
+std::string Session::Accept(const Call& call) {
+  const std::string& name = call.arguments[0];
+  const auto path = CurrentPath(name);
+  if (!path) return "not-found";
+  txn::Accepted what = txn::Accepted::kEverything;
+  if (call.arguments[1] == "refs") what = txn::Accepted::kRefs;
+  if (call.arguments[1] == "files") what = txn::Accepted::kRefsAndFiles;
+  const uint64_t after_lsn = store_.committed_lsn().value();
+  const absl::Status status =
+      AcceptIntact(store_, recorder_.names().IdOf(name), *txn::RepositoryPath::Parse(*path), what);
+  const uint64_t until_lsn = store_.committed_lsn().value();
+  recorder_.history().acceptances.push_back({name, after_lsn, until_lsn});
+  // It may have been deleted during a pause.
+  if (!absl::IsNotFound(status) || until_lsn == after_lsn)
+    recorder_.Require(status, "accept", call.line);
   return WordOf(status);
 }
 

@@ -44,6 +44,7 @@ class Session {
   std::string PerformOnStore(const Call& call);
   std::string Begin(int number, const Call& call);
   std::string Stage(Slot& slot, const Call& call);
+  std::string Accept(const Call& call);
   std::string AskOutcome(const Call& call);
 
   TransactionRecord* RecordBegin(const txn::Transaction& txn, const Moment& begun);

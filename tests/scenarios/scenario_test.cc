@@ -123,6 +123,14 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithMigrations) {
   }
 }
 
+TEST_F(ConflictScenarioTest, SeededScenariosPassWithAccepts) {
+  for (uint64_t seed = 0; seed < 100 && !HasFailure(); ++seed) {
+    Scenario scenario = Generate(seed, /*with_git=*/seed % 20 == 1);
+    if (seed % 4 == 0) scenario = WithRefFormats(std::move(scenario), seed);
+    ExpectPasses(WithAccepts(std::move(scenario), seed));
+  }
+}
+
 TEST_F(ConflictScenarioTest, ResultsAreTheSameInBothRefFormats) {
   for (uint64_t seed = 0; seed < 150 && !HasFailure(); ++seed) ExpectSameInBothFormats(seed, false);
 }

@@ -21,6 +21,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "storage/base/checksum.h"
+#include "tests/support/intact_store.h"
 #include "tests/txn/ref_layout.h"
 #include "tests/txn/world.h"
 
@@ -198,6 +199,7 @@ inline std::string Fault(CrashSweep::Image& image, const std::string& before, co
     if (outcome.committed() != is_after) return absl::StrCat("outcome ", txn::CommitOutcomeName(outcome.outcome));
     if (!is_after && outcome.outcome != txn::CommitOutcome::kNotCommitted) return "outcome is not known";
   }
+  if (absl::Status status = CheckInventoriesAgree(world.store()); !status.ok()) return status.ToString();
   if (absl::Status status = world.store().Materialize(); !status.ok()) return status.ToString();
   if (std::string fault = check ? check(world) : ""; !fault.empty()) return fault;
   const std::string disk = OnDisk(world);
@@ -206,6 +208,7 @@ inline std::string Fault(CrashSweep::Image& image, const std::string& before, co
   if (absl::Status opened = world.Open(SmallOptions()); !opened.ok()) return opened.ToString();
   if (Visible(world) != seen) return "another state after a second crash";
   if (std::string fault = check ? check(world) : ""; !fault.empty()) return absl::StrCat("after a second crash: ", fault);
+  if (absl::Status status = CheckScrubFindsNothing(world.store()); !status.ok()) return status.ToString();
   if (absl::Status status = world.store().Close(); !status.ok()) return status.ToString();
   if (OnDisk(world) != disk) return absl::StrCat("differs on disk:\n", disk, "\nand\n", OnDisk(world));
   const auto payload = world.fs().List(txn::layout::Payload());

@@ -8,6 +8,7 @@
 #include "storage/base/errno_status.h"
 #include "tests/objects/pack_builder.h"
 #include "tests/support/fault_file_system.h"
+#include "tests/support/intact_store.h"
 #include "tests/txn/ref_layout.h"
 #include "tests/txn/world.h"
 
@@ -46,6 +47,7 @@ class SweptStore {
     REPOTXN_RETURN_IF_ERROR(Crash(CrashSurvival::kNothing));
     REPOTXN_RETURN_IF_ERROR(Open());
     REPOTXN_ASSIGN_OR_RETURN(const std::string recovered, State());
+    REPOTXN_RETURN_IF_ERROR(CheckScrubFindsNothing(store()));
     return live + recovered;
   }
 
@@ -286,13 +288,12 @@ class SweptStore {
     REPOTXN_ASSIGN_OR_RETURN(const auto displaced, world_.fs().List(txn::layout::LostFound()));
     std::string text = absl::StrCat(deleted.size(), " deleted, ", displaced.size(), " displaced, ",
                                     store().ListConsumers().size(), " consumers\n");
+    REPOTXN_RETURN_IF_ERROR(CheckInventoriesAgree(store()));
     REPOTXN_ASSIGN_OR_RETURN(const auto repositories, store().ListRepositories("", "", 100));
     for (const txn::RepositoryInfo& info : repositories) {
       const auto txn = world_.Begin();
-      REPOTXN_ASSIGN_OR_RETURN(const auto changed, store().CheckFiles(info.id));
       REPOTXN_ASSIGN_OR_RETURN(const auto keys,
                                txn->ScanKeys(txn::KeySpace::OfRepository(info.id), "", "", 100));
-      if (!changed.empty()) return absl::DataLossError(changed.front());
       absl::StrAppend(&text, info.path, ": ", keys.size(), " keys\n", world_.Refs(info.id));
       REPOTXN_ASSIGN_OR_RETURN(const auto tags, txn->ListRefs(info.id, ""));
       for (const auto& [name, value] : tags) {

@@ -95,6 +95,7 @@ class CheckpointFaultTest : public ::testing::Test {
     after.owned_fs() = std::move(left);
     if (absl::Status opened = after.Open(Options()); !opened.ok()) return opened.ToString();
     if (const std::string seen = Visible(after); seen != acknowledged_) return absl::StrCat("lost:\n", seen);
+    if (absl::Status agrees = CheckInventoriesAgree(after.store()); !agrees.ok()) return agrees.ToString();
     return "";
   }
   // The same for every sync of a checkpoint; the number of faults met in `faults`.
