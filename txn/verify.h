@@ -1,6 +1,7 @@
 // Verification compares a store's log, catalogue and repositories with each other and with what
-// stock Git reads. It repairs nothing. Use VerifyStore() for a closed store and Store::Verify() for
-// an open one. See docs/server/troubleshooting.md.
+// stock Git reads. It finds all that a scrub finds on the same node, but repairs nothing. Use
+// VerifyStore() for a closed store and Store::Verify() for an open one. See
+// docs/server/troubleshooting.md.
 //
 // The functions are thread-safe. The structs are plain values.
 #ifndef REPOTXN_TXN_VERIFY_H_
@@ -23,12 +24,15 @@ namespace repotxn::txn {
 struct VerifyOptions {
   // Limits the per-repository checks. Unset: all repositories, including deleted ones.
   std::optional<RepositoryPath> repository = std::nullopt;
-  // Records new checksums for refs and files that differ from what was committed, and reports them
-  // as notes. Durable at the next checkpoint or close.
+  // Takes refs and ordinary files that differ from what was committed as the right ones, and
+  // reports them as notes. Durable at the next checkpoint or close.
   bool accept_files = false;
   // Ends the call, and its Git process, with kCancelled.
   storage::CancellationToken cancellation{};
   storage::ProgressCallback progress{};
+  // Also takes the packs on disk as the right ones, and reports each accepted loss as a note. The
+  // objects of a missing pack stay lost. Implies `accept_files`. See Store::AcceptDamage().
+  bool accept_objects = false;
 };
 
 struct VerifyFinding {

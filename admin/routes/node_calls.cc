@@ -39,16 +39,21 @@ absl::StatusOr<Reply> VerifyNode(const Matched& matched) {
   if (const auto path = call.query.find("repository"); path != call.query.end()) {
     REPOTXN_ASSIGN_OR_RETURN(options.repository, txn::RepositoryPath::Parse(path->second));
   }
-  const std::string accept = QueryOr(call, "accept_files", "false");
-  if (accept != "true" && accept != "false") {
-    return FieldError("invalid parameter: expected true or false", "accept_files");
+  for (const auto& [name, option] : {std::pair{"accept_files", &options.accept_files},
+                                     std::pair{"accept_objects", &options.accept_objects}}) {
+    const std::string accept = QueryOr(call, name, "false");
+    if (accept != "true" && accept != "false") {
+      return FieldError("invalid parameter: expected true or false", name);
+    }
+    *option = accept == "true";
   }
-  options.accept_files = accept == "true";
   options.cancellation = call.cancellation;
   options.progress = call.progress;
   REPOTXN_ASSIGN_OR_RETURN(const txn::VerifyReport report, matched.store.Verify(options));
   // Accepted checksums become durable with a checkpoint.
-  if (options.accept_files) REPOTXN_RETURN_IF_ERROR(matched.store.Checkpoint());
+  if (options.accept_files || options.accept_objects) {
+    REPOTXN_RETURN_IF_ERROR(matched.store.Checkpoint());
+  }
   return ReplyFromThisNode(matched.store, VerifyReportToJson(report));
 }
 
@@ -85,8 +90,9 @@ Json VerifyReportToJson(const txn::VerifyReport& report) {
 std::vector<RouteRule> NodeRoutes() {
   using enum Right;
   using enum PrefixRule;
-  const RouteTraits verify = {
-      .query = {"repository", "accept_files"}, .kind = CallKind::kLong, .is_local = true};
+  const RouteTraits verify = {.query = {"repository", "accept_files", "accept_objects"},
+                              .kind = CallKind::kLong,
+                              .is_local = true};
   return {
       {"POST", "verify", VerifyNode, kAdmin, kStore, verify},
       {"GET", "consumers", ListLogConsumers, kRead, kStore, {.is_local = true}},

@@ -25,7 +25,9 @@ constexpr std::array<absl::string_view, 6> kTurnedAwayTexts = {
     "nothing was written",    "not a member of the cluster",    ", try again\n"};
 
 bool MayChangeStore(const admin::Call& call) {
-  if (call.path == "verify") return call.query.contains("accept_files");
+  if (call.path == "verify") {
+    return call.query.contains("accept_files") || call.query.contains("accept_objects");
+  }
   return call.method != "GET" && call.path != "cluster/verify" && call.path != "backups/verify";
 }
 

@@ -71,6 +71,7 @@ const std::vector<admin::OptionSpec>& GlobalOptions() {
 const std::vector<admin::OptionSpec>& CommonVerbOptions() {
   static const auto* const options = new std::vector<admin::OptionSpec>{
       {"accept-files", "", "accept refs and files that were changed outside the store"},
+      {"accept-objects", "", "also accept missing and changed packs; their objects stay lost"},
       {"after", "NAME", "start the list after NAME"},
       {"all", "", "run all tasks, needed or not"},
       {"confirm", "DIGEST", "accept the loss; without it, only print the loss and its DIGEST"},

@@ -129,6 +129,7 @@ absl::Status ReadStoreVerb(const StoreVerb& verb, const std::vector<std::string>
   command.dry_run = options.contains("dry-run");
   command.tree = options.contains("tree");
   command.accept_files = options.contains("accept-files");
+  command.accept_objects = options.contains("accept-objects");
   for (size_t i = 0; i < operands.size(); ++i) {
     REPOTXN_RETURN_IF_ERROR(ReadStoreOperand(verb.operands[i], operands[i], command));
   }

@@ -55,6 +55,7 @@ struct CommandLine {
   std::string directory;
   bool dry_run = false;
   bool accept_files = false;
+  bool accept_objects = false;
   bool tree = false;
   bool json = false;
   // Set by RunCommand(): the progress line on a terminal, and what SIGINT and SIGTERM cancel.

@@ -73,6 +73,7 @@ absl::StatusOr<admin::Call> VerifyNodeCall(const AdminArguments& arguments) {
   call.path = "verify";
   if (!arguments.operands.empty()) call.query["repository"] = arguments.Operand(0);
   if (arguments.options.contains("accept-files")) call.query["accept_files"] = "true";
+  if (arguments.options.contains("accept-objects")) call.query["accept_objects"] = "true";
   return call;
 }
 
@@ -137,7 +138,8 @@ const std::vector<StoreVerb>& StoreVerbs() {
         "be recovered", {}, 0, {}}, RunRebuildCatalogue},
       AlsoOnServer({{{"verify"},
                      "check the store or one repository: log, catalogue, leftover files, git fsck, "
-                     "refs (compared with Git), file checksums", {"PATH"}, 0, {"accept-files"}},
+                     "refs (compared with Git), file checksums", {"PATH"}, 0,
+                     {"accept-files", "accept-objects"}},
                     RunVerify},
                    VerifyNodeCall, WriteVerifyReply),
       AlsoOnServer({{{"consumers", "list"}, "list log consumers with their position and lag",

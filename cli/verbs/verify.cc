@@ -43,6 +43,7 @@ Outcome RunVerify(const CommandLine& command, const std::string& root, std::ostr
   txn::VerifyOptions options;
   if (command.has_repository) options.repository = command.repository;
   options.accept_files = command.accept_files;
+  options.accept_objects = command.accept_objects;
   options.cancellation = command.cancellation;
   options.progress = command.progress;
   bool was_opened = false;

@@ -59,6 +59,7 @@ Json DifferenceJson(const txn::ReplicaDifference& difference) {
     Json names = Json::array();
     for (const wal::NodeName& node : nodes) names.push_back(node.text());
     json["nodes"].push_back({{"sha256", absl::BytesToHexString(digest)}, {"names", std::move(names)}});
+    if (digest == txn::kDamagedDigest) json["nodes"].back()["damaged"] = true;
   }
   return json;
 }
@@ -77,7 +78,8 @@ std::string Summary(const txn::ComparedReplicas& compared, bool is_damaged) {
                                                      : "catalogue and keys";
     absl::StrAppend(&text, "different at LSN ", compared.lsn.value(), ": ", where, ", ", absl::CHexEscape(difference->item), "\n");
     for (const auto& [digest, nodes] : difference->nodes) {
-      absl::StrAppend(&text, "  ", digest.empty() ? "absent" : absl::BytesToHexString(digest).substr(0, 16), " on ", Names(nodes), "\n");
+      const std::string value = digest == txn::kDamagedDigest ? "damaged" : absl::BytesToHexString(digest).substr(0, 16);
+      absl::StrAppend(&text, "  ", value.empty() ? "absent" : value, " on ", Names(nodes), "\n");
     }
   } else if (!is_damaged) {
     absl::StrAppend(&text, "identical at LSN ", compared.lsn.value(), " on ", Names(compared.nodes), "\n");

@@ -431,11 +431,6 @@ absl::StatusOr<std::string> FindDamageWithFsck(storage::FileSystem& fs, const St
   return absl::StrCat("git fsck: ", objects::SanitisedErrors(damage, kFsckLinesMax, base));
 }
 
-bool IsFsckComplaintAboutHead(absl::string_view text) {
-  return absl::StrContains(text, "error: HEAD points to something strange (refs/") ||
-         absl::StrContains(text, "error: HEAD: badHeadTarget: ");
-}
-
 absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const StorePath& source, absl::Time now,
                                         const AdoptOptions& options, int lock_descriptor) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(source));

@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "services/scan/git_check.h"
 #include "storage/file_system.h"
 #include "storage/ref_format.h"
 #include "txn/adoption.h"
@@ -41,10 +42,6 @@ absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const storage::
 absl::StatusOr<std::string> FindDamageWithFsck(storage::FileSystem& fs, const storage::StorePath& repository,
                                                const storage::StorePath& shown, const AdoptOptions& options,
                                                int lock_descriptor);
-
-// Whether `text` has the error that `git fsck` prints for a HEAD outside refs/heads/. That is no damage: Gerrit points
-// HEAD at refs/meta/config, and Git serves such a repository.
-bool IsFsckComplaintAboutHead(absl::string_view text);
 
 }  // namespace repotxn::txn
 

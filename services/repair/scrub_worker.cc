@@ -130,6 +130,7 @@ absl::StatusOr<ScrubReport> ScrubWorker::Run(const std::optional<RepositoryId>& 
     return Throttle(0);
   };
   options.peers = request.repair ? peers_.get() : nullptr;
+  options.rebuilds_indexes = request.repair;
   options.may_clear_damage = options.peers == peers_.get();
 
   ScrubReport report;

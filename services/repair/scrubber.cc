@@ -4,11 +4,15 @@
 #include <string>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/format/derived_path.h"
+#include "services/repair/index_rebuild.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::txn {
 namespace {
@@ -55,29 +59,39 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
     return options.pacer(bytes);
   };
   REPOTXN_RETURN_IF_ERROR(options.pacer(0));
-  std::vector<FileDamage> corrupt;
-  if (options.reads_checksums) {
-    REPOTXN_ASSIGN_OR_RETURN(corrupt, inspector_->CheckChecksums(id, count));
-  }
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> damage, inspector_->CheckStructure(id));
-  damage.insert(damage.begin(), corrupt.begin(), corrupt.end());
-  if (options.peers == nullptr) return damage;
+  ScanDepth depth = options.reads_checksums ? ScanDepth::kChecksums : ScanDepth::kNames;
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> damage, inspector_->Scan(id, depth, count));
+  const auto note_repaired = [&](const std::vector<std::string>& files, absl::string_view how) {
+    for (const std::string& file : files) {
+      storage::LogWarning(
+          absl::StrCat("repaired ", absl::CHexEscape(file), " of repository ", id.ToHex(), how));
+    }
+    result->files_repaired += std::ssize(files);
+    // Only a scan of the checksums lifts the block that a corrupt file has caused.
+    if (!files.empty()) depth = ScanDepth::kChecksums;
+    return !files.empty();
+  };
+  // A repair can take long. The damage is visible meanwhile, unless it may be that of a fresh copy.
+  const auto is_in_objects = [](const FileDamage& one) { return objects::IsObjectFile(one.file); };
+  if (absl::c_any_of(damage, is_in_objects)) RecordDamage(id, damage);
 
-  // A repair can take long. The damage is visible meanwhile.
-  if (!corrupt.empty()) RecordDamage(id, damage);
-  const PeerRepair::Result repair = options.peers->Run(id, damage, options.pacer);
-  result->needs_comparison = !repair.status.ok();
-  result->files_repaired = std::ssize(repair.repaired);
-  for (const std::string& file : repair.repaired) {
-    storage::LogWarning(absl::StrCat("repaired ", absl::CHexEscape(file), " of repository ",
-                                     id.ToHex(), " from another node"));
-    std::erase_if(corrupt, [&](const FileDamage& one) { return one.file == file; });
+  PeerRepair::Result repair;
+  if (options.peers != nullptr) {
+    repair = options.peers->Run(id, damage, options.pacer);
+    result->needs_comparison = !repair.status.ok();
+    // Also without a repair: a fresh copy is inconsistent until the node has caught up, as it now
+    // has.
+    if (note_repaired(repair.repaired, " from another node") || !damage.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(damage, inspector_->Scan(id, depth, count));
+    }
   }
-  // Also without a repair: a fresh copy is inconsistent until the node has caught up, as it now
-  // has.
-  if (!damage.empty() || !repair.repaired.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(damage, inspector_->CheckStructure(id));
-    damage.insert(damage.begin(), corrupt.begin(), corrupt.end());
+  if (options.rebuilds_indexes && options.reads_checksums) {
+    if (note_repaired(RebuildPackIndexes(*inspector_, id, damage, count), " from its pack")) {
+      REPOTXN_ASSIGN_OR_RETURN(damage, inspector_->Scan(id, depth, count));
+    }
+    if (note_repaired(RebuildDerivedFiles(id, damage), " by writing new indexes")) {
+      REPOTXN_ASSIGN_OR_RETURN(damage, inspector_->Scan(id, depth, count));
+    }
   }
   damage.insert(damage.end(), repair.differences.begin(), repair.differences.end());
   if (!damage.empty() && !repair.status.ok()) {
@@ -85,6 +99,43 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
                                      " yet: ", absl::CHexEscape(repair.status.message())));
   }
   return damage;
+}
+
+void Scrubber::SetDerivedWriter(DerivedWriter write) {
+  const storage::MutexLock lock(&mutex_);
+  write_derived_ = std::move(write);
+}
+
+std::vector<std::string> Scrubber::RebuildDerivedFiles(const RepositoryId& id,
+                                                       const std::vector<FileDamage>& damage) {
+  DerivedWriter write;
+  {
+    const storage::MutexLock lock(&mutex_);
+    write = write_derived_;
+  }
+  const auto is_pack_bitmap = [](absl::string_view file) {
+    return objects::ClassifyPath(file).kind == objects::PathKind::kPackBitmap;
+  };
+  const auto is_derived = [&](const FileDamage& one) {
+    return objects::DerivedKindOf(one.file) || is_pack_bitmap(one.file);
+  };
+  // Indexes of a repository with other damage could be wrong.
+  if (!write || damage.empty() || !absl::c_all_of(damage, is_derived)) return {};
+  const storage::StorePath directory = layout::RepositoryDirectory(id);
+  absl::Status status = write(id);
+  std::vector<std::string> files;
+  for (const FileDamage& one : damage) {
+    if (!status.ok()) break;
+    // Only an adoption brings the bitmap of a single pack, and no task writes it again.
+    if (is_pack_bitmap(one.file)) status = storage::RemoveTree(*fs_, directory / one.file);
+    const absl::Status now = objects::VerifyObjectFile(*fs_, directory / one.file, one.file);
+    if (now.ok() || absl::IsNotFound(now)) files.push_back(one.file);
+  }
+  if (!status.ok()) {
+    storage::LogWarning(absl::StrCat("cannot write new indexes for repository ", id.ToHex(), ": ",
+                                     absl::CHexEscape(status.message())));
+  }
+  return files;
 }
 
 void Scrubber::RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage) {

@@ -1,5 +1,5 @@
-// Checks repositories, repairs them if there are other nodes, and keeps the results: private to
-// txn/. ScrubWorker decides when.
+// Scans repositories, repairs what can be made again or copied from other nodes, and keeps the
+// results: private to txn/. ScrubWorker decides when.
 //
 // Only damaged repositories take memory. Construction does no I/O.
 //
@@ -7,6 +7,7 @@
 #ifndef REPOTXN_TXN_SCRUBBER_H_
 #define REPOTXN_TXN_SCRUBBER_H_
 
+#include <functional>
 #include <optional>
 #include <set>
 #include <vector>
@@ -28,7 +29,8 @@ class Scrubber {
 
   struct Options {
     objects::ReadPacer pacer;
-    PeerRepair* peers = nullptr;  // Null: no comparison and no repair.
+    PeerRepair* peers = nullptr;   // Null: no comparison with other nodes.
+    bool rebuilds_indexes = true;  // False: it only reports those that are damaged.
     bool reads_checksums = true;
     // False if this scrub does not repeat all the checks that may have found earlier damage.
     bool may_clear_damage = true;
@@ -40,6 +42,9 @@ class Scrubber {
   };
   // Damage is a result, not an error. A purged repository is undamaged.
   absl::StatusOr<Result> ScrubRepository(const RepositoryId& id, const Options& options);
+  // `write` runs the housekeeping task that replaces commit-graphs and multi-pack indexes.
+  using DerivedWriter = std::function<absl::Status(const RepositoryId&)>;
+  void SetDerivedWriter(DerivedWriter write);
   // Reads every row, which verifies the block checksums. Damage shows in Overview().
   absl::Status ScrubMetadata(const objects::ReadPacer& pacer);
 
@@ -59,6 +64,9 @@ class Scrubber {
  private:
   absl::StatusOr<std::vector<FileDamage>> FindAndRepair(const RepositoryId& id,
                                                         const Options& options, Result* result);
+  // Returns the files that it has replaced or removed.
+  std::vector<std::string> RebuildDerivedFiles(const RepositoryId& id,
+                                               const std::vector<FileDamage>& damage);
   void RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage);
   // Runs `write` unless the disk is nearly full. A failure is logged.
   void Persist(absl::FunctionRef<absl::Status()> write);
@@ -72,6 +80,7 @@ class Scrubber {
 
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   std::optional<ScrubRecords::DamageMap> damage_ ABSL_GUARDED_BY(mutex_);  // Loaded at first use.
+  DerivedWriter write_derived_ ABSL_GUARDED_BY(mutex_);
   ScrubOverview totals_ ABSL_GUARDED_BY(mutex_);
 };
 

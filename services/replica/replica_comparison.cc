@@ -43,6 +43,16 @@ absl::StatusOr<wal::Lsn> DecodeLsn(absl::string_view bytes) {
   return wal::Lsn(wal::Load64(bytes, 0));
 }
 
+// The digest that each list has under `name`, or "".
+std::vector<std::string> DigestsOfItem(const std::vector<std::vector<DigestedItem>>& lists, absl::string_view name) {
+  std::vector<std::string> digests;
+  for (const std::vector<DigestedItem>& list : lists) {
+    const auto found = std::find_if(list.begin(), list.end(), [&](const auto& item) { return item.first == name; });
+    digests.push_back(found == list.end() ? "" : found->second);
+  }
+  return digests;
+}
+
 }  // namespace
 
 ReplicaComparison::ReplicaComparison(StoreRoot* root, CommittedState* state, Replica* replica, wal::PeerLink* link)
@@ -186,8 +196,12 @@ absl::Status ReplicaComparison::Compare(ComparedReplicas* compared) {
     for (const wal::NodeName& node : compared->nodes) {
       REPOTXN_ASSIGN_OR_RETURN(parts.emplace_back(), AskForItems(node, kPartsMethod, after));
     }
-    if (const auto part = FirstDifference(parts)) {
-      REPOTXN_ASSIGN_OR_RETURN(compared->difference, Explain(*compared, *part));
+    std::optional<std::string> part = FirstDifference(parts);
+    for (const auto& [name, digest] : parts.front()) {
+      if (!part && digest == kDamagedDigest) part = name;
+    }
+    if (part) {
+      REPOTXN_ASSIGN_OR_RETURN(compared->difference, Explain(*compared, *part, DigestsOfItem(parts, *part)));
       return absl::OkStatus();
     }
     if (parts.front().size() < static_cast<size_t>(kPartsAtOnce)) return absl::OkStatus();
@@ -195,12 +209,26 @@ absl::Status ReplicaComparison::Compare(ComparedReplicas* compared) {
   }
 }
 
-absl::StatusOr<ReplicaDifference> ReplicaComparison::Explain(const ComparedReplicas& compared, const std::string& part) {
+absl::StatusOr<ReplicaDifference> ReplicaComparison::Explain(const ComparedReplicas& compared, const std::string& part,
+                                                             const std::vector<std::string>& digests) {
   ReplicaDifference difference;
   if (part != std::string(kPartBytes, '\0')) {
     REPOTXN_ASSIGN_OR_RETURN(difference.repository, RepositoryId::FromBytes(part));
     REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(*difference.repository, state_->committed_lsn()));
     if (row) difference.path = row->path;
+  }
+  const auto group_by = [&](const std::vector<std::string>& of_nodes) {
+    for (size_t i = 0; i < of_nodes.size(); ++i) difference.nodes[of_nodes[i]].push_back(compared.nodes[i]);
+    return difference;
+  };
+  if (const auto damaged = std::find(digests.begin(), digests.end(), kDamagedDigest); damaged != digests.end()) {
+    const wal::NodeName& node = compared.nodes[static_cast<size_t>(damaged - digests.begin())];
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<DigestedItem> files, AskForItems(node, kItemsMethod, part));
+    if (files.empty() || files.front().second != kDamagedDigest) {
+      return absl::AbortedError("a repository was repaired during the comparison");
+    }
+    difference.item = files.front().first;
+    return group_by(digests);
   }
   std::string after;
   while (true) {
@@ -214,11 +242,7 @@ absl::StatusOr<ReplicaDifference> ReplicaComparison::Explain(const ComparedRepli
       continue;
     }
     difference.item = first.value_or("");
-    for (size_t i = 0; i < items.size(); ++i) {
-      const auto found = std::find_if(items[i].begin(), items[i].end(), [&](const auto& item) { return item.first == difference.item; });
-      difference.nodes[found == items[i].end() ? "" : found->second].push_back(compared.nodes[i]);
-    }
-    return difference;
+    return group_by(DigestsOfItem(items, difference.item));
   }
 }
 

@@ -5,7 +5,8 @@
 //   3  Each of the others goes on to L exactly, takes a snapshot there, and follows on.
 //   4  Digests are compared (services/scan/state_digest.h), a thousand repositories at a time; of the first one that differs, every item.
 //   5  The snapshots go; also after two minutes in which nobody asked, and ten minutes in all.
-// Nobody waits for it but who follows, and nothing is changed. If anybody dies, 5.
+// A repository that disagrees with its inventory on any node is a difference, even if all nodes have the same damage.
+// Nobody waits for it but who follows, and no file is changed. If anybody dies, 5.
 //
 // Thread-safe. Lifetime: the arguments must outlive it.
 #ifndef REPOTXN_TXN_REPLICA_COMPARISON_H_
@@ -40,7 +41,8 @@ struct ReplicaDifference {
   std::optional<RepositoryId> repository;  // none: the catalogue, or keys
   std::string path;                        // the repository's, when it has one at L
   std::string item;                        // the first that differs; bytes when it is a row's key
-  // Nodes that have the same stand together; without the item: under "".
+  // Nodes that have the same stand together; without the item: under "". Nodes whose repository disagrees with its inventory stand
+  // under kDamagedDigest. `item` is then a damaged file of the first of them, and the others stand under the repository's digest.
   std::map<std::string, std::vector<wal::NodeName>> nodes;
 };
 
@@ -87,7 +89,9 @@ class ReplicaComparison {
   absl::Status OpenAll(const std::vector<wal::NodeName>& nodes, ComparedReplicas* compared);
   // Step 4.
   absl::Status Compare(ComparedReplicas* compared);
-  absl::StatusOr<ReplicaDifference> Explain(const ComparedReplicas& compared, const std::string& part);
+  // `digests` has that of the part on each node, or "".
+  absl::StatusOr<ReplicaDifference> Explain(const ComparedReplicas& compared, const std::string& part,
+                                            const std::vector<std::string>& digests);
 
   StoreRoot* const root_;
   CommittedState* const state_;

@@ -222,7 +222,7 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
                                                              PackFilter is_live, bool is_settled) {
   const auto names = ListRepositoryFiles(fs, repository, is_live);
   if (IndicatesDamage(names.status()))
-    return std::vector<FileDamage>{{".", std::string(names.status().message())}};
+    return std::vector<FileDamage>{{kWholeRepository, std::string(names.status().message())}};
   REPOTXN_RETURN_IF_ERROR(names.status());
   std::vector<FileDamage> damage = FindMissingFiles(*names, format);
   const auto lookup = objects::ObjectLookup::Open(&fs, repository / "objects", {.format = format});
@@ -251,7 +251,8 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
   }
   const auto report = CheckRefStorage(*backend, fs, repository, format);
   if (!report.ok()) {
-    if (damage.empty()) REPOTXN_RETURN_IF_ERROR(CollectDamage(".", report.status(), &damage));
+    if (!damage.empty()) return damage;
+    REPOTXN_RETURN_IF_ERROR(CollectDamage(kWholeRepository, report.status(), &damage));
     return damage;
   }
   CollectRefFiles(report->of_refs, &damage);
@@ -259,22 +260,6 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
   if (report->image != nullptr && (lookup.ok() || absl::IsNotFound(lookup.status()))) {
     REPOTXN_RETURN_IF_ERROR(CollectMissingTip(fs, repository, *report->image,
                                               lookup.ok() ? lookup->get() : nullptr, &damage));
-  }
-  return damage;
-}
-
-absl::StatusOr<std::vector<FileDamage>> FindChecksumDamage(storage::FileSystem& fs,
-                                                           const storage::StorePath& repository,
-                                                           PackFilter is_live,
-                                                           const objects::ReadPacer& pacer) {
-  std::vector<FileDamage> damage;
-  const auto names = ListRepositoryFiles(fs, repository, is_live);
-  if (IndicatesDamage(names.status())) return damage;  // FindStructuralDamage() reports it.
-  REPOTXN_RETURN_IF_ERROR(names.status());
-  for (const std::string& name : *names) {
-    if (!objects::IsObjectFile(name)) continue;
-    REPOTXN_RETURN_IF_ERROR(CollectDamage(
-        name, objects::VerifyObjectFile(fs, repository / name, name, pacer), &damage));
   }
   return damage;
 }
@@ -299,11 +284,13 @@ absl::StatusOr<Inventory> TakeInventoryByContent(storage::FileSystem& fs,
   return inventory;
 }
 
-absl::StatusOr<std::string> Sha256OfFile(storage::FileSystem& fs, const storage::StorePath& path) {
+absl::StatusOr<std::string> Sha256OfFile(storage::FileSystem& fs, const storage::StorePath& path,
+                                         const objects::ReadPacer& pacer) {
   REPOTXN_ASSIGN_OR_RETURN(const auto file, fs.OpenForRead(path));
-  REPOTXN_ASSIGN_OR_RETURN(
-      storage::FileDigest digest,
-      storage::ReadThrough(*file, [](absl::string_view) { return absl::OkStatus(); }));
+  const auto pace = [&](absl::string_view bytes) {
+    return pacer ? pacer(std::ssize(bytes)) : absl::OkStatus();
+  };
+  REPOTXN_ASSIGN_OR_RETURN(storage::FileDigest digest, storage::ReadThrough(*file, pace));
   return std::move(digest.sha256);
 }
 

@@ -12,12 +12,15 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "objects/read/file_check.h"
+#include "services/scan/git_check.h"
 #include "storage/file_system.h"
 #include "txn/scrub.h"
 
 namespace repotxn::txn {
 
 inline constexpr absl::string_view kAlternatesFile = "objects/info/alternates";
+// The name under which damage stands that concerns no single file.
+inline constexpr const char* kWholeRepository = ".";
 
 // Returns false for a pack ("pack-<hex>") that is being added or has been removed.
 using PackFilter = absl::FunctionRef<bool(absl::string_view pack)>;
@@ -43,12 +46,6 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
                                                              PackFilter is_live,
                                                              bool is_settled = true);
 
-// Reads every object file. Files that disappear meanwhile are skipped.
-absl::StatusOr<std::vector<FileDamage>> FindChecksumDamage(storage::FileSystem& fs,
-                                                           const storage::StorePath& repository,
-                                                           PackFilter is_live,
-                                                           const objects::ReadPacer& pacer);
-
 // File name to SHA-256. Object files verify themselves and have an empty digest.
 using Inventory = std::map<std::string, std::string>;
 absl::StatusOr<Inventory> TakeInventory(storage::FileSystem& fs,
@@ -56,7 +53,6 @@ absl::StatusOr<Inventory> TakeInventory(storage::FileSystem& fs,
 
 // The same, except that the files of the refs are replaced by one item, kRefsItem. Its digest is
 // that of ReadRefContent().
-inline constexpr const char* kRefsItem = "refs";
 absl::StatusOr<Inventory> TakeInventoryByContent(storage::FileSystem& fs,
                                                  const storage::StorePath& repository,
                                                  ObjectFormat format, PackFilter is_live);
@@ -64,7 +60,8 @@ absl::StatusOr<Inventory> TakeInventoryByContent(storage::FileSystem& fs,
 // The digest of an item that is damaged.
 inline constexpr const char* kUnreadableItem = "unreadable";
 
-absl::StatusOr<std::string> Sha256OfFile(storage::FileSystem& fs, const storage::StorePath& path);
+absl::StatusOr<std::string> Sha256OfFile(storage::FileSystem& fs, const storage::StorePath& path,
+                                         const objects::ReadPacer& pacer = {});
 
 }  // namespace repotxn::txn
 

@@ -1,15 +1,51 @@
 #include "services/scan/repository_inspector.h"
 
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
 #include "absl/algorithm/container.h"
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/str_cat.h"
+#include "objects/read/alternates.h"
 #include "services/scan/scoped_snapshot.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
+#include "txn/state/inventory_check.h"
 
 namespace repotxn::txn {
+namespace {
+
+constexpr int kScanAttemptsMax = 100;
+constexpr absl::Duration kScanWaitStep = absl::Milliseconds(100);
+
+absl::Status Relinked() { return absl::AbortedError("alternates have changed during the scan"); }
+
+// Adds the first finding about each file that `damage` does not name yet.
+void AddUnnamed(const std::vector<FileDamage>& found, std::vector<FileDamage>* damage) {
+  std::set<std::string> named;
+  for (const FileDamage& one : *damage) named.insert(one.file);
+  for (const FileDamage& one : found) {
+    if (named.insert(one.file).second) damage->push_back(one);
+  }
+}
+
+absl::StatusOr<RefListing> ListingAt(RepositoryState& state, wal::Lsn at) {
+  std::map<std::string, refs::RefValue> all;
+  REPOTXN_ASSIGN_OR_RETURN(all["HEAD"], state.ReadRef(refs::RefName::Head(), at));
+  REPOTXN_ASSIGN_OR_RETURN(auto named, state.ListRefs("", at));
+  for (refs::NamedRef& ref : named)
+    all.emplace_hint(all.end(), ref.name.text(), std::move(ref.value));
+  return ListLikeGit(all);
+}
+
+}  // namespace
 
 absl::StatusOr<std::optional<Row>> RepositoryInspector::NewestRow(absl::string_view key) {
-  return rows_->Get(key, ScopedSnapshot(registry_).lsn());
+  return state_->rows()->Get(key, ScopedSnapshot(state_->registry()).lsn());
 }
 
 absl::StatusOr<RepositoryRow> RepositoryInspector::RowOf(const RepositoryId& id) {
@@ -26,9 +62,9 @@ absl::StatusOr<std::vector<RepositoryId>> RepositoryInspector::AlternatesOf(
 }
 
 absl::StatusOr<std::optional<RepositoryId>> RepositoryInspector::NextAfter(const RepositoryId& id) {
-  const ScopedSnapshot snapshot(registry_);
+  const ScopedSnapshot snapshot(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto rows,
-                           rows_->Scan("r/", RepositoryKey(id), snapshot.lsn(), 1));
+                           state_->rows()->Scan("r/", RepositoryKey(id), snapshot.lsn(), 1));
   if (rows.empty()) return std::nullopt;
   REPOTXN_ASSIGN_OR_RETURN(const auto next, RepositoryId::FromBytes(rows.front().key.substr(2)));
   return next;
@@ -36,40 +72,158 @@ absl::StatusOr<std::optional<RepositoryId>> RepositoryInspector::NextAfter(const
 
 absl::StatusOr<std::shared_ptr<RepositoryState>> RepositoryInspector::Open(const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, RowOf(id));
-  return repositories_->Get(id, row);
+  return state_->OpenState(id, row);
 }
 
 bool RepositoryInspector::IsRemoved(const RepositoryId& id, absl::string_view file) const {
   const std::string pack = objects::PackOfFile(file);
-  return !pack.empty() && condemned_->Contains(id, pack);
+  return !pack.empty() && state_->condemned().Contains(id, pack);
 }
 
-absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::CheckChecksums(
-    const RepositoryId& id, const objects::ReadPacer& pacer) {
-  // An object file is complete when it gets its name, so a mismatch needs no confirmation.
-  const auto is_live = [&](absl::string_view pack) { return !condemned_->Contains(id, pack); };
-  return FindChecksumDamage(*fs_, layout::RepositoryDirectory(id), is_live, pacer);
+absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::Scan(const RepositoryId& id,
+                                                                  ScanDepth depth,
+                                                                  const objects::ReadPacer& pacer,
+                                                                  GitCheck* git) {
+  if (!pacer)
+    return Scan(
+        id, depth, [](int64_t) { return absl::OkStatus(); }, git);
+  GitCheck unused;
+  // A pass over all repositories must not fill the memory with their refs.
+  const absl::Cleanup close = [&, was_open = state_->repositories()->IsOpen(id)] {
+    if (!was_open) state_->repositories()->CloseIfIdle(id);
+  };
+  REPOTXN_ASSIGN_OR_RETURN(const auto state, Open(id));
+  Damage corrupt;
+  if (depth >= ScanDepth::kChecksums) {
+    REPOTXN_ASSIGN_OR_RETURN(corrupt, FindCorruptFiles(state.get(), pacer));
+  }
+  for (int attempt = 0; attempt < kScanAttemptsMax; ++attempt) {
+    REPOTXN_RETURN_IF_ERROR(pacer(0));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_orphaned, IsOrphaned(id));
+    if (is_orphaned) {
+      if (git != nullptr) {
+        git->notes.push_back({kWholeRepository, "not checked: its pool has left the store"});
+      }
+      return corrupt;
+    }
+    Damage damage = corrupt;
+    absl::Status status = AddDamageByNames(state.get(), pacer, &damage);
+    if (status.ok() && depth == ScanDepth::kFsck) {
+      status = AddDamageByGit(state.get(), pacer, git != nullptr ? git : &unused, &damage);
+    }
+    REPOTXN_RETURN_IF_ERROR(RowOf(id).status());
+    if (status.ok()) return damage;
+    if (status != Relinked()) return status;
+  }
+  return absl::AbortedError(
+      absl::StrCat("cannot scan repository ", id.ToHex(), ": its alternates keep changing"));
+}
+
+absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::FindCorruptFiles(
+    RepositoryState* state, const objects::ReadPacer& pacer) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, state->Inventory());
+  const auto is_live = [&](absl::string_view pack) {
+    return !state_->condemned().Contains(state->id(), pack);
+  };
+  // The scan of names reports a directory that cannot be listed, and files that are missing.
+  const auto names = ListRepositoryFiles(*fs_, state->directory(), is_live);
+  if (IndicatesDamage(names.status())) return Damage();
+  REPOTXN_RETURN_IF_ERROR(names.status());
+  // The list leaves out ordinary files whose names look temporary.
+  std::set<std::string> all(names->begin(), names->end());
+  if (inventory) {
+    for (const auto& [name, item] : inventory->items()) all.insert(name);
+  }
+  // No error of the pacer may pass for one of the file.
+  absl::Status paced;
+  const objects::ReadPacer pace = [&](int64_t bytes) { return paced = pacer(bytes); };
+  Damage damage;
+  std::vector<Suspect> suspects;
+  for (const std::string& name : all) {
+    const storage::StorePath path = state->directory() / name;
+    const InventoryItem* const item = inventory ? inventory->Find(name) : nullptr;
+    absl::Status status;
+    uint64_t inode = 0;
+    if (item == nullptr && objects::IsObjectFile(name)) {
+      status = objects::VerifyObjectFile(*fs_, path, name, pace);
+    } else if (item != nullptr && (IsPackItem(name) || item->size > kComparedContentBytesMax)) {
+      inode = fs_->Stat(path).value_or(storage::FileInfo()).inode;
+      const absl::StatusOr<std::string> digest = Sha256OfFile(*fs_, path, pace);
+      status = digest.status();
+      if (digest.ok() && *digest != item->sha256()) status = absl::DataLossError(kItemDiffers);
+    }
+    REPOTXN_RETURN_IF_ERROR(paced);
+    if (status.ok() || absl::IsNotFound(status)) continue;
+    if (!IndicatesDamage(status)) return status;
+    // An object file is complete when it gets its name, so its own checksum needs no confirmation.
+    const FileDamage one = {name, std::string(status.message())};
+    item == nullptr ? damage.push_back(one) : suspects.push_back({one, *item, inode});
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const Damage corrupt, Confirm(state, std::move(suspects), pacer));
+  state->NoteCorruptItems(corrupt);
+  damage.insert(damage.begin(), corrupt.begin(), corrupt.end());
+  return damage;
+}
+
+absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::Confirm(
+    RepositoryState* state, std::vector<Suspect> suspects, const objects::ReadPacer& pacer) {
+  Damage corrupt;
+  if (suspects.empty()) return corrupt;
+  // A pack can be on disk before its entry is published, and an ordinary file long after.
+  REPOTXN_RETURN_IF_ERROR(AwaitDirectoryWork(pacer));
+  REPOTXN_RETURN_IF_ERROR(
+      ReadLatched(state, [&](wal::Lsn, const absl::Status& materialized, PackFilter) {
+        const bool lags = !materialized.ok() && state->has_dirty();
+        std::erase_if(suspects, [&](const Suspect& one) {
+          const auto info = fs_->Stat(state->directory() / one.damage.file);
+          return (info.ok() && info->inode != one.inode) || (lags && !IsPackItem(one.damage.file));
+        });
+        return absl::OkStatus();
+      }));
+  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, state->Inventory());
+  for (const Suspect& one : suspects) {
+    const InventoryItem* const item = inventory->Find(one.damage.file);
+    if (item != nullptr && *item == one.item) corrupt.push_back(one.damage);
+  }
+  return corrupt;
+}
+
+absl::Status RepositoryInspector::AddDamageByNames(RepositoryState* state,
+                                                   const objects::ReadPacer& pacer,
+                                                   Damage* damage) {
+  const absl::StatusOr<Damage> by_inventory = state->CompareWithInventory();
+  const ScopedSnapshot snapshot(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(Damage structural, CheckStructure(state));
+  REPOTXN_RETURN_IF_ERROR(CheckAlternates(state->id(), snapshot.lsn(), &structural));
+  if (!structural.empty()) {
+    REPOTXN_RETURN_IF_ERROR(CheckNotRelinked(state->id(), snapshot.lsn(), pacer));
+  }
+  // What is wrong with a file says more than that it differs.
+  AddUnnamed(structural, damage);
+  if (by_inventory.ok()) AddUnnamed(*by_inventory, damage);
+  // A file that cannot be read makes the comparison fail, and is then the better answer.
+  return structural.empty() ? by_inventory.status() : absl::OkStatus();
 }
 
 absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::CheckStructure(
-    const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, RowOf(id));
-  const storage::StorePath directory = layout::RepositoryDirectory(id);
-  const auto is_kept = [&](absl::string_view pack) { return !condemned_->Contains(id, pack); };
-  auto damage = FindStructuralDamage(*fs_, directory, row.format, is_kept);
+    RepositoryState* state) {
+  const RepositoryId& id = state->id();
+  FileChecksums* const checksums = applier_->checksums();
+  const auto is_kept = [&](absl::string_view pack) {
+    return !state_->condemned().Contains(id, pack);
+  };
+  auto damage = FindStructuralDamage(*fs_, state->directory(), state->format(), is_kept);
   REPOTXN_RETURN_IF_ERROR(damage.status());
   if (damage->empty()) {
-    if (checksums_ == nullptr) return damage;
-    const auto differences = checksums_->Differences(id);
+    if (checksums == nullptr) return damage;
+    const auto differences = checksums->Differences(id);
     if (differences.ok() && differences->empty()) return damage;
   }
-
-  REPOTXN_ASSIGN_OR_RETURN(const auto state, Open(id));
   REPOTXN_RETURN_IF_ERROR(
-      ReadLatched(state.get(), [&](wal::Lsn, const absl::Status& materialized, PackFilter is_live) {
-        damage = FindStructuralDamage(*fs_, directory, row.format, is_live,
+      ReadLatched(state, [&](wal::Lsn, const absl::Status& materialized, PackFilter is_live) {
+        damage = FindStructuralDamage(*fs_, state->directory(), state->format(), is_live,
                                       IsSettledAfter(materialized));
-        if (!damage.ok() || checksums_ == nullptr) return damage.status();
+        if (!damage.ok() || checksums == nullptr) return damage.status();
         // A batch that failed half way leaves files without their checksums.
         if (!IsSettledAfter(materialized)) return absl::OkStatus();
         return AddChangedFiles(id, &*damage);
@@ -77,25 +231,128 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::CheckStructure(
   return damage;
 }
 
-absl::Status RepositoryInspector::AddChangedFiles(const RepositoryId& id,
-                                                  std::vector<FileDamage>* damage) {
-  using Difference = FileChecksums::Difference;
-  const auto differences = checksums_->Differences(id);
-  if (!differences.ok()) return damage->empty() ? differences.status() : absl::OkStatus();
-  for (const auto& file : *differences) {
-    const auto is_named = [&](const FileDamage& one) { return one.file == file.first; };
-    if (file.second == Difference::kUnrecorded || absl::c_any_of(*damage, is_named)) continue;
-    damage->push_back({file.first, file.second == Difference::kMissing
-                                       ? "file is missing"
-                                       : "differs from what was committed"});
+absl::Status RepositoryInspector::CheckAlternates(const RepositoryId& id, wal::Lsn at,
+                                                  Damage* damage) {
+  if (applier_->deferred()->Concerns(id)) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, state_->AlternatesOf(id, at));
+  const storage::StorePath repository = layout::RepositoryDirectory(id);
+  const auto text =
+      storage::ReadOrEmpty(*fs_, repository / kAlternatesFile, objects::kAlternatesBytesMax);
+  if (!text.ok() && !IndicatesDamage(text.status())) return text.status();
+  const auto lines =
+      text.ok() ? objects::ParseAlternates(*text, repository / "objects", "") : text.status();
+  const auto names = [](const storage::StorePath& line, const RepositoryId& pool) {
+    return line == layout::RepositoryDirectory(pool) / "objects";
+  };
+  if (!lines.ok() || !std::equal(lines->begin(), lines->end(), pools.begin(), pools.end(), names)) {
+    AddUnnamed(
+        {{std::string(kAlternatesFile), "does not list the pools that the catalogue records"}},
+        damage);
   }
+  return absl::OkStatus();
+}
+
+absl::Status RepositoryInspector::AddChangedFiles(const RepositoryId& id, Damage* damage) {
+  using Difference = FileChecksums::Difference;
+  const auto differences = applier_->checksums()->Differences(id);
+  if (!differences.ok()) return damage->empty() ? differences.status() : absl::OkStatus();
+  Damage changed;
+  for (const auto& [file, difference] : *differences) {
+    if (difference == Difference::kUnrecorded) continue;
+    changed.push_back({file, difference == Difference::kMissing ? kItemIsMissing : kItemDiffers});
+  }
+  AddUnnamed(changed, damage);
   if (differences->empty() || !damage->empty()) return absl::OkStatus();
   // Files from an adoption or an older version get their first checksums.
-  return checksums_->Check(id, /*accept=*/false).status();
+  return applier_->checksums()->Check(id, /*accept=*/false).status();
+}
+
+absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
+                                                 const objects::ReadPacer& pacer, GitCheck* git,
+                                                 Damage* damage) {
+  ScanCopy copy = NewCopy();
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, fs_->AbsolutePath(copy.directory()));
+  const bool is_damaged = !damage->empty();
+  std::optional<ScopedSnapshot> snapshot;
+  absl::Status settled, copied;
+  {
+    // The snapshot is taken under the latch, so that the disk cannot be ahead of it.
+    const storage::MutexLock latch(state->latch());
+    snapshot.emplace(state_->registry());
+    settled = MaterializeIfDirty(state, snapshot->lsn());
+    copied = copy.LinkPlainFiles(state->id());
+  }
+  for (const RepositoryId& id : state_->ChainOf(state->id(), snapshot->lsn(), &copied)) {
+    copied.Update(copy.LinkObjects(id, state->format(), snapshot->lsn(), pacer));
+  }
+  const absl::StatusOr<RefListing> listing =
+      settled.ok() ? ListingAt(*state, snapshot->lsn()) : settled;
+  REPOTXN_RETURN_IF_ERROR(CheckNotRelinked(state->id(), snapshot->lsn(), pacer));
+  snapshot.reset();
+
+  // Known damage explains why the store cannot list the refs. Git can still tell which objects are
+  // lost, unless it cannot read the refs either.
+  if (is_damaged) {
+    const auto of_refs = DescribeRefStorageDamage(*fs_, copy.directory(), state->format());
+    if (IndicatesDamage(copied) || IndicatesDamage(of_refs.status())) return absl::OkStatus();
+    if (of_refs.ok() && !of_refs->empty()) return absl::OkStatus();
+  } else {
+    REPOTXN_RETURN_IF_ERROR(listing.status());
+  }
+  REPOTXN_RETURN_IF_ERROR(copied);
+  REPOTXN_ASSIGN_OR_RETURN(const auto* backend, refs::RefBackend::Detect(*fs_, copy.directory()));
+  if (absl::Status able = RequireGitFor(backend->format()); !able.ok()) {
+    if (!is_damaged) return able;
+    git->notes.push_back({kWholeRepository, absl::StrCat("not checked by Git: ", able.message())});
+    return absl::OkStatus();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const Damage found,
+                           CheckWithGit(directory, listing.ok() ? &*listing : nullptr, pacer, git));
+  damage->insert(damage->end(), found.begin(), found.end());
+  return absl::OkStatus();
+}
+
+absl::Status RepositoryInspector::AwaitDirectoryWork(const objects::ReadPacer& pacer) {
+  const wal::Lsn started = applier_->deferred()->newest_started();
+  storage::Clock* const clock = storage::Clock::System();
+  while (true) {
+    const storage::WaitLimit limit{.clock = clock, .deadline = clock->Now() + kScanWaitStep};
+    const bool is_published = state_->publisher()->AwaitCommitted(started, limit);
+    REPOTXN_RETURN_IF_ERROR(pacer(0));
+    if (is_published) return absl::OkStatus();
+    if (limit.Check().ok())
+      return absl::UnavailableError("cannot examine the store: its log has stopped");
+  }
+}
+
+absl::Status RepositoryInspector::CheckNotRelinked(const RepositoryId& id, wal::Lsn at,
+                                                   const objects::ReadPacer& pacer) {
+  REPOTXN_RETURN_IF_ERROR(AwaitDirectoryWork(pacer));
+  absl::Status status;
+  for (const RepositoryId& one : state_->ChainOf(id, at, &status)) {
+    if (state_->rows()->ChangedSince(AlternatesKey(one), at) ||
+        (state_->rows()->ChangedSince(RepositoryKey(one), at) &&
+         absl::IsNotFound(RowOf(one).status()))) {
+      return Relinked();
+    }
+  }
+  return status;
+}
+
+absl::StatusOr<bool> RepositoryInspector::IsOrphaned(const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, RowOf(id));
+  if (!row.is_removed()) return false;
+  absl::Status status;
+  const auto chain = state_->ChainOf(id, ScopedSnapshot(state_->registry()).lsn(), &status);
+  REPOTXN_RETURN_IF_ERROR(status);
+  return absl::c_any_of(
+      chain, [&](const RepositoryId& one) { return absl::IsNotFound(RowOf(one).status()); });
 }
 
 absl::StatusOr<Inventory> RepositoryInspector::QuickInventory(const RepositoryId& id, Refs refs) {
-  const auto is_live = [&](absl::string_view pack) { return !condemned_->Contains(id, pack); };
+  const auto is_live = [&](absl::string_view pack) {
+    return !state_->condemned().Contains(id, pack);
+  };
   const storage::StorePath directory = layout::RepositoryDirectory(id);
   if (refs == Refs::kByFile) return TakeInventory(*fs_, directory, is_live);
   // A follower that lags may not know the repository yet. Its inventory is empty in either format.
@@ -121,16 +378,18 @@ absl::StatusOr<RepositoryInspector::ExactInventory> RepositoryInspector::TakeExa
   return inventory;
 }
 
+absl::Status RepositoryInspector::MaterializeIfDirty(RepositoryState* state, wal::Lsn at) {
+  return state->has_dirty() ? materializer()->MaterializeRepository(state, at) : state->fault();
+}
+
 absl::Status RepositoryInspector::ReadLatched(RepositoryState* state, Reader read) {
   const storage::MutexLock latch(state->latch());
   if (!state->CheckNotPurged().ok()) return absl::NotFoundError("repository does not exist");
-  const ScopedSnapshot snapshot(registry_);
-  const absl::Status materialized =
-      state->has_dirty() ? materializer_->MaterializeRepository(state, snapshot.lsn())
-                         : state->fault();
+  const ScopedSnapshot snapshot(state_->registry());
+  const absl::Status materialized = MaterializeIfDirty(state, snapshot.lsn());
   // A commit links the files of a new pack one by one, without the latch.
   return read(snapshot.lsn(), materialized, [&](absl::string_view pack) {
-    return !condemned_->Contains(state->id(), pack) &&
+    return !state_->condemned().Contains(state->id(), pack) &&
            state->HadPackAt(pack, snapshot.lsn()).value_or(false);
   });
 }

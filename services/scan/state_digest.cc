@@ -125,9 +125,14 @@ absl::StatusOr<std::vector<DigestedItem>> StateDigest::ItemsOf(const RepositoryI
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, at_));
   if (!row) return items;
   const std::shared_ptr<RepositoryState> live = state_->OpenState(id, *row);
-  REPOTXN_RETURN_IF_ERROR(AddRefs(live.get(), at_, &items));
-  REPOTXN_RETURN_IF_ERROR(AddFiles(live.get(), at_, &items));
-  REPOTXN_RETURN_IF_ERROR(AddPacks(*state_, *live, at_, &items));
+  // The refs in memory can be right although the disk is not, and all nodes can have the same damage.
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<FileDamage> damage, live->CompareWithInventory());
+  for (const FileDamage& one : damage) items.emplace_back(one.file, kDamagedDigest);
+  if (damage.empty()) {
+    REPOTXN_RETURN_IF_ERROR(AddRefs(live.get(), at_, &items));
+    REPOTXN_RETURN_IF_ERROR(AddFiles(live.get(), at_, &items));
+    REPOTXN_RETURN_IF_ERROR(AddPacks(*state_, *live, at_, &items));
+  }
   std::sort(items.begin(), items.end());
   return items;
 }
@@ -146,7 +151,9 @@ absl::Status StateDigest::VisitItems(absl::string_view part, absl::string_view a
 
 absl::StatusOr<std::string> StateDigest::DigestOf(absl::string_view part) const {
   storage::Sha256Stream all;
-  REPOTXN_RETURN_IF_ERROR(VisitItems(part, "", std::numeric_limits<int>::max(), [&all](absl::string_view name, absl::string_view digest) {
+  bool is_damaged = false;
+  REPOTXN_RETURN_IF_ERROR(VisitItems(part, "", std::numeric_limits<int>::max(), [&](absl::string_view name, absl::string_view digest) {
+    is_damaged |= digest == kDamagedDigest;
     std::string size;
     wal::Append32(static_cast<uint32_t>(name.size()), &size);
     all.Update(size);
@@ -154,7 +161,7 @@ absl::StatusOr<std::string> StateDigest::DigestOf(absl::string_view part) const 
     all.Update(digest);
     return absl::OkStatus();
   }));
-  return all.Finish();
+  return is_damaged ? std::string(kDamagedDigest) : all.Finish();
 }
 
 absl::Status StateDigest::VisitParts(absl::string_view after, int limit, ItemVisitor visit) const {

@@ -3,31 +3,18 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/cleanup/cleanup.h"
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "objects/format/git_path.h"
-#include "objects/read/alternates.h"
-#include "objects/read/object_reader.h"
-#include "objects/read/object_set.h"
+#include "objects/format/derived_path.h"
 #include "services/scan/scoped_snapshot.h"
 #include "services/verify/catalogue_check.h"
 #include "services/verify/layout_check.h"
 #include "services/verify/repository_check.h"
 #include "services/verify/repository_list.h"
-#include "storage/fs/tree_walk.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
-#include "txn/apply/ref_storage_check.h"
-#include "txn/format/layout.h"
 
 namespace repotxn::txn::verify {
 namespace {
-
-constexpr int kCopyAttemptsMax = 100;
-
-absl::string_view CheckNameFor(const RepositoryRow& row) {
-  return row.is_removed() ? "deleted" : "repositories";
-}
 
 // Turns a failure into a finding, unless it is about this machine rather than the store.
 absl::Status ReportFailure(const absl::Status& status, absl::string_view check,
@@ -35,15 +22,6 @@ absl::Status ReportFailure(const absl::Status& status, absl::string_view check,
   if (status.ok() || absl::IsResourceExhausted(status) || absl::IsCancelled(status)) return status;
   findings.Add(check, subject, status.message());
   return absl::OkStatus();
-}
-
-absl::StatusOr<std::string> ListingAt(RepositoryState& repository, wal::Lsn at) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto head, repository.ReadRef(refs::RefName::Head(), at));
-  REPOTXN_ASSIGN_OR_RETURN(auto named, repository.ListRefs("", at));
-  std::vector<std::pair<refs::RefName, refs::RefValue>> all;
-  all.reserve(named.size());
-  for (refs::NamedRef& ref : named) all.emplace_back(std::move(ref.name), std::move(ref.value));
-  return RefListing(head, all);
 }
 
 }  // namespace
@@ -82,14 +60,6 @@ absl::Status OpenStoreVerifier::CheckRunning() const {
   return storage::WaitLimit{.cancellation = options_.cancellation}.Check();
 }
 
-absl::Status OpenStoreVerifier::AwaitDirectoryWork() {
-  const bool is_published = state_->publisher()->AwaitCommitted(
-      deferred_->newest_started(), {.cancellation = options_.cancellation});
-  REPOTXN_RETURN_IF_ERROR(CheckRunning());
-  return is_published ? absl::OkStatus()
-                      : absl::UnavailableError("cannot verify the store: its log has stopped");
-}
-
 absl::Status OpenStoreVerifier::VerifyEntries(absl::FunctionRef<wal::Lsn()> low_water_mark) {
   findings_.Looked("log", 0);
   const wal::Lsn last = store_->committed_lsn();
@@ -126,7 +96,7 @@ absl::Status OpenStoreVerifier::VerifyCatalogue() {
                            ListAllRepositories(*store_, {.cancellation = options_.cancellation}));
   std::optional<absl::Status> awaited;
   const auto has_changed = [&](absl::string_view key) {
-    if (!awaited) awaited = AwaitDirectoryWork();
+    if (!awaited) awaited = inspector_.AwaitDirectoryWork(pacer_);
     return state_->rows()->ChangedSince(key, snapshot.lsn());
   };
   REPOTXN_RETURN_IF_ERROR(CheckCatalogue(*fs_, list.live, findings_, list.deleted, has_changed));
@@ -134,132 +104,66 @@ absl::Status OpenStoreVerifier::VerifyCatalogue() {
 }
 
 absl::Status OpenStoreVerifier::VerifyRepository(const RepositoryId& id) {
-  for (int attempt = 0; attempt < kCopyAttemptsMax; ++attempt) {
-    REPOTXN_RETURN_IF_ERROR(CheckRunning());
-    REPOTXN_ASSIGN_OR_RETURN(const auto row,
-                             state_->RowOf(id, ScopedSnapshot(state_->registry()).lsn()));
-    if (!row) return absl::OkStatus();  // Purged meanwhile.
-    RepositoryInfo info;
-    info.id = id;
-    info.format = row->format;
-    info.path = row->is_removed() ? DeletedName(row->path, id) : row->path;
+  REPOTXN_RETURN_IF_ERROR(CheckRunning());
+  const absl::StatusOr<RepositoryRow> row = inspector_.RowOf(id);
+  if (absl::IsNotFound(row.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(row.status());
+  const std::string name = row->is_removed() ? DeletedName(row->path, id) : row->path;
+  const absl::string_view check = row->is_removed() ? "deleted" : "repositories";
 
-    const storage::StorePath target = snapshots_->NewPath();
-    REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs_->AbsolutePath(target));
-    const absl::Cleanup remove = [&] {
-      if (const absl::Status removed = storage::RemoveTree(*fs_, target); !removed.ok()) {
-        storage::LogWarning(
-            absl::StrCat(target.text(), " stays until the next open: ", removed.message()));
-      }
-    };
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, target / "objects/pack"));
-    REPOTXN_ASSIGN_OR_RETURN(Copy copy, MakeCopy(info, *row, target));
-    if (copy.is_outdated) continue;
-    if (copy.listing) {
-      const absl::Status ran = CheckCopyWithGit(absolute, info.path, *copy.listing,
-                                                options_.cancellation, copy.findings);
-      REPOTXN_RETURN_IF_ERROR(ReportFailure(ran, CheckNameFor(*row), info.path, copy.findings));
-    }
-    findings_.Looked(CheckNameFor(*row));
-    findings_.Merge(copy.findings, id);
-    return absl::OkStatus();
+  Findings found;
+  found.Looked(check);
+  REPOTXN_RETURN_IF_ERROR(ReportFailure(Accept(id, name, found), "checksums", name, found));
+  GitCheck git;
+  const auto damage = inspector_.Scan(id, ScanDepth::kFsck, pacer_, &git);
+  for (const FileDamage& one : damage.value_or(std::vector<FileDamage>())) {
+    const Finding finding = FindingOf(one, id, name, check);
+    found.Add(finding.check, finding.subject, finding.text);
   }
-  return absl::AbortedError(
-      absl::StrCat("cannot verify repository ", id.ToHex(), ": its alternates keep changing"));
-}
-
-absl::StatusOr<OpenStoreVerifier::Copy> OpenStoreVerifier::MakeCopy(
-    const RepositoryInfo& info, const RepositoryRow& row, const storage::StorePath& target) {
-  Copy copy;
-  CheckChecksums(*store_, info, options_.accept_files, copy.findings);
-  const std::shared_ptr<RepositoryState> repository = state_->OpenState(info.id, row);
-  std::optional<ScopedSnapshot> snapshot;
-  Findings of_files;
-  absl::Status status;
-  bool are_refs_intact = true;
-  {
-    // The snapshot is taken under the latch, so that the disk cannot be ahead of it.
-    const storage::MutexLock latch(repository->latch());
-    snapshot.emplace(state_->registry());
-    status = snapshots_->LinkAt(repository.get(), snapshot->lsn(), target);
-    if (IsSettledAfter(status)) are_refs_intact = CheckRefFiles(*fs_, info, copy.findings);
-    status.Update(CheckRepositoryFiles(*fs_, info, of_files, [&](absl::string_view pack) {
-      return !state_->condemned().Contains(info.id, pack) &&
-             repository->HadPackAt(pack, snapshot->lsn()).value_or(false);
-    }));
+  for (const FileDamage& one : git.notes) {
+    const Finding note = FindingOf(one, id, name, check);
+    found.AddNote(note.check, note.subject, note.text);
   }
-  const wal::Lsn at = snapshot->lsn();
-  status.Update(CompareAlternates(info.id, at, of_files));
-  const std::vector<RepositoryId> chain = state_->ChainOf(info.id, at, &status);
-  for (const RepositoryId& id : chain) status.Update(LinkObjects(id, row.format, at, target));
-  auto listing = ListingAt(*repository, at);
-  status.Update(listing.status());
-
-  REPOTXN_RETURN_IF_ERROR(AwaitDirectoryWork());
-  const ScopedSnapshot now(state_->registry());
-  REPOTXN_ASSIGN_OR_RETURN(const auto newest, state_->RowOf(info.id, now.lsn()));
-  const bool is_relinked = state_->rows()->ChangedSince(AlternatesKey(info.id), at);
-  copy.is_outdated = !newest || (is_relinked && !of_files.empty());
-  if (copy.is_outdated) return copy;
-  for (const RepositoryId& pool : chain) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto pool_row, state_->RowOf(pool, now.lsn()));
-    if (pool_row) continue;
-    copy.is_outdated = state_->rows()->ChangedSince(RepositoryKey(pool), at);
-    if (!copy.is_outdated && !newest->is_removed()) continue;
-    copy.findings.AddNote("deleted", info.path, "not checked: its pool has left the store");
-    return copy;
+  if (git.has_run) found.Looked("fsck");
+  found.Looked("refs", git.refs_compared);
+  absl::Status status = damage.status();
+  if (const auto repository = inspector_.Open(id); repository.ok()) {
+    const storage::MutexLock latch((*repository)->latch());
+    status.Update(CheckLeftovers(*fs_, id, found));
   }
-  copy.findings.Merge(of_files, info.id);
-  if (!are_refs_intact && IsSettledAfter(status)) return copy;
-  REPOTXN_RETURN_IF_ERROR(ReportFailure(status, CheckNameFor(row), info.path, copy.findings));
-  if (status.ok()) copy.listing = *std::move(listing);
-  return copy;
-}
-
-// The copy follows the catalogue, so Git would not notice a wrong alternates file.
-absl::Status OpenStoreVerifier::CompareAlternates(const RepositoryId& id, wal::Lsn at,
-                                                  Findings& findings) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto pools, state_->AlternatesOf(id, at));
-  const storage::StorePath directory = layout::RepositoryDirectory(id) / "objects";
-  const storage::StorePath file = directory / "info/alternates";
-  REPOTXN_ASSIGN_OR_RETURN(const std::string text,
-                           storage::ReadOrEmpty(*fs_, file, objects::kAlternatesBytesMax));
-  const auto lines = objects::ParseAlternates(text, directory, "");
-  const auto names = [](const storage::StorePath& line, const RepositoryId& pool) {
-    return line == layout::RepositoryDirectory(pool) / "objects";
-  };
-  if (!lines.ok() || !std::equal(lines->begin(), lines->end(), pools.begin(), pools.end(), names)) {
-    findings.Add("alternates", file.text(), "does not list the pools that the catalogue records");
-  }
+  REPOTXN_RETURN_IF_ERROR(ReportFailure(status, check, name, found));
+  // A purge removes the directory before its entry is published.
+  if (!found.empty()) REPOTXN_RETURN_IF_ERROR(inspector_.AwaitDirectoryWork(pacer_));
+  if (!absl::IsNotFound(inspector_.RowOf(id).status())) findings_.Merge(found, id);
   return absl::OkStatus();
 }
 
-absl::Status OpenStoreVerifier::LinkObjects(const RepositoryId& id, ObjectFormat format,
-                                            wal::Lsn at, const storage::StorePath& target) {
-  const storage::StorePath source = layout::RepositoryDirectory(id) / "objects";
-  // Git reports a missing file if the snapshot needs it. Pools may have the same files.
-  const auto link = [&](absl::string_view name) -> absl::Status {
-    REPOTXN_RETURN_IF_ERROR(CheckRunning());
-    REPOTXN_ASSIGN_OR_RETURN(const auto from, source.Child(name));
-    REPOTXN_ASSIGN_OR_RETURN(const auto to, (target / "objects").Child(name));
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, to.Parent()));
-    const absl::Status linked = fs_->Link(from, to);
-    return absl::IsNotFound(linked) || absl::IsAlreadyExists(linked) ? absl::OkStatus() : linked;
+absl::Status OpenStoreVerifier::Accept(const RepositoryId& id, const std::string& name,
+                                       Findings& findings) {
+  const auto tell = [&](absl::string_view check, absl::string_view subject,
+                        const std::string& what) {
+    const std::string text = what + "; accepted";
+    const auto is_same = [&](const Finding& note) {
+      return note.subject == subject && note.text == text;
+    };
+    if (absl::c_none_of(findings.notes(), is_same)) findings.AddNote(check, subject, text);
   };
-  // Loose objects come first: one that disappears is in a pack by then.
-  REPOTXN_ASSIGN_OR_RETURN(const auto loose, objects::ListLooseObjects(*fs_, source, format));
-  for (const ObjectId& oid : loose) REPOTXN_RETURN_IF_ERROR(link(objects::LooseObjectName(oid)));
-
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, source / "pack"));
-  for (const storage::DirectoryEntry& entry : entries) {
-    const objects::GitPath file = objects::ClassifyInPacks(entry.name);
-    if (file.kind != objects::PathKind::kPackIndex) continue;
-    // A removed pack would hide an object that is missing from its replacement.
-    const wal::Lsn removal = state_->condemned().RemovalOf(id, file.pack);
-    if (removal != wal::Lsn::Zero() && removal <= at) continue;
-    for (const objects::PathKind kind : objects::kPackFiles) {
-      REPOTXN_RETURN_IF_ERROR(link("pack/" + objects::PackFileName(file.pack, kind)));
+  if (options_.accept_objects) {
+    // Accepting aborts transactions and calls for a new backup, so a healthy repository is spared.
+    REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_.Scan(id, ScanDepth::kChecksums, pacer_));
+    const auto is_derived = [](const FileDamage& one) {
+      return objects::DerivedKindOf(one.file).has_value();
+    };
+    if (absl::c_all_of(damage, is_derived)) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto accepted, store_->AcceptDamage(id, Accepted::kEverything));
+    for (const FileDamage& one : accepted) {
+      const Finding note = FindingOf(one, id, name, "checksums");
+      tell(note.check, note.subject, note.text);
     }
+  }
+  if (options_.accept_files || options_.accept_objects) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto changed, store_->CheckFiles(id, /*accept=*/true));
+    for (const std::string& text : changed) tell("checksums", name, text);
   }
   return absl::OkStatus();
 }

@@ -1,51 +1,29 @@
 // Verification of a closed store.
 #include "txn/verify.h"
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "services/scan/offline_options.h"
-#include "services/verify/catalogue_check.h"
 #include "services/verify/closed_store.h"
 #include "services/verify/layout_check.h"
 #include "services/verify/log_check.h"
-#include "services/verify/repository_check.h"
-#include "services/verify/repository_list.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {
 namespace {
 
-// Nothing else uses `store`, so Git can read the repositories in place.
-absl::Status CheckIdleStore(storage::FileSystem& fs, Store& store, const VerifyOptions& options,
-                            verify::Findings& findings) {
-  const storage::WaitLimit limit{.cancellation = options.cancellation};
-  REPOTXN_ASSIGN_OR_RETURN(auto list, verify::ListAllRepositories(store, limit));
-  REPOTXN_RETURN_IF_ERROR(verify::CheckCatalogue(fs, list.live, findings, list.deleted));
-  if (options.repository) {
-    const std::string& path = options.repository->text();
-    list.deleted.clear();
-    std::erase_if(list.live, [&](const RepositoryInfo& row) { return row.path != path; });
-    if (list.live.empty()) return absl::NotFoundError(absl::StrCat("no repository ", path));
-  }
-  int64_t done = 0;
-  const auto run = [&](absl::string_view name, auto check, const RepositoryInfo& row) {
-    storage::ReportProgress(options.progress, {"verifying repositories", done++,
-                                               std::ssize(list.live) + std::ssize(list.deleted)});
-    verify::Findings found;
-    found.Looked(name);
-    verify::CheckChecksums(store, row, options.accept_files, found);
-    const absl::Status status = check(fs, store, row, options.cancellation, found);
-    if (!status.ok()) found.Add(name, row.path, status.message());
-    findings.Merge(found, row.id);
-    return limit.Check();
+// Adds the report on the opened store to that on its files. Both have looked at layout and log.
+void AddReportOfOpenStore(const VerifyReport& open, VerifyReport* report) {
+  const auto add = [](const std::vector<VerifyFinding>& from, std::vector<VerifyFinding>* to) {
+    const std::vector<VerifyFinding> known = *to;
+    for (const VerifyFinding& finding : from) {
+      if (!absl::c_linear_search(known, finding)) to->push_back(finding);
+    }
   };
-  for (const RepositoryInfo& row : list.live) {
-    REPOTXN_RETURN_IF_ERROR(run("repositories", verify::CheckRepository, row));
-  }
-  for (const RepositoryInfo& row : list.deleted) {
-    REPOTXN_RETURN_IF_ERROR(run("deleted", verify::CheckDeletedRepository, row));
-  }
-  return absl::OkStatus();
+  add(open.findings, &report->findings);
+  add(open.notes, &report->notes);
+  report->examined.insert(open.examined.begin(), open.examined.end());
 }
 
 }  // namespace
@@ -83,14 +61,16 @@ absl::StatusOr<VerifyReport> VerifyStore(const std::string& root, const VerifyOp
   idle.lock_wait = absl::Seconds(3);
   REPOTXN_ASSIGN_OR_RETURN(const auto store, Store::Open(root, idle));
   if (was_opened != nullptr) *was_opened = true;
-  REPOTXN_RETURN_IF_ERROR(CheckIdleStore(*fs, *store, options, findings));
+  REPOTXN_ASSIGN_OR_RETURN(const VerifyReport open, store->Verify(options));
   if (const absl::Status closed = store->Close(); !closed.ok()) {
     return absl::Status(closed.code(), absl::StrCat("cannot close the store: ", closed.message()));
   }
   if (!verify::WasClosedCleanly(*fs).value_or(false)) {
     findings.Add("clean-marker", "CLEAN", "is missing after a close that reported success");
   }
-  return findings.ToReport(log);
+  VerifyReport report = findings.ToReport(log);
+  AddReportOfOpenStore(open, &report);
+  return report;
 }
 
 absl::StatusOr<VerifyReport> VerifyLog(const std::string& root,

@@ -13,8 +13,6 @@
 namespace repotxn::txn {
 namespace {
 
-// This covers `config` and the usual hooks. Larger files are compared when they are read.
-constexpr int64_t kComparedContentBytesMax = 16 << 10;
 constexpr size_t kItemFindingsMax = 64;
 
 // Null if the file is right.

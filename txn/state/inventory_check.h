@@ -25,6 +25,8 @@ inline constexpr const char* kItemIsMissing = "file is missing";
 inline constexpr const char* kItemDiffers = "differs from what was committed";
 // Stands for the file in a finding that cannot name one.
 inline constexpr const char* kAllRefs = "refs";
+// This covers `config` and the usual hooks. Larger files are compared when they are read.
+inline constexpr int64_t kComparedContentBytesMax = 16 << 10;
 
 // What the directory should hold, taken from one state of the repository.
 struct ExpectedDirectory {

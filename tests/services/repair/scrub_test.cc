@@ -36,8 +36,8 @@ std::vector<std::string> FileNamesOf(storage::FileSystem& fs, const RepositoryId
       .value();
 }
 
-std::vector<std::string> ScrubAndNameDamage(txn::Store& store) {
-  const txn::ScrubReport report = store.Scrub({}).value();
+std::vector<std::string> ScrubAndNameDamage(txn::Store& store, bool repair = true) {
+  const txn::ScrubReport report = store.Scrub({.repair = repair}).value();
   std::vector<std::string> names;
   for (const txn::RepositoryScrub& repository : report.damaged) {
     for (const txn::FileDamage& damage : repository.damage) names.push_back(damage.file);
@@ -98,7 +98,7 @@ TEST_P(ScrubTest, NamesEachDamagedFile) {
       if (harm == Harm::kDelete && objects::IsObjectFile(name) && objects::PackOfFile(name).empty())
         continue;
       HarmFile(*fs_, path, harm);
-      EXPECT_THAT(ScrubAndNameDamage(world_.store()), ::testing::Contains(name))
+      EXPECT_THAT(ScrubAndNameDamage(world_.store(), /*repair=*/false), ::testing::Contains(name))
           << static_cast<int>(harm);
       ASSERT_THAT(storage::WriteFile(*fs_, path, content), IsOk());
     }
@@ -109,6 +109,38 @@ TEST_P(ScrubTest, NamesEachDamagedFile) {
   HarmFile(*fs_, Find(id_, ".graph"), Harm::kFlip);
   ASSERT_THAT(WriteIndexes(), IsOk());
   EXPECT_THAT(ScrubAndNameDamage(world_.store()), ::testing::IsEmpty());
+}
+
+TEST_P(ScrubTest, MakesTheIndexesOfAnIntactPackAgain) {
+  const storage::StorePath index = Find(id_, ".idx"), reverse = Find(id_, ".rev");
+  const auto contents = [&] {
+    return std::pair(storage::ReadFile(*fs_, index), storage::ReadFile(*fs_, reverse));
+  };
+  const auto intact = contents();
+  for (const Harm harm : kAllHarms) {
+    HarmFile(*fs_, index, harm);
+    HarmFile(*fs_, reverse, harm);
+    ASSERT_OK_AND_ASSIGN(const txn::ScrubReport report, world_.store().Scrub({}));
+    EXPECT_EQ(report.files_repaired, 2);
+    EXPECT_TRUE(report.damaged.empty());
+    ASSERT_EQ(contents(), intact);
+  }
+  HarmFile(*fs_, reverse, Harm::kFlip);
+  HarmFile(*fs_, Find(id_, ".pack"), Harm::kFlip);
+  EXPECT_EQ(world_.store().Scrub({})->files_repaired, 0);
+}
+
+TEST_P(ScrubTest, DamagedDerivedFilesBlockNothingAndAreWrittenAgain) {
+  ASSERT_THAT(WriteIndexes(), IsOk());
+  for (const char* suffix : {"multi-pack-index", ".graph", ".bitmap"}) {
+    HarmFile(*fs_, Find(id_, suffix), Harm::kFlip);
+  }
+  EXPECT_THAT(ScrubAndNameDamage(world_.store(), /*repair=*/false), ::testing::SizeIs(3));
+  EXPECT_THAT(world_.Push("source.git", "main", "r", "refs/heads/new", "^main"), IsOk());
+  ASSERT_OK_AND_ASSIGN(const txn::ScrubReport report, world_.store().Scrub({}));
+  EXPECT_EQ(report.files_repaired, 3);
+  EXPECT_TRUE(report.damaged.empty());
+  EXPECT_OK(fs_->Stat(Find(id_, "multi-pack-index")));
 }
 
 TEST_P(ScrubTest, AnOverriddenPackedRefMayNameAPrunedObject) {

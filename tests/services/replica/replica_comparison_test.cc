@@ -96,6 +96,26 @@ TEST_F(ReplicaComparisonTest, TellsARefThatOneNodeHasLost) {
   EXPECT_THAT(compared.difference->nodes.at(""), ::testing::ElementsAre(nodes_.names()[1]));
 }
 
+// The nodes keep running, so their refs in memory stay right.
+TEST_F(ReplicaComparisonTest, NamesEachNodeThatDisagreesWithTheInventoryEvenIfAllDo) {
+  MaterializeAll();
+  ASSERT_OK(nodes_.world(0).store().EstablishInventories());
+  MaterializeAll();
+  ASSERT_OK(nodes_.world(2).store().Inventory(Path("group/r")));
+  std::vector<wal::NodeName> damaged;
+  for (size_t node = nodes_.size(); node-- > 0;) {
+    ASSERT_OK(nodes_.world(node).fs().Remove(txn::layout::RepositoryDirectory(id_) / "hooks/update"));
+    damaged.push_back(nodes_.names()[node]);
+
+    ASSERT_OK_AND_ASSIGN(const ComparedReplicas compared, Run(0));
+
+    ASSERT_TRUE(compared.difference.has_value());
+    EXPECT_EQ(compared.difference->path, "group/r");
+    EXPECT_EQ(compared.difference->item, "hooks/update");
+    EXPECT_THAT(compared.difference->nodes.at(std::string(txn::kDamagedDigest)), ::testing::UnorderedElementsAreArray(damaged));
+  }
+}
+
 TEST_F(ReplicaComparisonTest, SaysHowFarANodeIsThatCannotComeAlong) {
   ASSERT_THAT(nodes_.FollowAll(), IsOk());
   const wal::Lsn before = nodes_.world(2).store().committed_lsn();

@@ -124,6 +124,59 @@ TEST_F(VerifyTest, FindsDamageOpenAndClosed) {
   EXPECT_THAT(found_in(txn::VerifyStore(root()).value()), ::testing::IsSupersetOf(expected));
 }
 
+TEST_F(VerifyTest, NamesEveryFileThatAScrubNames) {
+  Do([&](txn::Transaction& txn) {
+    REPOTXN_RETURN_IF_ERROR(txn.PutFile(pool_, "large", {std::string(2 << 20, 'x')}));
+    return txn.WriteDerivedIndexes(pool_).status();
+  });
+  ASSERT_THAT(store().Checkpoint(), IsOk());
+  site_.git().Run(R"(
+      cd store/repositories; echo /srv/elsewhere/objects >fork.git/objects/info/alternates
+      cd pool.git; : >refs/heads/empty; echo x >objects/pack/pack-2.idx
+      for file in large objects/pack/pack-*.rev objects/pack/multi-pack-index; do
+        chmod u+w $file; printf '?' | dd of=$file bs=1 seek=15 conv=notrunc
+      done)");
+  const std::string lines = FindingLines(store().Verify({}));
+  ASSERT_OK_AND_ASSIGN(const txn::ScrubReport scrubbed, store().Scrub({.repair = false}));
+  std::vector<std::string> files;
+  for (const txn::RepositoryScrub& repository : scrubbed.damaged) {
+    for (const txn::FileDamage& damage : repository.damage) {
+      EXPECT_THAT(lines, ::testing::HasSubstr(damage.file));
+      files.push_back(damage.file);
+    }
+  }
+  for (const char* end : {"alternates", "heads/empty", "pack-2.pack", "large", ".rev", "-index"}) {
+    EXPECT_THAT(files, ::testing::Contains(::testing::EndsWith(end)));
+  }
+}
+
+TEST_F(VerifyTest, ALostPackStaysAFindingUntilObjectsAreAccepted) {
+  Do([&](txn::Transaction& txn) { return txn.DeleteRepository(fork_); });
+  ASSERT_THAT(store().PurgeRepository(fork_), IsOk());
+  ASSERT_THAT(store().Checkpoint(), IsOk());
+  // Nothing refers to the second pack, so only the inventory knows of it.
+  site_.git().Run("ls store/repositories/pool.git/objects/pack >first; git -C source tag first");
+  Push("pool");
+  const auto first = refs::RefValue::Object(site_.git().Oid("git -C source rev-parse first"));
+  Do([&](txn::Transaction& txn) {
+    return txn.UpdateRef(pool_, {.name = Branch("main"), .value = first});
+  });
+  site_.Close();
+  site_.git().Run(
+      "P=store/repositories/pool.git/objects/pack; "
+      "for file in $(ls $P | grep -vxFf first); do rm -f $P/$file; done");
+  EXPECT_THAT(FindingLines(txn::VerifyStore(root(), {.accept_files = true})),
+              ::testing::HasSubstr(".pack: "));
+
+  const auto accepted = txn::VerifyStore(root(), {.accept_objects = true});
+  ASSERT_EQ(FindingLines(accepted), "");
+  ASSERT_EQ(accepted->notes.size(), 3u);
+  EXPECT_THAT(accepted->notes[0].text, ::testing::EndsWith("; accepted"));
+  site_.Open();
+  EXPECT_EQ(FindingLines(store().Verify({})), "");
+  Do([&](txn::Transaction& txn) { return txn.PutFile(pool_, "description", {"x"}); });
+}
+
 TEST_F(VerifyTest, FindsADamagedEntryInTheLogOfAnOpenStore) {
   site_.git().Run(R"(
       segment=$(grep -l fork store/log/*)

@@ -1,0 +1,60 @@
+// Asks stock Git about a private copy of a repository: private to txn/. Thread-safe.
+#ifndef REPOTXN_SERVICES_SCAN_GIT_CHECK_H_
+#define REPOTXN_SERVICES_SCAN_GIT_CHECK_H_
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "objects/git_child.h"
+#include "objects/read/file_check.h"
+#include "refs/ref_value.h"
+#include "txn/scrub.h"
+
+namespace repotxn::txn {
+
+// Git names objects and refs rather than files, so its findings stand under these names.
+inline constexpr const char* kObjectsItem = "objects";
+inline constexpr const char* kRefsItem = "refs";
+
+// What Git has looked at, and what it says that is not damage.
+struct GitCheck {
+  bool has_run = false;
+  int64_t refs_compared = 0;
+  std::vector<FileDamage> notes{};
+};
+
+// The values of HEAD and the refs by name, as Git prints them.
+using RefListing = std::map<std::string, std::string>;
+// `refs` includes HEAD. Like Git, it leaves out other symbolic refs that lead nowhere.
+RefListing ListLikeGit(const std::map<std::string, refs::RefValue>& refs);
+
+// Runs Git in the absolute `directory`, without derived files. It calls pacer(0) ten times a second
+// on this thread, and an error kills Git. Errors: those of `pacer` and objects::RunGit().
+absl::StatusOr<objects::GitResult> RunGitForScan(const std::string& directory,
+                                                 std::vector<std::string> arguments,
+                                                 const objects::ReadPacer& pacer);
+
+// Runs `git fsck` in the absolute `directory`, and compares Git's refs with `expected` unless that
+// is null. Errors: as above.
+absl::StatusOr<std::vector<FileDamage>> CheckWithGit(const std::string& directory,
+                                                     const RefListing* expected,
+                                                     const objects::ReadPacer& pacer,
+                                                     GitCheck* check);
+
+// Names at most 20 refs that are on one side only or have different values.
+std::vector<FileDamage> CompareRefListings(const RefListing& of_git, const RefListing& of_store);
+
+// The lines of `git fsck` about missing or corrupt objects and bad refs. Dangling objects and
+// complaints about the content of one object are no damage.
+std::vector<std::string> DamageInFsckOutput(absl::string_view output);
+
+// Whether `text` has the error that `git fsck` prints for a HEAD outside refs/heads/. That is no
+// damage: Gerrit points HEAD at refs/meta/config, and Git serves such a repository.
+bool IsFsckComplaintAboutHead(absl::string_view text);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_SERVICES_SCAN_GIT_CHECK_H_

@@ -1,0 +1,67 @@
+#include "services/scan/scan_copy.h"
+
+#include "absl/strings/str_cat.h"
+#include "objects/read/object_reader.h"
+#include "objects/read/object_set.h"
+#include "services/scan/damage_scan.h"
+#include "storage/fs/tree_walk.h"
+#include "storage/log.h"
+#include "storage/status_macros.h"
+#include "txn/apply/snapshot_maker.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn {
+
+ScanCopy::~ScanCopy() {
+  if (const absl::Status removed = storage::RemoveTree(*fs_, directory_); !removed.ok()) {
+    storage::LogWarning(
+        absl::StrCat(directory_.text(), " stays until the next open: ", removed.message()));
+  }
+}
+
+absl::Status ScanCopy::Link(const RepositoryId& id, absl::string_view name) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto from, layout::RepositoryDirectory(id).Child(name));
+  REPOTXN_ASSIGN_OR_RETURN(const auto to, directory_.Child(name));
+  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, to.Parent()));
+  // Git reports a missing file if it needs it. Pools may have the same files.
+  const absl::Status linked = fs_->Link(from, to);
+  return absl::IsNotFound(linked) || absl::IsAlreadyExists(linked) ? absl::OkStatus() : linked;
+}
+
+absl::Status ScanCopy::LinkPlainFiles(const RepositoryId& id) {
+  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory_ / objects::kPackDirectory));
+  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory_ / "refs"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto names,
+                           ListRepositoryFiles(*fs_, layout::RepositoryDirectory(id),
+                                               [](absl::string_view) { return false; }));
+  for (const std::string& name : names) {
+    if (!IsLeftOutOfSnapshots(name)) REPOTXN_RETURN_IF_ERROR(Link(id, name));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ScanCopy::LinkObjects(const RepositoryId& id, ObjectFormat format, wal::Lsn at,
+                                   const objects::ReadPacer& pacer) {
+  const storage::StorePath source = layout::RepositoryDirectory(id) / "objects";
+  // Loose objects come first: one that disappears is in a pack by then.
+  REPOTXN_ASSIGN_OR_RETURN(const auto loose, objects::ListLooseObjects(*fs_, source, format));
+  for (const ObjectId& oid : loose) {
+    REPOTXN_RETURN_IF_ERROR(pacer(0));
+    REPOTXN_RETURN_IF_ERROR(Link(id, absl::StrCat("objects/", objects::LooseObjectName(oid))));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, source / "pack"));
+  for (const storage::DirectoryEntry& entry : entries) {
+    const objects::GitPath file = objects::ClassifyInPacks(entry.name);
+    if (file.kind != objects::PathKind::kPackIndex) continue;
+    // A removed pack would hide an object that is missing from its replacement.
+    const wal::Lsn removal = state_->condemned().RemovalOf(id, file.pack);
+    if (removal != wal::Lsn::Zero() && removal <= at) continue;
+    for (const objects::PathKind kind : objects::kPackFiles) {
+      REPOTXN_RETURN_IF_ERROR(pacer(0));
+      REPOTXN_RETURN_IF_ERROR(Link(id, objects::PackFilePath(file.pack, kind)));
+    }
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn
