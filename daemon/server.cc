@@ -21,6 +21,7 @@
 #include "daemon/http/http_server.h"
 #include "daemon/routes/request_handler.h"
 #include "objects/git_child.h"
+#include "services/backup.h"
 #include "storage/clock.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
@@ -64,17 +65,17 @@ absl::StatusOr<std::string> AbsoluteHooksDirectory(const std::string& path) {
   return storage::AbsoluteHostPath(path);
 }
 
-// A backup disk that fails must not keep the server from starting.
-absl::Status PrepareBackups(const ServerOptions& options, txn::StoreOptions& store_options) {
+// Returns the absolute path of the backup directory, or "". A backup disk that fails must not keep the server from starting.
+absl::StatusOr<std::string> PrepareBackups(const ServerOptions& options, txn::StoreOptions& store_options) {
   REPOTXN_RETURN_IF_ERROR(CheckBackupOptions(options));
-  if (options.backup_directory.empty()) return absl::OkStatus();
+  if (options.backup_directory.empty()) return std::string();
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, storage::AbsoluteHostPath(options.backup_directory));
-  if (const absl::Status made = storage::MakeRootDirectory(directory); !made.ok()) {
+  if (const absl::Status made = storage::MakeRootDirectoryLike(directory, options.store); !made.ok()) {
     storage::LogError(absl::StrCat("cannot create the backup directory ", directory, ": ",
                                    absl::StripPrefix(made.message(), "cannot create the store's root directory: ")));
   }
   if (options.archive_log) store_options.archive_directory = directory;
-  return absl::OkStatus();
+  return directory;
 }
 
 // Null without a certificate.
@@ -259,7 +260,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   REPOTXN_ASSIGN_OR_RETURN(const std::string root, storage::AbsoluteHostPath(options.store));
   txn::StoreOptions store_options = options.store_options;
   store_options.create_if_missing = true;
-  REPOTXN_RETURN_IF_ERROR(PrepareBackups(options, store_options));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string backup_directory, PrepareBackups(options, store_options));
   std::unique_ptr<txn::Store> store;
   std::unique_ptr<ClusterRole> cluster;
   if (options.cluster_file.empty()) {
@@ -268,6 +269,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
   } else {
     REPOTXN_ASSIGN_OR_RETURN(cluster, OpenClusterRole(options, root, store_options, prerequisites.client_tls, std::move(restart)));
   }
+  (cluster != nullptr ? cluster->store() : store.get())->backups()->Watch(backup_directory, options.backup_age_max);
   if (const absl::Status recorded = admin::RecordRetention(root, store_options); !recorded.ok()) {
     storage::LogWarning(absl::StrCat("cannot record the retention times for offline commands: ", recorded.message()));
   }

@@ -5,8 +5,10 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "services/backup/backup_format.h"
 #include "services/backup/entry_stream.h"
+#include "services/backup/history_claims.h"
 #include "txn/format/layout.h"
 
 namespace {
@@ -37,6 +39,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (name && backup::SegmentPath({}, *name).Name() != bytes) std::abort();
   const auto id = backup::ParseDescriptorName(bytes);
   if (id && backup::DescriptorPath(*id).Name() != bytes) std::abort();
+  const auto claim = backup::ParseClaimName(bytes);
+  if (claim && absl::StrCat(claim->first, "-", claim->second.ToHex()) != bytes) std::abort();
 
   backup::PieceReader in([left = bytes](std::string*) mutable {
     return absl::StatusOr<absl::string_view>(std::exchange(left, {}));

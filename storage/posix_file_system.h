@@ -23,8 +23,15 @@ namespace repotxn::storage {
 // `root` may be reached through symlinks: it is the operator's own word.
 absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixFileSystem(absl::string_view root);
 
+// The same for a directory that may be on a share with fixed modes, such as an SMB mount: a chmod
+// that is refused is no error. Not for a store, whose modes are part of its data.
+absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixShare(absl::string_view root);
+
 // Makes the directory `root` and missing ancestors; an existing one is fine.
 absl::Status MakeRootDirectory(absl::string_view root);
+// The same, but what it makes admits no group or others who cannot reach and read the directory
+// `model`. If that does not exist yet, its ancestors decide.
+absl::Status MakeRootDirectoryLike(absl::string_view root, absl::string_view model);
 
 }  // namespace repotxn::storage
 

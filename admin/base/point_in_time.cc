@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
-#include "absl/time/civil_time.h"
+#include "admin/base/calendar_time.h"
 #include "admin/base/position.h"
 #include "storage/clock.h"
 #include "storage/status_macros.h"
@@ -28,108 +28,59 @@ absl::Status InvalidPoint(absl::string_view why) {
 
 absl::Status MalformedPoint() {
   return InvalidPoint(
-      "expected an LSN such as 57, a time such as 2026-03-01T14:30:00Z or @1772375400, or an age "
-      "such as \"2 hours ago\"");
+      "expected an LSN such as 57, a time such as 2026-03-01T14:30:00Z, 14:30 or @1772375400, or "
+      "an age such as \"2 hours ago\"");
 }
 
 bool IsPointNumber(absl::string_view text) {
   return !text.empty() && std::all_of(text.begin(), text.end(), absl::ascii_isdigit);
 }
 
-// Consumes the parts of a time from the front of lower-case text.
-class TimeScanner {
- public:
-  explicit TimeScanner(absl::string_view text) : rest_(text) {}
+constexpr size_t kGitOffsetBytes = 6;
 
-  bool at_end() const { return rest_.empty(); }
-  bool Skip(absl::string_view word) { return absl::ConsumePrefix(&rest_, word); }
-
-  bool Number(size_t digits, int* value) {
-    const absl::string_view number = rest_.substr(0, digits);
-    if (number.size() != digits || !IsPointNumber(number)) return false;
-    rest_.remove_prefix(digits);
-    return absl::SimpleAtoi(number, value);
-  }
-
-  // An optional fraction of a second. Digits beyond nanoseconds are dropped.
-  bool Fraction(absl::Duration* fraction) {
-    if (!Skip(".") && !Skip(",")) return true;
-    const size_t before = rest_.size();
-    int digit = 0;
-    for (int64_t unit = 100'000'000; Number(1, &digit); unit /= 10) {
-      *fraction += absl::Nanoseconds(unit * digit);
-    }
-    return rest_.size() < before;
-  }
-
-  // An optional time zone.
-  bool Zone(std::optional<absl::TimeZone>* zone) {
-    if (at_end()) return true;
-    Skip(" ");
-    if (Skip("z") || Skip("utc") || Skip("gmt")) {
-      *zone = absl::UTCTimeZone();
-      return true;
-    }
-    const bool is_west = Skip("-");
-    int hours = 0;
-    int minutes = 0;
-    if ((!is_west && !Skip("+")) || !Number(2, &hours)) return false;
-    if ((Skip(":") || !at_end()) && !Number(2, &minutes)) return false;
-    *zone = absl::FixedTimeZone((is_west ? -60 : 60) * (hours * 60 + minutes));
-    return hours < 24 && minutes < 60;
-  }
-
- private:
-  absl::string_view rest_;
-};
-
-absl::StatusOr<absl::Time> ParseCalendarTime(absl::string_view text,
-                                             std::optional<absl::TimeZone> zone) {
-  TimeScanner in(text);
-  int year = 0, month = 0, day = 0, hour = 0, minute = 0, second = 0;
-  absl::Duration fraction;
-  if (!in.Number(4, &year) || !in.Skip("-") || !in.Number(2, &month) || !in.Skip("-") ||
-      !in.Number(2, &day)) {
-    return MalformedPoint();
-  }
-  if (TimeScanner clock = in; (clock.Skip("t") || clock.Skip(" ")) && clock.Number(2, &hour)) {
-    in = clock;
-    if (!in.Skip(":") || !in.Number(2, &minute)) return MalformedPoint();
-    if (in.Skip(":") && (!in.Number(2, &second) || !in.Fraction(&fraction)))
-      return MalformedPoint();
-  }
-  if (!in.Zone(&zone) || !in.at_end()) return MalformedPoint();
-  const absl::CivilSecond civil(year, month, day, hour, minute, second);
-  if (civil.month() != month || civil.day() != day || hour > 23 || minute > 59 || second > 59)
-    return InvalidPoint("there is no such date or time of day");
-  if (!zone) return InvalidPoint("expected a time zone, such as Z or +01:00");
-  const absl::TimeZone::TimeInfo info = zone->At(civil);
-  if (info.kind != absl::TimeZone::TimeInfo::UNIQUE)
-    return InvalidPoint("the local clock skips or repeats this time; add an offset such as +01:00");
-  return info.pre + fraction;
+// Whether `text` ends like " +0100".
+bool HasGitOffset(absl::string_view text) {
+  if (text.size() < kGitOffsetBytes) return false;
+  text = text.substr(text.size() - kGitOffsetBytes);
+  return (absl::ConsumePrefix(&text, " +") || absl::ConsumePrefix(&text, " -")) &&
+         IsPointNumber(text);
 }
 
+// Digits beyond nanoseconds are dropped. Git puts an offset after the seconds, which says only
+// where the author was.
 absl::StatusOr<absl::Time> ParseEpochTime(absl::string_view text) {
-  const absl::string_view whole = text.substr(0, text.find('.'));
-  TimeScanner in(text.substr(whole.size()));
-  int64_t seconds = 0;
-  absl::Duration fraction;
-  if (!IsPointNumber(whole) || !absl::SimpleAtoi(whole, &seconds) || !in.Fraction(&fraction) ||
-      !in.at_end()) {
+  if (HasGitOffset(text)) text.remove_suffix(kGitOffsetBytes);
+  const size_t point = text.find('.');
+  const absl::string_view whole = text.substr(0, point);
+  std::string fraction(point == absl::string_view::npos ? "0" : text.substr(point + 1));
+  int64_t seconds = 0, nanoseconds = 0;
+  if (!IsPointNumber(whole) || !IsPointNumber(fraction)) return MalformedPoint();
+  fraction.resize(9, '0');
+  if (!absl::SimpleAtoi(whole, &seconds) || !absl::SimpleAtoi(fraction, &nanoseconds)) {
     return MalformedPoint();
   }
-  return absl::FromUnixSeconds(seconds) + fraction;
+  return absl::FromUnixSeconds(seconds) + absl::Nanoseconds(nanoseconds);
 }
 
 absl::StatusOr<absl::Time> ParseMoment(absl::string_view text, absl::Time now,
-                                       const std::optional<absl::TimeZone>& local) {
+                                       const absl::StatusOr<LocalZone>& local) {
   const std::string lower = absl::AsciiStrToLower(text);
   if (lower == "now") return now;
+  if (lower == "yesterday") return now - absl::Hours(24);
   if (lower.starts_with('@')) return ParseEpochTime(text.substr(1));
-  if (lower.size() > 4 && lower[4] == '-') return ParseCalendarTime(lower, local);
+  // Fewer digits are more likely a date or a time of day without its separators.
+  if (HasGitOffset(text) && text.size() > kGitOffsetBytes + 8 &&
+      IsPointNumber(text.substr(0, text.size() - kGitOffsetBytes))) {
+    return ParseEpochTime(text);
+  }
+  const auto calendar = ParseCalendarTime(text, now, local);
+  if (!calendar.ok()) return InvalidPoint(calendar.status().message());
+  if (const std::optional<absl::Time>& time = *calendar) return *time;
   std::string age(text);
-  if (lower.ends_with(" ago")) age.resize(age.size() - 4);
-  // Git's spelling: 2.hours.ago.
+  // Git prints "1 year, 2 months ago", and reads 2.hours.ago.
+  if (lower.ends_with(" ago")) {
+    age = absl::StrReplaceAll(text.substr(0, text.size() - 4), {{"r, ", "r "}, {"s, ", "s "}});
+  }
   if (lower.ends_with(".ago") && std::count(lower.begin(), lower.end(), '.') == 2)
     age = absl::StrReplaceAll(text.substr(0, text.size() - 4), {{".", " "}});
   const auto span =
@@ -140,6 +91,10 @@ absl::StatusOr<absl::Time> ParseMoment(absl::string_view text, absl::Time now,
 }
 
 }  // namespace
+
+absl::Status UnknownLocalZone() {
+  return absl::InvalidArgumentError("expected a time zone, such as Z or +01:00");
+}
 
 absl::Status PointInTime::CheckIncarnation(const StoreId& actual) const {
   if (!incarnation || *incarnation == actual) return absl::OkStatus();
@@ -154,7 +109,7 @@ std::string PointInTime::ToString() const {
 }
 
 absl::StatusOr<PointInTime> ParsePointInTime(absl::string_view text, absl::Time now,
-                                             std::optional<absl::TimeZone> local) {
+                                             const absl::StatusOr<LocalZone>& local) {
   text = absl::StripAsciiWhitespace(text);
   PointInTime point;
   absl::string_view number = text;
@@ -177,10 +132,12 @@ absl::StatusOr<PointInTime> ParsePointInTime(absl::string_view text, absl::Time 
   return point;
 }
 
+absl::StatusOr<PointInTime> ParseLocalPointInTime(absl::string_view text) {
+  return ParsePointInTime(text, storage::Clock::System()->Now(), LocalZone::OfProcess());
+}
+
 absl::StatusOr<std::string> ResolvePointInTime(absl::string_view text) {
-  REPOTXN_ASSIGN_OR_RETURN(
-      const PointInTime point,
-      ParsePointInTime(text, storage::Clock::System()->Now(), absl::LocalTimeZone()));
+  REPOTXN_ASSIGN_OR_RETURN(const PointInTime point, ParseLocalPointInTime(text));
   return point.ToString();
 }
 

@@ -2,11 +2,10 @@
 //
 //   57                           an LSN
 //   <32 hex digits>.57           an LSN of that incarnation (admin/base/position.h)
-//   2026-03-01T14:30:00.25Z      RFC 3339; also a space for "T", no seconds, "+0100", "+01" or
-//   "UTC" 2026-03-01 14:30             a local time 2026-03-01                   the start of that
-//   local day
-//   @1772375400.25               seconds since 1970
+//   2026-03-01 14:30, 14:30      a date or a time of day (admin/base/calendar_time.h)
+//   @1772375400.25               seconds since 1970; also Git's raw form, 1772375400 +0100
 //   2 hours ago, 2h, 1d 12h, now relative to the present
+//   yesterday                    24 hours ago, as in Git
 //
 // All functions are thread-safe.
 #ifndef REPOTXN_ADMIN_POINT_IN_TIME_H_
@@ -19,6 +18,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "admin/base/local_zone.h"
 #include "storage/id128.h"
 #include "wal/lsn.h"
 
@@ -38,12 +38,18 @@ struct PointInTime {
   friend bool operator==(const PointInTime&, const PointInTime&) = default;
 };
 
-// Returns kInvalidArgument for malformed text and for a local time that `local` skips or repeats.
-// Without `local`, as on a server, which does not know the caller's zone, local times are refused.
-absl::StatusOr<PointInTime> ParsePointInTime(absl::string_view text, absl::Time now,
-                                             std::optional<absl::TimeZone> local = std::nullopt);
+// The `local` of a server, which does not know the caller's zone.
+absl::Status UnknownLocalZone();
 
-// For a command line: parses `text` with this machine's clock and time zone and returns ToString().
+// Returns kInvalidArgument for malformed text, for a local time that `local` skips or repeats, and
+// for any local time if `local` is an error.
+absl::StatusOr<PointInTime> ParsePointInTime(
+    absl::string_view text, absl::Time now,
+    const absl::StatusOr<LocalZone>& local = UnknownLocalZone());
+
+// For a command line: parses `text` with this machine's clock and time zone.
+absl::StatusOr<PointInTime> ParseLocalPointInTime(absl::string_view text);
+// The same, followed by ToString().
 absl::StatusOr<std::string> ResolvePointInTime(absl::string_view text);
 
 }  // namespace repotxn::admin

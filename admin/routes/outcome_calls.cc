@@ -1,7 +1,9 @@
 // What became of a transaction or of a request.
+#include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "admin/base/error_json.h"
 #include "admin/base/json_fields.h"
+#include "admin/base/point_in_time.h"
 #include "admin/routes/commit_reply.h"
 #include "admin/routes/routes.h"
 #include "storage/status_macros.h"
@@ -37,10 +39,14 @@ absl::StatusOr<Reply> OutcomeOfRequest(const Matched& matched) {
   // Without it nobody could tell "never committed" from "forgotten since".
   absl::Time issued_at;
   std::string fault;
-  if (!absl::ParseTime(absl::RFC3339_full, QueryOr(matched.call, "issued_at", ""), &issued_at,
-                       &fault)) {
-    return FieldError("invalid time: expected a timestamp such as 2026-01-31T12:00:00Z",
-                      "issued_at");
+  const std::string text = QueryOr(matched.call, "issued_at", "");
+  if (!absl::ParseTime(absl::RFC3339_full, text, &issued_at, &fault)) {
+    const auto time = ParsePointInTime(text, absl::Now()).value_or(PointInTime()).time;
+    if (!time) {
+      return FieldError("invalid time: expected a timestamp such as 2026-01-31T12:00:00Z",
+                        "issued_at");
+    }
+    issued_at = *time;
   }
   return ToReply(matched.store.OutcomeOfRequest(StoredRequestId(matched.call.prefix, id), issued_at));
 }

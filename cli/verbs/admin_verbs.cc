@@ -9,6 +9,8 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "absl/strings/substitute.h"
+#include "absl/time/clock.h"
+#include "admin/base/point_in_time.h"
 #include "cli/verbs/verb_groups.h"
 #include "storage/base/check.h"
 #include "storage/object_id.h"
@@ -151,18 +153,27 @@ CallOr OutcomeCall(const Arguments& a) {
   }
   if (!by_request) return Of("GET", "transactions/" + a.Operand(0), a);
   Call call = Of("GET", "requests", a);
-  call.query = {{"id", a.Option("request")}, {"issued_at", a.Option("issued-at")}};
+  // Only this machine knows the local time zone. The route judges whatever is not a time here.
+  const auto point = admin::ParseLocalPointInTime(a.Option("issued-at"));
+  const std::string issued_at = point.ok() ? point->ToString() : a.Option("issued-at");
+  call.query = {{"id", a.Option("request")}, {"issued_at", issued_at}};
   return call;
 }
 
-// "now", or a time such as 36h, 90m or 14d; in seconds.
+// "now", an age such as 36h, 90m or 14d, or a time in the past; in seconds.
 absl::StatusOr<int64_t> ReadGrace(const std::string& text) {
   if (absl::EqualsIgnoreCase(text, "now")) return 0;
   const absl::StatusOr<absl::Duration> grace =
       storage::ParseTimeSpan(text, absl::Hours(24) * kGraceDaysMax, storage::BareNumber::kRefused);
   if (grace.ok()) return absl::ToInt64Seconds(absl::Ceil(*grace, absl::Seconds(1)));
+  if (const auto time = admin::ParseLocalPointInTime(text).value_or(admin::PointInTime()).time) {
+    const absl::Duration age = absl::Now() - *time;
+    if (age >= absl::ZeroDuration() && age <= absl::Hours(24) * kGraceDaysMax) {
+      return absl::ToInt64Seconds(absl::Ceil(age, absl::Seconds(1)));
+    }
+  }
   return absl::InvalidArgumentError(
-      absl::StrCat("invalid value for --expire: ", grace.status().message(), ", or now"));
+      absl::StrCat("invalid value for --expire: ", grace.status().message(), ", a past time, or now"));
 }
 // Housekeeping of one repository, or of all.
 Call HousekeepingCall(const std::string& method, const Arguments& a) {

@@ -270,6 +270,20 @@ void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out) {
   }
 }
 
+void AppendHostMetrics(txn::Activity& activity, std::string* out) {
+  AppendHead("repotxn_build_info", "gauge", "Always 1; the label is the server's version.", out);
+  absl::StrAppend(out, "repotxn_build_info{version=\"", REPOTXN_VERSION_TEXT, "\"} 1\n");
+  AppendSamples({{"store_repositories_git_too_old", "gauge", "Repositories in a format that the server's Git cannot read.",
+                  static_cast<double>(activity.RepositoriesGitCannotRead().count)}},
+                out);
+  // A zero in place of an error would look like a full disk.
+  if (const auto free_bytes = activity.FreeBytes(); free_bytes.ok()) {
+    AppendSamples({{"store_disk_free_bytes", "gauge", "Free space of the store's file system.",
+                    static_cast<double>(*free_bytes)}},
+                  out);
+  }
+}
+
 void AppendScrubMetrics(const txn::ScrubOverview& scrub, std::string* out) {
   const auto number = [](auto value) { return static_cast<double>(value); };
   const Sample samples[] = {
@@ -291,6 +305,9 @@ void AppendBackupMetrics(const txn::BackupStatus& status, std::string* out) {
   const Sample backups[] = {
       {"backup_last_timestamp_seconds", "gauge", "Time of this node's last backup; 0 if there is none.", seconds(last.time)},
       {"backup_last_lsn", "gauge", "LSN of that backup.", number(last.lsn.value())},
+      {"backup_missing", "gauge", "1 if the backup directory has no backup to restore from.", number(!status.missing_backup.empty())},
+      {"backup_overdue", "gauge", "1 if the newest backup is older than --backup-max-age.", number(status.is_overdue)},
+      {"backup_displaced", "gauge", "1 if restores take the history of another incarnation.", number(status.displaced_by.has_value())},
       {"backup_failing", "gauge", "1 if the last attempt to back up failed.", number(!status.last_error.empty())},
       {"backup_failures_total", "counter", "Backups that failed.", number(status.backups_failed)},
       {"backup_verify_failing", "gauge", "1 if the last verification of the backup directory failed.", number(!status.verify_error.empty())},

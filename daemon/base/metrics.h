@@ -14,6 +14,7 @@
 #include "protocol/result.h"
 #include "services/backup.h"
 #include "services/replica.h"
+#include "txn/activity.h"
 #include "txn/store.h"
 
 namespace repotxn::daemon {
@@ -56,6 +57,9 @@ void AppendFetchMetrics(const protocol::FetchMetrics& metrics, std::string* out)
 void AppendConsumerMetrics(const std::vector<txn::ConsumerInfo>& consumers, std::string* out);
 // Appends the text of a store's counters.
 void AppendStoreMetrics(const txn::StoreMetrics& metrics, std::string* out);
+
+// The version, the free disk space, and what the Git program cannot read.
+void AppendHostMetrics(txn::Activity& activity, std::string* out);
 
 void AppendReadMetrics(int64_t forwarded, int64_t unconfirmed, std::string* out);
 

@@ -92,6 +92,8 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
   add_group("backups", {
       {"backup-directory", DirectoryValue(&o.backup_directory),
        "where `repotxn backup` may write; must be outside the store"},
+      {"backup-max-age", LongTimeValue(&o.backup_age_max, kOff),
+       "the status is unhealthy while the newest backup is older, or `off`"},
       {"archive-log", SwitchValue(&o.archive_log),
        "copy every commit to the backup directory, to restore any LSN or time"},
       {"archive-interval", TimeValue(&store.archive_interval),

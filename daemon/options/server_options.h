@@ -35,6 +35,7 @@ struct ServerOptions {
   std::string events_file;
   std::string webhook;
   std::string backup_directory;
+  absl::Duration backup_age_max;  // Zero: a backup is never overdue.
   bool archive_log = false;
   std::string tls_cert;
   std::string tls_key;

@@ -239,6 +239,7 @@ void RequestHandler::Probe(ProbeKind probe, ResponseWriter& out) {
   append_metrics_(&text);
   AppendFetchMetrics(git_.Metrics(), &text);
   AppendStoreMetrics(store_->Metrics(), &text);
+  AppendHostMetrics(*store_->activity(), &text);
   AppendScrubMetrics(store_->ScrubStatus(), &text);
   AppendBackupMetrics(store_->backups()->Status(), &text);
   AppendConsumerMetrics(store_->ListConsumers(), &text);

@@ -23,7 +23,9 @@ constexpr absl::Duration kStartingPointRetryDelay = absl::Minutes(10);
 BackupService::BackupService(StoreRoot* root, CommittedState* state, NodeRole* role,
                              CopyViews* views, CommitPipeline* pipeline, Checkpointer* checkpointer,
                              ConsumerTable* positions)
-    : source_(root, state, role, views, pipeline, checkpointer, positions), archiver_(&source_) {}
+    : source_(root, state, role, views, pipeline, checkpointer, positions),
+      archiver_(&source_),
+      watch_(&source_) {}
 
 void BackupService::Start() {
   // The store has to open even on a full disk, so failures are only logged.
@@ -31,10 +33,19 @@ void BackupService::Start() {
   RemoveBackupHolds();
   if (!is_archiving()) return;
   backup::WarnOnFailure("cannot keep the log for the archive", archiver_.EnsureHold().status());
+  StartWorker();
+}
+
+void BackupService::Watch(const std::string& directory, absl::Duration age_max) {
+  watch_.Configure(directory, age_max);
+  if (!directory.empty()) StartWorker();
+}
+
+void BackupService::StartWorker() {
   if (!source_.root()->options().background_thread) return;
   worker_.Start([this] {
     for (absl::Duration left; worker_.Wait(left);) {
-      RunArchiveRound();
+      RunRound();
       const storage::MutexLock lock(&mutex_);
       left = archive_at_ - source_.root()->clock()->Monotonic();
     }
@@ -71,23 +82,24 @@ void BackupService::ArchiveLastEntries() {
 
 absl::Status BackupService::RunBackgroundWork() {
   if (closing_.stop_requested()) return absl::OkStatus();
-  if (is_archiving() && !source_.root()->options().background_thread) RunArchiveRound();
+  if (!source_.root()->options().background_thread && !watch_.directory().empty()) RunRound();
   return archiver_.LimitLag();
 }
 
 absl::StatusOr<BackupInfo> BackupService::Create(const std::string& directory,
                                                  const CreateBackupOptions& options) {
-  return RunBackup(directory, nullptr, options);
+  return RunBackup(directory, nullptr, options, /*is_requested=*/true);
 }
 
 absl::StatusOr<BackupInfo> BackupService::Create(storage::FileSystem* directory,
                                                  const CreateBackupOptions& options) {
-  return RunBackup("", directory, options);
+  return RunBackup("", directory, options, /*is_requested=*/true);
 }
 
 absl::StatusOr<BackupInfo> BackupService::RunBackup(const std::string& path,
                                                     storage::FileSystem* directory,
-                                                    const CreateBackupOptions& options) {
+                                                    const CreateBackupOptions& options,
+                                                    bool is_requested) {
   {
     const storage::MutexLock lock(&mutex_);
     if (closing_.stop_requested()) return absl::UnavailableError("store is closed");
@@ -107,9 +119,13 @@ absl::StatusOr<BackupInfo> BackupService::RunBackup(const std::string& path,
   const std::stop_callback on_request(options.control.cancellation, cancel);
   const CreateBackupOptions limited{options.full, {options.control.progress, either.get_token()}};
   const absl::StatusOr<BackupInfo> written = [&]() -> absl::StatusOr<BackupInfo> {
-    if (directory != nullptr) return backup::WriteBackup(&source_, directory, limited);
-    REPOTXN_ASSIGN_OR_RETURN(const auto opened, source_.OpenDirectory(path));
-    return backup::WriteBackup(&source_, opened.get(), limited);
+    std::unique_ptr<storage::FileSystem> opened;
+    if (directory == nullptr) {
+      REPOTXN_ASSIGN_OR_RETURN(opened, source_.OpenDirectory(path));
+      directory = opened.get();
+    }
+    REPOTXN_RETURN_IF_ERROR(source_.ClaimHistory(directory, is_requested).status());
+    return backup::WriteBackup(&source_, directory, limited);
   }();
 
   absl::Status status = written.status();
@@ -122,6 +138,7 @@ absl::StatusOr<BackupInfo> BackupService::RunBackup(const std::string& path,
                      " is damaged in the store; keep the earlier backups and verify the store"));
   }
   NoteResult(written, status);
+  if (written.ok()) LookAtDirectory(/*is_thorough=*/true);
   REPOTXN_RETURN_IF_ERROR(status);
   return *written;
 }
@@ -147,11 +164,13 @@ void BackupService::NoteVerification(const std::string& error) {
     status.verify_time = now;
   });
   source_.SaveStatus(storage::MetadataSync::kSynced);
+  LookAtDirectory(/*is_thorough=*/true);
 }
 
 absl::Status BackupService::CheckOwnsDirectory(const std::string& directory) const {
-  REPOTXN_ASSIGN_OR_RETURN(const auto identity, source_.ReadIdentity());
   REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(directory));
+  REPOTXN_RETURN_IF_ERROR(source_.RecoverFamily(fs.get()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto identity, source_.ReadIdentity());
   return backup::CheckMayClaimDirectory(fs.get(), identity.family);
 }
 
@@ -176,7 +195,9 @@ absl::Status BackupService::ArchiveNow() {
 absl::Status BackupService::Archive() {
   const absl::Time now = source_.root()->clock()->Now();
   const auto directory = OpenArchive();
-  absl::Status result = directory.ok() ? archiver_.Archive(directory->get()) : directory.status();
+  absl::Status result = directory.status();
+  if (result.ok()) result = source_.ClaimHistory(directory->get(), /*insists=*/false).status();
+  if (result.ok()) result = archiver_.Archive(directory->get());
   bool is_new_error = false;
   source_.UpdateStatus([&](BackupStatus& status) {
     is_new_error = !result.ok() && status.archive_error.empty();
@@ -191,14 +212,25 @@ absl::Status BackupService::Archive() {
   return result;
 }
 
-void BackupService::RunArchiveRound() {
+void BackupService::LookAtDirectory(bool is_thorough) {
+  const std::string path = watch_.directory();
+  if (path.empty() || closing_.stop_requested()) return;
+  // Unlike OpenArchive(), this must not create a directory that is gone.
+  watch_.Look(
+      archive_file_system_.load() != nullptr ? OpenArchive() : backup::OpenBackupDirectory(path),
+      is_thorough);
+}
+
+void BackupService::RunRound() {
   const absl::Duration now = source_.root()->clock()->Monotonic();
   {
     const storage::MutexLock lock(&mutex_);
     if (now < archive_at_) return;
     archive_at_ = now + source_.root()->options().archive_interval;
   }
-  if (!ArchiveNow().ok()) return;
+  const bool is_archived = is_archiving() && ArchiveNow().ok();
+  LookAtDirectory(/*is_thorough=*/false);
+  if (!is_archived) return;
   {
     const storage::MutexLock lock(&mutex_);
     if (!archiver_.TakeInterruption() && now < check_start_at_) return;
@@ -225,8 +257,11 @@ absl::Status BackupService::EnsureStartingPoint() {
       }
       return absl::OkStatus();
     }
+    const bool has_catalogue = std::ranges::any_of(index.backups(), [&](const auto& each) {
+      return each.info.incarnation == identity.incarnation && !source_.PredatesRebuild(each.info);
+    });
     for (const backup::Route& route : index.Routes()) {
-      if (route.backup->info.incarnation != identity.incarnation) continue;
+      if (!has_catalogue || route.backup->info.incarnation != identity.incarnation) continue;
       // A backup beyond the end of the log is from before the store was set back.
       const wal::Lsn start = route.backup->end.lsn;
       if (start > held.lsn ? start <= source_.NewestStarted() : index.Reaches(route, held)) {
@@ -235,11 +270,12 @@ absl::Status BackupService::EnsureStartingPoint() {
     }
   }
   storage::LogInfo("writing a backup, because the archive continues none of the existing ones");
-  return Create(directory.get(), {}).status();
+  return RunBackup("", directory.get(), {}, /*is_requested=*/false).status();
 }
 
 BackupStatus BackupService::Status() const {
   BackupStatus status = source_.status();
+  watch_.Describe(&status);
   status.is_archiving = is_archiving();
   if (!status.is_archiving) return status;
   status.archive_directory = source_.root()->options().archive_directory;

@@ -1,4 +1,5 @@
-// The Backups of an open store: runs backups, and the thread that archives the log.
+// The Backups of an open store: runs backups, and the thread that archives the log and watches the
+// backup directory.
 // Thread-safe. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_TXN_BACKUP_BACKUP_SERVICE_H_
 #define REPOTXN_TXN_BACKUP_BACKUP_SERVICE_H_
@@ -10,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "services/backup.h"
 #include "services/backup/backup_source.h"
+#include "services/backup/backup_watch.h"
 #include "services/backup/log_archiver.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
@@ -40,22 +42,27 @@ class BackupService final : public Backups {
   void NoteVerification(const std::string& error) override;
   absl::Status CheckOwnsDirectory(const std::string& directory) const override;
   BackupStatus Status() const override;
+  void Watch(const std::string& directory, absl::Duration age_max) override;
 
  private:
   bool is_archiving() const { return !source_.root()->options().archive_directory.empty(); }
+  void StartWorker();
+  // Only a backup that `is_requested` takes the directory from an earlier store that is in use.
   absl::StatusOr<BackupInfo> RunBackup(const std::string& path, storage::FileSystem* directory,
-                                       const CreateBackupOptions& options);
+                                       const CreateBackupOptions& options, bool is_requested);
   void NoteResult(const absl::StatusOr<BackupInfo>& written, const absl::Status& result);
   void RemoveBackupHolds();
   // Opened for each use, so that a directory that is mounted again is found.
   absl::StatusOr<std::shared_ptr<storage::FileSystem>> OpenArchive();
   absl::Status Archive() ABSL_EXCLUSIVE_LOCKS_REQUIRED(archive_mutex_);
-  void RunArchiveRound();
+  void LookAtDirectory(bool is_thorough);
+  void RunRound();
   // Writes a backup if the directory has some, but the archive continues none of them.
   absl::Status EnsureStartingPoint();
 
   backup::BackupSource source_;
   backup::LogArchiver archiver_;
+  backup::BackupWatch watch_;
   storage::CancellationSource closing_;
   std::atomic<storage::FileSystem*> archive_file_system_{nullptr};
   storage::Mutex archive_mutex_{storage::MutexRank::kLifecycle};

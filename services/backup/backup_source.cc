@@ -6,7 +6,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/backup/backup_format.h"
+#include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
+#include "services/backup/history_claims.h"
 #include "services/scan/copy_walk.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
@@ -30,6 +32,7 @@ absl::StatusOr<BackupSource::Identity> BackupSource::ReadIdentity() const {
   if (absl::IsNotFound(family.status())) return identity;
   REPOTXN_RETURN_IF_ERROR(family.status());
   REPOTXN_ASSIGN_OR_RETURN(identity.family, StoreId::FromBytes(*family));
+  identity.is_restored = true;
   return identity;
 }
 
@@ -41,7 +44,8 @@ absl::StatusOr<std::unique_ptr<storage::FileSystem>> BackupSource::OpenDirectory
     return absl::InvalidArgumentError(
         absl::StrCat("backup directory ", path, " is inside the store; choose one outside it"));
   }
-  REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(path));
+  REPOTXN_RETURN_IF_ERROR(store.ok() ? storage::MakeRootDirectoryLike(path, *store)
+                                     : storage::MakeRootDirectory(path));
   return OpenBackupDirectory(path);
 }
 
@@ -49,7 +53,46 @@ wal::Lsn BackupSource::NewestStarted() const {
   return std::max({state_->committed_lsn(), pipeline_->queue()->durable_lsn(), role_->LogHead()});
 }
 
+absl::StatusOr<std::optional<StoreId>> BackupSource::ClaimHistory(storage::FileSystem* directory,
+                                                                  bool insists) const {
+  REPOTXN_RETURN_IF_ERROR(RecoverFamily(directory));
+  REPOTXN_ASSIGN_OR_RETURN(const Identity identity, ReadIdentity());
+  REPOTXN_ASSIGN_OR_RETURN(HistoryClaims claims, HistoryClaims::Load(directory));
+  if (!claims.current() && !identity.is_restored) return std::nullopt;
+  if (claims.current() != identity.incarnation) {
+    REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, identity.family));
+    REPOTXN_RETURN_IF_ERROR(
+        claims.Renew(directory, {identity.incarnation, identity.is_restored, insists}));
+  }
+  return claims.current() == identity.incarnation ? std::nullopt : claims.current();
+}
+
+bool BackupSource::PredatesRebuild(const BackupInfo& backup) const {
+  return last_rebuild_ &&
+         std::pair(backup.lsn, backup.time) < std::pair(last_rebuild_->lsn, last_rebuild_->time);
+}
+
+absl::Status BackupSource::RecoverFamily(storage::FileSystem* directory) const {
+  if (!last_rebuild_) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const Identity identity, ReadIdentity());
+  if (identity.is_restored ||
+      !absl::IsFailedPrecondition(CheckMayClaimDirectory(directory, identity.family))) {
+    return absl::OkStatus();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto index,
+                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kBackups));
+  for (const Descriptor& backup : index.backups()) {
+    if (backup.info.incarnation != identity.incarnation || backup.family == identity.family)
+      continue;
+    storage::MetadataBatch batch;
+    batch.Put(kFamilyKey, backup.family.bytes());
+    return state_->metadata()->Write(batch, storage::MetadataSync::kSynced);
+  }
+  return absl::OkStatus();
+}
+
 absl::Status BackupSource::LoadStatus() {
+  REPOTXN_ASSIGN_OR_RETURN(last_rebuild_, ReadRebuildMark(*state_->metadata()));
   const auto stored = state_->metadata()->Get(BackupStatusKey());
   if (absl::IsNotFound(stored.status())) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(stored.status());

@@ -4,10 +4,12 @@
 #define REPOTXN_TXN_BACKUP_BACKUP_SOURCE_H_
 
 #include <array>
+#include <optional>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "services/backup.h"
+#include "services/repair/rebuild_mark.h"
 #include "storage/base/sync.h"
 #include "txn/apply/copy_view.h"
 #include "txn/commit/commit_pipeline.h"
@@ -32,6 +34,7 @@ class BackupSource {
  public:
   struct Identity {
     StoreId family, incarnation;
+    bool is_restored = false;
   };
 
   BackupSource(StoreRoot* root, CommittedState* state, NodeRole* role, CopyViews* views,
@@ -45,10 +48,23 @@ class BackupSource {
         positions_(positions) {}
 
   absl::StatusOr<Identity> ReadIdentity() const;
-  // Creates the directory if it is missing. kInvalidArgument if it is inside the store.
+  // Creates the directory if it is missing, no more readable than the store. kInvalidArgument if it
+  // is inside the store.
   absl::StatusOr<std::unique_ptr<storage::FileSystem>> OpenDirectory(const std::string& path) const;
   // No later entry has touched a repository so far. It may not be visible yet.
   wal::Lsn NewestStarted() const;
+
+  // Renews the claim of the store's history to `directory` (services/backup/history_claims.h).
+  // Returns the history that it yields to. kFailedPrecondition if the directory is another store's.
+  absl::StatusOr<std::optional<StoreId>> ClaimHistory(storage::FileSystem* directory,
+                                                      bool insists) const;
+
+  // Set by LoadStatus(), before any other thread uses the object.
+  const std::optional<RebuildMark>& last_rebuild() const { return last_rebuild_; }
+  // Whether a backup of the store's own history has the catalogue from before a rebuild.
+  bool PredatesRebuild(const BackupInfo& backup) const;
+  // A rebuild loses kFamilyKey. This takes it from a backup of the store's own history.
+  absl::Status RecoverFamily(storage::FileSystem* directory) const;
 
   absl::Status LoadStatus();
   BackupStatus status() const ABSL_LOCKS_EXCLUDED(status_mutex_);
@@ -72,6 +88,7 @@ class BackupSource {
   CommitPipeline* const pipeline_;
   Checkpointer* const checkpointer_;
   ConsumerTable* const positions_;
+  std::optional<RebuildMark> last_rebuild_;
   storage::Mutex save_mutex_{storage::MutexRank::kRegistry};
   mutable storage::Mutex status_mutex_{storage::MutexRank::kLeaf};
   BackupStatus status_ ABSL_GUARDED_BY(status_mutex_);

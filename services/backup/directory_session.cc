@@ -229,7 +229,7 @@ absl::Status CheckBackupDirectory(storage::FileSystem* fs) {
 }
 
 absl::StatusOr<std::unique_ptr<storage::FileSystem>> OpenBackupDirectory(const std::string& path) {
-  auto fs = storage::OpenPosixFileSystem(path);
+  auto fs = storage::OpenPosixShare(path);
   if (!absl::IsNotFound(fs.status())) return fs;
   return absl::NotFoundError(absl::StrCat("backup directory ", path, " does not exist"));
 }

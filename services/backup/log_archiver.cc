@@ -177,6 +177,11 @@ absl::StatusOr<wal::LogPosition> LogArchiver::WriteSegment(Round* round,
       *skipped = Skipped{segment.last, lsn, GapReason::kAdoption};
       return held;
     }
+    REPOTXN_ASSIGN_OR_RETURN(const bool bridges_rebuild, BridgesRebuild(*round, lsn));
+    if (bridges_rebuild) {
+      *skipped = Skipped{segment.last, lsn, GapReason::kUnreadable};
+      return held;
+    }
     const absl::Status written =
         WriteEntry(source_->root()->file_system(), *entry,
                    [&file](absl::string_view piece) { return file->Append(piece); });
@@ -195,6 +200,20 @@ absl::StatusOr<wal::LogPosition> LogArchiver::WriteSegment(Round* round,
   REPOTXN_RETURN_IF_ERROR(file->AppendFrame(marks).status());
   REPOTXN_RETURN_IF_ERROR(FinishSegment(round, file.get(), segment));
   return segment.last;
+}
+
+absl::StatusOr<bool> LogArchiver::BridgesRebuild(const Round& round, wal::Lsn lsn) {
+  const std::optional<RebuildMark>& rebuild = source_->last_rebuild();
+  if (!rebuild || lsn != rebuild->lsn.Next()) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const auto index,
+                           DirectoryIndex::Load(round.directory, DirectoryIndex::Scope::kBackups));
+  bool has_earlier = false;
+  for (const Descriptor& backup : index.backups()) {
+    if (backup.info.incarnation != round.identity.incarnation || backup.end.lsn >= lsn) continue;
+    if (!source_->PredatesRebuild(backup.info)) return false;
+    has_earlier = true;
+  }
+  return has_earlier;
 }
 
 absl::Status LogArchiver::WriteGap(Round* round, wal::Lsn first, wal::Lsn last, GapReason reason) {

@@ -52,6 +52,8 @@ class LogArchiver {
   };
   absl::StatusOr<wal::LogPosition> WriteSegment(Round* round, const wal::LogPosition& held,
                                                 wal::Lsn last, std::optional<Skipped>* skipped);
+  // Whether the entry would continue only backups from before a rebuild of the catalogue.
+  absl::StatusOr<bool> BridgesRebuild(const Round& round, wal::Lsn lsn);
   absl::Status WriteGap(Round* round, wal::Lsn first, wal::Lsn last, GapReason reason);
   absl::Status FinishSegment(Round* round, FrameWriter* file, Segment segment);
   absl::StatusOr<wal::DecodedEntry> ReadLogEntry(wal::Lsn lsn);

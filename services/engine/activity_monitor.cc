@@ -7,10 +7,14 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "refs/ref_backend.h"
 #include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/apply/ref_storage_check.h"
 #include "txn/format/catalogue.h"
+#include "txn/format/layout.h"
+#include "wal/format/format_level.h"
 
 namespace repotxn::txn {
 namespace {
@@ -19,6 +23,9 @@ constexpr absl::Duration kActivitySampleInterval = absl::Seconds(5);
 constexpr size_t kActivitySamplesMax = 720;
 constexpr absl::Duration kDiskWalkPerRound = absl::Milliseconds(5);
 constexpr size_t kSetAsideNamedMax = 10;
+// Keeps frequent requests for the status from taking more than a hundredth of a core.
+constexpr int kUnreadableKeptFactor = 100;
+constexpr int kUnreadablePageSize = 1000;
 
 class TrackedRecord final : public TrackedTransaction {
  public:
@@ -297,6 +304,41 @@ std::vector<std::string> ActivityMonitor::RepositoriesSetAside() {
     if (lines.size() == kSetAsideNamedMax) break;
   }
   return lines;
+}
+
+UnreadableRepositories ActivityMonitor::RepositoriesGitCannotRead() {
+  if (root_->is_closed() || root_->format_level() < wal::FormatLevelOf(RefFormat::kReftable)) {
+    return {};
+  }
+  const absl::Duration begun = root_->clock()->Monotonic();
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (begun < unreadable_until_) return unreadable_;
+  }
+  UnreadableRepositories found = FindUnreadable();
+  const absl::Duration took = root_->clock()->Monotonic() - begun;
+  const storage::MutexLock lock(&mutex_);
+  unreadable_until_ = begun + kUnreadableKeptFactor * took;
+  unreadable_ = found;
+  return found;
+}
+
+// A repository that cannot be listed or looked at is a matter for the scrubber.
+UnreadableRepositories ActivityMonitor::FindUnreadable() {
+  const absl::Status readable = RequireGitFor(RefFormat::kReftable);
+  if (!absl::IsFailedPrecondition(readable)) return {};
+  UnreadableRepositories found{0, "", std::string(readable.message())};
+  for (std::string after;;) {
+    const auto page = state_->ListRepositories("", after, kUnreadablePageSize);
+    if (!page.ok() || page->empty()) return found;
+    for (const RepositoryInfo& info : *page) {
+      const auto backend =
+          refs::RefBackend::Detect(*root_->file_system(), layout::RepositoryDirectory(info.id));
+      if (!backend.ok() || (*backend)->format() != RefFormat::kReftable) continue;
+      if (found.count++ == 0) found.example = info.path;
+    }
+    after = page->back().path;
+  }
 }
 
 }  // namespace repotxn::txn

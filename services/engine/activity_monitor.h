@@ -41,9 +41,11 @@ class ActivityMonitor final : public Activity {
   absl::StatusOr<std::optional<DiskUsage>> MeasureDisk(absl::Duration patience) override;
   absl::StatusOr<int64_t> FreeBytes() override;
   std::vector<std::string> RepositoriesSetAside() override;
+  UnreadableRepositories RepositoriesGitCannotRead() override ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   void SampleIfDue() ABSL_LOCKS_EXCLUDED(mutex_);
+  UnreadableRepositories FindUnreadable();
   // Its path, or its id if that cannot be found.
   std::string NameOf(const RepositoryId& id);
   ConflictKey Describe(const locks::LockKey& key);
@@ -61,6 +63,8 @@ class ActivityMonitor final : public Activity {
   absl::Duration sampled_at_ ABSL_GUARDED_BY(mutex_);
   int64_t sampled_conflicts_ ABSL_GUARDED_BY(mutex_) = 0;
   storage::TimeCounts sampled_latencies_ ABSL_GUARDED_BY(mutex_);
+  UnreadableRepositories unreadable_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration unreadable_until_ ABSL_GUARDED_BY(mutex_) = -absl::InfiniteDuration();
 };
 
 }  // namespace repotxn::txn

@@ -61,6 +61,24 @@ void CheckBackupHealth(const BackupStatus& backup, std::vector<HealthReason>& re
     reasons.push_back(
         {"backup_verify_failed", "the last `backup verify` failed: " + backup.verify_error});
   }
+  if (!backup.missing_backup.empty()) {
+    reasons.push_back({"backup_missing", backup.missing_backup, backup.awaits_first_backup});
+  }
+  if (backup.is_overdue) {
+    const absl::Time newest = backup.newest_backup_time;
+    reasons.push_back(
+        {"backup_overdue", newest == absl::InfinitePast()
+                               ? "a backup is overdue: there is no complete one"
+                               : absl::FormatTime("a backup is overdue: the newest is from %FT%TZ",
+                                                  newest, absl::UTCTimeZone())});
+  }
+  if (backup.displaced_by) {
+    reasons.push_back(
+        {"backup_displaced",
+         absl::StrCat("restores take incarnation ", backup.displaced_by->ToHex(),
+                      ", which also uses the backup directory; if this store replaces that one, "
+                      "stop it and take a backup")});
+  }
   if (!backup.archive_error.empty()) {
     reasons.push_back({"archive_failing", "the log cannot be archived: " + backup.archive_error});
   }
@@ -95,6 +113,11 @@ std::vector<HealthReason> CheckHealth(Store& store) {
   std::vector<HealthReason> reasons;
   CheckWriteHealth(store, reasons);
   CheckScrubHealth(store.ScrubStatus(), reasons);
+  if (const auto unreadable = store.activity()->RepositoriesGitCannotRead(); unreadable.count > 0) {
+    reasons.push_back(
+        {"git_too_old", absl::StrCat("repositories that Git cannot read: ", unreadable.count,
+                                     ", such as ", unreadable.example, "; ", unreadable.reason)});
+  }
   for (const ConsumerInfo& consumer : store.ListConsumers()) {
     if (!consumer.is_dropped) continue;
     reasons.push_back({"consumer_dropped",

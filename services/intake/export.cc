@@ -115,7 +115,10 @@ class StagedExportDirectory final : public ExportDirectory {
       return absl::UnavailableError("another export is writing this directory");
     REPOTXN_ASSIGN_OR_RETURN(lock_, std::move(lock));
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, scratch_ / "data"));
-    return storage::MakeDirectories(*fs_, unpacked_.directory());
+    // Where chmod is refused, only the mode at creation can make the copy as private as the target.
+    const auto made = fs_->Stat(target_);
+    return storage::MakeDirectories(*fs_, unpacked_.directory(),
+                                    made.ok() ? made->mode | 0700 : 0755);
   }
 
   absl::Status Write(absl::string_view bytes) override { return unpacker_.Write(bytes); }
@@ -205,7 +208,7 @@ absl::StatusOr<std::unique_ptr<ExportDirectory>> ExportDirectory::Create(
   REPOTXN_ASSIGN_OR_RETURN(StorePath scratch,
                            StorePath::Parse(absl::StrCat(".", target.text(), ".exporting")));
   REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(parent));
-  REPOTXN_ASSIGN_OR_RETURN(auto fs, storage::OpenPosixFileSystem(parent));
+  REPOTXN_ASSIGN_OR_RETURN(auto fs, storage::OpenPosixShare(parent));
   auto staged = std::make_unique<StagedExportDirectory>(std::move(fs), std::move(target),
                                                         std::move(scratch), options);
   REPOTXN_RETURN_IF_ERROR(staged->Prepare());

@@ -18,8 +18,10 @@
 #include "absl/strings/strip.h"
 #include "refs/ref_backend.h"
 #include "services/repair/rebuild_directories.h"
+#include "services/repair/rebuild_mark.h"
 #include "services/repair/rebuild_rows.h"
 #include "services/repair/retained_log.h"
+#include "storage/log.h"
 #include "storage/os/lock_holders.h"
 #include "storage/status_macros.h"
 #include "txn/commit/outcome_expiry.h"
@@ -119,6 +121,7 @@ absl::Status WriteRebuiltMetadata(storage::FileSystem& fs, const RetainedLog& lo
   }
   // Any transaction so far may have had a row that is lost now.
   batch.Put(kForgottenKey, absl::StrCat(absl::ToUnixNanos(std::max(now, log.newest_time)) + 1));
+  PutRebuildMark({log.end.lsn, now}, &batch);
   batch.Put(kPositionsKey, wal::EncodePositions({log.end, {}}));
   REPOTXN_RETURN_IF_ERROR(metadata->Write(batch, storage::MetadataSync::kUnsynced));
   return metadata->Close();
@@ -196,6 +199,11 @@ absl::StatusOr<RebuildReport> FinishRebuild(const Environment& environment, Stor
   REPOTXN_ASSIGN_OR_RETURN(const auto live, store->ListRepositories("", "", INT32_MAX));
   REPOTXN_ASSIGN_OR_RETURN(const auto deleted, store->ListDeletedRepositories());
   REPOTXN_ASSIGN_OR_RETURN(const std::string notes, storage::ReadFile(fs, RebuildNotes()));
+  // A repository that fails its scan is served without an inventory, and `status` lists it.
+  if (const absl::Status taken = store->EstablishInventories();
+      !taken.ok() && options.keep_inventories) {
+    storage::LogWarning(taken.message());
+  }
   REPOTXN_RETURN_IF_ERROR(store->Close());
   REPOTXN_RETURN_IF_ERROR(fs.Remove(RebuildNotes()));
   REPOTXN_RETURN_IF_ERROR(fs.SyncDirectory(layout::LostFound()));

@@ -88,8 +88,8 @@ class PosixFileLock final : public FileLock {
 
 class PosixFileSystem final : public FileSystem {
  public:
-  PosixFileSystem(OwnedDescriptor root, std::string absolute_root)
-      : root_(std::move(root)), absolute_root_(std::move(absolute_root)) {}
+  PosixFileSystem(OwnedDescriptor root, std::string absolute_root, bool is_share)
+      : root_(std::move(root)), absolute_root_(std::move(absolute_root)), is_share_(is_share) {}
 
   absl::StatusOr<std::unique_ptr<ReadableFile>> OpenForRead(const StorePath& path) override;
   absl::StatusOr<std::unique_ptr<ReadableFile>> OpenPastCache(const StorePath& path) override;
@@ -127,10 +127,15 @@ class PosixFileSystem final : public FileSystem {
   absl::StatusOr<OwnedDescriptor> OpenOrCreate(const StorePath& path, OpenMode mode,
                                                uint32_t permissions) const;
   absl::Status RemoveAt(const StorePath& path, int flags, absl::string_view operation) const;
+  bool ToleratesChmodError(int error) const {
+    return is_share_ && (error == EPERM || error == EACCES || error == EOPNOTSUPP ||
+                         error == ENOSYS || error == EINVAL);
+  }
 
   const OwnedDescriptor root_;
   // For people and child processes only; no call of ours goes through it.
   const std::string absolute_root_;
+  const bool is_share_;
   // The kernel reports an error once, but it concerns every later caller too.
   Mutex sync_all_mutex_{MutexRank::kInnermost};
   absl::Status sync_all_status_ ABSL_GUARDED_BY(sync_all_mutex_);
@@ -198,7 +203,9 @@ absl::StatusOr<OwnedDescriptor> PosixFileSystem::Create(const StorePath& path,
   OwnedDescriptor fd(OpenBeneath(root_.get(), path.text().c_str(), kFlags, permissions & 07777));
   if (!fd.is_open()) return ErrnoStatus(errno, "create", path);
   // The process's umask is the embedder's business, not ours.
-  if (fchmod(fd.get(), permissions & 07777) != 0) return ErrnoStatus(errno, "create", path);
+  if (fchmod(fd.get(), permissions & 07777) != 0 && !ToleratesChmodError(errno)) {
+    return ErrnoStatus(errno, "create", path);
+  }
   return fd;
 }
 
@@ -357,7 +364,9 @@ absl::Status PosixFileSystem::SetPermissions(const StorePath& path, uint32_t per
   // an O_PATH descriptor is all that a file without read permission allows.
   REPOTXN_ASSIGN_OR_RETURN(const OwnedDescriptor fd, Open(path, O_PATH, "chmod"));
   const std::string self = absl::StrCat("/proc/self/fd/", fd.get());
-  if (chmod(self.c_str(), permissions & 07777) != 0) return ErrnoStatus(errno, "chmod", path);
+  if (chmod(self.c_str(), permissions & 07777) != 0 && !ToleratesChmodError(errno)) {
+    return ErrnoStatus(errno, "chmod", path);
+  }
   return absl::OkStatus();
 }
 
@@ -438,9 +447,7 @@ absl::StatusOr<std::string> PosixFileSystem::AbsolutePath(const StorePath& path)
   return absl::StrCat(absolute_root_ == "/" ? "" : absolute_root_, "/", path.text());
 }
 
-}  // namespace
-
-absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixFileSystem(absl::string_view root) {
+absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixRoot(absl::string_view root, bool is_share) {
   const std::string given(root);
   const std::unique_ptr<char, void (*)(void*)> resolved(realpath(given.c_str(), nullptr), free);
   if (resolved == nullptr) return ErrnoStatus(errno, absl::StrCat("open store directory ", absl::CEscape(root)));
@@ -451,7 +458,17 @@ absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixFileSystem(absl::string_vie
   if (!probe.is_open() && errno == ENOSYS) {
     return absl::UnimplementedError("the kernel does not support openat2");
   }
-  return std::make_unique<PosixFileSystem>(std::move(fd), resolved.get());
+  return std::make_unique<PosixFileSystem>(std::move(fd), resolved.get(), is_share);
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixFileSystem(absl::string_view root) {
+  return OpenPosixRoot(root, /*is_share=*/false);
+}
+
+absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixShare(absl::string_view root) {
+  return OpenPosixRoot(root, /*is_share=*/true);
 }
 
 }  // namespace repotxn::storage

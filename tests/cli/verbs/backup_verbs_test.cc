@@ -23,6 +23,8 @@ namespace repotxn::cli {
 namespace backup_verbs_test {
 
 using ::testing::HasSubstr;
+using ::testing::Not;
+using ::testing::StartsWith;
 
 // In a line, "$" is the test's directory and "SERVER" stands for --server and its URL.
 struct Step {
@@ -63,6 +65,12 @@ class BackupVerbsTest : public ::testing::Test {
     const std::string server = server_ != nullptr ? "--server " + server_->url() : "";
     return absl::StrSplit(absl::StrReplaceAll(line, {{"$", directory_.path()}, {"SERVER", server}}),
                           ' ');
+  }
+
+  std::string Output(const std::string& line) const {
+    std::ostringstream out;
+    EXPECT_EQ(Main(WordsOf(line), out, out), ExitCode::kOk) << line << "\n" << out.str();
+    return out.str();
   }
 
   void Play(const std::vector<Step>& steps) const {
@@ -208,6 +216,34 @@ TEST_F(BackupVerbsTest, AnEarlierHistoryStandsInForWhatTheNewestLacks) {
         {"SERVER backup restore --repository b", kOk, "earlier incarnation"},
         {"SERVER key get k --repository b", kOk, "old"},
         {"SERVER backup restore --repository b --to c --at 3", kOk, "as of LSN 3,"}});
+}
+
+TEST_F(BackupVerbsTest, APathThatWasUsedAgainNamesBothRepositories) {
+  Serve("s", "b", /*archive=*/true);
+  Play({{"SERVER repo create a"},
+        {"SERVER backup create"},
+        {"SERVER key put k old --repository a"},
+        {"SERVER repo delete a"},
+        {"SERVER repo create a"},
+        {"SERVER backup restore --repository a --to b", kOk, "to restore that one, use --at"},
+        {"SERVER backup create"},
+        {"SERVER backup restore --repository a --to c", kOk, ".2\n"},
+        {"SERVER backup list --repositories", kOk, "LSN 1 to 2  until"},
+        {"backup list $/b --repositories", kOk, "restore with --at 2\nrepository a "},
+        {"backup list $/b --repositories", kOk, "LSN 4 to 5\nrepository b "},
+        {"SERVER backup restore --repository a --to old --at 2"},
+        {"SERVER key get k --repository old", kOk, "old"}});
+  EXPECT_THAT(Output("SERVER backup restore --repository b --to d"), Not(HasSubstr("warning")));
+}
+
+TEST_F(BackupVerbsTest, PruningWarnsOfMinutesThatCouldBeMonths) {
+  Play({{"--store $/s init"}, {"--store $/s backup create $/b"}});
+  for (const std::string time : {"6m", "1y6m"}) {
+    Play({{"backup prune $/b --keep-within " + time, kOk, "means minutes"}});
+  }
+  for (const std::string time : {"6min", "6mo", "1h30m", "500ms"}) {
+    EXPECT_THAT(Output("backup prune $/b --keep-within " + time), StartsWith("backups kept: 1"));
+  }
 }
 
 TEST_F(BackupVerbsTest, AFailedVerifyShowsUntilTheDamageIsGone) {

@@ -1,0 +1,35 @@
+// Parses a date or a time of day, in any letter case.
+//
+//   2026-03-01T14:30:00.25Z            RFC 3339; also a space for T, no seconds, +0100, +01 or UTC
+//   2026-03-01 14:30                   a local time
+//   2026-03-01                         the start of that local day
+//   Sun Mar  1 02:30:00 PM CET 2026    as `date` prints it in an English locale
+//   Sun Mar 1 14:30:00 2026 +0100      as Git prints it
+//   Sun, 1 Mar 2026 14:30:00 +0100     RFC 2822
+//   14:30, 2:30pm, yesterday 14:30     today, unless it says otherwise
+//
+// Thread-safe.
+#ifndef REPOTXN_ADMIN_BASE_CALENDAR_TIME_H_
+#define REPOTXN_ADMIN_BASE_CALENDAR_TIME_H_
+
+#include <optional>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "absl/time/time.h"
+#include "admin/base/local_zone.h"
+
+namespace repotxn::admin {
+
+// Returns nothing if `text` has none of these forms. An abbreviation other than UTC and GMT must be
+// that of `local`, since many stand for several zones.
+//
+// Errors: kInvalidArgument for a day or time that does not exist, a wrong weekday, a local time
+// that is skipped or repeated, and a time of today that is still to come; that of `local` if it is
+// needed.
+absl::StatusOr<std::optional<absl::Time>> ParseCalendarTime(absl::string_view text, absl::Time now,
+                                                            const absl::StatusOr<LocalZone>& local);
+
+}  // namespace repotxn::admin
+
+#endif  // REPOTXN_ADMIN_BASE_CALENDAR_TIME_H_

@@ -1,0 +1,131 @@
+#include "services/backup/backup_watch.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "services/backup/directory_index.h"
+#include "services/backup/directory_session.h"
+#include "services/scan/copy_walk.h"
+#include "storage/fs/tree_walk.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn::backup {
+namespace {
+
+// A data file that goes missing changes no name that each look lists.
+constexpr absl::Duration kDescriptorsReadAfter = absl::Minutes(10);
+
+// The row has the path of the last watched directory in which the store has seen its backup. It
+// tells an unmounted disk from a directory that is still new.
+std::string BackedUpDirectoryKey() { return absl::StrCat(kLocalBackupPrefix, "directory"); }
+
+}  // namespace
+
+void BackupWatch::Configure(const std::string& directory, absl::Duration age_max) {
+  const storage::MutexLock lock(&mutex_);
+  directory_ = directory;
+  age_max_ = age_max;
+}
+
+std::string BackupWatch::directory() const {
+  const storage::MutexLock lock(&mutex_);
+  return directory_.empty() ? source_->root()->options().archive_directory : directory_;
+}
+
+void BackupWatch::Look(const absl::StatusOr<std::shared_ptr<storage::FileSystem>>& opened,
+                       bool is_thorough) {
+  const storage::MutexLock looking(&look_mutex_);
+  const absl::StatusOr<Content> content =
+      opened.ok() ? ReadContent(opened->get(), is_thorough) : opened.status();
+  Findings found = Judge(content);
+  if (content.ok() && content->has_start) {
+    const auto other = source_->ClaimHistory(opened->get(), /*insists=*/false);
+    if (other.ok()) {
+      found.displaced_by = *other;
+    } else {
+      found.missing = absl::StrCat("cannot make this store's history the current one in ",
+                                   directory(), ": ", other.status().message());
+    }
+  }
+  const storage::MutexLock lock(&mutex_);
+  findings_ = std::move(found);
+}
+
+absl::StatusOr<BackupWatch::Content> BackupWatch::ReadContent(storage::FileSystem* fs,
+                                                              bool is_thorough) {
+  std::vector<std::string> names;
+  for (const storage::StorePath& path : {BackupsDirectory(), DamagedDirectory()}) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs, path));
+    for (const storage::DirectoryEntry& entry : entries) names.push_back(entry.name);
+  }
+  const absl::Duration now = source_->root()->clock()->Monotonic();
+  // A bad verdict may come from a passing error, so only a good one is kept.
+  if (!is_thorough && content_.has_start && names == names_ && now < read_again_at_)
+    return content_;
+  content_ = {};
+  REPOTXN_ASSIGN_OR_RETURN(const auto identity, source_->ReadIdentity());
+  REPOTXN_ASSIGN_OR_RETURN(const auto index,
+                           DirectoryIndex::Load(fs, DirectoryIndex::Scope::kBackups));
+  for (const Descriptor& backup : index.backups()) {
+    const BackupInfo info = index.InfoOf(backup);
+    const bool is_own = info.incarnation == identity.incarnation;
+    content_.has_family = content_.has_family || is_own || backup.family == identity.family;
+    if (!is_own || !info.problem.empty() || source_->PredatesRebuild(info)) continue;
+    content_.has_start = true;
+    if (info.damaged_source.empty()) content_.newest = std::max(content_.newest, info.time);
+  }
+  names_ = std::move(names);
+  read_again_at_ = now + kDescriptorsReadAfter;
+  return content_;
+}
+
+BackupWatch::Findings BackupWatch::Judge(const absl::StatusOr<Content>& content) {
+  const std::string path = directory();
+  storage::MetadataStore* const metadata = source_->state()->metadata();
+  const bool had_start = metadata->Get(BackedUpDirectoryKey()).value_or("") == path;
+  Findings found;
+  if (content.ok() && content->has_start) {
+    found.newest = content->newest;
+    if (had_start) return found;
+    storage::MetadataBatch batch;
+    batch.Put(BackedUpDirectoryKey(), path);
+    WarnOnFailure("cannot note that the backup directory is in use",
+                  metadata->Write(batch, storage::MetadataSync::kSynced));
+    return found;
+  }
+  if (content.ok() && content->has_family) {
+    found.missing =
+        absl::StrCat(path, " has no complete backup of the store's present history; take a backup");
+    return found;
+  }
+  // Without an archive, the backups may all be meant to go elsewhere.
+  const bool is_archiving = !source_->root()->options().archive_directory.empty();
+  if (!had_start && !is_archiving) return found;
+  found.awaits_first = !had_start && !source_->status().last_backup;
+  if (!content.ok()) {
+    found.missing = absl::StrCat("cannot read ", path, ": ", content.status().message());
+  } else if (found.awaits_first) {
+    found.missing = "the archive cannot be restored until the first backup is taken";
+  } else {
+    found.missing =
+        absl::StrCat(path, " has no backup to restore from; mount its disk, or take a backup");
+  }
+  return found;
+}
+
+void BackupWatch::Describe(BackupStatus* status) const {
+  const absl::Time now = source_->root()->clock()->Now();
+  const storage::MutexLock lock(&mutex_);
+  status->missing_backup = findings_.missing;
+  status->awaits_first_backup = findings_.awaits_first;
+  status->displaced_by = findings_.displaced_by;
+  status->newest_backup_time = findings_.newest;
+  if (const auto& last = status->last_backup; last && last->damaged_source.empty()) {
+    status->newest_backup_time = std::max(findings_.newest, last->time);
+  }
+  status->is_overdue =
+      age_max_ > absl::ZeroDuration() && now - status->newest_backup_time > age_max_;
+}
+
+}  // namespace repotxn::txn::backup

@@ -1,0 +1,69 @@
+// Looks at the store's usual backup directory, and remembers whether the store can be restored from
+// it. Reading the result does no I/O, so a directory that hangs does not block `status`.
+// Thread-safe. `source` must outlive it.
+#ifndef REPOTXN_TXN_BACKUP_BACKUP_WATCH_H_
+#define REPOTXN_TXN_BACKUP_BACKUP_WATCH_H_
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "services/backup.h"
+#include "services/backup/backup_source.h"
+#include "storage/base/sync.h"
+
+namespace repotxn::txn::backup {
+
+class BackupWatch {
+ public:
+  explicit BackupWatch(BackupSource* source) : source_(source) {}
+
+  // As Backups::Watch().
+  void Configure(const std::string& directory, absl::Duration age_max) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Empty if there is nothing to look at.
+  std::string directory() const ABSL_LOCKS_EXCLUDED(mutex_);
+
+  // `opened` is directory(). The descriptions of its backups are read again only if `is_thorough`,
+  // if their names have changed, or after some minutes. Also renews the store's claim to it.
+  void Look(const absl::StatusOr<std::shared_ptr<storage::FileSystem>>& opened, bool is_thorough)
+      ABSL_LOCKS_EXCLUDED(look_mutex_, mutex_);
+
+  // Fills in the fields about the directory. `status` must have its last backup.
+  void Describe(BackupStatus* status) const ABSL_LOCKS_EXCLUDED(mutex_);
+
+ private:
+  struct Content {
+    bool has_family =
+        false;               // A backup of this store, or of one that it is related to by restores.
+    bool has_start = false;  // One that restores the store's own history.
+    absl::Time newest = absl::InfinitePast();
+  };
+  struct Findings {
+    std::string missing;
+    bool awaits_first = false;
+    std::optional<StoreId> displaced_by;
+    absl::Time newest = absl::InfinitePast();
+  };
+
+  absl::StatusOr<Content> ReadContent(storage::FileSystem* fs, bool is_thorough)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(look_mutex_);
+  Findings Judge(const absl::StatusOr<Content>& content);
+
+  BackupSource* const source_;
+
+  storage::Mutex look_mutex_{storage::MutexRank::kLifecycle};
+  std::vector<std::string> names_ ABSL_GUARDED_BY(look_mutex_);
+  Content content_ ABSL_GUARDED_BY(look_mutex_);
+  absl::Duration read_again_at_ ABSL_GUARDED_BY(look_mutex_) = -absl::InfiniteDuration();
+
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  std::string directory_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration age_max_ ABSL_GUARDED_BY(mutex_);
+  Findings findings_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace repotxn::txn::backup
+
+#endif  // REPOTXN_TXN_BACKUP_BACKUP_WATCH_H_

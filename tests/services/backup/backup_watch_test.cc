@@ -1,0 +1,224 @@
+// What the status says about the backup directory, and which history that directory restores.
+#include <filesystem>
+#include <fstream>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "objects/child/git_program.h"
+#include "services/backup.h"
+#include "services/rebuild_catalogue.h"
+#include "tests/support/temp_directory.h"
+#include "tests/txn/world.h"
+#include "txn/activity.h"
+
+namespace repotxn::txn {
+namespace backup_watch_test {
+
+using ::testing::Contains;
+using ::testing::ElementsAre;
+using ::testing::Field;
+using ::testing::IsEmpty;
+using testing::MemoryFileSystem;
+using testing::StatusIs;
+using testing::World;
+
+// A store that archives its log, with the passing of time under the test's control.
+class Site : public World {
+ public:
+  explicit Site(MemoryFileSystem* directory, uint64_t seed = 1)
+      : World(seed), directory_(directory) {}
+
+  void Start() {
+    StoreOptions options = Options();
+    options.segment_bytes = 64 << 10;
+    options.archive_directory = "/dev/null/archive";
+    ASSERT_OK(Open(options));
+    Mount(directory_);
+  }
+  void Mount(MemoryFileSystem* directory) { store().backups()->SetArchiveFileSystem(directory); }
+  void Wait(absl::Duration time = absl::Minutes(1)) {
+    clock().Advance(time);
+    EXPECT_OK(store().RunBackgroundWork());
+  }
+  void Commit() {
+    const auto put = [](Transaction& txn) { return txn.PutKey(KeySpace::OfStore(), "k", "v"); };
+    EXPECT_OK(store().Run({}, put).status);
+  }
+  BackupInfo Backup() { return store().backups()->Create(directory_, {}).value(); }
+  void RestoreAndStart(absl::Time now, const RestoreOptions& options = {}) {
+    ASSERT_OK(RestoreBackup(directory_, &fs(), options));
+    clock().SetWallClock(now);
+    Start();
+  }
+  void LoseCatalogueAndRebuild() {
+    ASSERT_OK(store().Close());
+    Drop();
+    clock().Advance(absl::Minutes(1));
+    ASSERT_OK(storage::RemoveTree(fs(), layout::Metadata()));
+    ASSERT_OK(RebuildCatalogue({&fs(), &clock(), &random()}, Options()));
+    Start();
+  }
+  std::vector<std::string> Reasons() {
+    std::vector<std::string> codes;
+    for (const HealthReason& reason : CheckHealth(store())) {
+      codes.push_back(reason.code + (reason.is_warning ? " (warning)" : ""));
+    }
+    return codes;
+  }
+
+ private:
+  MemoryFileSystem* const directory_;
+};
+
+class BackupWatchTest : public ::testing::Test {
+ protected:
+  BackupWatchTest() {
+    site_.Start();
+    site_.Commit();
+  }
+
+  absl::StatusOr<RestoreReport> Restore(const RestoreOptions& options = {}) {
+    MemoryFileSystem target;
+    return RestoreBackup(&directory_, &target, options);
+  }
+
+  MemoryFileSystem directory_, mount_point_;
+  Site site_{&directory_};
+};
+
+TEST_F(BackupWatchTest, AMissingBackupIsAReasonAlsoAfterARestart) {
+  site_.Wait();
+  EXPECT_THAT(site_.Reasons(), ElementsAre("backup_missing (warning)"));
+  site_.Backup();
+  EXPECT_THAT(site_.Reasons(), IsEmpty());
+  site_.Drop();
+  site_.Start();
+  site_.Mount(&mount_point_);
+  site_.Wait();
+  EXPECT_THAT(site_.Reasons(), ElementsAre("backup_missing"));
+  site_.Mount(&directory_);
+  site_.Wait();
+  EXPECT_THAT(site_.Reasons(), IsEmpty());
+}
+
+TEST_F(BackupWatchTest, WithoutAnArchiveOnlyADirectoryThatHadABackupIsMissed) {
+  ASSERT_OK(site_.Reopen());
+  site_.store().backups()->Watch("/dev/null/backups", absl::ZeroDuration());
+  site_.Wait();
+  EXPECT_THAT(site_.Reasons(), IsEmpty());
+  site_.Mount(&directory_);
+  site_.Backup();
+  site_.Mount(nullptr);
+  site_.Wait();
+  EXPECT_THAT(site_.Reasons(), ElementsAre("backup_missing"));
+}
+
+TEST_F(BackupWatchTest, AnOldBackupIsOverdue) {
+  site_.store().backups()->Watch("", absl::Minutes(10));
+  EXPECT_THAT(site_.Reasons(), ElementsAre("backup_overdue"));
+  site_.Backup();
+  site_.Wait(absl::Minutes(10));
+  EXPECT_THAT(site_.Reasons(), IsEmpty());
+  site_.Wait(absl::Seconds(1));
+  EXPECT_THAT(site_.Reasons(), ElementsAre("backup_overdue"));
+  site_.Backup();
+  EXPECT_THAT(site_.Reasons(), IsEmpty());
+}
+
+TEST_F(BackupWatchTest, ADrillYieldsToAStoreThatIsAliveButIdle) {
+  const BackupInfo own = site_.Backup();
+  site_.Wait();
+  Site drill(&directory_, 2);
+  drill.RestoreAndStart(site_.clock().Now() + absl::Hours(1));
+  drill.Wait();
+  // So far it may be the successor of a lost store, but not for that store itself.
+  EXPECT_EQ(Restore().value().source_incarnation, drill.store().incarnation());
+  EXPECT_EQ(Restore({.own_incarnation = own.incarnation}).value().backup, own.id);
+  EXPECT_THAT(
+      PruneBackups(&directory_, {.keep_last = 1, .own_incarnation = own.incarnation})->removed,
+      IsEmpty());
+
+  site_.Wait();
+  drill.Commit();
+  drill.Wait();
+  EXPECT_THAT(site_.Reasons(), IsEmpty());
+  EXPECT_THAT(drill.Reasons(), ElementsAre("backup_displaced"));
+  EXPECT_THAT(PruneBackups(&directory_, {.keep_last = 1}).value().kept,
+              Contains(Field(&BackupInfo::id, own.id)));
+  EXPECT_EQ(Restore().value().backup, own.id);
+
+  site_.Drop();
+  const BackupInfo successor = drill.Backup();
+  EXPECT_THAT(drill.Reasons(), IsEmpty());
+  EXPECT_EQ(Restore().value().backup, successor.id);
+  EXPECT_EQ(PruneBackups(&directory_, {.keep_last = 1}).value().kept.size(), 1U);
+}
+
+TEST_F(BackupWatchTest, ARestoredStoreOutranksItsOwnDrillAndSurvivesARebuild) {
+  site_.Backup();
+  site_.Drop();
+  Site successor(&directory_, 2), drill(&directory_, 3);
+  successor.RestoreAndStart(site_.clock().Now() + absl::Hours(1));
+  successor.Wait();
+  drill.RestoreAndStart(site_.clock().Now() + absl::Hours(2));
+  for (Site* site : {&drill, &successor, &drill}) site->Wait();
+  EXPECT_EQ(Restore().value().source_incarnation, successor.store().incarnation());
+
+  successor.LoseCatalogueAndRebuild();
+  successor.Wait();
+  EXPECT_THAT(successor.Reasons(), IsEmpty());
+  EXPECT_EQ(Restore().value().backup, successor.store().backups()->Status().last_backup->id);
+}
+
+TEST_F(BackupWatchTest, NoEntryAfterARebuildContinuesAnEarlierBackup) {
+  const BackupInfo old = site_.Backup();
+  site_.LoseCatalogueAndRebuild();
+  site_.Commit();
+  ASSERT_OK(site_.store().backups()->ArchiveNow());
+  EXPECT_THAT(Restore(), StatusIs(absl::StatusCode::kOutOfRange));
+  site_.Wait();
+  EXPECT_THAT(site_.Reasons(), IsEmpty());
+  EXPECT_NE(Restore().value().backup, old.id);
+}
+
+TEST_F(BackupWatchTest, AnIdleStoreWritesOneBackupAfterARebuild) {
+  site_.Backup();
+  site_.LoseCatalogueAndRebuild();
+  for (int starts = 0; starts < 2; ++starts) {
+    site_.Wait();
+    site_.Commit();
+    site_.Drop();
+    site_.Start();
+  }
+  const BackupListing listing = ListBackups(&directory_).value();
+  ASSERT_EQ(listing.backups.size(), 2U);
+  EXPECT_EQ(Restore().value().backup, listing.backups.back().id);
+}
+
+TEST_F(BackupWatchTest, RepositoriesThatGitCannotReadAreAReason) {
+  {
+    const objects::GitRequirementWaiver waiver;
+    const auto create = [](Transaction& txn) {
+      return txn.CreateRepository(testing::Path("new"), {.ref_format = RefFormat::kReftable})
+          .status();
+    };
+    ASSERT_OK(site_.store().Run({}, create).status);
+    ASSERT_OK(site_.store().Materialize());
+  }
+  const testing::TempDirectory programs;
+  const std::string git = programs.path() + "/git", usual = objects::GitProgram();
+  std::ofstream(git) << "#!/bin/sh\necho git version 2.39.5\n";
+  std::filesystem::permissions(git, std::filesystem::perms::owner_all);
+  ASSERT_OK(objects::SetGitProgram(git));
+  EXPECT_THAT(site_.Reasons(), ElementsAre("git_too_old"));
+  EXPECT_EQ(site_.store().activity()->RepositoriesGitCannotRead().example, "new");
+  std::ofstream(git) << "#!/bin/sh\necho git version 2.45.0\n";
+  EXPECT_THAT(site_.Reasons(), IsEmpty());
+  EXPECT_OK(objects::SetGitProgram(usual));
+}
+
+}  // namespace backup_watch_test
+}  // namespace repotxn::txn
