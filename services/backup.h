@@ -52,9 +52,12 @@ struct BackupInfo {
   int64_t bytes_written = 0;  // What it added to the directory.
   // Empty, or why it cannot be restored. Only VerifyBackups() reads the data.
   std::string problem;
-  // Empty, or a pack file or repository directory that was already damaged or missing in the store.
-  // The rest can be restored.
+  // Empty, or the first file or repository directory that was already damaged or missing in the
+  // store. The other repositories can be restored.
   std::string damaged_source;
+  // All that are damaged in it, sorted. Empty in BackupStatus, and for a backup of a version that
+  // recorded only `damaged_source`.
+  std::vector<RepositoryId> damaged_repositories{};
 };
 
 struct CreateBackupOptions {
@@ -118,9 +121,9 @@ class Backups {
   //
   // Errors
   //   kInvalidArgument  the directory is inside the store.
-  //   kDataLoss         a pack of the store is damaged, or a repository is missing. The backup is
-  //                     written all the same, with BackupInfo::damaged_source set, and never
-  //                     displaces a good one in pruning.
+  //   kDataLoss         a repository is missing or damaged, or was not copied as its inventory
+  //                     describes it. The backup is written all the same, with
+  //                     BackupInfo::damaged_source set, and never displaces a good one in pruning.
   //   kAborted          repositories were adopted during each of several attempts.
   //   kUnavailable      the store is closing, or the directory is being pruned.
   virtual absl::StatusOr<BackupInfo> Create(const std::string& directory,
@@ -187,7 +190,8 @@ struct BackupVerifyReport {
 };
 
 // Reads and checks every byte. Damage is a finding, not an error. If the directory is writable,
-// damaged files are marked, so that the next backup does not rely on them.
+// damaged files are marked, so that the next backup does not rely on them. It is also a finding if
+// the newest state has a repository that is damaged in every backup that leads there.
 absl::StatusOr<BackupVerifyReport> VerifyBackups(const std::string& directory,
                                                  const BackupControl& control);
 absl::StatusOr<BackupVerifyReport> VerifyBackups(storage::FileSystem* directory,
@@ -224,7 +228,8 @@ struct RestoreOptions {
   // With none of `backup`, `lsn` and `time`: the newest entry in the directory. If a gap precedes
   // it, that is an error, which names the last LSN before the gap.
   //
-  // The id of the backup to start from. Alone, it restores exactly that backup.
+  // The id of the backup to start from. Alone, it restores exactly that backup. If it is empty,
+  // each repository comes from a backup in which it is intact, and all are replayed to one LSN.
   std::string backup{};
   std::optional<wal::Lsn> lsn{};
   // Stops before the first entry, in LSN order, whose time is later.
@@ -238,6 +243,19 @@ struct RestoreOptions {
   BackupControl control{};
   // That of the store which asks. If the directory has this history, it counts as the newest.
   std::optional<StoreId> own_incarnation{};
+  // A repository that no backup gives intact is restored as it is, instead of failing the restore.
+  // Look for these in RestoreReport::repositories.
+  bool allow_damaged = false;
+  // Writes nothing, and reports what the backups' own records promise. `files` and `bytes` are
+  // estimates for the whole store, and there is no new incarnation.
+  bool dry_run = false;
+};
+
+struct RestoredRepository {
+  RepositoryId id;
+  std::string path;     // The last one, if it is deleted.
+  std::string backup;   // The id of the backup that it came from.
+  std::string problem;  // Empty if it is intact.
 };
 
 struct RestoreReport {
@@ -250,24 +268,45 @@ struct RestoreReport {
   StoreId source_incarnation;
   StoreId incarnation;  // The new one.
   std::vector<std::string> warnings;
+  // The newest LSN that the directory knows of in this history. A warning says if `lsn` is lower.
+  wal::Lsn newest_lsn{};
+  // Those that came from another backup than `backup`, and those that are damaged.
+  std::vector<RestoredRepository> repositories{};
 };
 
 // Makes `target` a cleanly closed single-node store with a new incarnation. `target` must be
 // missing, empty, or left by an unfinished restore. Durable when it returns OK; until then no
-// server opens the target. Consumers are not restored.
+// server opens the target. Consumers are not restored. Every repository is compared with its
+// inventory, or else judged by what its backup has recorded.
 //
 // Errors
 //   kInvalidArgument  both an LSN and a time, or the target is inside the directory.
 //   kAlreadyExists    the target holds something else. It is not touched.
 //   kNotFound         no such backup or repository.
-//   kOutOfRange       the directory does not cover the LSN or time; the message says what it
-//   covers. kDataLoss         a file that is needed is missing or damaged; the message names it.
+//   kOutOfRange       the directory does not cover the point; the message says what it covers.
+//   kDataLoss         a file that is needed is missing or damaged, or a repository has no intact
+//                     copy. The message names it, and if it can, the newest LSN that works.
 //   kUnavailable      the directory is being pruned, or another restore is writing the target.
 absl::StatusOr<RestoreReport> RestoreBackup(const std::string& directory, const std::string& target,
                                             const RestoreOptions& options);
 absl::StatusOr<RestoreReport> RestoreBackup(storage::FileSystem* directory,
                                             storage::FileSystem* target,
                                             const RestoreOptions& options);
+
+struct BackupProof {
+  // A restore that fails and damage in its result are findings about the file ".".
+  BackupVerifyReport verified;
+  std::optional<RestoreReport> restored;  // Unset if the restore failed.
+};
+
+// Verifies the directory, restores its newest state below `scratch_directory`, runs VerifyStore()
+// on that and removes it. Needs Git and a real disk, so there is no form for a file system.
+//
+// Errors: kInvalidArgument the scratch directory cannot be used; kResourceExhausted it is too
+// small; kUnavailable the directory is being pruned.
+absl::StatusOr<BackupProof> ProveBackups(const std::string& directory,
+                                         const std::string& scratch_directory,
+                                         const BackupControl& control);
 
 }  // namespace repotxn::txn
 

@@ -50,6 +50,7 @@ struct RestoreRepositoryOptions {
   // The point to restore. `only_repository` is required, and is the path at that point. Without
   // a point, a repository that is gone by now is restored as it last was, with a warning. Another
   // warning names the repository that had the path before it.
+  // After a dry run there is only the report about the source.
   RestoreOptions source{};
   // An existing directory with room for the repository and its pools. The best choice is staging/
   // of the store, which is also emptied when the store opens.

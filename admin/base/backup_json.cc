@@ -42,6 +42,10 @@ Json BackupResultJson(const txn::BackupInfo& backup) {
                {"bytes", backup.bytes},
                {"bytes_written", backup.bytes_written}};
   if (!backup.problem.empty()) json["problem"] = backup.problem;
+  if (!backup.damaged_source.empty()) json["damaged_source"] = backup.damaged_source;
+  for (const RepositoryId& id : backup.damaged_repositories) {
+    json["damaged_repositories"].push_back(id.ToHex());
+  }
   return json;
 }
 
@@ -98,8 +102,15 @@ Json BackupResultJson(const txn::PruneBackupsReport& report) {
 }
 
 Json BackupResultJson(const txn::RestoreReport& report) {
+  Json repositories = Json::array();
+  for (const txn::RestoredRepository& each : report.repositories) {
+    repositories.push_back({{"id", each.id.ToHex()}, {"path", each.path}, {"backup", each.backup}});
+    if (!each.problem.empty()) repositories.back()["problem"] = each.problem;
+  }
   return {{"backup", report.backup},
           {"lsn", report.lsn.value()},
+          {"newest_lsn", report.newest_lsn.value()},
+          {"repositories", repositories},
           {"time", ExactBackupTime(report.time)},
           {"entries_replayed", report.entries_replayed},
           {"files", report.files},

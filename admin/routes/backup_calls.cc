@@ -1,5 +1,6 @@
 #include "admin/routes/backup_calls.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <limits>
 #include <optional>
@@ -96,24 +97,61 @@ bool IsBackupRoot(const BackupHost& host, const std::string& name) {
   return root.ok() && root == host.paths.Resolve(name, "directory");
 }
 
-absl::StatusOr<txn::BackupVerifyReport> VerifyBackupDirectory(const BackupHost& host,
-                                                              const Call& call,
-                                                              const std::string& name) {
+// With `scratch`, it also restores the directory there.
+absl::StatusOr<txn::BackupProof> VerifyBackupDirectory(const BackupHost& host, const Call& call,
+                                                       const std::string& name,
+                                                       const std::optional<std::string>& scratch) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, ExistingBackupDirectory(host, name));
-  REPOTXN_ASSIGN_OR_RETURN(txn::BackupVerifyReport report,
-                           txn::VerifyBackups(directory, BackupControlOf(call)));
-  // A copy that stopped early, or a disk that is not mounted, must not pass.
-  if (report.ok() && report.listing.backups.empty()) {
-    report.findings.push_back({".", "the directory holds no backup", {}, {}});
+  txn::BackupProof proof;
+  if (scratch) {
+    REPOTXN_ASSIGN_OR_RETURN(proof, txn::ProveBackups(directory, *scratch, BackupControlOf(call)));
+  } else {
+    REPOTXN_ASSIGN_OR_RETURN(proof.verified, txn::VerifyBackups(directory, BackupControlOf(call)));
   }
-  return report;
+  // A copy that stopped early, or a disk that is not mounted, must not pass.
+  if (proof.verified.ok() && proof.verified.listing.backups.empty()) {
+    proof.verified.findings.push_back({".", "the directory holds no backup", {}, {}});
+  }
+  return proof;
 }
 
-std::string BackupVerifyError(const absl::StatusOr<txn::BackupVerifyReport>& report) {
-  if (!report.ok()) return std::string(report.status().message());
-  if (report->ok()) return "";
-  const txn::BackupFinding& first = report->findings.front();
-  return absl::StrCat(first.file, ": ", first.problem, "; problems: ", report->findings.size());
+// A gap that no backup follows fails a restore of the newest state. The status says so only until
+// the store has written a backup, which may have gone to another directory.
+void AddUnreportedGaps(const StoreId& incarnation, txn::BackupVerifyReport& report) {
+  for (const txn::ArchiveGap& gap : report.listing.gaps) {
+    const auto follows = [&gap](const txn::BackupInfo& backup) {
+      return backup.incarnation == gap.incarnation && backup.lsn >= gap.last;
+    };
+    if (gap.incarnation != incarnation || std::ranges::any_of(report.listing.backups, follows)) {
+      continue;
+    }
+    report.findings.push_back({".", "no backup follows the gap in the archive", {}, {gap}});
+  }
+}
+
+// Where a verification restores the directory, if it does.
+absl::StatusOr<std::optional<std::string>> ProofScratchOf(const BackupHost& host,
+                                                          JsonFields& fields) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool restores, fields.BoolOr("restore", false));
+  REPOTXN_ASSIGN_OR_RETURN(const auto scratch, fields.OptionalString("scratch"));
+  if (!scratch) return restores ? std::optional(host.scratch_directory) : std::nullopt;
+  if (!restores) return FieldError("scratch requires restore", "scratch");
+  REPOTXN_ASSIGN_OR_RETURN(std::string directory, host.paths.Resolve(*scratch, "scratch"));
+  return directory;
+}
+
+std::string BackupVerifyError(const absl::StatusOr<txn::BackupProof>& proof) {
+  if (!proof.ok()) return std::string(proof.status().message());
+  const std::vector<txn::BackupFinding>& findings = proof->verified.findings;
+  if (findings.empty()) return "";
+  return absl::StrCat(findings.front().file, ": ", findings.front().problem,
+                      "; problems: ", findings.size());
+}
+
+Json RestoreSourceJson(const txn::RestoreReport& source) {
+  Json json = BackupResultJson(source);
+  json.erase("incarnation");  // That of the scratch store.
+  return json;
 }
 
 Reply RestoredRepositoryReply(const txn::Store& store, const txn::ImportReport& report) {
@@ -134,8 +172,7 @@ Reply RestoredRepositoryReply(const txn::Store& store, const txn::ImportReport& 
 
 Reply WithRestoreSource(Reply reply, const txn::RestoreReport& source) {
   if (!reply.ok()) return reply;
-  reply.body["source"] = BackupResultJson(source);
-  reply.body["source"].erase("incarnation");  // That of the scratch store.
+  reply.body["source"] = RestoreSourceJson(source);
   return reply;
 }
 
@@ -173,6 +210,11 @@ absl::StatusOr<Reply> RestoreOneRepository(txn::Store* store, const BackupHost& 
                                            const txn::RestoreOptions& point) {
   const txn::RestoreRepositoryOptions options = {point, host.scratch_directory, call.actor,
                                                  call.origin};
+  if (point.dry_run) {
+    if (store != nullptr) REPOTXN_RETURN_IF_ERROR(txn::CheckRestorePathIsFree(*store, path));
+    REPOTXN_ASSIGN_OR_RETURN(const auto planned, txn::BackedUpRepository::Open(directory, options));
+    return WithRestoreSource({200, {{"path", path.text()}, {"dry_run", true}}}, planned->report());
+  }
   if (host.send_to_owner) {
     if (store != nullptr) REPOTXN_RETURN_IF_ERROR(txn::CheckRestorePathIsFree(*store, path));
     return RestoreRepositoryOnOwner(host, call, directory, path, options);
@@ -241,15 +283,30 @@ absl::StatusOr<Reply> ServeBackupVerify(txn::Store* store, const BackupHost& hos
                                         const Call& call) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
   REPOTXN_ASSIGN_OR_RETURN(const std::string name, fields.StringOr("directory", ""));
+  REPOTXN_ASSIGN_OR_RETURN(const auto scratch, ProofScratchOf(host, fields));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  const auto report = VerifyBackupDirectory(host, call, name);
-  // A run that was cancelled, or turned away by pruning, says nothing about the directory.
-  const bool has_verdict =
-      !absl::IsCancelled(report.status()) && !absl::IsUnavailable(report.status());
-  if (store != nullptr && has_verdict && IsBackupRoot(host, name)) {
-    store->backups()->NoteVerification(BackupVerifyError(report));
+  const auto hides_gaps = [&] {
+    return store != nullptr && IsBackupRoot(host, name) && !store->backups()->Status().archive_gap;
+  };
+  const bool hid_gaps = hides_gaps();
+  auto proof = VerifyBackupDirectory(host, call, name, scratch);
+  if (proof.ok() && proof->verified.ok() && hid_gaps && hides_gaps()) {
+    AddUnreportedGaps(store->incarnation(), proof->verified);
   }
-  return BackupReply(report);
+  // A run that was cancelled, turned away by pruning or left without scratch space says nothing
+  // about the directory.
+  const absl::Status& status = proof.status();
+  const bool lacks_scratch =
+      scratch && (absl::IsInvalidArgument(status) || absl::IsResourceExhausted(status));
+  const bool has_verdict =
+      !absl::IsCancelled(status) && !absl::IsUnavailable(status) && !lacks_scratch;
+  if (store != nullptr && has_verdict && IsBackupRoot(host, name)) {
+    store->backups()->NoteVerification(BackupVerifyError(proof));
+  }
+  REPOTXN_RETURN_IF_ERROR(status);
+  Reply reply{200, BackupResultJson(proof->verified)};
+  if (proof->restored) reply.body["restored"] = RestoreSourceJson(*proof->restored);
+  return reply;
 }
 
 absl::StatusOr<Reply> ServeBackupPrune(txn::Store* store, const BackupHost& host,
@@ -283,12 +340,17 @@ absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& ho
                                          const Call& call) {
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, BackupFieldsOf(call));
   REPOTXN_ASSIGN_OR_RETURN(txn::RestoreOptions point, RestorePointOf(fields, call));
+  REPOTXN_ASSIGN_OR_RETURN(point.dry_run, fields.BoolOr("dry_run", false));
+  REPOTXN_ASSIGN_OR_RETURN(point.allow_damaged, fields.BoolOr("allow_damaged", false));
   REPOTXN_ASSIGN_OR_RETURN(const auto target, fields.OptionalString("target"));
   REPOTXN_ASSIGN_OR_RETURN(const auto repository, fields.OptionalString("repository"));
   REPOTXN_ASSIGN_OR_RETURN(const auto to, fields.OptionalString("to"));
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory, FinishWithBackupDirectory(host, fields));
   if (target.has_value() == repository.has_value() || (to && !repository)) {
     return FieldError("expected either target, or repository and optionally to", "target");
+  }
+  if (point.allow_damaged && repository) {
+    return FieldError("only a restore of the whole store can allow damage", "allow_damaged");
   }
   if (store != nullptr) point.own_incarnation = store->incarnation();
   const Json warnings = CatchUpArchive(store, host);
@@ -299,8 +361,13 @@ absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& ho
                                      "; to restore elsewhere, run repotxn without --server"),
                         "target");
     }
-    REPOTXN_ASSIGN_OR_RETURN(Reply reply,
-                             BackupReply(txn::RestoreBackup(directory, *root, point), 201));
+    REPOTXN_ASSIGN_OR_RETURN(const txn::RestoreReport report,
+                             txn::RestoreBackup(directory, *root, point));
+    Reply reply = point.dry_run ? Reply{200, RestoreSourceJson(report)}
+                                : Reply{201, BackupResultJson(report)};
+    reply.body["ok"] = std::ranges::all_of(report.repositories,
+                                           [](const auto& each) { return each.problem.empty(); });
+    reply.body["dry_run"] = point.dry_run;
     reply.body["target"] = *root;
     for (const Json& warning : warnings) reply.body["warnings"].push_back(warning);
     return reply;

@@ -58,7 +58,19 @@ absl::StatusOr<admin::Call> BackupListCall(const AdminArguments& arguments) {
 }
 
 absl::StatusOr<admin::Call> BackupVerifyCall(const AdminArguments& arguments) {
-  return BackupPost("backups/verify", arguments, Json::object());
+  // An older server refuses fields that it does not know, so only those in use are sent.
+  Json body = Json::object();
+  if (arguments.options.contains("restore")) body["restore"] = true;
+  if (arguments.options.contains("scratch")) {
+    const std::string scratch = arguments.Option("scratch");
+    if (!body.contains("restore"))
+      return absl::InvalidArgumentError("--scratch requires --restore");
+    if (scratch.empty() || !storage::IsUtf8(scratch)) {
+      return BadBackupOption("scratch", absl::InvalidArgumentError("expected a path in UTF-8"));
+    }
+    body["scratch"] = scratch;
+  }
+  return BackupPost("backups/verify", arguments, std::move(body));
 }
 
 absl::StatusOr<admin::Call> BackupPruneCall(const AdminArguments& arguments) {
@@ -82,6 +94,13 @@ absl::StatusOr<admin::Call> BackupRestoreCall(const AdminArguments& arguments) {
   Json body = Json::object();
   for (const char* const name : {"backup", "repository"}) {
     if (arguments.options.contains(name)) body[name] = arguments.Option(name);
+  }
+  if (arguments.options.contains("dry-run")) body["dry_run"] = true;
+  if (arguments.options.contains("allow-damaged")) {
+    if (body.contains("repository")) {
+      return absl::InvalidArgumentError("--allow-damaged cannot be combined with --repository");
+    }
+    body["allow_damaged"] = true;
   }
   if (arguments.options.contains("at")) {
     const auto point = admin::ResolvePointInTime(arguments.Option("at"));
@@ -122,6 +141,11 @@ absl::StatusOr<admin::Reply> ServeBackupHere(const VerbContext& context, admin::
   return reply.ok() ? *std::move(reply) : admin::ErrorReply(reply.status());
 }
 
+std::string BackupTemporaryDirectory() {
+  const char* const temporary = std::getenv("TMPDIR");
+  return temporary != nullptr && *temporary != '\0' ? temporary : "/var/tmp";
+}
+
 Outcome RunBackupCall(VerbContext& context, const AdminArguments& arguments,
                       admin::BackupRoute route, bool needs_store) {
   const AdminVerb& verb = *context.command().admin;
@@ -134,7 +158,9 @@ Outcome RunBackupCall(VerbContext& context, const AdminArguments& arguments,
   const absl::StatusOr<txn::Store*> store = needs_store ? context.OpenStore() : nullptr;
   if (!store.ok()) return context.Show(store.status());
   admin::BackupHost host;
-  host.scratch_directory = absl::StrCat(context.root(), "/", txn::layout::Staging().text());
+  host.scratch_directory = needs_store
+                               ? absl::StrCat(context.root(), "/", txn::layout::Staging().text())
+                               : BackupTemporaryDirectory();
   return context.Show(ServeBackupHere(context, route, *store, host, *std::move(call)));
 }
 
@@ -174,10 +200,9 @@ Outcome RestoreRepositoryToServer(VerbContext& context) {
   }
   context.err() << "repotxn: the server cannot use " << Printable(directory)
                 << "; reading it on this machine\n";
-  const char* const temporary = std::getenv("TMPDIR");
   absl::Status unreached;
   admin::BackupHost host;
-  host.scratch_directory = temporary != nullptr && *temporary != '\0' ? temporary : "/var/tmp";
+  host.scratch_directory = BackupTemporaryDirectory();
   bool is_unreadable = false;
   host.send_to_owner = [&](admin::Call upload) {
     upload.input = [&, input = std::move(upload.input)](absl::Span<char> out) {
@@ -239,6 +264,18 @@ void WriteBackupWarnings(const Json& body, std::ostream& out) {
   }
 }
 
+// An older server sends no list of repositories.
+void WriteRestoreSource(const Json& source, std::ostream& out) {
+  out << " as of LSN " << BackupField(source, "lsn") << ", " << BackupField(source, "time") << "\n"
+      << "from backup " << BackupField(source, "backup")
+      << "; archived entries replayed: " << BackupField(source, "entries_replayed") << "\n";
+  for (const Json& each : source.value("repositories", Json::array())) {
+    out << (each.contains("problem") ? "damaged: " : "repository ") << BackupField(each, "path")
+        << " from backup " << BackupField(each, "backup")
+        << (each.contains("problem") ? ": " + BackupField(each, "problem") : "") << "\n";
+  }
+}
+
 void WriteBackupCreated(const Json& body, std::ostream& out) {
   out << "created backup " << BackupLine(body) << "\n"
       << "directory: " << BackupField(body, "directory") << "\n";
@@ -292,6 +329,11 @@ void WriteBackupFindings(const Json& body, std::ostream& out) {
       out << "  needed for " << BackupLsnRange(entries) << "\n";
     }
   }
+  if (body.contains("restored")) {
+    out << "restored to scratch space";
+    WriteRestoreSource(body.at("restored"), out);
+    WriteBackupWarnings(body.at("restored"), out);
+  }
   const size_t problems = body.at("findings").size();
   out << "files checked: " << BackupField(body, "files") << " (" << BackupSize(body, "bytes")
       << "); problems: " << problems << "\n";
@@ -309,13 +351,13 @@ void WriteBackupsPruned(const Json& body, std::ostream& out) {
 void WriteBackupRestored(const Json& body, std::ostream& out) {
   const bool is_store = body.contains("target");
   const Json& source = is_store ? body : body.at("source");
-  out << "restored " << BackupField(body, is_store ? "target" : "path") << " as of LSN "
-      << BackupField(source, "lsn") << ", " << BackupField(source, "time") << "\n"
-      << "from backup " << BackupField(source, "backup")
-      << "; archived entries replayed: " << BackupField(source, "entries_replayed") << "\n";
-  if (is_store) {
+  const bool is_dry_run = body.value("dry_run", false);
+  out << (is_dry_run ? "would restore " : "restored ")
+      << BackupField(body, is_store ? "target" : "path");
+  WriteRestoreSource(source, out);
+  if (is_store && !is_dry_run) {
     out << "new incarnation: " << BackupField(body, "incarnation") << "\n";
-  } else {
+  } else if (!is_dry_run) {
     for (const Json& note : body.at("notes")) out << "note: " << PrintableValue(note) << "\n";
   }
   WriteBackupWarnings(source, out);
@@ -348,13 +390,13 @@ VerbGroup BackupVerbs() {
                   "check every byte of the backups and the archive in DIR",
                   {"DIR"},
                   0,
-                  {}},
+                  {"restore", "scratch"}},
                  BackupVerifyCall, WriteBackupFindings, RunBackupVerb<admin::ServeBackupVerify>),
       BackupVerb({{"backup", "restore"},
                   "restore the store to the new directory TARGET, or one --repository into a store",
                   {"DIR", "TARGET"},
                   0,
-                  {"at", "backup", "repository", "to"}},
+                  {"at", "backup", "repository", "to", "dry-run", "allow-damaged"}},
                  BackupRestoreCall, WriteBackupRestored, RunBackupRestore),
       BackupVerb({{"backup", "prune"},
                   "remove old backups and the data that only they need",
@@ -364,13 +406,16 @@ VerbGroup BackupVerbs() {
                  BackupPruneCall, WriteBackupsPruned, RunBackupPrune),
   };
   return {std::move(verbs),
-          {{"at", "TIME|LSN", "the point to restore (the newest)"},
+          {{"allow-damaged", "", "restore the store even if some repositories have no intact copy"},
+           {"at", "TIME|LSN", "the point to restore (the newest)"},
            {"backup", "ID", "the backup to restore, or with --at to start from"},
            {"full", "", "copy everything again and share no data with earlier backups"},
            {"keep", "N", "keep the newest N backups"},
            {"keep-within", "TIME", "keep what is needed to restore the last TIME, such as 30d"},
            {"repositories", "", "also list each repository and the LSNs that have it"},
            {"repository", "PATH", "restore only the repository that had this path"},
+           {"restore", "", "also restore the newest state to scratch space, and verify it"},
+           {"scratch", "DIR", "the directory for that scratch space"},
            {"to", "NEW-PATH", "give the restored repository another path"}}};
 }
 

@@ -20,6 +20,7 @@ namespace {
 // Keeps sums of sizes and LSNs from overflowing.
 constexpr uint64_t kNumberMax = uint64_t{1} << 60;
 constexpr absl::string_view kIdPattern = "ddddddddTddddddZ-xxxxxxxx";
+constexpr absl::string_view kDamagedListMark = "; damaged repositories:";
 
 // Each type has one Fields() function, which is run with either of these two classes.
 class FieldWriter {
@@ -150,11 +151,11 @@ void InfoFields(auto& io, auto& info) {
 
 using DataFileList = std::vector<std::pair<FileId, DataFileUse>>;
 
-void DescriptorFields(auto& io, auto& descriptor, auto& data) {
+void DescriptorFields(auto& io, auto& descriptor, auto& info, auto& data) {
   io.Id(descriptor.family);
   io.Number(descriptor.sequence);
   io.Level(descriptor.format_level);
-  InfoFields(io, descriptor.info);
+  InfoFields(io, info);
   PositionFields(io, descriptor.base);
   PositionFields(io, descriptor.end);
   for (auto* stream : {&descriptor.rows, &descriptor.files, &descriptor.bulk}) {
@@ -221,6 +222,29 @@ bool IsBackupId(absl::string_view id) {
   return std::equal(id.begin(), id.end(), kIdPattern.begin(), kIdPattern.end(), matches);
 }
 
+std::string DamagedListText(const std::vector<RepositoryId>& ids) {
+  std::string text(ids.empty() ? "" : kDamagedListMark);
+  for (const RepositoryId& id : ids) absl::StrAppend(&text, " ", id.ToHex());
+  return text;
+}
+
+// Leaves a text alone unless it ends exactly as DamagedListText() would write it.
+void SplitDamagedList(BackupInfo* info) {
+  const absl::string_view text = info->damaged_source;
+  const size_t start = text.rfind(kDamagedListMark);
+  if (start == absl::string_view::npos || start == 0) return;
+  std::vector<RepositoryId> ids;
+  for (const absl::string_view hex :
+       absl::StrSplit(text.substr(start + kDamagedListMark.size()), ' ', absl::SkipEmpty())) {
+    const auto id = RepositoryId::FromHex(hex);
+    if (!id.ok() || (!ids.empty() && !(ids.back() < *id))) return;
+    ids.push_back(*id);
+  }
+  if (text.substr(start) != DamagedListText(ids)) return;
+  info->damaged_source.resize(start);
+  info->damaged_repositories = std::move(ids);
+}
+
 std::string SegmentNameText(const SegmentName& name) {
   return absl::StrCat(name.first.value(), "-", name.last.value(), "-", FileIdText(name.id), ".log");
 }
@@ -266,7 +290,9 @@ std::string EncodeDescriptor(const Descriptor& descriptor) {
   FieldWriter out;
   out.Level(kBackupFormat);
   const DataFileList data(descriptor.data.begin(), descriptor.data.end());
-  DescriptorFields(out, descriptor, data);
+  BackupInfo info = descriptor.info;
+  info.damaged_source += DamagedListText(info.damaged_repositories);
+  DescriptorFields(out, descriptor, info, data);
   return out.Take();
 }
 
@@ -275,7 +301,8 @@ absl::StatusOr<Descriptor> DecodeDescriptor(absl::string_view bytes) {
   REPOTXN_RETURN_IF_ERROR(in.ReadFormat());
   Descriptor descriptor;
   DataFileList data;
-  DescriptorFields(in, descriptor, data);
+  DescriptorFields(in, descriptor, descriptor.info, data);
+  SplitDamagedList(&descriptor.info);
   for (const auto& file : data) {
     in.Require(descriptor.data.empty() || descriptor.data.rbegin()->first < file.first);
     descriptor.data.insert(file);

@@ -30,6 +30,10 @@
 // content. A chunk is one frame, and is not written again if the previous backup has one with the
 // same SHA-256. The list of a stream's chunks is cut in the same way; the descriptor names those.
 //
+// The text BackupInfo::damaged_source of a descriptor may end in "; damaged repositories:" and
+// their ids in ascending order, each after a space. A released version shows it as part of the
+// text.
+//
 // A segment is an extent with entries, a frame with a SegmentMark for each, and a last frame with a
 // Segment. A segment without entries records why the archive lacks its LSNs.
 //
@@ -100,7 +104,7 @@ struct Item {
   CopiedItem file;
   int64_t modified_ns = 0;  // Zero if it does not matter.
   Extent extent;            // Of a bulk file.
-  bool is_damaged = false;  // It failed Git's checksum in the store.
+  bool is_damaged = false;  // It differed from the inventory, or failed Git's checksum.
 };
 
 enum class GapReason : uint8_t { kNone, kAdoption, kUnreadable, kLag };

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/backup_writer.h"
 #include "services/backup/directory_index.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/retention/log_holds.h"
@@ -17,6 +18,18 @@ namespace repotxn::txn {
 namespace {
 
 constexpr absl::Duration kStartingPointRetryDelay = absl::Minutes(10);
+
+std::string DamagedPathsText(CommittedState* state, const std::vector<RepositoryId>& ids) {
+  constexpr size_t kShownMax = 10;
+  const ScopedSnapshot snapshot(state->registry());
+  std::string text;
+  for (size_t i = 0; i < std::min(ids.size(), kShownMax); ++i) {
+    const auto row = state->RowOf(ids[i], snapshot.lsn()).value_or(std::nullopt);
+    absl::StrAppend(&text, i == 0 ? "" : ", ", row ? row->path : ids[i].ToHex());
+  }
+  if (ids.size() > kShownMax) absl::StrAppend(&text, " and ", ids.size() - kShownMax, " more");
+  return text;
+}
 
 }  // namespace
 
@@ -133,9 +146,10 @@ absl::StatusOr<BackupInfo> BackupService::RunBackup(const std::string& path,
     return closing_.stop_requested() ? absl::UnavailableError("store is closing") : status;
   }
   if (written.ok() && !written->damaged_source.empty()) {
-    status = absl::DataLossError(
-        absl::StrCat("backup ", written->id, " was written, but ", written->damaged_source,
-                     " is damaged in the store; keep the earlier backups and verify the store"));
+    status = absl::DataLossError(absl::StrCat(
+        "backup ", written->id, " was written, but ", written->damaged_source,
+        " is damaged in the store; keep the earlier backups and verify the store. Damaged: ",
+        DamagedPathsText(source_.state(), written->damaged_repositories)));
   }
   NoteResult(written, status);
   if (written.ok()) LookAtDirectory(/*is_thorough=*/true);
@@ -152,6 +166,7 @@ void BackupService::NoteResult(const absl::StatusOr<BackupInfo>& written,
     if (!result.ok()) ++status.backups_failed;
     if (!written.ok()) return;
     status.last_backup = *written;
+    status.last_backup->damaged_repositories.clear();  // They would not survive a restart.
     if (status.archive_gap && status.archive_gap->last <= written->lsn) status.archive_gap.reset();
   });
   source_.SaveStatus(storage::MetadataSync::kSynced);

@@ -23,6 +23,10 @@ class BackupService final : public Backups {
   BackupService(StoreRoot* root, CommittedState* state, NodeRole* role, CopyViews* views,
                 CommitPipeline* pipeline, Checkpointer* checkpointer, ConsumerTable* positions);
 
+  // That of an open store. A restore examines the store that it has built through its source().
+  static BackupService& Of(Store& store) { return *static_cast<BackupService*>(store.backups()); }
+  const backup::BackupSource& source() const { return source_; }
+
   // Call it before the first checkpoint. Stop() must follow before destruction.
   void Start();
   // Cancels backups and waits for them, then archives what is committed. A failure is logged; the

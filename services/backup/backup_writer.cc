@@ -1,29 +1,24 @@
 #include "services/backup/backup_writer.h"
 
-#include <algorithm>
 #include <atomic>
-#include <future>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "objects/format/checksum.h"
 #include "objects/format/git_path.h"
 #include "refs/ref_storage.h"
+#include "services/backup/copy_check.h"
 #include "services/backup/data_files.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/entry_stream.h"
 #include "services/scan/copy_walk.h"
-#include "services/scan/scoped_snapshot.h"
-#include "services/scan/scrub_records.h"
+#include "storage/base/checksum.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -35,44 +30,16 @@ namespace {
 constexpr int kPassesMax = 8;
 // Other files of this size are recognized by size and time, like packs.
 constexpr int64_t kBulkFileBytesMin = 16 << 20;
-// Git's checksum is slower than copying, so from this size on another thread computes it.
-constexpr int64_t kParallelCheckBytesMin = 1 << 20;
 // A data file of which less than this share is still needed is replaced, so that it can be freed.
 constexpr int64_t kUsedShareDivisor = 4;
 constexpr int64_t kReplacedFileBytesMin = 1 << 20;
 constexpr absl::Duration kPublicationPoll = absl::Milliseconds(50);
 constexpr int kPublicationPollsMax = 1200;
 
-// The hash that ends the file, if it is a pack or one of its indexes.
-std::optional<ObjectFormat> PackFileFormat(const storage::StorePath& path) {
-  const RepositoryFile part = SplitRepositoryFile(path);
-  const objects::GitPath file = objects::ClassifyPath(part.name);
-  return absl::c_linear_search(objects::kPackFiles, file.kind) ? file.format : std::nullopt;
+bool IsCopiedPackFile(absl::string_view name) {
+  const objects::GitPath file = objects::ClassifyPath(name);
+  return file.format && absl::c_linear_search(objects::kPackFiles, file.kind);
 }
-
-// Checks the hash at the end of one of Git's files.
-class TrailerCheck {
- public:
-  TrailerCheck(ObjectFormat format, int64_t size)
-      : checksum_(format),
-        content_left_(std::max<int64_t>(0, size - (format == ObjectFormat::kSha1 ? 20 : 32))) {}
-
-  void Add(absl::string_view piece) {
-    const absl::string_view content = piece.substr(0, static_cast<size_t>(content_left_));
-    checksum_.Add(content);
-    content_left_ -= std::ssize(content);
-    absl::StrAppend(&trailer_, piece.substr(content.size()));
-  }
-  absl::StatusOr<bool> IsIntact() const {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string digest, checksum_.Digest());
-    return digest == trailer_;
-  }
-
- private:
-  objects::Checksum checksum_;
-  int64_t content_left_;
-  std::string trailer_;
-};
 
 // Looks up the bulk files of the previous backup, in the order in which they were written.
 class PreviousBulkFiles {
@@ -111,7 +78,8 @@ class BackupPass {
         meter_(meter),
         data_(session),
         files_(&data_),
-        bulk_(&data_) {}
+        bulk_(&data_),
+        check_(source->state()) {}
 
   void ShareWith(const Descriptor& previous, std::map<FileId, DataFileUse> files) {
     expected_bytes_ = previous.info.bytes;
@@ -131,17 +99,15 @@ class BackupPass {
     result_.base = source_->checkpointer()->AppliedPosition();
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the store", expected_bytes_));
     REPOTXN_RETURN_IF_ERROR(CopyRows());
-    REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryId> damaged, CopyFiles());
+    REPOTXN_RETURN_IF_ERROR(CopyFiles());
     REPOTXN_ASSIGN_OR_RETURN(result_.files, files_.Finish());
     REPOTXN_ASSIGN_OR_RETURN(result_.bulk, bulk_.Finish());
-    REPOTXN_ASSIGN_OR_RETURN(const auto missing, FindMissingDirectories());
-    damaged.insert(damaged.end(), missing.begin(), missing.end());
     REPOTXN_RETURN_IF_ERROR(ChooseEnd());
-    REPOTXN_RETURN_IF_ERROR(NoteDamagedRepository(std::move(damaged)));
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the log"));
     REPOTXN_ASSIGN_OR_RETURN(
         result_.log, data_.AddExtent(0, [this](FrameWriter* out) { return CopyEntries(out); }));
     if (!obstacle_.ok()) REPOTXN_RETURN_IF_ERROR(checkpointed);  // Another pass would meet it too.
+    REPOTXN_RETURN_IF_ERROR(check_.Finish(&result_.info));
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("syncing"));
     REPOTXN_ASSIGN_OR_RETURN(result_.data, data_.Publish());
     result_.info.bytes_written = data_.bytes_written();
@@ -160,6 +126,7 @@ class BackupPass {
   absl::Status CopyRows() {
     StreamWriter rows(&data_);
     const auto add = [&](absl::string_view key, absl::string_view value) {
+      check_.NoteRow(key);
       REPOTXN_RETURN_IF_ERROR(rows.AppendRecord(key));
       REPOTXN_RETURN_IF_ERROR(rows.AppendRecord(value));
       return Count(std::ssize(key) + std::ssize(value));
@@ -175,48 +142,36 @@ class BackupPass {
     return absl::OkStatus();
   }
 
-  // Returns the repositories of which a file that holds refs is known to be missing or damaged.
-  absl::StatusOr<std::vector<RepositoryId>> CopyFiles() {
+  absl::Status CopyFiles() {
     const std::shared_ptr<CopyView> view = source_->views()->Open();
-    std::set<RepositoryId> linked;
     const auto copy = [&](const CopiedItem& item, absl::Time modified) {
       const RepositoryFile file = SplitRepositoryFile(item.path);
-      if (refs::SuggestsLinkedFiles(file.name, item.kind)) linked.insert(file.id);
-      return CopyItem(*view, item, modified, refs::MayBeRefStorage(file.name));
+      REPOTXN_RETURN_IF_ERROR(check_.Visit(*view, file, item.kind));
+      return CopyItem(*view, item, modified, file.name);
     };
     REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*view, layout::Repositories(), copy));
-    CommittedState* const state = source_->state();
-    std::vector<RepositoryId> damaged;
-    for (const RepositoryId& id : linked) {
-      REPOTXN_RETURN_IF_ERROR(meter_->Add(0));
-      REPOTXN_ASSIGN_OR_RETURN(const auto row,
-                               state->RowOf(id, ScopedSnapshot(state->registry()).lsn()));
-      if (!row) continue;
-      const absl::Status checked = view->CheckLinkedFiles(id, row->format);
-      if (!absl::IsDataLoss(checked) && !storage::HasVanished(checked))
-        REPOTXN_RETURN_IF_ERROR(checked);
-      if (!checked.ok()) damaged.push_back(id);
-    }
-    return damaged;
+    return check_.EndWalk(*view);
   }
 
+  // `name` is the path in the repository.
   absl::Status CopyItem(CopyView& view, const CopiedItem& found, absl::Time modified,
-                        bool holds_refs) {
+                        const std::string& name) {
     Item item{found, 0, {}, false};
     if (found.kind != storage::FileKind::kRegular) {
       item.file.size = 0;
       REPOTXN_RETURN_IF_ERROR(files_.AppendRecord(EncodeItem(item)));
       return Count(0);
     }
-    const std::optional<ObjectFormat> format = PackFileFormat(found.path);
     // Refs are shared only by their content. A large packed-refs changes little at a time, and a
     // damaged table may be put right without a new size or time.
-    const bool is_bulk = format || (found.size >= kBulkFileBytesMin && !holds_refs);
+    const bool is_bulk =
+        IsCopiedPackFile(name) || (found.size >= kBulkFileBytesMin && !refs::MayBeRefStorage(name));
     // The age of an object decides when it may be pruned.
     if (is_bulk || absl::StrContains(found.path.text(), ".git/objects/")) {
       item.modified_ns = absl::ToUnixNanos(modified);
     }
     if (is_bulk && ShareBulkFile(&item)) {
+      check_.NoteShared(found.size);
       ++result_.info.files;
       REPOTXN_RETURN_IF_ERROR(bulk_.AppendRecord(EncodeItem(item)));
       return Count(found.size);
@@ -227,12 +182,23 @@ class BackupPass {
     // The name may belong to another file by now. A file is replaced, never changed in place.
     REPOTXN_ASSIGN_OR_RETURN(item.file.size, (*file)->Size());
     ++result_.info.files;
-    if (is_bulk) return CopyBulkFile(**file, format, std::move(item));
+    if (is_bulk) return CopyBulkFile(**file, std::move(item));
     REPOTXN_RETURN_IF_ERROR(files_.AppendRecord(EncodeItem(item)));
-    return ReadPieces(**file, item.file.size, [this](absl::string_view piece) {
-      REPOTXN_RETURN_IF_ERROR(files_.Append(piece));
+    const auto append = [this](absl::string_view piece) { return files_.Append(piece); };
+    return CopyContent(**file, item.file.size, append).status();
+  }
+
+  // Returns whether what it has copied is intact.
+  absl::StatusOr<bool> CopyContent(const storage::ReadableFile& file, int64_t size,
+                                   PieceSink sink) {
+    std::optional<storage::Sha256Stream> digest;
+    if (check_.wants_digest()) digest.emplace();
+    REPOTXN_RETURN_IF_ERROR(ReadPieces(file, size, [&](absl::string_view piece) {
+      if (digest) digest->Update(piece);
+      REPOTXN_RETURN_IF_ERROR(sink(piece));
       return Count(std::ssize(piece));
-    });
+    }));
+    return check_.NoteCopied(size, digest ? digest->Finish() : "");
   }
 
   bool ShareBulkFile(Item* item) {
@@ -245,68 +211,15 @@ class BackupPass {
     return true;
   }
 
-  absl::Status CopyBulkFile(const storage::ReadableFile& file, std::optional<ObjectFormat> format,
-                            Item item) {
-    const int64_t size = item.file.size;
-    TrailerCheck check(format.value_or(ObjectFormat::kSha1), size);
-    std::atomic<bool> is_abandoned{false};
-    std::future<absl::Status> checked;
-    if (format && size >= kParallelCheckBytesMin) {
-      checked = std::async(std::launch::async, [&] {
-        return ReadPieces(file, size, [&](absl::string_view piece) {
-          check.Add(piece);
-          return is_abandoned.load() ? absl::CancelledError("cancelled") : absl::OkStatus();
-        });
-      });
-    }
-    const absl::StatusOr<Extent> extent = data_.AddExtent(size, [&](FrameWriter* out) {
-      return ReadPieces(file, size, [&](absl::string_view piece) {
-        if (format && !checked.valid()) check.Add(piece);
-        REPOTXN_RETURN_IF_ERROR(out->Append(piece));
-        return Count(std::ssize(piece));
-      });
-    });
-    is_abandoned.store(!extent.ok());
-    absl::Status status = extent.status();
-    if (checked.valid()) status.Update(checked.get());
-    REPOTXN_RETURN_IF_ERROR(status);
-    item.extent = *extent;
-    if (format) {
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_intact, check.IsIntact());
+  absl::Status CopyBulkFile(const storage::ReadableFile& file, Item item) {
+    const auto fill = [&](FrameWriter* out) {
+      const auto append = [out](absl::string_view piece) { return out->Append(piece); };
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_intact, CopyContent(file, item.file.size, append));
       item.is_damaged = !is_intact;
-    }
-    if (item.is_damaged && result_.info.damaged_source.empty()) {
-      result_.info.damaged_source = item.file.path.text();
-    }
-    return bulk_.AppendRecord(EncodeItem(item));
-  }
-
-  absl::StatusOr<std::vector<RepositoryId>> FindMissingDirectories() {
-    std::vector<RepositoryId> missing;
-    const auto check = [&](absl::string_view key, absl::string_view) {
-      REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(key.substr(2)));
-      absl::Status found = store_->Stat(layout::RepositoryDirectory(id)).status();
-      if (!storage::HasVanished(found)) return found;
-      missing.push_back(id);
       return absl::OkStatus();
     };
-    REPOTXN_RETURN_IF_ERROR(VisitCopiedRows(*source_->state()->metadata(), "r/", check));
-    return missing;
-  }
-
-  // A purge that has moved a directory is visible after ChooseEnd().
-  absl::Status NoteDamagedRepository(std::vector<RepositoryId> damaged) {
-    CommittedState* const state = source_->state();
-    // The copy cannot tell that a file is missing or that a ref is wrong, but the scrubber can.
-    REPOTXN_ASSIGN_OR_RETURN(const auto scrubbed, ScrubRecords(state->metadata()).LoadDamage());
-    for (const auto& [id, files] : scrubbed) damaged.push_back(id);
-    const ScopedSnapshot snapshot(state->registry());
-    for (const RepositoryId& id : damaged) {
-      if (!result_.info.damaged_source.empty()) break;
-      REPOTXN_ASSIGN_OR_RETURN(const auto row, state->RowOf(id, snapshot.lsn()));
-      if (row) result_.info.damaged_source = layout::RepositoryDirectory(id).text();
-    }
-    return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(item.extent, data_.AddExtent(item.file.size, fill));
+    return bulk_.AppendRecord(EncodeItem(item));
   }
 
   // An entry links packs and moves directories before it becomes visible, so the copy may have seen
@@ -335,6 +248,7 @@ class BackupPass {
     REPOTXN_ASSIGN_OR_RETURN(const auto cursor, source_->log()->Follow(result_.base.lsn.Next()));
     for (wal::Lsn lsn = result_.base.lsn; lsn < result_.end.lsn; lsn = lsn.Next()) {
       REPOTXN_ASSIGN_OR_RETURN(const wal::DecodedEntry entry, cursor->Next());
+      check_.NoteEntry(entry.manifest);
       absl::Status written =
           AdoptsDirectory(entry.manifest)
               ? absl::AbortedError("repositories are being adopted; try again afterwards")
@@ -356,6 +270,7 @@ class BackupPass {
   ProgressMeter* const meter_;
   DataWriter data_;
   StreamWriter files_, bulk_;
+  CopyCheck check_;
   PreviousBulkFiles previous_;
   int64_t expected_bytes_ = 0;
   Descriptor result_;

@@ -11,6 +11,7 @@
 #include "services/backup.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
+#include "services/backup/restore_sources.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -68,6 +69,7 @@ class DirectoryVerifier {
     const absl::Status stored = StoreMarks(fs_, index_.marks(), marks_);
     index_.set_marks(marks_);
     FindMissingSegments();
+    if (report_.ok()) CheckNewestState();
     report_.listing = index_.List();
     if (!stored.ok()) {
       report_.listing.problems.push_back(
@@ -131,6 +133,16 @@ class DirectoryVerifier {
       }
     }
     return absl::OkStatus();
+  }
+
+  // Intact files do not help if what they hold was damaged in the store.
+  void CheckNewestState() {
+    const auto plan = PlanRestore(fs_, index_, {});
+    if (!plan.ok()) return;  // The listing shows what the directory covers.
+    const absl::Status chosen = ChooseSources(fs_, index_, *plan, {}).status();
+    if (chosen.ok()) return;
+    const std::string& id = plan->route.backup->info.id;
+    AddFinding(DescriptorPath(id), chosen.message()).backups.push_back(id);
   }
 
   void FindMissingSegments() {
@@ -240,6 +252,18 @@ class DirectoryPruner {
       }
       kept.insert(backup);
       relied_on_.insert(backup);
+    }
+    // Until a complete backup of their history follows, damaged ones may have the only intact copy
+    // of their other repositories.
+    for (const Descriptor& backup : index_.backups()) {
+      const BackupInfo& info = backup.info;
+      const auto good = newest.find(info.incarnation);
+      const bool is_followed = good != newest.end() && good->second->info.lsn >= info.lsn;
+      if (info.damaged_source.empty() || is_followed) continue;
+      if (IsInUse(info.incarnation) || HasArchivedSince(info.incarnation, oldest_kept) ||
+          (good != newest.end() && kept.contains(good->second))) {
+        kept.insert(&backup);
+      }
     }
     if (!good_.empty()) relied_on_.insert(good_.front());
     for (const Descriptor& backup : index_.backups()) {

@@ -10,7 +10,6 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
-#include "txn/store.h"
 #include "wal/format/manifest_codec.h"
 #include "wal/log/payload_store.h"
 #include "wal/log/recovery.h"
@@ -92,7 +91,7 @@ absl::Status LogReplay::WriteGroup() {
 
 bool LogReplay::is_full() const { return pending_bytes_ >= kReplayBatchBytes; }
 
-absl::Status LogReplay::Apply() {
+absl::Status LogReplay::Apply(const Inspector& inspect) {
   REPOTXN_RETURN_IF_ERROR(WriteGroup());
   log_.reset();
   if (!has_log_) REPOTXN_RETURN_IF_ERROR(StartLog());
@@ -100,13 +99,13 @@ absl::Status LogReplay::Apply() {
   REPOTXN_RETURN_IF_ERROR(
       storage::WriteFile(*store_, layout::StoreFile(), StoreFileContent(id_, id_, level_)));
   REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*store_, layout::CleanMarker()));
-  REPOTXN_RETURN_IF_ERROR(Recover());
+  REPOTXN_RETURN_IF_ERROR(Recover(inspect));
   applied_ = last_;
   pending_bytes_ = 0;
   return StartLog();
 }
 
-absl::Status LogReplay::Recover() {
+absl::Status LogReplay::Recover(const Inspector& inspect) {
   StoreOptions options;
   options.segment_bytes = segment_bytes_;
   options.reserve_bytes = 0;
@@ -126,9 +125,8 @@ absl::Status LogReplay::Recover() {
                                             store->committed_lsn().value(), " instead of ",
                                             last_.lsn.value()));
   }
-  REPOTXN_RETURN_IF_ERROR(store->Close());
-  repositories_set_aside_ = store->Metrics().repositories_set_aside;
-  return absl::OkStatus();
+  if (inspect) REPOTXN_RETURN_IF_ERROR(inspect(*store));
+  return store->Close();
 }
 
 }  // namespace repotxn::txn::backup

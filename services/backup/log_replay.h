@@ -4,11 +4,13 @@
 #ifndef REPOTXN_TXN_BACKUP_LOG_REPLAY_H_
 #define REPOTXN_TXN_BACKUP_LOG_REPLAY_H_
 
+#include <functional>
 #include <memory>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "storage/file_system.h"
+#include "txn/store.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/format_level.h"
 #include "wal/log/local_replicator.h"
@@ -27,17 +29,16 @@ class LogReplay {
   // Whether the entries since the last Apply() take as much memory as one recovery should.
   bool is_full() const;
   // Leaves a cleanly closed store with an empty log. The first call needs every entry that the rows
-  // and files show.
-  absl::Status Apply();
-  // Those whose changes the last Apply() could only keep in the metadata store.
-  int64_t repositories_set_aside() const { return repositories_set_aside_; }
+  // and files show. `inspect`, if set, gets the store while it is open.
+  using Inspector = std::function<absl::Status(Store&)>;
+  absl::Status Apply(const Inspector& inspect = {});
 
  private:
   absl::Status StartLog();
   absl::Status OpenLog();
   absl::Status WriteGroup();
   absl::StatusOr<wal::PreparedEntry> Prepare(const wal::Manifest& manifest);
-  absl::Status Recover();
+  absl::Status Recover(const Inspector& inspect);
 
   storage::FileSystem* const store_;
   const StoreId id_;
@@ -49,7 +50,6 @@ class LogReplay {
   std::vector<wal::SealedEntry> group_;
   int64_t group_bytes_ = 0;
   int64_t pending_bytes_ = 0;
-  int64_t repositories_set_aside_ = 0;
 };
 
 }  // namespace repotxn::txn::backup

@@ -1,7 +1,6 @@
 #include "services/backup/restore_filter.h"
 
 #include <algorithm>
-#include <map>
 #include <type_traits>
 #include <utility>
 #include <variant>
@@ -12,36 +11,26 @@
 #include "services/backup/data_files.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
-#include "txn/format/catalogue.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn::backup {
 namespace {
 
-using CatalogueRows = std::map<std::string, std::optional<std::string>>;
-
-// The row of `path` and all rows of alternates, at the plan's LSN.
-absl::StatusOr<CatalogueRows> ReadLinkRows(storage::FileSystem* directory, const RestorePlan& plan,
-                                           const std::string& path_key) {
-  CatalogueRows rows;
-  const auto is_wanted = [&](absl::string_view key) {
-    return key == path_key || absl::StartsWith(key, "a/");
-  };
-  REPOTXN_RETURN_IF_ERROR(VisitBackupRows(
-      directory, *plan.route.backup, [&](absl::string_view key, absl::string_view value) {
-        if (!is_wanted(key)) return absl::OkStatus();
-        REPOTXN_ASSIGN_OR_RETURN(auto versioned, SplitVersion(value));
-        rows[std::string(key)] = std::move(versioned.second);
-        return absl::OkStatus();
-      }));
-  REPOTXN_RETURN_IF_ERROR(VisitPlannedEntries(
-      directory, plan, [&](const wal::DecodedEntry& entry, PieceReader* payload) {
-        for (auto& [key, value] : CatalogueChanges(entry.manifest)) {
-          if (is_wanted(key)) rows[key] = std::move(value);
-        }
-        return SkipPayload(entry.manifest, payload);
-      }));
-  return rows;
+// Takes a row of a repository or of its alternates. No value: the row was removed.
+absl::Status ApplyCatalogueRow(absl::string_view key, const std::optional<std::string>& value,
+                               PlannedCatalogue* catalogue) {
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(key.substr(2)));
+  const bool is_repository = key == RepositoryKey(id);
+  if (!value && is_repository) {
+    catalogue->rows.erase(id);
+  } else if (!value) {
+    catalogue->pools.erase(id);
+  } else if (is_repository) {
+    REPOTXN_ASSIGN_OR_RETURN(catalogue->rows[id], DecodeRepositoryRow(*value));
+  } else {
+    REPOTXN_ASSIGN_OR_RETURN(catalogue->pools[id], DecodeIds(*value));
+  }
+  return absl::OkStatus();
 }
 
 // The repository whose files the operation changes, unless it changes the catalogue.
@@ -77,27 +66,46 @@ absl::Status VisitBackupRows(
   }
 }
 
-absl::StatusOr<RestoreFilter> RestoreFilter::Create(storage::FileSystem* directory,
-                                                    const RestorePlan& plan,
+absl::StatusOr<PlannedCatalogue> ReadPlannedCatalogue(storage::FileSystem* directory,
+                                                      const RestorePlan& plan) {
+  PlannedCatalogue catalogue{plan.lsn, {}, {}};
+  const auto is_wanted = [](absl::string_view key) {
+    return absl::StartsWith(key, "r/") || absl::StartsWith(key, "a/");
+  };
+  const auto add_row = [&](absl::string_view key, absl::string_view value) {
+    if (!is_wanted(key)) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(auto versioned, SplitVersion(value));
+    return ApplyCatalogueRow(key, std::move(versioned.second), &catalogue);
+  };
+  const auto add_entry = [&](const wal::DecodedEntry& entry, PieceReader* payload) {
+    for (const auto& [key, value] : CatalogueChanges(entry.manifest)) {
+      if (is_wanted(key)) REPOTXN_RETURN_IF_ERROR(ApplyCatalogueRow(key, value, &catalogue));
+    }
+    return SkipPayload(entry.manifest, payload);
+  };
+  REPOTXN_RETURN_IF_ERROR(VisitBackupRows(directory, *plan.route.backup, add_row));
+  REPOTXN_RETURN_IF_ERROR(VisitPlannedEntries(directory, plan, add_entry));
+  return catalogue;
+}
+
+absl::StatusOr<RestoreFilter> RestoreFilter::OfPath(const PlannedCatalogue& catalogue,
                                                     const std::string& path) {
-  RestoreFilter filter;
-  if (path.empty()) return filter;
-  REPOTXN_ASSIGN_OR_RETURN(CatalogueRows rows, ReadLinkRows(directory, plan, PathKey(path)));
-  REPOTXN_ASSIGN_OR_RETURN(const PathRow row,
-                           DecodePathRow(rows[PathKey(path)].value_or(Encode(PathRow()))));
-  if (!row.repository) {
+  const auto found = std::ranges::find_if(catalogue.rows, [&path](const auto& repository) {
+    return !repository.second.is_removed() && repository.second.path == path;
+  });
+  if (found == catalogue.rows.end()) {
     return absl::NotFoundError(
-        absl::StrCat("there was no repository ", path, " at LSN ", plan.lsn.value()));
+        absl::StrCat("there was no repository ", path, " at LSN ", catalogue.lsn.value()));
   }
+  RestoreFilter filter;
   REPOTXN_ASSIGN_OR_RETURN(filter.link_, layout::Repositories().Child(path + ".git"));
   std::set<RepositoryId>& wanted = filter.wanted_.emplace();
-  for (std::vector<RepositoryId> left = {*row.repository}; !left.empty();) {
+  for (std::vector<RepositoryId> left = {found->first}; !left.empty();) {
     const RepositoryId id = left.back();
     left.pop_back();
-    const std::optional<std::string>& alternates = rows[AlternatesKey(id)];
-    if (!wanted.insert(id).second || !alternates) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto pools, DecodeIds(*alternates));
-    left.insert(left.end(), pools.begin(), pools.end());
+    const auto pools = catalogue.pools.find(id);
+    if (!wanted.insert(id).second || pools == catalogue.pools.end()) continue;
+    left.insert(left.end(), pools->second.begin(), pools->second.end());
   }
   return filter;
 }
@@ -133,6 +141,7 @@ void RestoreFilter::Apply(wal::DecodedEntry* entry) const {
   std::erase_if(entry->manifest.note.refs_packed, is_other);
   std::erase_if(entry->manifest.note.objects_removed, is_other);
   std::erase_if(entry->manifest.note.ref_formats, is_other);
+  std::erase_if(entry->manifest.note.inventories, is_other);
   std::erase_if(entry->dropped, is_other);
 }
 

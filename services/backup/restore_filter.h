@@ -1,30 +1,45 @@
-// Limits a restore to one repository and the pools that it borrows from. The others keep their
-// catalogue rows, so that every entry still applies, but get no files or refs. Thread-compatible.
+// Limits a restore to some repositories. The others keep their catalogue rows, so that every entry
+// still applies, but get no files or refs. Thread-compatible.
 #ifndef REPOTXN_TXN_BACKUP_RESTORE_FILTER_H_
 #define REPOTXN_TXN_BACKUP_RESTORE_FILTER_H_
 
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "services/backup/restore_plan.h"
+#include "txn/format/catalogue.h"
 
 namespace repotxn::txn::backup {
 
+// The repositories at the LSN of a plan, including those that can still be undeleted.
+struct PlannedCatalogue {
+  wal::Lsn lsn;
+  std::map<RepositoryId, RepositoryRow> rows;
+  std::map<RepositoryId, std::vector<RepositoryId>> pools;
+};
+absl::StatusOr<PlannedCatalogue> ReadPlannedCatalogue(storage::FileSystem* directory,
+                                                      const RestorePlan& plan);
+
 class RestoreFilter {
  public:
-  // Keeps everything if `path` is empty. kNotFound if no repository had it at the plan's LSN.
-  static absl::StatusOr<RestoreFilter> Create(storage::FileSystem* directory,
-                                              const RestorePlan& plan, const std::string& path);
+  // Keeps everything.
+  RestoreFilter() = default;
+  explicit RestoreFilter(std::set<RepositoryId> wanted) : wanted_(std::move(wanted)) {}
+  // Keeps the repository at `path` and the pools that it borrows from. kNotFound if there is none.
+  static absl::StatusOr<RestoreFilter> OfPath(const PlannedCatalogue& catalogue,
+                                              const std::string& path);
 
+  bool Keeps(const RepositoryId& id) const { return !wanted_ || wanted_->contains(id); }
   bool KeepsRow(absl::string_view key) const;
   bool KeepsFile(const storage::StorePath& path) const;
   void Apply(wal::DecodedEntry* entry) const;
 
  private:
-  bool Keeps(const RepositoryId& id) const { return !wanted_ || wanted_->contains(id); }
-
   std::optional<std::set<RepositoryId>> wanted_;
   storage::StorePath link_;
 };

@@ -29,7 +29,9 @@ class RestorePlanner {
   absl::StatusOr<RestorePlan> Run() {
     REPOTXN_ASSIGN_OR_RETURN(const Descriptor* const backup,
                              options_.backup.empty() ? ChooseBackup() : FindBackup());
-    REPOTXN_RETURN_IF_ERROR(CheckBackup(*backup));
+    if (backup->format_level > wal::kNewestFormatLevel) {
+      return absl::UnimplementedError("the backup is of a store with a newer format level");
+    }
     plan_.route = {backup, {}, backup->end, backup->info.time};
     plan_.lsn = backup->end.lsn;
     plan_.time = backup->info.time;
@@ -138,6 +140,7 @@ class RestorePlanner {
     wal::Lsn reached;
     for (const Descriptor& backup : index_.backups()) {
       if (backup.info.incarnation != incarnation || !IsEarlyEnough(backup) ||
+          !backup.info.damaged_source.empty() ||
           !index_.ProblemOf(backup, DirectoryIndex::Marked::kAvoid).empty()) {
         continue;
       }
@@ -146,7 +149,8 @@ class RestorePlanner {
       if (end < reached) continue;
       reached = end;
       advice = absl::StrCat(". To start from a complete backup, use --backup ", backup.info.id,
-                            options_.time ? "" : absl::StrCat(" --at ", end.value()));
+                            options_.time ? "" : absl::StrCat(" --at ", end.value()),
+                            ", which drops any change after LSN ", end.value());
     }
     return advice.empty() ? ". `backup list` shows what can be restored with --backup ID" : advice;
   }
@@ -215,27 +219,6 @@ class RestorePlanner {
       return absl::DataLossError(
           absl::StrCat("backup ", id, " is damaged: ", problem,
                        best ? UsableBackupAdvice(best->info.incarnation) : ""));
-    }
-    return absl::OkStatus();
-  }
-
-  absl::Status CheckBackup(const Descriptor& backup) {
-    if (backup.format_level > wal::kNewestFormatLevel) {
-      return absl::UnimplementedError("the backup is of a store with a newer format level");
-    }
-    const std::string problem = index_.ProblemOf(backup, DirectoryIndex::Marked::kTry);
-    if (!problem.empty() && !options_.only_repository.empty()) {
-      // The repository may not need that file. If it does, reading it fails.
-      plan_.warnings.push_back(
-          absl::StrCat("backup ", backup.info.id, " is incomplete: ", problem));
-    } else if (!problem.empty()) {
-      return absl::DataLossError(absl::StrCat("backup ", backup.info.id,
-                                              " is incomplete: ", problem,
-                                              UsableBackupAdvice(backup.info.incarnation)));
-    }
-    if (!backup.info.damaged_source.empty()) {
-      plan_.warnings.push_back(backup.info.damaged_source +
-                               " was already damaged when the backup was taken");
     }
     return absl::OkStatus();
   }

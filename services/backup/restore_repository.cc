@@ -24,7 +24,14 @@ absl::StatusOr<RestoreReport> RestoreWithRepository(const std::string& directory
   const bool has_point = !options.backup.empty() || options.lsn || options.time;
   if (has_point || !absl::IsNotFound(newest.status())) return newest;
   REPOTXN_ASSIGN_OR_RETURN(const auto last, backup::FindLastPresence(directory, options));
-  REPOTXN_ASSIGN_OR_RETURN(RestoreReport report, RestoreBackup(directory, target, last.options));
+  absl::StatusOr<RestoreReport> restored = RestoreBackup(directory, target, last.options);
+  if (absl::IsDataLoss(restored.status())) {
+    // The caller has not chosen that backup, so any other that leads to the LSN will do.
+    RestoreOptions any = last.options;
+    any.backup.clear();
+    restored = RestoreBackup(directory, target, any);
+  }
+  REPOTXN_ASSIGN_OR_RETURN(RestoreReport report, std::move(restored));
   report.warnings.insert(report.warnings.end(), last.warnings.begin(), last.warnings.end());
   return report;
 }
@@ -43,6 +50,7 @@ class ScratchStoreRepository final : public BackedUpRepository {
     scratch_ = *std::move(scratch);
     REPOTXN_ASSIGN_OR_RETURN(
         report_, RestoreWithRepository(directory, scratch_->store_path(), options.source));
+    if (options.source.dry_run) return absl::OkStatus();
 
     StoreOptions idle;
     idle.background_thread = false;
@@ -63,6 +71,11 @@ class ScratchStoreRepository final : public BackedUpRepository {
   const RestoreReport& report() const override { return report_; }
 
   ByteSource source() override {
+    if (export_ == nullptr) {
+      return [](absl::Span<char>) -> absl::StatusOr<size_t> {
+        return absl::FailedPreconditionError("a dry run has restored nothing to read");
+      };
+    }
     return [this, rest = export_->source()](absl::Span<char> out) -> absl::StatusOr<size_t> {
       if (keys_sent_ == keys_.size()) return rest(out);
       const size_t size = keys_.copy(out.data(), out.size(), keys_sent_);
@@ -133,6 +146,7 @@ absl::StatusOr<RestoreRepositoryReport> RestoreRepository(Store& store,
                                                           const RestoreRepositoryOptions& options) {
   REPOTXN_RETURN_IF_ERROR(CheckRestorePathIsFree(store, path));
   REPOTXN_ASSIGN_OR_RETURN(const auto repository, BackedUpRepository::Open(directory, options));
+  if (options.source.dry_run) return RestoreRepositoryReport{repository->report(), {}};
   const ImportOptions import_options = {.actor = options.actor,
                                         .origin = options.origin,
                                         .progress = options.source.control.progress,

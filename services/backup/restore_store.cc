@@ -1,196 +1,214 @@
-// Builds a store from a backup and the archive.
+// Restores a store from the backups and the archive.
+#include <algorithm>
 #include <memory>
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "services/backup.h"
-#include "services/backup/backup_source.h"
-#include "services/backup/data_files.h"
-#include "services/backup/entry_stream.h"
-#include "services/backup/log_replay.h"
-#include "services/backup/restore_filter.h"
+#include "services/backup/directory_session.h"
 #include "services/backup/restore_plan.h"
+#include "services/backup/restore_sources.h"
 #include "services/backup/restore_target.h"
-#include "storage/kv/metadata_store.h"
+#include "services/backup/store_builder.h"
+#include "storage/base/check.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
-#include "txn/format/layout.h"
-#include "txn/retention/consumer_table.h"
-#include "wal/log/payload_store.h"
 
 namespace repotxn::txn {
 namespace backup {
 namespace {
 
-constexpr int64_t kRestoredRowBatchBytes = 4 << 20;
+// A store is built from at most so many backups whose own files turn out to be unreadable. After
+// `backup verify` has marked those files, the first choice is right.
+constexpr size_t kRestoreAttemptsMax = 3;
 
-class StoreBuilder {
- public:
-  StoreBuilder(storage::FileSystem* directory, storage::FileSystem* store, const RestorePlan& plan,
-               const RestoreFilter& filter, const BackupControl& control)
-      : directory_(directory),
-        store_(store),
-        plan_(plan),
-        backup_(*plan.route.backup),
-        filter_(filter),
-        meter_(control),
-        data_(directory) {}
+RestoreReport PlannedReport(const RestorePlan& plan) {
+  const Descriptor& backup = *plan.route.backup;
+  RestoreReport report;
+  report.backup = backup.info.id;
+  report.lsn = plan.lsn;
+  report.time = plan.time;
+  report.entries_replayed = plan.lsn.value() - backup.end.lsn.value();
+  report.source_incarnation = backup.info.incarnation;
+  report.warnings = plan.warnings;
+  return report;
+}
 
-  absl::StatusOr<RestoreReport> Run() {
-    report_.backup = backup_.info.id;
-    report_.lsn = plan_.lsn;
-    report_.time = plan_.time;
-    report_.entries_replayed = plan_.lsn.value() - backup_.end.lsn.value();
-    report_.source_incarnation = backup_.info.incarnation;
-    report_.incarnation = storage::NewId<StoreId>(*storage::SystemRandom());
-    report_.warnings = plan_.warnings;
-    // Without the last two, opening would look for lost empty directories.
-    for (const storage::StorePath& path :
-         {layout::Repositories(), layout::Payload(), layout::Staging(), layout::PendingDelete()}) {
-      REPOTXN_RETURN_IF_ERROR(store_->MakeDirectory(path));
+// Says what the restore leaves out, and why it does not start from the backup of `plan`.
+void CompleteReport(const DirectoryIndex& index, const RestorePlan& plan, RestoreReport* report) {
+  const BackupInfo planned = index.InfoOf(*plan.route.backup);
+  if (!planned.problem.empty()) {
+    report->warnings.push_back(
+        absl::StrCat("backup ", planned.id, " is incomplete: ", planned.problem));
+  } else if (planned.id != report->backup && !planned.damaged_source.empty()) {
+    report->warnings.push_back(absl::StrCat("backup ", planned.id, " was passed over, because ",
+                                            planned.damaged_source, " was damaged in the store"));
+  }
+  report->newest_lsn = plan.lsn;
+  for (const Descriptor& backup : index.backups()) {
+    if (backup.info.incarnation != planned.incarnation) continue;
+    report->newest_lsn = std::max(report->newest_lsn, backup.end.lsn);
+  }
+  for (const SegmentFile& file : index.SegmentsOf(planned.incarnation)) {
+    report->newest_lsn = std::max(report->newest_lsn, file.name.last);
+  }
+  if (report->newest_lsn == plan.lsn) return;
+  report->warnings.push_back(absl::StrCat(
+      "the restore stops at LSN ", plan.lsn.value(), ", but the directory goes on to LSN ",
+      report->newest_lsn.value(), "; the later changes are not restored"));
+}
+
+RestoreReport PredictRestore(const RestoreSources& sources) {
+  const RestorePlan& plan = sources.plans.front();
+  RestoreReport report = PlannedReport(plan);
+  report.files = plan.route.backup->info.files;
+  report.bytes = plan.route.backup->info.bytes;
+  for (const SegmentFile* file : plan.route.segments) {
+    if (report.entries_replayed > 0 && file->name.first <= plan.lsn) {
+      report.bytes += file->segment.entry_bytes;
     }
-    REPOTXN_RETURN_IF_ERROR(meter_.Begin("restoring the backup", backup_.info.bytes));
-    REPOTXN_RETURN_IF_ERROR(WriteRows());
-    REPOTXN_RETURN_IF_ERROR(WriteItems(backup_.files, /*is_bulk=*/false));
-    REPOTXN_RETURN_IF_ERROR(WriteItems(backup_.bulk, /*is_bulk=*/true));
-    REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*store_, layout::RepositoryDirectories()));
-    REPOTXN_RETURN_IF_ERROR(meter_.Begin("replaying the log"));
-    REPOTXN_RETURN_IF_ERROR(Replay());
-    REPOTXN_RETURN_IF_ERROR(meter_.Begin("syncing"));
+  }
+  report.repositories = sources.expected;
+  return report;
+}
+
+// Builds the store from the best backup, and takes what is damaged there from the others.
+class StoreAssembler {
+ public:
+  StoreAssembler(storage::FileSystem* directory, const DirectoryIndex& index,
+                 const RestoreSources& sources, const RestoreOptions& options,
+                 RestoreTarget* output)
+      : directory_(directory),
+        index_(index),
+        sources_(sources),
+        options_(options),
+        output_(output) {}
+
+  absl::StatusOr<RestoreReport> Run(const RestorePlan& wanted) {
+    REPOTXN_RETURN_IF_ERROR(output_->Begin());
+    REPOTXN_ASSIGN_OR_RETURN(const size_t first, BuildFirst());
+    // A backup that has recorded damage comes last. The replay may replace the damaged file.
+    for (const bool is_recorded : {false, true}) {
+      for (size_t i = first + 1; i < sources_.plans.size(); ++i) {
+        REPOTXN_RETURN_IF_ERROR(TakeFrom(sources_.plans[i], is_recorded));
+      }
+    }
+    std::vector<RestoredRepository> lost;
+    for (const auto& [id, repository] : built_.damaged) {
+      lost.push_back(repository);
+      built_.set_aside.erase(id);
+    }
+    if (!lost.empty() && !options_.allow_damaged) {
+      return NoIntactCopyError(directory_, index_, wanted, options_, lost, found_);
+    }
+    report_.repositories.insert(report_.repositories.end(), lost.begin(), lost.end());
+    report_.files = built_.files;
+    report_.bytes = built_.bytes;
+    report_.incarnation = incarnation_;
+    if (!built_.set_aside.empty()) {
+      report_.warnings.push_back(absl::StrCat("repositories that cannot be written are set aside: ",
+                                              built_.set_aside.size()));
+    }
+    REPOTXN_RETURN_IF_ERROR(ProgressMeter(options_.control).Begin("syncing"));
+    REPOTXN_RETURN_IF_ERROR(output_->Finish());
     return std::move(report_);
   }
 
  private:
-  absl::Status WriteRows() {
-    REPOTXN_ASSIGN_OR_RETURN(
-        const auto metadata,
-        storage::MetadataStore::OpenWith(store_, layout::Metadata(),
-                                         {.create_if_missing = true, .is_synchronous = true}));
-    storage::MetadataBatch batch;
-    int64_t batch_bytes = 0;
-    const auto add = [&](absl::string_view key, absl::string_view value) {
-      for (const absl::string_view name : kRetentionFileNames) {
-        if (absl::StartsWith(key, kRetentionRowPrefix) &&
-            key.substr(kRetentionRowPrefix.size()) == name) {
-          return storage::WriteFile(*store_, layout::Metadata() / name, value);
-        }
-      }
-      if (filter_.KeepsRow(key)) batch.Put(key, value);
-      batch_bytes += std::ssize(key) + std::ssize(value);
-      if (batch_bytes < kRestoredRowBatchBytes) return absl::OkStatus();
-      REPOTXN_RETURN_IF_ERROR(
-          metadata->Write(std::exchange(batch, {}), storage::MetadataSync::kUnsynced));
-      return meter_.Add(std::exchange(batch_bytes, 0));
-    };
-    REPOTXN_RETURN_IF_ERROR(VisitBackupRows(directory_, backup_, add));
-    batch.Put(kFamilyKey, backup_.family.bytes());
-    ConsumerTable positions(metadata.get(), wal::Positions());
-    REPOTXN_RETURN_IF_ERROR(positions.AdvanceApplied(backup_.base, std::move(batch)).status());
-    REPOTXN_RETURN_IF_ERROR(metadata->Close());
-    return meter_.Add(batch_bytes);
+  absl::StatusOr<BuiltStore> Build(storage::FileSystem* store, const RestorePlan& plan,
+                                   const RestoreFilter& filter) {
+    REPOTXN_ASSIGN_OR_RETURN(BuiltStore built, BuildStore(directory_, store, incarnation_, plan,
+                                                          filter, options_.control));
+    for (const auto& [id, repository] : built.damaged) found_[plan.route.backup].insert(id);
+    return built;
   }
 
-  absl::Status WriteItems(const std::vector<ChunkRef>& stream, bool is_bulk) {
-    const auto in = DataReader::OpenStream(directory_, stream);
-    while (true) {
-      REPOTXN_ASSIGN_OR_RETURN(const bool at_end, in->AtEnd());
-      if (at_end) return absl::OkStatus();
-      REPOTXN_ASSIGN_OR_RETURN(const std::string record, in->ReadRecord());
-      REPOTXN_ASSIGN_OR_RETURN(const Item item, DecodeItem(record));
-      if (!filter_.KeepsFile(item.file.path)) {
-        REPOTXN_RETURN_IF_ERROR(in->Skip(is_bulk ? 0 : item.file.size));
-        REPOTXN_RETURN_IF_ERROR(meter_.Add(item.file.size));
+  // Returns the index of the plan that has worked.
+  absl::StatusOr<size_t> BuildFirst() {
+    std::vector<std::string> failures;
+    for (size_t i = 0; i < std::min(sources_.plans.size(), kRestoreAttemptsMax); ++i) {
+      const RestorePlan& plan = sources_.plans[i];
+      if (i > 0) REPOTXN_RETURN_IF_ERROR(output_->Clear());
+      absl::StatusOr<BuiltStore> built = Build(output_->work(), plan, sources_.filter);
+      if (absl::IsDataLoss(built.status())) {
+        failures.push_back(absl::StrCat("cannot restore from backup ", plan.route.backup->info.id,
+                                        ": ", built.status().message()));
         continue;
       }
-      REPOTXN_ASSIGN_OR_RETURN(const auto content, data_.Open(item.extent));
-      REPOTXN_RETURN_IF_ERROR(WriteItem(item, is_bulk ? content.get() : in.get()));
+      REPOTXN_ASSIGN_OR_RETURN(built_, std::move(built));
+      report_ = PlannedReport(plan);
+      report_.warnings.insert(report_.warnings.end(), failures.begin(), failures.end());
+      return i;
     }
+    return absl::DataLossError(failures.front() +
+                               ". `backup verify` shows what can still be restored");
   }
 
-  // The file system follows no symbolic link, so a link in the backup cannot redirect a write.
-  absl::Status WriteItem(const Item& item, PieceReader* content) {
-    const CopiedItem& file = item.file;
-    if (file.kind == storage::FileKind::kSymlink) return store_->Symlink(file.target, file.path);
-    if (file.kind == storage::FileKind::kDirectory) {
-      return store_->MakeDirectory(file.path, file.mode | 0700);
+  // Tries the damaged repositories for which the plan's backup has, or has not, recorded damage.
+  absl::Status TakeFrom(const RestorePlan& plan, bool is_recorded) {
+    const BackupInfo& backup = plan.route.backup->info;
+    std::set<RepositoryId> ids;
+    for (const auto& [id, repository] : built_.damaged) {
+      if (RecordedDamage(backup, id).empty() != is_recorded) ids.insert(id);
     }
-    REPOTXN_RETURN_IF_ERROR(WriteContent(file.path, file.mode, file.size, content));
-    if (item.modified_ns == 0) return absl::OkStatus();
-    return store_->SetModified(file.path, absl::FromUnixNanos(item.modified_ns));
-  }
-
-  absl::Status WriteContent(const storage::StorePath& path, uint32_t mode, int64_t size,
-                            PieceReader* content) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto out,
-                             store_->OpenForWrite(path, storage::OpenMode::kCreateNew, mode));
-    const auto append = [&](absl::string_view piece) {
-      REPOTXN_RETURN_IF_ERROR(out->Append(piece));
-      return meter_.Add(std::ssize(piece));
-    };
-    REPOTXN_RETURN_IF_ERROR(content->Copy(size, append));
-    ++report_.files;
-    report_.bytes += size;
-    return out->Close();
-  }
-
-  absl::Status Replay() {
-    LogReplay replay(store_, report_.incarnation, backup_.format_level, backup_.base);
-    const auto add_entry = [&](wal::DecodedEntry entry, PieceReader* payload) {
-      if (entry.lsn > backup_.end.lsn && replay.is_full()) {
-        REPOTXN_RETURN_IF_ERROR(replay.Apply());
-      }
-      REPOTXN_RETURN_IF_ERROR(PrepareEntry(&entry, payload));
-      REPOTXN_RETURN_IF_ERROR(replay.Add(entry));
-      return meter_.Add(0);
-    };
-    REPOTXN_RETURN_IF_ERROR(VisitPlannedEntries(directory_, plan_, add_entry));
-    REPOTXN_RETURN_IF_ERROR(replay.Apply());
-    if (replay.repositories_set_aside() > 0) {
-      report_.warnings.push_back(absl::StrCat("repositories that cannot be written are set aside: ",
-                                              replay.repositories_set_aside()));
+    if (ids.empty()) return absl::OkStatus();
+    storage::FileSystem* const store = output_->work();
+    const storage::StorePath other = storage::StorePath::Literal("other-backup");
+    REPOTXN_RETURN_IF_ERROR(store->MakeDirectory(other));
+    const auto built = Build(FileSystemBelow(store, other).get(), plan, RestoreFilter(ids));
+    if (absl::IsDataLoss(built.status())) {
+      found_[plan.route.backup].merge(ids);
+      return storage::RemoveTree(*store, other);
     }
-    return absl::OkStatus();
-  }
-
-  absl::Status PrepareEntry(wal::DecodedEntry* entry, PieceReader* payload) {
-    const std::vector<wal::PayloadFile> stored = PayloadFilesBeside(entry->manifest);
-    filter_.Apply(entry);
-    std::set<uint32_t> needed;
-    for (const wal::PayloadFile& file : PayloadFilesBeside(entry->manifest)) {
-      needed.insert(file.index);
+    REPOTXN_RETURN_IF_ERROR(built.status());
+    std::erase_if(ids, [&built](const RepositoryId& id) { return built->damaged.contains(id); });
+    REPOTXN_RETURN_IF_ERROR(GraftRepositories(store, other, ids));
+    for (const RepositoryId& id : ids) {
+      report_.repositories.push_back({id, built_.damaged.at(id).path, backup.id, ""});
+      built_.damaged.erase(id);
+      built_.set_aside.erase(id);
+      if (built->set_aside.contains(id)) built_.set_aside.insert(id);
     }
-    for (const wal::PayloadFile& file : stored) {
-      if (!needed.contains(file.index)) {
-        REPOTXN_RETURN_IF_ERROR(payload->Skip(file.size));
-        continue;
-      }
-      const auto path = wal::PayloadPath(layout::Payload(), entry->transaction_id, file.index);
-      REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*store_, path.Parent()));
-      REPOTXN_RETURN_IF_ERROR(WriteContent(path, 0444, file.size, payload));
-    }
-    // A repository that was given back has left the store, and the copy may have only part of it.
-    for (wal::Operation& operation : entry->manifest.operations) {
-      if (auto* const remove = std::get_if<wal::RemoveRepository>(&operation)) {
-        remove->released_to.clear();
-      }
-    }
-    return absl::OkStatus();
+    return storage::RemoveTree(*store, other);
   }
 
   storage::FileSystem* const directory_;
-  storage::FileSystem* const store_;
-  const RestorePlan& plan_;
-  const Descriptor& backup_;
-  const RestoreFilter& filter_;
-  ProgressMeter meter_;
-  DataReader data_;
+  const DirectoryIndex& index_;
+  const RestoreSources& sources_;
+  const RestoreOptions& options_;
+  RestoreTarget* const output_;
+  const StoreId incarnation_ = storage::NewId<StoreId>(*storage::SystemRandom());
+  BuiltStore built_;
+  FoundDamage found_;
   RestoreReport report_;
 };
+
+// `output` may be null in a dry run.
+absl::StatusOr<RestoreReport> RunRestore(storage::FileSystem* directory, RestoreTarget* output,
+                                         const RestoreOptions& options) {
+  REPOTXN_DCHECK(output != nullptr || options.dry_run);
+  if (output != nullptr) REPOTXN_RETURN_IF_ERROR(output->Check());
+  REPOTXN_RETURN_IF_ERROR(CheckBackupDirectory(directory));
+  REPOTXN_ASSIGN_OR_RETURN(const auto session,
+                           DirectorySession::Begin(directory, DirectorySession::Purpose::kRead));
+  REPOTXN_ASSIGN_OR_RETURN(const auto index,
+                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
+  REPOTXN_ASSIGN_OR_RETURN(const auto plan, PlanRestore(directory, index, options));
+  REPOTXN_ASSIGN_OR_RETURN(const auto sources, ChooseSources(directory, index, plan, options));
+  absl::StatusOr<RestoreReport> report =
+      options.dry_run ? PredictRestore(sources)
+                      : StoreAssembler(directory, index, sources, options, output).Run(plan);
+  if (report.ok()) {
+    CompleteReport(index, plan, &*report);
+  } else {
+    WarnOnFailure("cannot remove the unfinished restore", output->Abandon());
+  }
+  return report;
+}
 
 // Removes the directory `path` if it is empty.
 absl::Status RemoveHostDirectory(const std::string& path) {
@@ -208,32 +226,8 @@ absl::Status RemoveHostDirectory(const std::string& path) {
 absl::StatusOr<RestoreReport> RestoreBackup(storage::FileSystem* directory,
                                             storage::FileSystem* target,
                                             const RestoreOptions& options) {
-  using backup::DirectoryIndex;
-  using backup::DirectorySession;
   backup::RestoreTarget output(target);
-  REPOTXN_RETURN_IF_ERROR(output.Check());
-  REPOTXN_RETURN_IF_ERROR(backup::CheckBackupDirectory(directory));
-  REPOTXN_ASSIGN_OR_RETURN(const auto session,
-                           DirectorySession::Begin(directory, DirectorySession::Purpose::kRead));
-  REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
-  REPOTXN_ASSIGN_OR_RETURN(const auto plan, backup::PlanRestore(directory, index, options));
-  REPOTXN_ASSIGN_OR_RETURN(const auto filter,
-                           backup::RestoreFilter::Create(directory, plan, options.only_repository));
-  absl::StatusOr<RestoreReport> report = [&]() -> absl::StatusOr<RestoreReport> {
-    REPOTXN_RETURN_IF_ERROR(output.Begin());
-    REPOTXN_ASSIGN_OR_RETURN(
-        RestoreReport built,
-        backup::StoreBuilder(directory, output.work(), plan, filter, options.control).Run());
-    REPOTXN_RETURN_IF_ERROR(output.Finish());
-    return built;
-  }();
-  if (report.ok()) return report;
-  backup::WarnOnFailure("cannot remove the unfinished restore", output.Abandon());
-  if (!absl::IsDataLoss(report.status())) return report;
-  return absl::DataLossError(absl::StrCat("cannot restore from backup ", plan.route.backup->info.id,
-                                          ": ", report.status().message(),
-                                          ". `backup verify` shows what can still be restored"));
+  return backup::RunRestore(directory, &output, options);
 }
 
 absl::StatusOr<RestoreReport> RestoreBackup(const std::string& directory, const std::string& target,
@@ -244,6 +238,7 @@ absl::StatusOr<RestoreReport> RestoreBackup(const std::string& directory, const 
         "invalid target: expected a directory outside the backup directory");
   }
   const bool is_new = absl::IsNotFound(storage::OpenPosixFileSystem(target).status());
+  if (is_new && options.dry_run) return backup::RunRestore(source.get(), nullptr, options);
   REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(target));
   REPOTXN_ASSIGN_OR_RETURN(const auto fs, storage::OpenPosixFileSystem(target));
   absl::StatusOr<RestoreReport> report = RestoreBackup(source.get(), fs.get(), options);

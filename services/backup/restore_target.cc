@@ -24,10 +24,10 @@ std::vector<StorePath> MovedParts() {
           layout::LostFound(),    layout::PendingDelete(), layout::CleanMarker()};
 }
 
-// Shows WorkDirectory() as a root.
+// Shows a directory as a root.
 class WorkFileSystem final : public storage::FileSystem {
  public:
-  explicit WorkFileSystem(storage::FileSystem* base) : base_(base) {}
+  WorkFileSystem(storage::FileSystem* base, StorePath root) : base_(base), root_(std::move(root)) {}
 
   absl::StatusOr<std::unique_ptr<storage::ReadableFile>> OpenForRead(
       const StorePath& path) override {
@@ -95,13 +95,17 @@ class WorkFileSystem final : public storage::FileSystem {
   }
 
   storage::FileSystem* const base_;
-  const StorePath root_ = WorkDirectory();
+  const StorePath root_;
 };
 
 }  // namespace
 
+std::unique_ptr<storage::FileSystem> FileSystemBelow(storage::FileSystem* fs, StorePath directory) {
+  return std::make_unique<WorkFileSystem>(fs, std::move(directory));
+}
+
 RestoreTarget::RestoreTarget(storage::FileSystem* fs)
-    : fs_(fs), work_(std::make_unique<WorkFileSystem>(fs)) {}
+    : fs_(fs), work_(FileSystemBelow(fs, WorkDirectory())) {}
 
 absl::Status RestoreTarget::Check() {
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(StorePath()));

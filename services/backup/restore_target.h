@@ -13,6 +13,10 @@
 
 namespace repotxn::txn::backup {
 
+// Shows `directory` of `fs` as a root. `fs` must outlive the result.
+std::unique_ptr<storage::FileSystem> FileSystemBelow(storage::FileSystem* fs,
+                                                     storage::StorePath directory);
+
 class RestoreTarget {
  public:
   explicit RestoreTarget(storage::FileSystem* fs);
@@ -27,10 +31,10 @@ class RestoreTarget {
   absl::Status Finish();
   // Removes what was written, unless the store is complete.
   absl::Status Abandon();
-
- private:
+  // Empties work() for another attempt.
   absl::Status Clear();
 
+ private:
   storage::FileSystem* const fs_;
   const std::unique_ptr<storage::FileSystem> work_;
   std::unique_ptr<storage::FileLock> lock_;

@@ -133,6 +133,28 @@ TEST_F(BackupVerbsTest, RestoresWithoutTheStoreAndNamesDamage) {
         {"backup verify $/empty", kFoundWrong, "no backup"}});
 }
 
+TEST_F(BackupVerbsTest, RehearsesARestoreAndLeavesDamageToTheOperator) {
+  Serve("s", "b");
+  Play({{"SERVER repo create a"},
+        {"SERVER backup create"},
+        {"SERVER backup verify --scratch x", kUsage, "requires --restore"},
+        {"SERVER backup verify --restore --scratch none", kRefused, "scratch directory"},
+        {"SERVER status"},
+        {"SERVER backup verify --restore", kOk, "restored to scratch space as of LSN 1,"},
+        {"SERVER backup restore --repository a --dry-run", kRefused, "--to NEW-PATH"},
+        {"SERVER backup restore --repository a --to c --dry-run", kOk, "would restore c"},
+        {"SERVER repo show c", kRefused},
+        {"SERVER repo create b"}});
+  Stop();
+  std::filesystem::remove(At("s/repositories/a.git/config"));
+  Play({{"--store $/s backup create $/b", kRefused, "Damaged: a"},
+        {"backup verify $/b --restore --scratch $", kFoundWrong, "problems: 1"},
+        {"backup restore $/b $/t", kRefused, "--at 1, which drops every change from LSN 2"},
+        {"backup restore $/b $/t --at 1 --dry-run", kOk, "the directory goes on to LSN 2"},
+        {"backup restore $/b $/t --allow-damaged", kFoundWrong, "damaged: a from backup"},
+        {"--store $/t repo show b"}});
+}
+
 TEST_F(BackupVerbsTest, RestoresARepositoryIntoARunningStore) {
   Serve("s", "b", /*archive=*/true);
   Play({{"SERVER repo create a"},

@@ -300,7 +300,19 @@ class ReftableBackupTest : public NeedsCurrentGit {
 
   absl::StatusOr<txn::BackupInfo> Backup(std::function<void(const StorePath&)> hook = {}) {
     EXPECT_OK(world_.store().Checkpoint());
-    hooked_.hook = std::move(hook);
+    // Once the walk has left a repository, the backup compares it under its latch. A hook that
+    // materialized then would wait for its own thread.
+    RepositoryId current;
+    std::set<RepositoryId> left;
+    hooked_.hook = [&](const StorePath& path) {
+      if (path.IsWithin(txn::layout::Repositories())) {
+        const RepositoryId id = txn::SplitRepositoryFile(path / "x").id;
+        if (left.contains(id)) return;
+        if (id != current && current != RepositoryId()) left.insert(current);
+        current = id;
+      }
+      if (hook) hook(path);
+    };
     auto info = world_.store().backups()->Create(&directory_, {});
     hooked_.hook = nullptr;
     EXPECT_THAT(HeldIn(world_.fs()), IsEmpty());
