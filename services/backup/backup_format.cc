@@ -389,7 +389,7 @@ std::string GapReasonText(GapReason reason) {
     case GapReason::kAdoption:
       return "a repository was adopted, and its files are not in the log";
     case GapReason::kUnreadable:
-      return "the store's log or payload was missing or damaged";
+      return "the store's log, payload or catalogue was missing or damaged";
     case GapReason::kLag:
       return "the archive fell too far behind";
     case GapReason::kNone:

@@ -7,6 +7,7 @@
 //   archive/<incarnation>/<n>/<first LSN>-<last LSN>-<file id>.log
 //                                           a segment of the log; n is first LSN / kBucketEntries
 //   damaged/<file id>                       verification found that file damaged; empty
+//   claims/<n>-<incarnation>                services/backup/history_claims.h; empty
 //   locks/, tmp/                            of running or killed commands; need not be copied
 //
 // A file is written in tmp/, synced, renamed, and never changed. A descriptor is renamed after the

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/backup/last_presence.h"
+#include "services/backup/path_history.h"
 #include "services/backup/restore_scratch.h"
 #include "services/backup/restored_keys.h"
 #include "services/export.h"
@@ -17,12 +18,11 @@ absl::Status RestorePathTaken(const RepositoryPath& path) {
   return absl::AlreadyExistsError(absl::StrCat("the path ", path.text(), " is already in use"));
 }
 
-absl::StatusOr<RestoreReport> RestoreWithRepository(const std::string& directory,
-                                                    const std::string& target,
-                                                    const RestoreOptions& options) {
+absl::StatusOr<RestoreReport> RestoreLastState(const std::string& directory,
+                                               const std::string& target,
+                                               const RestoreOptions& options) {
   absl::StatusOr<RestoreReport> newest = RestoreBackup(directory, target, options);
-  const bool has_point = !options.backup.empty() || options.lsn || options.time;
-  if (has_point || !absl::IsNotFound(newest.status())) return newest;
+  if (!absl::IsNotFound(newest.status())) return newest;
   REPOTXN_ASSIGN_OR_RETURN(const auto last, backup::FindLastPresence(directory, options));
   absl::StatusOr<RestoreReport> restored = RestoreBackup(directory, target, last.options);
   if (absl::IsDataLoss(restored.status())) {
@@ -33,6 +33,17 @@ absl::StatusOr<RestoreReport> RestoreWithRepository(const std::string& directory
   }
   REPOTXN_ASSIGN_OR_RETURN(RestoreReport report, std::move(restored));
   report.warnings.insert(report.warnings.end(), last.warnings.begin(), last.warnings.end());
+  return report;
+}
+
+absl::StatusOr<RestoreReport> RestoreWithRepository(const std::string& directory,
+                                                    const std::string& target,
+                                                    const RestoreOptions& options) {
+  const bool has_point = !options.backup.empty() || options.lsn || options.time;
+  if (has_point) return RestoreBackup(directory, target, options);
+  REPOTXN_ASSIGN_OR_RETURN(RestoreReport report, RestoreLastState(directory, target, options));
+  const auto earlier = backup::EarlierHolderWarnings(directory, options, report);
+  report.warnings.insert(report.warnings.end(), earlier.begin(), earlier.end());
   return report;
 }
 
