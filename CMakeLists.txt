@@ -31,6 +31,8 @@ if(PROJECT_IS_TOP_LEVEL)
   option(REPOTXN_KERNEL_TESTS_ONLY "Leave out the tests of services/, except those of its engine" OFF)
   set(REPOTXN_TEST_FOLDERS "" CACHE STRING "Build only the unit tests of these folders, and no fuzz target")
   set(REPOTXN_SANITIZE "" CACHE STRING "Value of -fsanitize= for all of our code")
+  option(REPOTXN_QUICK_SANITIZERS
+    "With Clang, omit line numbers, use-after-return checks, and UBSan in third-party headers" OFF)
   set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
   include(CTest)
 else()

@@ -15,6 +15,7 @@
 #include "fuzz/scenario/runner.h"
 #include "fuzz/scenario/scenario_git.h"
 #include "storage/base/check.h"
+#include "tests/support/sampling.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -70,6 +71,8 @@ void ExpectSameInBothFormats(uint64_t seed, bool with_git) {
     ADD_FAILURE() << Format(*finding) << "\n" << Format(scenario);
 }
 
+uint64_t Seeds(int count) { return static_cast<uint64_t>(count / testing::SampleStride()); }
+
 class ConflictScenarioTest : public ::testing::Test {
  protected:
   static void SetUpTestSuite() { InitializeProcess(); }
@@ -104,27 +107,29 @@ TEST_F(ConflictScenarioTest, EachPlantedBugHasAScenario) {
 }
 
 TEST_F(ConflictScenarioTest, SeededScenariosPassInMemory) {
-  for (uint64_t seed = 0; seed < 1000 && !HasFailure(); ++seed) ExpectPasses(Generate(seed, false));
+  for (uint64_t seed = 0; seed < Seeds(1000) && !HasFailure(); ++seed)
+    ExpectPasses(Generate(seed, false));
 }
 
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithGit) {
-  for (uint64_t seed = 0; seed < 300 && !HasFailure(); ++seed) ExpectPasses(Generate(seed, true));
+  for (uint64_t seed = 0; seed < Seeds(300) && !HasFailure(); ++seed)
+    ExpectPasses(Generate(seed, true));
 }
 
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithAsyncCommits) {
-  for (uint64_t seed = 0; seed < 300 && !HasFailure(); ++seed)
+  for (uint64_t seed = 0; seed < Seeds(300) && !HasFailure(); ++seed)
     ExpectPasses(WithAsyncCommits(Generate(seed, /*with_git=*/seed % 10 == 0), seed));
 }
 
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithMigrations) {
-  for (uint64_t seed = 0; seed < 250 && !HasFailure(); ++seed) {
+  for (uint64_t seed = 0; seed < Seeds(250) && !HasFailure(); ++seed) {
     const Scenario scenario = WithRefFormats(Generate(seed, false), seed);
     ExpectPasses(seed % 4 == 0 ? WithAsyncCommits(scenario, seed) : scenario);
   }
 }
 
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithAccepts) {
-  for (uint64_t seed = 0; seed < 100 && !HasFailure(); ++seed) {
+  for (uint64_t seed = 0; seed < Seeds(100) && !HasFailure(); ++seed) {
     Scenario scenario = Generate(seed, /*with_git=*/seed % 20 == 1);
     if (seed % 4 == 0) scenario = WithRefFormats(std::move(scenario), seed);
     ExpectPasses(WithAccepts(std::move(scenario), seed));
@@ -132,13 +137,14 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithAccepts) {
 }
 
 TEST_F(ConflictScenarioTest, ResultsAreTheSameInBothRefFormats) {
-  for (uint64_t seed = 0; seed < 150 && !HasFailure(); ++seed) ExpectSameInBothFormats(seed, false);
+  for (uint64_t seed = 0; seed < Seeds(150) && !HasFailure(); ++seed)
+    ExpectSameInBothFormats(seed, false);
 }
 
 TEST_F(ConflictScenarioTest, ReftableScenariosPassWithGit) {
   const absl::Status usable = ScenarioGit::CheckHostReadsReftable();
   if (!usable.ok()) GTEST_SKIP() << usable.message();
-  for (uint64_t seed = 0; seed < 15 && !HasFailure(); ++seed) {
+  for (uint64_t seed = 0; seed < Seeds(15) && !HasFailure(); ++seed) {
     ExpectPasses(WithRefFormats(Generate(seed, true), seed));
     ExpectSameInBothFormats(seed, true);
   }

@@ -20,6 +20,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "locks/verdict.h"
+#include "tests/support/sampling.h"
 #include "tests/support/sanitizers.h"
 #include "tests/txn/race_operations.h"
 #include "tests/txn/replicas.h"
@@ -224,10 +225,10 @@ TEST_P(NodeRaceTest, EqualsSerialExecutionWhereverTheLogGoes) {
   auto pair = std::find_if(all.begin(), all.end(), is_second) - all.begin();
   bool is_planned = pair % 2 != 0;
   // Sanitizers make a race ten times as long, and see the same code in a seventh of the pairs.
-  constexpr int kPairs = REPOTXN_SANITIZED != 0 ? 7 : 1;
+  const int stride = (REPOTXN_SANITIZED != 0 ? 7 : 1) * SampleStride();
   for (const Operation& first : all) {
     is_planned = !is_planned;
-    if (++pair % kPairs != 0) continue;
+    if (++pair % stride != 0) continue;
     SCOPED_TRACE(absl::StrCat(first.name, " before ", second.name, is_planned ? ", planned first" : ", by loss first"));
     const SerialOnNodes serial = RunSeriallyOnNodes(first, second);
     RaceWithTheNextOwner(first, second, is_planned ? Move::kPlanned : Move::kByLoss, serial);

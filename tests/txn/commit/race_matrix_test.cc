@@ -13,6 +13,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "locks/verdict.h"
+#include "tests/support/sampling.h"
 #include "tests/support/sanitizers.h"
 #include "tests/txn/race_operations.h"
 
@@ -150,12 +151,12 @@ void Race(const Operation& first, const Operation& second) {
 TEST_P(RaceMatrixTest, EqualsSerialExecutionInBothOrders) {
   const Operation& mine = GetParam();
   // Sanitizers make a race ten times as long, and see the same code in a seventh of the pairs.
-  constexpr int kPairs = REPOTXN_SANITIZED != 0 ? 7 : 1;
+  const int stride = REPOTXN_SANITIZED != 0 ? 7 * SampleStride() : 1;
   int pair = 0;
   bool is_past = false;  // each pair once
   for (const Operation& other : AllOperations()) {
     is_past = is_past || other.name == mine.name;
-    if (!is_past || pair++ % kPairs != 0) continue;
+    if (!is_past || pair++ % stride != 0) continue;
     Race(mine, other);
     if (other.name != mine.name) Race(other, mine);
   }
