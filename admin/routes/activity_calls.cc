@@ -117,7 +117,14 @@ absl::StatusOr<Reply> ShowStoreStatus(const Matched& matched) {
   body["scrub"] = {
       {"pass_completed_at",
        scrub.pass_completed_at ? Json(ActivityTime(*scrub.pass_completed_at)) : Json()},
-      {"repositories_damaged", scrub.repositories_damaged}};
+      {"repositories_damaged", scrub.repositories_damaged},
+      {"repositories_without_inventory", scrub.repositories_without_inventory},
+      {"without_inventory", Json::array()}};
+  for (const auto& [path, reason] : scrub.without_inventory) {
+    if (!matched.call.prefix.Covers(path)) continue;
+    Json& item = body["scrub"]["without_inventory"].emplace_back(Json{{"path", path}});
+    SetBytes(item, "reason", reason);
+  }
   body["cluster"] = nullptr;  // A cluster node fills it in.
   return reply;
 }

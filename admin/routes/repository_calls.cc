@@ -138,6 +138,10 @@ absl::StatusOr<Reply> ShowRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(reply.body["alternates"], Named(*transaction, pools, matched.call.prefix));
   REPOTXN_ASSIGN_OR_RETURN(const auto members, transaction->Members(id));
   REPOTXN_ASSIGN_OR_RETURN(reply.body["members"], Named(*transaction, members, matched.call.prefix));
+  const absl::StatusOr<txn::InventorySummary> size = matched.store.Inventory(path);
+  if (!size.ok()) return absl::IsFailedPrecondition(size.status()) ? absl::StatusOr<Reply>(reply) : size.status();
+  reply.body["bytes"] = size->pack_bytes + size->file_bytes;
+  reply.body["packs"] = size->packs;
   return reply;
 }
 

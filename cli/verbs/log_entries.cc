@@ -180,6 +180,10 @@ Json NoteToJson(const wal::Note& note) {
   for (const wal::RefFormatChange& change : note.ref_formats) {
     json["ref_formats"].push_back({{"repository", change.id.ToHex()}, {"ref_format", std::string(RefFormatName(change.format))}});
   }
+  json["inventories"] = Json::array();
+  for (const wal::LoggedInventory& inventory : note.inventories) {
+    json["inventories"].push_back({{"repository", inventory.id.ToHex()}, {"accepted", inventory.is_override}});
+  }
   return json;
 }
 
@@ -204,6 +208,9 @@ std::string Summary(const wal::Manifest& manifest) {
   for (const wal::RefFormatChange& change : manifest.note.ref_formats) ++formats[change.format];
   for (const auto& [format, count] : formats) {
     absl::StrAppend(&text, text.empty() ? "" : ", ", "ref_format_", RefFormatName(format), " ", count);
+  }
+  if (!manifest.note.inventories.empty()) {
+    absl::StrAppend(&text, text.empty() ? "" : ", ", "inventories ", manifest.note.inventories.size());
   }
   if (manifest.note.fences_request) absl::StrAppend(&text, text.empty() ? "" : ", ", "fence");
   return text.empty() ? "nothing" : text;

@@ -288,6 +288,7 @@ void AppendScrubMetrics(const txn::ScrubOverview& scrub, std::string* out) {
   const auto number = [](auto value) { return static_cast<double>(value); };
   const Sample samples[] = {
       {"scrub_damaged_repositories", "gauge", "Repositories with damage that is not repaired.", number(scrub.repositories_damaged)},
+      {"repositories_without_inventory", "gauge", "Repositories whose damage may go unnoticed.", number(scrub.repositories_without_inventory)},
       {"scrub_metadata_damaged", "gauge", "1 if meta/ is damaged.", scrub.metadata.ok() ? 0.0 : 1.0},
       {"scrub_repositories_total", "counter", "Scrubs of a repository.", number(scrub.repositories_checked)},
       {"scrub_read_bytes_total", "counter", "Bytes of object files verified.", number(scrub.bytes_read)},

@@ -88,6 +88,8 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
        "how often every repository is verified, or `off`"},
       {"scrub-rate", SizeValue(&store.scrub_bytes_per_second),
        "maximum bytes per second read by scrubbing"},
+      {"inventories", SwitchValue(&store.keep_inventories),
+       "give repositories an inventory; `--inventories=off` keeps a downgrade possible"},
   });
   add_group("backups", {
       {"backup-directory", DirectoryValue(&o.backup_directory),

@@ -47,6 +47,14 @@ void CheckScrubHealth(const ScrubOverview& scrub, std::vector<HealthReason>& rea
   if (!scrub.metadata.ok()) {
     reasons.push_back({"damage", absl::StrCat("meta/ is damaged: ", scrub.metadata.message())});
   }
+  if (!scrub.without_inventory.empty()) {
+    const auto& [path, reason] = scrub.without_inventory.front();
+    reasons.push_back(
+        {"no_inventory",
+         absl::StrCat("repositories without an inventory: ", scrub.repositories_without_inventory,
+                      ", such as ", path, reason.empty() ? "" : "; ", reason),
+         true});
+  }
   if (scrub.damaged.empty()) return;
   reasons.push_back(
       {"damage", absl::StrCat("damaged repositories: ", scrub.repositories_damaged, ", such as ",
