@@ -377,7 +377,7 @@ VerbGroup BasicVerbs() {
       {{{"housekeeping", "pause"}, "pause background tasks until resume; a single node also resumes at a restart",
         {}, 0, {}}, HousekeepingPause},
       {{{"housekeeping", "resume"}, "resume background tasks", {}, 0, {}}, HousekeepingResume},
-      {{{"scrub", "run"}, "verify checksums now; a cluster node also repairs itself from its peers", {"PATH"}, 0, {}},
+      {{{"scrub", "run"}, "verify checksums now, and repair indexes; a cluster node also repairs from its peers", {"PATH"}, 0, {}},
        {"POST", "scrub", {{"repository", "$1"}}}, {.shown = "summary"}},
       {{{"scrub", "status"}, "show known damage and the time of the last verification", {"PATH"}, 0, {}},
        {"GET", "scrub", {{"repository", "$1"}}}, {.shown = "summary"}},

@@ -83,18 +83,10 @@ absl::Status RebuildIndexesOfPack(RepositoryInspector& inspector, const Reposito
 std::vector<std::string> RebuildPackIndexes(RepositoryInspector& inspector, const RepositoryId& id,
                                             const std::vector<FileDamage>& damage,
                                             const objects::ReadPacer& pacer) {
-  const auto is_damaged = [&](const std::string& name) {
-    return absl::c_any_of(damage, [&](const FileDamage& one) { return one.file == name; });
-  };
   std::map<std::string, std::vector<std::string>> by_pack;
-  for (const PathKind kind : {PathKind::kReverseIndex, PathKind::kPackIndex}) {
-    for (const FileDamage& one : damage) {
-      const std::string pack = objects::PackOfFile(one.file);
-      if (pack.empty() || one.file != objects::PackFilePath(pack, kind)) continue;
-      if (!is_damaged(objects::PackFilePath(pack, PathKind::kPack))) {
-        by_pack[pack].push_back(one.file);
-      }
-    }
+  for (const FileDamage& one : damage) {
+    if (!IsIndexOfIntactPack(one.file, damage)) continue;
+    by_pack[objects::PackOfFile(one.file)].push_back(one.file);
   }
   std::vector<std::string> repaired;
   for (const auto& [pack, names] : by_pack) {

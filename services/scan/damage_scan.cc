@@ -264,6 +264,14 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
   return damage;
 }
 
+bool IsIndexOfIntactPack(absl::string_view name, const std::vector<FileDamage>& damage) {
+  using objects::PathKind;
+  const objects::GitPath file = objects::ClassifyPath(name);
+  if (file.kind != PathKind::kPackIndex && file.kind != PathKind::kReverseIndex) return false;
+  const std::string pack = objects::PackFilePath(file.pack, PathKind::kPack);
+  return std::ranges::count(damage, pack, &FileDamage::file) == 0;
+}
+
 absl::StatusOr<Inventory> TakeInventory(storage::FileSystem& fs,
                                         const storage::StorePath& repository, PackFilter is_live) {
   REPOTXN_ASSIGN_OR_RETURN(const auto names, ListRepositoryFiles(fs, repository, is_live));

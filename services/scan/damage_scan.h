@@ -46,6 +46,9 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
                                                              PackFilter is_live,
                                                              bool is_settled = true);
 
+// Whether `name` is the index or reverse index of a pack whose own file `damage` does not name.
+bool IsIndexOfIntactPack(absl::string_view name, const std::vector<FileDamage>& damage);
+
 // File name to SHA-256. Object files verify themselves and have an empty digest.
 using Inventory = std::map<std::string, std::string>;
 absl::StatusOr<Inventory> TakeInventory(storage::FileSystem& fs,

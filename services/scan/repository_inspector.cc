@@ -84,9 +84,8 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::Scan(const Reposito
                                                                   ScanDepth depth,
                                                                   const objects::ReadPacer& pacer,
                                                                   GitCheck* git) {
-  if (!pacer)
-    return Scan(
-        id, depth, [](int64_t) { return absl::OkStatus(); }, git);
+  const auto at_full_speed = [](int64_t) { return absl::OkStatus(); };
+  if (!pacer) return Scan(id, depth, at_full_speed, git);
   GitCheck unused;
   // A pass over all repositories must not fill the memory with their refs.
   const absl::Cleanup close = [&, was_open = state_->repositories()->IsOpen(id)] {
@@ -197,6 +196,14 @@ absl::Status RepositoryInspector::AddDamageByNames(RepositoryState* state,
   REPOTXN_RETURN_IF_ERROR(CheckAlternates(state->id(), snapshot.lsn(), &structural));
   if (!structural.empty()) {
     REPOTXN_RETURN_IF_ERROR(CheckNotRelinked(state->id(), snapshot.lsn(), pacer));
+    // Once the loss of a pack is accepted, its indexes are mere leftovers.
+    REPOTXN_ASSIGN_OR_RETURN(const auto inventory, state->Inventory());
+    std::erase_if(structural, [&](const FileDamage& one) {
+      const std::string pack = objects::PackOfFile(one.file);
+      const std::string file = objects::PackFilePath(pack, objects::PathKind::kPack);
+      return inventory && !pack.empty() && inventory->Find(file) == nullptr &&
+             absl::IsNotFound(fs_->Stat(state->directory() / file).status());
+    });
   }
   // What is wrong with a file says more than that it differs.
   AddUnnamed(structural, damage);

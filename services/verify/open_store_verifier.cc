@@ -155,6 +155,7 @@ absl::Status OpenStoreVerifier::Accept(const RepositoryId& id, const std::string
       return objects::DerivedKindOf(one.file).has_value();
     };
     if (absl::c_all_of(damage, is_derived)) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(CheckNoIndexNeedsRepair(*fs_, id, damage));
     REPOTXN_ASSIGN_OR_RETURN(const auto accepted, store_->AcceptDamage(id, Accepted::kEverything));
     for (const FileDamage& one : accepted) {
       const Finding note = FindingOf(one, id, name, "checksums");

@@ -50,9 +50,26 @@ absl::Status CheckLeftovers(storage::FileSystem& fs, const RepositoryId& id, Fin
       findings.Add("files", walk.path().text(), "not a regular file");
     } else if (const absl::string_view why = Leftover(walk.relative(), file); !why.empty()) {
       findings.Add("files", walk.path().text(), why);
+    } else if (file.kind == objects::PathKind::kPackIndex) {
+      const std::string pack = objects::PackFileName(file.pack, objects::PathKind::kPack);
+      if (storage::Exists(fs, walk.path().Parent() / pack).value_or(true)) continue;
+      findings.AddNote("packs", walk.path().text(), "has no .pack");
     }
   }
   return walk.status();
+}
+
+absl::Status CheckNoIndexNeedsRepair(storage::FileSystem& fs, const RepositoryId& id,
+                                     const std::vector<FileDamage>& damage) {
+  for (const FileDamage& one : damage) {
+    if (!IsIndexOfIntactPack(one.file, damage)) continue;
+    const storage::StorePath path = layout::RepositoryDirectory(id) / one.file;
+    if (objects::VerifyObjectFile(fs, path, one.file).ok()) continue;
+    return absl::FailedPreconditionError(
+        absl::StrCat("nothing was accepted: ", one.file,
+                     " can be made again from its pack, so run `scrub run` first"));
+  }
+  return absl::OkStatus();
 }
 
 Finding FindingOf(const FileDamage& damage, const RepositoryId& id, absl::string_view name,

@@ -201,7 +201,10 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryState::CompareLatched() {
   const uint64_t starts = Lock(&inventory_)->starts();
   const std::optional<ExpectedDirectory> expected = Expected();
   if (!expected) return std::vector<FileDamage>();
-  const KnownRefs known{disk_refs(), Lock(&inventory_)->is_image_right(), Lock(&versions_)->has_unfinished_batch()};
+  const KnownRefs known = [this] {
+    const storage::MutexLock lock(&mutex_);
+    return KnownRefs{versions_.disk(), inventory_.is_image_right(), versions_.has_unfinished_batch()};
+  }();
   REPOTXN_ASSIGN_OR_RETURN(ComparedDirectory found, CompareDirectory(*fs_, directory_, format_, *expected, known, [this] {
                              return inventories_->options().changed_ref_files(id_);
                            }));

@@ -132,7 +132,7 @@ TEST_F(VerifyTest, NamesEveryFileThatAScrubNames) {
   ASSERT_THAT(store().Checkpoint(), IsOk());
   site_.git().Run(R"(
       cd store/repositories; echo /srv/elsewhere/objects >fork.git/objects/info/alternates
-      cd pool.git; : >refs/heads/empty; echo x >objects/pack/pack-2.idx
+      cd pool.git; : >refs/heads/empty
       for file in large objects/pack/pack-*.rev objects/pack/multi-pack-index; do
         chmod u+w $file; printf '?' | dd of=$file bs=1 seek=15 conv=notrunc
       done)");
@@ -145,7 +145,9 @@ TEST_F(VerifyTest, NamesEveryFileThatAScrubNames) {
       files.push_back(damage.file);
     }
   }
-  for (const char* end : {"alternates", "heads/empty", "pack-2.pack", "large", ".rev", "-index"}) {
+  EXPECT_THAT(FindingLines(store().Verify({.repository = Path("pool"), .accept_objects = true})),
+              ::testing::HasSubstr("nothing was accepted"));
+  for (const char* end : {"alternates", "heads/empty", "large", ".rev", "-index"}) {
     EXPECT_THAT(files, ::testing::Contains(::testing::EndsWith(end)));
   }
 }
@@ -164,13 +166,14 @@ TEST_F(VerifyTest, ALostPackStaysAFindingUntilObjectsAreAccepted) {
   site_.Close();
   site_.git().Run(
       "P=store/repositories/pool.git/objects/pack; "
-      "for file in $(ls $P | grep -vxFf first); do rm -f $P/$file; done");
+      "for file in $(ls $P | grep -vxFf first | grep -v idx); do rm -f $P/$file; done");
   EXPECT_THAT(FindingLines(txn::VerifyStore(root(), {.accept_files = true})),
               ::testing::HasSubstr(".pack: "));
 
   const auto accepted = txn::VerifyStore(root(), {.accept_objects = true});
   ASSERT_EQ(FindingLines(accepted), "");
   ASSERT_EQ(accepted->notes.size(), 3u);
+  EXPECT_EQ(accepted->notes[2].text, "has no .pack");
   EXPECT_THAT(accepted->notes[0].text, ::testing::EndsWith("; accepted"));
   site_.Open();
   EXPECT_EQ(FindingLines(store().Verify({})), "");
