@@ -32,7 +32,7 @@ struct ClockChange {
     }
     const auto weekday = static_cast<absl::Weekday>((day + 6) % 7);
     if (week == 5) return absl::PrevWeekday(absl::CivilDay(year, month + 1, 1), weekday);
-    return absl::NextWeekday(absl::CivilDay(year, month, 7 * (week - 1)), weekday);
+    return absl::NextWeekday(absl::CivilDay(year, month, int64_t{7} * (week - 1)), weekday);
   }
 
   absl::Time TimeIn(absl::civil_year_t year, int offset) const {

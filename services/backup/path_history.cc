@@ -196,11 +196,11 @@ std::vector<std::string> EarlierHolderWarnings(const std::string& directory,
   }
   const std::optional<RepositorySpan>& span = *earlier;
   if (!span) return {};
-  return {absl::StrCat(
-      "this is the newest repository at ", path, ". Another one, ", span->id.ToHex(),
-      ", had that path until ",
-      absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", span->until, absl::UTCTimeZone()),
-      "; to restore that one, use --at ", span->incarnation.ToHex(), ".", span->last.value())};
+  return {absl::StrCat("this is the newest repository at ", path, ". Another one, ",
+                       span->id.ToHex(), ", had that path until ",
+                       absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", span->until, absl::UTCTimeZone()),
+                       "; to restore that one, use --at ", span->incarnation.ToHex(), ".",
+                       span->last.value())};
 }
 
 }  // namespace backup
@@ -224,8 +224,8 @@ absl::StatusOr<RepositoryListing> ListBackedUpRepositories(const std::string& di
         continue;
       }
       listing.problems.push_back(absl::StrCat("cannot list the repositories from backup ",
-                                              plan.route.backup->info.id, " on: ",
-                                              spans.status().message()));
+                                              plan.route.backup->info.id,
+                                              " on: ", spans.status().message()));
     }
     for (const auto& [path, spans] : by_path) {
       listing.spans.insert(listing.spans.end(), spans.begin(), spans.end());

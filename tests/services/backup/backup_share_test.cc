@@ -11,6 +11,7 @@
 #include <thread>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/backup.h"
@@ -90,8 +91,9 @@ TEST(BackupShareTest, ANewDirectoryIsNoMoreReadableThanTheStore) {
   EXPECT_EQ(BitsOfGroupAndOthers(top + "/new/b"), perms::none);
   EXPECT_EQ(BitsOfGroupAndOthers(top + "/old"), static_cast<perms>(0055));
   for (const std::string store : {"/closed/s", "/closed/missing"}) {
-    ASSERT_OK(storage::MakeRootDirectoryLike(top + "/like" + store, top + store));
-    EXPECT_EQ(BitsOfGroupAndOthers(top + "/like" + store), perms::none);
+    const std::string made = absl::StrCat(top, "/like", store);
+    ASSERT_OK(storage::MakeRootDirectoryLike(made, top + store));
+    EXPECT_EQ(BitsOfGroupAndOthers(made), perms::none);
   }
 }
 
