@@ -19,7 +19,10 @@ foreach(source ${sources})
     target_link_libraries(example_${name} PRIVATE repotxn::cluster)
   endif()
 
-  if(repotxn_tests)
+  if(REPOTXN_QUICK_SANITIZERS)
+    # CI runs the examples on the release build. scripts/lint takes their flags from this one.
+    set_target_properties(example_${name} PROPERTIES EXCLUDE_FROM_ALL ON)
+  elseif(repotxn_tests)
     target_compile_options(example_${name} PRIVATE -O0)
     add_test(NAME Example.${name}
       COMMAND ${PROJECT_SOURCE_DIR}/tests/examples/${name} $<TARGET_FILE:example_${name}>)
