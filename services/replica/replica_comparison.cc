@@ -31,6 +31,7 @@ constexpr int kItemsAtOnce = 10'000;
 constexpr size_t kPartBytes = RepositoryId::kBytes;
 // A node may have gone on because the pause was over.
 constexpr int kTriesMax = 3;
+constexpr int kCatchUpRoundsMax = 4;
 
 std::string EncodeLsn(wal::Lsn lsn) {
   std::string bytes;
@@ -73,7 +74,13 @@ ReplicaComparison::~ReplicaComparison() {
 // The side that is asked.
 
 absl::StatusOr<std::string> ReplicaComparison::Answer(const wal::PeerRequest& request, const wal::ByteSink& reply) {
-  if (request.method == kPauseMethod) return EncodeLsn(replica_->PauseFollowing(kStandMax));
+  if (request.method == kPauseMethod) {
+    // Until a node has once reached the end of the log, it cannot tell damage from a disk that is ahead of its log.
+    for (int round = 0; round < kCatchUpRoundsMax && !state_->inventories()->is_caught_up(); ++round) {
+      if (replica_->Follow().value_or(0) == 0) break;
+    }
+    return EncodeLsn(replica_->PauseFollowing(kStandMax));
+  }
   if (request.method == kOpenMethod) {
     REPOTXN_ASSIGN_OR_RETURN(const wal::Lsn at, Open(request.from, request.header));
     return EncodeLsn(at);

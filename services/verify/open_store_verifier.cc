@@ -32,9 +32,8 @@ absl::StatusOr<VerifyReport> OpenStoreVerifier::Run(const std::optional<Reposito
   storage::ReportProgress(options_.progress, {"verifying the log"});
   REPOTXN_RETURN_IF_ERROR(CheckLayout(*fs_, findings_, /*is_open=*/true));
   REPOTXN_RETURN_IF_ERROR(VerifyEntries(low_water_mark));
-  REPOTXN_RETURN_IF_ERROR(VerifyCatalogue());
-  storage::Progress progress = {"verifying repositories", 0,
-                                only ? 1 : store_->Metrics().repositories};
+  REPOTXN_ASSIGN_OR_RETURN(const int64_t count, VerifyCatalogue());
+  storage::Progress progress = {"verifying repositories", 0, only ? 1 : count};
   storage::ReportProgress(options_.progress, progress);
   if (only) REPOTXN_RETURN_IF_ERROR(VerifyRepository(*only));
   // In id order, so that a repository that moves is visited exactly once.
@@ -46,7 +45,7 @@ absl::StatusOr<VerifyReport> OpenStoreVerifier::Run(const std::optional<Reposito
     after = rows.front().key;
     REPOTXN_ASSIGN_OR_RETURN(const auto id, RepositoryId::FromBytes(after.substr(2)));
     REPOTXN_RETURN_IF_ERROR(VerifyRepository(id));
-    // Deleted and new repositories come on top of the first count.
+    // New repositories come on top of the first count.
     progress.total = std::max(progress.total, ++progress.done);
     storage::ReportProgress(options_.progress, progress);
   }
@@ -85,7 +84,7 @@ absl::Status OpenStoreVerifier::VerifyEntries(absl::FunctionRef<wal::Lsn()> low_
   return absl::OkStatus();
 }
 
-absl::Status OpenStoreVerifier::VerifyCatalogue() {
+absl::StatusOr<int64_t> OpenStoreVerifier::VerifyCatalogue() {
   const ScopedSnapshot snapshot(state_->registry());
   // A repository that is set aside fails this call, but does not hold the symlinks back.
   absl::Status materialized = store_->Materialize();
@@ -100,7 +99,8 @@ absl::Status OpenStoreVerifier::VerifyCatalogue() {
     return state_->rows()->ChangedSince(key, snapshot.lsn());
   };
   REPOTXN_RETURN_IF_ERROR(CheckCatalogue(*fs_, list.live, findings_, list.deleted, has_changed));
-  return awaited.value_or(absl::OkStatus());
+  REPOTXN_RETURN_IF_ERROR(awaited.value_or(absl::OkStatus()));
+  return std::ssize(list.live) + std::ssize(list.deleted);
 }
 
 absl::Status OpenStoreVerifier::VerifyRepository(const RepositoryId& id) {

@@ -39,7 +39,8 @@ class OpenStoreVerifier {
  private:
   absl::Status CheckRunning() const;
   absl::Status VerifyEntries(absl::FunctionRef<wal::Lsn()> low_water_mark);
-  absl::Status VerifyCatalogue();
+  // Returns the number of repositories, deleted ones included.
+  absl::StatusOr<int64_t> VerifyCatalogue();
   absl::Status VerifyRepository(const RepositoryId& id);
   // Accepts what the options name, and tells of it in notes.
   absl::Status Accept(const RepositoryId& id, const std::string& name, Findings& findings);

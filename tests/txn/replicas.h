@@ -36,7 +36,10 @@ class Replicas {
     REPOTXN_RETURN_IF_ERROR(replica(0).Found(names_));
     return replica(0).TakeOver();
   }
-  absl::Status Open(size_t node, const txn::StoreOptions& options = World::Options()) {
+  // Nodes that are opened from now on give repositories no inventory, as in a cluster with a released node.
+  void KeepNoInventories() { keeps_inventories_ = false; }
+  absl::Status Open(size_t node, txn::StoreOptions options = World::Options()) {
+    options.keep_inventories &= keeps_inventories_;
     Member& member = *nodes_[node];
     if (member.link == nullptr) Connect(node);
     member.faulty.push_back(std::make_unique<FaultFileSystem>(&member.world.fs()));
@@ -137,6 +140,7 @@ class Replicas {
     World world;
   };
 
+  bool keeps_inventories_ = true;
   MemoryEngine engine_;
   MemoryNetwork network_;
   const StoreId store_id_;

@@ -91,13 +91,15 @@ TEST_F(ReftableDamageTest, AShortenedListStaysNamedUntilItIsAccepted) {
   disk().DropLastListedTable();
   ASSERT_OK(world_.Reopen());
   ExpectNamed(kTableListFile);
-  ASSERT_OK(world_.Set(id_, Branch("next"), World::At(2)).status);
+  EXPECT_THAT(world_.Set(id_, Branch("next"), World::At(2)).status,
+              StatusIs(absl::StatusCode::kDataLoss));
   ExpectNamed(kTableListFile);
+  ASSERT_OK(store().CheckFiles(id_, /*accept=*/true));
+  ASSERT_OK(world_.Set(id_, Branch("next"), World::At(2)).status);
+  ExpectSound();
   ASSERT_OK_AND_ASSIGN(const auto kept, world_.fs().List(txn::layout::LostFound()));
   ASSERT_EQ(kept.size(), 1u);
   EXPECT_EQ(storage::ReadFile(world_.fs(), txn::layout::LostFound() / kept[0].name).value(), lost);
-  ASSERT_OK(store().CheckFiles(id_, /*accept=*/true));
-  ExpectSound();
 }
 
 TEST_F(ReftableDamageTest, WithoutBothStubsTheRepositoryDoesNotLookEmpty) {
@@ -131,6 +133,7 @@ TEST_F(ReftableDamageTest, NamesAConfigThatDeclaresTheOtherFormat) {
     EXPECT_THAT(ScrubFindings(store()), HasSubstr("r config: file declares the ref format"));
     EXPECT_THAT(Checked(), ::testing::StartsWith("config declares the ref format"));
     disk().Write("config", config);
+    ExpectSound();
     ASSERT_OK(MigrateTo(store(), id_, declared));
     ExpectSound();
   }
@@ -320,6 +323,7 @@ TEST_F(ReftableUpkeepTest, NothingIsPrunedWhileTheRepositoryIsDamaged) {
   pool.Injure(table, Injury::kTruncate);
   EXPECT_THAT(Prune(pool_).status().message(), HasSubstr(table));
   pool.Write(table, content);
+  EXPECT_EQ(ScrubFindings(store()), "");
   RunAllTasks();
   EXPECT_TRUE(pool.Read("objects/pack/multi-pack-index").starts_with("MIDX"));
   site_.Close();

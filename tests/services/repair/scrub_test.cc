@@ -246,10 +246,11 @@ TEST(ScrubRecordsTest, IncludeCorruptionThatACompactionFinds) {
   EXPECT_THAT(scrubber.Overview().metadata, StatusIs(absl::StatusCode::kDataLoss));
 }
 
-// Three nodes in memory. Node 0 owns the log.
+// Three nodes in memory. Node 0 owns the log. The repository has no inventory, so they vote.
 class ClusterScrubTest : public ::testing::Test {
  protected:
   void SetUp() override {
+    nodes_.KeepNoInventories();
     ASSERT_THAT(nodes_.Found(), IsOk());
     id_ = nodes_.Create(0, "r");
     ASSERT_TRUE(nodes_.world(0).Set(id_, Branch("main"), World::At(1)).committed());

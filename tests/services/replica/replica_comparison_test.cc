@@ -64,7 +64,13 @@ TEST_F(ReplicaComparisonTest, FindsNodesAlikeThatAreWhateverEachHasWritten) {
   EXPECT_EQ(nodes_.world(2).Refs(id_), nodes_.world(0).Refs(id_));
 }
 
-TEST_F(ReplicaComparisonTest, NamesTheFirstFileThatDiffersAndWhoHasWhat) {
+// Only the other nodes can tell what is wrong.
+class ComparisonWithoutInventoryTest : public ReplicaComparisonTest {
+ protected:
+  ComparisonWithoutInventoryTest() { nodes_.KeepNoInventories(); }
+};
+
+TEST_F(ComparisonWithoutInventoryTest, NamesTheFirstFileThatDiffersAndWhoHasWhat) {
   MaterializeAll();
   Damage(2, "hooks/update", "#!/bin/false\n");
 
@@ -80,7 +86,7 @@ TEST_F(ReplicaComparisonTest, NamesTheFirstFileThatDiffersAndWhoHasWhat) {
                                                       std::vector<wal::NodeName>{nodes_.names()[2]}));
 }
 
-TEST_F(ReplicaComparisonTest, TellsARefThatOneNodeHasLost) {
+TEST_F(ComparisonWithoutInventoryTest, TellsARefThatOneNodeHasLost) {
   MaterializeAll();
   nodes_.Crash(1);
   const storage::StorePath packed = txn::layout::RepositoryDirectory(id_) / "packed-refs";
@@ -96,12 +102,19 @@ TEST_F(ReplicaComparisonTest, TellsARefThatOneNodeHasLost) {
   EXPECT_THAT(compared.difference->nodes.at(""), ::testing::ElementsAre(nodes_.names()[1]));
 }
 
-// The nodes keep running, so their refs in memory stay right.
+TEST_F(ReplicaComparisonTest, NamesTheDamageOfANodeThatHasJustStarted) {
+  MaterializeAll();
+  Damage(2, "refs/heads/side", MakeCommit(1).oid.ToHex() + "\n");
+
+  ASSERT_OK_AND_ASSIGN(const ComparedReplicas compared, Run(0));
+
+  ASSERT_TRUE(compared.difference.has_value());
+  EXPECT_EQ(compared.difference->item, "refs/heads/side");
+  EXPECT_THAT(compared.difference->nodes.at(std::string(txn::kDamagedDigest)), ::testing::ElementsAre(nodes_.names()[2]));
+}
+
 TEST_F(ReplicaComparisonTest, NamesEachNodeThatDisagreesWithTheInventoryEvenIfAllDo) {
   MaterializeAll();
-  ASSERT_OK(nodes_.world(0).store().EstablishInventories());
-  MaterializeAll();
-  ASSERT_OK(nodes_.world(2).store().Inventory(Path("group/r")));
   std::vector<wal::NodeName> damaged;
   for (size_t node = nodes_.size(); node-- > 0;) {
     ASSERT_OK(nodes_.world(node).fs().Remove(txn::layout::RepositoryDirectory(id_) / "hooks/update"));

@@ -201,6 +201,14 @@ TEST_F(VerifyTest, PoolMayBePurgedMeanwhile) {
   EXPECT_EQ(report->examined.at("fsck"), 1);
 }
 
+TEST_F(VerifyTest, AScrubLeavesNoIdleRepositoryInMemory) {
+  site_.Close();
+  site_.Open();
+  const int64_t before = store().Metrics().repositories;
+  ASSERT_EQ(store().Scrub({})->repositories_checked, 2);
+  EXPECT_EQ(store().Metrics().repositories, before);
+}
+
 TEST_F(VerifyTest, CanBeCancelled) {
   EXPECT_TRUE(absl::IsCancelled(VerifyForkDuring([&] { stop_.request_stop(); }).status()));
   const txn::VerifyOptions options{.cancellation = stop_.get_token()};
