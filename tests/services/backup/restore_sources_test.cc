@@ -9,6 +9,7 @@
 #include "services/backup/backup_format.h"
 #include "services/backup/directory_index.h"
 #include "tests/support/current_git.h"
+#include "tests/support/fault_file_system.h"
 #include "tests/txn/git_store.h"
 
 namespace repotxn::txn {
@@ -112,6 +113,35 @@ TEST_F(RestoreSourcesTest, WhatWasCopiedCountsAndNotWhatTheStoreHasAfterwards) {
   Backup(StatusCode::kOk);  // It shares nothing that was damaged.
   ASSERT_OK(Restore());
   EXPECT_EQ(History("app"), "0\n");
+}
+
+TEST_F(RestoreSourcesTest, APackThatIsGoneOnlyWhileItIsCopiedCounts) {
+  ASSERT_OK(world_.store().Checkpoint());
+  const auto disk = storage::OpenPosixFileSystem(world_.git().path() + "/store").value();
+  testing::FaultFileSystem faulty(disk.get());
+  world_.Close();
+  world_.OpenOn(&faulty);
+  faulty.AddRule({.operation = testing::FileOperation::kOpenForRead,
+                  .path_prefix = layout::RepositoryDirectory(lib_).text() + "/objects/pack/",
+                  .status = absl::NotFoundError("gone")});
+  EXPECT_THAT(Backup(StatusCode::kDataLoss).damaged_repositories, ElementsAre(lib_));
+  Backup(StatusCode::kOk);
+  world_.Close();
+}
+
+TEST_F(RestoreSourcesTest, PruningKeepsTheOnlyCopyOfANewerRepository) {
+  Reopen(/*archives=*/false);
+  Backup(StatusCode::kOk);
+  ASSERT_OK(Restore());
+  world_.Create("new");
+  const BackupInfo only = BackupWithoutPacks(app_);
+  {
+    ASSERT_OK_AND_ASSIGN(const auto drill, Store::Open(target_, GitStore::Options()));
+    ASSERT_OK(drill->backups()->Create(directory_, {}));
+  }
+  ASSERT_OK(
+      PruneBackups(directory_, {.keep_last = 1, .own_incarnation = world_.store().incarnation()}));
+  EXPECT_OK(Restore({.backup = only.id, .only_repository = "new"}));
 }
 
 TEST_F(RestoreSourcesSha256Test, AForkAndItsPoolComeFromDifferentBackups) {
