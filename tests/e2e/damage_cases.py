@@ -100,7 +100,9 @@ def rolled_back_directory(prefix):
 
 
 # `is_live`: also done to a running server. `is_derived`: Git only gets slower without the file.
-Damage = collections.namedtuple("Damage", "name change only_in is_live is_derived", defaults=(None, False, False))
+# `is_rebuilt`: the store can make the file again from its pack, and may refuse requests until then.
+Damage = collections.namedtuple("Damage", "name change only_in is_live is_derived is_rebuilt",
+                                defaults=(None, False, False, False))
 DAMAGES = (
     Damage("missing-loose-ref", missing(MAIN), "files", is_live=True),
     Damage("missing-unpacked-ref", missing("refs/heads/loose"), "files"),
@@ -117,8 +119,8 @@ DAMAGES = (
     Damage("old-reftable-directory", rolled_back_directory("reftable/"), "reftable"),
     Damage("missing-oldest-pack", missing_of_pack("oldest", "pack", "idx", "rev"), is_live=True),
     Damage("missing-newest-pack", missing_of_pack("newest", "pack", "idx", "rev")),
-    Damage("missing-idx", missing_of_pack("oldest", "idx"), "files"),
-    Damage("missing-rev", missing_of_pack("oldest", "rev"), "reftable"),
+    Damage("missing-idx", missing_of_pack("oldest", "idx"), "files", is_rebuilt=True),
+    Damage("missing-rev", missing_of_pack("oldest", "rev"), "reftable", is_rebuilt=True),
     Damage("missing-config", missing("config")),
     Damage("missing-hook", missing(HOOK), "files"),
     Damage("old-config", rolled_back("config")),
