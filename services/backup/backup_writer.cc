@@ -98,6 +98,7 @@ class BackupPass {
     WarnOnFailure("the backup starts from an earlier checkpoint", checkpointed);
     result_.base = source_->checkpointer()->AppliedPosition();
     REPOTXN_RETURN_IF_ERROR(meter_->Begin("copying the store", expected_bytes_));
+    REPOTXN_RETURN_IF_ERROR(check_.Begin());
     REPOTXN_RETURN_IF_ERROR(CopyRows());
     REPOTXN_RETURN_IF_ERROR(CopyFiles());
     REPOTXN_ASSIGN_OR_RETURN(result_.files, files_.Finish());

@@ -9,14 +9,19 @@
 #include "objects/read/file_check.h"
 #include "refs/ref_storage.h"
 #include "services/scan/copy_walk.h"
+#include "services/scan/damage_scan.h"
 #include "services/scan/scoped_snapshot.h"
-#include "services/scan/scrub_records.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
 #include "txn/apply/set_aside.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::txn::backup {
+
+absl::Status CopyCheck::Begin() {
+  REPOTXN_ASSIGN_OR_RETURN(scrubbed_, ScrubRecords(state_->metadata()).LoadDamage());
+  return absl::OkStatus();
+}
 
 void CopyCheck::NoteRow(absl::string_view key) {
   if (!absl::ConsumePrefix(&key, kSetAsidePrefix)) return;
@@ -71,6 +76,7 @@ absl::StatusOr<bool> CopyCheck::NoteCopied(int64_t size, absl::string_view sha25
 }
 
 void CopyCheck::NoteShared(int64_t size) {
+  if (expected_ != nullptr) shared_.insert(name_);
   if (expected_ != nullptr && expected_->size == size) uncopied_.erase(name_);
 }
 
@@ -80,6 +86,7 @@ absl::Status CopyCheck::Leave(CopyView& view) {
     const auto damage = repository_->CompareWithInventory();
     checked = damage.status();
     if (damage.ok() && !damage->empty()) damaged_.emplace(id_, damage->front().file);
+    ForgetDisprovedScrubDamage();
   } else if (repository_ != nullptr && has_linked_files_) {
     checked = view.CheckLinkedFiles(id_, repository_->format());
   }
@@ -89,8 +96,20 @@ absl::Status CopyCheck::Leave(CopyView& view) {
   repository_.reset();
   expected_ = nullptr;
   inventory_.reset();
+  shared_.clear();
   has_linked_files_ = false;
   return absl::OkStatus();
+}
+
+// The inventory has judged everything but loose objects and the files that were not read again.
+void CopyCheck::ForgetDisprovedScrubDamage() {
+  const auto found = scrubbed_.find(id_);
+  if (found == scrubbed_.end()) return;
+  std::erase_if(found->second, [this](const FileDamage& damage) {
+    return damage.file != kWholeRepository && !shared_.contains(damage.file) &&
+           !objects::LooseObjectOfFile(damage.file);
+  });
+  if (found->second.empty()) scrubbed_.erase(found);
 }
 
 // Finish() forgets a repository that was purged meanwhile.
@@ -129,9 +148,7 @@ absl::Status CopyCheck::Finish(BackupInfo* info) {
   for (const auto& [id, names] : suspects_) {
     if (!names.empty()) damaged_.emplace(id, *names.begin());
   }
-  // The scrubber also knows of damage in shared packs, and in repositories without an inventory.
-  REPOTXN_ASSIGN_OR_RETURN(const auto scrubbed, ScrubRecords(state_->metadata()).LoadDamage());
-  for (const auto& [id, files] : scrubbed) damaged_.emplace(id, "");
+  for (const auto& [id, files] : scrubbed_) damaged_.emplace(id, "");
   const ScopedSnapshot snapshot(state_->registry());
   for (const auto& [id, name] : damaged_) {
     REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, snapshot.lsn()));
@@ -139,7 +156,8 @@ absl::Status CopyCheck::Finish(BackupInfo* info) {
     info->damaged_repositories.push_back(id);
     if (!info->damaged_source.empty()) continue;
     info->damaged_source = layout::RepositoryDirectory(id).text();
-    if (!name.empty() && name != ".") absl::StrAppend(&info->damaged_source, "/", name);
+    if (!name.empty() && name != kWholeRepository)
+      absl::StrAppend(&info->damaged_source, "/", name);
   }
   return absl::OkStatus();
 }

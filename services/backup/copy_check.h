@@ -16,6 +16,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "services/backup.h"
+#include "services/scan/scrub_records.h"
 #include "txn/apply/copy_view.h"
 #include "txn/format/inventory.h"
 #include "txn/state/committed_state.h"
@@ -27,6 +28,7 @@ class CopyCheck {
  public:
   explicit CopyCheck(CommittedState* state) : state_(state) {}
 
+  absl::Status Begin();
   void NoteRow(absl::string_view key);
 
   // Call it before each item of the walk is copied.
@@ -46,6 +48,7 @@ class CopyCheck {
  private:
   absl::Status Enter(const RepositoryId& id);
   absl::Status Leave(CopyView& view);
+  void ForgetDisprovedScrubDamage();
   absl::Status NoteFailure(const absl::Status& status);
 
   CommittedState* const state_;
@@ -53,12 +56,14 @@ class CopyCheck {
   // The names of files. An empty one stands for the whole directory.
   std::map<RepositoryId, std::set<std::string>> suspects_;
   std::map<RepositoryId, std::string> damaged_;
+  // What the scrubber has found and the copy has not disproved. A repair may have followed.
+  ScrubRecords::DamageMap scrubbed_;
 
   // The repository that the walk is in. It has no state if it is not in the catalogue.
   RepositoryId id_;
   std::shared_ptr<RepositoryState> repository_;
   std::optional<RepositoryInventory> inventory_;
-  std::set<std::string> uncopied_;
+  std::set<std::string> uncopied_, shared_;
   bool has_linked_files_ = false;
   std::string name_;
   const InventoryItem* expected_ = nullptr;

@@ -129,6 +129,20 @@ TEST_F(RestoreSourcesTest, APackThatIsGoneOnlyWhileItIsCopiedCounts) {
   world_.Close();
 }
 
+TEST_F(RestoreSourcesTest, TheScrubbersFindingsCountUntilTheCopyDisprovesThem) {
+  Backup(StatusCode::kOk);
+  const std::string pack = "p=$(ls objects/pack/*.pack); chmod u+w $p\n";
+  Shell(app_, pack +
+                  "cp -p $p $top/pack; printf X | dd of=$p bs=1 seek=30 conv=notrunc 2>/dev/null\n"
+                  "touch -r $top/pack $p");
+  Shell(lib_, "mv refs/heads/main $top/main");
+  ASSERT_OK(world_.store().Scrub({}));
+  Shell(lib_, "mv $top/main refs/heads/main");
+  EXPECT_THAT(Backup(StatusCode::kDataLoss).damaged_repositories, ElementsAre(app_));
+  Shell(app_, pack + "cp $top/pack $p");
+  Backup(StatusCode::kOk);
+}
+
 TEST_F(RestoreSourcesTest, PruningKeepsTheOnlyCopyOfANewerRepository) {
   Reopen(/*archives=*/false);
   Backup(StatusCode::kOk);
