@@ -28,7 +28,8 @@ struct ClockChange {
     if (kind == Kind::kDayFromZero) return absl::CivilDay(year, 1, 1) + day;
     if (kind == Kind::kDayWithoutLeapDay) {
       const absl::CivilDay plain = absl::CivilDay(1970, 1, 1) + (day - 1);
-      return absl::CivilDay(year, plain.month(), plain.day());
+      const absl::CivilDay same(year, plain.month(), plain.day());
+      return same;
     }
     const auto weekday = static_cast<absl::Weekday>((day + 6) % 7);
     if (week == 5) return absl::PrevWeekday(absl::CivilDay(year, month + 1, 1), weekday);

@@ -387,7 +387,7 @@ absl::StatusOr<BackupStatus> DecodeBackupStatus(absl::string_view bytes) {
 std::string GapReasonText(GapReason reason) {
   switch (reason) {
     case GapReason::kAdoption:
-      return "a repository was adopted, and its files are not in the log";
+      return "a repository was adopted or its damage accepted, and its files are not in the log";
     case GapReason::kUnreadable:
       return "the store's log, payload or catalogue was missing or damaged";
     case GapReason::kLag:

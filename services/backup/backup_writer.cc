@@ -252,7 +252,8 @@ class BackupPass {
       check_.NoteEntry(entry.manifest);
       absl::Status written =
           AdoptsDirectory(entry.manifest)
-              ? absl::AbortedError("repositories are being adopted; try again afterwards")
+              ? absl::AbortedError(
+                    "repositories are being adopted or their damage accepted; try again afterwards")
               : WriteEntry(store_, entry, [&](absl::string_view piece) {
                   REPOTXN_RETURN_IF_ERROR(out->Append(piece));
                   return Count(std::ssize(piece));

@@ -51,6 +51,11 @@ absl::Status CopyCheck::Enter(const RepositoryId& id) {
   if (!inventory.ok()) return NoteFailure(inventory.status());
   inventory_ = *std::move(inventory);
   if (!inventory_) return absl::OkStatus();
+  // A block can be out of date, if the file was put back. It must end before the copy begins.
+  if (state_->inventories()->blocked().contains(id)) {
+    REPOTXN_RETURN_IF_ERROR(NoteFailure(repository_->CompareWithInventory().status()));
+  }
+  recoveries_ = repository_->recoveries();
   for (const auto& [name, item] : inventory_->items()) {
     // The rows of a repository that is set aside have files that its directory lacks.
     if (IsPackItem(name) || !set_aside_.contains(id)) uncopied_.insert(uncopied_.end(), name);
@@ -86,6 +91,8 @@ absl::Status CopyCheck::Leave(CopyView& view) {
     const auto damage = repository_->CompareWithInventory();
     checked = damage.status();
     if (damage.ok() && !damage->empty()) damaged_.emplace(id_, damage->front().file);
+    // The comparison cannot see what a repair replaced after it was copied.
+    if (repository_->recoveries() != recoveries_) damaged_.emplace(id_, "");
     ForgetDisprovedScrubDamage();
   } else if (repository_ != nullptr && has_linked_files_) {
     checked = view.CheckLinkedFiles(id_, repository_->format());

@@ -62,6 +62,7 @@ class CopyCheck {
   // The repository that the walk is in. It has no state if it is not in the catalogue.
   RepositoryId id_;
   std::shared_ptr<RepositoryState> repository_;
+  uint64_t recoveries_ = 0;
   std::optional<RepositoryInventory> inventory_;
   std::set<std::string> uncopied_, shared_;
   bool has_linked_files_ = false;

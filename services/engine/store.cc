@@ -175,7 +175,8 @@ absl::StatusOr<std::vector<FileDamage>> Store::AcceptDamage(const RepositoryId& 
   // This node's checksums and the last scrub would go on reporting what is right now.
   if (what != Accepted::kRefs) REPOTXN_RETURN_IF_ERROR(impl_->applier().CheckFiles(id, true).status());
   if (!impl_->scrub().StatusOf(id).damage.empty()) {
-    IgnoreBecause(impl_->scrub().Run(id, {}).status(), "the next scrub brings the status up to date");
+    const absl::Status scrubbed = impl_->scrub().Run(id, {}).status();
+    if (!scrubbed.ok()) storage::LogWarning(absl::StrCat("accepted damage is listed until the next scrub: ", scrubbed.message()));
   }
   return accepted;
 }

@@ -13,6 +13,7 @@
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/retention/unlink_condemned.h"
+#include "txn/staging/visible_objects.h"
 #include "txn/state/open_checks.h"
 #include "wal/format/entry_codec.h"
 
@@ -319,6 +320,7 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
   if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
   REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(*row->repository, newest.lsn()));
+  REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(*state_, live.get(), newest.lsn()));
   maintenance_->housekeeper.NoteRead(live.get());
   auto snapshot = applier_->snapshots()->Share(live.get());
   if (!storage::IsOutOfSpace(snapshot.status())) return snapshot;

@@ -110,7 +110,7 @@ absl::Status InventoryKeeper::ScanAndLog(RepositoryState* state, ScanDepth depth
   }
   REPOTXN_RETURN_IF_ERROR(PackLooseObjects(*state));
   REPOTXN_RETURN_IF_ERROR(poll(state->id()));
-  return Log(state, std::nullopt, pacer);
+  return Log(state, std::nullopt, pacer).status();
 }
 
 absl::Status InventoryKeeper::PackLooseObjects(const RepositoryState& state) {
@@ -131,39 +131,35 @@ absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::Accept(const Repository
   REPOTXN_ASSIGN_OR_RETURN(const auto before, state->Inventory());
   REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> differences, state->CompareWithInventory());
   if (!before) REPOTXN_RETURN_IF_ERROR(PackLooseObjects(*state));
-  REPOTXN_RETURN_IF_ERROR(Log(state.get(), what, nullptr));
-  REPOTXN_ASSIGN_OR_RETURN(const auto after, state->Inventory());
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> changed, Log(state.get(), what, nullptr));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<FileDamage> left, state->CompareWithInventory());
   std::erase_if(differences, [&](const FileDamage& one) { return std::ranges::count(left, one); });
-  if (!before || !after) return differences;
   // The comparison reads no large file.
-  for (const auto& [name, item] : before->items()) {
-    const InventoryItem* const now = after->Find(name);
-    if (now == nullptr || *now == item ||
-        std::ranges::count(differences, name, &FileDamage::file)) {
-      continue;
-    }
+  for (const std::string& name : changed) {
+    if (std::ranges::count(differences, name, &FileDamage::file) > 0) continue;
     differences.push_back({name, kItemDiffers});
   }
   return differences;
 }
 
-absl::Status InventoryKeeper::Log(RepositoryState* state, std::optional<Accepted> accepted,
-                                  const objects::ReadPacer& pacer) {
-  PackItems hashed;
+absl::StatusOr<std::vector<std::string>> InventoryKeeper::Log(RepositoryState* state,
+                                                              std::optional<Accepted> accepted,
+                                                              const objects::ReadPacer& pacer) {
+  Progress progress;
   absl::Status status;
   for (int attempt = 0; attempt < kInventoryAttemptsMax; ++attempt) {
-    status = TryToLog(state, accepted, pacer, &hashed);
+    status = TryToLog(state, accepted, pacer, &progress);
     if (!absl::IsAborted(status)) break;
     if (const auto conflict = locks::ConflictDetailOf(status)) {
       pipeline_->AwaitWinner(conflict->conflicting_lsn, {});
     }
   }
-  return status;
+  REPOTXN_RETURN_IF_ERROR(status);
+  return std::move(progress.changed);
 }
 
 absl::Status InventoryKeeper::TryToLog(RepositoryState* state, std::optional<Accepted> accepted,
-                                       const objects::ReadPacer& pacer, PackItems* hashed) {
+                                       const objects::ReadPacer& pacer, Progress* progress) {
   storage::FileSystem& fs = *root_->file_system();
   std::optional<ScopedSnapshot> snapshot;
   std::optional<RepositoryInventory> old;
@@ -184,11 +180,16 @@ absl::Status InventoryKeeper::TryToLog(RepositoryState* state, std::optional<Acc
     }
   }
   if (!old || accepted == Accepted::kEverything) {
-    REPOTXN_RETURN_IF_ERROR(AddPacks(*state, snapshot->lsn(), pacer, hashed, &inventory));
+    REPOTXN_RETURN_IF_ERROR(AddPacks(*state, snapshot->lsn(), pacer, progress, &inventory));
   } else {
     for (const auto& [name, item] : old->items()) {
       if (IsPackItem(name) || accepted == Accepted::kRefs) inventory.Set(name, item);
     }
+  }
+  progress->changed.clear();
+  for (const auto& [name, item] : inventory.items()) {
+    const InventoryItem* const before = old ? old->Find(name) : nullptr;
+    if (before != nullptr && *before != item) progress->changed.push_back(name);
   }
   wal::Manifest manifest = pipeline_->NewOwnManifest();
   manifest.note.inventories.push_back({state->id(), inventory.Encode(), accepted.has_value()});
@@ -198,19 +199,19 @@ absl::Status InventoryKeeper::TryToLog(RepositoryState* state, std::optional<Acc
 }
 
 absl::Status InventoryKeeper::AddPacks(const RepositoryState& state, wal::Lsn at,
-                                       const objects::ReadPacer& pacer, PackItems* hashed,
+                                       const objects::ReadPacer& pacer, Progress* progress,
                                        RepositoryInventory* inventory) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> packs, ListPacksAt(*state_, state, at));
   for (const std::string& pack : packs) {
     for (const objects::PathKind kind : objects::kPackFiles) {
       const std::string name = objects::PackFilePath(pack, kind);
-      if (!hashed->contains(name)) {
+      if (!progress->hashed.contains(name)) {
         const auto item = ReadItem(*root_->file_system(), state.directory() / name, pacer);
         // After a scan they are all there. An operator may accept a pack that has lost some.
         if (storage::HasVanished(item.status())) continue;
-        REPOTXN_ASSIGN_OR_RETURN((*hashed)[name], item);
+        REPOTXN_ASSIGN_OR_RETURN(progress->hashed[name], item);
       }
-      inventory->Set(name, hashed->at(name));
+      inventory->Set(name, progress->hashed.at(name));
     }
   }
   return absl::OkStatus();
@@ -236,7 +237,7 @@ absl::StatusOr<std::vector<RepositoryId>> InventoryKeeper::FindMissing(bool look
       for (const Row& row : rows) {
         REPOTXN_ASSIGN_OR_RETURN(const auto id, RepositoryId::FromBytes(row.key.substr(2)));
         REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow decoded, DecodeRepositoryRow(row.value));
-        const absl::Status stored = state_->metadata()->Get(InventoryKey(id)).status();
+        absl::Status stored = state_->metadata()->Get(InventoryKey(id)).status();
         if (decoded.is_removed() || stored.ok()) continue;
         if (!absl::IsNotFound(stored)) return stored;
         // Only an open repository can have an inventory that is not stored.

@@ -57,18 +57,24 @@ class InventoryKeeper {
     absl::Duration patience;
     absl::Duration due = -absl::InfiniteDuration();  // Monotonic.
   };
-  using PackItems = std::map<std::string, InventoryItem>;
+  // What one call of Log() carries from attempt to attempt.
+  struct Progress {
+    std::map<std::string, InventoryItem> hashed;  // Files of packs.
+    std::vector<std::string> changed;  // Items of which the last attempt took other content.
+  };
 
   absl::Status CheckCanLog();
   absl::Status ScanAndLog(RepositoryState* state, ScanDepth depth, Poll poll,
                           const objects::ReadPacer& pacer);
   absl::Status PackLooseObjects(const RepositoryState& state);
-  absl::Status Log(RepositoryState* state, std::optional<Accepted> accepted,
-                   const objects::ReadPacer& pacer);
+  // Returns the items that have other content than before.
+  absl::StatusOr<std::vector<std::string>> Log(RepositoryState* state,
+                                               std::optional<Accepted> accepted,
+                                               const objects::ReadPacer& pacer);
   absl::Status TryToLog(RepositoryState* state, std::optional<Accepted> accepted,
-                        const objects::ReadPacer& pacer, PackItems* hashed);
+                        const objects::ReadPacer& pacer, Progress* progress);
   absl::Status AddPacks(const RepositoryState& state, wal::Lsn at, const objects::ReadPacer& pacer,
-                        PackItems* hashed, RepositoryInventory* inventory);
+                        Progress* progress, RepositoryInventory* inventory);
 
   StoreRoot* const root_;
   CommittedState* const state_;

@@ -29,26 +29,9 @@
 namespace repotxn::txn {
 namespace {
 
-constexpr absl::string_view kScrubDigestMethod = "scrub.digest";
-constexpr absl::string_view kScrubListMethod = "scrub.list";
-constexpr absl::string_view kScrubReadMethod = "scrub.read";
-constexpr absl::string_view kScrubContentDigestMethod = "scrub.digest3";
-constexpr absl::string_view kScrubContentListMethod = "scrub.list3";
-constexpr absl::string_view kScrubRefsMethod = "scrub.refs";
-constexpr absl::string_view kScrubMethods[] = {kScrubDigestMethod,      kScrubListMethod,
-                                               kScrubReadMethod,        kScrubContentDigestMethod,
-                                               kScrubContentListMethod, kScrubRefsMethod};
-constexpr size_t kScrubRefsPieceBytes = 1 << 20;
 constexpr absl::Duration kScrubDigestTimeout = absl::Seconds(3);
 constexpr absl::Duration kScrubTransferTimeout = absl::Seconds(30);
-constexpr absl::Duration kScrubCatchUpTimeout = absl::Seconds(2);
 constexpr int kRepairAttemptsMax = 4;
-
-std::string EncodeInventory(const Inventory& inventory) {
-  std::string bytes;
-  for (const auto& [name, digest] : inventory) AppendCopiedRow(name, digest, &bytes);
-  return bytes;
-}
 
 std::vector<std::string> DifferentPlainFiles(const Inventory& a, const Inventory& b) {
   Inventory different;
@@ -134,109 +117,11 @@ PeerRepair::PeerRepair(StoreRoot* root, RepositoryInspector* inspector, Snapshot
       publisher_(publisher),
       replica_(replica),
       link_(link),
-      keeper_(keeper) {
-  for (const absl::string_view method : kScrubMethods) {
-    link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&,
-                                const wal::ByteSink& reply) { return Answer(request, reply); });
-  }
-}
-
-PeerRepair::~PeerRepair() {
-  for (const absl::string_view method : kScrubMethods) {
-    link_->Serve(method, nullptr);
-  }
-}
-
-absl::StatusOr<std::string> PeerRepair::Answer(const wal::PeerRequest& request,
-                                               const wal::ByteSink& reply) {
-  const absl::string_view header = request.header;
-  REPOTXN_ASSIGN_OR_RETURN(const auto id,
-                           RepositoryId::FromBytes(header.substr(0, RepositoryId::kBytes)));
-  const absl::string_view argument = header.substr(RepositoryId::kBytes);
-  const Refs refs =
-      request.method == kScrubContentDigestMethod || request.method == kScrubContentListMethod
-          ? Refs::kByContent
-          : Refs::kByFile;
-  if (request.method == kScrubRefsMethod) {
-    REPOTXN_RETURN_IF_ERROR(AnswerRefs(id, reply));
-    return std::string();
-  }
-  if (request.method == kScrubDigestMethod || request.method == kScrubContentDigestMethod) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
-    return is_disputed ? std::string() : QuickDigest(id, refs);
-  }
-  if (request.method == kScrubListMethod || request.method == kScrubContentListMethod) {
-    if (argument.size() != 8) return absl::InvalidArgumentError("invalid request: expected an LSN");
-    return AnswerList(id, wal::Lsn(wal::Load64(argument, 0)), refs, reply);
-  }
-  REPOTXN_ASSIGN_OR_RETURN(const auto path, layout::RepositoryDirectory(id).Child(argument));
-  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_->Stat(path));
-  REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForRead(path));
-  REPOTXN_RETURN_IF_ERROR(storage::ReadThrough(*file, reply).status());
-  std::string mode;
-  wal::Append32(info.mode, &mode);
-  return mode;
-}
-
-absl::StatusOr<std::string> PeerRepair::AnswerList(const RepositoryId& id, wal::Lsn at_least,
-                                                   Refs refs, const wal::ByteSink& reply) {
-  REPOTXN_RETURN_IF_ERROR(CatchUp(at_least));
-  if (!inspector_->state()->inventories()->is_caught_up())
-    REPOTXN_RETURN_IF_ERROR(CatchUpWithLog());
-  REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_->Open(id));
-  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, inspector_->TakeExactInventory(state.get(), refs));
-  REPOTXN_RETURN_IF_ERROR(inventory.materialized);
-  const wal::LogPosition position = publisher_->committed_position();
-  REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_->Scan(id, ScanDepth::kNames));
-  REPOTXN_ASSIGN_OR_RETURN(const bool is_disputed, Disputes(fs_).Contains(id));
-  const bool has_refs = refs == Refs::kByFile || inventory.files.at(kRefsItem) != kUnreadableItem;
-  const bool is_undamaged =
-      !is_disputed && has_refs &&
-      absl::c_all_of(damage, [](const FileDamage& one) { return objects::IsObjectFile(one.file); });
-  REPOTXN_RETURN_IF_ERROR(reply(EncodeInventory(inventory.files)));
-  return absl::StrCat(is_undamaged ? "1" : "0", wal::EncodeReplicaPosition(position));
-}
-
-absl::Status PeerRepair::AnswerRefs(const RepositoryId& id, const wal::ByteSink& reply) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_->Open(id));
-  absl::StatusOr<std::string> content;
-  {
-    const storage::MutexLock latch(state->latch());
-    content = ReadRefContent(*fs_, state->directory(), state->format());
-  }
-  REPOTXN_RETURN_IF_ERROR(content.status());
-  for (size_t at = 0; at < content->size(); at += kScrubRefsPieceBytes) {
-    REPOTXN_RETURN_IF_ERROR(reply(absl::string_view(*content).substr(at, kScrubRefsPieceBytes)));
-  }
-  return absl::OkStatus();
-}
+      keeper_(keeper),
+      source_(root, inspector, replica, link) {}
 
 PeerRepair::Refs PeerRepair::HowRefsAreCompared() const {
   return root_->format_level() >= wal::kReftableFormatLevel ? Refs::kByContent : Refs::kByFile;
-}
-
-absl::StatusOr<std::string> PeerRepair::QuickDigest(const RepositoryId& id, Refs refs) {
-  REPOTXN_ASSIGN_OR_RETURN(const Inventory inventory, inspector_->QuickInventory(id, refs));
-  return storage::Sha256(EncodeInventory(inventory));
-}
-
-absl::Status PeerRepair::CatchUp(wal::Lsn lsn) {
-  const storage::WaitLimit limit{.clock = clock_, .deadline = clock_->Now() + kScrubCatchUpTimeout};
-  if (replica_->log()->is_owner()) publisher_->AwaitCommitted(lsn, limit);
-  while (publisher_->committed_lsn() < lsn && limit.Check().ok()) {
-    REPOTXN_ASSIGN_OR_RETURN(const int applied, replica_->Follow());
-    if (applied == 0) break;
-  }
-  if (publisher_->committed_lsn() >= lsn) return absl::OkStatus();
-  return absl::UnavailableError(absl::StrCat("node has not reached LSN ", lsn.value()));
-}
-
-absl::Status PeerRepair::CatchUpWithLog() {
-  REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, replica_->log()->ReadRows());
-  if (!rows.head) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(CatchUp(rows.head->position.lsn));
-  inspector_->state()->inventories()->NoteCaughtUp();
-  return absl::OkStatus();
 }
 
 PeerRepair::Result PeerRepair::Run(const RepositoryId& id, const std::vector<FileDamage>& damage,
@@ -272,7 +157,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   if (attempt.is_disputed && attempt.other_replicas > 0) attempt.own_vote = 0;
 
   // The usual case ends here, after one small call and without a lock on any node.
-  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, QuickDigest(id, attempt.refs));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string digest, source_.QuickDigest(id, attempt.refs));
   const absl::string_view method =
       attempt.refs == Refs::kByFile ? kScrubDigestMethod : kScrubContentDigestMethod;
   int64_t agreeing = attempt.own_vote;
@@ -314,7 +199,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   }
   if (attempt.peers.empty()) return refusal;
   // A directory may show the work of an entry that its node has not published yet.
-  REPOTXN_RETURN_IF_ERROR(CatchUpWithLog());
+  REPOTXN_RETURN_IF_ERROR(source_.CatchUpWithLog());
   REPOTXN_RETURN_IF_ERROR(inspector_->RowOf(id).status());
 
   // Objects first, since refs need them.
@@ -360,7 +245,7 @@ absl::StatusOr<PeerRepair::PeerListing> PeerRepair::AskForListing(const wal::Nod
 
   // After the sequencer was restored, nodes can have different logs. That is not damage: the
   // minority may hold acknowledged commits, and an operator has to choose.
-  REPOTXN_RETURN_IF_ERROR(CatchUp(theirs.lsn));
+  REPOTXN_RETURN_IF_ERROR(source_.CatchUp(theirs.lsn));
   wal::LogPosition ours = publisher_->committed_position();
   if (ours.lsn != theirs.lsn) {
     REPOTXN_ASSIGN_OR_RETURN(ours.chain, replica_->log()->ChainAt(theirs.lsn));
@@ -462,11 +347,21 @@ absl::Status PeerRepair::RepairByInventory(Attempt* attempt, Result* result) {
   // A ref whose object is missing looks damaged too, and is right.
   const auto is_in_objects = [](const FileDamage& one) { return IsPackItem(one.file); };
   REPOTXN_ASSIGN_OR_RETURN(const auto differences, attempt->state->CompareWithInventory());
+  const std::string& own_refs = attempt->own.files.at(kRefsItem);
+  const auto has_own_refs = [&](const PeerListing& peer) {
+    return peer.files.at(kRefsItem) == own_refs;
+  };
+  const bool has_objects = result->repaired.empty() && absl::c_none_of(damage, is_in_objects);
   absl::Status status;
-  if (absl::c_any_of(differences, is_in_refs) ||
-      attempt->own.files.at(kRefsItem) == kUnreadableItem ||
+  if (absl::c_any_of(differences, is_in_refs) || own_refs == kUnreadableItem ||
       (absl::c_any_of(damage, is_in_refs) && absl::c_none_of(damage, is_in_objects))) {
     status = RestoreRefs(*attempt, result);
+  } else if (has_objects && std::ssize(attempt->peers) >= attempt->majority &&
+             absl::c_none_of(attempt->peers, has_own_refs) && CheckUnchanged(*attempt).ok()) {
+    // The digest leaves out peeled ids, so only the other nodes can show that one is lost.
+    status = RestoreRefs(*attempt, result);
+    // If no other node agrees with the inventory, this one is not the one to be repaired.
+    if (absl::IsUnavailable(status)) status = absl::OkStatus();
   }
   for (const auto& [name, item] : inventory->items()) {
     if (IsPackItem(name)) continue;
@@ -532,7 +427,7 @@ absl::Status PeerRepair::RestoreRefs(const Attempt& attempt, Result* result) {
   const auto try_peer = [&](const PeerListing& peer, bool must_match) {
     const absl::StatusOr<bool> installed = [&]() -> absl::StatusOr<bool> {
       REPOTXN_ASSIGN_OR_RETURN(const std::string content, FetchNewestRefs(attempt, peer));
-      REPOTXN_RETURN_IF_ERROR(CatchUpWithLog());
+      REPOTXN_RETURN_IF_ERROR(source_.CatchUpWithLog());
       return InstallRefs(attempt, content, must_match);
     }();
     failure.Update(installed.status());
@@ -580,8 +475,12 @@ absl::StatusOr<bool> PeerRepair::InstallRefs(const Attempt& attempt, absl::strin
   const storage::MutexLock latch(state->latch());
   REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
   const ScopedSnapshot snapshot(registry_);
-  IgnoreBecause(inspector_->materializer()->MaterializeRepository(state, snapshot.lsn()),
-                "what it cannot write stays in memory, and is written after the repair");
+  // What this cannot write stays in memory, and is written after the repair.
+  const absl::Status written =
+      inspector_->materializer()->MaterializeRepository(state, snapshot.lsn());
+  if (!written.ok()) {
+    storage::LogInfo(absl::StrCat("repairing refs that cannot be written: ", written.message()));
+  }
   // The peer may have had the refs in the format from before a migration.
   if (state->RefFormatChangedAfter(attempt.own.lsn))
     return absl::AbortedError("ref format has changed");

@@ -37,6 +37,7 @@
 #include <vector>
 
 #include "services/repair/inventory_keeper.h"
+#include "services/repair/repair_source.h"
 #include "services/replica.h"
 #include "services/scan/repository_inspector.h"
 #include "storage/clock.h"
@@ -52,7 +53,6 @@ class PeerRepair {
   PeerRepair(StoreRoot* root, RepositoryInspector* inspector, SnapshotRegistry* registry,
              SnapshotMaker* snapshots, Publisher* publisher, Replica* replica, wal::PeerLink* link,
              InventoryKeeper* keeper);
-  ~PeerRepair();
 
   struct Result {
     std::vector<std::string> repaired;
@@ -64,20 +64,14 @@ class PeerRepair {
              const objects::ReadPacer& pacer);
 
   // Applies the log up to its present end, after which the disk is not ahead of it.
-  absl::Status CatchUpWithLog();
+  absl::Status CatchUpWithLog() { return source_.CatchUpWithLog(); }
 
  private:
   struct PeerListing;
   struct Attempt;
   using Refs = RepositoryInspector::Refs;
 
-  absl::StatusOr<std::string> Answer(const wal::PeerRequest& request, const wal::ByteSink& reply);
-  absl::StatusOr<std::string> AnswerList(const RepositoryId& id, wal::Lsn at_least, Refs refs,
-                                         const wal::ByteSink& reply);
-  absl::StatusOr<std::string> QuickDigest(const RepositoryId& id, Refs refs);
-  absl::Status AnswerRefs(const RepositoryId& id, const wal::ByteSink& reply);
   Refs HowRefsAreCompared() const;
-  absl::Status CatchUp(wal::Lsn lsn);
 
   absl::Status CompareAndRepair(const RepositoryId& id, const std::vector<FileDamage>& damage,
                                 const objects::ReadPacer& pacer, Result* result);
@@ -123,6 +117,7 @@ class PeerRepair {
   wal::PeerLink* const link_;
   InventoryKeeper* const keeper_;
   std::atomic<uint64_t> attempts_{0};
+  RepairSource source_;
 };
 
 }  // namespace repotxn::txn

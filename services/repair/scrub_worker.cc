@@ -148,10 +148,13 @@ absl::StatusOr<ScrubReport> ScrubWorker::Run(const std::optional<RepositoryId>& 
 
 absl::StatusOr<Scrubber::Result> ScrubWorker::Scrub(const RepositoryId& id,
                                                     const Scrubber::Options& options) {
-  if (options.peers != nullptr && !inventories_->is_caught_up()) {
-    IgnoreBecause(peers_->CatchUpWithLog(), "the scan fails if that matters");
-  }
-  return scrubber_.ScrubRepository(id, options);
+  absl::Status caught_up;
+  if (options.peers != nullptr && !inventories_->is_caught_up())
+    caught_up = peers_->CatchUpWithLog();
+  // A node that lags can scan an intact repository, but cannot confirm a difference.
+  auto result = scrubber_.ScrubRepository(id, options);
+  if (absl::IsUnavailable(result.status())) REPOTXN_RETURN_IF_ERROR(caught_up);
+  return result;
 }
 
 absl::Status ScrubWorker::Establish(const RepositoryId& id, bool is_throttled) {

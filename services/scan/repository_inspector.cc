@@ -101,8 +101,11 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::Scan(const Reposito
     REPOTXN_ASSIGN_OR_RETURN(const bool is_orphaned, IsOrphaned(id));
     if (is_orphaned) {
       if (git != nullptr) {
-        git->notes.push_back({kWholeRepository, "not checked: its pool has left the store"});
+        git->notes.push_back(
+            {kWholeRepository, "not checked: its pool has left the store or is too far away"});
       }
+      REPOTXN_ASSIGN_OR_RETURN(const Damage by_inventory, state->CompareWithInventory());
+      AddUnnamed(by_inventory, &corrupt);
       return corrupt;
     }
     Damage damage = corrupt;
@@ -352,8 +355,14 @@ absl::StatusOr<bool> RepositoryInspector::IsOrphaned(const RepositoryId& id) {
   absl::Status status;
   const auto chain = state_->ChainOf(id, ScopedSnapshot(state_->registry()).lsn(), &status);
   REPOTXN_RETURN_IF_ERROR(status);
-  return absl::c_any_of(
-      chain, [&](const RepositoryId& one) { return absl::IsNotFound(RowOf(one).status()); });
+  const auto has_left = [&](const RepositoryId& one) {
+    return absl::IsNotFound(RowOf(one).status());
+  };
+  if (absl::c_any_of(chain, has_left)) return true;
+  // Links that were added after the deletion may have made the chain too long, or a circle.
+  const auto lookup = objects::ObjectLookup::Open(fs_, layout::RepositoryDirectory(id) / "objects",
+                                                  {.format = row.format});
+  return chain.size() > 1 && absl::IsFailedPrecondition(lookup.status());
 }
 
 absl::StatusOr<Inventory> RepositoryInspector::QuickInventory(const RepositoryId& id, Refs refs) {

@@ -104,12 +104,16 @@ class World {
     return options;
   }
 
+  // From the next opening on, new repositories are like those of a release without inventories.
+  void KeepNoInventories() { keeps_inventories_ = false; }
   absl::Status Open(const txn::StoreOptions& options = Options()) { return OpenOn(fs_.get(), options); }
   absl::Status OpenOn(storage::FileSystem* fs, const txn::StoreOptions& options = Options()) {
     return OpenIn({fs, &clock_, &random_}, options);
   }
   absl::Status OpenIn(const txn::Environment& environment, const txn::StoreOptions& options = Options()) {
-    auto store = txn::Store::Open(environment, options);
+    txn::StoreOptions chosen = options;
+    chosen.keep_inventories = options.keep_inventories && keeps_inventories_;
+    auto store = txn::Store::Open(environment, chosen);
     if (!store.ok()) return store.status();
     store_ = *std::move(store);
     return absl::OkStatus();
@@ -193,6 +197,7 @@ class World {
   std::unique_ptr<MemoryFileSystem> fs_ = std::make_unique<MemoryFileSystem>();
   ScriptedClock clock_;
   SeededRandom random_;
+  bool keeps_inventories_ = true;
   std::unique_ptr<txn::Store> store_;
 };
 

@@ -123,7 +123,10 @@ absl::Status EntryApplier::ApplyFollowed(const wal::DecodedEntry& entry) {
                                        [&] { state_->PublishEntry(effects, entry.lsn); });
   // The entry is committed, so it counts. The digest is now wrong, which blocks the repository.
   for (const auto& state : surprised) {
-    IgnoreBecause(state->CompareWithInventory().status(), "a scrub compares it again");
+    const absl::Status compared = state->CompareWithInventory().status();
+    if (compared.ok()) continue;
+    storage::LogWarning(absl::StrCat("cannot compare repository ", state->id().ToHex(),
+                                     " with its inventory: ", compared.message()));
   }
   // Whoever sees the new LSN may look for repositories/<path>.git next.
   if (!effects.created.empty()) wake_background_();

@@ -103,6 +103,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
+  if (live != nullptr) REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(*state_, live.get(), changes_->snapshot_lsn));
   if (live == nullptr) return CreatedInSameTransaction();
   // One: what a second one relies on may be what the first one gives up.
   for (const auto& [other, staged] : changes_->repositories) {

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
 #include "locks/footprint.h"
 #include "locks/verdict.h"
 #include "storage/base/check.h"
@@ -61,7 +62,9 @@ void MemoryLimiter::CloseUnusedRepositories() {
   const absl::Duration now = root_->clock()->Monotonic();
   if (now < closed_unused_at_ + root_->options().unused_repositories_kept) return;
   closed_unused_at_ = now;
-  IgnoreBecause(state_->StoreInventories(), "a repository stays open until its inventory is stored");
+  if (const absl::Status stored = state_->StoreInventories(); !stored.ok()) {
+    storage::LogWarning(absl::StrCat("repositories stay open until their inventories are stored: ", stored.message()));
+  }
   state_->repositories()->CloseUnused();
 }
 

@@ -6,6 +6,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "storage/status_macros.h"
+#include "txn/staging/visible_objects.h"
 
 namespace repotxn::txn {
 
@@ -17,6 +18,9 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjects(
   std::shared_ptr<RepositoryState> live;
   if (row && row->repository) {
     REPOTXN_ASSIGN_OR_RETURN(live, state_->StateOf(*row->repository, at));
+    // Otherwise the sender would be blamed for the objects of a lost pack.
+    REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
+    REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(*state_, live.get(), at));
   }
   const ObjectFormat format = live != nullptr ? live->format() : format_if_absent;
   return StageObjectsOf(id, std::move(live), format, {.waits_with_directory = true});

@@ -12,6 +12,7 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"
+#include "txn/state/inventory_check.h"
 
 namespace repotxn::txn {
 namespace {
@@ -100,10 +101,33 @@ absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(
   return directories;
 }
 
+absl::Status CheckPoolsHaveTheirPacks(CommittedState& committed, RepositoryState* repository,
+                                      wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, committed.AlternatesOf(repository, at));
+  for (const RepositoryId& id : pools) {
+    // The pool of a deleted repository may have left.
+    const auto pool = committed.StateOf(id, at);
+    if (!pool.ok()) continue;
+    if (absl::Status status = (*pool)->CheckReadable(); absl::IsDataLoss(status)) {
+      const std::vector<FileDamage> damage = committed.inventories()->blocked()[id];
+      const auto pack =
+          absl::c_find_if(damage, [](const FileDamage& one) { return IsPackItem(one.file); });
+      if (pack != damage.end())
+        return BlockedError(id, *pack, committed.inventories()->options().is_replica);
+    }
+    REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(committed, pool->get(), at));
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* changes,
                                  const StagedRepository& repository) {
   // An object in a lost pack would pass for one that was never there.
-  if (repository.live != nullptr) REPOTXN_RETURN_IF_ERROR(repository.live->CheckReadable());
+  if (repository.live != nullptr) {
+    REPOTXN_RETURN_IF_ERROR(repository.live->CheckReadable());
+    REPOTXN_RETURN_IF_ERROR(
+        CheckPoolsHaveTheirPacks(committed, repository.live.get(), changes->snapshot_lsn));
+  }
   // An ordinary push: nothing is staged elsewhere on the chain.
   if (changes->repositories.size() == 1 && repository.live != nullptr && !repository.alternates) {
     REPOTXN_ASSIGN_OR_RETURN(Lookup live, repository.live->Objects());

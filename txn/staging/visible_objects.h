@@ -43,6 +43,11 @@ objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& comm
 absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,
                         StagedChanges* changes, const RepositoryId& id, const absl::Status& status);
 
+// The error of a pool of `repository` that is blocked because of a pack. Other damage to a pool
+// does not concern its borrowers. `at` is a snapshot in use.
+absl::Status CheckPoolsHaveTheirPacks(CommittedState& committed, RepositoryState* repository,
+                                      wal::Lsn at);
+
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_VISIBLE_OBJECTS_H_

@@ -110,7 +110,8 @@ absl::StatusOr<ComparedDirectory> CompareDirectory(
   if (!damage.empty() && image != known.image && (known.is_right || image == nullptr)) {
     result = {{}, known.image, known.is_right};
   }
-  if (!damage.empty() && damage.front().file == kAllRefs) {
+  // A table can seem to be missing because an older list names it.
+  if (!damage.empty() && (damage.front().file == kAllRefs || image == nullptr)) {
     std::vector<FileDamage> named = changed_ref_files();
     std::erase_if(named, [&expected](const FileDamage& one) {
       return expected.unwritten_refs.contains(one.file) || expected.inventory.Find(one.file);
@@ -118,7 +119,10 @@ absl::StatusOr<ComparedDirectory> CompareDirectory(
     if (named.empty() && known.is_right && !changed.empty()) {
       named.push_back({changed, kItemDiffers});
     }
-    if (!named.empty()) damage = std::move(named);
+    const std::string first = damage.front().file;
+    if (first == kAllRefs && !named.empty()) damage.clear();
+    std::erase_if(named, [&first](const FileDamage& one) { return one.file == first; });
+    damage.insert(damage.begin(), named.begin(), named.end());
   }
   REPOTXN_ASSIGN_OR_RETURN(result.damage, CompareItems(fs, directory, expected));
   result.damage.insert(result.damage.begin(), damage.begin(), damage.end());

@@ -129,6 +129,7 @@ std::optional<std::pair<wal::Lsn, std::string>> RepositoryState::UnstoredInvento
 void RepositoryState::AnnounceVerdict() {
   access_.store(inventory_.is_writable() ? Allowed::kWrites : inventory_.is_readable() ? Allowed::kReads : Allowed::kNothing);
   const bool was_blocked = std::exchange(is_announced_blocked_, inventory_.is_damaged());
+  if (was_blocked && !is_announced_blocked_) ++recoveries_;
   if ((!was_blocked && !is_announced_blocked_) || is_purged_.load()) return;
   inventories_->SetBlocked(id_, inventory_.damage().empty() ? inventory_.corrupt() : inventory_.damage());
 }

@@ -120,6 +120,8 @@ class RepositoryState : public PackCounts {
   // Errors: kDataLoss the repository is blocked; those of CompareWithInventory().
   absl::Status CheckReadable() { return access_.load() >= Allowed::kReads ? absl::OkStatus() : CheckAccess(Allowed::kReads); }
   absl::Status CheckWritable() { return access_.load() == Allowed::kWrites ? absl::OkStatus() : CheckAccess(Allowed::kWrites); }
+  // How often a block has ended. A copy that was made across such a moment may hold the damage.
+  uint64_t recoveries() const { return recoveries_.load(); }
   // CheckReadable() for a caller who lets Git read the directory, which may have changed since the refs were loaded.
   absl::Status CheckDirectory() ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
   // Compares now (txn/state/inventory_check.h), and blocks or unblocks the repository. Empty without an inventory.
@@ -278,6 +280,7 @@ class RepositoryState : public PackCounts {
   InventoryTable* const inventories_;
 
   std::atomic<Allowed> access_;  // written under mutex_
+  std::atomic<uint64_t> recoveries_ = 0;
   std::atomic<bool> is_purged_{false};
   std::atomic<uint64_t> objects_removed_{0};
   std::atomic<uint64_t> live_at_{0};

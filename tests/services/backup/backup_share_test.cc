@@ -90,9 +90,9 @@ TEST(BackupShareTest, ANewDirectoryIsNoMoreReadableThanTheStore) {
   }
   EXPECT_EQ(BitsOfGroupAndOthers(top + "/new/b"), perms::none);
   EXPECT_EQ(BitsOfGroupAndOthers(top + "/old"), static_cast<perms>(0055));
-  for (const std::string store : {"/closed/s", "/closed/missing"}) {
+  for (const char* const store : {"/closed/s", "/closed/missing"}) {
     const std::string made = absl::StrCat(top, "/like", store);
-    ASSERT_OK(storage::MakeRootDirectoryLike(made, top + store));
+    ASSERT_OK(storage::MakeRootDirectoryLike(made, absl::StrCat(top, store)));
     EXPECT_EQ(BitsOfGroupAndOthers(made), perms::none);
   }
 }

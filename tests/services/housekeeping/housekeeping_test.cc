@@ -96,6 +96,8 @@ TEST_F(HousekeepingTest, PacksRefsBelowTheBoundWhenAskedTo) {
 }
 
 TEST_F(HousekeepingTest, FindsLooseRefsOfARepositoryThatNobodyHasOpen) {
+  world_.KeepNoInventories();
+  ASSERT_THAT(world_.Reopen(), IsOk());
   const RepositoryId id = world_.Create("r");
   ASSERT_THAT(store().Checkpoint(), IsOk());
   ASSERT_THAT(store().Close(), IsOk());

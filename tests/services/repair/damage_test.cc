@@ -227,6 +227,13 @@ TEST_F(StoreDamageTest, RecoveryRewritesARefThatMayBeInThePageCacheOnly) {
 }
 
 TEST_F(StoreDamageTest, ChangedRefsAndFilesAreReportedUntilAccepted) {
+  // A repository with an inventory would not be written in between.
+  world_.KeepNoInventories();
+  world_.Drop();
+  ASSERT_THAT(world_.Open(options_), IsOk());
+  id_ = world_.Create("older");
+  ASSERT_THAT(Set("main", 1), IsOk());
+  ASSERT_THAT(world_.store().Checkpoint(), IsOk());
   ASSERT_THAT(SetPacked(1), IsOk());
   world_.Drop();
   ASSERT_THAT(world_.fs().Remove(InRepository("refs/heads/main")), IsOk());

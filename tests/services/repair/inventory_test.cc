@@ -90,7 +90,6 @@ TEST_F(InventoryTest, AnOlderRefFileBlocksReadsAndWritesUntilTheRightOneIsBack) 
   EXPECT_TRUE(IsBlockedBy(ReadMain(), "refs/heads/main: differs"));
   EXPECT_TRUE(IsBlockedBy(Write(), "scrub run"));
   EXPECT_TRUE(IsBlockedBy(Put("description", "x"), "refs/heads/main"));
-  EXPECT_TRUE(IsBlockedBy(store().ReadSnapshot(Path("r")).status(), "refs/heads/main"));
   EXPECT_EQ(store().ScrubStatus().repositories_damaged, 1);
 
   disk().Write("refs/heads/main", right);
@@ -104,9 +103,6 @@ TEST_F(InventoryTest, FilesThatVanishFromAnOpenRepositoryAreNotMissedSilently) {
   ASSERT_OK(ReadMain());
   const auto reader = world_.Begin();
   ASSERT_OK(reader->ReadRef(id_, Branch("main")));
-
-  disk().Remove("refs/heads/main");
-  EXPECT_TRUE(IsBlockedBy(store().ReadSnapshot(Path("r")).status(), "refs/heads/main"));
 
   disk().Remove("hooks/pre-receive");
   EXPECT_THAT(reader->ListDirectory(id_, "hooks"),
@@ -225,6 +221,27 @@ TEST_P(FirstInventoryTest, IsLoggedOnceAndThenNamesALostPack) {
   EXPECT_FALSE(store_.store().ReadSnapshot(Path("r")).ok());
   ASSERT_OK(store_.store().AcceptDamage(id_, txn::Accepted::kEverything));
   EXPECT_OK(store_.Push("w", "HEAD", "r", "refs/heads/b"));
+}
+
+TEST_P(FirstInventoryTest, KeepsGitFromARefThatVanishesWhileTheRepositoryIsOpen) {
+  ASSERT_OK(store_.store().EstablishInventories());
+  ASSERT_OK(store_.store().CheckFiles(id_));
+
+  store_.git().Run(absl::StrCat("rm ", GitStore::Directory(id_), "/refs/heads/main"));
+
+  EXPECT_TRUE(IsBlockedBy(store_.store().ReadSnapshot(Path("r")).status(), "refs/heads/main"));
+}
+
+TEST_P(FirstInventoryTest, NamesTheLostPackOfAPoolToItsFork) {
+  ASSERT_OK(store_.store().EstablishInventories());
+  ASSERT_OK(store_.Do([this](txn::Transaction& txn) {
+    return txn.ForkRepository(id_, Path("fork"), {}).status();
+  }));
+
+  LoseOldestPack();
+
+  EXPECT_TRUE(IsBlockedBy(store_.store().ReadSnapshot(Path("fork")).status(),
+                          id_.ToHex() + ".git/objects/pack/"));
 }
 
 TEST_P(FirstInventoryTest, IsNotLoggedForARepositoryThatHasLostHistory) {

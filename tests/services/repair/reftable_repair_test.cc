@@ -126,6 +126,12 @@ class ReftableRepairTest : public ::testing::Test {
       {"HEAD", refs::RefValue::Symbolic(Branch("main"))}};
 };
 
+// Without an inventory, a damaged repository stays in use and the nodes vote.
+class ReftableVoteTest : public ReftableRepairTest {
+ protected:
+  ReftableVoteTest() { nodes_.KeepNoInventories(); }
+};
+
 TEST_F(ReftableRepairTest, NodesThatBatchDifferentlyNeverDiffer) {
   const char* const longer = std::getenv("REPOTXN_REPAIR_ROUNDS");
   const int rounds = longer != nullptr ? std::stoi(longer) : 10;
@@ -193,7 +199,7 @@ TEST_F(ReftableRepairTest, RestoresLostDirectoriesDurably) {
   }
 }
 
-TEST_F(ReftableRepairTest, AShortenedListIsOutvotedAndItsTablesAreKept) {
+TEST_F(ReftableVoteTest, AShortenedListIsOutvotedAndItsTablesAreKept) {
   disk(2).DropLastListedTable();
   const auto before = disk(2).Files();
   Restart(2);
@@ -208,7 +214,7 @@ TEST_F(ReftableRepairTest, AShortenedListIsOutvotedAndItsTablesAreKept) {
   }
 }
 
-TEST_F(ReftableRepairTest, OneWrongRefIsFoundAndWaitsForAMajority) {
+TEST_F(ReftableVoteTest, OneWrongRefIsFoundAndWaitsForAMajority) {
   PlantWrongRef(2);
   Restart(2);
   ASSERT_OK_AND_ASSIGN(const auto compared, nodes_.replica(0).Compare(nodes_.names()));
@@ -224,7 +230,7 @@ TEST_F(ReftableRepairTest, OneWrongRefIsFoundAndWaitsForAMajority) {
   ExpectNoDifference();
 }
 
-TEST_F(ReftableRepairTest, RefsFromAMinorityGetNoSecondVote) {
+TEST_F(ReftableVoteTest, RefsFromAMinorityGetNoSecondVote) {
   PlantWrongRef(0);
   disk(2).Injure(disk(2).Tables().front(), Injury::kFlip);
   nodes_.Crash(1);
@@ -289,7 +295,7 @@ TEST_F(ReftableRepairTest, RepairsAFilesRepositoryAndKeepsItsOrdinaryFiles) {
   ExpectNoDifference();
 }
 
-TEST_F(ReftableRepairTest, RepairDoesNotUndoAConcurrentCommit) {
+TEST_F(ReftableVoteTest, RepairDoesNotUndoAConcurrentCommit) {
   disk(0).Injure("HEAD", Injury::kFlip);
   disk(0).Injure("config", Injury::kDelete);
   bool has_committed = false;

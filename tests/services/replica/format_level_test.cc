@@ -130,7 +130,11 @@ TEST(FormatLevelTest, WritesTheFilesAgainAfterAFailedSync) {
 
 class ClusterFormatLevelTest : public ::testing::Test {
  protected:
-  void SetUp() override { ASSERT_THAT(nodes_.Found(), IsOk()); }
+  void SetUp() override {
+    // A cluster that logs inventories has the newest level from its first repository on.
+    nodes_.KeepNoInventories();
+    ASSERT_THAT(nodes_.Found(), IsOk());
+  }
 
   // The node answers as release 0.1.0 does, until it is opened again.
   void ActAsReleased(size_t node) { nodes_.link(node)->Serve("format.newest_level", nullptr); }

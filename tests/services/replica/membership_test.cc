@@ -15,6 +15,7 @@ namespace {
 class MembershipTest : public ::testing::Test {
  protected:
   void SetUp() override {
+    nodes_.KeepNoInventories();  // Raising the format level counts as a configuration.
     ASSERT_THAT(nodes_.Found(), IsOk());
     id_ = nodes_.Create(0, "r");
     ASSERT_EQ(nodes_.Grow(), 3u);

@@ -608,7 +608,7 @@ TEST_F(ReftableCopyTest, ReplacesOldRefsOfEitherFormatWithoutADispute) {
     EXPECT_EQ(model->Found(disk(2)), model->Expected());
     EXPECT_FALSE(IsDisputed(*model));
   }
-  EXPECT_EQ(txn::ReadStoredLevel(disk(2)).value(), wal::kReftableFormatLevel);
+  EXPECT_EQ(txn::ReadStoredLevel(disk(2)).value(), wal::kInventoryFormatLevel);
 }
 
 TEST_F(ReftableCopyTest, HiddenLinesOfPackedRefsAreNoDispute) {

@@ -218,6 +218,7 @@ TEST_F(RefFormatTest, RefusesWhileARefIsDamaged) {
     ASSERT_OK(world_.Open());
     ExpectRefusal(absl::StatusCode::kDataLoss, "refs/heads/main");
   }
+  ASSERT_OK(world_.store().CheckFiles(id_, /*accept=*/true));
   Update("refs/heads/main", World::At(3));
   ASSERT_OK(Migrate(RefFormat::kReftable));
   ExpectDirectoryHoldsModel(RefFormat::kReftable);

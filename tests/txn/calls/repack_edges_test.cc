@@ -76,6 +76,7 @@ TEST_P(RepackEdgesTest, PrunesNothingWhileARefIsLost) {
   git().Run("rm store/repositories/r.git/refs/heads/topic");
   world_.Open();
   EXPECT_THAT(TryRepack(id_), StatusIs(absl::StatusCode::kDataLoss));
+  ASSERT_THAT(store().CheckFiles(id_, /*accept=*/true), IsOk());
   ASSERT_THAT(SetRef(id_, "refs/heads/topic", refs::RefValue::Object(Oid(4))), IsOk());
   DeleteRef("refs/heads/topic");
   ASSERT_OK_AND_ASSIGN(const Repack repack, TryRepack(id_));

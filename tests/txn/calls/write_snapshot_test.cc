@@ -292,6 +292,7 @@ TEST_F(WriteSnapshotTest, RunsNoChildUnderAConfigurationThatIncludesOthers) {
               StatusIs(absl::StatusCode::kFailedPrecondition));
 
   GitWorld::Write(world_.DirectoryOf(b_) + "/config", "[include]\n\tpath = elsewhere\n");
+  ASSERT_THAT(world_.store().CheckFiles(b_, /*accept=*/true), IsOk());
   EXPECT_THAT(Begin()->OpenWriteSnapshot({b_}, {}), StatusIs(absl::StatusCode::kFailedPrecondition));
 }
 

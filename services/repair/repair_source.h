@@ -1,0 +1,59 @@
+// Answers the calls with which other nodes compare a repository with this one, and repair theirs
+// from it. services/repair/peer_repair.h describes them.
+//
+// It serves them from its construction to its destruction. Thread-safe. The arguments must outlive
+// it.
+#ifndef REPOTXN_SERVICES_REPAIR_REPAIR_SOURCE_H_
+#define REPOTXN_SERVICES_REPAIR_REPAIR_SOURCE_H_
+
+#include <string>
+
+#include "services/replica.h"
+#include "services/scan/repository_inspector.h"
+#include "txn/state/publisher.h"
+#include "txn/state/store_root.h"
+#include "wal/peer_link.h"
+
+namespace repotxn::txn {
+
+inline constexpr absl::string_view kScrubDigestMethod = "scrub.digest";
+inline constexpr absl::string_view kScrubListMethod = "scrub.list";
+inline constexpr absl::string_view kScrubReadMethod = "scrub.read";
+inline constexpr absl::string_view kScrubContentDigestMethod = "scrub.digest3";
+inline constexpr absl::string_view kScrubContentListMethod = "scrub.list3";
+inline constexpr absl::string_view kScrubRefsMethod = "scrub.refs";
+
+class RepairSource {
+ public:
+  using Refs = RepositoryInspector::Refs;
+
+  RepairSource(StoreRoot* root, RepositoryInspector* inspector, Replica* replica,
+               wal::PeerLink* link);
+  RepairSource(const RepairSource&) = delete;
+  RepairSource& operator=(const RepairSource&) = delete;
+  ~RepairSource();
+
+  // What this node answers when it is asked for a digest. Errors: those of the file system.
+  absl::StatusOr<std::string> QuickDigest(const RepositoryId& id, Refs refs);
+  // Both return kUnavailable if the node does not get there within seconds. At the present end of
+  // the log, the disk is not ahead of it any more.
+  absl::Status CatchUp(wal::Lsn lsn);
+  absl::Status CatchUpWithLog();
+
+ private:
+  absl::StatusOr<std::string> Answer(const wal::PeerRequest& request, const wal::ByteSink& reply);
+  absl::StatusOr<std::string> AnswerList(const RepositoryId& id, wal::Lsn at_least, Refs refs,
+                                         const wal::ByteSink& reply);
+  absl::Status AnswerRefs(const RepositoryId& id, const wal::ByteSink& reply);
+
+  storage::FileSystem* const fs_;
+  storage::Clock* const clock_;
+  RepositoryInspector* const inspector_;
+  Publisher* const publisher_;
+  Replica* const replica_;
+  wal::PeerLink* const link_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_SERVICES_REPAIR_REPAIR_SOURCE_H_
