@@ -30,10 +30,6 @@ class Replicas {
     }
   }
 
-  // Call it before Found(). The cluster is then like one that still has a member of an earlier release.
-  void KeepNoInventories() {
-    for (const auto& member : nodes_) member->world.KeepNoInventories();
-  }
   // All open, node 0 the owner of a new store.
   absl::Status Found() {
     for (size_t i = 0; i < nodes_.size(); ++i) REPOTXN_RETURN_IF_ERROR(Open(i));
