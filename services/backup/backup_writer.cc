@@ -194,11 +194,12 @@ class BackupPass {
                                    PieceSink sink) {
     std::optional<storage::Sha256Stream> digest;
     if (check_.wants_digest()) digest.emplace();
-    REPOTXN_RETURN_IF_ERROR(ReadPieces(file, size, [&](absl::string_view piece) {
+    const auto copy = [&](absl::string_view piece) {
       if (digest) digest->Update(piece);
       REPOTXN_RETURN_IF_ERROR(sink(piece));
       return Count(std::ssize(piece));
-    }));
+    };
+    REPOTXN_RETURN_IF_ERROR(ReadPieces(file, size, copy));
     return check_.NoteCopied(size, digest ? digest->Finish() : "");
   }
 
