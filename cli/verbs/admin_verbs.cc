@@ -314,7 +314,7 @@ VerbGroup BasicVerbs() {
         {{"path", "$1"}, {"format", "--object-format"}, {"head", "--head"}, {"ref_format", "--ref-format"}}}},
       {{{"repo", "list"}, "list repositories: id, object format, path", {}, 0, {"prefix", "after", "limit"}},
        {"GET", "repositories", paging}, {.list = "repositories", .columns = {"id", "format", "path"}, .page = "after"}},
-      {{{"repo", "show"}, "show a repository: id, formats, partition, HEAD, links, refs", {"PATH"}, 1, {}},
+      {{{"repo", "show"}, "show a repository: id, formats, size, HEAD, links, refs", {"PATH"}, 1, {}},
        {"GET", "repositories/$1"}, {.columns = {"id", "path"}}},
       {{{"repo", "delete"}, "delete a repository and free its path; prints the id for undelete", {"PATH"}, 1, {id}},
        {"DELETE", "repositories/$1"}},

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
@@ -10,6 +11,7 @@
 #include "refs/ref_storage.h"
 #include "services/scan/copy_walk.h"
 #include "services/scan/damage_scan.h"
+#include "services/scan/git_check.h"
 #include "services/scan/scoped_snapshot.h"
 #include "storage/base/errno_status.h"
 #include "storage/status_macros.h"
@@ -108,13 +110,15 @@ absl::Status CopyCheck::Leave(CopyView& view) {
   return absl::OkStatus();
 }
 
-// The inventory has judged everything but loose objects and the files that were not read again.
+// The inventory has judged everything but loose objects, the files that were not read again, and
+// whether the objects that refs need exist.
 void CopyCheck::ForgetDisprovedScrubDamage() {
   const auto found = scrubbed_.find(id_);
   if (found == scrubbed_.end()) return;
   std::erase_if(found->second, [this](const FileDamage& damage) {
-    return damage.file != kWholeRepository && !shared_.contains(damage.file) &&
-           !objects::LooseObjectOfFile(damage.file);
+    return damage.file != kWholeRepository && damage.file != kObjectsItem &&
+           !absl::StartsWith(damage.problem, kRefersToMissingObject) &&
+           !shared_.contains(damage.file) && !objects::LooseObjectOfFile(damage.file);
   });
   if (found->second.empty()) scrubbed_.erase(found);
 }

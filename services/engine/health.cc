@@ -58,7 +58,8 @@ void CheckScrubHealth(const ScrubOverview& scrub, std::vector<HealthReason>& rea
   if (scrub.damaged.empty()) return;
   reasons.push_back(
       {"damage", absl::StrCat("damaged repositories: ", scrub.repositories_damaged, ", such as ",
-                              scrub.damaged.front().path, "; see `scrub status`")});
+                              scrub.damaged.front().path,
+                              "; see `scrub status`. A deleted one counts until `repo purge`")});
 }
 
 void CheckBackupHealth(const BackupStatus& backup, std::vector<HealthReason>& reasons) {

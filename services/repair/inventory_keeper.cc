@@ -42,7 +42,9 @@ absl::Status AddOrdinaryFiles(storage::FileSystem& fs, const storage::StorePath&
     if (!CheckWritablePath(name).ok() || backend.Owns(name)) {
       walk.Prune();
     } else if (walk.kind() == storage::FileKind::kRegular) {
-      REPOTXN_ASSIGN_OR_RETURN(const InventoryItem item, ReadItem(fs, walk.path(), nullptr));
+      REPOTXN_ASSIGN_OR_RETURN(InventoryItem item, ReadItem(fs, walk.path(), nullptr));
+      REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(walk.path()));
+      item.is_executable = IsExecutable(info.mode);
       inventory->Set(name, item);
     }
   }
@@ -59,7 +61,9 @@ absl::StatusOr<std::shared_ptr<const refs::RefImage>> IntactRefsOnDisk(storage::
   for (const auto& [name, fault] : image->faults()) {
     if (absl::IsDataLoss(fault)) return fault;
   }
-  if (image->Find("HEAD").is_absent()) return absl::DataLossError("HEAD is missing");
+  if (image->Find("HEAD").is_absent())
+    return absl::DataLossError(
+        "cannot accept a missing HEAD: write the file again, such as `ref: refs/heads/main`");
   return image;
 }
 
@@ -110,7 +114,7 @@ absl::Status InventoryKeeper::ScanAndLog(RepositoryState* state, ScanDepth depth
   }
   REPOTXN_RETURN_IF_ERROR(PackLooseObjects(*state));
   REPOTXN_RETURN_IF_ERROR(poll(state->id()));
-  return Log(state, std::nullopt, pacer).status();
+  return Log(state, std::nullopt, pacer, nullptr).status();
 }
 
 absl::Status InventoryKeeper::PackLooseObjects(const RepositoryState& state) {
@@ -124,14 +128,15 @@ absl::Status InventoryKeeper::PackLooseObjects(const RepositoryState& state) {
   return results.front().status;
 }
 
-absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::Accept(const RepositoryId& id,
-                                                                Accepted what) {
+absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::Accept(
+    const RepositoryId& id, Accepted what, const std::function<absl::Status()>& before_loss) {
   REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_.Open(id));
   REPOTXN_RETURN_IF_ERROR(pipeline_->refusal());
   REPOTXN_ASSIGN_OR_RETURN(const auto before, state->Inventory());
   REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> differences, state->CompareWithInventory());
   if (!before) REPOTXN_RETURN_IF_ERROR(PackLooseObjects(*state));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> changed, Log(state.get(), what, nullptr));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> changed,
+                           Log(state.get(), what, nullptr, before_loss));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<FileDamage> left, state->CompareWithInventory());
   std::erase_if(differences, [&](const FileDamage& one) { return std::ranges::count(left, one); });
   // The comparison reads no large file.
@@ -142,10 +147,11 @@ absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::Accept(const Repository
   return differences;
 }
 
-absl::StatusOr<std::vector<std::string>> InventoryKeeper::Log(RepositoryState* state,
-                                                              std::optional<Accepted> accepted,
-                                                              const objects::ReadPacer& pacer) {
+absl::StatusOr<std::vector<std::string>> InventoryKeeper::Log(
+    RepositoryState* state, std::optional<Accepted> accepted, const objects::ReadPacer& pacer,
+    const std::function<absl::Status()>& before_loss) {
   Progress progress;
+  progress.before_loss = before_loss;
   absl::Status status;
   for (int attempt = 0; attempt < kInventoryAttemptsMax; ++attempt) {
     status = TryToLog(state, accepted, pacer, &progress);
@@ -191,6 +197,12 @@ absl::Status InventoryKeeper::TryToLog(RepositoryState* state, std::optional<Acc
     const InventoryItem* const before = old ? old->Find(name) : nullptr;
     if (before != nullptr && *before != item) progress->changed.push_back(name);
   }
+  const auto is_lost = [&inventory](const auto& item) {
+    const InventoryItem* const now = inventory.Find(item.first);
+    return IsPackItem(item.first) && (now == nullptr || *now != item.second);
+  };
+  if (progress->before_loss && (!old || std::ranges::any_of(old->items(), is_lost)))
+    REPOTXN_RETURN_IF_ERROR(progress->before_loss());
   wal::Manifest manifest = pipeline_->NewOwnManifest();
   manifest.note.inventories.push_back({state->id(), inventory.Encode(), accepted.has_value()});
   auto commit = std::make_unique<PendingCommit>();

@@ -8,6 +8,7 @@
 #ifndef REPOTXN_SERVICES_REPAIR_INVENTORY_KEEPER_H_
 #define REPOTXN_SERVICES_REPAIR_INVENTORY_KEEPER_H_
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -41,8 +42,10 @@ class InventoryKeeper {
   // its loose objects. Errors: see Store::EstablishInventories().
   absl::Status Establish(const RepositoryId& id, ScanDepth depth, Poll poll,
                          const objects::ReadPacer& pacer);
-  // See Store::AcceptDamage().
-  absl::StatusOr<std::vector<FileDamage>> Accept(const RepositoryId& id, Accepted what);
+  // See Store::AcceptDamage(). `before_loss` runs before an entry that may give up objects.
+  absl::StatusOr<std::vector<FileDamage>> Accept(
+      const RepositoryId& id, Accepted what,
+      const std::function<absl::Status()>& before_loss = nullptr);
 
   // Lists the live repositories without an inventory, and remembers them for AddTo(). Returns
   // those that are due, which a failure postpones for longer each time. Unless `looks_always`, it
@@ -61,6 +64,7 @@ class InventoryKeeper {
   struct Progress {
     std::map<std::string, InventoryItem> hashed;  // Files of packs.
     std::vector<std::string> changed;  // Items of which the last attempt took other content.
+    std::function<absl::Status()> before_loss;
   };
 
   absl::Status CheckCanLog();
@@ -70,7 +74,8 @@ class InventoryKeeper {
   // Returns the items that have other content than before.
   absl::StatusOr<std::vector<std::string>> Log(RepositoryState* state,
                                                std::optional<Accepted> accepted,
-                                               const objects::ReadPacer& pacer);
+                                               const objects::ReadPacer& pacer,
+                                               const std::function<absl::Status()>& before_loss);
   absl::Status TryToLog(RepositoryState* state, std::optional<Accepted> accepted,
                         const objects::ReadPacer& pacer, Progress* progress);
   absl::Status AddPacks(const RepositoryState& state, wal::Lsn at, const objects::ReadPacer& pacer,

@@ -385,12 +385,16 @@ absl::Status PeerRepair::RepairByInventory(Attempt* attempt, Result* result) {
 absl::StatusOr<bool> PeerRepair::RestoreItem(const Attempt& attempt, const std::string& name) {
   RepositoryState* const state = attempt.state.get();
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath target, state->directory().Child(name));
+  bool is_executable = false;
   // Nothing if the file is right, or is about to be written or removed.
   const auto needed_digest = [&]() -> std::optional<std::string> {
     state->latch()->AssertHeld();
     const std::optional<ExpectedDirectory> expected = state->Expected();
     const InventoryItem* const item = expected ? expected->inventory.Find(name) : nullptr;
-    if (item == nullptr || expected->unwritten_files.contains(name) ||
+    if (item == nullptr || expected->unwritten_files.contains(name)) return std::nullopt;
+    const uint32_t mode = fs_->Stat(target).value_or(storage::FileInfo()).mode;
+    is_executable = item->is_executable;
+    if ((!is_executable || IsExecutable(mode)) &&
         Sha256OfFile(*fs_, target).value_or("") == item->sha256()) {
       return std::nullopt;
     }
@@ -415,6 +419,10 @@ absl::StatusOr<bool> PeerRepair::RestoreItem(const Attempt& attempt, const std::
     REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
     if (needed_digest() != digest)
       return absl::AbortedError("a commit replaced the file during its repair");
+    // The other node may have lost the bit too.
+    REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_->Stat(fetched));
+    if (is_executable && !IsExecutable(info.mode))
+      REPOTXN_RETURN_IF_ERROR(fs_->SetPermissions(fetched, info.mode | 0111));
     if (attempt.own.files.contains(name)) REPOTXN_RETURN_IF_ERROR(KeepFiles(attempt, {name}));
     REPOTXN_RETURN_IF_ERROR(InstallRepairedFile(*fs_, fetched, target));
   }

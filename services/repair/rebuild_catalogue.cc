@@ -83,6 +83,9 @@ std::vector<std::string> NotesOnLosses(wal::Lsn start) {
                                     "lost: outcomes of transactions that changed nothing"};
   notes.emplace_back("lost: checksums of refs and files; the next check records new ones");
   if (start == wal::Lsn::Zero()) return notes;
+  notes.emplace_back(
+      "lost: inventories, so a ref or file that was lost earlier goes unnoticed; keep the older "
+      "backups");
   for (const absl::string_view what :
        {"keys last written", "outcomes and request ids", "names of repositories deleted",
         "partition numbers assigned", "unwritten changes of set-aside repositories"}) {

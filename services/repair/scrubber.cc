@@ -1,6 +1,7 @@
 #include "services/repair/scrubber.h"
 
 #include <algorithm>
+#include <iterator>
 #include <string>
 #include <utility>
 
@@ -10,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/derived_path.h"
 #include "services/repair/index_rebuild.h"
+#include "services/scan/git_check.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -22,6 +24,8 @@ constexpr size_t kDamagedRepositoriesListedMax = 100;
 constexpr int64_t kMetadataScanStepBytes = 256 << 10;
 // A failed write stops the metadata store, which these records are not worth.
 constexpr int64_t kScrubRecordFreeBytesMin = 1 << 20;
+
+bool IsFindingOfGit(const FileDamage& damage) { return damage.file == kObjectsItem; }
 
 }  // namespace
 
@@ -60,6 +64,8 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
   };
   REPOTXN_RETURN_IF_ERROR(options.pacer(0));
   ScanDepth depth = options.reads_checksums ? ScanDepth::kChecksums : ScanDepth::kNames;
+  const std::vector<FileDamage> of_git = FindingsOfGit(id);
+  if (options.reads_checksums && !of_git.empty()) depth = ScanDepth::kFsck;
   REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> damage, inspector_->Scan(id, depth, count));
   const auto note_repaired = [&](const std::vector<std::string>& files, absl::string_view how) {
     for (const std::string& file : files) {
@@ -68,12 +74,12 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
     }
     result->files_repaired += std::ssize(files);
     // Only a scan of the checksums lifts the block that a corrupt file has caused.
-    if (!files.empty()) depth = ScanDepth::kChecksums;
+    if (!files.empty()) depth = std::max(depth, ScanDepth::kChecksums);
     return !files.empty();
   };
   // A repair can take long. The damage is visible meanwhile, unless it may be that of a fresh copy.
   const auto is_in_objects = [](const FileDamage& one) { return objects::IsObjectFile(one.file); };
-  if (absl::c_any_of(damage, is_in_objects)) RecordDamage(id, damage);
+  if (of_git.empty() && absl::c_any_of(damage, is_in_objects)) RecordDamage(id, damage);
 
   PeerRepair::Result repair;
   if (options.peers != nullptr) {
@@ -94,6 +100,7 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
     }
   }
   damage.insert(damage.end(), repair.differences.begin(), repair.differences.end());
+  if (depth != ScanDepth::kFsck) damage.insert(damage.end(), of_git.begin(), of_git.end());
   if (!damage.empty() && !repair.status.ok()) {
     storage::LogWarning(absl::StrCat("cannot repair repository ", id.ToHex(),
                                      " yet: ", absl::CHexEscape(repair.status.message())));
@@ -138,7 +145,32 @@ std::vector<std::string> Scrubber::RebuildDerivedFiles(const RepositoryId& id,
   return files;
 }
 
+absl::Status Scrubber::Doubt(const std::set<RepositoryId>& ids) {
+  const std::vector<FileDamage> doubt = {
+      {kObjectsItem, "not checked since the loss of objects was accepted"}};
+  for (const RepositoryId& id : ids) {
+    const storage::MutexLock lock(&mutex_);
+    REPOTXN_RETURN_IF_ERROR(records_.SetDamage(id, doubt));
+    Damage()[id] = doubt;
+  }
+  return metadata_->Sync();
+}
+
+std::vector<FileDamage> Scrubber::FindingsOfGit(const RepositoryId& id) {
+  const storage::MutexLock lock(&mutex_);
+  const auto known = Damage().find(id);
+  std::vector<FileDamage> found;
+  if (known != Damage().end())
+    absl::c_copy_if(known->second, std::back_inserter(found), IsFindingOfGit);
+  return found;
+}
+
 void Scrubber::RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage) {
+  // One such finding must stay, since it decides the depth of the next scrub.
+  const auto of_git = absl::c_find_if(damage, IsFindingOfGit);
+  if (of_git != damage.end() &&
+      of_git - damage.begin() >= static_cast<ptrdiff_t>(kDamagedFilesNamedMax))
+    std::iter_swap(damage.begin(), of_git);
   damage.resize(std::min(damage.size(), kDamagedFilesNamedMax));
   const storage::MutexLock lock(&mutex_);
   const auto known = Damage().find(id);

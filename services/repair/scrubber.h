@@ -42,6 +42,8 @@ class Scrubber {
   };
   // Damage is a result, not an error. A purged repository is undamaged.
   absl::StatusOr<Result> ScrubRepository(const RepositoryId& id, const Options& options);
+  // Lists the repositories as damaged until a scrub has passed `git fsck`. Durable on return.
+  absl::Status Doubt(const std::set<RepositoryId>& ids);
   // `write` runs the housekeeping task that replaces commit-graphs and multi-pack indexes.
   using DerivedWriter = std::function<absl::Status(const RepositoryId&)>;
   void SetDerivedWriter(DerivedWriter write);
@@ -67,6 +69,8 @@ class Scrubber {
   // Returns the files that it has replaced or removed.
   std::vector<std::string> RebuildDerivedFiles(const RepositoryId& id,
                                                const std::vector<FileDamage>& damage);
+  // The recorded findings that only `git fsck` can disprove.
+  std::vector<FileDamage> FindingsOfGit(const RepositoryId& id);
   void RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage);
   // Runs `write` unless the disk is nearly full. A failure is logged.
   void Persist(absl::FunctionRef<absl::Status()> write);

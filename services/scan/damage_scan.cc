@@ -67,7 +67,7 @@ absl::Status CheckTipsExist(storage::FileSystem& fs, const storage::StorePath& r
     if (!missing.ok())
       return IndicatesDamage(missing.status()) ? absl::OkStatus() : missing.status();
     if (*missing) {
-      return absl::DataLossError(absl::StrCat("refers to the missing object ", tip.ToHex()));
+      return absl::DataLossError(absl::StrCat(kRefersToMissingObject, tip.ToHex()));
     }
   }
   return absl::OkStatus();

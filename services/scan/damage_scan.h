@@ -21,6 +21,8 @@ namespace repotxn::txn {
 inline constexpr absl::string_view kAlternatesFile = "objects/info/alternates";
 // The name under which damage stands that concerns no single file.
 inline constexpr const char* kWholeRepository = ".";
+// How the problem of an intact ref file begins if the object of one of its refs is lost.
+inline constexpr const char* kRefersToMissingObject = "refers to the missing object ";
 
 // Returns false for a pack ("pack-<hex>") that is being added or has been removed.
 using PackFilter = absl::FunctionRef<bool(absl::string_view pack)>;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/derived_path.h"
 #include "services/scan/scoped_snapshot.h"
@@ -151,10 +152,15 @@ absl::Status OpenStoreVerifier::Accept(const RepositoryId& id, const std::string
   if (options_.accept_objects) {
     // Accepting aborts transactions and calls for a new backup, so a healthy repository is spared.
     REPOTXN_ASSIGN_OR_RETURN(const auto damage, inspector_.Scan(id, ScanDepth::kChecksums, pacer_));
-    const auto is_derived = [](const FileDamage& one) {
-      return objects::DerivedKindOf(one.file).has_value();
+    REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_.Open(id));
+    REPOTXN_ASSIGN_OR_RETURN(const auto inventory, state->SummaryOfInventory());
+    // Nor is there anything to accept in a fork whose pool has lost the objects.
+    const auto needs_no_entry = [&](const FileDamage& one) {
+      return objects::DerivedKindOf(one.file).has_value() ||
+             (inventory && absl::StartsWith(one.problem, kRefersToMissingObject) &&
+              state->CheckWritable().ok());
     };
-    if (absl::c_all_of(damage, is_derived)) return absl::OkStatus();
+    if (absl::c_all_of(damage, needs_no_entry)) return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(CheckNoIndexNeedsRepair(*fs_, id, damage));
     REPOTXN_ASSIGN_OR_RETURN(const auto accepted, store_->AcceptDamage(id, Accepted::kEverything));
     for (const FileDamage& one : accepted) {

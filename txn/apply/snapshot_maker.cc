@@ -11,6 +11,7 @@
 #include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
 #include "refs/ref_backend.h"
+#include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
@@ -119,7 +120,7 @@ absl::Status SnapshotMaker::LinkAt(RepositoryState* repository, wal::Lsn target,
                                    const storage::StorePath& directory) {
   const absl::Status materialized = materializer_->MaterializeRepository(repository, target);
   // If damage was the obstacle, this error names the way back.
-  if (IsSettledAfter(materialized)) REPOTXN_RETURN_IF_ERROR(repository->CheckDirectory());
+  if (IsSettledAfter(materialized) || storage::HasVanished(materialized)) REPOTXN_RETURN_IF_ERROR(repository->CheckDirectory());
   REPOTXN_RETURN_IF_ERROR(materialized);
   REPOTXN_RETURN_IF_ERROR(RequireGitFor(repository->disk_refs()->backend().format()));
   // The disk equals `target` until the latch is released.

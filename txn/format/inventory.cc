@@ -20,6 +20,7 @@ namespace {
 
 constexpr size_t kInventoryHeaderBytes = 16;
 constexpr size_t kInventoryItemBytes = 4 + 8 + storage::kSha256Bytes;  // Without the path.
+constexpr uint64_t kExecutableItemBit = uint64_t{1} << 63;
 
 absl::Status MalformedInventory() { return absl::DataLossError("malformed inventory"); }
 
@@ -47,9 +48,11 @@ void AddItemChanges(const wal::Operation& operation, std::vector<InventoryChange
           ItemOfPayload(layout::PayloadFileOf(*pack, kind)));
     }
   } else if (const auto* put = std::get_if<wal::PutFile>(&operation)) {
-    set(put->id, put->path,
-        put->content.is_payload() ? ItemOfPayload(put->content.payload)
-                                  : InventoryItem::OfContent(put->content.inline_bytes));
+    InventoryItem item = put->content.is_payload()
+                             ? ItemOfPayload(put->content.payload)
+                             : InventoryItem::OfContent(put->content.inline_bytes);
+    item.is_executable = IsExecutable(put->mode);
+    set(put->id, put->path, item);
   } else if (const auto* remove = std::get_if<wal::RemoveFile>(&operation)) {
     set(remove->id, remove->path, std::nullopt);
   } else if (const auto* make = std::get_if<wal::MakeDirectory>(&operation)) {
@@ -93,14 +96,16 @@ absl::StatusOr<RepositoryInventory> RepositoryInventory::Decode(absl::string_vie
     const size_t path_size = wal::Load32(bytes, 0);
     if (bytes.size() - kInventoryItemBytes < path_size) return MalformedInventory();
     const absl::string_view path = bytes.substr(4, path_size);
-    const uint64_t size = wal::Load64(bytes, 4 + path_size);
+    const uint64_t field = wal::Load64(bytes, 4 + path_size);
+    const uint64_t size = field & ~kExecutableItemBit;
     if (path <= previous || size > room || !storage::StorePath::Parse(path).ok()) {
       return MalformedInventory();
     }
     room -= size;
-    inventory.Set(std::string(path),
-                  InventoryItem::OfDigest(static_cast<int64_t>(size),
-                                          bytes.substr(12 + path_size, storage::kSha256Bytes)));
+    InventoryItem item = InventoryItem::OfDigest(
+        static_cast<int64_t>(size), bytes.substr(12 + path_size, storage::kSha256Bytes));
+    item.is_executable = field != size;
+    inventory.Set(std::string(path), item);
     previous = path;
     bytes.remove_prefix(kInventoryItemBytes + path_size);
   }
@@ -114,7 +119,8 @@ std::string RepositoryInventory::Encode() const {
   for (const auto& [path, item] : items_) {
     wal::Append32(static_cast<uint32_t>(path.size()), &bytes);
     bytes += path;
-    wal::Append64(static_cast<uint64_t>(item.size), &bytes);
+    wal::Append64(static_cast<uint64_t>(item.size) | (item.is_executable ? kExecutableItemBit : 0),
+                  &bytes);
     absl::StrAppend(&bytes, item.sha256());
   }
   return bytes;

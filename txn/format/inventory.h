@@ -3,7 +3,7 @@
 // Encoding, in a row and in an entry. Numbers are little endian.
 //
 //   inventory = ref-sum(8) ref-count(8) *item            items are sorted by path, strictly
-//   item      = path-size(4) path size(8) sha256(32)
+//   item      = path-size(4) path size(8) sha256(32)    the top bit of size: the file is executable
 //
 // Thread-compatible.
 #ifndef REPOTXN_TXN_FORMAT_INVENTORY_H_
@@ -34,6 +34,7 @@ namespace repotxn::txn {
 struct InventoryItem {
   int64_t size = 0;
   std::array<uint8_t, storage::kSha256Bytes> digest{};
+  bool is_executable = false;
 
   static InventoryItem OfContent(absl::string_view content);
   // `sha256` must have kSha256Bytes.
@@ -41,8 +42,14 @@ struct InventoryItem {
   absl::string_view sha256() const {
     return {reinterpret_cast<const char*>(digest.data()), digest.size()};
   }
-  friend bool operator==(const InventoryItem&, const InventoryItem&) = default;
+  // Whether the content is the same.
+  friend bool operator==(const InventoryItem& a, const InventoryItem& b) {
+    return a.size == b.size && a.digest == b.digest;
+  }
 };
+
+// Git skips a hook for which this is false.
+inline bool IsExecutable(uint32_t mode) { return (mode & 0100) != 0; }
 
 // Whether the item at `path` is a file of a pack, and not an ordinary file.
 bool IsPackItem(absl::string_view path);

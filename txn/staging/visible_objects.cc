@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_links.h"
 #include "objects/read/pack_list.h"
@@ -112,8 +113,13 @@ absl::Status CheckPoolsHaveTheirPacks(CommittedState& committed, RepositoryState
       const std::vector<FileDamage> damage = committed.inventories()->blocked()[id];
       const auto pack =
           absl::c_find_if(damage, [](const FileDamage& one) { return IsPackItem(one.file); });
-      if (pack != damage.end())
-        return BlockedError(id, *pack, committed.inventories()->options().is_replica);
+      REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, committed.Describe(id, at));
+      if (pack != damage.end()) {
+        const absl::Status blocked =
+            BlockedError(id, *pack, committed.inventories()->options().is_replica);
+        return absl::DataLossError(absl::StrCat("objects are borrowed from ", info.path,
+                                                ", and that ", blocked.message()));
+      }
     }
     REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(committed, pool->get(), at));
   }

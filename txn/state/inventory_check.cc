@@ -23,6 +23,7 @@ absl::StatusOr<const char*> ProblemOfItem(storage::FileSystem& fs, const storage
   REPOTXN_RETURN_IF_ERROR(info.status());
   if (info->kind != storage::FileKind::kRegular) return kItemIsMissing;
   if (info->size != item.size) return kItemDiffers;
+  if (item.is_executable && !IsExecutable(info->mode)) return "is no longer executable";
   if (!reads_content) return nullptr;
   REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(fs, path));
   return InventoryItem::OfContent(content) == item ? nullptr : kItemDiffers;

@@ -65,6 +65,22 @@ TEST_F(InventoryTest, CountsWhatTheLogSaysAndNeedsNoNewFormatLevel) {
   EXPECT_THAT(txn::ReadStoredLevel(world_.fs()), IsOkAndHolds(wal::kBaseFormatLevel));
 }
 
+TEST_F(InventoryTest, BlocksARepositoryWhoseHookIsNoLongerExecutable) {
+  const auto put = [&](txn::Transaction& txn) {
+    return txn.PutFile(id_, "hooks/update", {"exit 1\n", 0755});
+  };
+  ASSERT_OK(store().Run({}, put).status);
+  ASSERT_OK(store().Checkpoint());
+  ASSERT_OK(
+      world_.fs().SetPermissions(txn::layout::RepositoryDirectory(id_) / "hooks/update", 0644));
+  ASSERT_OK(world_.Reopen());
+
+  EXPECT_TRUE(IsBlockedBy(Write(), "hooks/update: is no longer executable"));
+
+  ASSERT_OK(store().CheckFiles(id_, /*accept=*/true));
+  EXPECT_OK(Write());
+}
+
 TEST_F(InventoryTest, ReplaySkipsWhatARowAheadOfTheCheckpointContains) {
   ASSERT_OK(world_.Set(id_, Branch("main"), World::At(2)).status);
   ASSERT_OK(store().RunBackgroundWork());  // It stores the row, so that the repository can close.
@@ -202,6 +218,39 @@ class FirstInventoryTest : public ::testing::TestWithParam<ObjectFormat> {
   RepositoryId id_;
   std::string oldest_;
 };
+
+TEST_P(FirstInventoryTest, ForksCountAsDamagedUntilAnAcceptedLossIsMadeGood) {
+  ASSERT_OK(store_.store().EstablishInventories());
+  ASSERT_OK(store_.Do(
+      [&](txn::Transaction& txn) { return txn.ForkRepository(id_, Path("fork"), {}).status(); }));
+  LoseOldestPack();
+  EXPECT_TRUE(IsBlockedBy(store_.store().ReadSnapshot(Path("fork")).status(), "borrowed from r,"));
+  const std::string backups = store_.git().path() + "/backups";
+  const auto damaged_in_backup = [&] {
+    EXPECT_FALSE(store_.store().backups()->Create(backups, {}).ok());
+    return store_.store().ScrubStatus().repositories_damaged;
+  };
+
+  ASSERT_OK(store_.store().AcceptDamage(id_, txn::Accepted::kEverything));
+
+  // The tips exist, so only Git's check finds the hole.
+  EXPECT_EQ(damaged_in_backup(), 2);
+  ASSERT_OK(store_.store().Scrub({}));
+  EXPECT_EQ(damaged_in_backup(), 2);
+  ASSERT_OK(store_.Push("w", "HEAD", "r", "refs/heads/b"));
+  ASSERT_OK(store_.store().Scrub({}));
+  EXPECT_EQ(store_.store().ScrubStatus().repositories_damaged, 0);
+  EXPECT_OK(store_.store().backups()->Create(backups, {}));
+}
+
+TEST_P(FirstInventoryTest, NamesAMissingDirectoryAsDamage) {
+  ASSERT_OK(store_.store().EstablishInventories());
+  store_.Close();
+  store_.git().Run("rm -r " + GitStore::Directory(id_));
+  store_.Open();
+
+  EXPECT_TRUE(IsBlockedBy(store_.store().ReadSnapshot(Path("r")).status(), "is damaged"));
+}
 
 TEST_P(FirstInventoryTest, IsLoggedOnceAndThenNamesALostPack) {
   ASSERT_OK(store_.store().EstablishInventories());
