@@ -116,7 +116,7 @@ void CopyCheck::ForgetDisprovedScrubDamage() {
   const auto found = scrubbed_.find(id_);
   if (found == scrubbed_.end()) return;
   std::erase_if(found->second, [this](const FileDamage& damage) {
-    return damage.file != kWholeRepository && damage.file != kObjectsItem &&
+    return damage.file != kWholeDirectory && damage.file != kObjectsItem &&
            !absl::StartsWith(damage.problem, kRefersToMissingObject) &&
            !shared_.contains(damage.file) && !objects::LooseObjectOfFile(damage.file);
   });
@@ -167,7 +167,7 @@ absl::Status CopyCheck::Finish(BackupInfo* info) {
     info->damaged_repositories.push_back(id);
     if (!info->damaged_source.empty()) continue;
     info->damaged_source = layout::RepositoryDirectory(id).text();
-    if (!name.empty() && name != kWholeRepository)
+    if (!name.empty() && name != kWholeDirectory)
       absl::StrAppend(&info->damaged_source, "/", name);
   }
   return absl::OkStatus();

@@ -222,7 +222,7 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
                                                              PackFilter is_live, bool is_settled) {
   const auto names = ListRepositoryFiles(fs, repository, is_live);
   if (IndicatesDamage(names.status()))
-    return std::vector<FileDamage>{{kWholeRepository, std::string(names.status().message())}};
+    return std::vector<FileDamage>{{kWholeDirectory, std::string(names.status().message())}};
   REPOTXN_RETURN_IF_ERROR(names.status());
   std::vector<FileDamage> damage = FindMissingFiles(*names, format);
   const auto lookup = objects::ObjectLookup::Open(&fs, repository / "objects", {.format = format});
@@ -252,7 +252,7 @@ absl::StatusOr<std::vector<FileDamage>> FindStructuralDamage(storage::FileSystem
   const auto report = CheckRefStorage(*backend, fs, repository, format);
   if (!report.ok()) {
     if (!damage.empty()) return damage;
-    REPOTXN_RETURN_IF_ERROR(CollectDamage(kWholeRepository, report.status(), &damage));
+    REPOTXN_RETURN_IF_ERROR(CollectDamage(kWholeDirectory, report.status(), &damage));
     return damage;
   }
   CollectRefFiles(report->of_refs, &damage);

@@ -20,7 +20,7 @@ namespace repotxn::txn {
 
 inline constexpr absl::string_view kAlternatesFile = "objects/info/alternates";
 // The name under which damage stands that concerns no single file.
-inline constexpr const char* kWholeRepository = ".";
+inline constexpr const char* kWholeDirectory = ".";
 // How the problem of an intact ref file begins if the object of one of its refs is lost.
 inline constexpr const char* kRefersToMissingObject = "refers to the missing object ";
 

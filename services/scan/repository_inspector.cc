@@ -102,7 +102,7 @@ absl::StatusOr<std::vector<FileDamage>> RepositoryInspector::Scan(const Reposito
     if (is_orphaned) {
       if (git != nullptr) {
         git->notes.push_back(
-            {kWholeRepository, "not checked: its pool has left the store or is too far away"});
+            {kWholeDirectory, "not checked: its pool has left the store or is too far away"});
       }
       REPOTXN_ASSIGN_OR_RETURN(const Damage by_inventory, state->CompareWithInventory());
       AddUnnamed(by_inventory, &corrupt);
@@ -313,7 +313,7 @@ absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
   REPOTXN_ASSIGN_OR_RETURN(const auto* backend, refs::RefBackend::Detect(*fs_, copy.directory()));
   if (absl::Status able = RequireGitFor(backend->format()); !able.ok()) {
     if (!is_damaged) return able;
-    git->notes.push_back({kWholeRepository, absl::StrCat("not checked by Git: ", able.message())});
+    git->notes.push_back({kWholeDirectory, absl::StrCat("not checked by Git: ", able.message())});
     return absl::OkStatus();
   }
   REPOTXN_ASSIGN_OR_RETURN(const Damage found,

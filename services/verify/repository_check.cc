@@ -82,7 +82,7 @@ Finding FindingOf(const FileDamage& damage, const RepositoryId& id, absl::string
                      .subject = std::string(name),
                      .text = absl::StrCat(damage.file, is_predicate ? " " : ": ",
                                           absl::StripPrefix(damage.problem, "file "))};
-  if (damage.file == kWholeRepository || damage.file == kObjectsItem || damage.file == kRefsItem) {
+  if (damage.file == kWholeDirectory || damage.file == kObjectsItem || damage.file == kRefsItem) {
     finding.check = damage.file == kRefsItem      ? "refs"
                     : damage.file == kObjectsItem ? "fsck"
                                                   : std::string(unexamined);

@@ -70,7 +70,9 @@ class RestoreSourcesTest : public ::testing::Test {
     return info;
   }
   absl::StatusOr<RestoreReport> Restore(const RestoreOptions& options = {}) {
-    if (backups().Status().is_archiving) EXPECT_OK(backups().ArchiveNow());
+    if (backups().Status().is_archiving) {
+      EXPECT_OK(backups().ArchiveNow());
+    }
     world_.git().Run("rm -rf restored");
     return RestoreBackup(directory_, target_, options);
   }
