@@ -167,8 +167,7 @@ absl::Status CopyCheck::Finish(BackupInfo* info) {
     info->damaged_repositories.push_back(id);
     if (!info->damaged_source.empty()) continue;
     info->damaged_source = layout::RepositoryDirectory(id).text();
-    if (!name.empty() && name != kWholeDirectory)
-      absl::StrAppend(&info->damaged_source, "/", name);
+    if (!name.empty() && name != kWholeDirectory) absl::StrAppend(&info->damaged_source, "/", name);
   }
   return absl::OkStatus();
 }

@@ -385,6 +385,8 @@ TEST_F(HooksTest, MayEditAConfigThatHasUnsupportedSettings) {
   store_.reset();
   Shell("git config -f @H/store/repositories/app.git/config receive.unpackLimit 100");
   ASSERT_OK_AND_ASSIGN(store_, txn::Store::Open(git_.Tree("store"), {.reserve_bytes = 0}));
+  ASSERT_OK(
+      store_->CheckFiles(store_->ListRepositories("app", "", 1)->front().id, /*accept=*/true));
   Restart();
   Install("post-receive", "git config own.key 1");
   EXPECT_EQ(Push({advance_}).messages, "");

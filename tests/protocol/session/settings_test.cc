@@ -170,6 +170,7 @@ class StoredSettingsTest : public ::testing::Test {
     store_.reset();
     std::ofstream(git_.Tree("store/repositories/org/.github.git/config")) << text;
     Open();
+    ASSERT_OK(store_->CheckFiles(id_, /*accept=*/true));
   }
   // The advertisement, or the error.
   std::string Offer(Service service, const txn::RepositoryPath& path) {
