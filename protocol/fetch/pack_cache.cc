@@ -1,8 +1,6 @@
 #include "protocol/fetch/pack_cache.h"
 
 #include <algorithm>
-#include <iterator>
-#include <map>
 #include <optional>
 #include <utility>
 
@@ -15,8 +13,6 @@
 namespace repotxn::protocol {
 namespace {
 
-// How far the fastest reader of a response that is not being stored may be ahead of the slowest.
-constexpr int64_t kUnstoredWindowBytes = 4 << 20;
 constexpr absl::Duration kCacheSweepPeriod = absl::Seconds(1);
 
 }  // namespace
@@ -25,6 +21,8 @@ struct PackCache::Response {
   Response(Key its_key, storage::TemporaryFile its_file, std::atomic<int64_t>* total)
       : key(std::move(its_key)), file(std::move(its_file)), cache_bytes(total) {}
   ~Response() { *cache_bytes -= reserved; }
+
+  bool is_whole() const { return end && end->ok() && stored == size; }
 
   const Key key;
   storage::TemporaryFile file;
@@ -36,10 +34,11 @@ struct PackCache::Response {
 
   bool is_producing = false;
   int64_t size = 0;
-  // The first `stored` bytes are in the file. Of the rest, `window` has the pieces, by offset, that
-  // a reader still needs.
+  // The first `stored` bytes are in the file. `unstored` is the first piece that did not fit, and
+  // later ones go straight to the leader.
   int64_t stored = 0;
-  std::map<int64_t, std::string> window;
+  std::string unstored;
+  const Reader* leader = nullptr;
   std::optional<absl::Status> end;
   std::vector<const Reader*> readers;
   storage::CondVar changed;
@@ -47,82 +46,119 @@ struct PackCache::Response {
 
 class PackCache::Reader final : public FetchOutput {
  public:
-  // The caller holds the cache's mutex.
-  Reader(PackCache* cache, std::shared_ptr<Response> response, bool is_hit)
-      : cache_(cache), response_(std::move(response)), is_hit_(is_hit) {
+  // The caller holds the cache's mutex. `fallback` may be null.
+  Reader(PackCache* cache, std::shared_ptr<Response> response, bool is_hit,
+         std::unique_ptr<FetchOutput> fallback)
+      : cache_(cache),
+        response_(std::move(response)),
+        is_hit_(is_hit),
+        fallback_(std::move(fallback)) {
     response_->readers.push_back(this);
   }
 
   ~Reader() override {
     if (is_hit_) cache_->hit_bytes_ += position_;
-    std::unique_ptr<FetchOutput> abandoned;
-    const storage::MutexLock lock(&cache_->mutex_);
-    std::erase(response_->readers, this);
-    if (response_->readers.empty() && !response_->end) {
-      cache_->Withdraw(*response_, /*is_too_large=*/false);
-      abandoned = std::move(response_->source);
-    }
-    TrimWindow();
+    Leave();
   }
 
   absl::StatusOr<size_t> Read(absl::Span<char> buffer, absl::Time deadline) override {
-    Response& response = *response_;
-    size_t stored = 0;
-    {
-      const storage::MutexLock lock(&cache_->mutex_);
-      while (true) {
-        const absl::Duration left = deadline - absl::Now();
-        if (left <= absl::ZeroDuration()) return FetchTookTooLong();
-        if (position_ < response.size || response.end || MayProduce()) break;
-        response.changed.WaitFor(&cache_->mutex_, left);
-      }
-      if (position_ < response.stored) {
-        stored = static_cast<size_t>(response.stored - position_);
-      } else if (position_ < response.size) {
-        return ReadWindow(buffer);
-      } else if (response.end) {
-        REPOTXN_RETURN_IF_ERROR(*response.end);
-        return 0;
+    if (response_ != nullptr && !is_committed_) {
+      REPOTXN_ASSIGN_OR_RETURN(is_committed_, AwaitWholeOrLead(buffer, deadline));
+      if (is_committed_) {
+        fallback_.reset();
       } else {
-        response.is_producing = true;
+        Leave();
+        if (is_hit_) --cache_->hits_;
+        if (is_hit_) ++cache_->misses_;
       }
     }
-    return stored > 0 ? ReadFile(buffer.subspan(0, stored)) : Produce(buffer, deadline);
+    if (is_committed_) return ReadShared(buffer, deadline);
+    if (fallback_ != nullptr) return fallback_->Read(buffer, deadline);
+    return absl::AbortedError("the response cannot be shared");
   }
 
   std::optional<size_t> Length() override {
+    if (response_ == nullptr) return std::nullopt;
     const storage::MutexLock lock(&cache_->mutex_);
-    if (!response_->end || !response_->end->ok()) return std::nullopt;
+    if (!response_->is_whole()) return std::nullopt;
     return static_cast<size_t>(response_->size);
   }
 
  private:
-  bool MayProduce() const {
-    const auto& window = response_->window;
-    return !response_->is_producing &&
-           (window.empty() || response_->size - window.begin()->first < kUnstoredWindowBytes);
-  }
-
-  void TrimWindow() {
-    auto& window = response_->window;
-    if (window.empty()) return;
-    int64_t slowest = response_->size;
-    for (const Reader* reader : response_->readers) slowest = std::min(slowest, reader->position_);
-    while (!window.empty() &&
-           window.begin()->first + std::ssize(window.begin()->second) <= slowest) {
-      window.erase(window.begin());
+  void Leave() {
+    const std::shared_ptr<Response> response = std::move(response_);
+    if (response == nullptr) return;
+    std::unique_ptr<FetchOutput> abandoned;
+    const storage::MutexLock lock(&cache_->mutex_);
+    std::erase(response->readers, this);
+    if (response->leader == this) response->leader = nullptr;
+    if (response->readers.empty() && !response->end) {
+      cache_->Withdraw(*response, /*is_too_large=*/false);
+      abandoned = std::move(response->source);
     }
-    response_->changed.SignalAll();
   }
 
-  size_t ReadWindow(absl::Span<char> buffer) {
-    const auto after = response_->window.upper_bound(position_);
-    REPOTXN_DCHECK(after != response_->window.begin());
-    const auto& [offset, piece] = *std::prev(after);
-    const size_t size =
-        piece.copy(buffer.data(), buffer.size(), static_cast<size_t>(position_ - offset));
+  // Helps to produce the response. Returns whether this reader is sure to get all of it.
+  absl::StatusOr<bool> AwaitWholeOrLead(absl::Span<char> scratch, absl::Time deadline) {
+    Response& response = *response_;
+    const absl::Time patience = absl::Now() + cache_->limits_.silence_max;
+    while (true) {
+      {
+        const storage::MutexLock lock(&cache_->mutex_);
+        if (response.is_whole() || response.leader == this) return true;
+        if (response.end) return false;
+        // A leader that has left may have taken unstored pieces with it.
+        if (response.leader == nullptr &&
+            response.size == response.stored + std::ssize(response.unstored)) {
+          response.leader = this;
+          return true;
+        }
+        const absl::Time now = absl::Now();
+        if (now >= deadline) return FetchTookTooLong();
+        if (!response.unstored.empty() || now >= patience) return false;
+        if (response.is_producing) {
+          response.changed.WaitFor(&cache_->mutex_, std::min(deadline, patience) - now);
+          continue;
+        }
+        response.is_producing = true;
+      }
+      Produce(scratch, std::min(deadline, patience));
+    }
+  }
+
+  absl::StatusOr<size_t> ReadShared(absl::Span<char> buffer, absl::Time deadline) {
+    Response& response = *response_;
+    while (true) {
+      size_t stored = 0;
+      {
+        const storage::MutexLock lock(&cache_->mutex_);
+        while (true) {
+          const absl::Duration left = deadline - absl::Now();
+          if (left <= absl::ZeroDuration()) return FetchTookTooLong();
+          if (position_ < response.size || !response.is_producing) break;
+          response.changed.WaitFor(&cache_->mutex_, left);
+        }
+        if (position_ < response.stored) {
+          stored = static_cast<size_t>(response.stored - position_);
+        } else if (position_ < response.size) {
+          const auto offset = static_cast<size_t>(position_ - response.stored);
+          REPOTXN_DCHECK(offset < response.unstored.size());
+          return Advance(response.unstored.copy(buffer.data(), buffer.size(), offset));
+        } else if (response.end) {
+          REPOTXN_RETURN_IF_ERROR(*response.end);
+          return 0;
+        } else {
+          REPOTXN_DCHECK(response.leader == this);
+          response.is_producing = true;
+        }
+      }
+      if (stored > 0) return ReadFile(buffer.subspan(0, stored));
+      if (const size_t size = Produce(buffer, deadline); size > 0) return Advance(size);
+    }
+  }
+
+  size_t Advance(size_t size) {
     position_ += static_cast<int64_t>(size);
-    TrimWindow();
     return size;
   }
 
@@ -133,19 +169,19 @@ class PackCache::Reader final : public FetchOutput {
       cache_->Withdraw(*response_, /*is_too_large=*/false);
       return absl::DataLossError("the cached response cannot be read");
     }
-    position_ += std::ssize(buffer);
-    return buffer.size();
+    return Advance(buffer.size());
   }
 
-  absl::StatusOr<size_t> Produce(absl::Span<char> buffer, absl::Time deadline) {
+  // Reads the next piece into `buffer`. Returns 0 at the end, after an error and at the deadline.
+  size_t Produce(absl::Span<char> buffer, absl::Time deadline) {
     Response& response = *response_;
-    absl::StatusOr<size_t> size = response.source->Read(buffer, deadline);
+    const absl::StatusOr<size_t> size = response.source->Read(buffer, deadline);
     const absl::string_view piece(buffer.data(), size.value_or(0));
-    const int64_t new_size = position_ + std::ssize(piece);
+    const int64_t new_size = response.size + std::ssize(piece);
     const bool is_too_large = new_size > cache_->limits_.bytes_max / 2;
-    const bool is_stored = !piece.empty() && response.stored == position_ && !is_too_large &&
+    const bool is_stored = !piece.empty() && response.unstored.empty() && !is_too_large &&
                            cache_->Reserve(response, std::ssize(piece)) &&
-                           response.file.WriteAt(position_, piece).ok();
+                           response.file.WriteAt(response.size, piece).ok();
 
     std::unique_ptr<FetchOutput> finished;
     const storage::MutexLock lock(&cache_->mutex_);
@@ -153,32 +189,35 @@ class PackCache::Reader final : public FetchOutput {
     response.changed.SignalAll();
     if (piece.empty()) {
       // The deadline is only this reader's.
-      if (absl::IsDeadlineExceeded(size.status())) return size;
+      if (absl::IsDeadlineExceeded(size.status())) return 0;
       response.end = size.status();
       finished = std::move(response.source);
       if (!size.ok()) cache_->Withdraw(response, /*is_too_large=*/false);
-      return size;
+      return 0;
     }
     if (is_stored) {
       response.stored = new_size;
     } else {
       cache_->Withdraw(response, is_too_large);
-      if (response.readers.size() > 1) response.window.emplace(position_, piece);
+      if (response.unstored.empty()) response.unstored = std::string(piece);
     }
-    response.size = position_ = new_size;
-    return size;
+    response.size = new_size;
+    return piece.size();
   }
 
   PackCache* const cache_;
-  const std::shared_ptr<Response> response_;
+  std::shared_ptr<Response> response_;  // null once the reader has left it
   const bool is_hit_;
-  int64_t position_ = 0;  // written under the cache's mutex
+  std::unique_ptr<FetchOutput> fallback_;
+  bool is_committed_ = false;  // It is the leader, or the response is whole.
+  int64_t position_ = 0;
 };
 
-std::unique_ptr<FetchOutput> PackCache::Join(Slot& slot, bool is_hit) {
+std::unique_ptr<FetchOutput> PackCache::Join(Slot& slot, bool is_hit,
+                                             std::unique_ptr<FetchOutput> fallback) {
   slot.last_use = ++uses_;
   ++(is_hit ? hits_ : misses_);
-  return std::make_unique<Reader>(this, slot.response, is_hit);
+  return std::make_unique<Reader>(this, slot.response, is_hit, std::move(fallback));
 }
 
 template <typename Predicate>
@@ -258,7 +297,8 @@ std::unique_ptr<FetchOutput> PackCache::Add(const Key& key, const std::string& d
     sweeper_.Wake();
   }
   const auto it = slots_.find(key);
-  if (it != slots_.end() && it->second.response != nullptr) return Join(it->second, true);
+  if (it != slots_.end() && it->second.response != nullptr)
+    return Join(it->second, true, std::move(source));
   if (it != slots_.end() || !file.ok() || is_closed_ ||
       (slots_.size() >= limits_.entries_max && !Evict(&dropped))) {
     ++misses_;
@@ -269,7 +309,10 @@ std::unique_ptr<FetchOutput> PackCache::Add(const Key& key, const std::string& d
   slot.response = std::make_shared<Response>(key, *std::move(file), &bytes_);
   slot.response->source = std::move(source);
   slot.expires_at = now + limits_.age_max;
-  return Join(slot, /*is_hit=*/false);
+  std::unique_ptr<FetchOutput> reader = Join(slot, /*is_hit=*/false);
+  // It has no source to fall back on.
+  slot.response->leader = slot.response->readers.front();
+  return reader;
 }
 
 void PackCache::Sweep() {

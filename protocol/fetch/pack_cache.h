@@ -5,9 +5,10 @@
 // source and appends it for the others, so no reader depends on the speed or survival of another.
 // When the last reader leaves an unfinished response, it is discarded and its source destroyed.
 //
-// If a response cannot be stored to its end, because it is too large or a write fails, it gets no
-// new readers and the rest passes through a bounded window in memory. Only then does the slowest
-// reader limit the others.
+// Only one reader, the leader, gets bytes of an unfinished response. The others wait for its end,
+// because they can still turn to a source of their own while they have sent nothing. They do so if
+// the response is too large, if a write fails, or if they have waited too long. So no reader ever
+// waits for a slower one.
 //
 // The files have no names, so nothing survives the process.
 //
@@ -43,6 +44,9 @@ class PackCache {
     // The disk must have this much free, plus four times the size of the cache. Otherwise the
     // cache shrinks within a second.
     int64_t free_bytes_min = 256 << 20;
+    // How long a reader waits for the end of an unfinished response. Its client hears nothing
+    // meanwhile, and proxies close silent connections.
+    absl::Duration silence_max = absl::Seconds(20);
   };
   struct Key {
     std::string repository;
@@ -62,7 +66,8 @@ class PackCache {
   ~PackCache() { Close(); }
 
   // A reader of the finished or growing response, or null. It fails with kDataLoss if the file
-  // cannot be read, and the response is then dropped.
+  // cannot be read, and the response is then dropped. Its first Read() fails with kAborted if the
+  // caller has to produce the response itself.
   std::unique_ptr<FetchOutput> Find(const Key& key) ABSL_LOCKS_EXCLUDED(mutex_);
   // Returns a reader of `source` whose response is stored on the file system of `directory`. If
   // another has been added meanwhile it reads that one, and if nothing can be stored it is
@@ -85,7 +90,9 @@ class PackCache {
   // Closing a large file is slow, so responses are destroyed outside the mutex.
   using Dropped = std::vector<std::shared_ptr<Response>>;
 
-  std::unique_ptr<FetchOutput> Join(Slot& slot, bool is_hit) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::unique_ptr<FetchOutput> Join(Slot& slot, bool is_hit,
+                                    std::unique_ptr<FetchOutput> fallback = nullptr)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   template <typename Predicate>
   void DropIf(Predicate predicate, Dropped* dropped) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Drops the least recently used response that has no reader. False if there is none.
