@@ -17,6 +17,7 @@
 #include "txn/format/layout.h"
 #include "txn/history/history_table.h"
 #include "txn/staging/live_objects.h"
+#include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
 
 namespace repotxn::txn {
@@ -521,6 +522,19 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   result->did_work = committed.committed() && committed.lsn != wal::Lsn::Zero();
   if (committed.committed() && result->merge.loose_objects > 0) {
     result->status.Update(DropPackedLooseObjects(*state_, *repository));
+  }
+  if (!committed.committed() || result->task != HousekeepingTask::kRepack) return;
+  // This conflicts with any push, so it must not be part of the long transaction above.
+  const CommitResult trimmed = transactions_->Run(options, [&](Transaction& transaction) -> absl::Status {
+    StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
+    changes->record->SetActor("repotxn", "housekeeping");
+    REPOTXN_ASSIGN_OR_RETURN(const auto content, ShallowWithoutStaleLines(*state_, changes, id));
+    if (!content) return absl::OkStatus();
+    return content->empty() ? transaction.RemoveFile(id, "shallow") : transaction.PutFile(id, "shallow", {.content = *content});
+  });
+  // A stale line does no harm until the next repack, for example in a read-only repository.
+  if (!trimmed.committed()) {
+    storage::LogInfo(absl::StrCat("cannot remove stale lines from the shallow file of repository ", id.ToHex(), ": ", trimmed.status.message()));
   }
 }
 

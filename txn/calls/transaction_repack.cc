@@ -138,20 +138,27 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   request.objects = objects;
   request.is_incremental = changes_->is_incremental;
   request.collects_all_garbage = changes_->collects_all_garbage;
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsOf(changes_->id, live, live->format()));
+  // The file on disk may still list a commit whose parents have arrived. Git would take them for garbage.
+  REPOTXN_ASSIGN_OR_RETURN(const FileState shallow, live->ReadFile("shallow", changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsOf(changes_->id, live, live->format(),
+                                                                {.shallow = shallow.content != nullptr ? *shallow.content : ""}));
   request.snapshot = staged->directory();
-  // Where history is cut Git does not know what is reachable.
   REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(*state_, changes_.get(), id));
   if (request.is_chain_shallow) {
     REPOTXN_ASSIGN_OR_RETURN(request.never_borrowed, ParentsOfShallowCommits(*state_, changes_.get(), *repository));
-  } else {
-    request.expire_before = options.expire_before;
   }
+  // The walk cannot see the history that a staged change to the file exposes.
+  if (!request.is_chain_shallow || !repository->files.contains("shallow")) request.expire_before = options.expire_before;
   request.now = state_->root().clock()->Now();
   // What a borrower's refs leave behind may be stored here.
   std::set<RepositoryId> users = borrowers;
   users.insert(id);
   REPOTXN_ASSIGN_OR_RETURN(request.unexpiring, HistoryRoots(*applier_->history(), users, options.history_since));
+  if (request.is_chain_shallow) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfUnlistedCommits(*state_, changes_.get(), *repository, borrowers));
+    request.unexpiring.insert(request.unexpiring.end(), parents.begin(), parents.end());
+    std::sort(request.unexpiring.begin(), request.unexpiring.end());
+  }
   if (options.honors_prune_expire) {
     REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, LongestConfiguredGrace(*state_, changes_.get(), users));
     if (grace > absl::ZeroDuration()) request.expire_before = std::min(request.expire_before, *request.now - grace);

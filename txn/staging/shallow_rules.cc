@@ -235,4 +235,46 @@ absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(CommittedState& co
   return ParentsOfBoundary(committed, changes, repository, listed);
 }
 
+absl::StatusOr<std::vector<ObjectId>> ParentsOfUnlistedCommits(
+    CommittedState& committed, StagedChanges* changes, const StagedRepository& repository,
+    const std::set<RepositoryId>& borrowers) {
+  const ObjectFormat format = repository.format();
+  REPOTXN_ASSIGN_OR_RETURN(Boundary unlisted,
+                           ReadBorrowedBoundary(committed, changes, {repository.id}, format));
+  REPOTXN_ASSIGN_OR_RETURN(Boundary listed_by_all,
+                           ReadBoundary(committed, changes, repository.id, format));
+  for (const RepositoryId& borrower : borrowers) {
+    REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
+                             ReadBoundary(committed, changes, borrower, format));
+    std::erase_if(listed_by_all, [&](const ObjectId& oid) { return !listed.contains(oid); });
+  }
+  std::erase_if(unlisted, [&](const ObjectId& oid) { return listed_by_all.contains(oid); });
+  return ParentsOfBoundary(committed, changes, repository, unlisted);
+}
+
+absl::StatusOr<std::optional<std::string>> ShallowWithoutStaleLines(CommittedState& committed,
+                                                                    StagedChanges* changes,
+                                                                    const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* const repository, Touch(committed, changes, id));
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary own,
+                           ReadBoundary(committed, changes, id, repository->format()));
+  if (own.empty()) return std::nullopt;
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, LinkGraph(committed, changes).Pools(id));
+  REPOTXN_ASSIGN_OR_RETURN(const Boundary borrowed,
+                           ReadBorrowedBoundary(committed, changes, pools, repository->format()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, *repository));
+  if (lookup == nullptr) return std::nullopt;
+  std::string content;
+  bool has_stale = false;
+  for (const ObjectId& commit : own) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup->Exists(commit));
+    if (exists || borrowed.contains(commit)) {
+      absl::StrAppend(&content, commit.ToHex(), "\n");
+    } else {
+      has_stale = true;
+    }
+  }
+  return has_stale ? std::optional(std::move(content)) : std::nullopt;
+}
+
 }  // namespace repotxn::txn

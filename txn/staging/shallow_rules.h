@@ -10,6 +10,9 @@
 #ifndef REPOTXN_TXN_SHALLOW_RULES_H_
 #define REPOTXN_TXN_SHALLOW_RULES_H_
 
+#include <optional>
+#include <set>
+#include <string>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -37,6 +40,18 @@ absl::Status CheckShallowPack(CommittedState& committed, StagedChanges* changes,
 absl::StatusOr<std::vector<ObjectId>> ParentsOfShallowCommits(CommittedState& committed,
                                                               StagedChanges* changes,
                                                               const StagedRepository& repository);
+
+// Those of them that must not be pruned: the repository or one of its `borrowers` does not list
+// their child. Git's walk in the repository may not reach them. Sorted.
+absl::StatusOr<std::vector<ObjectId>> ParentsOfUnlistedCommits(
+    CommittedState& committed, StagedChanges* changes, const StagedRepository& repository,
+    const std::set<RepositoryId>& borrowers);
+
+// The repository's `shallow` file without the commits that are gone and that no pool lists. No
+// value if there are none.
+absl::StatusOr<std::optional<std::string>> ShallowWithoutStaleLines(CommittedState& committed,
+                                                                    StagedChanges* changes,
+                                                                    const RepositoryId& id);
 
 }  // namespace repotxn::txn
 
