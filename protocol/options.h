@@ -74,6 +74,9 @@ struct UploadPackOptions {
   int64_t cache_bytes_max = int64_t{1} << 30;
   // How long a response is kept.
   absl::Duration cache_duration = absl::Minutes(10);
+  // The most that all requests of more than 1 MiB may have together; at least one is always
+  // admitted. Others wait for up to a minute, and then fail with kResourceExhausted.
+  size_t request_bytes_total_max = 128 << 20;
 };
 
 struct ServerOptions {

@@ -68,7 +68,8 @@ struct StoreOptions {
   bool create_if_missing = false;
   // Bytes of a log segment. [64 KiB, 1 GiB]. An entry may fill a quarter, so below 4 MiB all nodes need the same value.
   int64_t segment_bytes = 64 << 20;
-  // Log bytes and time after which a checkpoint is taken.
+  // Bytes of log and payload, and time, after which a checkpoint is taken. Log and files that reach overlay_bytes_high
+  // cause one too, because recovery keeps them in memory.
   int64_t checkpoint_log_bytes = 256 << 20;
   absl::Duration checkpoint_interval = absl::Minutes(5);
   // Pause between rounds of the background materializer. After a long round it is up to four times as long.
@@ -278,6 +279,8 @@ class Store {
   // times, after 10, 20, 40 ms with jitter, each when the conflicting entry is committed or failed. A body that returns
   // an error ends the call: not committed, with that status. The transaction id is the same in every attempt. Deadline
   // and cancellation of `options.begin` hold for the whole call, its pauses included.
+  // With a transaction id that was used before, the body does not run and the result is the outcome of that transaction:
+  // kPending while it lives, and kUnknown if the outcome has expired or cannot be read.
   CommitResult Run(const RunOptions& options, absl::FunctionRef<absl::Status(Transaction&)> body);
 
   // Asks for the outcome of a transaction or request. kPending while it lives. kNotCommitted only after the id was
@@ -298,10 +301,13 @@ class Store {
                                                               ObjectFormat format_if_absent);
 
   // A shared directory that shows the repository at the newest committed LSN or later. kNotFound when absent.
+  // While the pointer is held, the files of the repository and its pools stay on disk as with KeepFilesOf().
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path);
   // Returns the newest committed LSN. Packs and repositories that are removed after it stay on disk while the pointer is
-  // held, as they do for a snapshot directory. Must not outlive the store.
+  // held. Must not outlive the store.
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFiles();
+  // The same for one repository and its pools. kNotFound when absent.
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path);
 
   // Repositories at the newest committed LSN whose paths begin with `prefix`, sorted by path, after `after`.
   absl::StatusOr<std::vector<RepositoryInfo>> ListRepositories(absl::string_view prefix, absl::string_view after,

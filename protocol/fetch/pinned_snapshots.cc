@@ -4,6 +4,12 @@
 #include <utility>
 
 namespace repotxn::protocol {
+namespace {
+
+// Bounds the number of file pins of a repository, and how much longer than its duration one lasts.
+constexpr int kPinsPerDuration = 16;
+
+}  // namespace
 
 void PinnedSnapshots::DropExpired(Dropped* dropped) {
   const absl::Duration now = clock_->Monotonic();
@@ -11,37 +17,45 @@ void PinnedSnapshots::DropExpired(Dropped* dropped) {
     dropped->push_back(std::move(entries_.front().snapshot));
     entries_.pop_front();
   }
-  while (!file_pins_.empty() && (file_pins_.front().until <= now || count_max_ == 0)) {
-    dropped->push_back(std::move(file_pins_.front().files));
-    file_pins_.pop_front();
+  // Not at every call, since there may be pins of many repositories.
+  if (now - files_expired_at_ < std::min(duration_ / kPinsPerDuration, absl::Seconds(1))) return;
+  files_expired_at_ = now;
+  for (auto next = file_pins_.begin(); next != file_pins_.end();) {
+    const auto it = next++;
+    std::erase_if(it->second, [&](const FilePin& pin) {
+      if (pin.until <= now) dropped->insert(dropped->end(), {pin.oldest, pin.newest});
+      return pin.until <= now;
+    });
+    if (it->second.empty()) file_pins_.erase(it);
   }
 }
 
-void PinnedSnapshots::PinFiles(std::shared_ptr<const wal::Lsn> files) {
-  // Bounds the number of pins, and how much longer than `duration_` one lasts.
-  constexpr int kPinsPerDuration = 16;
+void PinnedSnapshots::PinFiles(std::shared_ptr<const wal::Lsn> files, const std::string& path) {
+  if (count_max_ == 0) return;
   Dropped dropped;
   storage::MutexLock lock(&mutex_);
   const absl::Duration now = clock_->Monotonic();
-  if (file_pins_.empty() || now - file_pins_.back().since >= duration_ / kPinsPerDuration) {
-    file_pins_.push_back(FilePin{files, now, now});
+  std::vector<FilePin>& pins = file_pins_[path];
+  if (pins.empty() || now - pins.back().since >= duration_ / kPinsPerDuration) {
+    pins.push_back(FilePin{files, files, now, now});
   }
-  FilePin& pin = file_pins_.back();
-  if (*files < *pin.files) pin.files.swap(files);
+  FilePin& pin = pins.back();
+  if (*files < *pin.oldest) pin.oldest.swap(files);
+  if (*files > *pin.newest) pin.newest.swap(files);
   pin.until = now + duration_;
   dropped.push_back(std::move(files));
   DropExpired(&dropped);
 }
 
-std::shared_ptr<const wal::Lsn> PinnedSnapshots::OldestFiles() {
+std::shared_ptr<const wal::Lsn> PinnedSnapshots::OldestFiles(const std::string& path) {
   Dropped dropped;
   storage::MutexLock lock(&mutex_);
   DropExpired(&dropped);
-  std::shared_ptr<const wal::Lsn> oldest;
-  for (const FilePin& pin : file_pins_) {
-    if (oldest == nullptr || *pin.files < *oldest) oldest = pin.files;
-  }
-  return oldest;
+  const auto found = file_pins_.find(path);
+  if (found == file_pins_.end()) return nullptr;
+  const auto pins = std::make_shared<const std::vector<FilePin>>(found->second);
+  const auto oldest = std::ranges::min_element(*pins, {}, [](const FilePin& pin) { return *pin.oldest; });
+  return {pins, oldest->oldest.get()};
 }
 
 void PinnedSnapshots::Pin(const std::string& repository, Snapshot snapshot) {
@@ -50,7 +64,11 @@ void PinnedSnapshots::Pin(const std::string& repository, Snapshot snapshot) {
   const auto same = std::find_if(entries_.begin(), entries_.end(), [&](const Entry& entry) {
     return entry.snapshot == snapshot && entry.repository == repository;
   });
-  if (same != entries_.end()) entries_.erase(same);
+  if (same != entries_.end()) {
+    // The new pin holds the packs that have the objects of this snapshot now.
+    dropped.push_back(std::move(same->snapshot));
+    entries_.erase(same);
+  }
   entries_.push_back(Entry{repository, std::move(snapshot), clock_->Monotonic() + duration_});
   DropExpired(&dropped);
 }
@@ -79,7 +97,7 @@ void PinnedSnapshots::StartExpiry(absl::Duration period) {
 void PinnedSnapshots::Clear() {
   expiry_.Stop();
   std::deque<Entry> dropped;
-  std::deque<FilePin> dropped_files;
+  FilePins dropped_files;
   storage::MutexLock lock(&mutex_);
   dropped.swap(entries_);
   dropped_files.swap(file_pins_);

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/time/time.h"
 #include "storage/base/sync.h"
 #include "storage/base/worker.h"
@@ -34,17 +35,17 @@ class PinnedSnapshots {
   ~PinnedSnapshots() { Clear(); }
 
   // Drops expired pins every `period`, until Clear(). Otherwise only the next fetch drops them, and
-  // until then they keep every removed pack and repository on disk. Call it at most once.
+  // until then they keep removed packs and repositories on disk. Call it at most once.
   void StartExpiry(absl::Duration period) ABSL_LOCKS_EXCLUDED(mutex_);
 
   void Pin(const std::string& repository, Snapshot snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   // Those of a repository that are still pinned, youngest first.
   std::vector<Snapshot> Of(const std::string& repository) ABSL_LOCKS_EXCLUDED(mutex_);
-  // For a listing that needed no directory: pins the result of Store::KeepFiles(). It serves all
-  // repositories, so calls that are close in time share one pin.
-  void PinFiles(std::shared_ptr<const wal::Lsn> files) ABSL_LOCKS_EXCLUDED(mutex_);
-  // The pin that keeps the most files, or null.
-  std::shared_ptr<const wal::Lsn> OldestFiles() ABSL_LOCKS_EXCLUDED(mutex_);
+  // For a listing that needed no directory: pins the result of Store::KeepFilesOf(). Calls for one
+  // path that are close in time share one pin.
+  void PinFiles(std::shared_ptr<const wal::Lsn> files, const std::string& path = "") ABSL_LOCKS_EXCLUDED(mutex_);
+  // Holds all that is pinned for the path, and points to the oldest LSN. Null if there is nothing.
+  std::shared_ptr<const wal::Lsn> OldestFiles(const std::string& path = "") ABSL_LOCKS_EXCLUDED(mutex_);
   // Lets go of everything; before the store closes.
   void Clear() ABSL_LOCKS_EXCLUDED(mutex_);
   size_t size() ABSL_LOCKS_EXCLUDED(mutex_);
@@ -56,10 +57,13 @@ class PinnedSnapshots {
     absl::Duration until;  // on the monotonic clock
   };
   struct FilePin {
-    std::shared_ptr<const wal::Lsn> files;
+    // The newest may cover a pool that was linked after the oldest.
+    std::shared_ptr<const wal::Lsn> oldest, newest;
     absl::Duration since, until;
   };
 
+  // By path, oldest first.
+  using FilePins = absl::flat_hash_map<std::string, std::vector<FilePin>>;
   using Dropped = std::vector<std::shared_ptr<const void>>;
 
   // Moves what has expired or is too much to `dropped`, to be destroyed outside the mutex.
@@ -70,7 +74,8 @@ class PinnedSnapshots {
   const size_t count_max_;
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::deque<Entry> entries_ ABSL_GUARDED_BY(mutex_);  // oldest first
-  std::deque<FilePin> file_pins_ ABSL_GUARDED_BY(mutex_);  // oldest first
+  FilePins file_pins_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration files_expired_at_ ABSL_GUARDED_BY(mutex_);
   storage::Worker expiry_;
 };
 

@@ -211,7 +211,7 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   if (command && !listing) return std::nullopt;
   std::shared_ptr<const wal::Lsn> files;
   if (listing && session == nullptr) {
-    files = store_->KeepFiles().value_or(nullptr);
+    files = store_->KeepFilesOf(request.path).value_or(nullptr);
     if (files == nullptr) return std::nullopt;
   }
   absl::StatusOr<Reading> reading = BeginReading(request, command, session == nullptr);
@@ -233,7 +233,7 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
     if (!answer->Complete(txn, reading->id, reading->config).ok()) return std::nullopt;
   }
   reading->txn.reset();
-  if (files != nullptr) pin_(std::move(files));
+  if (files != nullptr) pin_(std::move(files), request.path.text());
   if (!is_v2) {
     result.status = answer->SendAdvertisement(request.version, reading->capabilities, out);
   } else if (answer) {

@@ -28,8 +28,9 @@ namespace repotxn::protocol {
 
 class RefAdvertiser {
  public:
-  // Gets the result of Store::KeepFiles() from before each stateless listing, to keep the objects
+  // Gets the result of Store::KeepFilesOf() from before each stateless listing, to keep the objects
   // that the client may ask for next.
+  using PathPinner = std::function<void(std::shared_ptr<const wal::Lsn>, const std::string& path)>;
   using FilePinner = std::function<void(std::shared_ptr<const wal::Lsn>)>;
 
   // The snapshot directory that will serve the client's next request. The answer must match it.
@@ -40,6 +41,9 @@ class RefAdvertiser {
 
   // `store` and `clock` must outlive it.
   RefAdvertiser(txn::Store* store, storage::Clock* clock, FilePinner pin)
+      : RefAdvertiser([pin = std::move(pin)](auto files, const auto&) { pin(std::move(files)); },
+                      store, clock) {}
+  RefAdvertiser(PathPinner pin, txn::Store* store, storage::Clock* clock)
       : store_(store), pin_(std::move(pin)), capabilities_(clock) {}
 
   // For an authorized request. `command` is a whole version 2 request, or no value for the
@@ -58,7 +62,7 @@ class RefAdvertiser {
   absl::StatusOr<std::string> LearnCapabilities(const Request& request, const Reading& reading);
 
   txn::Store* const store_;
-  const FilePinner pin_;
+  const PathPinner pin_;
   CapabilityCache capabilities_;
 };
 

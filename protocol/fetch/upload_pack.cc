@@ -31,15 +31,17 @@ constexpr size_t kPackPieceBytes = 64 << 10;
 // Each pinned snapshot that is tried costs a process, and a busy repository has hundreds.
 constexpr absl::Duration kPinSearchMax = absl::Milliseconds(500);
 
-absl::StatusOr<std::string> ReadAll(Stream& stream, size_t bytes_max) {
+absl::StatusOr<std::string> ReadAll(Stream& stream, RequestMemory::Share& memory) {
   std::string all;
   std::array<char, kRequestPieceBytes> buffer;
   while (true) {
     REPOTXN_ASSIGN_OR_RETURN(const size_t size, stream.Read(absl::MakeSpan(buffer)));
-    if (size == 0) return all;
-    if (all.size() + size > bytes_max) return FetchRequestTooLarge(bytes_max);
+    if (size == 0) break;
+    REPOTXN_RETURN_IF_ERROR(memory.Grow(all.size() + size));
     all.append(buffer.data(), size);
   }
+  memory.Shrink(all.size());
+  return all;
 }
 
 absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
@@ -68,7 +70,7 @@ absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
 }
 
 // One version-2 command with its final flush packet. Empty when the client ends the session.
-absl::StatusOr<std::string> ReadCommand(PktReader& reader, size_t bytes_max) {
+absl::StatusOr<std::string> ReadCommand(PktReader& reader, RequestMemory::Share& memory) {
   std::string command;
   while (true) {
     REPOTXN_ASSIGN_OR_RETURN(const std::optional<Pkt> pkt, reader.Next());
@@ -79,9 +81,11 @@ absl::StatusOr<std::string> ReadCommand(PktReader& reader, size_t bytes_max) {
     if (pkt->kind == PktKind::kData) AppendPkt(pkt->payload, &command);
     if (pkt->kind == PktKind::kDelimiter) AppendDelimiter(&command);
     if (pkt->kind == PktKind::kFlush) AppendFlush(&command);
-    if (command.size() > bytes_max) return FetchRequestTooLarge(bytes_max);
-    if (pkt->kind == PktKind::kFlush) return command;
+    REPOTXN_RETURN_IF_ERROR(memory.Grow(command.size()));
+    if (pkt->kind == PktKind::kFlush) break;
   }
+  memory.Shrink(command.size());
+  return command;
 }
 
 // Why a child ended without output. A request may be cut off or make no sense.
@@ -260,6 +264,7 @@ absl::Status UploadPack::ServeCommands(const Request& request, const Source& sou
   // Version 2 keeps no state between commands, so each gets a child of its own. The first round
   // has no command and advertises the capabilities.
   PktReader reader(&stream);
+  RequestMemory::Share memory(&requests_, request.deadline);
   absl::StatusOr<std::string> command = std::string();
   const RefAdvertiser::Session session{source.pin_key, source.snapshot->lsn()};
   do {
@@ -271,7 +276,9 @@ absl::Status UploadPack::ServeCommands(const Request& request, const Source& sou
                : RunCommand(request, source, *command, stream);
     if (run.end == ChildEnd::kFailed) return SendError(run.status, stream);
     REPOTXN_RETURN_IF_ERROR(run.status);
-    command = ReadCommand(reader, options_.request_bytes_max);
+    std::string().swap(*command);
+    memory.Shrink(0);
+    command = ReadCommand(reader, memory);
     if (!command.ok()) return SendError(command.status(), stream);
   } while (!command->empty());
   return absl::OkStatus();
@@ -307,11 +314,12 @@ Result UploadPack::Advertise(const Request& request, Stream& stream) {
 }
 
 Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
-  const absl::StatusOr<std::string> input = ReadAll(stream, options_.request_bytes_max);
+  RequestMemory::Share memory(&requests_, request.deadline);
+  const absl::StatusOr<std::string> input = ReadAll(stream, memory);
   if (!input.ok()) return {input.status()};
   if (auto result = advertiser_.Answer(request, *input, nullptr, stream)) return *result;
   // What a listing showed must stay to the end of the transfer, which may outlast the pin.
-  const std::shared_ptr<const wal::Lsn> listed_files = pins_.OldestFiles();
+  const std::shared_ptr<const wal::Lsn> listed_files = pins_.OldestFiles(request.path.text());
   FetchShortcut shortcut = shortcuts_.Find(request, *input, /*session_version=*/nullptr);
   if (const auto sent = TakeShortcut(request, *input, &shortcut, /*is_stateless=*/true, stream)) {
     return {.status = *sent, .snapshot_lsn = shortcut.lsn};

@@ -28,6 +28,7 @@
 #include "protocol/fetch/fetch_shortcuts.h"
 #include "protocol/fetch/pinned_snapshots.h"
 #include "protocol/fetch/ref_advertiser.h"
+#include "protocol/fetch/request_memory.h"
 #include "protocol/options.h"
 #include "protocol/request.h"
 #include "protocol/result.h"
@@ -46,7 +47,8 @@ class UploadPack {
         store_(store),
         options_(options),
         pins_(clock, options.pin_duration, options.pins_max),
-        advertiser_(store, clock, [this](auto files) { Pins().PinFiles(std::move(files)); }) {}
+        advertiser_([this](auto files, const auto& path) { Pins().PinFiles(std::move(files), path); }, store, clock),
+        requests_(options.request_bytes_max, options.request_bytes_total_max) {}
 
   // As the methods of Server, after authorization.
   Result Serve(const Request& request, Stream& stream);
@@ -107,6 +109,7 @@ class UploadPack {
   const UploadPackOptions options_;
   PinnedSnapshots pins_;
   RefAdvertiser advertiser_;
+  RequestMemory requests_;
   std::once_flag expiry_started_;
 };
 

@@ -116,6 +116,11 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFiles() {
   return impl_->KeepFiles();
 }
 
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesOf(const RepositoryPath& path) {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  return impl_->KeepFilesOf(path);
+}
+
 absl::StatusOr<std::vector<RepositoryInfo>> Store::ListRepositories(absl::string_view prefix,
                                                                    absl::string_view after,
                                                                    int limit) {

@@ -323,10 +323,27 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
   REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(*state_, live.get(), newest.lsn()));
   maintenance_->housekeeper.NoteRead(live.get());
   auto snapshot = applier_->snapshots()->Share(live.get());
-  if (!storage::IsOutOfSpace(snapshot.status())) return snapshot;
-  // Another reader may just have released the reserve, so retry in any case.
-  root_.space()->NoteFailure(snapshot.status());
-  return applier_->snapshots()->Share(live.get());
+  if (storage::IsOutOfSpace(snapshot.status())) {
+    // Another reader may just have released the reserve, so retry in any case.
+    root_.space()->NoteFailure(snapshot.status());
+    snapshot = applier_->snapshots()->Share(live.get());
+  }
+  REPOTXN_RETURN_IF_ERROR(snapshot.status());
+  // The refs of an older directory are still current, so the current packs have their objects.
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto files, state_->HoldFilesOf(live->id(), std::max(newest.lsn(), (*snapshot)->lsn())));
+  const auto both = std::make_shared<
+      std::pair<std::shared_ptr<const wal::Lsn>, std::shared_ptr<const SnapshotDirectory>>>(
+      std::move(files), *std::move(snapshot));
+  return std::shared_ptr<const SnapshotDirectory>(both, both->second.get());
+}
+
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::Impl::KeepFilesOf(
+    const RepositoryPath& path) {
+  const ScopedSnapshot newest(state_->registry());
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
+  if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
+  return state_->HoldFilesOf(*row->repository, newest.lsn());
 }
 
 std::shared_ptr<const wal::Lsn> Store::Impl::KeepFiles() {

@@ -71,6 +71,7 @@ class Store::Impl {
   absl::Status Readiness();
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path);
   std::shared_ptr<const wal::Lsn> KeepFiles();
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path);
   StoreMetrics Metrics();
   absl::Status Close();
 

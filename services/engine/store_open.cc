@@ -154,9 +154,14 @@ absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, Entry
   }
   if (last <= applied) return set_aside;
   REPOTXN_ASSIGN_OR_RETURN(auto cursor, log.Follow(applied.Next()));
+  const int64_t step_bytes = committed.root().options().overlay_bytes_high / 2;
+  int64_t kept_bytes = 0;
   while (applied < last) {
     REPOTXN_ASSIGN_OR_RETURN(const wal::DecodedEntry entry, cursor->Next());
     REPOTXN_RETURN_IF_ERROR(applier.ApplyRecovered(entry, report));
+    // Nothing can be written yet, because the disk may be ahead of this entry.
+    if (committed.OverlayBytes() > kept_bytes + std::max(step_bytes, kept_bytes / 8))
+      kept_bytes = committed.DropReplacedVersions();
     applied = entry.lsn;
   }
   return set_aside;

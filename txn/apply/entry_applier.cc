@@ -69,7 +69,7 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
       deferred_(
           std::make_unique<DeferredWork>(state->repositories(), root->clock(),
                                          std::bind_front(&EntryApplier::DoDirectoryWork, this))),
-      snapshots_(root->file_system(), materializer_.get(), state->publisher(), state->registry(),
+      snapshots_(root->file_system(), materializer_.get(), state->publisher(),
                  storage::NextUint64(*root->random())),
       materialized_lsn_(applied.value()) {}
 

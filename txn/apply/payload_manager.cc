@@ -11,11 +11,12 @@ namespace repotxn::txn {
 
 void PayloadManager::KeepPayload(const CommitResult& result, TransactionPayload* payload,
                                  const TransactionId& id, int64_t manifest_bytes,
-                                 int64_t file_bytes) {
+                                 int64_t file_bytes, bool is_in_place) {
   payload->ReleaseToLog();
   if (!result.committed()) return;
-  if (payload->is_beside_log()) {
+  if (payload->is_beside_log() || (!is_in_place && !payload->files().empty())) {
     retention_.Note(result.lsn, id, manifest_bytes, file_bytes);
+    retention_.Count(payload->files(), manifest_bytes + file_bytes);
   } else {
     // Small files are in the entry, and have gone to their places.
     payload->RemoveLeftovers();

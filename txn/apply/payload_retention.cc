@@ -1,4 +1,5 @@
 #include "txn/apply/payload_retention.h"
+#include "wal/format/manifest_codec.h"
 
 #include <algorithm>
 
@@ -15,7 +16,22 @@ int64_t LargeFileBytes(const wal::Manifest& manifest) {
 }
 
 void PayloadRetention::Note(const wal::DecodedEntry& entry) {
-  Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes, LargeFileBytes(entry.manifest));
+  const int64_t file_bytes = LargeFileBytes(entry.manifest);
+  Note(entry.lsn, entry.transaction_id, entry.body_payload_bytes, file_bytes);
+  Count(wal::PayloadFilesOf(entry.manifest), entry.body_payload_bytes + file_bytes);
+}
+
+void PayloadRetention::Count(const std::vector<wal::PayloadFile>& files, int64_t replayed_bytes) {
+  int64_t bytes = 0;
+  for (const wal::PayloadFile& file : files) bytes += file.is_inline() ? 0 : file.size;
+  const storage::MutexLock lock(&mutex_);
+  totals_.all += std::max(bytes, replayed_bytes);
+  totals_.replayed += replayed_bytes;
+}
+
+PayloadRetention::Totals PayloadRetention::totals() const {
+  const storage::MutexLock lock(&mutex_);
+  return totals_;
 }
 
 void PayloadRetention::Note(wal::Lsn lsn, const TransactionId& id, int64_t manifest_bytes, int64_t file_bytes) {

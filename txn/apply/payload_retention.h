@@ -31,6 +31,14 @@ class PayloadRetention {
   void Note(wal::Lsn lsn, const TransactionId& id, int64_t manifest_bytes, int64_t file_bytes = 0)
       ABSL_LOCKS_EXCLUDED(mutex_);
   void Note(const wal::DecodedEntry& entry) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Bytes of payload that were committed since the store was opened.
+  struct Totals {
+    int64_t all = 0;
+    int64_t replayed = 0;  // At least what recovery would keep in memory.
+  };
+  // Adds to the totals. Note() of a decoded entry does so itself.
+  void Count(const std::vector<wal::PayloadFile>& files, int64_t replayed_bytes) ABSL_LOCKS_EXCLUDED(mutex_);
+  Totals totals() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Takes out what nobody needs: covered by `applied`, and not wanted above the two marks. All three are durable.
   std::vector<TransactionId> Take(wal::Lsn applied, wal::Lsn low_water_mark, wal::Lsn files_mark = wal::Lsn::Max())
       ABSL_LOCKS_EXCLUDED(mutex_);
@@ -57,6 +65,7 @@ class PayloadRetention {
   void LowerFirst(const Payload& payload) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  Totals totals_ ABSL_GUARDED_BY(mutex_);
   std::vector<Payload> payloads_ ABSL_GUARDED_BY(mutex_);
   // The lowest LSN in payloads_ of each kind. A payload with a manifest file counts as that alone.
   wal::Lsn first_plain_ ABSL_GUARDED_BY(mutex_) = wal::Lsn::Max();

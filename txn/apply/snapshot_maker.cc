@@ -70,12 +70,10 @@ class SnapshotMaker::Directory final : public SnapshotDirectory {
         absolute_path_(std::move(absolute_path)),
         format_(repository.format()),
         objects_(repository.directory() / "objects") {
-    registered_ = maker_->registry_->EnterDirectory();
     maker_->live_.fetch_add(1, std::memory_order_relaxed);
   }
   ~Directory() override {
     IgnoreBecause(storage::RemoveTree(*maker_->fs_, path_), "snapshots/ is wiped at open");
-    maker_->registry_->LeaveDirectory(registered_);
     maker_->live_.fetch_sub(1, std::memory_order_relaxed);
   }
 
@@ -92,17 +90,14 @@ class SnapshotMaker::Directory final : public SnapshotDirectory {
   const std::string absolute_path_;
   const ObjectFormat format_;
   const storage::StorePath objects_;  // of the live repository
-  wal::Lsn registered_;
   wal::Lsn lsn_;
 };
 
 SnapshotMaker::SnapshotMaker(storage::FileSystem* fs, Materializer* materializer,
-                             const Publisher* publisher, SnapshotRegistry* registry,
-                             uint64_t opening)
+                             const Publisher* publisher, uint64_t opening)
     : fs_(fs),
       materializer_(materializer),
       publisher_(publisher),
-      registry_(registry),
       opening_(opening),
       derived_(fs) {}
 

@@ -2,7 +2,7 @@
 //
 // A directory is made under the repository's latch right after the repository was materialized to the newest committed
 // LSN, so it shows exactly that LSN [hard case A13]. It is shared as long as nothing was committed in the repository since.
-// The LSN it shows stays registered as a snapshot in use while somebody holds it.
+// A directory keeps no pack on disk. Each of its readers holds the packs of the time at which it came.
 //
 // If we die: snapshots/ is wiped at open.
 //
@@ -39,12 +39,15 @@ class SnapshotMaker {
   // All must outlive the maker and every snapshot it made. `opening`: a random number of this opening of the store. It
   // stands in the names of the directories, so that none is used twice: neither a hook that outlived the process before
   // nor a snapshot that its owner keeps for too long can touch another's [hard case B16].
+  SnapshotMaker(storage::FileSystem* fs, Materializer* materializer, const Publisher* publisher, uint64_t opening);
+  // The registry is not used. This form is kept for programs that name it.
   SnapshotMaker(storage::FileSystem* fs, Materializer* materializer, const Publisher* publisher,
-                SnapshotRegistry* registry, uint64_t opening);
+                SnapshotRegistry* /*registry*/, uint64_t opening)
+      : SnapshotMaker(fs, materializer, publisher, opening) {}
   ~SnapshotMaker();
 
   // A shared snapshot at the newest committed LSN or later. Only one is built at a time for a repository; other callers
-  // wait for it, and one of them builds the next if it failed or is too old for them.
+  // wait for it, and one of them builds the next if it failed or is too old for them. The caller holds its objects.
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Share(RepositoryState* repository)
       ABSL_LOCKS_EXCLUDED(mutex_);
   // Links everything of the repository that a snapshot has, except objects/, into an existing directory, replacing
@@ -57,8 +60,8 @@ class SnapshotMaker {
   storage::StorePath NewPath();
   // Makes `directory` with objects/ and its alternates line in it, and nothing else yet. An error may leave parts.
   absl::Status MakeObjectsOnly(const RepositoryState& repository, const storage::StorePath& directory);
-  // Gives up the shared ones that nobody has used for `idle_rounds_max` calls: a kept one holds its LSN in use, and so
-  // everything that was overwritten since.
+  // Gives up the shared ones that nobody has used for `idle_rounds_max` calls: a kept one has links to the files that were
+  // overwritten since.
   void DropUnused(int idle_rounds_max) ABSL_LOCKS_EXCLUDED(mutex_);
   // Stops sharing the snapshots made so far: files of the repository have been repaired.
   void Invalidate(const RepositoryId& id) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -76,7 +79,6 @@ class SnapshotMaker {
   storage::FileSystem* const fs_;
   Materializer* const materializer_;
   const Publisher* const publisher_;
-  SnapshotRegistry* const registry_;
   const uint64_t opening_;
   objects::DerivedWatch derived_;
   std::atomic<uint64_t> count_{0};

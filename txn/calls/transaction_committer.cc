@@ -122,7 +122,7 @@ void TransactionCommitter::CleanUp(const Cleanup& cleanup, const CommitResult& r
   }
   if (cleanup.payload == nullptr) return;
   payloads_->KeepPayload(result, cleanup.payload.get(), cleanup.id, cleanup.manifest_bytes,
-                         cleanup.file_bytes);
+                         cleanup.file_bytes, /*is_in_place=*/applier_->deferred()->empty());
 }
 
 std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes,

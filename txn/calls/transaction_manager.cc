@@ -98,11 +98,17 @@ CommitResult TransactionManager::Run(const RunOptions& options,
   call.record = std::make_shared<TransactionRecord>(root_->clock()->Monotonic());
   result.status =
       outcomes_->live()->Enter(call.begin.transaction_id, call.begin.request_id, &call.record);
-  if (!result.status.ok()) return result;
+  const auto refused = [&](bool holds_id) {
+    CommitResult earlier = outcomes_->ResultOfRefusedRun(options.begin, holds_id, result.status);
+    if (earlier.transaction_id.IsZero()) earlier.transaction_id = call.begin.transaction_id;
+    earlier.attempts = result.attempts;
+    return earlier;
+  };
+  if (!result.status.ok()) return refused(/*holds_id=*/false);
+  bool is_unknown = false;
   const auto leave = absl::MakeCleanup([&] {
     if (!call.is_detached) {
-      outcomes_->live()->Leave(call.begin.transaction_id,
-                               result.outcome == CommitOutcome::kUnknown);
+      outcomes_->live()->Leave(call.begin.transaction_id, is_unknown);
     }
   });
   absl::Duration backoff = kFirstBackoff;
@@ -111,6 +117,9 @@ CommitResult TransactionManager::Run(const RunOptions& options,
     call.is_retry = attempt > 1;
     result = RunAttempt(&call, body);
     result.attempts = attempt;
+    is_unknown = result.outcome == CommitOutcome::kUnknown;
+    if (!call.has_run_body && !result.committed() && !absl::IsAborted(result.status))
+      return refused(/*holds_id=*/true);
     if (result.outcome != CommitOutcome::kNotCommitted || !absl::IsAborted(result.status))
       return result;
     call.record->Reopen();
@@ -170,7 +179,9 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
   // Before each retry too: another node may have owned the log, and fenced the id, in between.
   if (call->is_id_given || call->is_retry)
     result.status.Update(outcomes_->CheckIdIsUnused(changes->id, call->is_retry));
-  if (result.status.ok()) result.status = body(**transaction);
+  if (!result.status.ok()) return result;
+  call->has_run_body = true;
+  result.status = body(**transaction);
   call->memo = changes->memo;
   // If the body called Commit(), that outcome stands whatever the body returned.
   if (!result.status.ok() && !changes->result) return result;

@@ -51,6 +51,7 @@ class TransactionManager {
     bool is_detached = false;
     bool is_id_given = false;
     bool is_retry = false;
+    bool has_run_body = false;
     // The contended keys to queue on, and the turn that was granted.
     std::vector<locks::IntentQueue::Claim> lines;
     locks::IntentQueue::Turn turn;

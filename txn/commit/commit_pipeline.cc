@@ -156,7 +156,11 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
     return absl::InternalError(absl::StrCat("staged a malformed manifest: ", valid.message()));
   }
   auto prepared = wal::PrepareEntry(manifest);
-  if (absl::IsResourceExhausted(prepared.status())) {
+  // A record may fill a quarter of a segment. Its headers need far less than the margin.
+  constexpr int64_t kRecordHeadersBytesMax = 1024;
+  const int64_t room = root_->options().segment_bytes / 4 - kRecordHeadersBytesMax;
+  if (prepared.ok() ? std::ssize(prepared->body) > room
+                    : absl::IsResourceExhausted(prepared.status())) {
     // Too large to stand in the record: the manifest itself travels as a payload file.
     const std::string encoded = wal::EncodeManifest(manifest);
     // Neither recovery nor a follower could decode a larger one.
@@ -213,7 +217,7 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
   CommitResult result = committer_->Commit(commit.get());
   if (result.outcome == CommitOutcome::kNotCommitted) return result;
   payloads_->KeepPayload(result, payload.get(), manifest.transaction_id, manifest_bytes,
-                         /*file_bytes=*/0);
+                         /*file_bytes=*/0, /*is_in_place=*/true);
   return result;
 }
 

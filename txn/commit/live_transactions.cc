@@ -83,6 +83,11 @@ absl::flat_hash_map<TransactionId, LiveTransactions::Record> LiveTransactions::R
   return records;
 }
 
+LiveTransactions::State LiveTransactions::StateOf(const TransactionId& id) const {
+  const storage::MutexLock lock(&mutex_);
+  return live_.contains(id) ? State::kLive : unknown_.contains(id) ? State::kUnknown : State::kFenced;
+}
+
 absl::StatusOr<LiveTransactions::State> LiveTransactions::Fence(const TransactionId& id) {
   const storage::MutexLock lock(&mutex_);
   if (live_.contains(id)) return State::kLive;

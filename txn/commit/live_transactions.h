@@ -46,6 +46,8 @@ class LiveTransactions {
   absl::flat_hash_map<TransactionId, Record> Records() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   enum class State : uint8_t { kLive, kUnknown, kFenced };
+  // kFenced stands for any id that neither lives nor is unknown.
+  State StateOf(const TransactionId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
   // Fences the id unless it lives or is unknown. Each kFenced is undone by one Unfence(). Never fails.
   absl::StatusOr<State> Fence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
   void Unfence(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);

@@ -57,13 +57,38 @@ absl::Status OutcomeTable::CheckIdIsUnused(const TransactionId& id, bool is_retr
     return absl::FailedPreconditionError(absl::StrCat("transaction id already has the outcome \"",
                                                       CommitOutcomeName(known->result.outcome), "\": expected a new id"));
   }
-  // The earlier of the two, so that new ids stay usable after the clock is set back.
-  const absl::Time oldest = std::min(
-      root_->clock()->Now() - std::max(root_->options().outcome_retention, kIdLifetimeMin), expiry_.forgotten_before());
-  if (!is_retry && DrawnAt(id) < oldest) {
+  if (!is_retry && IsTooOld(id)) {
     return absl::FailedPreconditionError("transaction id is older than the retention time of outcomes: expected a new id");
   }
   return absl::OkStatus();
+}
+
+bool OutcomeTable::IsTooOld(const TransactionId& id) {
+  // The earlier of the two, so that new ids stay usable after the clock is set back.
+  return DrawnAt(id) < std::min(root_->clock()->Now() - std::max(root_->options().outcome_retention, kIdLifetimeMin),
+                                expiry_.forgotten_before());
+}
+
+CommitResult OutcomeTable::ResultOfRefusedRun(const BeginOptions& options, bool holds_id, absl::Status failure) {
+  const TransactionId& id = options.transaction_id;
+  const auto answer = [&](CommitOutcome outcome) { return Answer(id, outcome, std::move(failure)); };
+  if ((id.IsZero() && options.request_id.empty()) || REPOTXN_PLANT("rest.run_denies_commit"))
+    return answer(CommitOutcome::kNotCommitted);
+  if (root_->is_closed()) return answer(CommitOutcome::kUnknown);
+  // Before the rows are read, since a transaction that ends in between has its row by then.
+  const auto state = holds_id || id.IsZero() ? LiveTransactions::State::kFenced : live_.StateOf(id);
+  if (CheckRequestId(options.request_id).ok()) {
+    const auto recorded = RecordedRequest(options.request_id, state_->committed_lsn());
+    if (!recorded.ok()) return answer(CommitOutcome::kUnknown);
+    if (*recorded && (*recorded)->committed()) return **recorded;
+  }
+  if (id.IsZero()) return answer(CommitOutcome::kNotCommitted);
+  const auto known = FindOutcome(id);
+  if (!known.ok()) return answer(CommitOutcome::kUnknown);
+  if (*known) return (*known)->result.committed() ? (*known)->result : answer(CommitOutcome::kNotCommitted);
+  if (state == LiveTransactions::State::kLive) return answer(CommitOutcome::kPending);
+  const bool is_lost = state == LiveTransactions::State::kUnknown || IsTooOld(id);
+  return answer(is_lost ? CommitOutcome::kUnknown : CommitOutcome::kNotCommitted);
 }
 
 absl::Status OutcomeTable::CheckRequestId(absl::string_view request_id) {
@@ -72,6 +97,7 @@ absl::Status OutcomeTable::CheckRequestId(absl::string_view request_id) {
 }
 
 CommitResult OutcomeTable::OutcomeOf(const TransactionId& id, absl::FunctionRef<bool()> is_follower, Recorder record) {
+  if (root_->is_closed()) return Answer(id, CommitOutcome::kUnknown, root_->CheckNotClosed());
   // Fence, then look: whatever was committed before the fence has its row.
   const LiveTransactions::State state = *live_.Fence(id);
   if (state == LiveTransactions::State::kLive) return Answer(id, CommitOutcome::kPending, absl::OkStatus());

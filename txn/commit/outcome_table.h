@@ -7,6 +7,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
+#include "storage/base/check.h"
 #include "txn/commit/empty_commits.h"
 #include "txn/commit/live_transactions.h"
 #include "txn/commit/outcome_expiry.h"
@@ -31,8 +32,16 @@ class OutcomeTable {
   // kFailedPrecondition if the id has an outcome, or is so old that its outcome may have expired. A
   // retry has held the id all along, so its age does not matter.
   absl::Status CheckIdIsUnused(const TransactionId& id, bool is_retry = false);
+  // The result of a Run() that has failed with `failure` before its body ran. The caller's id or
+  // request may have been committed by an earlier call. `holds_id`: this call has entered the id.
+  CommitResult ResultOfRefusedRun(const BeginOptions& options, bool holds_id, absl::Status failure);
   // kInvalidArgument for a reserved id.
   static absl::Status CheckRequestId(absl::string_view request_id);
+  // Begins a call on a transaction. After Close() the files may belong to another process.
+  absl::Status EnterCall(TransactionLife* life) {
+    return root_->is_closed() && !REPOTXN_PLANT("rest.call_after_close") ? root_->CheckNotClosed()
+                                                                         : life->EnterCall();
+  }
   // Ends a call on a transaction. If the store aborted the transaction during the call, releases
   // its snapshot and id.
   void LeaveCall(TransactionLife* life);
@@ -56,6 +65,8 @@ class OutcomeTable {
     bool is_in_log = false;  // A commit without changes has no entry.
   };
   absl::StatusOr<std::optional<KnownOutcome>> FindOutcome(const TransactionId& id);
+  // Whether the outcome of the id may have expired.
+  bool IsTooOld(const TransactionId& id);
 
   StoreRoot* const root_;
   CommittedState* const state_;

@@ -60,6 +60,11 @@ std::optional<OwnedKey> SplitLoggedKey(absl::string_view logged) {
 std::string KeyOfKeySpace(wal::PartitionId partition, absl::string_view key) {
   return absl::StrCat("k/", BigEndian(partition), key);
 }
+wal::PartitionId PartitionOfKeyRow(absl::string_view row) {
+  wal::PartitionId partition = 0;
+  for (const char byte : row.substr(2, sizeof(partition))) partition = partition << 8 | static_cast<unsigned char>(byte);
+  return partition;
+}
 
 std::string Encode(const RepositoryRow& row) {
   std::string value = row.path;

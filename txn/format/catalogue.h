@@ -97,6 +97,8 @@ struct OwnedKey {
 };
 std::optional<OwnedKey> SplitLoggedKey(absl::string_view logged);
 std::string KeyOfKeySpace(wal::PartitionId partition, absl::string_view key);
+// `row` is a result of KeyOfKeySpace().
+wal::PartitionId PartitionOfKeyRow(absl::string_view row);
 
 std::string Encode(const RepositoryRow& row);
 std::string Encode(const PathRow& row);

@@ -18,6 +18,8 @@ namespace {
 constexpr uint64_t kRedoneMax = 256;
 // File checksums that wait in memory for a checkpoint.
 constexpr size_t kUnstoredChecksumsMax = 200'000;
+// Recovery may keep this much in memory whatever the bound, since each checkpoint syncs the disk.
+constexpr int64_t kReplayedBytesIgnored = 1 << 20;
 constexpr absl::Duration kCheckpointRetryDelay = absl::Seconds(1);
 
 }  // namespace
@@ -70,8 +72,12 @@ bool Checkpointer::CheckpointIsDue() {
   // A store that dies again and again must not redo more each time.
   if (entries_redone_ >= kRedoneMax && checkpoints_.load() == 0) return true;
   // Not what is retained: a consumer may hold that, and no checkpoint would free it.
-  if (pipeline_->log()->BytesAbove(wal::Lsn(applied_lsn_.load())) >=
-      root_->options().checkpoint_log_bytes)
+  const int64_t log_bytes = pipeline_->log()->BytesAbove(wal::Lsn(applied_lsn_.load()));
+  const PayloadRetention::Totals payload = payloads_->retention()->totals();
+  const int64_t replayed_bytes_max =
+      std::max(root_->options().overlay_bytes_high, kReplayedBytesIgnored);
+  if (log_bytes + payload.all - covered_payload_.all >= root_->options().checkpoint_log_bytes ||
+      log_bytes + payload.replayed - covered_payload_.replayed >= replayed_bytes_max)
     return true;
   return age >= root_->options().checkpoint_interval;
 }
@@ -93,6 +99,7 @@ absl::Status Checkpointer::TryCheckpoint() {
   REPOTXN_RETURN_IF_ERROR(ResumeMetadata());
   // The applied position may pass nothing that a directory still lacks. Work is deferred before its
   // entry is published.
+  const PayloadRetention::Totals payload = payloads_->retention()->totals();
   const wal::LogPosition position = state_->publisher()->committed_position();
   REPOTXN_RETURN_IF_ERROR(applier_->deferred()->Retry(Materializer::Try::kAll));
   REPOTXN_ASSIGN_OR_RETURN(const Behind behind,
@@ -123,6 +130,7 @@ absl::Status Checkpointer::TryCheckpoint() {
   REPOTXN_RETURN_IF_ERROR(NoteMetadataResult(mark.status()));
   applier_->checksums_or_hints()->NoteStored(local_rows);
   set_aside_ = std::move(set_aside);
+  covered_payload_ = payload;
   applied_lsn_.store(position.lsn.value());
   checkpoints_.fetch_add(1, std::memory_order_relaxed);
   return Trim(position.lsn, mark->lsn);

@@ -88,6 +88,8 @@ class Checkpointer {
   absl::Duration checkpointed_at_ ABSL_GUARDED_BY(checkpoint_mutex_);
   absl::Status checkpoint_failure_ ABSL_GUARDED_BY(checkpoint_mutex_);
   std::set<RepositoryId> set_aside_ ABSL_GUARDED_BY(checkpoint_mutex_);  // those that have rows
+  // The totals at the last checkpoint.
+  PayloadRetention::Totals covered_payload_ ABSL_GUARDED_BY(checkpoint_mutex_);
   HistoryExpiry history_expiry_ ABSL_GUARDED_BY(checkpoint_mutex_);
 };
 

@@ -2,10 +2,14 @@
 //
 // The purge takes the row, the links and the keys away; its directory work moves the directory to pending-delete/, from
 // where it is removed at leisure. If we die before that, opening empties pending-delete/.
+//
+// Keys that do not fit into the purge's entry are deleted by later entries. Nothing can read them in between. Deleting them
+// before the purge would let an undeletion bring back a part of them.
 #include "txn/retention/purger.h"
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "storage/kv/metadata_store.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -14,7 +18,12 @@ namespace {
 
 // Repositories that one round of the background purges.
 constexpr int kPurgedMax = 16;
-constexpr int kKeysAtOnce = 1000;
+constexpr int kDeletedKeysMax = 4096;  // in one entry
+// Values are read along with their keys, and may have 1 MiB each.
+constexpr int kKeysAtOnce = 64;
+// Key spaces that one round looks at, to find those of purged repositories.
+constexpr int kKeySpacesMax = 1000;
+constexpr absl::string_view kKeyRows = "k/";
 
 }  // namespace
 
@@ -25,7 +34,7 @@ absl::StatusOr<bool> Purger::PurgeRepository(const RemovedRow& due, wal::Lsn sna
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow row, DecodeRepositoryRow(stored->value));
   if (row.removed_at_ns != due.removed_at_ns) return false;
   // Somebody may still look at it as it was.
-  if (waits_for_readers && state_->registry()->OldestInUse() < stored->version) return false;
+  if (waits_for_readers && state_->registry()->OldestUseOf(due.id) < stored->version) return false;
   wal::Manifest manifest = pipeline_->NewOwnManifest();
   wal::RemoveRepository purge;
   purge.id = due.id;
@@ -37,29 +46,103 @@ absl::StatusOr<bool> Purger::PurgeRepository(const RemovedRow& due, wal::Lsn sna
   purge.facts.removed_at_ns = row.removed_at_ns;
   REPOTXN_ASSIGN_OR_RETURN(purge.facts.alternates, state_->AlternatesOf(due.id, snapshot));
   manifest.operations.push_back(std::move(purge));
-  const std::string keys = KeyOfKeySpace(row.partition, KeyPrefixOfRepository(due.id));
-  std::string after;
-  while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, state_->rows()->Scan(keys, after, snapshot, kKeysAtOnce));
-    if (rows.empty()) break;
-    for (const Row& key : rows) {
-      manifest.operations.push_back(
-          wal::DeleteKey{row.partition, key.key.substr(KeyOfKeySpace(row.partition, "").size())});
-    }
-    after = rows.back().key;
-  }
+  LeftKeys keys{row.partition, KeyPrefixOfRepository(due.id)};
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_all_keys, AddDeletions(snapshot, &keys, &manifest));
   auto commit = std::make_unique<PendingCommit>();
   commit->snapshot_lsn = snapshot;
   const CommitResult result = pipeline_->CommitOwn(manifest, std::move(commit));
-  if (result.committed()) return true;
+  if (result.committed()) {
+    if (!has_all_keys) NoteLeft(std::move(keys));
+    return true;
+  }
   // Aborted: brought back meanwhile.
   if (result.outcome == CommitOutcome::kNotCommitted && absl::IsAborted(result.status)) return false;
   return result.status;
 }
 
+absl::StatusOr<bool> Purger::AddDeletions(wal::Lsn snapshot, LeftKeys* keys, wal::Manifest* manifest) {
+  const std::string prefix = KeyOfKeySpace(keys->partition, keys->prefix);
+  for (int count = 0; count < kDeletedKeysMax; count += kKeysAtOnce) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, state_->rows()->Scan(prefix, keys->after, snapshot, kKeysAtOnce));
+    for (const Row& row : rows) {
+      manifest->operations.push_back(wal::DeleteKey{keys->partition, row.key.substr(prefix.size() - keys->prefix.size())});
+    }
+    if (std::ssize(rows) < kKeysAtOnce) return true;
+    keys->after = rows.back().key;
+  }
+  return false;
+}
+
+void Purger::NoteLeft(LeftKeys keys) {
+  const storage::MutexLock lock(&mutex_);
+  left_.push_back(std::move(keys));
+}
+
+absl::StatusOr<bool> Purger::DeleteLeftKeys() {
+  LeftKeys keys;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (left_.empty()) return false;
+    keys = std::move(left_.front());
+    left_.pop_front();
+  }
+  const wal::Lsn snapshot = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
+  LeftKeys rest = keys;
+  wal::Manifest manifest = pipeline_->NewOwnManifest();
+  const absl::StatusOr<bool> is_last = AddDeletions(snapshot, &rest, &manifest);
+  absl::Status status = is_last.status();
+  if (status.ok() && !manifest.operations.empty()) {
+    auto commit = std::make_unique<PendingCommit>();
+    commit->snapshot_lsn = snapshot;
+    status = pipeline_->CommitOwn(manifest, std::move(commit)).status;
+  }
+  if (!status.ok() || !*is_last) NoteLeft(status.ok() ? std::move(rest) : std::move(keys));
+  // The search may have found keys that were queued already.
+  if (!absl::IsAborted(status)) REPOTXN_RETURN_IF_ERROR(status);
+  return true;
+}
+
+absl::Status Purger::SearchForLeftKeys() {
+  std::string after;
+  {
+    const storage::MutexLock lock(&mutex_);
+    if (!search_after_) return absl::OkStatus();
+    after = *search_after_;
+  }
+  const wal::Lsn snapshot = state_->registry()->Enter();
+  const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
+  const size_t partition_end = KeyOfKeySpace(0, "").size();
+  bool is_done = false;
+  for (int count = 0; count < kKeySpacesMax; ++count) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, state_->rows()->Scan(kKeyRows, after, snapshot, 1));
+    is_done = rows.empty();
+    if (is_done) break;
+    const std::string& row = rows.front().key;
+    const std::optional<OwnedKey> key = SplitLoggedKey(absl::ClippedSubstr(row, partition_end));
+    after = key ? storage::PrefixEnd(row.substr(0, row.size() - key->key.size())) : row;
+    if (!key || !key->repository) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto repository, state_->RowOf(*key->repository, snapshot));
+    if (!repository) NoteLeft({PartitionOfKeyRow(row), KeyPrefixOfRepository(*key->repository)});
+  }
+  const storage::MutexLock lock(&mutex_);
+  search_after_ = is_done ? std::nullopt : std::optional(after);
+  return absl::OkStatus();
+}
+
 absl::Status Purger::PurgeRemoved() {
   if (!pipeline_->poison().ok() || pipeline_->committer()->is_draining()) return absl::OkStatus();
-  absl::Status status = pipeline_->refusal().ok() ? PurgeDue() : absl::OkStatus();
+  absl::Status status;
+  if (pipeline_->refusal().ok()) {
+    status = PurgeDue();
+    status.Update(SearchForLeftKeys());
+    status.Update(DeleteLeftKeys().status());
+  } else {
+    // The owner may stop half way through the keys of a repository.
+    const storage::MutexLock lock(&mutex_);
+    left_.clear();
+    search_after_ = "";
+  }
   status.Update(applier_->RemovePurgedDirectories());
   return status;
 }
@@ -90,6 +173,9 @@ absl::Status Purger::PurgeNow(const RepositoryId& id) {
   }
   absl::Status removed = applier_->materializer()->CondemnDirectory(id, nullptr);
   removed.Update(applier_->materializer()->EmptyPendingDelete());
+  absl::StatusOr<bool> had_keys = true;
+  while (had_keys.value_or(false)) had_keys = DeleteLeftKeys();
+  removed.Update(had_keys.status());
   // Payload files are links to its newest packs until a checkpoint removes them.
   if (const absl::Status freed = checkpointer_->Checkpoint(); !freed.ok()) {
     storage::LogWarning(
@@ -103,12 +189,22 @@ absl::Status Purger::PurgeDue() {
   const int64_t due_ns = absl::ToUnixNanos(root_->clock()->Now() - root_->options().undelete_retention);
   const wal::Lsn snapshot = state_->registry()->Enter();
   const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, state_->rows()->ScanRemoved(due_ns, snapshot, kPurgedMax));
-  for (const Row& row : rows) {
-    REPOTXN_ASSIGN_OR_RETURN(const RemovedRow removed, DecodeRemovedKey(row.key));
-    REPOTXN_RETURN_IF_ERROR(PurgeRepository(removed, snapshot).status());
+  std::string after;
+  {
+    const storage::MutexLock lock(&mutex_);
+    after = std::exchange(purge_after_, "");
   }
-  return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows, after.empty() ? state_->rows()->ScanRemoved(due_ns, snapshot, kPurgedMax) : state_->rows()->Scan("d/", after, snapshot, kPurgedMax));
+  absl::Status status;
+  for (const Row& row : rows) {
+    const absl::StatusOr<RemovedRow> removed = DecodeRemovedKey(row.key);
+    if (removed.ok() && removed->removed_at_ns > due_ns) return status;
+    status.Update(removed.ok() ? PurgeRepository(*removed, snapshot).status() : removed.status());
+  }
+  // The next round goes on from here, so that those that are held or fail do not stop the others.
+  const storage::MutexLock lock(&mutex_);
+  if (std::ssize(rows) == kPurgedMax) purge_after_ = rows.back().key;
+  return status;
 }
 
 }  // namespace repotxn::txn

@@ -3,9 +3,12 @@
 #ifndef REPOTXN_TXN_RETENTION_PURGER_H_
 #define REPOTXN_TXN_RETENTION_PURGER_H_
 
+#include <deque>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "storage/base/sync.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/commit/commit_pipeline.h"
 #include "txn/retention/checkpointer.h"
@@ -35,13 +38,32 @@ class Purger {
                                        bool waits_for_readers = true);
 
  private:
+  // The keys of a purged repository that are not deleted yet.
+  struct LeftKeys {
+    wal::PartitionId partition = 0;
+    std::string prefix;
+    std::string after = {};  // The rows up to this one are deleted.
+  };
+
   absl::Status PurgeDue();
+  // Adds as many deletions as fit into one entry, and returns whether those are all.
+  absl::StatusOr<bool> AddDeletions(wal::Lsn snapshot, LeftKeys* keys, wal::Manifest* manifest);
+  void NoteLeft(LeftKeys keys) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Commits at most one entry. Returns false if no keys were left.
+  absl::StatusOr<bool> DeleteLeftKeys() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Takes a step of the one pass that finds what an earlier process or owner has left.
+  absl::Status SearchForLeftKeys() ABSL_LOCKS_EXCLUDED(mutex_);
 
   StoreRoot* const root_;
   CommittedState* const state_;
   EntryApplier* const applier_;
   CommitPipeline* const pipeline_;
   Checkpointer* const checkpointer_;
+
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  std::deque<LeftKeys> left_ ABSL_GUARDED_BY(mutex_);
+  std::optional<std::string> search_after_ ABSL_GUARDED_BY(mutex_) = "";  // unset after the pass
+  std::string purge_after_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::txn

@@ -62,7 +62,8 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
   // Its row must be in the metadata store, so that it can be deleted there.
   const wal::Lsn written = applier.materialized_lsn();
   std::vector<CondemnedFiles::Pack> packs =
-      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->OldestInUse()));
+      committed.condemned().RemovedUpTo(std::min(written, committed.registry()->OldestReader()));
+  std::erase_if(packs, [&](const auto& pack) { return committed.registry()->OldestUseOf(pack.id) < pack.lsn; });
   while (!packs.empty()) {
     // Those of one repository together, in the order of removals.
     const RepositoryId id = packs.front().id;

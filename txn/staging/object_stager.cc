@@ -38,7 +38,10 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
   context.lock_descriptor = root_->lock_descriptor();
   context.small_pack_bytes_max = root_->options().small_pack_bytes_max;
   context.options = options;
-  context.check_space = [this] { return root_->space()->CheckNotFull(); };
+  context.check_space = [this] {
+    REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
+    return root_->space()->CheckNotFull();
+  };
   context.unlinks_seen = state_->unlinks();
   if (live != nullptr) {
     absl::Status failure;

@@ -47,7 +47,7 @@ ActiveCall::ActiveCall(OutcomeTable* outcomes, StagedChanges* changes)
     : outcomes_(outcomes),
       changes_(changes),
       entered_(changes->has_ended ? absl::FailedPreconditionError("transaction has ended")
-                                  : changes->life->EnterCall()) {}
+                                  : outcomes->EnterCall(changes->life.get())) {}
 
 ActiveCall::~ActiveCall() {
   if (entered_.ok()) outcomes_->LeaveCall(changes_->life.get());

@@ -328,6 +328,20 @@ absl::StatusOr<std::vector<RepositoryInfo>> CommittedState::ListDeleted(wal::Lsn
   }
 }
 
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> CommittedState::HoldFilesOf(const RepositoryId& id,
+                                                                            wal::Lsn at) {
+  absl::Status failure;
+  std::vector<RepositoryId> chain = ChainOf(id, at, &failure);
+  REPOTXN_RETURN_IF_ERROR(failure);
+  return registry_->HoldFiles(std::move(chain), at);
+}
+
+int64_t CommittedState::DropReplacedVersions() {
+  int64_t dropped = rows_->DropReplacedVersions();
+  for (const auto& state : repositories_->Dirty()) dropped += state->DropReplacedVersions();
+  return overlay_bytes_.fetch_sub(dropped, std::memory_order_relaxed) - dropped;
+}
+
 int64_t CommittedState::TrimVersions(wal::Lsn oldest) {
   rows_->Trim(oldest);
   const int64_t bytes = rows_->bytes() + repositories_->Trim(oldest).bytes;

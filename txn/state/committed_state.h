@@ -92,6 +92,12 @@ class CommittedState {
   }
   // Drops versions that no snapshot from `oldest` on needs. Returns OverlayBytes().
   int64_t TrimVersions(wal::Lsn oldest);
+  // During recovery, when nobody reads: keeps only the newest version of each file and row. Returns
+  // the bytes that are left.
+  int64_t DropReplacedVersions();
+  // Keeps the files that the repository and its pools have at `at` on disk, for as long as the
+  // result exists. The caller has a snapshot in use that is not newer than `at`.
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> HoldFilesOf(const RepositoryId& id, wal::Lsn at);
   int64_t OverlayBytes() const { return overlay_bytes_.load(std::memory_order_relaxed); }
 
   wal::Lsn committed_lsn() const { return publisher_->committed_lsn(); }

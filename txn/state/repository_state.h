@@ -228,6 +228,8 @@ class RepositoryState : public PackCounts {
 
   // Drops versions that were kept for snapshots below `oldest`.
   void Trim(wal::Lsn oldest) ABSL_LOCKS_EXCLUDED(mutex_) { Lock(&versions_)->Trim(oldest); }
+  // See VersionTable::DropReplaced().
+  int64_t DropReplacedVersions() ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->DropReplacedFiles(); }
   bool has_dirty() const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&versions_)->has_dirty(); }
   // Whether a later Trim() may find something.
   bool keeps_versions() const ABSL_LOCKS_EXCLUDED(mutex_) { return !Lock(&versions_)->empty(); }

@@ -119,6 +119,7 @@ class RepositoryVersions {
   bool has_unfinished_batch() const { return unfinished_target_ != wal::Lsn::Zero(); }
 
   void Trim(wal::Lsn oldest);
+  int64_t DropReplacedFiles() { return files_.DropReplaced(); }
   wal::Lsn next_trim() const;
   bool empty() const {
     return refs_.empty() && files_.empty() && formats_.empty() && young_packs_.empty();

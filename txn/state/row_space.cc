@@ -225,6 +225,11 @@ void RowSpace::Trim(wal::Lsn oldest) {
   rows_.TrimClean(oldest);
 }
 
+int64_t RowSpace::DropReplacedVersions() {
+  const storage::MutexLock lock(&mutex_);
+  return rows_.DropReplaced();
+}
+
 int64_t RowSpace::dirty_bytes() const {
   const storage::MutexLock lock(&mutex_);
   return rows_.dirty_bytes();

@@ -85,6 +85,8 @@ class RowSpace {
 
   // Drops versions that were kept for snapshots below `oldest`.
   void Trim(wal::Lsn oldest) ABSL_LOCKS_EXCLUDED(mutex_);
+  // See VersionTable::DropReplaced().
+  int64_t DropReplacedVersions() ABSL_LOCKS_EXCLUDED(mutex_);
   int64_t bytes() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Bytes of versions that are not on disk yet.
   int64_t dirty_bytes() const ABSL_LOCKS_EXCLUDED(mutex_);

@@ -57,6 +57,23 @@ void SnapshotRegistry::LeaveDirectory(wal::Lsn lsn) {
   Drop(lsn, &directories_);
 }
 
+std::shared_ptr<const wal::Lsn> SnapshotRegistry::HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    REPOTXN_DCHECK(OldestUseOfAll() <= lsn);
+    for (const RepositoryId& id : repositories) Add(lsn, &holds_[id]);
+  }
+  return {new wal::Lsn(lsn), [this, repositories = std::move(repositories)](const wal::Lsn* held) {
+            const std::unique_ptr<const wal::Lsn> owned(held);
+            const storage::MutexLock lock(&mutex_);
+            for (const RepositoryId& id : repositories) {
+              Counts& counts = holds_[id];
+              Drop(*owned, &counts);
+              if (counts.empty()) holds_.erase(id);
+            }
+          }};
+}
+
 wal::Lsn SnapshotRegistry::Open(TransactionLife* life) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(!life->is_registered_);
@@ -194,10 +211,23 @@ wal::Lsn SnapshotRegistry::OldestReader() const {
   return OldestReaderLocked();
 }
 
-wal::Lsn SnapshotRegistry::OldestInUse() const {
-  const storage::MutexLock lock(&mutex_);
+wal::Lsn SnapshotRegistry::OldestUseOfAll() const {
   const wal::Lsn reader = OldestReaderLocked();
   return directories_.empty() ? reader : std::min(reader, directories_.begin()->first);
+}
+
+wal::Lsn SnapshotRegistry::OldestInUse() const {
+  const storage::MutexLock lock(&mutex_);
+  wal::Lsn oldest = OldestUseOfAll();
+  for (const auto& [id, counts] : holds_) oldest = std::min(oldest, counts.front().first);
+  return oldest;
+}
+
+wal::Lsn SnapshotRegistry::OldestUseOf(const RepositoryId& id) const {
+  if (REPOTXN_PLANT("rest.hold_whole_store")) return OldestInUse();
+  const storage::MutexLock lock(&mutex_);
+  const auto held = holds_.find(id);
+  return std::min(OldestUseOfAll(), held == holds_.end() ? wal::Lsn::Max() : held->second.front().first);
 }
 
 }  // namespace repotxn::txn

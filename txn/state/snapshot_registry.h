@@ -6,7 +6,7 @@
 // end of the call that is under way.
 //
 // A snapshot *directory* that is shown to a Git child reads nothing through us: it keeps no versions and no history
-// [hard case B9], and counts only for what must stay on disk.
+// [hard case B9], and counts only for what must stay on disk. That of a reader counts only for the repositories it uses.
 //
 // Invariants
 //   I1  Open transactions stand in the order of their snapshots.
@@ -50,6 +50,10 @@ class SnapshotRegistry {
   // The same for a snapshot directory.
   wal::Lsn EnterDirectory() ABSL_LOCKS_EXCLUDED(mutex_);
   void LeaveDirectory(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Keeps the files that `repositories` have at `lsn` until the result is destroyed. The caller has a snapshot in use
+  // that is not newer. The result must not outlive the registry.
+  std::shared_ptr<const wal::Lsn> HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn)
+      ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Takes the newest committed LSN as the snapshot of a transaction. The life must outlive Close().
   wal::Lsn Open(TransactionLife* life) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -94,6 +98,8 @@ class SnapshotRegistry {
   wal::Lsn OldestReader() const ABSL_LOCKS_EXCLUDED(mutex_);
   // The same with the directories.
   wal::Lsn OldestInUse() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same without the holds that do not cover this repository.
+  wal::Lsn OldestUseOf(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   // Sorted by LSN. Snapshots are taken at the end, so a vector allocates and moves little.
@@ -104,10 +110,12 @@ class SnapshotRegistry {
   static void Drop(wal::Lsn lsn, Counts* counts);
   void Unlink(TransactionLife* life) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   wal::Lsn OldestReaderLocked() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  wal::Lsn OldestUseOfAll() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::atomic<uint64_t>* const committed_;
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   Counts readers_ ABSL_GUARDED_BY(mutex_), directories_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<RepositoryId, Counts> holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
   std::list<TransactionLife*> open_ ABSL_GUARDED_BY(mutex_);  // I1
   std::list<TransactionLife*> spare_ ABSL_GUARDED_BY(mutex_);  // nodes for open_
   absl::flat_hash_map<TransactionId, int> children_ ABSL_GUARDED_BY(mutex_);

@@ -128,6 +128,12 @@ class VersionTable {
     }
     if (dirty_.capacity() > 4096 + 16 * dirty_.size()) dirty_.shrink_to_fit();
   }
+  // Keeps only the newest version of each dirty name. Nobody may read an older one later. Returns the bytes freed.
+  int64_t DropReplaced() {
+    const int64_t before = bytes_;
+    for (const auto& it : dirty_) Trim(it, wal::Lsn::Max());
+    return before - bytes_;
+  }
   // TrimClean() has nothing to do for an `oldest` below this.
   wal::Lsn next_trim() const { return trim_at_.empty() ? wal::Lsn::Max() : trim_at_.begin()->first; }
 

@@ -9,6 +9,7 @@
 #include "gtest/gtest.h"
 #include "objects/format/pack_file.h"
 #include "protocol/fetch/delta_encoder.h"
+#include "protocol/fetch/request_memory.h"
 #include "tests/support/scripted_clock.h"
 #include "tests/support/seeded_random.h"
 #include "tests/support/temp_directory.h"
@@ -96,17 +97,58 @@ TEST_F(PackCacheTest, FollowersDoNotDependOnTheFirstReader) {
   for (const int64_t limit : {20'000, 6'000}) {
     Open(limit);
     auto first = Add(a_);
-    const auto stalled = cache_->Find(a_);
+    const auto stalled = Add(a_);
     const auto follower = Add(a_);
     EXPECT_EQ(Read(*first, 100, 2), text_.substr(0, 200));
-    const std::string head = Read(*stalled, 150, 1);
     first.reset();
+    const std::string head = Read(*stalled, 150, 1);
     EXPECT_EQ(Read(*follower), text_);
     EXPECT_EQ(head + Read(*stalled, 333), text_);
     EXPECT_EQ(Has(a_), limit == 20'000);
-    EXPECT_EQ(Metrics().cache_misses, 1);
+    EXPECT_EQ(Metrics().cache_misses, limit == 20'000 ? 1 : 2);
     EXPECT_LE(Metrics().cache_bytes, limit / 2);
   }
+}
+
+TEST_F(PackCacheTest, AStalledReaderOfALargeResponseDelaysNobody) {
+  while (text_.size() < 8 << 20) text_ += text_;
+  Open(1 << 20);
+  const auto stalled = Add(a_);
+  const auto follower = Add(a_);
+  const auto without_source = cache_->Find(a_);
+  const std::string head = Read(*stalled, 100, 1);
+
+  EXPECT_TRUE(Read(*follower, 1 << 16) == text_);
+  // It has sent nothing, so its caller can still run Git.
+  EXPECT_EQ(Read(*without_source), "!");
+  EXPECT_TRUE(head + Read(*stalled, 1 << 16) == text_);
+}
+
+TEST_F(PackCacheTest, AFollowerThatHasWaitedTooLongUsesItsOwnSource) {
+  cache_.emplace(
+      &clock_, PackCache::Limits{
+                   .bytes_max = 100'000, .free_bytes_min = 0, .silence_max = absl::ZeroDuration()});
+  const auto leader = Add(a_);
+
+  EXPECT_EQ(Read(*Add(a_)), text_);
+
+  EXPECT_EQ(Metrics().cache_misses, 2);
+  EXPECT_EQ(Read(*leader), text_);
+}
+
+TEST(RequestMemoryTest, LargeRequestsShareOneBound) {
+  constexpr size_t kMiB = kUncountedRequestBytes;
+  RequestMemory memory(4 * kMiB, 10 * kMiB);
+  const absl::Time past = absl::InfinitePast();
+  RequestMemory::Share first(&memory, past), second(&memory, past), third(&memory, past);
+  EXPECT_TRUE(first.Grow(2 * kMiB).ok() && second.Grow(2 * kMiB).ok());
+
+  EXPECT_TRUE(third.Grow(kMiB).ok());
+  EXPECT_TRUE(absl::IsResourceExhausted(third.Grow(kMiB + 1)));
+  first.Shrink(2 * kMiB);
+  EXPECT_TRUE(third.Grow(kMiB + 1).ok());
+  EXPECT_TRUE(third.Grow(4 * kMiB).ok());
+  EXPECT_FALSE(third.Grow(4 * kMiB + 1).ok());
 }
 
 TEST_F(PackCacheTest, ConcurrentReadersGetTheSameBytes) {

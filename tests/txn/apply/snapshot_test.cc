@@ -94,9 +94,11 @@ TEST_F(SnapshotTest, IsGivenUpWhenNobodyHasUsedItForAWhileSoThatItHoldsNothingIn
   ASSERT_TRUE(Set("refs/heads/main", 1).committed());
   auto held = Snapshot();
   const wal::Lsn shown = held->lsn();
-  held.reset();
   ASSERT_TRUE(Set("refs/heads/main", 2).committed());
   EXPECT_EQ(store_->Metrics().oldest_snapshot_lsn, shown.value());
+  held.reset();
+  EXPECT_EQ(store_->Metrics().oldest_snapshot_lsn, store_->committed_lsn().value());
+  EXPECT_EQ(store_->Metrics().snapshots_live, 1);
   for (int round = 0; round < 30; ++round) ASSERT_THAT(store_->RunBackgroundWork(), IsOk());
   EXPECT_EQ(store_->Metrics().snapshots_live, 0);
   EXPECT_EQ(store_->Metrics().oldest_snapshot_lsn, store_->committed_lsn().value());

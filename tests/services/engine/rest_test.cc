@@ -1,0 +1,292 @@
+// Once a fault has passed and its readers have left, the store returns to rest by itself.
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "storage/posix_file_system.h"
+#include "tests/support/fault_file_system.h"
+#include "tests/txn/repack_world.h"
+#include "tests/txn/world.h"
+#include "txn/format/catalogue.h"
+
+namespace repotxn::testing {
+namespace {
+
+using txn::CommitOutcome;
+
+class RestTest : public ::testing::Test {
+ protected:
+  void SetUp() override { ASSERT_OK(world_.Open()); }
+
+  txn::Store& store() { return world_.store(); }
+  absl::Status Do(absl::FunctionRef<absl::Status(txn::Transaction&)> body) {
+    return store().Run({}, body).status;
+  }
+  void Delete(const RepositoryId& id) {
+    ASSERT_OK(Do([&](txn::Transaction& txn) { return txn.DeleteRepository(id); }));
+  }
+  void RunRounds(int count) {
+    for (int round = 0; round < count; ++round) ASSERT_OK(store().RunBackgroundWork());
+  }
+  RepositoryId CreateWithKeys(const std::string& path, int count) {
+    const RepositoryId id = world_.Create(path);
+    EXPECT_OK(Do([&](txn::Transaction& txn) {
+      absl::Status status;
+      for (int n = 0; n < count; ++n)
+        status.Update(txn.PutKey(txn::KeySpace::OfRepository(id), absl::StrCat(n), "v"));
+      return status;
+    }));
+    return id;
+  }
+  // Closes the store.
+  int CountKeyRows() {
+    EXPECT_OK(store().Close());
+    world_.Drop();
+    const auto metadata = storage::MetadataStore::Open(&world_.fs(), txn::layout::Metadata());
+    int count = 0;
+    EXPECT_OK((*metadata)->Scan("k/", "k0", [&](auto, auto) { return ++count > 0; }));
+    EXPECT_OK((*metadata)->Close());
+    return count;
+  }
+  void Rewrite(const RepositoryId& id, char letter) {
+    const std::string content(100'000, letter);
+    ASSERT_OK(Do([&](txn::Transaction& txn) { return txn.PutFile(id, "large", {content}); }));
+  }
+
+  World world_;
+};
+
+TEST_F(RestTest, RepositoriesThatAreHeldDoNotStopThePurgeOfOthers) {
+  std::vector<std::shared_ptr<const wal::Lsn>> readers;
+  for (int n = 0; n < 20; ++n) {
+    const RepositoryId id = world_.Create(absl::StrCat("r", n));
+    if (n < 18) readers.push_back(store().KeepFilesOf(Path(absl::StrCat("r", n))).value());
+    Delete(id);
+    world_.clock().Advance(absl::Seconds(1));
+  }
+  world_.clock().Advance(World::Options().undelete_retention);
+
+  RunRounds(2);
+  EXPECT_EQ(store().ListDeletedRepositories()->size(), 18U);
+  readers.clear();
+  RunRounds(3);
+  EXPECT_EQ(store().ListDeletedRepositories()->size(), 0U);
+}
+
+TEST_F(RestTest, APurgeDeletesManyKeysInStepsAndGoesOnAfterACrash) {
+  CreateWithKeys("kept", 3);
+  Delete(CreateWithKeys("gone", 9000));
+  world_.clock().Advance(2 * World::Options().undelete_retention);
+  RunRounds(1);
+  EXPECT_EQ(store().ListDeletedRepositories()->size(), 0U);
+  const wal::Lsn before = store().committed_lsn();
+
+  world_.CrashAndKeep({CrashSurvival::kEverything});
+  ASSERT_OK(world_.Open());
+  RunRounds(3);
+
+  EXPECT_EQ(store().committed_lsn(), before.Next());
+  EXPECT_EQ(CountKeyRows(), 3);
+}
+
+TEST_F(RestTest, APurgeOnDemandDeletesAllKeysBeforeItReturns) {
+  const RepositoryId id = CreateWithKeys("gone", 5000);
+  Delete(id);
+
+  ASSERT_OK(store().PurgeRepository(id));
+
+  EXPECT_EQ(CountKeyRows(), 0);
+}
+
+TEST_F(RestTest, PayloadCountsTowardACheckpoint) {
+  for (const auto limit :
+       {&txn::StoreOptions::checkpoint_log_bytes, &txn::StoreOptions::overlay_bytes_high}) {
+    txn::StoreOptions options = World::Options();
+    options.*limit = 1'000'000;
+    World world;
+    ASSERT_OK(world.Open(options));
+    const RepositoryId id = world.Create("r");
+    for (int n = 0; n < 25; ++n) {
+      const std::string content(100'000, static_cast<char>('a' + n));
+      ASSERT_OK(
+          world.store()
+              .Run({}, [&](txn::Transaction& txn) { return txn.PutFile(id, "large", {content}); })
+              .status);
+      ASSERT_OK(world.store().RunBackgroundWork());
+    }
+    EXPECT_EQ(world.store().Metrics().checkpoints, 2);
+  }
+}
+
+TEST_F(RestTest, RecoveryKeepsOnlyTheNewestVersionsOfAFile) {
+  const RepositoryId id = world_.Create("r");
+  for (char letter = 'a'; letter <= 'z'; ++letter) Rewrite(id, letter);
+  world_.CrashAndKeep({CrashSurvival::kNothing});
+  txn::StoreOptions options = World::Options();
+  options.overlay_bytes_high = 500'000;
+
+  ASSERT_OK(world_.Open(options));
+
+  EXPECT_LE(store().Metrics().overlay_bytes, options.overlay_bytes_high);
+  EXPECT_EQ(world_.Begin()->ReadFile(id, "large")->content, std::string(100'000, 'z'));
+  ASSERT_OK(store().Checkpoint());
+  EXPECT_THAT(store().CheckFiles(id, /*accept=*/false), IsOkAndHolds(::testing::IsEmpty()));
+}
+
+TEST_F(RestTest, OpenTransactionsFailAfterClose) {
+  const RepositoryId id = world_.Create("r");
+  const auto txn = world_.Begin();
+  ASSERT_OK(txn->ReadRef(id, Branch("main")));
+
+  ASSERT_OK(store().Close());
+
+  const auto is_refused = StatusIs(absl::StatusCode::kUnavailable);
+  EXPECT_THAT(txn->ReadRef(id, Branch("main")), is_refused);
+  EXPECT_THAT(txn->ReadFile(id, "config"), is_refused);
+  EXPECT_THAT(txn->PutFile(id, "f", {"x"}), is_refused);
+  EXPECT_THAT(txn->Commit().status, is_refused);
+}
+
+TEST_F(RestTest, RunWithAUsedIdGivesTheTrueOutcome) {
+  const RepositoryId id = world_.Create("r");
+  txn::RunOptions options;
+  options.begin.transaction_id = store().NewTransactionId();
+  options.begin.repositories = {Path("r")};  // A repetition cannot open it.
+  int bodies = 0;
+  const auto run = [&] {
+    return store().Run(options, [&](txn::Transaction& txn) {
+      ++bodies;
+      return txn.DeleteRepository(id);
+    });
+  };
+  {
+    const auto live = store().Begin(options.begin);
+    EXPECT_EQ(run().outcome, CommitOutcome::kPending);
+  }
+  const txn::CommitResult first = run();
+  ASSERT_TRUE(first.committed());
+
+  const txn::CommitResult second = run();
+  EXPECT_TRUE(second.committed());
+  EXPECT_EQ(second.lsn, first.lsn);
+
+  world_.clock().Advance(3 * World::Options().outcome_retention);
+  ASSERT_OK(store().Checkpoint());
+  EXPECT_NE(run().outcome, CommitOutcome::kNotCommitted);
+  EXPECT_EQ(bodies, 1);
+}
+
+class RestWithGitTest : public RepackWorld {
+ protected:
+  void Housekeep(const std::string& path) {
+    ASSERT_OK_AND_ASSIGN(
+        const auto results,
+        store().RunHousekeeping(Path(path), {.tasks = {txn::HousekeepingTask::kRepack},
+                                             .grace = absl::ZeroDuration()}));
+    ASSERT_OK(results.front().status);
+  }
+  int64_t CondemnedAtRest() {
+    EXPECT_OK(store().Materialize());
+    EXPECT_OK(store().RunBackgroundWork());
+    return store().Metrics().packs_condemned;
+  }
+  absl::Status PutShallow(const RepositoryId& id, const std::string& content) {
+    return world_.Do([&](txn::Transaction& txn) {
+      return content.empty() ? txn.RemoveFile(id, "shallow")
+                             : txn.PutFile(id, "shallow", {content + "\n"});
+    });
+  }
+  bool IsShallow(const RepositoryId& id) {
+    return (*store().Begin({}))->ReadFile(id, "shallow").ok();
+  }
+};
+
+TEST_P(RestWithGitTest, AReaderHoldsOnlyItsRepositoryAndPoolsAndOnlyWhileItStays) {
+  Fork(id_, "fork");
+  const RepositoryId other = world_.Create("other");
+  Push(1, "refs/heads/main", -1, "other");
+  Push(2, "refs/heads/main", 1, "other");
+  LeaveBehind();
+  auto reader = store().ReadSnapshot(Path("fork")).value();
+
+  ASSERT_OK(TryRepack(other));
+  EXPECT_EQ(CondemnedAtRest(), 0);
+  ASSERT_EQ(RepackNow().removed, 8);
+  EXPECT_GT(CondemnedAtRest(), 0);
+
+  const auto later = store().ReadSnapshot(Path("fork")).value();
+  EXPECT_EQ(later->path(), reader->path());
+  reader.reset();
+  EXPECT_EQ(CondemnedAtRest(), 0);
+}
+
+TEST_P(RestWithGitTest, RecoversFromOneErrorWhileAnIndexIsPutInPlace) {
+  world_.Close();
+  ASSERT_OK_AND_ASSIGN(const auto disk, storage::OpenPosixFileSystem(git().path() + "/store"));
+  FaultFileSystem faulty(disk.get());
+  world_.OpenOn(&faulty);
+  faulty.AddRule({.operation = FileOperation::kRename,
+                  .path_prefix = "repositories/",
+                  .status = absl::InternalError("EIO")});
+
+  ASSERT_OK(
+      world_.Do([&](txn::Transaction& txn) { return txn.WriteDerivedIndexes(id_).status(); }));
+
+  EXPECT_EQ(faulty.fault_count(), 1);
+  EXPECT_OK(store().Checkpoint());
+  EXPECT_EQ(store().Metrics().repositories_set_aside, 0);
+  Push(3, "refs/heads/main", 2);
+  world_.Close();
+  EXPECT_EQ(git().Run("ls store/payload"), "");
+}
+
+TEST_P(RestWithGitTest, PrunesAShallowRepositoryAndItsStaleLines) {
+  Push(5, "refs/heads/topic", 2);
+  ASSERT_OK(PutShallow(id_, commits_[4]));
+  Housekeep("r");
+  EXPECT_FALSE(Exists(3));
+  EXPECT_TRUE(Exists(4) && IsShallow(id_));
+  ExpectSoundAtRest();
+
+  DeleteRef("refs/heads/topic");
+  Housekeep("r");
+
+  EXPECT_FALSE(Exists(4) || IsShallow(id_));
+  EXPECT_TRUE(Exists(2));
+  ExpectSoundAtRest();
+}
+
+TEST_P(RestWithGitTest, KeepsHistoryThatOnlyThePoolCutsOff) {
+  const RepositoryId fork = Fork(id_, "fork");
+  ASSERT_OK(PutShallow(id_, commits_[2]));
+
+  Housekeep("r");
+
+  EXPECT_TRUE(Exists(0, "fork") && Exists(1, "fork"));
+  ExpectSoundAtRest({fork});
+}
+
+TEST_P(RestWithGitTest, KeepsHistoryThatIsOnlyCutOffOnDisk) {
+  ASSERT_OK(PutShallow(id_, commits_[2]));
+  ASSERT_OK(store().Materialize());
+  ASSERT_OK(PutShallow(id_, ""));
+  // A pool makes Git do the walk.
+  const RepositoryId pool = world_.Create("pool");
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.LinkAlternate(id_, pool); }));
+
+  EXPECT_EQ(RepackNow().removed, 0);
+
+  ExpectSoundAtRest();
+}
+
+INSTANTIATE_TEST_SUITE_P(BothFormats, RestWithGitTest,
+                         ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256),
+                         [](const auto& each) {
+                           return std::string(ObjectFormatName(each.param));
+                         });
+
+}  // namespace
+}  // namespace repotxn::testing
