@@ -376,6 +376,7 @@ Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git) {
   Scenario mutated = Generator(seed, with_git).Mutate(std::move(scenario));
   if (seed % 5 == 0) mutated = WithRefFormats(std::move(mutated), seed);
   if (seed % 7 == 0) mutated = WithAccepts(std::move(mutated), seed);
+  if (seed % 4 == 1) mutated = WithReadersAndReruns(std::move(mutated), seed);
   return seed % 3 == 0 ? WithAsyncCommits(std::move(mutated), seed) : mutated;
 }
 
@@ -386,6 +387,31 @@ Scenario WithAsyncCommits(Scenario scenario, uint64_t seed) {
     step.verb = random() % 3 == 0 ? Verb::kCommit : Verb::kCommitAsync;
   }
   return scenario;
+}
+
+Scenario WithReadersAndReruns(Scenario scenario, uint64_t seed) {
+  std::mt19937_64 random(seed ^ 0x484f4c44);
+  Scenario steps;
+  for (Step& step : scenario) {
+    std::optional<Step> added;
+    const std::vector<Argument>& arguments = InfoOf(step.verb).arguments;
+    if (step.verb == Verb::kCommit || step.verb == Verb::kCommitAsync) {
+      added = Step{0, Verb::kRerun, {"T" + std::to_string(step.slot)}};
+    } else if (!arguments.empty() && (arguments[0] == Argument::kRepository ||
+                                      arguments[0] == Argument::kNewRepository)) {
+      added = Step{0, Verb::kHold, {step.arguments[0]}};
+    }
+    steps.push_back(std::move(step));
+    if (!added || random() % 4 != 0) continue;
+    if (random() % 4 == 0) {
+      added->pause.point = static_cast<PausePoint>(random() % kPausePoints);
+      added->pause.count = static_cast<int>(1 + random() % 4);
+    }
+    steps.push_back(*std::move(added));
+  }
+  int line = 0;
+  for (Step& step : steps) step.line = ++line;
+  return steps;
 }
 
 Scenario WithAccepts(Scenario scenario, uint64_t seed) {

@@ -15,6 +15,8 @@ Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git);
 Scenario WithAsyncCommits(Scenario scenario, uint64_t seed);
 // Inserts one or two `accept` steps, a third of them with a pause.
 Scenario WithAccepts(Scenario scenario, uint64_t seed);
+// Adds readers that stay to the end, and calls of Run() with the ids of earlier transactions.
+Scenario WithReadersAndReruns(Scenario scenario, uint64_t seed);
 
 }  // namespace repotxn::scenario
 

@@ -288,6 +288,8 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kRefFormat, "ref-format", kRead, {kRepository}},
       {kMigrate, "migrate", kWrite, {kRepository, kFormat}},
       {kAccept, "accept", kStore, {kRepository, kAccepted}},
+      {kHold, "hold", kStore, {kRepository}},
+      {kRerun, "rerun", kStore, {kId}},
   };
   return *all;
 }

@@ -86,6 +86,8 @@ enum class Verb : uint8_t {
   kRefFormat,
   kMigrate,
   kAccept,
+  kHold,
+  kRerun,
 };
 
 enum class VerbKind : uint8_t {

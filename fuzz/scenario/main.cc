@@ -31,6 +31,7 @@ SEED and COUNT are numbers. FILE may be - for standard input.
 --async makes most commits of a random scenario asynchronous.
 --formats adds reftable repositories and migrations to a random scenario.
 --accept adds steps that log an inventory.
+--readers adds readers, and calls of Run with used ids.
 With Git, reftable needs version 2.45 or later; REPOTXN_CURRENT_GIT can name one.
 REPOTXN_PLANT=NAME turns a planted bug on. Exit status: 0 success, 1 finding, 2 bad input.
 )";
@@ -87,12 +88,14 @@ struct DrawOptions {
   bool is_async = false;
   bool with_formats = false;
   bool with_accepts = false;
+  bool with_readers = false;
 };
 
 Scenario Draw(uint64_t seed, const DrawOptions& options) {
   Scenario scenario = Generate(seed, options.with_git);
   if (options.with_formats) scenario = WithRefFormats(std::move(scenario), seed);
   if (options.with_accepts) scenario = WithAccepts(std::move(scenario), seed);
+  if (options.with_readers) scenario = WithReadersAndReruns(std::move(scenario), seed);
   return options.is_async ? WithAsyncCommits(std::move(scenario), seed) : scenario;
 }
 
@@ -117,7 +120,8 @@ int ExploreCommand(uint64_t first, uint64_t count, const DrawOptions& options, b
 int Main(std::vector<std::string> words) {
   InitializeProcess();
   const DrawOptions options{std::erase(words, "--git") > 0, std::erase(words, "--async") > 0,
-                            std::erase(words, "--formats") > 0, std::erase(words, "--accept") > 0};
+                            std::erase(words, "--formats") > 0, std::erase(words, "--accept") > 0,
+                            std::erase(words, "--readers") > 0};
   const auto is = [&](const char* command, size_t arguments) {
     return words.size() == arguments + 1 && words[0] == command;
   };

@@ -10,6 +10,7 @@
 #include "fuzz/scenario/checker.h"
 #include "fuzz/scenario/inventory_check.h"
 #include "fuzz/scenario/observer.h"
+#include "fuzz/scenario/rest_check.h"
 #include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/session.h"
@@ -87,8 +88,10 @@ class Runner {
 
   void Close() {
     scheduler_.FinishAll();
-    session_.reset();
+    session_->DropReaders();
     recorder_.Require(store_->Close(), "closing the store", line_);
+    session_->RequireCallsToFail(line_);
+    session_.reset();
     recorder_.history().last_lsn = store_->committed_lsn().value();
     store_.reset();
   }
@@ -156,6 +159,7 @@ class Runner {
   void Finish() {
     ObserveApi();
     Scrub();
+    ComeToRest();
     Close();
     const uint64_t lsn = recorder_.history().last_lsn;
     if (ObserveDisk(lsn) && disk_.has_git())
@@ -166,6 +170,22 @@ class Runner {
     if (!has_crashed_ && displaced.ok() && !displaced->empty())
       recorder_.Report({"displaced file", 0, "lost-found/" + displaced->front().name});
     CheckHistory({std::nullopt, lsn});
+  }
+
+  void ComeToRest() {
+    session_->AbortTransactions();
+    // This is the last chance to see the files of deleted repositories.
+    const auto deleted = store_->ListDeletedRepositories();
+    if (deleted.ok() && !deleted->empty() &&
+        recorder_.Require(store_->Materialize(), "materialize", 0))
+      ObserveDisk(store_->committed_lsn().value());
+    const auto check = [this] {
+      recorder_.Require(CheckComesToRest(*store_, disk_.files(), recorder_, session_->in_use()),
+                        "coming to rest", 0);
+    };
+    if (!session_->in_use().empty()) check();
+    session_->DropReaders();
+    check();
   }
 
   void CheckHistory(const Restart& restart) {

@@ -211,6 +211,10 @@ std::string Session::PerformOnStore(const Call& call) {
     }
     case Verb::kAccept:
       return Accept(call);
+    case Verb::kHold:
+      return Hold(call);
+    case Verb::kRerun:
+      return Rerun(call);
     default:
       return AskOutcome(call);
   }
@@ -234,6 +238,71 @@ std::string Session::Accept(const Call& call) {
   if (!absl::IsNotFound(status) || until_lsn == after_lsn)
     recorder_.Require(status, "accept", call.line);
   return WordOf(status);
+}
+
+std::string Session::Hold(const Call& call) {
+  const auto text = CurrentPath(call.arguments[0]);
+  if (!text) return "not-found";
+  const txn::RepositoryPath path = *txn::RepositoryPath::Parse(*text);
+  const wal::Lsn before = store_.committed_lsn();
+  absl::StatusOr<std::shared_ptr<const void>> reader;
+  if (disk_.has_git()) {
+    reader = store_.ReadSnapshot(path);
+  } else {
+    reader = store_.KeepFilesOf(path);
+  }
+  const Scheduler::NoPause no_pause;
+  // After a commit during a pause, nobody knows which repositories the reader has seen.
+  if (store_.committed_lsn() != before || CurrentPath(call.arguments[0]) != text) return kSkipped;
+  if (!recorder_.Require(reader.status(), "hold", call.line)) return WordOf(reader.status());
+  readers_.push_back(*std::move(reader));
+  NoteInUse(recorder_.names().IdOf(call.arguments[0]));
+  return "ok";
+}
+
+void Session::NoteInUse(const RepositoryId& id) {
+  in_use_.insert(id);
+  const auto txn = store_.Begin({.access = txn::Access::kReadOnly});
+  const auto pools = txn.ok() ? (*txn)->Alternates(id) : txn.status();
+  if (!recorder_.Require(pools.status(), "listing pools", 0)) return;
+  for (const RepositoryId& pool : *pools) NoteInUse(pool);
+}
+
+void Session::DropReaders() {
+  readers_.clear();
+  in_use_.clear();
+}
+
+void Session::RequireCallsToFail(int line) {
+  for (const auto& [number, slot] : slots_) {
+    if (slot.txn == nullptr) continue;
+    const absl::Status status = slot.txn->PutKey(txn::KeySpace::OfPartition(0), "k", "v");
+    if (!absl::IsUnavailable(status))
+      recorder_.Report({"call after close", line, "it returned " + status.ToString()});
+  }
+}
+
+// Its body fails, so it never commits by itself.
+std::string Session::Rerun(const Call& call) {
+  txn::RunOptions options;
+  options.begin.transaction_id = NamedId(call.arguments[0]);
+  ids_.used.insert(options.begin.transaction_id);
+  const std::string id = options.begin.transaction_id.ToHex();
+  const txn::CommitResult result =
+      store_.Run(options, [](txn::Transaction&) { return absl::CancelledError("rerun"); });
+  for (const TransactionRecord& earlier : recorder_.history().transactions) {
+    if (earlier.id != id || earlier.commit.result != "committed" ||
+        earlier.commit.ended.tick > call.begun.tick)
+      continue;
+    const bool may_have_expired = recorder_.Monotonic() >= kOutcomeRetention;
+    if (result.outcome == txn::CommitOutcome::kNotCommitted ||
+        (result.committed() && result.lsn.value() != earlier.lsn) ||
+        (result.outcome == txn::CommitOutcome::kUnknown && !may_have_expired)) {
+      recorder_.Report({"two outcomes", call.line,
+                        absl::StrCat("it was committed on line ", earlier.commit.line)});
+    }
+  }
+  return absl::StrReplaceAll(txn::CommitOutcomeName(result.outcome), {{" ", "-"}});
 }
 
 std::string Session::AskOutcome(const Call& call) {

@@ -7,6 +7,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "fuzz/scenario/client.h"
 #include "fuzz/scenario/recorder.h"
@@ -28,6 +29,14 @@ class Session {
   // Returns the result of the step. Steps of one slot must not overlap.
   std::string Perform(const Step& step);
 
+  // No step may be under way during the following.
+  void AbortTransactions() { slots_.clear(); }
+  void DropReaders();
+  // The repositories that readers hold, and those that these may borrow from.
+  const std::set<RepositoryId>& in_use() const { return in_use_; }
+  // After the store is closed, its open transactions must refuse to work.
+  void RequireCallsToFail(int line);
+
  private:
   // One transaction. A pack may be staged for it before it begins.
   struct Slot {
@@ -45,6 +54,10 @@ class Session {
   std::string Begin(int number, const Call& call);
   std::string Stage(Slot& slot, const Call& call);
   std::string Accept(const Call& call);
+  std::string Hold(const Call& call);
+  // Adds the repository and its pools to in_use().
+  void NoteInUse(const RepositoryId& id);
+  std::string Rerun(const Call& call);
   std::string AskOutcome(const Call& call);
 
   TransactionRecord* RecordBegin(const txn::Transaction& txn, const Moment& begun);
@@ -60,6 +73,8 @@ class Session {
   Recorder& recorder_;
   NamedIds& ids_;
   std::map<int, Slot> slots_;
+  std::vector<std::shared_ptr<const void>> readers_;
+  std::set<RepositoryId> in_use_;
 };
 
 }  // namespace repotxn::scenario

@@ -116,6 +116,11 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithGit) {
     ExpectPasses(Generate(seed, true));
 }
 
+TEST_F(ConflictScenarioTest, SeededScenariosPassWithReadersAndReruns) {
+  for (uint64_t seed = 0; seed < Seeds(200) && !HasFailure(); ++seed)
+    ExpectPasses(WithReadersAndReruns(Generate(seed, /*with_git=*/seed % 10 == 0), seed));
+}
+
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithAsyncCommits) {
   for (uint64_t seed = 0; seed < Seeds(300) && !HasFailure(); ++seed)
     ExpectPasses(WithAsyncCommits(Generate(seed, /*with_git=*/seed % 10 == 0), seed));

@@ -1,0 +1,21 @@
+// Checks that a store finishes its background work by itself.
+#ifndef REPOTXN_FUZZ_SCENARIO_REST_CHECK_H_
+#define REPOTXN_FUZZ_SCENARIO_REST_CHECK_H_
+
+#include <set>
+
+#include "absl/status/status.h"
+#include "fuzz/scenario/recorder.h"
+#include "storage/file_system.h"
+#include "txn/store.h"
+
+namespace repotxn::scenario {
+
+// Lets the undelete time pass and runs the background work. Then nothing may be left to remove,
+// except in the repositories that readers use. No transaction may be open.
+absl::Status CheckComesToRest(txn::Store& store, storage::FileSystem& fs, Recorder& clock,
+                              const std::set<RepositoryId>& in_use);
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_REST_CHECK_H_
