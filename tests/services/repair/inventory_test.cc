@@ -1,6 +1,7 @@
 // On one node, the inventory follows the log, and blocks a repository whose disk disagrees with it.
 #include "txn/format/inventory.h"
 
+#include "services/backup.h"
 #include "tests/support/current_git.h"
 #include "tests/txn/git_store.h"
 #include "tests/txn/reftable_harm.h"
