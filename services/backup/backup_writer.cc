@@ -11,6 +11,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
+#include "objects/read/file_check.h"
 #include "refs/ref_storage.h"
 #include "services/backup/copy_check.h"
 #include "services/backup/data_files.h"
@@ -148,10 +149,18 @@ class BackupPass {
     const auto copy = [&](const CopiedItem& item, absl::Time modified) {
       const RepositoryFile file = SplitRepositoryFile(item.path);
       REPOTXN_RETURN_IF_ERROR(check_.Visit(*view, file, item.kind));
-      return CopyItem(*view, item, modified, file.name);
+      return IsRemovedPack(file) ? absl::OkStatus() : CopyItem(*view, item, modified, file.name);
     };
     REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*view, layout::Repositories(), copy));
     return check_.EndWalk(*view);
+  }
+
+  // Such a pack is only kept for readers, and may hold a secret that was pruned on purpose.
+  bool IsRemovedPack(const RepositoryFile& file) const {
+    const std::string pack = objects::PackOfFile(file.name);
+    if (pack.empty()) return false;
+    const wal::Lsn removal = source_->state()->condemned().RemovalOf(file.id, pack);
+    return removal != wal::Lsn::Zero() && removal <= result_.base.lsn;
   }
 
   // `name` is the path in the repository.

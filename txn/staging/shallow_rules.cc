@@ -243,7 +243,10 @@ absl::StatusOr<std::vector<ObjectId>> ParentsOfUnlistedCommits(
                            ReadBorrowedBoundary(committed, changes, {repository.id}, format));
   REPOTXN_ASSIGN_OR_RETURN(Boundary listed_by_all,
                            ReadBoundary(committed, changes, repository.id, format));
+  // A borrower that comes meanwhile may list none of them, and names nothing that would show it.
+  changes->reads.links_to_pools.push_back(repository.id);
   for (const RepositoryId& borrower : borrowers) {
+    changes->reads.links_to_pools.push_back(borrower);
     REPOTXN_ASSIGN_OR_RETURN(const Boundary listed,
                              ReadBoundary(committed, changes, borrower, format));
     std::erase_if(listed_by_all, [&](const ObjectId& oid) { return !listed.contains(oid); });

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "services/backup.h"
 #include "storage/posix_file_system.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/txn/repack_world.h"
@@ -267,6 +268,39 @@ TEST_P(RestWithGitTest, KeepsHistoryThatOnlyThePoolCutsOff) {
 
   EXPECT_TRUE(Exists(0, "fork") && Exists(1, "fork"));
   ExpectSoundAtRest({fork});
+}
+
+TEST_P(RestWithGitTest, APruneBehindTheBoundaryMeetsANewBorrowerInEitherOrder) {
+  ASSERT_OK(PutShallow(id_, commits_[2]));
+  const RepositoryId member = world_.Create("member");
+  const auto link = [&] {
+    auto txn = store().Begin({}).value();
+    EXPECT_OK(txn->LinkAlternate(member, id_));
+    return txn;
+  };
+  const auto late_prune = StageRepack(id_);
+  ASSERT_OK(link()->Commit().status);
+  EXPECT_THAT(late_prune->Commit().status, StatusIs(absl::StatusCode::kAborted));
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.UnlinkAlternate(member, id_); }));
+
+  const auto late_link = link();
+  EXPECT_GT(RepackNow().removed, 0);
+  EXPECT_EQ(late_link->Commit().outcome, CommitOutcome::kNotCommitted);
+}
+
+TEST_P(RestWithGitTest, ABackupLeavesOutPacksThatOnlyReadersKeep) {
+  LeaveBehind();
+  auto reader = store().ReadSnapshot(Path("r")).value();
+  ASSERT_GT(RepackNow().removed, 0);
+  const std::string backups = git().path() + "/backups";
+
+  ASSERT_OK_AND_ASSIGN(const auto held, store().backups()->Create(backups, {}));
+
+  EXPECT_GT(CondemnedAtRest(), 0);
+  reader.reset();
+  EXPECT_EQ(CondemnedAtRest(), 0);
+  ASSERT_OK_AND_ASSIGN(const auto at_rest, store().backups()->Create(backups, {}));
+  EXPECT_EQ(held.files, at_rest.files);
 }
 
 TEST_P(RestWithGitTest, KeepsHistoryThatIsOnlyCutOffOnDisk) {
