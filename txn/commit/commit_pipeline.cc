@@ -156,11 +156,12 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
     return absl::InternalError(absl::StrCat("staged a malformed manifest: ", valid.message()));
   }
   auto prepared = wal::PrepareEntry(manifest);
-  // A record may fill a quarter of a segment. Its headers need far less than the margin.
+  // A record may fill a quarter of a segment. A caller can be told to send less, but the store's
+  // own work would fail for ever.
   constexpr int64_t kRecordHeadersBytesMax = 1024;
   const int64_t room = root_->options().segment_bytes / 4 - kRecordHeadersBytesMax;
-  if (prepared.ok() ? std::ssize(prepared->body) > room
-                    : absl::IsResourceExhausted(prepared.status())) {
+  if (absl::IsResourceExhausted(prepared.status()) ||
+      (commit->is_of_store && prepared.ok() && std::ssize(prepared->body) > room)) {
     // Too large to stand in the record: the manifest itself travels as a payload file.
     const std::string encoded = wal::EncodeManifest(manifest);
     // Neither recovery nor a follower could decode a larger one.
@@ -198,6 +199,7 @@ wal::Manifest CommitPipeline::NewOwnManifest() {
 
 CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
                                        std::unique_ptr<PendingCommit> commit) {
+  commit->is_of_store = true;
   auto payload = payloads_->Of(manifest.transaction_id);
   const auto prepare = [&]() -> absl::Status {
     REPOTXN_RETURN_IF_ERROR(RequireFormatLevel(wal::FormatLevelOf(manifest)));
@@ -211,7 +213,6 @@ CommitResult CommitPipeline::CommitOwn(const wal::Manifest& manifest,
   if (absl::Status prepared = prepare(); !prepared.ok()) {
     return NotCommitted(manifest.transaction_id, std::move(prepared));
   }
-  commit->is_of_store = true;
   commit->actor = ShortName(manifest.note.actor);
   const int64_t manifest_bytes = commit->prepared.body_payload.size;
   CommitResult result = committer_->Commit(commit.get());

@@ -94,7 +94,7 @@ TEST_F(RestTest, APurgeDeletesManyKeysInStepsAndGoesOnAfterACrash) {
 }
 
 TEST_F(RestTest, APurgeOnDemandDeletesAllKeysBeforeItReturns) {
-  const RepositoryId id = CreateWithKeys("gone", 5000);
+  const RepositoryId id = CreateWithKeys("gone", 9000);
   Delete(id);
 
   ASSERT_OK(store().PurgeRepository(id));
