@@ -72,23 +72,24 @@ def restore_etcd(scene):
 
 
 def repair_node(scene):
-    """A file of one node is changed behind its back: `cluster verify` names it, `cluster repair` mends it, while clients push."""
+    """One node gets a file behind its back: `cluster verify` names it, `cluster repair` mends it, while clients push."""
     owner, other, third = scene.roles()
     told = command(scene, other, "cluster", "verify")
     if "identical at LSN" not in told or "not compared" in told:
         e2e.fail(f"nodes that are alike: {told}")
     third.stop()  # its log would write the file again
     repository = os.path.realpath(os.path.join(third.store, "repositories", f"{BEAT_REPOSITORY}.git"))
-    with open(os.path.join(repository, "config"), "a", encoding="ascii") as file:
-        file.write("[core]\n\tbare = false\n")
+    # The node would repair a file of its inventory as soon as the repository is used.
+    with open(os.path.join(repository, "stray"), "w", encoding="ascii") as file:
+        file.write("stray\n")
     usual = third.command
     third.command = [*usual, "--scrub-interval", "off"]  # or it repairs the file by itself
     third.start()
     third.command = usual
     cluster_checks.await_following(scene.cluster)
     told = command(scene, owner, "cluster", "verify", codes=(1,))
-    if f"repository {BEAT_REPOSITORY}, config" not in told or f"on {third.name}\n" not in told:
-        e2e.fail(f"node {third.name} has another config: {told}")
+    if f"repository {BEAT_REPOSITORY}, stray" not in told or f"on {third.name}\n" not in told:
+        e2e.fail(f"node {third.name} has another file: {told}")
     began = time.monotonic()
     command(scene, owner, "cluster", "repair", third.name)
     wait_for("a node that begins anew", lambda: not third.is_ready(), PATIENCE_SECONDS)
