@@ -7,6 +7,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/repack/derived_files.h"
+#include "objects/repack/derived_watch.h"
 #include "services/backup/backup_service.h"
 #include "services/backup/data_files.h"
 #include "services/backup/entry_stream.h"
@@ -211,6 +213,20 @@ class StoreBuilder {
       if (read.sha256 == item.sha256()) continue;
       return absl::DataLossError(name + ": differs from what was committed");
     }
+    return RemoveDamagedIndexes(repository);
+  }
+
+  // No inventory names derived files, so a backup copies them as they are. Housekeeping writes new
+  // ones.
+  absl::Status RemoveDamagedIndexes(const RepositoryState& repository) {
+    const storage::StorePath directory = repository.directory();
+    if (objects::DerivedWatch(store_)
+            .SettingsFor(directory / "objects", repository.format())
+            .empty())
+      return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto files, objects::ListDerivedFiles(*store_, directory));
+    for (const std::string& file : files)
+      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*store_, directory / file));
     return absl::OkStatus();
   }
 
