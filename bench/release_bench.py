@@ -94,7 +94,8 @@ class Comparison:
             for at, step in enumerate(steps):
                 for server in servers if at % 2 else reversed(servers):
                     push(server, step)
-            return [1e6 * (server.stop() - start) / len(steps) for server, start in zip(servers, before)]
+            after = [server.stop() for server in servers]
+        return [1e6 * (end - start) / len(steps) for start, end in zip(before, after)]
 
     def _make_source(self, refs: int) -> Path:
         source = self._directory / "source.git"
