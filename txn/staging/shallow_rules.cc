@@ -6,7 +6,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "objects/format/git_path.h"
 #include "objects/read/object_links.h"
 #include "objects/read/object_set.h"
 #include "storage/status_macros.h"
@@ -124,9 +123,8 @@ absl::Status RequireParentsHeld(CommittedState& committed, StagedChanges* change
   REPOTXN_ASSIGN_OR_RETURN(const auto parents,
                            ParentsOfBoundary(committed, changes, member, exposed));
   if (parents.empty()) return absl::OkStatus();
-  // A concurrent repack may give the parents up, and one of the pool may prune them.
+  // A concurrent repack may give the parents up.
   AddReadsOfUses(member.id, &changes->reads);
-  changes->reads.directories.push_back({pool, std::string(objects::kPackDirectory)});
   REPOTXN_ASSIGN_OR_RETURN(
       const auto held, objects::ObjectSet::Open(
                            *committed.file_system(), ObjectDirectories(*changes, {member.id, pool}),

@@ -270,22 +270,25 @@ TEST_P(RestWithGitTest, KeepsHistoryThatOnlyThePoolCutsOff) {
   ExpectSoundAtRest({fork});
 }
 
-TEST_P(RestWithGitTest, APruneBehindTheBoundaryMeetsANewBorrowerInEitherOrder) {
+TEST_P(RestWithGitTest, APruneBehindTheBoundaryLosesToANewBorrower) {
   ASSERT_OK(PutShallow(id_, commits_[2]));
   const RepositoryId member = world_.Create("member");
-  const auto link = [&] {
-    auto txn = store().Begin({}).value();
-    EXPECT_OK(txn->LinkAlternate(member, id_));
-    return txn;
-  };
-  const auto late_prune = StageRepack(id_);
-  ASSERT_OK(link()->Commit().status);
-  EXPECT_THAT(late_prune->Commit().status, StatusIs(absl::StatusCode::kAborted));
-  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.UnlinkAlternate(member, id_); }));
+  const auto prune = StageRepack(id_);
 
-  const auto late_link = link();
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.LinkAlternate(member, id_); }));
+
+  EXPECT_THAT(prune->Commit().status, StatusIs(absl::StatusCode::kAborted));
+}
+
+TEST_P(RestWithGitTest, ANewBorrowerLosesToAPruneBehindTheBoundary) {
+  ASSERT_OK(PutShallow(id_, commits_[2]));
+  const RepositoryId member = world_.Create("member");
+  const auto link = store().Begin({}).value();
+  ASSERT_OK(link->LinkAlternate(member, id_));
+
   EXPECT_GT(RepackNow().removed, 0);
-  EXPECT_EQ(late_link->Commit().outcome, CommitOutcome::kNotCommitted);
+
+  EXPECT_EQ(link->Commit().outcome, CommitOutcome::kNotCommitted);
 }
 
 TEST_P(RestWithGitTest, ABackupLeavesOutPacksThatOnlyReadersKeep) {
