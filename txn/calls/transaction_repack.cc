@@ -138,10 +138,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   request.objects = objects;
   request.is_incremental = changes_->is_incremental;
   request.collects_all_garbage = changes_->collects_all_garbage;
-  // The file on disk may still list a commit whose parents have arrived. Git would take them for garbage.
-  REPOTXN_ASSIGN_OR_RETURN(const FileState shallow, live->ReadFile("shallow", changes_->snapshot_lsn));
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsOf(changes_->id, live, live->format(),
-                                                                {.shallow = shallow.content != nullptr ? *shallow.content : ""}));
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsToWalk(changes_->id, live, changes_->snapshot_lsn));
   request.snapshot = staged->directory();
   REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(*state_, changes_.get(), id));
   if (request.is_chain_shallow) {

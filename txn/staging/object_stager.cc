@@ -55,6 +55,13 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
   return StagedObjects::Create(context, id, std::move(live), format);
 }
 
+absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsToWalk(
+    const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const FileState shallow, live->ReadFile("shallow", at));
+  return StageObjectsOf(id, live, live->format(),
+                        {.shallow = shallow.content != nullptr ? *shallow.content : ""});
+}
+
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageCheckedPack(
     const TransactionId& id, const objects::IndexedPack& pack, ObjectFormat format) {
   REPOTXN_RETURN_IF_ERROR(root_->space()->CheckNotFull());

@@ -35,6 +35,10 @@ class ObjectStager {
   std::shared_ptr<TransactionPayload> PayloadOf(const TransactionId& id) {
     return payloads_->Of(id);
   }
+  // For Git to walk the history of `live` as it is at `at`, a snapshot in use. The `shallow` file
+  // on disk may still list a commit whose parents count again, and Git would leave them out.
+  absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjectsToWalk(
+      const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at);
 
  private:
   StoreRoot* const root_;

@@ -128,8 +128,8 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
                            KeptChain(committed, changes, member->id, pool));
   request.kept = ObjectDirectories(*changes, kept);
   request.objects = member->live->directory() / "objects";
-  REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                           stager.StageObjectsOf(changes->id, member->live, member->format()));
+  REPOTXN_ASSIGN_OR_RETURN(
+      auto staged, stager.StageObjectsToWalk(changes->id, member->live, changes->snapshot_lsn));
   request.snapshot = staged->directory();
 
   // Git has to read staged packs, and pools that no alternates file on disk names yet.

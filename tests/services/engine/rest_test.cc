@@ -319,6 +319,18 @@ TEST_P(RestWithGitTest, KeepsHistoryThatIsOnlyCutOffOnDisk) {
   ExpectSoundAtRest();
 }
 
+TEST_P(RestWithGitTest, AnUnlinkCopiesHistoryThatIsOnlyCutOffOnDisk) {
+  const RepositoryId fork = Fork(id_, "fork");
+  ASSERT_OK(PutShallow(fork, commits_[2]));
+  ASSERT_OK(store().Materialize());
+  ASSERT_OK(PutShallow(fork, ""));
+
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.UnlinkAlternate(fork, id_); }));
+
+  EXPECT_TRUE(Exists(0, "fork"));
+  ExpectSoundAtRest({fork});
+}
+
 INSTANTIATE_TEST_SUITE_P(BothFormats, RestWithGitTest,
                          ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256),
                          [](const auto& each) {
