@@ -33,7 +33,7 @@ class PayloadManager {
   // Keeps the payload of a local commit that is, or may be, in the log. `is_in_place`: its
   // directory work is done, and need not be repeated from the payload.
   void KeepPayload(const CommitResult& result, TransactionPayload* payload, const TransactionId& id,
-                   int64_t manifest_bytes, int64_t file_bytes, bool is_in_place);
+                   int64_t manifest_bytes, int64_t file_bytes, bool is_in_place = true);
   // Keeps the payload of a committed entry that was fetched from another node.
   void KeepPayload(const wal::DecodedEntry& entry);
   // Removes the payload of entries up to `mark`, except what consumers behind the other marks have
