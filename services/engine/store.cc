@@ -176,12 +176,10 @@ absl::Status Store::EstablishInventories() {
 
 absl::StatusOr<std::vector<FileDamage>> Store::AcceptDamage(const RepositoryId& id, Accepted what) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  // The new inventory cannot show which refs, here or in a borrower, have lost their history.
   std::set<RepositoryId> doubted;
   const auto doubt = [&]() -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(doubted, impl_->state().BorrowersOf(id, ScopedSnapshot(impl_->state().registry()).lsn()));
-    doubted.insert(id);
-    return impl_->scrub().scrubber().Doubt(doubted);
+    REPOTXN_ASSIGN_OR_RETURN(doubted, impl_->DoubtObjects(id));
+    return absl::OkStatus();
   };
   REPOTXN_ASSIGN_OR_RETURN(auto accepted, impl_->maintenance().inventories.Accept(id, what, doubt));
   // This node's checksums and the last scrub would go on reporting what is right now.

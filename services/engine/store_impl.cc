@@ -137,6 +137,10 @@ absl::Status Store::Impl::Recover(const Environment& environment) {
                                               if (maintenance_ != nullptr)
                                                 maintenance_->housekeeper.NotePackAdded(repository);
                                             });
+  // A single node has noted the loss before it logged the entry.
+  if (role_->is_replica()) {
+    applier_->set_before_loss([this](const RepositoryId& id) { return DoubtObjects(id).status(); });
+  }
   REPOTXN_RETURN_IF_ERROR(state_->inventories()->Open(
       applied,
       {.is_replica = role_->is_replica(),
@@ -344,6 +348,21 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::Impl::KeepFilesOf(
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
   if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
   return state_->HoldFilesOf(*row->repository, newest.lsn());
+}
+
+absl::StatusOr<std::set<RepositoryId>> Store::Impl::DoubtObjects(const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> ids,
+                           state_->BorrowersOf(id, ScopedSnapshot(state_->registry()).lsn()));
+  ids.insert(id);
+  if (scrub_ == nullptr) {
+    // During recovery. The scrubber begins with the repositories that are recorded as damaged.
+    REPOTXN_RETURN_IF_ERROR(
+        Scrubber(root_.file_system(), root_.clock(), state_->metadata(), nullptr).Doubt(ids));
+    return ids;
+  }
+  REPOTXN_RETURN_IF_ERROR(scrub_->scrubber().Doubt(ids));
+  for (const RepositoryId& each : ids) scrub_->Suspect(each);
+  return ids;
 }
 
 std::shared_ptr<const wal::Lsn> Store::Impl::KeepFiles() {

@@ -70,6 +70,9 @@ class Store::Impl {
   absl::Status RunBackgroundWork();
   absl::Status Readiness();
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path);
+  // Lists the repository and its borrowers as damaged until Git has checked them, and returns them.
+  // An inventory cannot show which refs have lost their history with a pack.
+  absl::StatusOr<std::set<RepositoryId>> DoubtObjects(const RepositoryId& id);
   std::shared_ptr<const wal::Lsn> KeepFiles();
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path);
   StoreMetrics Metrics();

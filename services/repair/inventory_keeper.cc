@@ -197,11 +197,11 @@ absl::Status InventoryKeeper::TryToLog(RepositoryState* state, std::optional<Acc
     const InventoryItem* const before = old ? old->Find(name) : nullptr;
     if (before != nullptr && *before != item) progress->changed.push_back(name);
   }
-  const auto is_lost = [&inventory](const auto& item) {
-    const InventoryItem* const now = inventory.Find(item.first);
-    return IsPackItem(item.first) && (now == nullptr || *now != item.second);
-  };
-  if (progress->before_loss && (!old || std::ranges::any_of(old->items(), is_lost)))
+  // Without it, Git would take the objects for SHA-1.
+  if (accepted && state->format() != ObjectFormat::kSha1 && inventory.Find("config") == nullptr)
+    return absl::DataLossError(
+        "cannot accept a missing config in a SHA-256 repository: put the file back");
+  if (progress->before_loss && (!old || inventory.LacksPacksOf(*old)))
     REPOTXN_RETURN_IF_ERROR(progress->before_loss());
   wal::Manifest manifest = pipeline_->NewOwnManifest();
   manifest.note.inventories.push_back({state->id(), inventory.Encode(), accepted.has_value()});

@@ -34,14 +34,14 @@ absl::StatusOr<Scrubber::Result> Scrubber::ScrubRepository(const RepositoryId& i
   Result result;
   auto damage = FindAndRepair(id, options, &result);
   if (absl::IsNotFound(inspector_->RowOf(id).status())) {
-    RecordDamage(id, {});
+    RecordDamage(id, {}, /*has_run_git=*/true);
     if (options.peers != nullptr) REPOTXN_RETURN_IF_ERROR(Disputes(fs_).Remove(id));
     return Result();
   }
   REPOTXN_RETURN_IF_ERROR(damage.status());
   const bool is_conclusive = options.may_clear_damage && options.reads_checksums &&
                              (!result.needs_comparison || result.files_repaired > 0);
-  if (!damage->empty() || is_conclusive) RecordDamage(id, *std::move(damage));
+  if (!damage->empty() || is_conclusive) RecordDamage(id, *std::move(damage), result.has_run_git);
 
   const storage::MutexLock lock(&mutex_);
   result.is_damaged = Damage().contains(id);
@@ -64,8 +64,8 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
   };
   REPOTXN_RETURN_IF_ERROR(options.pacer(0));
   ScanDepth depth = options.reads_checksums ? ScanDepth::kChecksums : ScanDepth::kNames;
-  const std::vector<FileDamage> of_git = FindingsOfGit(id);
-  if (options.reads_checksums && !of_git.empty()) depth = ScanDepth::kFsck;
+  result->has_run_git = options.reads_checksums && NeedsGit(id);
+  if (result->has_run_git) depth = ScanDepth::kFsck;
   REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> damage, inspector_->Scan(id, depth, count));
   const auto note_repaired = [&](const std::vector<std::string>& files, absl::string_view how) {
     for (const std::string& file : files) {
@@ -79,7 +79,7 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
   };
   // A repair can take long. The damage is visible meanwhile, unless it may be that of a fresh copy.
   const auto is_in_objects = [](const FileDamage& one) { return objects::IsObjectFile(one.file); };
-  if (of_git.empty() && absl::c_any_of(damage, is_in_objects)) RecordDamage(id, damage);
+  if (absl::c_any_of(damage, is_in_objects)) RecordDamage(id, damage, result->has_run_git);
 
   PeerRepair::Result repair;
   if (options.peers != nullptr) {
@@ -100,7 +100,6 @@ absl::StatusOr<std::vector<FileDamage>> Scrubber::FindAndRepair(const Repository
     }
   }
   damage.insert(damage.end(), repair.differences.begin(), repair.differences.end());
-  if (depth != ScanDepth::kFsck) damage.insert(damage.end(), of_git.begin(), of_git.end());
   if (!damage.empty() && !repair.status.ok()) {
     storage::LogWarning(absl::StrCat("cannot repair repository ", id.ToHex(),
                                      " yet: ", absl::CHexEscape(repair.status.message())));
@@ -156,24 +155,24 @@ absl::Status Scrubber::Doubt(const std::set<RepositoryId>& ids) {
   return metadata_->Sync();
 }
 
-std::vector<FileDamage> Scrubber::FindingsOfGit(const RepositoryId& id) {
+bool Scrubber::NeedsGit(const RepositoryId& id) {
   const storage::MutexLock lock(&mutex_);
   const auto known = Damage().find(id);
-  std::vector<FileDamage> found;
-  if (known != Damage().end())
-    absl::c_copy_if(known->second, std::back_inserter(found), IsFindingOfGit);
-  return found;
+  return known != Damage().end() && absl::c_any_of(known->second, IsFindingOfGit);
 }
 
-void Scrubber::RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage) {
+void Scrubber::RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage,
+                            bool has_run_git) {
+  const storage::MutexLock lock(&mutex_);
+  const auto known = Damage().find(id);
+  if (!has_run_git && known != Damage().end())
+    absl::c_copy_if(known->second, std::back_inserter(damage), IsFindingOfGit);
   // One such finding must stay, since it decides the depth of the next scrub.
   const auto of_git = absl::c_find_if(damage, IsFindingOfGit);
   if (of_git != damage.end() &&
       of_git - damage.begin() >= static_cast<ptrdiff_t>(kDamagedFilesNamedMax))
     std::iter_swap(damage.begin(), of_git);
   damage.resize(std::min(damage.size(), kDamagedFilesNamedMax));
-  const storage::MutexLock lock(&mutex_);
-  const auto known = Damage().find(id);
   if (known == Damage().end() ? damage.empty() : known->second == damage) return;
   for (const FileDamage& one : damage) {
     storage::LogError(absl::StrCat("repository ", id.ToHex(),

@@ -39,6 +39,7 @@ class Scrubber {
     bool is_damaged = false;
     bool needs_comparison = false;  // The other nodes could not confirm it this time.
     int64_t files_repaired = 0;
+    bool has_run_git = false;
   };
   // Damage is a result, not an error. A purged repository is undamaged.
   absl::StatusOr<Result> ScrubRepository(const RepositoryId& id, const Options& options);
@@ -69,9 +70,10 @@ class Scrubber {
   // Returns the files that it has replaced or removed.
   std::vector<std::string> RebuildDerivedFiles(const RepositoryId& id,
                                                const std::vector<FileDamage>& damage);
-  // The recorded findings that only `git fsck` can disprove.
-  std::vector<FileDamage> FindingsOfGit(const RepositoryId& id);
-  void RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage);
+  // Whether a finding is recorded that only `git fsck` can disprove.
+  bool NeedsGit(const RepositoryId& id);
+  // Such findings stay unless `has_run_git`, also those that came during the scan.
+  void RecordDamage(const RepositoryId& id, std::vector<FileDamage> damage, bool has_run_git);
   // Runs `write` unless the disk is nearly full. A failure is logged.
   void Persist(absl::FunctionRef<absl::Status()> write);
   ScrubRecords::DamageMap& Damage() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

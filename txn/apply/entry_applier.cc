@@ -96,6 +96,7 @@ absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, Recove
     }
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto opened, state_->OpenStatesOf(effects, entry.lsn));
+  REPOTXN_RETURN_IF_ERROR(NoteLostPacks(effects, entry.lsn));
   // A release needs the repository's state, which publication drops.
   const bool releases = !effects.released.empty();
   if (releases) deferred_->DoOrDefer(effects, entry.transaction_id, entry.lsn);
@@ -113,6 +114,7 @@ absl::Status EntryApplier::ApplyFollowed(const wal::DecodedEntry& entry) {
   DropPackedRefs(entry.dropped, &effects);
   REPOTXN_ASSIGN_OR_RETURN(const auto opened,
                            state_->OpenStatesOf(effects, state_->committed_lsn()));
+  REPOTXN_RETURN_IF_ERROR(NoteLostPacks(effects, entry.lsn));
   payloads_->retention()->Note(entry);
   // Recovery has to find a release in this node's log, or it would apply earlier entries to a
   // directory that has left.
@@ -130,6 +132,18 @@ absl::Status EntryApplier::ApplyFollowed(const wal::DecodedEntry& entry) {
   }
   // Whoever sees the new LSN may look for repositories/<path>.git next.
   if (!effects.created.empty()) wake_background_();
+  return absl::OkStatus();
+}
+
+absl::Status EntryApplier::NoteLostPacks(const EntryEffects& effects, wal::Lsn lsn) {
+  for (const InventoryChange& change : effects.inventories) {
+    if (change.base == nullptr || !before_loss_) continue;
+    const auto state = state_->repositories()->Find(change.id);
+    if (state == nullptr) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto old, state->Inventory());
+    if (old && old->lsn < lsn && change.base->LacksPacksOf(*old))
+      REPOTXN_RETURN_IF_ERROR(before_loss_(change.id));
+  }
   return absl::OkStatus();
 }
 

@@ -30,6 +30,12 @@ class EntryApplier {
                HistoryTable* history, wal::Lsn applied, std::function<void()> wake_background,
                std::function<void(const RepositoryState&)> on_pack_added);
 
+  // `note` runs before a followed or recovered entry gives up packs that a repository has lost. Its
+  // error fails the entry. Call this before the first entry.
+  void set_before_loss(std::function<absl::Status(const RepositoryId&)> note) {
+    before_loss_ = std::move(note);
+  }
+
   // Directory work that fails is deferred, and its repositories are set aside.
   //
   // A local commit: does the directory work. The publisher publishes the entry afterwards.
@@ -66,6 +72,7 @@ class EntryApplier {
   absl::Status DoDirectoryWork(const EntryEffects& effects, const TransactionId& id, wal::Lsn lsn);
   absl::Status AddPackFiles(const wal::AddPack& pack, const TransactionId& id,
                             absl::Time created_at, wal::Lsn lsn);
+  absl::Status NoteLostPacks(const EntryEffects& effects, wal::Lsn lsn);
   absl::Status DoAlternatesWork(const EntryEffects& effects);
   absl::Status DoPurgeWork(const EntryEffects& effects);
 
@@ -82,6 +89,7 @@ class EntryApplier {
   SnapshotMaker snapshots_;
   std::atomic<uint64_t> materialized_lsn_;
   std::atomic<bool> has_pending_delete_{false};
+  std::function<absl::Status(const RepositoryId&)> before_loss_;
 };
 
 }  // namespace repotxn::txn

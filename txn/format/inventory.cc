@@ -152,6 +152,13 @@ void RepositoryInventory::Count(absl::string_view path, const InventoryItem& ite
   totals_.pack_bytes += sign * item.size;
 }
 
+bool RepositoryInventory::LacksPacksOf(const RepositoryInventory& earlier) const {
+  return std::ranges::any_of(earlier.items(), [this](const auto& item) {
+    const InventoryItem* const now = Find(item.first);
+    return IsPackItem(item.first) && (now == nullptr || *now != item.second);
+  });
+}
+
 InventorySummary RepositoryInventory::Summary() const {
   InventorySummary summary = totals_;
   summary.lsn = lsn;

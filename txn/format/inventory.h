@@ -69,6 +69,8 @@ class RepositoryInventory {
   const InventoryItem* Find(absl::string_view path) const;
   // Nothing removes the item, which need not exist.
   void Set(const std::string& path, const std::optional<InventoryItem>& item);
+  // Whether a file of a pack of `earlier` is missing here, or has other content.
+  bool LacksPacksOf(const RepositoryInventory& earlier) const;
   // Takes constant time.
   InventorySummary Summary() const;
 

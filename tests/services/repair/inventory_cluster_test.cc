@@ -126,6 +126,29 @@ TEST_F(ClusterInventoryTest, OtherNodesTakeOverWhatTheOwnerAccepts) {
   ExpectEverywhere("refs/heads/main c1\n");
 }
 
+TEST_F(ClusterInventoryTest, EveryNodeDoubtsARepositoryWhoseLostPackWasAccepted) {
+  const auto write = [&](txn::Transaction& txn) {
+    return txn.Objects(id_).value()->WriteBlob("x").status();
+  };
+  ASSERT_OK(store(0).Run({}, write).status);
+  Settle();
+  const storage::StorePath packs = txn::layout::RepositoryDirectory(id_) / "objects/pack";
+  for (size_t node = 0; node < 3; ++node) {
+    ASSERT_OK_AND_ASSIGN(const auto files, nodes_.world(node).fs().List(packs));
+    ASSERT_FALSE(files.empty());
+    for (const auto& file : files) disk(node).Remove("objects/pack/" + file.name);
+  }
+
+  ASSERT_OK(store(0).AcceptDamage(id_, txn::Accepted::kEverything));
+  ASSERT_OK(nodes_.FollowAll());
+  Restart(2);
+
+  for (size_t node = 0; node < 3; ++node) {
+    ASSERT_EQ(store(node).ScrubStatus().repositories_damaged, 1) << node;
+    EXPECT_EQ(store(node).ScrubStatus().damaged.at(0).damage.at(0).file, "objects") << node;
+  }
+}
+
 TEST(ClusterWithoutInventoriesTest, RefusesNoCreationWhileAMemberCannotConfirmTheLevel) {
   Replicas nodes(3);
   ASSERT_OK(nodes.Found());

@@ -244,6 +244,17 @@ TEST_P(FirstInventoryTest, ForksCountAsDamagedUntilAnAcceptedLossIsMadeGood) {
   EXPECT_OK(store_.store().backups()->Create(backups, {}));
 }
 
+TEST(Sha256InventoryTest, AcceptsNoMissingConfig) {
+  GitStore world(ObjectFormat::kSha256);
+  const RepositoryId id = world.Create("r");
+  world.Close();
+  world.git().Run(absl::StrCat("rm ", GitStore::Directory(id), "/config"));
+  world.Open();
+
+  EXPECT_TRUE(IsBlockedBy(world.store().CheckFiles(id, /*accept=*/true).status(), "config"));
+  EXPECT_TRUE(IsBlockedBy(world.store().ReadSnapshot(Path("r")).status(), "config"));
+}
+
 TEST_P(FirstInventoryTest, NamesAMissingDirectoryAsDamage) {
   ASSERT_OK(store_.store().EstablishInventories());
   store_.Close();
