@@ -12,6 +12,7 @@
 #include "tests/txn/repack_world.h"
 #include "tests/txn/world.h"
 #include "txn/format/catalogue.h"
+#include "txn/verify.h"
 
 namespace repotxn::testing {
 namespace {
@@ -304,6 +305,19 @@ TEST_P(RestWithGitTest, ABackupLeavesOutPacksThatOnlyReadersKeep) {
   EXPECT_EQ(CondemnedAtRest(), 0);
   ASSERT_OK_AND_ASSIGN(const auto at_rest, store().backups()->Create(backups, {}));
   EXPECT_EQ(held.files, at_rest.files);
+}
+
+TEST_P(RestWithGitTest, ARestoreLeavesOutADamagedCommitGraph) {
+  ASSERT_OK(
+      world_.Do([&](txn::Transaction& txn) { return txn.WriteDerivedIndexes(id_).status(); }));
+  git().Run("rm " + GitStore::Directory(id_) + "/objects/info/commit-graphs/graph-*");
+  const std::string backups = git().path() + "/backups", restored = git().path() + "/restored";
+  ASSERT_OK(store().backups()->Create(backups, {}));
+
+  ASSERT_OK(txn::RestoreBackup(backups, restored, {}));
+
+  ASSERT_OK_AND_ASSIGN(const auto report, txn::VerifyStore(restored, {}));
+  EXPECT_THAT(report.findings, ::testing::IsEmpty());
 }
 
 TEST_P(RestWithGitTest, KeepsHistoryThatIsOnlyCutOffOnDisk) {
