@@ -68,8 +68,8 @@ struct StoreOptions {
   bool create_if_missing = false;
   // Bytes of a log segment. [64 KiB, 1 GiB]. An entry may fill a quarter, so below 4 MiB all nodes need the same value.
   int64_t segment_bytes = 64 << 20;
-  // Bytes of log and payload, and time, after which a checkpoint is taken. Log and files that reach overlay_bytes_high
-  // cause one too, because recovery keeps them in memory.
+  // A checkpoint is taken after this many bytes of log and payload, or after this time. It is also taken when the log and the
+  // files written reach overlay_bytes_high, because recovery keeps them in memory.
   int64_t checkpoint_log_bytes = 256 << 20;
   absl::Duration checkpoint_interval = absl::Minutes(5);
   // Pause between rounds of the background materializer. After a long round it is up to four times as long.
