@@ -219,7 +219,7 @@ class StoreBuilder {
   // No inventory names derived files, so a backup copies them as they are. Housekeeping writes new
   // ones.
   absl::Status RemoveDamagedIndexes(const RepositoryState& repository) {
-    const storage::StorePath directory = repository.directory();
+    const storage::StorePath& directory = repository.directory();
     if (objects::DerivedWatch(store_)
             .SettingsFor(directory / "objects", repository.format())
             .empty())
