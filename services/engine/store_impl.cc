@@ -102,11 +102,14 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
       role_->is_replica()
           ? 0
           : std::min(wal::kManifestInlineBytesMax / 4 * 3, root_.options().segment_bytes / 16);
-  payloads_ = std::make_unique<PayloadManager>(root_.file_system(), inline_bytes_max,
-                                               [this](const TransactionId& id) {
-                                                 if (!root_.is_closed())
-                                                   pipeline_->log()->DiscardPayload(id);
-                                               });
+  // Another node may yet commit the same id and send its payload, so a replica leaves what it could
+  // not remove to Replica::RemoveDeadPayload().
+  payloads_ = std::make_unique<PayloadManager>(
+      root_.file_system(), inline_bytes_max,
+      [this](const TransactionId& id) {
+        if (!root_.is_closed()) pipeline_->log()->DiscardPayload(id);
+      },
+      role_->is_replica() ? nullptr : root_.leftovers());
   return absl::OkStatus();
 }
 
@@ -278,6 +281,7 @@ absl::Status Store::Impl::RunBackgroundWork() {
                      .status());
   note(&cleanup_failure, UnlinkCondemned(*state_, *applier_));
   applier_->snapshots()->DropUnused(kIdleRoundsMax);
+  root_.leftovers()->RemoveSome(*root_.file_system());
   maintenance_->limiter.RunRound();
   activity_->RunRound();
   note(&failure, outcomes_->empty_commits()->Flush(*state_->metadata(), kEmptyCommitsBufferedMax,
@@ -410,6 +414,8 @@ absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
   pipeline_->committer()->Drain();
   backups_->ArchiveLastEntries();
   applier_->snapshots()->DropUnused(0);
+  while (root_.leftovers()->RemoveSome(*root_.file_system())) {
+  }
   root_.space()->Update();
   REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
   REPOTXN_RETURN_IF_ERROR(UnlinkCondemned(*state_, *applier_));

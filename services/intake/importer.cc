@@ -28,6 +28,7 @@
 #include "txn/format/layout.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/state/leftovers.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {
@@ -340,10 +341,7 @@ absl::Status Importer::AdoptAll(std::vector<Adoptee>* adoptees, const Repository
     storage::ReportProgress(options.progress, {group.front()->source.text(), done, std::ssize(*adoptees)});
     done += std::ssize(group);
     const StorePath staging = layout::Staging() / absl::StrCat("adopt-", outcomes_->NewTransactionId().ToHex());
-    const auto wipe = absl::MakeCleanup([&] {
-      // Staging is wiped at open: what cannot be removed now goes then.
-      static_cast<void>(storage::RemoveTree(fs, staging).ok());
-    });
+    const auto wipe = absl::MakeCleanup([&] { RemoveTemporary(fs, staging, root_->leftovers()); });
     JudgeGroup(group, staging, so_far, options);
     if (options.cancellation.stop_requested()) {
       status = absl::CancelledError(absl::StrCat("interrupted; ", options.dry_run ? 0 : so_far.paths.size(),

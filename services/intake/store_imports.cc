@@ -21,7 +21,6 @@
 #include "services/intake/unpacked_repository.h"
 #include "services/replica/replica_role.h"
 #include "storage/fs/tree_walk.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/entry_effects.h"
@@ -30,6 +29,7 @@
 #include "txn/staging/live_objects.h"
 #include "txn/staging/manifest_builder.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/state/leftovers.h"
 #include "txn/store.h"
 #include "wal/format/format_level.h"
 #include "wal/format/manifest_codec.h"
@@ -94,13 +94,7 @@ class StoreImports::Job {
             {.lock_fd = owner.root_->lock_descriptor(), .cancellation = options.cancellation}) {
     report_.path = path.text();
   }
-  ~Job() {
-    // Opening the store removes what stays.
-    if (const absl::Status removed = storage::RemoveTree(fs_, scratch_); !removed.ok()) {
-      storage::LogWarning(
-          absl::StrCat("cannot remove the files of an import: ", removed.message()));
-    }
-  }
+  ~Job() { RemoveTemporary(fs_, scratch_, owner_.root_->leftovers()); }
   Job(const Job&) = delete;
   Job& operator=(const Job&) = delete;
 

@@ -23,6 +23,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/state/inventory_check.h"
+#include "txn/state/leftovers.h"
 #include "wal/format/byte_order.h"
 #include "wal/replicated/replica_rows.h"
 
@@ -178,10 +179,7 @@ absl::Status PeerRepair::CompareAndRepair(const RepositoryId& id,
   attempt.scratch = layout::Staging() / absl::StrCat("repair-", attempts_.fetch_add(1));
   const absl::Cleanup finish = [&] {
     registry_->LeaveDirectory(pinned);
-    if (const absl::Status removed = storage::RemoveTree(*fs_, attempt.scratch); !removed.ok()) {
-      storage::LogWarning(
-          absl::StrCat("cannot remove the temporary files of a repair: ", removed.message()));
-    }
+    RemoveTemporary(*fs_, attempt.scratch, root_->leftovers());
   };
   // It keeps the versions of all refs that change from now on.
   const ScopedSnapshot snapshot(registry_);

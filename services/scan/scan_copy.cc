@@ -5,19 +5,14 @@
 #include "objects/read/object_set.h"
 #include "services/scan/damage_scan.h"
 #include "storage/fs/tree_walk.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/apply/snapshot_maker.h"
 #include "txn/format/layout.h"
+#include "txn/state/leftovers.h"
 
 namespace repotxn::txn {
 
-ScanCopy::~ScanCopy() {
-  if (const absl::Status removed = storage::RemoveTree(*fs_, directory_); !removed.ok()) {
-    storage::LogWarning(
-        absl::StrCat(directory_.text(), " stays until the next open: ", removed.message()));
-  }
-}
+ScanCopy::~ScanCopy() { RemoveTemporary(*fs_, directory_, state_->root().leftovers()); }
 
 absl::Status ScanCopy::Link(const RepositoryId& id, absl::string_view name) {
   REPOTXN_ASSIGN_OR_RETURN(const auto from, layout::RepositoryDirectory(id).Child(name));

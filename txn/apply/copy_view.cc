@@ -11,7 +11,6 @@
 #include "storage/base/check.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
-#include "storage/log.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -60,17 +59,14 @@ RepositoryFile SplitRepositoryFile(const storage::StorePath& path) {
   return id.ok() ? RepositoryFile{*id, std::string(parts[4])} : RepositoryFile();
 }
 
-CopyView::CopyView(storage::FileSystem* fs)
+CopyView::CopyView(storage::FileSystem* fs, Leftovers* leftovers)
     : fs_(fs),
+      leftovers_(leftovers),
       root_(layout::Staging() /
             absl::StrCat("held-refs-", absl::Hex(storage::NextUint64(*storage::SystemRandom())))) {}
 
 CopyView::~CopyView() {
-  if (!has_files_) return;
-  if (const absl::Status removed = storage::RemoveTree(*fs_, root_); !removed.ok()) {
-    storage::LogWarning(
-        absl::StrCat(root_.text(), " stays until the next restart: ", removed.message()));
-  }
+  if (has_files_) RemoveTemporary(*fs_, root_, leftovers_);
 }
 
 absl::Status CopyView::Hold(const RepositoryId& id) {
@@ -161,7 +157,7 @@ absl::Status CopyView::CheckLinkedFiles(const RepositoryId& id, ObjectFormat for
 }
 
 std::shared_ptr<CopyView> CopyViews::Open() {
-  auto view = std::make_shared<CopyView>(fs_);
+  auto view = std::make_shared<CopyView>(fs_, leftovers_);
   {
     const storage::MutexLock lock(&mutex_);
     std::erase_if(views_, [](const auto& each) { return each.expired(); });

@@ -19,6 +19,7 @@
 #include "absl/status/statusor.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
+#include "txn/state/leftovers.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/repository_table.h"
 
@@ -34,8 +35,8 @@ RepositoryFile SplitRepositoryFile(const storage::StorePath& path);
 // Errors: those of the file system, and kUnavailable once refs could not be held.
 class CopyView {
  public:
-  // `fs` must outlive the view.
-  explicit CopyView(storage::FileSystem* fs);
+  // Both must outlive the view.
+  explicit CopyView(storage::FileSystem* fs, Leftovers* leftovers = nullptr);
   // Removes what it holds. After a crash, opening the store does.
   ~CopyView();
   CopyView(const CopyView&) = delete;
@@ -64,6 +65,7 @@ class CopyView {
   auto ReadPath(const storage::StorePath& path, Read read);
 
   storage::FileSystem* const fs_;
+  Leftovers* const leftovers_;  // may be null
   const storage::StorePath root_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   bool has_files_ ABSL_GUARDED_BY(mutex_) = false;
@@ -74,9 +76,10 @@ class CopyView {
 // The open views of a store.
 class CopyViews {
  public:
-  // Both must outlive this object.
-  CopyViews(storage::FileSystem* fs, const RepositoryTable* repositories)
-      : fs_(fs), repositories_(repositories) {}
+  // All must outlive this object.
+  CopyViews(storage::FileSystem* fs, const RepositoryTable* repositories,
+            Leftovers* leftovers = nullptr)
+      : fs_(fs), repositories_(repositories), leftovers_(leftovers) {}
 
   // Nothing that the view shows is older than this call, so read the rows of a copy first. Waits
   // for the batches that are running; the caller must hold no latch.
@@ -91,6 +94,7 @@ class CopyViews {
  private:
   storage::FileSystem* const fs_;
   const RepositoryTable* const repositories_;
+  Leftovers* const leftovers_;  // may be null
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::vector<std::weak_ptr<CopyView>> views_ ABSL_GUARDED_BY(mutex_);
 };

@@ -91,7 +91,7 @@ absl::Status DirectoryWriter::MoveTemporaryInto(const storage::StorePath& root,
 
 absl::Status DirectoryWriter::RemoveOnFailure(const storage::StorePath& temporary,
                                               absl::Status status) {
-  if (!status.ok()) IgnoreBecause(fs_->Remove(temporary), "staging/ is wiped at open");
+  if (!status.ok()) RemoveTemporary(*fs_, temporary, leftovers_);
   return status;
 }
 
@@ -108,9 +108,9 @@ absl::Status DirectoryWriter::ReplaceFileSynced(const storage::StorePath& root,
                                                 const storage::StorePath& target,
                                                 absl::string_view content, uint32_t permissions) {
   const storage::StorePath temporary = TemporaryPath();
-  REPOTXN_ASSIGN_OR_RETURN(
-      const std::unique_ptr<storage::WritableFile> file,
-      fs_->OpenForWrite(temporary, storage::OpenMode::kCreateTruncate, permissions));
+  auto opened = fs_->OpenForWrite(temporary, storage::OpenMode::kCreateTruncate, permissions);
+  REPOTXN_RETURN_IF_ERROR(RemoveOnFailure(temporary, opened.status()));
+  const std::unique_ptr<storage::WritableFile> file = *std::move(opened);
   REPOTXN_RETURN_IF_ERROR(RemoveOnFailure(temporary, file->Append(content)));
   if (absl::Status synced = file->Sync(); !synced.ok()) {
     // A full disk is not a failed one: the file is abandoned and written again.

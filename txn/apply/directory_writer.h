@@ -2,7 +2,7 @@
 // that is written ends in ".lock". Whatever stands in the way is moved to lost-found/ and reported;
 // it is never deleted and never makes an operation fail.
 //
-// Thread-safe. The file system must outlive it.
+// Thread-safe. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_TXN_APPLY_DIRECTORY_WRITER_H_
 #define REPOTXN_TXN_APPLY_DIRECTORY_WRITER_H_
 
@@ -16,6 +16,7 @@
 #include "absl/strings/string_view.h"
 #include "storage/base/sync.h"
 #include "storage/file_system.h"
+#include "txn/state/leftovers.h"
 
 namespace repotxn::txn {
 
@@ -24,7 +25,8 @@ inline constexpr uint32_t kRefFilePermissions = 0444;
 
 class DirectoryWriter {
  public:
-  explicit DirectoryWriter(storage::FileSystem* fs) : fs_(fs) {}
+  explicit DirectoryWriter(storage::FileSystem* fs, Leftovers* leftovers = nullptr)
+      : fs_(fs), leftovers_(leftovers) {}
 
   storage::FileSystem& fs() const { return *fs_; }
 
@@ -62,6 +64,7 @@ class DirectoryWriter {
 
  private:
   storage::FileSystem* const fs_;
+  Leftovers* const leftovers_;  // may be null
   std::atomic<uint64_t> numbers_{0};
   std::atomic<bool> has_failed_sync_{false};
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};

@@ -65,7 +65,7 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
                                                  /*are_hints=*/!role->is_only_copy())),
       materializer_(std::make_unique<Materializer>(root->file_system(), state->repositories(),
                                                    state->rows(), state->registry(),
-                                                   checksums_.get())),
+                                                   checksums_.get(), root->leftovers())),
       deferred_(
           std::make_unique<DeferredWork>(state->repositories(), root->clock(),
                                          std::bind_front(&EntryApplier::DoDirectoryWork, this))),
@@ -260,7 +260,7 @@ absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFiles(const Reposito
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
   if (!row) return absl::NotFoundError("repository does not exist");
   if (checksums() == nullptr) return std::vector<std::string>();
-  return CheckFilesOf(state_->repositories()->Get(id, *row).get(), at, accept);
+  return CheckFilesOf(state_->OpenState(id, *row).get(), at, accept);
 }
 
 absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFilesOf(RepositoryState* state,

@@ -254,11 +254,12 @@ absl::Status Materializer::MaterializeRows(wal::Lsn target) {
 }
 
 absl::Status Materializer::StageSkeleton(const wal::CreateRepository& created) {
+  if (leftovers_ != nullptr) REPOTXN_RETURN_IF_ERROR(leftovers_->CheckFree(SkeletonPath(created.id)));
   return objects::WriteSkeleton(*fs_, SkeletonPath(created.id), created.format, created.head_target);
 }
 
 void Materializer::DiscardSkeleton(const RepositoryId& id) {
-  IgnoreBecause(storage::RemoveTree(*fs_, SkeletonPath(id)), "staging/ is wiped at open");
+  RemoveTemporary(*fs_, SkeletonPath(id), leftovers_);
 }
 
 absl::Status Materializer::CreateRepositoryDirectory(const wal::CreateRepository& created) {

@@ -27,6 +27,7 @@
 #include "txn/apply/copy_view.h"
 #include "txn/apply/directory_writer.h"
 #include "txn/apply/file_checksums.h"
+#include "txn/state/leftovers.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/repository_table.h"
 #include "txn/state/row_space.h"
@@ -38,8 +39,8 @@ class Materializer {
  public:
   // All must outlive the materializer.
   Materializer(storage::FileSystem* fs, RepositoryTable* repositories, RowSpace* rows,
-               const SnapshotRegistry* registry, FileChecksums* checksums = nullptr)
-      : fs_(fs), repositories_(repositories), rows_(rows), registry_(registry), checksums_(checksums) {}
+               const SnapshotRegistry* registry, FileChecksums* checksums = nullptr, Leftovers* leftovers = nullptr)
+      : fs_(fs), repositories_(repositories), rows_(rows), registry_(registry), checksums_(checksums), leftovers_(leftovers) {}
 
   // What came of a round.
   struct Round {
@@ -95,6 +96,7 @@ class Materializer {
   // Whether a sync has failed, for good: a later one that "succeeds" proves nothing about what was written before.
   bool has_failed_sync() const { return writer_.has_failed_sync(); }
 
+  Leftovers* leftovers() const { return leftovers_; }
   CopyViews* copy_views() { return &copy_views_; }
   int64_t batches() const { return batches_.load(std::memory_order_relaxed); }
   // What was moved to lost-found/, for the operator.
@@ -136,6 +138,7 @@ class Materializer {
   RowSpace* const rows_;
   const SnapshotRegistry* const registry_;
   FileChecksums* const checksums_;  // may be null
+  Leftovers* const leftovers_;      // may be null
 
   // One round of MaterializeAll at a time.
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
@@ -143,8 +146,8 @@ class Materializer {
   storage::Mutex stale_mutex_{storage::MutexRank::kLeaf};
   std::set<RepositoryId> stale_images_ ABSL_GUARDED_BY(stale_mutex_);
   std::atomic<int64_t> batches_{0};
-  DirectoryWriter writer_{fs_};
-  CopyViews copy_views_{fs_, repositories_};
+  DirectoryWriter writer_{fs_, leftovers_};
+  CopyViews copy_views_{fs_, repositories_, leftovers_};
 };
 
 }  // namespace repotxn::txn

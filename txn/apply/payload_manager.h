@@ -21,9 +21,10 @@ class PayloadManager {
  public:
   // `on_discarded` is called when the payload of an uncommitted transaction has been removed.
   PayloadManager(storage::FileSystem* fs, int64_t inline_bytes_max,
-                 std::function<void(const TransactionId&)> on_discarded)
+                 std::function<void(const TransactionId&)> on_discarded,
+                 Leftovers* leftovers = nullptr)
       : store_(fs, layout::Payload(), inline_bytes_max),
-        transactions_(&store_, std::move(on_discarded)) {}
+        transactions_(&store_, std::move(on_discarded), leftovers) {}
 
   std::shared_ptr<TransactionPayload> Of(const TransactionId& id) { return transactions_.Of(id); }
   bool IsNeeded(const TransactionId& id) { return retention_.Has(id) || transactions_.IsHeld(id); }

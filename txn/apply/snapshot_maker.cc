@@ -16,6 +16,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/layout.h"
+#include "txn/state/leftovers.h"
 
 namespace repotxn::txn {
 namespace {
@@ -73,7 +74,7 @@ class SnapshotMaker::Directory final : public SnapshotDirectory {
     maker_->live_.fetch_add(1, std::memory_order_relaxed);
   }
   ~Directory() override {
-    IgnoreBecause(storage::RemoveTree(*maker_->fs_, path_), "snapshots/ is wiped at open");
+    RemoveTemporary(*maker_->fs_, path_, maker_->materializer_->leftovers());
     maker_->live_.fetch_sub(1, std::memory_order_relaxed);
   }
 

@@ -19,8 +19,15 @@ TransactionPayload::~TransactionPayload() {
 
 absl::Status TransactionPayload::EnsureCreated() {
   if (staged_ != nullptr) return absl::OkStatus();
+  if (leftovers_ != nullptr) REPOTXN_RETURN_IF_ERROR(leftovers_->CheckFree(Directory()));
   auto created = store_->Create(id_);
-  if (!created.ok()) return created.status();
+  if (!created.ok()) {
+    // The failure may have come after the directory was made.
+    if (leftovers_ != nullptr && !absl::IsAlreadyExists(created.status()) && !store_->Remove(id_).ok()) {
+      leftovers_->Add(Directory());
+    }
+    return created.status();
+  }
   staged_ = *std::move(created);
   is_created_.store(true);
   return absl::OkStatus();
@@ -57,7 +64,7 @@ void TransactionPayload::RemoveLeftovers() {
 }
 
 void TransactionPayload::RemoveFiles() {
-  IgnoreBecause(staged_->Discard(), "a payload that no entry needs is removed at open");
+  if (!staged_->Discard().ok() && leftovers_ != nullptr) leftovers_->Add(Directory());
 }
 
 bool TransactionPayload::is_beside_log() {
@@ -81,7 +88,7 @@ std::shared_ptr<TransactionPayload> TransactionPayloads::Of(const TransactionId&
   std::weak_ptr<TransactionPayload>& known = payloads_[id];
   std::shared_ptr<TransactionPayload> payload = known.lock();
   if (payload == nullptr) {
-    payload = std::make_shared<TransactionPayload>(store_, id, &discarded_);
+    payload = std::make_shared<TransactionPayload>(store_, id, &discarded_, leftovers_);
     known = payload;
   }
   return payload;

@@ -19,6 +19,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "storage/base/sync.h"
+#include "txn/state/leftovers.h"
 #include "wal/log/payload_store.h"
 
 namespace repotxn::txn {
@@ -27,8 +28,8 @@ class TransactionPayload {
  public:
   // `discarded` is told when the entry will never be.
   TransactionPayload(wal::PayloadStore* store, const TransactionId& id,
-                     const std::function<void(const TransactionId&)>* discarded)
-      : store_(store), id_(id), discarded_(discarded) {}
+                     const std::function<void(const TransactionId&)>* discarded, Leftovers* leftovers = nullptr)
+      : store_(store), id_(id), discarded_(discarded), leftovers_(leftovers) {}
   ~TransactionPayload();
 
   absl::StatusOr<wal::PayloadFile> AddBytes(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -45,11 +46,13 @@ class TransactionPayload {
 
  private:
   absl::Status EnsureCreated() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  storage::StorePath Directory() const { return store_->path(id_, 0).Parent(); }
   void RemoveFiles() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   wal::PayloadStore* const store_;
   const TransactionId id_;
   const std::function<void(const TransactionId&)>* const discarded_;
+  Leftovers* const leftovers_;  // may be null
   std::atomic<bool> belongs_to_log_{false};
   // Whether staged_ is set. Most transactions have no payload and never take the mutex.
   std::atomic<bool> is_created_{false};
@@ -61,8 +64,8 @@ class TransactionPayload {
 class TransactionPayloads {
  public:
   // `discarded`: called with each transaction whose files are removed because it is not in the log, with nothing held.
-  TransactionPayloads(wal::PayloadStore* store, std::function<void(const TransactionId&)> discarded)
-      : store_(store), discarded_(std::move(discarded)) {}
+  TransactionPayloads(wal::PayloadStore* store, std::function<void(const TransactionId&)> discarded, Leftovers* leftovers = nullptr)
+      : store_(store), discarded_(std::move(discarded)), leftovers_(leftovers) {}
   // The payload of a transaction; the same one for every holder.
   std::shared_ptr<TransactionPayload> Of(const TransactionId& id) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether somebody holds one.
@@ -71,6 +74,7 @@ class TransactionPayloads {
  private:
   wal::PayloadStore* const store_;
   const std::function<void(const TransactionId&)> discarded_;
+  Leftovers* const leftovers_;  // may be null
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   absl::flat_hash_map<TransactionId, std::weak_ptr<TransactionPayload>> payloads_ ABSL_GUARDED_BY(mutex_);
   size_t sweep_at_ ABSL_GUARDED_BY(mutex_) = 64;

@@ -12,7 +12,6 @@
 #include "objects/write/repository_skeleton.h"
 #include "refs/ref_reader.h"
 #include "storage/base/check.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/calls/capture_copy.h"
 #include "txn/staging/captured_objects.h"
@@ -20,6 +19,7 @@
 #include "txn/staging/private_files.h"
 #include "txn/staging/shallow_file.h"
 #include "txn/staging/staged_objects.h"
+#include "txn/state/leftovers.h"
 
 namespace repotxn::txn {
 namespace {
@@ -58,9 +58,7 @@ class HookCopy final : public HookDirectory {
 
   ~HookCopy() override {
     for (const storage::StorePath& path : {original_, copy_}) {
-      if (const absl::Status removed = storage::RemoveTree(fs_, path); !removed.ok()) {
-        storage::LogWarning(absl::StrCat("cannot remove a hook's directory: ", removed.message()));
-      }
+      RemoveTemporary(fs_, path, context_.leftovers);
     }
     context_.registry->LeaveDirectory(kept_);
   }

@@ -33,6 +33,7 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
   context.fs = root_->file_system();
   context.payloads = payloads_->transactions();
   context.snapshots = snapshots_;
+  context.leftovers = root_->leftovers();
   context.registry = state_->shared_registry();
   context.clock = root_->clock();
   context.lock_descriptor = root_->lock_descriptor();

@@ -14,7 +14,6 @@
 #include "objects/write/repository_skeleton.h"
 #include "objects/write/small_pack.h"
 #include "storage/base/check.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/staging/private_files.h"
@@ -80,13 +79,8 @@ absl::Status StagedObjects::MakeDirectory() {
 }
 
 StagedObjects::~StagedObjects() {
-  if (!directory_.IsRoot()) {
-    IgnoreBecause(storage::RemoveTree(*context_.fs, directory_), "staging/ is wiped at open");
-  }
-  if (hook_directory_) {
-    const absl::Status removed = storage::RemoveTree(*context_.fs, *hook_directory_);
-    if (!removed.ok()) storage::LogWarning(absl::StrCat("cannot remove a hook's directory: ", removed.message()));
-  }
+  if (!directory_.IsRoot()) RemoveTemporary(*context_.fs, directory_, context_.leftovers);
+  if (hook_directory_) RemoveTemporary(*context_.fs, *hook_directory_, context_.leftovers);
   if (context_.registry != nullptr) context_.registry->LeaveDirectory(kept_);
 }
 

@@ -18,6 +18,7 @@
 #include "txn/apply/snapshot_maker.h"
 #include "txn/apply/transaction_payload.h"
 #include "txn/object_staging.h"
+#include "txn/state/leftovers.h"
 #include "txn/state/repository_state.h"
 #include "txn/state/snapshot_registry.h"
 #include "wal/operation.h"
@@ -52,6 +53,7 @@ class StagedObjects final : public ObjectStaging {
     std::function<absl::Status()> check_space = nullptr;
     // CommittedState::unlinks() before any object was looked up.
     uint64_t unlinks_seen = 0;
+    Leftovers* leftovers = nullptr;
   };
 
   // `live` is the repository, or nullptr for one that the transaction creates.

@@ -7,12 +7,12 @@
 #include "absl/strings/str_cat.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/base/check.h"
-#include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/staging/private_files.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"
+#include "txn/state/leftovers.h"
 
 namespace repotxn::txn {
 namespace {
@@ -84,12 +84,7 @@ WriteDirectories::WriteDirectories(CommittedState* state, TransactionValidator* 
       kept_(state->registry()->EnterDirectory()) {}
 
 WriteDirectories::~WriteDirectories() {
-  for (const Part& part : parts_) {
-    if (absl::Status removed = storage::RemoveTree(*state_->file_system(), part.path); !removed.ok()) {
-      // It is wiped at the next open.
-      storage::LogWarning(absl::StrCat("cannot remove a write snapshot: ", removed.message()));
-    }
-  }
+  for (const Part& part : parts_) RemoveTemporary(*state_->file_system(), part.path, state_->root().leftovers());
   state_->registry()->LeaveDirectory(kept_);
 }
 

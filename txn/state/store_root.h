@@ -10,6 +10,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "txn/state/disk_space.h"
+#include "txn/state/leftovers.h"
 #include "txn/store.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/format_level.h"
@@ -55,6 +56,7 @@ class StoreRoot {
   storage::Random* random() const { return random_; }
   const StoreOptions& options() const { return options_; }
   DiskSpace* space() { return &space_; }
+  Leftovers* leftovers() const { return &leftovers_; }
   const StoreId& incarnation() const { return incarnation_; }
   int lock_descriptor() const { return lock_descriptor_.load(); }
 
@@ -71,6 +73,7 @@ class StoreRoot {
   storage::Random* const random_;
   const StoreOptions options_;
   DiskSpace space_;
+  mutable Leftovers leftovers_;
   StoreId store_id_, incarnation_;
   std::unique_ptr<storage::FileLock> lock_;
   std::atomic<int> lock_descriptor_{-1};
