@@ -151,8 +151,12 @@ absl::StatusOr<Scrubber::Result> ScrubWorker::Scrub(const RepositoryId& id,
   absl::Status caught_up;
   if (options.peers != nullptr && !inventories_->is_caught_up())
     caught_up = peers_->CatchUpWithLog();
-  // A node that lags can scan an intact repository, but cannot confirm a difference.
   auto result = scrubber_.ScrubRepository(id, options);
+  // A reader that has met the purge of a repository may have blocked it for the missing directory.
+  if (absl::IsNotFound(inspector_->RowOf(id).status())) inventories_->SetBlocked(id, {});
+  // An I/O error counts as damage, also in a scan that then fails. It may pass, so look again.
+  if (!StatusOf(id).damage.empty()) Enqueue({id, ScrubQueue::Reason::kDamaged});
+  // A node that lags can scan an intact repository, but cannot confirm a difference.
   if (absl::IsUnavailable(result.status())) REPOTXN_RETURN_IF_ERROR(caught_up);
   return result;
 }
@@ -251,7 +255,6 @@ absl::Status ScrubWorker::RunOne(const RepositoryId& id, const Scrubber::Options
   report->files_repaired += result.files_repaired;
   if (result.is_damaged) {
     report->damaged.push_back(scrubber_.StatusOf(id));
-    Enqueue({id, ScrubQueue::Reason::kDamaged});
   } else if (result.needs_comparison) {
     Enqueue({id, ScrubQueue::Reason::kUncompared});
   }
@@ -395,13 +398,14 @@ void ScrubWorker::RunTask(ScrubQueue::Task task, bool is_scheduled) {
   const absl::Duration start = clock_->Monotonic();
   const auto result = Scrub(task.id, options);
   LogScrubFailure(result.status());
+  const bool is_damaged = !StatusOf(task.id).damage.empty();
   const absl::Duration now = clock_->Monotonic();
 
   const storage::MutexLock lock(&mutex_);
   if (!result.ok()) {
     queue_.Retry(task, now, now - start);
-  } else if (result->is_damaged || result->needs_comparison) {
-    task.reason = result->is_damaged ? Reason::kDamaged : Reason::kUncompared;
+  } else if (is_damaged || result->needs_comparison) {
+    task.reason = is_damaged ? Reason::kDamaged : Reason::kUncompared;
     queue_.Retry(task, now, now - start);
   } else if (!is_scheduled && task.reason == Reason::kSuspected && result->files_repaired == 0) {
     queue_.CoolDown(task.id, now, meter.cost());

@@ -162,7 +162,7 @@ absl::Status Purger::PurgeNow(const RepositoryId& id) {
           absl::StrCat("deleted repository ", links.front().member.ToHex(), " borrows objects from it: purge that one first"));
     }
     // Open, so that readers learn of the purge before the directory moves.
-    const std::shared_ptr<RepositoryState> state = state_->repositories()->Get(id, *row);
+    const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
     RemovedRow removed;
     removed.id = id;
     removed.removed_at_ns = row->removed_at_ns;

@@ -30,7 +30,7 @@ absl::Status UnlinkPacks(CommittedState& committed, EntryApplier& applier, const
     for (const CondemnedFiles::Pack& pack : packs) committed.condemned().Forget(id, pack.name);  // purged, with its directory
     return absl::OkStatus();
   }
-  const std::shared_ptr<RepositoryState> state = committed.repositories()->Get(id, *row);
+  const std::shared_ptr<RepositoryState> state = committed.OpenState(id, *row);
   // Until the rows are gone: whoever adds one of them again waits, and his row, when it is removed again, comes after.
   const storage::MutexLock latch(state->latch());
   std::vector<std::string> unlinked;

@@ -75,6 +75,18 @@ absl::StatusOr<std::shared_ptr<RepositoryState>> CommittedState::StateOf(const R
   return state;
 }
 
+std::shared_ptr<RepositoryState> CommittedState::OpenState(const RepositoryId& id,
+                                                           const RepositoryRow& row) {
+  std::shared_ptr<RepositoryState> state = repositories_->Get(id, row);
+  // A snapshot still has the row of a repository that was purged since. Its state must not return
+  // to the table, or take the missing directory for damage.
+  if (WasPurgedAfter(id, wal::Lsn::Zero()).value_or(false)) {
+    state->NotePurged();
+    repositories_->Remove(id);
+  }
+  return state;
+}
+
 absl::StatusOr<bool> CommittedState::WasPurgedAfter(const RepositoryId& id, wal::Lsn at) {
   if (at.value() >= purged_lsn_.load()) return false;
   REPOTXN_ASSIGN_OR_RETURN(const auto newest, rows_->Get(RepositoryKey(id), wal::Lsn::Max()));

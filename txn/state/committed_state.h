@@ -51,9 +51,7 @@ class CommittedState {
   absl::StatusOr<std::vector<RepositoryInfo>> ListRepositories(absl::string_view prefix,
                                                                absl::string_view after, int limit);
   absl::StatusOr<std::vector<RepositoryInfo>> ListDeleted(wal::Lsn snapshot);
-  std::shared_ptr<RepositoryState> OpenState(const RepositoryId& id, const RepositoryRow& row) {
-    return repositories_->Get(id, row);
-  }
+  std::shared_ptr<RepositoryState> OpenState(const RepositoryId& id, const RepositoryRow& row);
   // Null unless the repository is open.
   std::shared_ptr<RepositoryState> FindState(const RepositoryId& id) const {
     return repositories_->Find(id);

@@ -3,7 +3,9 @@
 #include <string>
 #include <vector>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "services/backup.h"
@@ -181,6 +183,36 @@ TEST_F(RestTest, RunWithAUsedIdGivesTheTrueOutcome) {
   EXPECT_EQ(bodies, 1);
 }
 
+TEST_F(RestTest, ScrubsAgainWhatAFailedScrubHasTakenForDamage) {
+  Rewrite(world_.Create("r"), 'a');
+  ASSERT_OK(store().Close());
+  FaultFileSystem faulty(&world_.fs());
+  txn::StoreOptions options = World::Options();
+  options.background_thread = true;
+  ASSERT_OK(world_.OpenOn(&faulty, options));
+  const absl::Cleanup drop = [this] { world_.Drop(); };
+  ASSERT_OK(Do([](txn::Transaction& txn) { return txn.OpenRepository(Path("r")).status(); }));
+  faulty.AddRule({.operation = FileOperation::kReadAt,
+                  .path_suffix = "/large",
+                  .status = absl::UnavailableError("EIO"),
+                  .is_sticky = true});
+  faulty.AddRule({.operation = FileOperation::kOpenForRead,
+                  .path_suffix = "/config",
+                  .status = absl::ResourceExhaustedError("EMFILE"),
+                  .is_sticky = true});
+  ASSERT_FALSE(store().Scrub({}).ok());
+  ASSERT_EQ(store().ScrubStatus().repositories_damaged, 1);
+
+  faulty.ClearRules();
+
+  // The scrubber's thread gives no signal. The clock stays short of its first pass.
+  for (int step = 0; step < 2000 && store().ScrubStatus().repositories_damaged > 0; ++step) {
+    world_.clock().Advance(absl::Milliseconds(20));
+    absl::SleepFor(absl::Milliseconds(10));
+  }
+  EXPECT_EQ(store().ScrubStatus().repositories_damaged, 0);
+}
+
 class RestWithGitTest : public RepackWorld {
  protected:
   void Housekeep(const std::string& path) {
@@ -243,6 +275,43 @@ TEST_P(RestWithGitTest, RecoversFromOneErrorWhileAnIndexIsPutInPlace) {
   Push(3, "refs/heads/main", 2);
   world_.Close();
   EXPECT_EQ(git().Run("ls store/payload"), "");
+}
+
+TEST_P(RestWithGitTest, RemovesTemporaryFilesOnceThatWorksAgain) {
+  world_.Close();
+  ASSERT_OK_AND_ASSIGN(const auto disk, storage::OpenPosixFileSystem(git().path() + "/store"));
+  FaultFileSystem faulty(disk.get());
+  world_.OpenOn(&faulty);
+  const auto left = [this] {
+    return git().Run(
+        "cd store; find staging snapshots payload -mindepth 1 -prune | cut -d/ -f1 | uniq");
+  };
+  faulty.AddRule({.operation = FileOperation::kRemoveDirectory,
+                  .status = absl::UnavailableError("EIO"),
+                  .is_sticky = true});
+  EXPECT_OK(store().ReadSnapshot(Path("r")));
+  Push(3, "refs/heads/main", 2);
+  EXPECT_OK(store().ReadSnapshot(Path("r")));
+  EXPECT_EQ(left(), "staging\nsnapshots\npayload\n");
+
+  faulty.ClearRules();
+  for (int round = 0; round < 25; ++round) EXPECT_OK(store().RunBackgroundWork());
+
+  EXPECT_EQ(left(), "");
+  world_.Close();
+}
+
+TEST_P(RestWithGitTest, ARepackDoesNotTakeAForkThatIsPurgedMeanwhileForDamaged) {
+  const RepositoryId fork = Fork(id_, "fork");
+  LeaveBehind();
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.DeleteRepository(fork); }));
+  const auto repack = store().Begin({}).value();
+  ASSERT_OK(store().PurgeRepository(fork));
+
+  EXPECT_THAT(repack->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()}),
+              StatusIs(absl::StatusCode::kAborted));
+
+  EXPECT_EQ(store().ScrubStatus().repositories_damaged, 0);
 }
 
 TEST_P(RestWithGitTest, PrunesAShallowRepositoryAndItsStaleLines) {
