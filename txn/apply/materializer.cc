@@ -1,7 +1,9 @@
 #include "txn/apply/materializer.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
+#include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -22,6 +24,9 @@ namespace repotxn::txn {
 namespace {
 
 constexpr uint32_t kSkeletonPermissions = 0644;
+// Reconciliation finds the failed paths beyond this number.
+constexpr size_t kOwedPathsMax = 1000;
+constexpr absl::Duration kPathRetryDelay = absl::Seconds(1);
 
 storage::StorePath SkeletonPath(const RepositoryId& id) {
   return layout::Staging() / absl::StrCat("skeleton-", id.ToHex());
@@ -189,12 +194,6 @@ absl::Status Materializer::RepairPath(absl::string_view path, const std::optiona
   return row ? WritePath(path, *row) : RemovePath(path);
 }
 
-absl::Status Materializer::PassOver(absl::string_view path, const absl::Status& status) {
-  if (status.ok() || absl::IsResourceExhausted(status)) return status;
-  storage::LogError(absl::StrCat("cannot write path ", path, ": ", status.message()));
-  return absl::OkStatus();
-}
-
 Materializer::Round Materializer::MaterializeAll(wal::Lsn target, absl::Duration now, Try which) {
   const storage::MutexLock lock(&mutex_);
   Round round;
@@ -226,30 +225,51 @@ Materializer::Round Materializer::MaterializeAll(wal::Lsn target, absl::Duration
       }
     }
   }
-  if (round.status.ok()) round.status = MaterializeRows(target);
+  if (round.status.ok()) round.status = MaterializeRows(target, now, which);
   return round;
 }
 
-absl::Status Materializer::MaterializeRows(wal::Lsn target) {
-  // Paths that hold a repository now, and those given up: handled after the others, children before parents.
-  std::vector<std::string> given_up, no_groups;
+absl::Status Materializer::MaterializeRows(wal::Lsn target, absl::Duration now, Try which) {
+  std::map<std::string, OwedPath> changed;
   const auto on_row = [&](absl::string_view key, const std::optional<std::string>& row) {
-    if (!absl::ConsumePrefix(&key, "p/")) return absl::OkStatus();
-    const std::string path(key.data(), key.size());
-    if (!row) {
-      given_up.push_back(path);
-      return absl::OkStatus();
-    }
-    if (*row != Encode(PathRow{})) no_groups.push_back(path);
-    return PassOver(path, WritePath(path, *row));
+    if (absl::ConsumePrefix(&key, "p/")) changed[std::string(key)].row = row;
+    return absl::OkStatus();
   };
   REPOTXN_RETURN_IF_ERROR(rows_->Materialize(target, registry_->OldestReader(), on_row));
-  for (auto path = given_up.rbegin(); path != given_up.rend(); ++path) {
-    REPOTXN_RETURN_IF_ERROR(PassOver(*path, RemovePath(*path)));
+  if (changed.empty() && which != Try::kAll && now < paths_retry_at_) return absl::OkStatus();
+  changed.merge(owed_paths_);
+  owed_paths_ = std::move(changed);
+  absl::Status status = WriteOwedPaths();
+  // A full disk fails every round until there is room, so that no checkpoint passes these paths.
+  paths_retry_at_ = status.ok() && !owed_paths_.empty() ? now + kPathRetryDelay : now;
+  return status;
+}
+
+absl::Status Materializer::WriteOwedPaths() {
+  std::set<std::string> failed;
+  absl::Status no_room;
+  const auto note = [&](const std::string& path, OwedPath& owed, const absl::Status& status) {
+    if (status.ok()) return;
+    failed.insert(path);
+    if (absl::IsResourceExhausted(status)) return no_room.Update(status);
+    if (!std::exchange(owed.has_failed, true)) storage::LogError(absl::StrCat("cannot write path ", path, ": ", status.message()));
+  };
+  // Parents before children, and then what has to go, children before parents.
+  for (auto& [path, owed] : owed_paths_) {
+    if (owed.row) note(path, owed, WritePath(path, *owed.row));
+    REPOTXN_RETURN_IF_ERROR(no_room);
   }
-  for (auto path = no_groups.rbegin(); path != no_groups.rend(); ++path) {
-    REPOTXN_RETURN_IF_ERROR(PassOver(*path, RemoveGroupDirectory(*path)));
+  for (auto next = owed_paths_.rbegin(); next != owed_paths_.rend(); ++next) {
+    auto& [path, owed] = *next;
+    if (owed.row == Encode(PathRow{})) continue;
+    note(path, owed, owed.row ? RemoveGroupDirectory(path) : RemovePath(path));
+    REPOTXN_RETURN_IF_ERROR(no_room);
+    // The directory of a former group stays while something is left in it.
+    const auto child = failed.lower_bound(path + "/");
+    if (child != failed.end() && child->starts_with(path + "/")) failed.insert(path);
   }
+  std::erase_if(owed_paths_, [&failed](const auto& owed) { return !failed.contains(owed.first); });
+  while (owed_paths_.size() > kOwedPathsMax) owed_paths_.erase(owed_paths_.begin());
   return absl::OkStatus();
 }
 
@@ -373,23 +393,39 @@ absl::Status Materializer::WriteAlternates(const ChangedAlternates& changed) {
                      objects::FormatAlternates(objects, targets), kSkeletonPermissions);
 }
 
+absl::Status Materializer::CondemnOnce(const RepositoryId& id) {
+  const storage::StorePath directory = layout::RepositoryDirectory(id);
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_there, storage::Exists(*fs_, directory));
+  if (!is_there) return absl::OkStatus();
+  const absl::Status moved = writer_.MoveInto(layout::PendingDelete(), directory,
+                                              layout::PendingDelete() / absl::StrCat(id.ToHex(), ".", writer_.NextNumber()));
+  // A rename needs space and a writable directory; a removal needs neither.
+  return moved.ok() ? moved : storage::RemoveTree(*fs_, directory);
+}
+
 absl::Status Materializer::CondemnDirectory(const RepositoryId& id, RepositoryState* state) {
-  const auto condemn = [&]() -> absl::Status {
-    const storage::StorePath directory = layout::RepositoryDirectory(id);
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_there, storage::Exists(*fs_, directory));
-    if (!is_there) return absl::OkStatus();
-    const absl::Status moved = writer_.MoveInto(layout::PendingDelete(), directory,
-                                        layout::PendingDelete() / absl::StrCat(id.ToHex(), ".", writer_.NextNumber()));
-    // A rename needs space and a writable directory; a removal needs neither.
-    return moved.ok() ? moved : storage::RemoveTree(*fs_, directory);
-  };
-  if (state == nullptr) return condemn();
-  // Nobody lists or links it half moved.
-  const storage::MutexLock latch(state->latch());
-  return condemn();
+  absl::Status status;
+  if (state == nullptr) {
+    status = CondemnOnce(id);
+  } else {
+    // Nobody lists or links it half moved.
+    const storage::MutexLock latch(state->latch());
+    status = CondemnOnce(id);
+  }
+  if (status.ok()) return status;
+  const storage::MutexLock lock(&stale_mutex_);
+  uncondemned_.insert(id);
+  return status;
 }
 
 absl::Status Materializer::EmptyPendingDelete() {
+  std::set<RepositoryId> left;
+  {
+    const storage::MutexLock lock(&stale_mutex_);
+    left.swap(uncondemned_);
+  }
+  absl::Status condemned;
+  for (const RepositoryId& id : left) condemned.Update(CondemnDirectory(id, nullptr));
   const storage::MutexLock lock(&pending_delete_mutex_);
   REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, layout::PendingDelete()));
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(layout::PendingDelete()));
@@ -397,7 +433,7 @@ absl::Status Materializer::EmptyPendingDelete() {
     REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, layout::PendingDelete().Child(entry.name));
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, path));
   }
-  return absl::OkStatus();
+  return condemned;
 }
 
 absl::Status Materializer::RelinkPack(const storage::StorePath& source,

@@ -13,6 +13,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -52,7 +53,7 @@ class Materializer {
     wal::Lsn postponed_at = wal::Lsn::Max();
   };
   // Brings every repository, symlink and row to `target`, a committed LSN. Afterwards all of them show at least it, but for
-  // repositories that are behind, and are set aside, and for paths that could not be written, which reconciliation finds.
+  // repositories that are behind, and are set aside, and for paths that could not be written, which later rounds try again.
   // `now` is monotonic; those that failed before are tried when it is worth it, or all of them.
   // kWhatIsDue is kWhatIsWorthIt, and also leaves out repositories that postpone their batch.
   enum class Try : uint8_t { kWhatIsWorthIt, kAll, kWhatIsDue };
@@ -80,6 +81,7 @@ class Materializer {
   // Replaces the alternates file of a repository; without any it is removed.
   absl::Status WriteAlternates(const ChangedAlternates& changed);
   // Takes the directory of a purged repository out of the way; absent is fine. `state` is null when it is not open.
+  // After a failure EmptyPendingDelete() tries again.
   absl::Status CondemnDirectory(const RepositoryId& id, RepositoryState* state);
   // Gives the directory of a repository, and what its adoption set aside, to `target` below the root (a purge of another
   // kind). What stands at the target is moved to lost-found/.
@@ -121,10 +123,11 @@ class Materializer {
                            const storage::StorePath& target);
   absl::Status WriteFiles(const RepositoryState& repository, const RepositoryState::Batch& batch,
                           const refs::RefBackend& backend);
-  absl::Status MaterializeRows(wal::Lsn target) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  absl::Status MaterializeRows(wal::Lsn target, absl::Duration now, Try which) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // A path that cannot be written must not hold the others back, so only a full disk is an error.
+  absl::Status WriteOwedPaths() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status WritePath(absl::string_view path, const std::string& row);
-  // A path that cannot be written must not hold the others back.
-  absl::Status PassOver(absl::string_view path, const absl::Status& status);
+  absl::Status CondemnOnce(const RepositoryId& id);
   // What a path that was given up leaves: a symlink, the directory of a group. Anything else stays.
   absl::Status RemovePath(absl::string_view path);
   absl::Status RemoveLink(absl::string_view path);
@@ -142,9 +145,17 @@ class Materializer {
 
   // One round of MaterializeAll at a time.
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
+  // A path whose symlink or directory is not on disk yet. After a restart only reconciliation finds it.
+  struct OwedPath {
+    std::optional<std::string> row;  // none: it is given up
+    bool has_failed = false;
+  };
+  std::map<std::string, OwedPath> owed_paths_ ABSL_GUARDED_BY(mutex_);
+  absl::Duration paths_retry_at_ ABSL_GUARDED_BY(mutex_);
   storage::Mutex pending_delete_mutex_{storage::MutexRank::kLeaf};
   storage::Mutex stale_mutex_{storage::MutexRank::kLeaf};
   std::set<RepositoryId> stale_images_ ABSL_GUARDED_BY(stale_mutex_);
+  std::set<RepositoryId> uncondemned_ ABSL_GUARDED_BY(stale_mutex_);  // purged, with their directories still in place
   std::atomic<int64_t> batches_{0};
   DirectoryWriter writer_{fs_, leftovers_};
   CopyViews copy_views_{fs_, repositories_, leftovers_};
