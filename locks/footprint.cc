@@ -216,9 +216,11 @@ Footprint::Footprint(std::vector<Lock> locks) : locks_(std::move(locks)) {
   }
   AddRoots(&locks_);
   SortAndMerge(&locks_);
+  // The scenario fuzzer lowers the bound, because its transactions are small.
+  const size_t keys_max = REPOTXN_PLANT("locks.escalate_early") ? 4 : kKeysMax;
   for (const Level level : {Level::kDirectory, Level::kTwoComponents, Level::kOneComponent,
                             Level::kWhole}) {
-    if (locks_.size() <= kKeysMax) break;
+    if (locks_.size() <= keys_max) break;
     REPOTXN_PROBE("locks.footprint_escalates");
     escalated_ = true;
     for (Lock& lock : locks_) {

@@ -1,5 +1,5 @@
 # The scenario language, the serial model and the driver, and the program repotxn-scenario.
-file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)
 list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
 add_library(repotxn_scenario STATIC ${sources})
 target_link_libraries(repotxn_scenario PUBLIC repotxn_txn repotxn_test_support PRIVATE repotxn_flags)

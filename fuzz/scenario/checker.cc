@@ -3,23 +3,17 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "fuzz/scenario/state_check.h"
+#include "fuzz/scenario/store/settings.h"
 
 namespace repotxn::scenario {
 namespace {
 
-ObjectCheck ObjectCheckFor(const History& history, const TransactionRecord& record,
-                           const Call& call) {
-  for (const TransactionRecord& other : history.transactions) {
-    if (other.lsn > record.first_snapshot && other.commit.begun.tick < call.ended.tick &&
-        absl::c_any_of(other.calls, AffectsObjectLookups))
-      return ObjectCheck::kAny;
-  }
-  return ObjectCheck::kExact;
+bool HadNoEffect(const Call& call) {
+  return call.result == "aborted" || call.result == "expired" || call.result == "too-old";
 }
-
-bool HadNoEffect(const Call& call) { return call.result == "aborted" || call.result == "expired"; }
 
 // What the store's own entries may have written.
 RowWrites InternalWrites(const Rows& rows, const TransactionRecord& record, absl::Duration clock) {
@@ -58,7 +52,7 @@ std::optional<Finding> Checker::Check(const History& history, const Restart& res
       Report("wrong LSN", record.commit.line,
              absl::StrCat("LSN ", record.lsn, " is not a new one"));
     }
-    if (record.lsn > restart.recovered_lsn &&
+    if (record.lsn > restart.recovered_lsn && record.commit.result == "committed" &&
         record.commit.ended.tick < restart.crash_tick.value_or(INT64_MAX)) {
       Report("lost commit", record.commit.line,
              "it was acknowledged and is gone after the restart");
@@ -70,24 +64,102 @@ std::optional<Finding> Checker::Check(const History& history, const Restart& res
   }
   for (uint64_t lsn = first_lsn; lsn <= history.last_lsn && !finding_; ++lsn) {
     entries_.push_back({entries_.back().rows, {}});
-    if (by_lsn.contains(lsn)) CheckTransaction(history, *by_lsn[lsn]);
+    if (by_lsn.contains(lsn)) CheckTransaction(*by_lsn[lsn]);
+    ApplyPurges(history);
   }
   if (finding_) return finding_;
   for (const TransactionRecord& record : history.transactions) {
-    if (record.lsn == 0) CheckTransaction(history, record);
+    if (record.lsn == 0) CheckTransaction(record);
   }
   for (const Observation& observation : history.observations) {
     if (!finding_) finding_ = CheckObservation(RowsAt(observation.lsn), observation);
   }
+  for (const ReportedChanges& report : history.reports) {
+    const bool has_keys = report.repository.empty() && !entries_.at(report.lsn).is_internal;
+    if (!finding_)
+      finding_ = CheckReport(RowsAt(report.lsn - 1), RowsAt(report.lsn), has_keys, report);
+  }
+  for (const Purge& purge : history.purges) CheckPurge(purge);
   for (const Abort& abort : std::exchange(aborts_, {})) CheckAbort(history, abort);
   CheckAnswers(history, restart);
   entries_.resize(restart.recovered_lsn + 1);
   return finding_;
 }
 
+void Checker::ApplyPurges(const History& history) {
+  const uint64_t lsn = entries_.size() - 1;
+  for (const Purge& purge : history.purges) {
+    const bool is_done = purge.call.result == "ok";
+    // The entry of a call that has failed may still be on its way.
+    if (lsn <= purge.after_lsn ||
+        (purge.call.result != kFailed && (!is_done || lsn > purge.until_lsn)))
+      continue;
+    Rows rows = RowsAt(lsn);
+    if (RowView(&rows).Peek(purge.repository + ":repository") != kDeletedRow) continue;
+    if (entries_.back().is_internal) rows[purge.repository + ":deleted-at"] = "-1000h";
+    if (is_done && lsn == purge.until_lsn) rows[purge.repository + ":purged"] = "yes";
+    entries_.back().rows = std::make_shared<const Rows>(std::move(rows));
+  }
+}
+
+void Checker::CheckPurge(const Purge& purge) {
+  const std::string& result = purge.call.result;
+  bool is_right = result == kFailed || result == "aborted";
+  for (uint64_t lsn = purge.after_lsn; lsn <= purge.until_lsn; ++lsn) {
+    const RowView view(&RowsAt(lsn));
+    const std::string state = view.Peek(purge.repository + ":repository");
+    if (result == "ok") {
+      is_right = lsn > purge.after_lsn && state == kDeletedRow;
+    } else if (result == "not-found") {
+      is_right |=
+          state.empty() || MayBePurged(RowsAt(lsn), purge.repository, purge.call.ended.clock);
+    } else if (result == "refused") {
+      is_right |= (!state.empty() && state != kDeletedRow) ||
+                  !view.PeekUnder(MemberRow(purge.repository, "")).empty();
+    }
+  }
+  if (!is_right) Report("wrong result of purge", purge.call.line, "it returned " + result);
+}
+
+ModelTransaction Checker::NewModel(const TransactionRecord& record, uint64_t lsn) const {
+  return {&RowsAt(lsn), &record, [this](uint64_t past) -> const Rows& { return RowsAt(past); }};
+}
+
+Names Checker::UnsettledRows(const TransactionRecord& record, const Call& call) const {
+  Names rows;
+  for (uint64_t lsn = record.first_snapshot + 1; lsn < entries_.size(); ++lsn) {
+    if (entries_[lsn].begun_tick > call.ended.tick) continue;
+    for (const auto& [key, write] : entries_[lsn].writes) {
+      if (absl::StrContains(key, ":object:") || key.ends_with(":pools") ||
+          key.ends_with(":repository"))
+        rows.insert(key);
+    }
+  }
+  return rows;
+}
+
+bool Checker::WasEnded(const TransactionRecord& record, const Call& call) {
+  const bool is_cancelled = record.cancelled_tick < call.ended.tick;
+  const bool is_late = call.ended.clock >= record.deadline;
+  bool has_reason = true;
+  if (call.result == "cancelled") {
+    has_reason = is_cancelled;
+  } else if (call.result == "late") {
+    has_reason = is_late;
+  } else if (call.result == "unknown") {
+    has_reason = is_cancelled || is_late || call.follows_fault;
+  } else if (call.result == "too-old") {
+    has_reason = CurrentSettings().has_tight_memory && call.conflict_lsn > record.first_snapshot;
+  } else if (call.result != kFailed) {
+    return false;
+  }
+  if (!has_reason) Report("ended without a reason", call.line, "it returned " + call.result);
+  return true;
+}
+
 ModelTransaction Checker::Replay(const TransactionRecord& record, uint64_t lsn, ObjectCheck check,
                                  std::vector<CallMemo>* memos) {
-  ModelTransaction model(&RowsAt(lsn), &record);
+  ModelTransaction model = NewModel(record, lsn);
   for (size_t i = 0; i < memos->size(); ++i) {
     const Call& call = record.calls[i];
     if (HadNoEffect(call)) continue;
@@ -101,12 +173,17 @@ ModelTransaction Checker::Replay(const TransactionRecord& record, uint64_t lsn, 
   return model;
 }
 
-void Checker::CheckTransaction(const History& history, const TransactionRecord& record) {
+void Checker::CheckTransaction(const TransactionRecord& record) {
   uint64_t snapshot = record.first_snapshot;
-  ModelTransaction model(&RowsAt(snapshot), &record);
+  ModelTransaction model = NewModel(record, snapshot);
   std::vector<CallMemo> memos;
-  // An aborted call has declared its reads, which explain any later abort.
-  bool has_conflict = false;
+  // An aborted call may have declared its reads, which then explain a later abort.
+  RowView declared(&RowsAt(snapshot));
+  const auto note_abort = [&](const RowView& view, const Call& call) {
+    aborts_.push_back({view, record.first_snapshot, &record, &call});
+    aborts_.back().view.AddReadsOf(declared);
+    declared.AddReadsOf(view);
+  };
   // A parent that it created counts as written even if another commit created it first.
   RowWrites writes;
   const auto note_writes = [&] {
@@ -119,6 +196,10 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
   };
   for (const Call& call : record.calls) {
     if (finding_ || has_expired(call)) return;
+    if (WasEnded(record, call)) {
+      memos.emplace_back();
+      continue;
+    }
     used_at = call.verb == Verb::kAnnotate ? used_at : call.begun.clock;
     if (call.snapshot != snapshot) {
       snapshot = call.snapshot;
@@ -129,11 +210,11 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
     if (call.result == "aborted") {
       ModelTransaction attempt = model;
       attempt.Apply(call, &memo, ObjectCheck::kAny);
-      if (!std::exchange(has_conflict, true))
-        aborts_.push_back({attempt.view(), record.first_snapshot, &record, &call});
+      note_abort(attempt.view(), call);
       continue;
     }
-    const std::string result = model.Apply(call, &memo, ObjectCheckFor(history, record, call));
+    model.set_unsettled(UnsettledRows(record, call));
+    const std::string result = model.Apply(call, &memo, ObjectCheck::kExact);
     if (result != call.result)
       Report(absl::StrCat("wrong result of ", InfoOf(call.verb).name), call.line,
              absl::StrCat("it returned \"", call.result, "\", expected \"", result, "\""));
@@ -141,10 +222,16 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
 
   const Call& commit = record.commit;
   if (finding_ || commit.result.empty() || has_expired(commit)) return;
+  model.set_unsettled(UnsettledRows(record, commit));
+  if (WasEnded(record, commit) && record.lsn == 0) return;
   if (record.lsn != 0) {
+    if (record.cancelled_tick < commit.begun.tick || commit.begun.clock > record.deadline)
+      Report("limit ignored", commit.line, "it was admitted after its cancellation or deadline");
     note_writes();
     if (record.lsn - 1 != snapshot || snapshot != record.first_snapshot)
       model = Replay(record, record.lsn - 1, ObjectCheck::kAtCommit, &memos);
+    if (model.MustBeDenied())
+      Report("write to a read-only repository", commit.line, "it was committed");
     model.Commit();
     note_writes();
     entries_.back() = {std::make_shared<const Rows>(model.view().Result()), std::move(writes),
@@ -156,21 +243,27 @@ void Checker::CheckTransaction(const History& history, const TransactionRecord& 
                absl::StrCat("it changed ", key, " and has no log entry"));
     }
   } else if (commit.result == "aborted") {
-    if (!has_conflict) aborts_.push_back({model.view(), record.first_snapshot, &record, &commit});
+    note_abort(model.view(), commit);
   } else if (commit.result != "duplicate" && commit.result != "fenced" &&
-             (commit.result != "refused" ||
-              !model.MayBeRefused(ObjectCheckFor(history, record, commit)))) {
+             (commit.result != "read-only" || !model.MayBeDenied()) &&
+             (commit.result != "refused" || !model.MayBeRefused())) {
     Report("commit failed", commit.line, commit.result);
   }
 }
 
 void Checker::CheckAbort(const History& history, const Abort& abort) {
+  const uint64_t named = abort.call->conflict_lsn;
+  // A repository was set aside or restored, or the entry that won was never written.
+  if (abort.call->follows_fault && (named == 0 || named >= entries_.size())) return;
   for (uint64_t lsn = abort.snapshot + 1; lsn < entries_.size(); ++lsn) {
     const Entry& entry = entries_[lsn];
     if (entry.begun_tick > abort.call->ended.tick || lsn == abort.record->lsn) continue;
-    if (abort.view.Overlaps(
-            entry.is_internal ? InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock)
-                              : entry.writes))
+    if (named != 0 && lsn != named) continue;
+    const RowWrites writes =
+        entry.is_internal ? InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock)
+                          : entry.writes;
+    if (abort.view.Overlaps(writes) ||
+        (CurrentSettings().escalates_early && abort.view.OverlapsCoarsely(writes)))
       return;
     for (const Acceptance& accepted : history.acceptances) {
       if (entry.is_internal && lsn > accepted.after_lsn && lsn <= accepted.until_lsn &&
@@ -179,7 +272,8 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
     }
   }
   Report("abort without overlap", abort.call->line,
-         "no concurrent commit wrote anything that it used");
+         named == 0 ? "no concurrent commit wrote anything that it used"
+                    : absl::StrCat("LSN ", named, " wrote nothing that it used"));
 }
 
 void Checker::CheckAnswers(const History& history, const Restart& restart) {

@@ -2,8 +2,10 @@
 //
 //   * Each call returned what the model returns at the transaction's snapshot.
 //   * Each call of a committed transaction returns the same when replayed in LSN order.
-//   * Each abort has a concurrent commit that wrote something the transaction used.
+//   * Each abort has a concurrent commit that wrote something the transaction used. If the abort
+//     names an entry, it is that one.
 //   * Each reading of the API or the disk equals the model, and no reachable object is missing.
+//   * Consumers and the ref history report what each entry changed.
 //   * Each transaction id and request id has one final outcome.
 #ifndef REPOTXN_FUZZ_SCENARIO_CHECKER_H_
 #define REPOTXN_FUZZ_SCENARIO_CHECKER_H_
@@ -52,10 +54,18 @@ class Checker {
 
   void Report(std::string kind, int line, std::string detail);
   const Rows& RowsAt(uint64_t lsn) const { return *entries_.at(lsn).rows; }
-  void CheckTransaction(const History& history, const TransactionRecord& record);
+  ModelTransaction NewModel(const TransactionRecord& record, uint64_t lsn) const;
+  // The rows that may change what an object lookup of `call` finds.
+  Names UnsettledRows(const TransactionRecord& record, const Call& call) const;
+  // Whether the store or the caller has ended the call. Reports it if neither had a reason.
+  bool WasEnded(const TransactionRecord& record, const Call& call);
+  void CheckTransaction(const TransactionRecord& record);
   // Runs the first memos->size() calls again at `lsn`.
   ModelTransaction Replay(const TransactionRecord& record, uint64_t lsn, ObjectCheck check,
                           std::vector<CallMemo>* memos);
+  // Marks in the newest entry the repositories that calls have purged, or may have.
+  void ApplyPurges(const History& history);
+  void CheckPurge(const Purge& purge);
   void CheckAbort(const History& history, const Abort& abort);
   void CheckAnswers(const History& history, const Restart& restart);
 

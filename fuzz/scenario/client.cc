@@ -5,9 +5,13 @@
 
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/store/settings.h"
 #include "storage/status_macros.h"
 #include "txn/capture.h"
+#include "txn/read_only.h"
+#include "txn/ref_history.h"
 #include "txn/ref_selection.h"
+#include "txn/shallow_push.h"
 #include "txn/write_snapshot.h"
 
 namespace repotxn::scenario {
@@ -16,6 +20,10 @@ namespace {
 txn::RepositoryPath PathOf(const std::string& word) { return *txn::RepositoryPath::Parse(word); }
 refs::RefName RefOf(const std::string& word) { return *refs::RefName::Parse(word); }
 RefFormat FormatOf(const std::string& word) { return *ParseRefFormat(word); }
+
+txn::CreateOptions CreateOptionsOf(const std::string& format = kFiles) {
+  return {.format = CurrentSettings().format, .ref_format = FormatOf(format)};
+}
 
 absl::StatusOr<std::string> Done(const absl::Status& status) {
   REPOTXN_RETURN_IF_ERROR(status);
@@ -39,7 +47,7 @@ absl::StatusOr<ObjectId> WriteSample(txn::RepositoryObjects& git, const SampleOb
   // The model has no place for a tree without its commit, so fail before writing one.
   if (!parents.empty()) {
     const absl::Status found = git.Info(parents[0]).status();
-    if (absl::IsNotFound(found)) return absl::FailedPreconditionError("the parent is missing");
+    if (absl::IsNotFound(found)) return MissingObject(sample.parent);
     REPOTXN_RETURN_IF_ERROR(found);
   }
   REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree,
@@ -50,8 +58,8 @@ absl::StatusOr<ObjectId> WriteSample(txn::RepositoryObjects& git, const SampleOb
 // The model checks the result of ListRefs(), and SelectRefs() must agree with that.
 absl::StatusOr<std::string> ListRefsBothWays(txn::Transaction& txn, const RepositoryId& id,
                                              const std::string& prefix) {
-  // The transaction can be aborted between the two calls, for example when its lease ends.
-  absl::Status aborted;
+  // The transaction can end between the two calls, for example with its lease.
+  absl::Status failure;
   auto shown = Shown(txn.ListRefs(id, prefix), [&](const auto& refs) {
     std::string result = "ok";
     std::string expected;
@@ -60,8 +68,8 @@ absl::StatusOr<std::string> ListRefsBothWays(txn::Transaction& txn, const Reposi
       absl::StrAppend(&expected, " ", name.text(), "=", value.oid().ToHex());
     }
     const auto selection = txn.SelectRefs(id, {prefix});
-    if (absl::IsAborted(selection.status())) aborted = selection.status();
-    if (!selection.ok()) return "SelectRefs failed: " + selection.status().ToString();
+    failure = selection.status();
+    if (!selection.ok()) return result;
     std::string selected;
     selection->refs.ForEach([&](const refs::RefList::Ref& ref) {
       absl::StrAppend(&selected, " ", ref.name, "=", ref.hex);
@@ -69,7 +77,7 @@ absl::StatusOr<std::string> ListRefsBothWays(txn::Transaction& txn, const Reposi
     });
     return selected == expected ? result : "SelectRefs differs:" + selected;
   });
-  if (!aborted.ok()) return aborted;
+  if (!failure.ok()) return failure;
   return shown;
 }
 
@@ -78,13 +86,15 @@ absl::StatusOr<std::string> ListRefsBothWays(txn::Transaction& txn, const Reposi
 absl::Status Client::Stage(const TransactionId& id, const std::string& path,
                            const std::string& object, const std::string& kind) {
   REPOTXN_ASSIGN_OR_RETURN(auto staging,
-                           store_.StageObjects(id, PathOf(path), ObjectFormat::kSha1));
+                           store_.StageObjects(id, PathOf(path), CurrentSettings().format));
+  if (CurrentSettings().is_shallow)
+    REPOTXN_RETURN_IF_ERROR(txn::AssumeShallow(*staging, {RefValueOf("c1").oid()}));
   const SampleObject& sample = *FindSample(object);
   absl::Status indexed = staging->IndexPack(
       objects::TextSource(kind == "thin" ? sample.thin_pack : sample.full_pack), {});
   // The store hands an incomplete pack to Git for the error message, which fails in memory.
   if (!disk_.has_git() && (absl::IsUnimplemented(indexed) || absl::IsInvalidArgument(indexed)))
-    return absl::FailedPreconditionError("an object is missing");
+    return MissingObject(object);
   REPOTXN_RETURN_IF_ERROR(indexed);
   staging_ = std::move(staging);
   staged_arguments_ = {object, kind};
@@ -99,7 +109,24 @@ absl::StatusOr<std::string> Client::Bind(const absl::StatusOr<RepositoryId>& id,
   return "ok " + *letter;
 }
 
+absl::StatusOr<std::string> Client::BindNew(txn::Transaction& txn,
+                                            const absl::StatusOr<RepositoryId>& id,
+                                            std::string* letter) {
+  if (id.ok() && CurrentSettings().is_shallow) {
+    const absl::Status found = txn.ReadFile(*id, "shallow").status();
+    REPOTXN_RETURN_IF_ERROR(absl::IsNotFound(found) ? txn.PutFile(*id, "shallow", ShallowFile())
+                                                    : found);
+  }
+  return Bind(id, letter);
+}
+
 absl::StatusOr<std::string> Client::Perform(txn::Transaction& txn, bool is_read_only, Call* call) {
+  auto result = Dispatch(txn, is_read_only, call);
+  has_written_ |= InfoOf(call->verb).kind == VerbKind::kWrite;
+  return result;
+}
+
+absl::StatusOr<std::string> Client::Dispatch(txn::Transaction& txn, bool is_read_only, Call* call) {
   using enum Verb;
   std::vector<std::string>& a = call->arguments;
   switch (call->verb) {
@@ -107,13 +134,13 @@ absl::StatusOr<std::string> Client::Perform(txn::Transaction& txn, bool is_read_
       return Shown(txn.OpenRepository(PathOf(a[0])),
                    [&](const auto& id) { return "ok " + names_.NameOf(id); });
     case kCreate:
-      return Bind(txn.CreateRepository(PathOf(a[1]), {}), &a[0]);
+      return BindNew(txn, txn.CreateRepository(PathOf(a[1]), CreateOptionsOf()), &a[0]);
     case kEnsure:
-      return Bind(txn.EnsureRepository(PathOf(a[1]), {}), &a[0]);
+      return BindNew(txn, txn.EnsureRepository(PathOf(a[1]), CreateOptionsOf()), &a[0]);
     case kCreateAs:
-      return Bind(txn.CreateRepository(PathOf(a[1]), {.ref_format = FormatOf(a[2])}), &a[0]);
+      return BindNew(txn, txn.CreateRepository(PathOf(a[1]), CreateOptionsOf(a[2])), &a[0]);
     case kEnsureAs:
-      return Bind(txn.EnsureRepository(PathOf(a[1]), {.ref_format = FormatOf(a[2])}), &a[0]);
+      return BindNew(txn, txn.EnsureRepository(PathOf(a[1]), CreateOptionsOf(a[2])), &a[0]);
     case kEnsureGroup:
       return Done(txn.EnsureGroup(a[0]));
     case kRemoveGroup:
@@ -131,6 +158,11 @@ absl::StatusOr<std::string> Client::Perform(txn::Transaction& txn, bool is_read_
                    [](const auto& value) { return "ok " + value.value_or("-"); });
     case kPutKey:
       return Done(txn.PutKey(names_.SpaceOf(a[0]), a[1], a[2]));
+    case kPutKeys:
+      if (std::exchange(has_long_keys_, true)) return kSkipped;
+      for (const std::string& key : LongKeys(a[1]))
+        REPOTXN_RETURN_IF_ERROR(txn.PutKey(names_.SpaceOf(a[0]), key, "x"));
+      return "ok";
     case kDeleteKey:
       return Done(txn.DeleteKey(names_.SpaceOf(a[0]), a[1]));
     case kScanKeys:
@@ -148,6 +180,8 @@ absl::StatusOr<std::string> Client::Perform(txn::Transaction& txn, bool is_read_
       txn.SetPushOptions({a[0]});
       return "ok";
     case kWriteObject:
+    case kSetReadOnly:
+    case kRestoreRefs:
     case kPush:
       if (is_read_only) return Done(txn.AddPack(names_.IdOf(a[0]), nullptr));
       [[fallthrough]];
@@ -208,6 +242,8 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
                    [](bool exists) { return exists ? "ok yes" : "ok no"; });
     case kWriteObject:
     case kResolve: {
+      // Nothing can write a commit without its parent.
+      if (CurrentSettings().is_shallow && a[1] == "c1") return kSkipped;
       REPOTXN_ASSIGN_OR_RETURN(txn::RepositoryObjects* const git, txn.Objects(id));
       return Shown(
           call->verb == kResolve ? git->Resolve(a[1]) : WriteSample(*git, *FindSample(a[1])),
@@ -217,10 +253,23 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
       return Shown(txn.MergePacks(id, {.all = a[1] == "all"}), [](const auto& merge) {
         return merge.packs_merged > 0 ? "ok" : "ok unchanged";
       });
-    case kRepack:
-      return Done(
-          txn.RepackObjects(id, {a[1] == "prune" ? absl::InfiniteFuture() : absl::InfinitePast()})
-              .status());
+    case kRepack: {
+      absl::Time before = a[1] == "prune" ? absl::InfiniteFuture() : absl::InfinitePast();
+      if (a[1] == "expire") before = kScenarioEpoch + call->begun.clock - kGracePeriod;
+      return Done(txn.RepackObjects(id, {before}).status());
+    }
+    case kSetReadOnly:
+      return Done(txn::SetReadOnly(txn, id, a[1] == "on"));
+    case kIsReadOnly:
+      return Shown(txn::IsReadOnly(txn, id), [](bool is_on) { return is_on ? "ok on" : "ok off"; });
+    case kRestoreRefs: {
+      // The history knows nothing of staged changes.
+      if (has_written_) return kSkipped;
+      const uint64_t now = txn.snapshot_lsn().value();
+      const uint64_t lsn = now - std::min<uint64_t>(now, std::stoul(a[1]));
+      a.push_back(absl::StrCat(lsn));
+      return Done(store_.ref_history()->StageRestore(txn, id, {.at = wal::Lsn(lsn)}).status());
+    }
     case kWriteIndexes:
       return Shown(txn.WriteDerivedIndexes(id),
                    [](const auto& indexes) { return indexes.is_changed ? "ok" : "ok unchanged"; });

@@ -14,9 +14,6 @@
 
 namespace repotxn::scenario {
 
-// The result of a step that could not be attempted, such as one on a repository never created.
-inline constexpr const char* kSkipped = "skipped";
-
 class Client {
  public:
   // The arguments must outlive it.
@@ -31,6 +28,10 @@ class Client {
 
  private:
   absl::StatusOr<std::string> Bind(const absl::StatusOr<RepositoryId>& id, std::string* letter);
+  // Binds a repository that may be new, and gives it the `shallow` file that the scenario asks for.
+  absl::StatusOr<std::string> BindNew(txn::Transaction& txn, const absl::StatusOr<RepositoryId>& id,
+                                      std::string* letter);
+  absl::StatusOr<std::string> Dispatch(txn::Transaction& txn, bool is_read_only, Call* call);
   absl::StatusOr<std::string> PerformOnRepository(txn::Transaction& txn, const RepositoryId& id,
                                                   Call* call);
   absl::StatusOr<std::string> Capture(txn::Transaction& txn, const RepositoryId& id,
@@ -42,6 +43,8 @@ class Client {
   std::shared_ptr<txn::ObjectStaging> staging_;
   std::vector<std::string> staged_arguments_;
   std::map<RepositoryId, txn::WriteSnapshot*> snapshots_;
+  bool has_written_ = false;
+  bool has_long_keys_ = false;
 };
 
 }  // namespace repotxn::scenario

@@ -8,6 +8,7 @@
 #include "absl/strings/ascii.h"
 #include "fuzz/scenario/format_generator.h"
 #include "fuzz/scenario/model.h"
+#include "fuzz/scenario/store/store_generator.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -373,11 +374,18 @@ class Generator {
 Scenario Generate(uint64_t seed, bool with_git) { return Generator(seed, with_git).Generate(); }
 
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git) {
-  Scenario mutated = Generator(seed, with_git).Mutate(std::move(scenario));
-  if (seed % 5 == 0) mutated = WithRefFormats(std::move(mutated), seed);
-  if (seed % 7 == 0) mutated = WithAccepts(std::move(mutated), seed);
-  if (seed % 4 == 1) mutated = WithReadersAndReruns(std::move(mutated), seed);
-  return seed % 3 == 0 ? WithAsyncCommits(std::move(mutated), seed) : mutated;
+  return WithMix(Generator(seed, with_git).Mutate(std::move(scenario)), seed, with_git);
+}
+
+Scenario WithMix(Scenario scenario, uint64_t seed, bool with_git) {
+  std::mt19937_64 random(seed ^ 0x4d4958);
+  if (seed % 5 == 0) scenario = WithRefFormats(std::move(scenario), seed);
+  if (seed % 7 == 0) scenario = WithAccepts(std::move(scenario), seed);
+  if (seed % 4 == 1) scenario = WithReadersAndReruns(std::move(scenario), seed);
+  if (random() % 3 == 0) scenario = WithStoreCalls(std::move(scenario), seed, with_git);
+  if (random() % 3 == 0) scenario = WithOptions(std::move(scenario), seed, with_git);
+  if (random() % 3 == 0) scenario = WithFaults(std::move(scenario), seed);
+  return seed % 3 == 0 ? WithAsyncCommits(std::move(scenario), seed) : scenario;
 }
 
 Scenario WithAsyncCommits(Scenario scenario, uint64_t seed) {

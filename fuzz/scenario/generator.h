@@ -11,6 +11,9 @@ namespace repotxn::scenario {
 // Without `with_git`, these add no operation that needs a Git process.
 Scenario Generate(uint64_t seed, bool with_git);
 Scenario Mutate(Scenario scenario, uint64_t seed, bool with_git);
+// Adds what the seed picks from the functions below, from format_generator.h and from
+// store/store_generator.h. Mutate() ends with this.
+Scenario WithMix(Scenario scenario, uint64_t seed, bool with_git);
 // Makes about two thirds of the commits asynchronous and the others blocking.
 Scenario WithAsyncCommits(Scenario scenario, uint64_t seed);
 // Inserts one or two `accept` steps, a third of them with a pause.

@@ -14,9 +14,28 @@
 
 namespace repotxn::scenario {
 
+inline constexpr absl::Time kScenarioEpoch = absl::FromUnixSeconds(1'700'000'000);
 inline constexpr absl::Duration kUndeleteRetention = absl::Hours(1);
 inline constexpr absl::Duration kIdleLease = absl::Hours(12);
 inline constexpr absl::Duration kOutcomeRetention = absl::Hours(24);
+inline constexpr absl::Duration kGracePeriod = absl::Hours(1);
+
+// The result of a step that could not be attempted, such as one on a repository never created.
+inline constexpr const char* kSkipped = "skipped";
+// The result of a step that a fault, or the closing of the store, has made fail.
+inline constexpr const char* kFailed = "failed";
+
+// After such a result the scenario aborts the transaction, as the body of Store::Run() would.
+inline bool EndsTransaction(const std::string& result) {
+  return result == kFailed || result == "cancelled" || result == "late";
+}
+
+// The keys that `put-keys` writes. Two such sets do not fit into one record of the log.
+inline std::vector<std::string> LongKeys(const std::string& stem) {
+  std::vector<std::string> keys(9, stem + std::string(950, '_'));
+  for (size_t i = 0; i < keys.size(); ++i) absl::StrAppend(&keys[i], i);
+  return keys;
+}
 
 // The state of a store as one sorted map. With a repository named A:
 //
@@ -33,6 +52,7 @@ using Rows = std::map<std::string, std::string>;
 inline constexpr const char* kDeletedRow = "(deleted)";
 inline constexpr const char* kDirectoryRow = "/";
 inline constexpr const char* kGroupRow = "group";
+inline constexpr const char* kReadOnlyRow = ":file:repotxn-read-only";
 inline constexpr const char* kFiles = "files";
 inline constexpr const char* kReftable = "reftable";
 // Follows the word for a `config` that declares the reftable format.
@@ -70,7 +90,9 @@ struct Call {
   // Letters are resolved: the second repository created under the letter A is named A2.
   std::vector<std::string> arguments;
   std::string result;
-  uint64_t snapshot = 0;  // of the transaction after the call
+  uint64_t snapshot = 0;       // of the transaction after the call
+  uint64_t conflict_lsn = 0;   // the entry that an abort names; 0: none
+  bool follows_fault = false;  // a file-system call has failed since the store was opened
   Moment begun, ended;
   int line = 0;
 };
@@ -80,17 +102,29 @@ struct TransactionRecord {
   bool is_read_only = false;
   uint64_t first_snapshot = 0;
   Moment begun;
+  absl::Duration deadline = absl::InfiniteDuration();
+  int64_t cancelled_tick = INT64_MAX;
   std::vector<Call> calls;
   Call commit;       // its result is empty if there was no commit
   uint64_t lsn = 0;  // of its log entry; 0: none
 };
 
-// A complete reading of the store.
+// A complete reading of the store, or of one snapshot directory.
 struct Observation {
   bool is_of_disk = false;
   uint64_t lsn = 0;
   Rows rows;
   Moment at;
+  int line = 0;
+  std::string repository = {};   // of the snapshot directory; its rows lack this name
+  bool may_miss_groups = false;  // the store went down before it could write their directories
+};
+
+// What a consumer, or the ref history, says that an entry changed. An absent row is empty.
+struct ReportedChanges {
+  uint64_t lsn = 0;
+  std::string repository = {};  // of the ref history; empty for a consumer
+  Rows before = {}, after = {};
   int line = 0;
 };
 
@@ -112,12 +146,21 @@ struct Acceptance {
   uint64_t after_lsn = 0, until_lsn = 0;
 };
 
+// A call of Store::PurgeRepository(), with the same bounds.
+struct Purge {
+  std::string repository;
+  uint64_t after_lsn = 0, until_lsn = 0;
+  Call call;
+};
+
 // Everything between one opening of the store and its close or crash.
 struct History {
   std::deque<TransactionRecord> transactions;
   std::vector<Observation> observations;
   std::vector<Answer> answers;
   std::vector<Acceptance> acceptances;
+  std::vector<Purge> purges;
+  std::vector<ReportedChanges> reports;
   uint64_t last_lsn = 0;
   int callbacks_owed = 0;  // of asynchronous commits
 };

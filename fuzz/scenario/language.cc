@@ -25,7 +25,7 @@ constexpr absl::string_view kResults[] = {
     "ok",        "committed",      "aborted",       "not-found", "already-exists",
     "refused",   "missing-object", "invalid",       "read-only", "expired",
     "duplicate", "fenced",         "not-committed", "pending",   "unknown",
-    "skipped"};
+    "skipped",   "failed",         "too-old",       "cancelled", "late"};
 constexpr size_t kNameBytesMax = 64;
 
 bool IsWord(absl::string_view word) {
@@ -79,6 +79,8 @@ bool IsValid(Argument argument, const std::string& word) {
     case kRef:
     case kRefValue:
       return IsFullRef(word);
+    case kRepackKind:
+      return word == "expire";
     case kRefPrefix:
       return absl::StartsWith(word, "refs/");
     case kLimit:
@@ -193,7 +195,7 @@ const ArgumentInfo& InfoOf(Argument argument) {
       {"OBJECT", nullptr, {"c1", "c2", "c3", "c4", "tag"}},
       {"full|thin", nullptr, {"full", "thin"}},
       {"all|geometric", nullptr, {"all", "geometric"}},
-      {"prune|keep", nullptr, {"prune", "keep"}},
+      {"prune|keep|expire", "prune, keep or expire", {"prune", "keep"}},
       {"SPACE", "store, partition or a repository's letter", {"store", "A", "B", "partition"}},
       {"KEY", kPathText, {"j", "k", "l", "m"}},
       {"BOUND", kPathText, {"-", "k", "m"}},
@@ -207,6 +209,13 @@ const ArgumentInfo& InfoOf(Argument argument) {
        {"lose", "keep", "1", "2", "3", "4", "5", "6"}},
       {"files|reftable", nullptr, {"reftable", "files"}},
       {"refs|files|everything", nullptr, {"everything", "files", "refs"}},
+      {"OPTION", nullptr, {"grace", "tight-memory", "reserve", "escalate", "sha256", "shallow"}},
+      {"CALLS",
+       nullptr,
+       {"any", "rename", "repositories", "log", "payload", "staging", "recovery"}},
+      {"EIO|ENOSPC", nullptr, {"EIO", "ENOSPC"}},
+      {"on|off", nullptr, {"on", "off"}},
+      {"Tn", nullptr, {"T1", "T2", "T3", "T4"}},
   };
   return all->at(static_cast<size_t>(argument));
 }
@@ -290,6 +299,24 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kAccept, "accept", kStore, {kRepository, kAccepted}},
       {kHold, "hold", kStore, {kRepository}},
       {kRerun, "rerun", kStore, {kId}},
+      {kOption, "option", kDriver, {kOptionName}},
+      {kFail, "fail", kDriver, {kCalls, kLimit, kError}},
+      {kFailFrom, "fail-from", kDriver, {kCalls, kLimit, kError}},
+      {kHeal, "heal", kDriver, {}},
+      {kReadSnapshot, "read-snapshot", kStore, {kRepository}, kGit},
+      {kRelease, "release", kDriver, {}},
+      {kPurge, "purge", kStore, {kRepository}},
+      {kPutKeys, "put-keys", kWrite, {kSpace, kKey}},
+      {kSetReadOnly, "set-read-only", kWrite, {kRepository, kSwitch}},
+      {kIsReadOnly, "is-read-only", kRead, {kRepository}},
+      {kRefLog, "ref-log", kStore, {kRepository}},
+      {kRestoreRefs, "restore-refs", kWrite, {kRepository, kLimit}},
+      {kSubscribe, "subscribe", kStore, {}},
+      {kConsume, "consume", kStore, {}},
+      {kUnsubscribe, "unsubscribe", kStore, {}},
+      {kBeginLimited, "begin-limited", kControl, {kDuration}},
+      {kCancel, "cancel", kStore, {kSlot}},
+      {kClose, "close", kStore, {}},
   };
   return *all;
 }
@@ -349,7 +376,14 @@ std::string Format(const Scenario& scenario) {
 }
 
 bool NeedsGit(const Scenario& scenario) {
-  return absl::c_any_of(scenario, [](const Step& step) { return InfoOf(step.verb).needs_git; });
+  return HasOption(scenario, "shallow") ||
+         absl::c_any_of(scenario, [](const Step& step) { return InfoOf(step.verb).needs_git; });
+}
+
+bool HasOption(const Scenario& scenario, absl::string_view name) {
+  return absl::c_any_of(scenario, [name](const Step& step) {
+    return step.verb == Verb::kOption && step.arguments[0] == name;
+  });
 }
 
 bool TakesFormat(Verb verb) {

@@ -88,6 +88,24 @@ enum class Verb : uint8_t {
   kAccept,
   kHold,
   kRerun,
+  kOption,
+  kFail,
+  kFailFrom,
+  kHeal,
+  kReadSnapshot,
+  kRelease,
+  kPurge,
+  kPutKeys,
+  kSetReadOnly,
+  kIsReadOnly,
+  kRefLog,
+  kRestoreRefs,
+  kSubscribe,
+  kConsume,
+  kUnsubscribe,
+  kBeginLimited,
+  kCancel,
+  kClose,
 };
 
 enum class VerbKind : uint8_t {
@@ -124,6 +142,11 @@ enum class Argument : uint8_t {
   kCrashKind,
   kFormat,
   kAccepted,
+  kOptionName,
+  kCalls,
+  kError,
+  kSwitch,
+  kSlot,
 };
 
 struct ArgumentInfo {
@@ -183,6 +206,7 @@ absl::StatusOr<Scenario> Parse(absl::string_view text);
 std::string Format(const Step& step);
 std::string Format(const Scenario& scenario);
 bool NeedsGit(const Scenario& scenario);
+bool HasOption(const Scenario& scenario, absl::string_view name);
 // Whether the last argument of the operation is a ref format.
 bool TakesFormat(Verb verb);
 // Whether a reftable repository reserves this path.

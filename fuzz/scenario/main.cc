@@ -12,6 +12,7 @@
 #include "fuzz/scenario/minimizer.h"
 #include "fuzz/scenario/runner.h"
 #include "fuzz/scenario/scenario_git.h"
+#include "fuzz/scenario/store/store_generator.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -32,6 +33,10 @@ SEED and COUNT are numbers. FILE may be - for standard input.
 --formats adds reftable repositories and migrations to a random scenario.
 --accept adds steps that log an inventory.
 --readers adds readers, and calls of Run with used ids.
+--store adds purges, the read-only switch, the ref history, a consumer, limits and an early close.
+--options turns options on.
+--faults makes file-system calls fail.
+--mix lets each seed choose among all these additions, as libFuzzer's mutator does.
 With Git, reftable needs version 2.45 or later; REPOTXN_CURRENT_GIT can name one.
 REPOTXN_PLANT=NAME turns a planted bug on. Exit status: 0 success, 1 finding, 2 bad input.
 )";
@@ -89,6 +94,10 @@ struct DrawOptions {
   bool with_formats = false;
   bool with_accepts = false;
   bool with_readers = false;
+  bool with_store_calls = false;
+  bool with_options = false;
+  bool with_faults = false;
+  bool is_mixed = false;
 };
 
 Scenario Draw(uint64_t seed, const DrawOptions& options) {
@@ -96,11 +105,16 @@ Scenario Draw(uint64_t seed, const DrawOptions& options) {
   if (options.with_formats) scenario = WithRefFormats(std::move(scenario), seed);
   if (options.with_accepts) scenario = WithAccepts(std::move(scenario), seed);
   if (options.with_readers) scenario = WithReadersAndReruns(std::move(scenario), seed);
+  if (options.with_store_calls)
+    scenario = WithStoreCalls(std::move(scenario), seed, options.with_git);
+  if (options.with_options) scenario = WithOptions(std::move(scenario), seed, options.with_git);
+  if (options.with_faults) scenario = WithFaults(std::move(scenario), seed);
+  if (options.is_mixed) scenario = WithMix(std::move(scenario), seed, options.with_git);
   return options.is_async ? WithAsyncCommits(std::move(scenario), seed) : scenario;
 }
 
 int ExploreCommand(uint64_t first, uint64_t count, const DrawOptions& options, bool compares) {
-  if (options.with_git && (options.with_formats || compares)) {
+  if (options.with_git && (options.with_formats || options.is_mixed || compares)) {
     const absl::Status usable = ScenarioGit::CheckHostReadsReftable();
     if (!usable.ok()) return Fail(usable.message());
   }
@@ -119,9 +133,10 @@ int ExploreCommand(uint64_t first, uint64_t count, const DrawOptions& options, b
 
 int Main(std::vector<std::string> words) {
   InitializeProcess();
-  const DrawOptions options{std::erase(words, "--git") > 0, std::erase(words, "--async") > 0,
-                            std::erase(words, "--formats") > 0, std::erase(words, "--accept") > 0,
-                            std::erase(words, "--readers") > 0};
+  const auto has = [&words](const char* flag) { return std::erase(words, flag) > 0; };
+  const DrawOptions options{has("--git"),     has("--async"),   has("--formats"),
+                            has("--accept"),  has("--readers"), has("--store"),
+                            has("--options"), has("--faults"),  has("--mix")};
   const auto is = [&](const char* command, size_t arguments) {
     return words.size() == arguments + 1 && words[0] == command;
   };

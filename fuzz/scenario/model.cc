@@ -5,6 +5,7 @@
 #include "absl/strings/str_join.h"
 #include "fuzz/scenario/model_trees.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/store/settings.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -22,14 +23,14 @@ Rows WithPrefixes(Rows rows, const std::vector<std::string>& prefixes) {
   return rows;
 }
 
-}  // namespace
-
 bool AffectsObjectLookups(const Call& call) {
   using enum Verb;
   static constexpr Verb kVerbs[] = {kPush, kAddPack, kRepack, kLink,       kUnlink,
                                     kPool, kMove,    kDelete, kWriteObject};
   return absl::c_linear_search(kVerbs, call.verb);
 }
+
+}  // namespace
 
 const Rows& ModelTransaction::Context::Take(const Rows& rows) const {
   if (!memo.taken) memo.taken = rows;
@@ -43,8 +44,8 @@ std::string ModelTransaction::Context::RelyOn(const Rows& rows, const std::strin
 
 std::string ModelTransaction::Context::Stamp() const { return absl::StrCat(call.begun.tick); }
 
-ModelTransaction::ModelTransaction(const Rows* base, const TransactionRecord* record)
-    : view_(base), record_(record) {
+ModelTransaction::ModelTransaction(const Rows* base, const TransactionRecord* record, PastRows past)
+    : view_(base), record_(record), past_(std::move(past)) {
   if (!record->request.empty()) view_.Read("request:" + record->request);
 }
 
@@ -70,7 +71,10 @@ std::string ModelTransaction::Apply(const Call& call, CallMemo* memo, ObjectChec
     if (NamesRepository(info.arguments[0], first) && !IsLive(first)) return "not-found";
   }
   std::string result = Dispatch({call, *memo, check});
-  if (info.kind == VerbKind::kWrite && result.starts_with("ok")) ++writes_;
+  if (info.kind == VerbKind::kWrite && result.starts_with("ok")) {
+    ++writes_;
+    if (info.arguments[0] == Argument::kRepository) written_to_.insert(call.arguments[0]);
+  }
   return result;
 }
 
@@ -158,6 +162,7 @@ std::string ModelTransaction::Dispatch(const Context& c) {
       return ApplyFileCall(view_, c.call);
     case kGetKey:
     case kPutKey:
+    case kPutKeys:
     case kDeleteKey:
     case kScanKeys:
       return ApplyKeyCall(view_, c.call);
@@ -167,6 +172,12 @@ std::string ModelTransaction::Dispatch(const Context& c) {
       return Snapshot(c);
     case kCapture:
       return Capture(c);
+    case kRestoreRefs:
+      return RestoreRefs(c);
+    case kSetReadOnly:
+      return SetReadOnly(c);
+    case kIsReadOnly:
+      return view_.Read(c[0] + kReadOnlyRow).empty() ? "ok off" : "ok on";
     case kOnce:
       if (once_.empty()) once_ = c[0];
       return "ok " + once_;
@@ -182,9 +193,48 @@ void ModelTransaction::Commit() {
   }
 }
 
-bool ModelTransaction::MayBeRefused(ObjectCheck check) const {
+bool ModelTransaction::MayBeRefused() const {
   return (has_repacked_ && writes_ > 1) || has_foreign_pack_ ||
-         (has_thin_pack_ && check != ObjectCheck::kExact);
+         (has_thin_pack_ && !unsettled_.empty());
+}
+
+bool ModelTransaction::IsSwitchedOn(const std::string& repository) const {
+  return !view_.PeekBase(repository + kReadOnlyRow).empty() &&
+         !view_.writes().contains(repository + kReadOnlyRow);
+}
+
+bool ModelTransaction::MayBeDenied() const {
+  return absl::c_any_of(written_to_, [this](const auto& each) { return IsSwitchedOn(each); });
+}
+
+bool ModelTransaction::MustBeDenied() const {
+  RowView base(&view_.base());
+  for (const std::string& repository : written_to_) {
+    if (!IsSwitchedOn(repository)) continue;
+    const Names objects = PossibleObjects(base, ChainOf(base, repository));
+    for (const auto& [key, value] : view_.PeekUnder(repository + ":object:")) {
+      if (value != kOptionalObject && !objects.contains(key)) return true;
+    }
+    for (const char* kind : {":ref:", ":file:"}) {
+      if (view_.PeekUnder(repository + kind) != base.PeekUnder(repository + kind)) return true;
+    }
+    if (view_.Peek(repository + ":pools").size() > base.Peek(repository + ":pools").size())
+      return true;
+  }
+  return false;
+}
+
+std::string ModelTransaction::SetReadOnly(const Context& c) {
+  const std::string marker = c[0] + kReadOnlyRow;
+  if (view_.Read(marker).empty() == (c[1] == "off")) return "ok";
+  if (c[1] == "off") {
+    view_.Erase(marker);
+    return "ok";
+  }
+  view_.Put(marker, "on");
+  // This aborts every transaction that uses the repository.
+  view_.Put(c[0] + ":repository", view_.Peek(c[0] + ":repository"));
+  return "ok";
 }
 
 void ModelTransaction::Place(const std::string& repository, const std::string& path) {
@@ -201,6 +251,7 @@ std::string ModelTransaction::Create(const std::string& repository, const std::s
   Place(repository, path);
   view_.Put(repository + ":ref:HEAD", "refs/heads/main");
   PutFormat(view_, repository, format);
+  if (CurrentSettings().is_shallow) view_.Put(repository + ":file:shallow", "c1");
   return "ok " + repository;
 }
 
@@ -230,7 +281,8 @@ std::string ModelTransaction::Move(const std::string& repository, const std::str
 
 std::string ModelTransaction::Undelete(const Context& c) {
   const bool is_live = IsLive(c[0]);
-  if (view_.PeekBase(c[0] + ":repository") != kDeletedRow) return "not-found";
+  if (view_.PeekBase(c[0] + ":repository") != kDeletedRow || !view_.Peek(c[0] + ":purged").empty())
+    return "not-found";
   if (is_live) return "refused";
   if (c.call.result == "not-found" && MayBePurged(view_.base(), c[0], c.call.ended.clock))
     return "not-found";
@@ -296,8 +348,8 @@ std::string ModelTransaction::Pool(const Context& c) {
   if (c.call.result == "missing-object" && has_thin_pack_) return c.call.result;
   if (DepthAbove(view_, c[0]) == kChainLinksMax) return "refused";
   Rows objects = view_.PeekUnder(c[0] + ":object:");
-  if (c.check != ObjectCheck::kExact) {
-    for (const SampleObject& sample : SampleObjects())
+  for (const SampleObject& sample : SampleObjects()) {
+    if (c.check != ObjectCheck::kExact || !IsSettled(c[0], sample.name))
       objects.emplace(sample.name, kOptionalObject);
   }
   std::string result = Create(c[1], c[2]);
@@ -316,16 +368,24 @@ Names ModelTransaction::ReadUses(const std::string& repository) {
   Names users = UsersOf(view_, repository);
   for (const std::string& user : users) {
     view_.ReadUnder(user + ":ref:");
-    for (const char* row : {":repository", ":pushed", ":rewritten", ":indexed"})
+    for (const char* row : {":repository", ":pushed", ":rewritten", ":indexed", ":renewed"})
       view_.Read(user + row);
   }
   return users;
+}
+
+bool ModelTransaction::IsSettled(const std::string& repository, const std::string& object) const {
+  return !unsettled_.contains(repository + ":repository") &&
+         !unsettled_.contains(repository + ":pools") &&
+         !unsettled_.contains(absl::StrCat(repository, ":object:", object));
 }
 
 bool ModelTransaction::Sees(const std::string& repository, const std::string& object, bool observed,
                             ObjectCheck check) {
   const Names chain = UseObjects(repository);
   if (check != ObjectCheck::kExact || has_foreign_pack_) return observed;
+  if (!absl::c_all_of(chain, [&](const std::string& each) { return IsSettled(each, object); }))
+    return observed;
   return (observed ? PossibleObjects(view_, chain) : RequiredObjects(view_, chain))
       .contains(object);
 }
@@ -411,14 +471,22 @@ void ModelTransaction::Repack(const Context& c) {
   Names used = RequiredObjects(view_, borrowers);
   for (const std::string& object : PossibleObjects(view_, borrowers)) AddReachable(object, &used);
   for (const auto& ref : view_.PeekUnder(c[0] + ":ref:")) AddReachable(ref.second, &used);
+  // The grace period of an object starts at a repack, so none has ended an hour after the first.
+  const std::string first_row = c[0] + ":first-repack";
+  absl::Duration first = c.call.begun.clock;
+  if (!absl::ParseDuration(view_.Peek(first_row), &first))
+    view_.Put(first_row, absl::FormatDuration(c.call.begun.clock));
+  const bool may_remove =
+      c[1] == "prune" || (c[1] == "expire" && c.call.begun.clock > first + kGracePeriod);
   Rows unused;
   for (const auto& [object, stamp] : view_.PeekUnder(c[0] + ":object:")) {
     const std::string key = c[0] + ":object:" + object;
-    if (c[1] == "prune" || !pools.empty()) view_.Put(key, kOptionalObject);
+    if (may_remove || !pools.empty()) view_.Put(key, kOptionalObject);
     if (c[1] == "prune" && !used.contains(object) && stamp != kOptionalObject) unused[key] = stamp;
   }
   if (c[1] == "prune") {
-    pruned_ = c.Take(c.check == ObjectCheck::kExact && writes_ == 0 ? unused : Rows());
+    pruned_ = c.Take(c.check == ObjectCheck::kExact && unsettled_.empty() && writes_ == 0 ? unused
+                                                                                          : Rows());
   } else {
     pruned_.clear();
     // The new pack holds the objects of the snapshot, so it may bring back ones pruned since.
@@ -453,12 +521,46 @@ std::string ModelTransaction::SetRef(const Context& c, const std::string& value,
     if (is_blocked) return "refused";
   }
   if (expected && *expected != view_.Peek(key)) return "refused";
-  if (value == view_.Peek(key)) return "ok";
+  WriteRef(c[0], name, value);
+  return "ok";
+}
+
+void ModelTransaction::WriteRef(const std::string& repository, const std::string& name,
+                                const std::string& value) {
+  const std::string key = absl::StrCat(repository, ":ref:", name);
+  const std::string old = view_.PeekBase(key);
+  // If the old value is in a cruft pack, the commit adds a pack with that object.
+  if (CurrentSettings().has_grace && FindSample(old) != nullptr &&
+      absl::c_any_of(UseObjects(repository), [this](const std::string& each) {
+        return !view_.Peek(each + ":pruned").empty();
+      })) {
+    view_.Put(repository + ":renewed", "maybe");
+    const std::string object = absl::StrCat(repository, ":object:", old);
+    if (view_.Peek(object).empty()) view_.Put(object, kOptionalObject);
+  }
+  if (value == view_.Peek(key)) return;
   if (value.empty()) {
     view_.Erase(key);
   } else {
     view_.Put(key, value);
   }
+}
+
+std::string ModelTransaction::RestoreRefs(const Context& c) {
+  Rows wanted = view_.ReadUnder(c[0] + ":ref:");
+  if (!past_) return "ok";
+  const Rows& then = past_(std::stoul(c[2]));
+  if (!then.contains(c[0] + ":repository")) return "refused";
+  for (auto& ref : wanted) ref.second.clear();
+  for (const auto& [name, value] : RowsUnder(then, c[0] + ":ref:")) wanted[name] = value;
+  std::erase_if(wanted, [&](const auto& ref) {
+    return view_.Peek(c[0] + ":ref:" + ref.first) == ref.second;
+  });
+  for (const auto& [name, value] : wanted) {
+    if (FindSample(value) != nullptr && !Sees(c[0], value, c.call.result != "refused", c.check))
+      return "refused";
+  }
+  for (const auto& [name, value] : wanted) WriteRef(c[0], name, value);
   return "ok";
 }
 

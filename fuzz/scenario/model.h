@@ -3,10 +3,11 @@
 // It follows the contracts in txn/transaction.h and shares no code with the library. Besides the
 // rows of history.h it keeps stamps that record the last call to change something of a repository:
 // "pushed" (a pack was added), "rewritten" (one was removed or added again),
-// "merged", "pruned" and "indexed".
+// "merged", "pruned", "indexed" and "renewed" (a grace period may have started again).
 #ifndef REPOTXN_FUZZ_SCENARIO_MODEL_H_
 #define REPOTXN_FUZZ_SCENARIO_MODEL_H_
 
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -27,17 +28,21 @@ struct CallMemo {
 
 // Object lookups are not isolated: they see packs and links that changed after the snapshot.
 enum class ObjectCheck : uint8_t {
-  kExact,     // nothing of the kind changed
+  kExact,     // the snapshot decides, except for the unsettled rows
   kAny,       // either answer is right
   kAtCommit,  // an object that has-object found must still be there
 };
 
-bool AffectsObjectLookups(const Call& call);
+// The state after the entry with a given LSN.
+using PastRows = std::function<const Rows&(uint64_t)>;
 
 class ModelTransaction {
  public:
   // The arguments must outlive it.
-  ModelTransaction(const Rows* base, const TransactionRecord* record);
+  ModelTransaction(const Rows* base, const TransactionRecord* record, PastRows past = {});
+
+  // The rows of objects, links and repositories that concurrent commits have written by now.
+  void set_unsettled(Names rows) { unsettled_ = std::move(rows); }
 
   // Runs the call and returns the right result. Where the API allows several, that is the
   // recorded one if it is among them.
@@ -47,7 +52,10 @@ class ModelTransaction {
 
   const RowView& view() const { return view_; }
   // Whether the commit may fail with kFailedPrecondition.
-  bool MayBeRefused(ObjectCheck check) const;
+  bool MayBeRefused() const;
+  // Whether the read-only switch of a repository may, and must, refuse the commit.
+  bool MayBeDenied() const;
+  bool MustBeDenied() const;
 
  private:
   // One call in progress.
@@ -83,6 +91,7 @@ class ModelTransaction {
   // Whether the object is there; `observed` decides where both answers are right.
   bool Sees(const std::string& repository, const std::string& object, bool observed,
             ObjectCheck check);
+  bool IsSettled(const std::string& repository, const std::string& object) const;
   Names UseObjects(const std::string& repository);
   Names ReadUses(const std::string& repository);
   std::string Push(const Context& c);
@@ -93,12 +102,20 @@ class ModelTransaction {
 
   std::string SetRef(const Context& c, const std::string& value,
                      const std::optional<std::string>& expected);
+  // Writes a ref; an empty value removes it.
+  void WriteRef(const std::string& repository, const std::string& name, const std::string& value);
+  std::string RestoreRefs(const Context& c);
+  std::string SetReadOnly(const Context& c);
+  bool IsSwitchedOn(const std::string& repository) const;
   std::string ReadAll(const Context& c, const std::string& result);
   std::string Snapshot(const Context& c);
   std::string Capture(const Context& c);
 
   RowView view_;
   const TransactionRecord* record_;
+  PastRows past_;
+  Names unsettled_;
+  Names written_to_;
   Names pushed_to_;
   std::map<std::string, Rows> snapshot_refs_;
   Rows pruned_;  // object rows that the commit erases unless they were written again

@@ -2,6 +2,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "fuzz/scenario/store/settings.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -138,7 +139,8 @@ std::string ApplyFileCall(RowView& view, const Call& call) {
       return "ok";
     case Verb::kRemoveFile:
       if (!is_file) return "not-found";
-      if (declares_reftable) return "refused";
+      if (declares_reftable || (is_config && CurrentSettings().format != ObjectFormat::kSha1))
+        return "refused";
       ReadParents(view, key);
       view.Erase(key);
       return "ok";
@@ -162,6 +164,10 @@ std::string ApplyKeyCall(RowView& view, const Call& call) {
       return "ok " + OrDash(view.writes().contains(key) ? view.Peek(key) : view.Read(key));
     case Verb::kPutKey:
       view.Put(key, call.arguments[2]);
+      return "ok";
+    case Verb::kPutKeys:
+      for (const std::string& each : LongKeys(call.arguments[1]))
+        view.Put(absl::StrCat(call.arguments[0], ":key:", each), "x");
       return "ok";
     case Verb::kDeleteKey:
       view.Erase(key);

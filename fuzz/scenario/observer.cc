@@ -10,6 +10,7 @@
 #include "absl/strings/str_split.h"
 #include "fuzz/scenario/row_view.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/store/settings.h"
 #include "fuzz/scenario/table_observer.h"
 #include "objects/git_child.h"
 #include "storage/status_macros.h"
@@ -120,7 +121,9 @@ absl::Status ReadObjectDirectory(storage::FileSystem& fs, const StorePath& objec
     REPOTXN_ASSIGN_OR_RETURN(const std::string index, storage::ReadFile(fs, packs / entry.name));
     const auto pack = storage::ReadFile(fs, packs / absl::StrCat(stem, ".pack"));
     // Its trailer starts with the checksum that ends the pack.
-    if (pack.ok() && index.size() > 40 && pack->ends_with(index.substr(index.size() - 40, 20)))
+    const size_t hash = ObjectIdBytes(CurrentSettings().format);
+    if (pack.ok() && index.size() > 2 * hash &&
+        pack->ends_with(index.substr(index.size() - 2 * hash, hash)))
       indexes += index;
   }
   for (const SampleObject& sample : SampleObjects()) {
@@ -247,6 +250,19 @@ absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const RepositoryNames
   return rows;
 }
 
+absl::Status WalkWithGit(const std::string& repository, const Rows& rows) {
+  std::vector<std::string> walk;
+  for (const auto& [key, value] : RowsUnder(rows, "ref:")) {
+    if (FindSample(value) != nullptr) walk.push_back(key);
+  }
+  for (const auto& object : RowsUnder(rows, "object:"))
+    walk.push_back(FindSample(object.first)->hex);
+  if (walk.empty()) return absl::OkStatus();
+  walk.insert(walk.begin(), {"rev-list", "--objects", "--quiet"});
+  walk.emplace_back("--");
+  return ExpectQuietGit(repository, walk);
+}
+
 absl::Status VerifyWithGit(storage::FileSystem& fs, const Rows& disk) {
   for (const auto& [path, name] : RowsUnder(disk, "path:")) {
     Rows rows = RowsUnder(disk, name + ":");
@@ -255,17 +271,7 @@ absl::Status VerifyWithGit(storage::FileSystem& fs, const Rows& disk) {
     REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs.AbsolutePath(directory));
     if (rows.contains("format"))
       REPOTXN_RETURN_IF_ERROR(ExpectGitListsRefs(absolute, RowsUnder(rows, "ref:")));
-    std::vector<std::string> walk;
-    for (const auto& [key, value] : RowsUnder(rows, "ref:")) {
-      if (FindSample(value) != nullptr) walk.push_back(key);
-    }
-    for (const auto& object : RowsUnder(rows, "object:"))
-      walk.push_back(FindSample(object.first)->hex);
-    if (!walk.empty()) {
-      walk.insert(walk.begin(), {"rev-list", "--objects", "--quiet"});
-      walk.emplace_back("--");
-      REPOTXN_RETURN_IF_ERROR(ExpectQuietGit(absolute, walk));
-    }
+    REPOTXN_RETURN_IF_ERROR(WalkWithGit(absolute, rows));
     if (fs.Stat(directory / "objects/pack/multi-pack-index").ok())
       REPOTXN_RETURN_IF_ERROR(ExpectQuietGit(absolute, {"multi-pack-index", "verify"}));
     if (fs.Stat(directory / "objects/info/commit-graphs").ok())

@@ -18,6 +18,8 @@ absl::StatusOr<Rows> ReadFromDisk(storage::FileSystem& fs, const RepositoryNames
 absl::StatusOr<Rows> ReadBareRepository(storage::FileSystem& fs,
                                         const storage::StorePath& directory);
 
+// Has stock Git walk from the "ref:" and "object:" rows of the repository at an absolute path.
+absl::Status WalkWithGit(const std::string& repository, const Rows& rows);
 // Has stock Git walk all objects of each live repository in `disk` and verify its indexes.
 // In a reftable repository it must also list the same refs.
 absl::Status VerifyWithGit(storage::FileSystem& fs, const Rows& disk);

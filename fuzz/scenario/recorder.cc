@@ -17,6 +17,18 @@ void Recorder::Explain(const absl::Status& status) {
                    : std::string(status.message()));
 }
 
+std::string Recorder::WordFor(const absl::Status& status) const {
+  return faults_.Excuses(status) ? kFailed : WordOf(status);
+}
+
+void Recorder::Conclude(const absl::Status& status, Call* call) {
+  if (const auto conflict = locks::ConflictDetailOf(status))
+    call->conflict_lsn = conflict->conflicting_lsn.value();
+  call->follows_fault = faults_.count() > 0;
+  call->ended = Tick();
+  Explain(status);
+}
+
 void Recorder::Print(const Step& step, const std::string& result) {
   if (!is_tracing()) return;
   *trace_ << absl::StrFormat("%3d  %-40s => %s\n", step.line, Format(step), result)
@@ -28,7 +40,8 @@ void Recorder::Report(Finding finding) {
 }
 
 bool Recorder::Require(const absl::Status& status, const std::string& what, int line) {
-  if (!status.ok()) Report({what + " failed", line, names_.Abbreviate(status.ToString())});
+  if (!status.ok() && !faults_.Excuses(status))
+    Report({what + " failed", line, names_.Abbreviate(status.ToString())});
   return status.ok();
 }
 

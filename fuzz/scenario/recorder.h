@@ -10,6 +10,7 @@
 
 #include "absl/status/status.h"
 #include "fuzz/scenario/history.h"
+#include "fuzz/scenario/store/faults.h"
 #include "fuzz/scenario/vocabulary.h"
 #include "storage/clock.h"
 
@@ -20,7 +21,7 @@ class Recorder final : public storage::Clock {
   // `trace` may be null.
   explicit Recorder(std::ostream* trace) : trace_(trace) {}
 
-  absl::Time Now() override { return absl::FromUnixSeconds(1'700'000'000) + now_.clock; }
+  absl::Time Now() override { return kScenarioEpoch + now_.clock; }
   absl::Duration Monotonic() override { return now_.clock; }
   void Advance(absl::Duration by) { now_.clock += by; }
   Moment Tick() {
@@ -30,6 +31,11 @@ class Recorder final : public storage::Clock {
 
   History& history() { return history_; }
   RepositoryNames& names() { return names_; }
+  Faults& faults() { return faults_; }
+  // WordOf(), or kFailed if a fault explains the status.
+  std::string WordFor(const absl::Status& status) const;
+  // Ends a call that has returned `status`.
+  void Conclude(const absl::Status& status, Call* call);
 
   bool is_tracing() const { return trace_ != nullptr; }
   // Adds a line of detail to the next step that is printed.
@@ -39,7 +45,7 @@ class Recorder final : public storage::Clock {
 
   // Keeps the first finding.
   void Report(Finding finding);
-  // Reports a failure of a call that must succeed. Returns status.ok().
+  // Reports a failure of a call that must succeed, unless a fault explains it. Returns status.ok().
   bool Require(const absl::Status& status, const std::string& what, int line);
   const std::optional<Finding>& finding() const { return finding_; }
 
@@ -48,6 +54,7 @@ class Recorder final : public storage::Clock {
   Moment now_;
   History history_;
   RepositoryNames names_;
+  Faults faults_;
   std::string details_;
   std::optional<Finding> finding_;
 };

@@ -4,7 +4,9 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "storage/status_macros.h"
+#include "txn/activity.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::scenario {
@@ -21,6 +23,8 @@ absl::Status FindWorkLeft(txn::Store& store, storage::FileSystem& fs,
   }
   const txn::StoreMetrics metrics = store.Metrics();
   if (metrics.repositories_set_aside > 0) return absl::UnknownError("a repository is set aside");
+  if (const auto purged = fs.List(txn::layout::PendingDelete()); purged.ok() && !purged->empty())
+    return absl::UnknownError("the files of a purged repository are still on disk");
   if (metrics.packs_condemned == 0) return absl::OkStatus();
   if (in_use.empty()) return absl::UnknownError("a pack is still condemned");
   REPOTXN_ASSIGN_OR_RETURN(const auto live, store.ListRepositories("", "", INT_MAX));
@@ -39,6 +43,38 @@ absl::Status FindWorkLeft(txn::Store& store, storage::FileSystem& fs,
 
 }  // namespace
 
+absl::Status CheckRecovers(txn::Store& store, Recorder& clock) {
+  absl::Status left;
+  for (int round = 0; round < kRestRoundsMax; ++round) {
+    // The longest wait before a retry.
+    clock.Advance(absl::Minutes(1));
+    left = store.RunBackgroundWork();
+    left.Update(store.Readiness());
+    const txn::StoreMetrics metrics = store.Metrics();
+    if (metrics.repositories_set_aside > 0 || metrics.background_is_failing)
+      left.Update(
+          absl::UnknownError(absl::StrJoin(store.activity()->RepositoriesSetAside(), "; ")));
+    if (left.ok() || metrics.poisoned) break;
+  }
+  return left;
+}
+
+absl::Status CheckPayloadIsBounded(txn::Store& store, storage::FileSystem& fs, int64_t bytes_max) {
+  REPOTXN_RETURN_IF_ERROR(store.RunBackgroundWork());
+  int64_t bytes = 0;
+  REPOTXN_ASSIGN_OR_RETURN(const auto transactions, fs.List(txn::layout::Payload()));
+  for (const storage::DirectoryEntry& transaction : transactions) {
+    const storage::StorePath directory = txn::layout::Payload() / transaction.name;
+    REPOTXN_ASSIGN_OR_RETURN(const auto files, fs.List(directory));
+    for (const storage::DirectoryEntry& file : files) {
+      REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(directory / file.name));
+      bytes += info.size;
+    }
+  }
+  if (bytes < bytes_max) return absl::OkStatus();
+  return absl::UnknownError(absl::StrCat("no checkpoint follows ", bytes, " bytes of payload"));
+}
+
 absl::Status CheckComesToRest(txn::Store& store, storage::FileSystem& fs, Recorder& clock,
                               const std::set<RepositoryId>& in_use) {
   absl::Status left;
@@ -50,7 +86,10 @@ absl::Status CheckComesToRest(txn::Store& store, storage::FileSystem& fs, Record
   }
   REPOTXN_RETURN_IF_ERROR(left);
   REPOTXN_RETURN_IF_ERROR(store.Checkpoint());
-  return store.Readiness();
+  for (const txn::HealthReason& reason : txn::CheckHealth(store)) {
+    if (!reason.is_warning) return absl::UnknownError(reason.message);
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace repotxn::scenario

@@ -1,5 +1,7 @@
 #include "fuzz/scenario/row_view.h"
 
+#include "absl/algorithm/container.h"
+
 namespace repotxn::scenario {
 
 Rows RowsUnder(const Rows& rows, const std::string& prefix) {
@@ -75,6 +77,28 @@ bool RowView::Overlaps(const RowWrites& writes) const {
     }
   }
   return false;
+}
+
+bool RowView::OverlapsCoarsely(const RowWrites& writes) const {
+  const auto add_scopes = [](const std::string& key, std::set<std::string>* scopes) {
+    scopes->insert(key.substr(0, key.find(':')));
+    // The keys of a partition escalate together, and a fork shares the partition of its source.
+    if (key.find(":key:") != std::string::npos) scopes->insert("key");
+  };
+  std::set<std::string> own;
+  for (const std::string& key : reads_) add_scopes(key, &own);
+  for (const std::string& key : parent_reads_) add_scopes(key, &own);
+  for (const Range& range : ranges_) add_scopes(range.first, &own);
+  for (const auto& write : writes_) add_scopes(write.first, &own);
+  std::set<std::string> other;
+  for (const auto& write : writes) add_scopes(write.first, &other);
+  return absl::c_any_of(other, [&own](const std::string& scope) { return own.contains(scope); });
+}
+
+void RowView::AddReadsOf(const RowView& other) {
+  reads_.insert(other.reads_.begin(), other.reads_.end());
+  parent_reads_.insert(other.parent_reads_.begin(), other.parent_reads_.end());
+  ranges_.insert(ranges_.end(), other.ranges_.begin(), other.ranges_.end());
 }
 
 Rows RowView::Result() const { return PeekUnder(""); }

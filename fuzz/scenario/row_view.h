@@ -47,6 +47,11 @@ class RowView {
   const RowWrites& writes() const { return writes_; }
   // Whether another transaction's writes touch something that was read here.
   bool Overlaps(const RowWrites& writes) const;
+  // The same after locks were escalated: they touch a repository, or a kind of row outside of
+  // repositories, that was read or written here.
+  bool OverlapsCoarsely(const RowWrites& writes) const;
+  // Counts the reads of `other` as made here.
+  void AddReadsOf(const RowView& other);
   // The base with the writes applied.
   Rows Result() const;
 

@@ -3,9 +3,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <iostream>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "fuzz/scenario/checker.h"
 #include "fuzz/scenario/inventory_check.h"
@@ -14,6 +16,7 @@
 #include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/session.h"
+#include "fuzz/scenario/store/settings.h"
 #include "storage/base/check.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
@@ -28,23 +31,35 @@ txn::StoreOptions ScenarioOptions() {
   txn::StoreOptions options;
   options.create_if_missing = true;
   options.background_thread = false;
-  options.reserve_bytes = 0;
+  const Settings& settings = CurrentSettings();
+  options.reserve_bytes = settings.has_reserve ? 4096 : 0;
   options.segment_bytes = 64 << 10;
   options.lock_wait = absl::ZeroDuration();
   options.commits_in_flight_max = 64;
   options.loose_refs_max = 1;
   options.direct_pack_refs_min = 2;
   options.undelete_retention = kUndeleteRetention;
-  // Scenarios prune everything or nothing; the model has no grace period.
-  options.unreachable_grace = absl::ZeroDuration();
+  options.unreachable_grace = settings.has_grace ? kGracePeriod : absl::ZeroDuration();
+  if (settings.has_tight_memory) {
+    options.checkpoint_log_bytes = 96 << 10;
+    options.overlay_bytes_high = 2 << 10;
+    options.old_versions_bytes_max = 1 << 10;
+    options.history_bytes_max = 4 << 10;
+  }
   options.idle_lease = kIdleLease;
   options.outcome_retention = kOutcomeRetention;
   return options;
 }
 
-// Steps of one transaction run one after another, and so do background rounds.
+// Steps of one transaction run one after another, and so do background rounds and the consumer.
 int LaneOf(const Step& step) {
-  return step.verb == Verb::kBackground || step.verb == Verb::kEvict ? -1 : step.slot;
+  using enum Verb;
+  if (step.verb == kSubscribe || step.verb == kConsume || step.verb == kUnsubscribe) return -2;
+  return step.verb == kBackground || step.verb == kEvict ? -1 : step.slot;
+}
+
+bool IsUnresolved(const TransactionRecord& record) {
+  return record.commit.result == "unknown" && record.lsn == 0;
 }
 
 class Runner {
@@ -52,6 +67,9 @@ class Runner {
   explicit Runner(std::ostream* trace) : recorder_(trace) {}
 
   RunResult Run(const Scenario& scenario) {
+    has_faults_ = absl::c_any_of(scenario, [](const Step& step) {
+      return step.verb == Verb::kFail || step.verb == Verb::kFailFrom;
+    });
     if (UseDisk(Disk::Make(NeedsGit(scenario)))) Open();
     for (const Step& step : scenario) {
       if (recorder_.finding()) break;
@@ -77,23 +95,81 @@ class Runner {
   }
 
   bool Open() {
-    txn::Environment environment{&disk_.files(), &recorder_, &random_};
+    txn::Environment environment{faults().Attach(&disk_.files(), has_faults_), &recorder_,
+                                 &random_};
     environment.open_metadata = [this] { return disk_.metadata().Open(); };
     auto store = txn::Store::Open(environment, ScenarioOptions());
+    if (faults().Excuses(store.status())) {
+      recorder_.Explain(store.status());
+      NoteUncleanEnd();
+      return Open();
+    }
     if (!recorder_.Require(store.status(), "opening the store", line_)) return false;
     store_ = *std::move(store);
-    session_.emplace(store_.get(), &disk_, &recorder_, &ids_);
+    session_.emplace(store_.get(), &disk_, &recorder_, &ids_, &consumer_);
     return true;
   }
 
-  void Close() {
+  // Returns whether the store was closed cleanly.
+  bool Close() {
     scheduler_.FinishAll();
-    session_->DropReaders();
-    recorder_.Require(store_->Close(), "closing the store", line_);
+    session_->readers().Drop(line_);
+    if (HasUnknownOutcomes() && !faults().is_disturbed()) {
+      recorder_.Require(store_->RunBackgroundWork(), "background", line_);
+      if (!faults().is_disturbed()) ResolveUnknownOutcomes();
+    }
+    const absl::Status closed = store_->Close();
+    recorder_.Require(closed, "closing the store", line_);
+    if (faults().count() > 0 && faults().is_disturbed()) NoteUncleanEnd();
     session_->RequireCallsToFail(line_);
     session_.reset();
     recorder_.history().last_lsn = store_->committed_lsn().value();
     store_.reset();
+    return closed.ok();
+  }
+
+  Faults& faults() { return recorder_.faults(); }
+
+  // The store has gone down before it got over a fault, and forgets which paths it still owes.
+  void NoteUncleanEnd() { has_crashed_ = may_miss_groups_ = needs_reconciling_ = true; }
+
+  bool HasUnknownOutcomes() {
+    return absl::c_any_of(recorder_.history().transactions, IsUnresolved);
+  }
+
+  // The model needs the LSN of each commit whose caller was told "unknown".
+  void ResolveUnknownOutcomes() {
+    for (TransactionRecord& record : recorder_.history().transactions) {
+      if (!IsUnresolved(record)) continue;
+      const txn::CommitResult result = store_->OutcomeOf(*TransactionId::FromHex(record.id));
+      record.lsn = result.lsn.value();
+      if (result.outcome == txn::CommitOutcome::kPending)
+        recorder_.Report({"two outcomes", record.commit.line, "it stays pending"});
+      // An outcome that has expired leaves the model without a serial order.
+      is_undecidable_ |= absl::IsOutOfRange(result.status);
+    }
+  }
+
+  // Ends all faults. The store must get over them by itself, unless it had to stop.
+  void Heal() {
+    scheduler_.FinishAll();
+    faults().Clear();
+    if (faults().is_disturbed()) {
+      const absl::Status recovered =
+          faults().is_closing() ? absl::OkStatus() : CheckRecovers(*store_, recorder_);
+      const absl::Status health = store_->Health();
+      if (!health.ok() && !faults().is_closing() && !faults().MayStopTheStore())
+        return recorder_.Report({"the store has stopped", line_, health.ToString()});
+      if (!health.ok() || faults().is_closing()) return RestartStore({0, Verb::kReopen});
+      faults().NoteRecovered();
+      recorder_.Require(recovered, "recovering from the faults", line_);
+    }
+    // The background does the same after half an hour.
+    if (std::exchange(needs_reconciling_, false)) {
+      recorder_.Require(
+          store_->Reconcile({.misses_min = 1, .grace = absl::ZeroDuration()}).status(),
+          "reconciling", line_);
+    }
   }
 
   void Start(const Step& step) {
@@ -102,7 +178,7 @@ class Runner {
                           [this, &step] { Conclude(step, session_->Perform(step)); })) {
       result_.paused_lines.insert(step.line);
       recorder_.Print(step, "(paused)");
-    } else if (step.verb == Verb::kMaterialize && was_idle) {
+    } else if (step.verb == Verb::kMaterialize && was_idle && !faults().is_disturbed()) {
       ObserveDisk(store_->committed_lsn().value());
     }
   }
@@ -126,8 +202,20 @@ class Runner {
       case Verb::kResume:
         scheduler_.Resume(step.pause);
         break;
+      case Verb::kOption:
+        break;
+      case Verb::kFail:
+      case Verb::kFailFrom:
+        faults().Add(step);
+        break;
+      case Verb::kHeal:
+        Heal();
+        break;
+      case Verb::kRelease:
+        session_->readers().Drop(line_);
+        break;
       case Verb::kCheck:
-        ObserveApi();
+        if (!ObserveApi()) break;
         if (recorder_.Require(store_->Materialize(), "materialize", line_))
           ObserveDisk(store_->committed_lsn().value());
         Scrub();
@@ -145,19 +233,27 @@ class Runner {
       absl::StatusOr<Disk> crashed = disk_.AfterCrash(step.arguments[0]);
       restart.crash_tick = recorder_.Tick().tick;
       has_crashed_ = true;
+      const Consumer at_crash = consumer_;
       Close();
+      consumer_ = at_crash;
       if (!UseDisk(std::move(crashed))) return;
-    } else {
-      Close();
+    } else if (!Close()) {
+      restart.crash_tick = recorder_.Tick().tick;
     }
     if (!Open()) return;
     restart.recovered_lsn = store_->committed_lsn().value();
+    // A write to the log that has failed may have reached the disk.
+    History& history = recorder_.history();
+    if (may_miss_groups_) history.last_lsn = std::max(history.last_lsn, restart.recovered_lsn);
+    faults().Clear();
+    ResolveUnknownOutcomes();
+    consumer_.Resume(*store_, recorder_, !restart.crash_tick, line_);
     CheckHistory(restart);
     ObserveApi();
   }
 
   void Finish() {
-    ObserveApi();
+    if (!ObserveApi()) return Abandon();
     Scrub();
     ComeToRest();
     Close();
@@ -172,36 +268,53 @@ class Runner {
     CheckHistory({std::nullopt, lsn});
   }
 
+  // After a finding, only the history so far is checked.
+  void Abandon() {
+    if (store_ == nullptr) return;
+    Close();
+    if (!HasUnknownOutcomes()) CheckHistory({std::nullopt, recorder_.history().last_lsn});
+  }
+
   void ComeToRest() {
     session_->AbortTransactions();
+    // After a fault, the payload of a transaction that has failed may stay until the next opening.
+    if (CurrentSettings().has_tight_memory && faults().count() == 0) {
+      recorder_.Require(
+          CheckPayloadIsBounded(*store_, disk_.files(), ScenarioOptions().checkpoint_log_bytes),
+          "coming to rest", 0);
+    }
     // This is the last chance to see the files of deleted repositories.
     const auto deleted = store_->ListDeletedRepositories();
     if (deleted.ok() && !deleted->empty() &&
         recorder_.Require(store_->Materialize(), "materialize", 0))
       ObserveDisk(store_->committed_lsn().value());
     const auto check = [this] {
-      recorder_.Require(CheckComesToRest(*store_, disk_.files(), recorder_, session_->in_use()),
-                        "coming to rest", 0);
+      recorder_.Require(
+          CheckComesToRest(*store_, disk_.files(), recorder_, session_->readers().in_use()),
+          "coming to rest", 0);
     };
-    if (!session_->in_use().empty()) check();
-    session_->DropReaders();
+    if (!session_->readers().in_use().empty()) check();
+    session_->readers().Drop(0);
     check();
   }
 
   void CheckHistory(const Restart& restart) {
-    if (violation_) return;
+    if (violation_ || is_undecidable_) return;
     violation_ = checker_.Check(std::exchange(recorder_.history(), {}), restart);
     if (violation_) recorder_.Report(*violation_);
   }
 
-  void ObserveApi() {
-    scheduler_.FinishAll();
+  // Returns false if the store is not fit for further checks.
+  bool ObserveApi() {
+    Heal();
+    if (store_ == nullptr || faults().is_disturbed()) return false;
     recorder_.Require(store_->Health(), "the health check", line_);
     const uint64_t lsn = store_->committed_lsn().value();
-    if (!Observe(false, lsn, ReadThroughApi(*store_, recorder_.names()))) return;
+    if (!Observe(false, lsn, ReadThroughApi(*store_, recorder_.names()))) return false;
     const Rows& rows = recorder_.history().observations.back().rows;
     recorder_.Require(CheckInventoryCounts(*store_, rows), "the inventory check", line_);
     recorder_.Require(testing::CheckInventoriesAgree(*store_), "the inventory check", line_);
+    return true;
   }
 
   // A scrub syncs, so it does not follow a recovery, which the next crash may have to undo.
@@ -215,8 +328,8 @@ class Runner {
     if (!recorder_.Require(rows.status(), is_of_disk ? "reading the disk" : "reading the state",
                            line_))
       return false;
-    recorder_.history().observations.push_back(
-        {is_of_disk, lsn, *std::move(rows), recorder_.Tick(), line_});
+    recorder_.history().observations.push_back({is_of_disk, lsn, *std::move(rows), recorder_.Tick(),
+                                                line_, "", is_of_disk && may_miss_groups_});
     return true;
   }
 
@@ -225,6 +338,7 @@ class Runner {
   Checker checker_;
   testing::SeededRandom random_{1};
   NamedIds ids_;
+  Consumer consumer_;
   Disk disk_;
   std::unique_ptr<txn::Store> store_;
   std::optional<Session> session_;
@@ -232,12 +346,17 @@ class Runner {
   int line_ = 0;
   RunResult result_;
   bool has_crashed_ = false;
+  bool has_faults_ = false;
+  bool may_miss_groups_ = false;
+  bool needs_reconciling_ = false;
+  bool is_undecidable_ = false;
 };
 
 }  // namespace
 
 RunResult RunScenario(const Scenario& scenario, std::ostream* trace) {
   const ScenarioGit git(scenario);
+  const ScopedSettings settings(scenario);
   return Runner(trace).Run(scenario);
 }
 

@@ -1,25 +1,26 @@
 #include "fuzz/scenario/sample_objects.h"
 
+#include <array>
 #include <map>
 
 #include "absl/strings/str_cat.h"
+#include "fuzz/scenario/store/settings.h"
 #include "tests/objects/pack_builder.h"
 
 namespace repotxn::scenario {
 namespace {
 
-std::vector<SampleObject> MakeSamples() {
+std::vector<SampleObject> MakeSamples(ObjectFormat format, bool is_shallow) {
   using objects::ObjectType;
   constexpr const char* kSignature = " A <a@example.org> 1700000000 +0000\n";
   const std::map<std::string, std::string> parents = {
       {"c1", ""}, {"c2", "c1"}, {"c3", "c2"}, {"c4", ""}, {"tag", "c2"}};
-  std::map<std::string, testing::PackBuilder> full_packs = {
-      {"", testing::PackBuilder(ObjectFormat::kSha1)}};
+  std::map<std::string, testing::PackBuilder> full_packs = {{"", testing::PackBuilder(format)}};
   std::map<std::string, std::string> ids;
   std::vector<SampleObject> samples;
   for (const auto& [name, parent] : parents) {
     SampleObject& sample = samples.emplace_back();
-    testing::PackBuilder thin(ObjectFormat::kSha1);
+    testing::PackBuilder thin(format);
     testing::PackBuilder full = full_packs.at(parent);
     const auto add = [&](ObjectType type, const std::string& content) {
       full.Add(type, content);
@@ -36,7 +37,9 @@ std::vector<SampleObject> MakeSamples() {
       const ObjectId blob = add(ObjectType::kBlob, name);
       const ObjectId tree =
           add(ObjectType::kTree, absl::StrCat("100644 f", std::string(1, '\0'), blob.bytes()));
-      const std::string link = parent.empty() ? "" : absl::StrCat("parent ", ids[parent], "\n");
+      std::string link = parent.empty() ? "" : absl::StrCat("parent ", ids[parent], "\n");
+      if (is_shallow && name == "c1")
+        link = absl::StrCat("parent ", std::string(2 * ObjectIdBytes(format), '1'), "\n");
       sample.hex = add(ObjectType::kCommit,
                        absl::StrCat("tree ", tree.ToHex(), "\n", link, "author", kSignature,
                                     "committer", kSignature, "\n", name, "\n"))
@@ -55,8 +58,12 @@ std::vector<SampleObject> MakeSamples() {
 }  // namespace
 
 const std::vector<SampleObject>& SampleObjects() {
-  static const auto* const samples = new std::vector<SampleObject>(MakeSamples());
-  return *samples;
+  static const auto* const samples = new std::array<std::vector<SampleObject>, 4>{
+      MakeSamples(ObjectFormat::kSha1, false), MakeSamples(ObjectFormat::kSha1, true),
+      MakeSamples(ObjectFormat::kSha256, false), MakeSamples(ObjectFormat::kSha256, true)};
+  const Settings& settings = CurrentSettings();
+  return samples->at((settings.format == ObjectFormat::kSha1 ? 0U : 2U) +
+                     (settings.is_shallow ? 1U : 0U));
 }
 
 const SampleObject* FindSample(const std::string& name) {

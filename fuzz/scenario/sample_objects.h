@@ -17,6 +17,7 @@ struct SampleObject {
   std::string full_pack;           // the parts and everything reachable from them
 };
 
+// They follow CurrentSettings().
 const std::vector<SampleObject>& SampleObjects();
 // Null if `name` is not a sample.
 const SampleObject* FindSample(const std::string& name);

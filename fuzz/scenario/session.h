@@ -11,6 +11,8 @@
 
 #include "fuzz/scenario/client.h"
 #include "fuzz/scenario/recorder.h"
+#include "fuzz/scenario/store/consumer.h"
+#include "fuzz/scenario/store/readers.h"
 
 namespace repotxn::scenario {
 
@@ -23,17 +25,21 @@ struct NamedIds {
 class Session {
  public:
   // The arguments must outlive it. Its destruction aborts the open transactions.
-  Session(txn::Store* store, const Disk* disk, Recorder* recorder, NamedIds* ids)
-      : store_(*store), disk_(*disk), recorder_(*recorder), ids_(*ids) {}
+  Session(txn::Store* store, const Disk* disk, Recorder* recorder, NamedIds* ids,
+          Consumer* consumer)
+      : store_(*store),
+        disk_(*disk),
+        recorder_(*recorder),
+        ids_(*ids),
+        consumer_(*consumer),
+        readers_(store, disk, recorder) {}
 
   // Returns the result of the step. Steps of one slot must not overlap.
   std::string Perform(const Step& step);
 
   // No step may be under way during the following.
   void AbortTransactions() { slots_.clear(); }
-  void DropReaders();
-  // The repositories that readers hold, and those that these may borrow from.
-  const std::set<RepositoryId>& in_use() const { return in_use_; }
+  Readers& readers() { return readers_; }
   // After the store is closed, its open transactions must refuse to work.
   void RequireCallsToFail(int line);
 
@@ -45,6 +51,7 @@ class Session {
     std::unique_ptr<txn::Transaction> txn = nullptr;
     TransactionRecord* record = nullptr;
     std::set<std::string> shown_locks = {};
+    std::optional<storage::CancellationSource> cancellation = {};
   };
 
   Slot NewSlot() { return {Client(&store_, &disk_, &recorder_.names())}; }
@@ -55,8 +62,9 @@ class Session {
   std::string Stage(Slot& slot, const Call& call);
   std::string Accept(const Call& call);
   std::string Hold(const Call& call);
-  // Adds the repository and its pools to in_use().
-  void NoteInUse(const RepositoryId& id);
+  std::string PurgeNow(Call call);
+  std::string ReadRefLog(const Call& call);
+  std::string Cancel(const Call& call);
   std::string Rerun(const Call& call);
   std::string AskOutcome(const Call& call);
 
@@ -72,9 +80,10 @@ class Session {
   const Disk& disk_;
   Recorder& recorder_;
   NamedIds& ids_;
+  Consumer& consumer_;
   std::map<int, Slot> slots_;
-  std::vector<std::shared_ptr<const void>> readers_;
-  std::set<RepositoryId> in_use_;
+  Readers readers_;
+  int64_t closed_tick_ = INT64_MAX;  // when a `close` step returned
 };
 
 }  // namespace repotxn::scenario

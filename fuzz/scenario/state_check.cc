@@ -3,6 +3,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "fuzz/scenario/model_graph.h"
 
 namespace repotxn::scenario {
@@ -68,19 +69,60 @@ bool IsVisibleRow(const std::string& key) {
 }
 
 std::optional<Finding> CheckObservation(const Rows& model, const Observation& observation) {
+  if (!observation.repository.empty()) {
+    Rows expected = RowsUnder(model, observation.repository + ":");
+    std::erase_if(expected, [](const auto& row) {
+      return row.first != "format" && !row.first.starts_with("file:") &&
+             !row.first.starts_with("ref:");
+    });
+    if (expected == observation.rows) return std::nullopt;
+    return Finding{"wrong snapshot", observation.line,
+                   DescribeDifference(expected, observation.rows)};
+  }
   Names hidden;
   for (const std::string& repository : RepositoriesIn(model)) {
     const std::string row = repository + ":repository";
+    if (model.contains(repository + ":purged")) hidden.insert(repository);
     if (observation.rows.contains(row) || model.at(row) != kDeletedRow) continue;
     if (!observation.is_of_disk || MayBePurged(model, repository, observation.at.clock))
       hidden.insert(repository);
   }
-  const Rows expected = Comparable(model, observation.is_of_disk, hidden);
-  const Rows found = Comparable(observation.rows, observation.is_of_disk, {});
+  Rows expected = Comparable(model, observation.is_of_disk, hidden);
+  Rows found = Comparable(observation.rows, observation.is_of_disk, {});
+  if (observation.may_miss_groups) {
+    for (Rows* rows : {&expected, &found}) {
+      for (auto& [key, value] : *rows) {
+        if (key.starts_with("path:")) absl::StrReplaceAll({{kGroupRow, ""}}, &value);
+      }
+      std::erase_if(*rows, [](const auto& row) { return row.second.empty(); });
+    }
+  }
   if (expected != found)
     return Finding{observation.is_of_disk ? "wrong files on disk" : "wrong state", observation.line,
                    DescribeDifference(expected, found)};
   return observation.is_of_disk ? CheckObjects(model, observation, hidden) : std::nullopt;
+}
+
+std::optional<Finding> CheckReport(const Rows& before, const Rows& after, bool has_keys,
+                                   const ReportedChanges& report) {
+  const auto covered = [&](Rows rows) {
+    std::erase_if(rows, [&](const auto& row) {
+      const auto& [key, value] = row;
+      if (value.empty() || (!report.repository.empty() && OwnerOf(key) != report.repository))
+        return true;
+      return !absl::StrContains(key, ":ref:") && !(has_keys && absl::StrContains(key, ":key:"));
+    });
+    return rows;
+  };
+  const auto difference = [&](const Rows& reported, const Rows& expected) {
+    Rows rows = reported;
+    rows.insert(before.begin(), before.end());
+    return DescribeDifference(covered(expected), covered(std::move(rows)));
+  };
+  const std::string text = difference(report.before, before) + difference(report.after, after);
+  if (text.empty()) return std::nullopt;
+  return Finding{report.repository.empty() ? "wrong delivery" : "wrong ref history", report.line,
+                 absl::StrCat("at LSN ", report.lsn, ", ", text)};
 }
 
 }  // namespace repotxn::scenario

@@ -8,15 +8,15 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/store/settings.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::scenario {
 namespace {
 
-// Version 1 of the format, which is the one for SHA-1.
-constexpr size_t kTableHeaderBytes = 24;
-constexpr size_t kTableFooterBytes = 68;
-constexpr size_t kTableIdBytes = 20;
+// Version 1 of the format is the one for SHA-1. The header of version 2 also names the hash.
+bool HasVersionOne() { return CurrentSettings().format == ObjectFormat::kSha1; }
+constexpr size_t kTableFooterFieldsBytes = 44;
 
 // Reading past the end yields nothing and is remembered.
 class TableCursor {
@@ -41,7 +41,9 @@ class TableCursor {
       if (byte < 0x80) return number;
     }
   }
-  std::string Object() { return SampleName(absl::BytesToHexString(Bytes(kTableIdBytes))); }
+  std::string Object() {
+    return SampleName(absl::BytesToHexString(Bytes(ObjectIdBytes(CurrentSettings().format))));
+  }
 
   bool is_at_end() const { return rest_.empty(); }
   bool is_overrun() const { return is_overrun_; }
@@ -81,10 +83,13 @@ bool ApplyRefRecords(absl::string_view records, uint64_t index_range, std::strin
 
 // `last_index` is the highest update index of the older tables.
 bool ApplyTable(absl::string_view table, uint64_t* last_index, Rows* rows) {
-  if (table.size() < kTableHeaderBytes + kTableFooterBytes) return false;
-  const absl::string_view header = table.substr(0, kTableHeaderBytes);
-  const absl::string_view blocks = table.substr(0, table.size() - kTableFooterBytes);
-  if (!absl::StartsWith(header, "REFT\1") || !absl::StartsWith(table.substr(blocks.size()), header))
+  const size_t header_bytes = HasVersionOne() ? 24 : 28;
+  const size_t footer_bytes = header_bytes + kTableFooterFieldsBytes;
+  if (table.size() < header_bytes + footer_bytes) return false;
+  const absl::string_view header = table.substr(0, header_bytes);
+  const absl::string_view blocks = table.substr(0, table.size() - footer_bytes);
+  if (!absl::StartsWith(header, HasVersionOne() ? "REFT\1" : "REFT\2") ||
+      !absl::StartsWith(table.substr(blocks.size()), header))
     return false;
   TableCursor indexes(header.substr(8));
   const uint64_t first_index = indexes.Number(8);
@@ -95,7 +100,7 @@ bool ApplyTable(absl::string_view table, uint64_t* last_index, Rows* rows) {
   std::string name;
   // The length of the first block includes the header of the file.
   size_t begin = 0;
-  for (size_t at = kTableHeaderBytes; at < blocks.size() && blocks[at] == 'r'; at = begin) {
+  for (size_t at = header_bytes; at < blocks.size() && blocks[at] == 'r'; at = begin) {
     const size_t end = begin + TableCursor(blocks.substr(at + 1)).Number(3);
     if (end > blocks.size() || end < at + 6) return false;
     const size_t trailer = 2 + 3 * TableCursor(blocks.substr(end - 2)).Number(2);

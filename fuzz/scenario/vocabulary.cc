@@ -8,6 +8,9 @@
 #include "absl/strings/str_split.h"
 #include "fuzz/scenario/history.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/store/settings.h"
+#include "locks/verdict.h"
+#include "objects/error_detail.h"
 #include "objects/write/repository_skeleton.h"
 #include "wal/operation.h"
 
@@ -19,6 +22,7 @@ struct SplitConfig {
   std::vector<absl::string_view> other_lines;
   bool is_version_one = false;
   bool names_reftable = false;
+  bool names_sha256 = false;
 };
 
 SplitConfig SplitOffFormat(absl::string_view text) {
@@ -29,6 +33,8 @@ SplitConfig SplitOffFormat(absl::string_view text) {
       config.is_version_one = absl::EndsWith(line, " 1");
     } else if (absl::EqualsIgnoreCase(line, "refstorage = reftable")) {
       config.names_reftable = true;
+    } else if (line == "objectformat = sha256") {
+      config.names_sha256 = true;
     } else if (line != "[core]" && line != "[extensions]") {
       config.other_lines.push_back(line);
     }
@@ -58,6 +64,11 @@ std::string RepositoryNames::NameOf(const RepositoryId& id) const {
   return name == names_.end() ? id.ToHex() : name->second;
 }
 
+std::string RepositoryNames::NameOf(const txn::KeySpace& space) const {
+  if (space.repository) return NameOf(*space.repository);
+  return space.partition == 0 ? "store" : "partition";
+}
+
 std::vector<std::string> RepositoryNames::NamesOf(const std::vector<RepositoryId>& ids) const {
   std::vector<std::string> names;
   names.reserve(ids.size());
@@ -80,7 +91,7 @@ txn::KeySpace RepositoryNames::SpaceOf(const std::string& name) const {
 }
 
 txn::FileValue FileOf(const std::string& word) {
-  if (word == "default") return {objects::SkeletonConfig(ObjectFormat::kSha1)};
+  if (word == "default") return {objects::SkeletonConfig(CurrentSettings().format)};
   // A comment, so that it is valid as Git's configuration too.
   txn::FileValue file{"#" + word + "\n", word == "executable" ? 0755U : 0644U};
   if (word == "large") file.content.append(wal::kInlineContentBytesMax, '#');
@@ -89,14 +100,21 @@ txn::FileValue FileOf(const std::string& word) {
 
 txn::FileValue ConfigOf(const std::string& word, RefFormat format) {
   txn::FileValue file = FileOf(word);
+  if (CurrentSettings().format == ObjectFormat::kSha256 && word != "default")
+    file.content +=
+        "\n[core]\n\trepositoryformatversion = 1\n[extensions]\n\tobjectformat = sha256\n";
   if ((format == RefFormat::kReftable) != (word == kForeignConfig))
     file.content +=
         "\n[core]\n\trepositoryformatversion = 1\n[extensions]\n\trefStorage = reftable\n";
   return file;
 }
 
+txn::FileValue ShallowFile() { return {FindSample("c1")->hex + "\n"}; }
+
 std::string WordOf(const txn::FileValue& file) {
   const std::string& text = file.content;
+  if (CurrentSettings().is_shallow && file == ShallowFile()) return "c1";
+  if (text.starts_with("Set and cleared by")) return "on";
   std::string word = text.starts_with('#') ? text.substr(1, text.find('\n') - 1) : "default";
   const txn::FileValue plain = FileOf(word);
   if (plain == file) return word;
@@ -104,7 +122,8 @@ std::string WordOf(const txn::FileValue& file) {
   if (absl::StrContains(text, "repositoryformatversion") && file.mode == plain.mode) {
     const SplitConfig config = SplitOffFormat(text);
     if (config.other_lines == SplitOffFormat(plain.content).other_lines &&
-        config.is_version_one == config.names_reftable)
+        config.names_sha256 == (CurrentSettings().format == ObjectFormat::kSha256) &&
+        config.is_version_one == (config.names_reftable || config.names_sha256))
       return config.names_reftable ? word + kDeclaresReftable : word;
   }
   return absl::StrCat("(", text.size(), " unexpected bytes, mode ", file.mode, ")");
@@ -112,7 +131,7 @@ std::string WordOf(const txn::FileValue& file) {
 
 refs::RefValue RefValueOf(const std::string& word) {
   if (const SampleObject* sample = FindSample(word))
-    return refs::RefValue::Object(*ObjectId::FromHex(sample->hex, ObjectFormat::kSha1));
+    return refs::RefValue::Object(*ObjectId::FromHex(sample->hex));
   return word == "-" ? refs::RefValue::Absent()
                      : refs::RefValue::Symbolic(*refs::RefName::Parse(word));
 }
@@ -122,7 +141,15 @@ std::string WordOf(const refs::RefValue& value) {
   return value.is_symbolic() ? value.target().text() : SampleName(value.oid().ToHex());
 }
 
+absl::Status MissingObject(const std::string& name) {
+  return objects::WithDetail(absl::FailedPreconditionError("an object is missing"), "oid",
+                             FindSample(name)->hex);
+}
+
 std::string WordOf(const absl::Status& status) {
+  const auto has = [&status](const char* key) {
+    return !objects::ErrorDetail(status, key).empty();
+  };
   switch (status.code()) {
     case absl::StatusCode::kOk:
       return "ok";
@@ -134,11 +161,18 @@ std::string WordOf(const absl::Status& status) {
       return "invalid";
     case absl::StatusCode::kPermissionDenied:
       return "read-only";
-    case absl::StatusCode::kAborted:
-      return absl::StrContains(status.message(), "idle") ? "expired" : "aborted";
+    case absl::StatusCode::kCancelled:
+      return "cancelled";
+    case absl::StatusCode::kDeadlineExceeded:
+      return "late";
+    case absl::StatusCode::kAborted: {
+      const auto conflict = locks::ConflictDetailOf(status);
+      if (conflict && conflict->rule == locks::ConflictRule::kTooOld) return "too-old";
+      return has("lease") ? "expired" : "aborted";
+    }
     case absl::StatusCode::kFailedPrecondition:
-      if (absl::StrContains(status.message(), "request id can no longer be used")) return "fenced";
-      return absl::StrContains(status.message(), "missing") ? "missing-object" : "refused";
+      if (has("fenced")) return "fenced";
+      return has("oid") || has("tip") ? "missing-object" : "refused";
     default:
       return status.ToString();
   }

@@ -22,6 +22,7 @@ class RepositoryNames {
   const RepositoryId& IdOf(const std::string& name) const { return ids_.at(name); }
   // An unknown id is returned in hex.
   std::string NameOf(const RepositoryId& id) const;
+  std::string NameOf(const txn::KeySpace& space) const;
   std::vector<std::string> NamesOf(const std::vector<RepositoryId>& ids) const;
   // `text` with each known id replaced by its name.
   std::string Abbreviate(std::string text) const;
@@ -36,11 +37,16 @@ class RepositoryNames {
 txn::FileValue FileOf(const std::string& word);
 // The `config` of that word for a repository of `format`.
 txn::FileValue ConfigOf(const std::string& word, RefFormat format);
+// The `shallow` file of every repository, if the scenario has that option.
+txn::FileValue ShallowFile();
 std::string WordOf(const txn::FileValue& file);
 refs::RefValue RefValueOf(const std::string& word);
 std::string WordOf(const refs::RefValue& value);
-// "ok", "not-found", "aborted" and so on; an unexpected status in full.
+// "ok", "not-found", "aborted" and so on; an unexpected status in full. It goes by the code and
+// the details, never by the message.
 std::string WordOf(const absl::Status& status);
+// What the library returns when it needs this sample and does not find it.
+absl::Status MissingObject(const std::string& name);
 
 }  // namespace repotxn::scenario
 

@@ -1,13 +1,14 @@
 #include "storage/base/check.h"
 
+#include <algorithm>
 #include <atomic>
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
 #include <map>
 #include <mutex>
-#include <set>
 #include <string>
+#include <vector>
 
 namespace repotxn {
 namespace {
@@ -16,7 +17,7 @@ struct Marks {
   std::mutex mutex;
   // Looked up without a copy of the name: code that must not allocate is probed too.
   std::map<std::string, int64_t, std::less<>> probes;
-  std::set<std::string, std::less<>> planted;
+  std::vector<std::string> planted;  // Scopes nest, so the last one ends first.
   // Lets hot paths skip the mutex while nothing is planted.
   std::atomic<bool> has_planted{false};
 };
@@ -39,7 +40,7 @@ bool IsPlanted(absl::string_view name) {
   Marks& marks = GlobalMarks();
   if (!marks.has_planted.load()) return false;
   const std::lock_guard<std::mutex> lock(marks.mutex);
-  return marks.planted.find(name) != marks.planted.end();
+  return std::find(marks.planted.begin(), marks.planted.end(), name) != marks.planted.end();
 }
 
 void CountProbe(absl::string_view name) {
@@ -65,15 +66,15 @@ int64_t ProbeCount(absl::string_view name) {
 PlantedBug::PlantedBug(absl::string_view name) {
   Marks& marks = GlobalMarks();
   const std::lock_guard<std::mutex> lock(marks.mutex);
-  marks.planted.insert(std::string(name));
+  marks.planted.emplace_back(name);
   marks.has_planted.store(true);
 }
 
 PlantedBug::~PlantedBug() {
   Marks& marks = GlobalMarks();
   const std::lock_guard<std::mutex> lock(marks.mutex);
-  marks.planted.clear();
-  marks.has_planted.store(false);
+  marks.planted.pop_back();
+  marks.has_planted.store(!marks.planted.empty());
 }
 
 }  // namespace repotxn

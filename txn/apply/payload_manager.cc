@@ -14,6 +14,7 @@ void PayloadManager::KeepPayload(const CommitResult& result, TransactionPayload*
                                  int64_t file_bytes, bool is_in_place) {
   payload->ReleaseToLog();
   if (!result.committed()) return;
+  if (REPOTXN_PLANT("rest.drop_deferred_payload")) is_in_place = true;
   if (payload->is_beside_log() || (!is_in_place && !payload->files().empty())) {
     retention_.Note(result.lsn, id, manifest_bytes, file_bytes);
     retention_.Count(payload->files(), manifest_bytes + file_bytes);

@@ -95,23 +95,23 @@ absl::StatusOr<refs::RefValue> CheckTip(CommittedState& committed, StagedChanges
                                         const refs::RefValue& value) {
   if (!value.is_object()) return value;
   REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(committed, changes, repository));
-  if (objects == nullptr) {
-    return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kMissing));
-  }
+  const auto missing = [&value] {
+    return objects::WithDetail(absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kMissing)), "tip",
+                               value.oid().ToHex());
+  };
+  if (objects == nullptr) return missing();
   if (!name.IsBranch()) {
     // Any type will do, and to peel it is to find it: one look proves both.
     const auto peeled = objects->Peel(value.oid());
     if (absl::IsNotFound(peeled.status()) &&
         objects::ErrorDetail(peeled.status(), "oid") == value.oid().ToHex()) {
-      return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kMissing));
+      return missing();
     }
     if (!peeled.ok()) return peeled.status();
     return refs::RefValue::Object(value.oid(), peeled->tags > 0 ? peeled->oid : ObjectId());
   }
   const auto type = objects->Type(value.oid());
-  if (absl::IsNotFound(type.status())) {
-    return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kMissing));
-  }
+  if (absl::IsNotFound(type.status())) return missing();
   if (!type.ok()) return type.status();
   if (*type != objects::ObjectType::kCommit) {
     return absl::FailedPreconditionError(objects::TipFaultReason(objects::TipFaultKind::kNotACommit));

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "locks/verdict.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/transaction_id.h"
 #include "txn/read_only.h"
@@ -161,7 +162,8 @@ absl::Status CommitPipeline::PrepareManifest(const wal::Manifest& manifest,
   constexpr int64_t kRecordHeadersBytesMax = 1024;
   const int64_t room = root_->options().segment_bytes / 4 - kRecordHeadersBytesMax;
   if (absl::IsResourceExhausted(prepared.status()) ||
-      (commit->is_of_store && prepared.ok() && std::ssize(prepared->body) > room)) {
+      (commit->is_of_store && prepared.ok() && std::ssize(prepared->body) > room &&
+       !REPOTXN_PLANT("rest.purge_too_large"))) {
     // Too large to stand in the record: the manifest itself travels as a payload file.
     const std::string encoded = wal::EncodeManifest(manifest);
     // Neither recovery nor a follower could decode a larger one.

@@ -4,6 +4,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/error_detail.h"
 #include "storage/status_macros.h"
 #include "txn/format/transaction_id.h"
 
@@ -134,8 +135,9 @@ absl::StatusOr<std::optional<CommitResult>> OutcomeTable::RecordedRequest(absl::
   if (request.committed) return std::optional<CommitResult>(CommittedAt(*request.committed, row->version));
   return std::optional<CommitResult>(
       Answer(TransactionId(), CommitOutcome::kNotCommitted,
-             absl::FailedPreconditionError(
-                 "request id can no longer be used: a query has reported it as not committed")));
+             objects::WithDetail(absl::FailedPreconditionError(
+                                     "request id can no longer be used: a query has reported it as not committed"),
+                                 "fenced", "request")));
 }
 
 CommitResult OutcomeTable::OutcomeOfRequest(absl::string_view request_id, absl::Time issued_at, Recorder record) {

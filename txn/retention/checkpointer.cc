@@ -73,7 +73,8 @@ bool Checkpointer::CheckpointIsDue() {
   if (entries_redone_ >= kRedoneMax && checkpoints_.load() == 0) return true;
   // Not what is retained: a consumer may hold that, and no checkpoint would free it.
   const int64_t log_bytes = pipeline_->log()->BytesAbove(wal::Lsn(applied_lsn_.load()));
-  const PayloadRetention::Totals payload = payloads_->retention()->totals();
+  const PayloadRetention::Totals payload =
+      REPOTXN_PLANT("rest.uncounted_payload") ? covered_payload_ : payloads_->retention()->totals();
   const int64_t replayed_bytes_max =
       std::max(root_->options().overlay_bytes_high, kReplayedBytesIgnored);
   if (log_bytes + payload.all - covered_payload_.all >= root_->options().checkpoint_log_bytes ||

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "locks/footprint.h"
 #include "locks/verdict.h"
+#include "objects/error_detail.h"
 #include "storage/base/check.h"
 #include "storage/log.h"
 #include "txn/staging/long_step.h"
@@ -44,8 +45,10 @@ void MemoryLimiter::GiveUp(const std::vector<SnapshotRegistry::Ended>& ended) {
 
 void MemoryLimiter::EndIdleTransactions() {
   if (root_->options().idle_lease == absl::InfiniteDuration()) return;
-  const auto ended = state_->registry()->EndIdle(root_->clock()->Monotonic() - root_->options().idle_lease,
-                                                 absl::AbortedError("transaction was idle longer than its lease"));
+  const absl::Duration lease = root_->options().idle_lease;
+  const auto ended = state_->registry()->EndIdle(
+      root_->clock()->Monotonic() - lease,
+      objects::WithDetail(absl::AbortedError("transaction was idle longer than its lease"), "lease", absl::FormatDuration(lease)));
   if (ended.empty()) return;
   GiveUp(ended);
   ended_idle_.fetch_add(static_cast<int64_t>(ended.size()), std::memory_order_relaxed);

@@ -1,0 +1,48 @@
+// Makes file-system calls of the store fail, and knows which errors that explains.
+#ifndef REPOTXN_FUZZ_SCENARIO_STORE_FAULTS_H_
+#define REPOTXN_FUZZ_SCENARIO_STORE_FAULTS_H_
+
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "fuzz/scenario/language.h"
+#include "tests/support/fault_file_system.h"
+
+namespace repotxn::scenario {
+
+class Faults {
+ public:
+  // The file system for the next store. The last store must be gone, and its faults end with it.
+  // Without `can_fail` this is `base` itself, which is faster and has fewer pause points.
+  storage::FileSystem* Attach(storage::FileSystem* base, bool can_fail);
+
+  // `step` is `fail` or `fail-from`.
+  void Add(const Step& step);
+  void Clear();
+  // A step has begun to close the store.
+  void NoteClosing() { is_closing_ = true; }
+  // The store has got over all faults so far.
+  void NoteRecovered() { recovered_from_ = count(); }
+
+  // The calls that have failed since the store was opened.
+  int64_t count() const;
+  bool is_closing() const { return is_closing_; }
+  bool is_disturbed() const { return is_closing_ || count() > recovered_from_; }
+  // Whether a disturbed store may fail a call with `status`. It may never give a wrong answer, or
+  // report damage.
+  bool Excuses(const absl::Status& status) const;
+  // Whether a sync or a write to the log has failed. Nothing else may stop the store.
+  bool MayStopTheStore() const;
+
+ private:
+  std::unique_ptr<testing::FaultFileSystem> files_;
+  std::vector<testing::FaultRule> for_recovery_;
+  int64_t recovered_from_ = 0;
+  bool is_closing_ = false;
+};
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_STORE_FAULTS_H_

@@ -1,0 +1,52 @@
+// The readers of a scenario, which keep the files of some repositories on disk.
+#ifndef REPOTXN_FUZZ_SCENARIO_STORE_READERS_H_
+#define REPOTXN_FUZZ_SCENARIO_STORE_READERS_H_
+
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "fuzz/scenario/disk.h"
+#include "fuzz/scenario/recorder.h"
+#include "txn/store.h"
+
+namespace repotxn::scenario {
+
+class Readers {
+ public:
+  // The arguments must outlive it.
+  Readers(txn::Store* store, const Disk* disk, Recorder* recorder)
+      : store_(*store), disk_(*disk), recorder_(*recorder) {}
+
+  // Performs `hold` or `read-snapshot`. `path` was that of the repository at the LSN `seen_at`.
+  std::string Add(const Call& call, const std::string& path, wal::Lsn seen_at);
+  // Each snapshot directory must still show what it did at first, with all its objects.
+  void Drop(int line);
+  // A purge on demand does not wait for readers.
+  void NotePurge(const RepositoryId& id) { purged_.insert(id); }
+
+  // The repositories that readers hold, and those that these may borrow from.
+  const std::set<RepositoryId>& in_use() const { return in_use_; }
+
+ private:
+  struct Reader {
+    std::shared_ptr<const void> hold;
+    const txn::SnapshotDirectory* directory = nullptr;
+    RepositoryId id = {};
+    Rows shown = {};
+  };
+
+  absl::Status NoteInUse(const RepositoryId& id);
+  absl::Status CheckDirectory(const Reader& reader);
+
+  txn::Store& store_;
+  const Disk& disk_;
+  Recorder& recorder_;
+  std::vector<Reader> readers_;
+  std::set<RepositoryId> in_use_, purged_;
+};
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_STORE_READERS_H_

@@ -1,0 +1,201 @@
+// The steps of a session that call the store outside of a transaction.
+#include <algorithm>
+#include <climits>
+
+#include "absl/strings/str_replace.h"
+#include "fuzz/scenario/inventory_check.h"
+#include "fuzz/scenario/scheduler.h"
+#include "fuzz/scenario/session.h"
+#include "txn/ref_history.h"
+
+namespace repotxn::scenario {
+
+std::string Session::PerformOnStore(const Call& call) {
+  absl::Status status;
+  switch (call.verb) {
+    case Verb::kBackground:
+      status = store_.RunBackgroundWork();
+      break;
+    case Verb::kMaterialize:
+      status = store_.Materialize();
+      break;
+    case Verb::kCheckpoint:
+      status = store_.Checkpoint();
+      break;
+    case Verb::kEvict:
+      // A repository leaves memory once two rounds in a row have found it unused.
+      for (int round = 0; round < 2; ++round) {
+        recorder_.Advance(txn::StoreOptions().unused_repositories_kept);
+        status.Update(store_.RunBackgroundWork());
+      }
+      break;
+    case Verb::kPackRefs: {
+      const auto path = CurrentPath(call.arguments[0]);
+      if (!path) return "not-found";
+      const auto results = store_.RunHousekeeping(*txn::RepositoryPath::Parse(*path),
+                                                  {.tasks = {txn::HousekeepingTask::kPackRefs}});
+      status = results.ok() ? results->front().status : results.status();
+      // It was moved or deleted during a pause.
+      if (absl::IsNotFound(status) || absl::IsAborted(status)) return WordOf(status);
+      break;
+    }
+    case Verb::kAccept:
+      return Accept(call);
+    case Verb::kHold:
+    case Verb::kReadSnapshot:
+      return Hold(call);
+    case Verb::kPurge:
+      return PurgeNow(call);
+    case Verb::kRefLog:
+      return ReadRefLog(call);
+    case Verb::kSubscribe:
+    case Verb::kConsume:
+    case Verb::kUnsubscribe:
+      return consumer_.Perform(store_, recorder_, call);
+    case Verb::kCancel:
+      return Cancel(call);
+    case Verb::kClose:
+      recorder_.faults().NoteClosing();
+      status = store_.Close();
+      closed_tick_ = std::min(closed_tick_, recorder_.Tick().tick);
+      // Only a fault may keep the store from closing.
+      if (!status.ok() && recorder_.faults().count() == 0)
+        recorder_.Report({"close failed", call.line, status.ToString()});
+      break;
+    case Verb::kRerun:
+      return Rerun(call);
+    default:
+      return AskOutcome(call);
+  }
+  recorder_.Require(status, InfoOf(call.verb).name, call.line);
+  recorder_.Explain(status);
+  return recorder_.WordFor(status);
+}
+
+std::string Session::Accept(const Call& call) {
+  const std::string& name = call.arguments[0];
+  const auto path = CurrentPath(name);
+  if (!path) return "not-found";
+  txn::Accepted what = txn::Accepted::kEverything;
+  if (call.arguments[1] == "refs") what = txn::Accepted::kRefs;
+  if (call.arguments[1] == "files") what = txn::Accepted::kRefsAndFiles;
+  const uint64_t after_lsn = store_.committed_lsn().value();
+  const absl::Status status =
+      AcceptIntact(store_, recorder_.names().IdOf(name), *txn::RepositoryPath::Parse(*path), what);
+  const uint64_t until_lsn = store_.committed_lsn().value();
+  // The entry of a call that has failed may still be on its way.
+  const bool has_failed = recorder_.faults().Excuses(status);
+  recorder_.history().acceptances.push_back({name, after_lsn, has_failed ? UINT64_MAX : until_lsn});
+  // It may have been deleted during a pause.
+  if (!absl::IsNotFound(status) || until_lsn == after_lsn)
+    recorder_.Require(status, "accept", call.line);
+  return recorder_.WordFor(status);
+}
+
+std::string Session::Hold(const Call& call) {
+  const wal::Lsn seen_at = store_.committed_lsn();
+  const auto path = CurrentPath(call.arguments[0]);
+  return path ? readers_.Add(call, *path, seen_at) : "not-found";
+}
+
+std::string Session::PurgeNow(Call call) {
+  const std::string name = call.arguments[0];
+  const RepositoryId id = recorder_.names().IdOf(name);
+  const uint64_t after_lsn = store_.committed_lsn().value();
+  readers_.NotePurge(id);
+  const absl::Status status = store_.PurgeRepository(id);
+  const bool has_left_files = absl::IsUnknown(status) && recorder_.faults().is_disturbed();
+  call.result = has_left_files ? kFailed : recorder_.WordFor(status);
+  recorder_.Conclude(status, &call);
+  recorder_.history().purges.push_back({name, after_lsn, store_.committed_lsn().value(), call});
+  return call.result;
+}
+
+std::string Session::ReadRefLog(const Call& call) {
+  const std::string& name = call.arguments[0];
+  const uint64_t committed = store_.committed_lsn().value();
+  const auto page = store_.ref_history()->Log(recorder_.names().IdOf(name), {.limit = INT_MAX});
+  // It was purged, or is not committed yet.
+  if (absl::IsNotFound(page.status())) return "not-found";
+  if (!recorder_.Require(page.status(), "ref-log", call.line))
+    return recorder_.WordFor(page.status());
+  if (!page->start || page->start->reason != txn::RefLogStart::Reason::kCreated) {
+    // Before its creation is visible, a repository has no history.
+    if (store_.committed_lsn().value() == committed)
+      recorder_.Report({"wrong ref history", call.line, "it does not start at the creation"});
+    return kSkipped;
+  }
+  for (uint64_t lsn = page->start->lsn.value() + 1; lsn <= committed; ++lsn) {
+    ReportedChanges report{.lsn = lsn, .repository = name, .line = call.line};
+    for (const txn::RefLogEntry& entry : page->entries) {
+      if (entry.lsn.value() != lsn) continue;
+      const std::string row = absl::StrCat(name, ":ref:", entry.change.name.text());
+      report.before[row] = OrEmpty(WordOf(entry.change.old_value));
+      report.after[row] = OrEmpty(WordOf(entry.change.new_value));
+    }
+    recorder_.history().reports.push_back(std::move(report));
+  }
+  return "ok";
+}
+
+std::string Session::Cancel(const Call& call) {
+  const auto slot = slots_.find(call.arguments[0][1] - '0');
+  if (slot == slots_.end() || !slot->second.cancellation || slot->second.record == nullptr)
+    return kSkipped;
+  // The transaction may end while this step is paused.
+  TransactionRecord& record = *slot->second.record;
+  storage::CancellationSource source = *slot->second.cancellation;
+  const Scheduler::NoPause no_pause;
+  record.cancelled_tick = std::min(record.cancelled_tick, recorder_.Tick().tick);
+  source.request_stop();
+  return "ok";
+}
+
+// Its body fails, so it never commits by itself.
+std::string Session::Rerun(const Call& call) {
+  txn::RunOptions options;
+  options.begin.transaction_id = NamedId(call.arguments[0]);
+  ids_.used.insert(options.begin.transaction_id);
+  const std::string id = options.begin.transaction_id.ToHex();
+  const txn::CommitResult result =
+      store_.Run(options, [](txn::Transaction&) { return absl::CancelledError("rerun"); });
+  for (const TransactionRecord& earlier : recorder_.history().transactions) {
+    if (earlier.id != id || earlier.commit.result != "committed" ||
+        earlier.commit.ended.tick > call.begun.tick)
+      continue;
+    const bool may_be_unknown =
+        recorder_.Monotonic() >= kOutcomeRetention || recorder_.faults().is_closing();
+    if (result.outcome == txn::CommitOutcome::kNotCommitted ||
+        (result.committed() && result.lsn.value() != earlier.lsn) ||
+        (result.outcome == txn::CommitOutcome::kUnknown && !may_be_unknown)) {
+      recorder_.Report({"two outcomes", call.line,
+                        absl::StrCat("it was committed on line ", earlier.commit.line)});
+    }
+  }
+  return absl::StrReplaceAll(txn::CommitOutcomeName(result.outcome), {{" ", "-"}});
+}
+
+std::string Session::AskOutcome(const Call& call) {
+  const bool is_request = call.verb == Verb::kRequestOutcome;
+  std::string id = call.arguments[0];
+  txn::CommitResult result;
+  if (is_request) {
+    result = store_.OutcomeOfRequest(id, recorder_.Now());
+  } else {
+    const TransactionId asked = NamedId(id);
+    ids_.used.insert(asked);
+    id = asked.ToHex();
+    result = store_.OutcomeOf(asked);
+  }
+  if (result.outcome == txn::CommitOutcome::kUnknown) {
+    if (!absl::IsOutOfRange(result.status) || recorder_.Monotonic() < kOutcomeRetention)
+      recorder_.Require(result.status, "outcome", call.line);
+  } else if (result.outcome != txn::CommitOutcome::kPending) {
+    recorder_.history().answers.push_back({id, is_request, false, result.committed(),
+                                           result.lsn.value(), call.begun, recorder_.Tick(),
+                                           call.line});
+  }
+  return absl::StrReplaceAll(txn::CommitOutcomeName(result.outcome), {{" ", "-"}});
+}
+
+}  // namespace repotxn::scenario

@@ -1,0 +1,25 @@
+#include "fuzz/scenario/store/settings.h"
+
+namespace repotxn::scenario {
+namespace {
+
+Settings current_settings;
+
+}  // namespace
+
+const Settings& CurrentSettings() { return current_settings; }
+
+ScopedSettings::ScopedSettings(const Scenario& scenario) {
+  current_settings = {
+      .has_grace = HasOption(scenario, "grace"),
+      .has_tight_memory = HasOption(scenario, "tight-memory"),
+      .has_reserve = HasOption(scenario, "reserve"),
+      .escalates_early = HasOption(scenario, "escalate"),
+      .is_shallow = HasOption(scenario, "shallow"),
+      .format = HasOption(scenario, "sha256") ? ObjectFormat::kSha256 : ObjectFormat::kSha1};
+  if (current_settings.escalates_early) early_escalation_.emplace("locks.escalate_early");
+}
+
+ScopedSettings::~ScopedSettings() { current_settings = {}; }
+
+}  // namespace repotxn::scenario

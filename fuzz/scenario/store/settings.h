@@ -1,0 +1,40 @@
+// What the `option` steps of a scenario choose. They hold for the whole run, wherever they stand.
+#ifndef REPOTXN_FUZZ_SCENARIO_STORE_SETTINGS_H_
+#define REPOTXN_FUZZ_SCENARIO_STORE_SETTINGS_H_
+
+#include <optional>
+
+#include "fuzz/scenario/language.h"
+#include "storage/base/check.h"
+#include "storage/object_id.h"
+
+namespace repotxn::scenario {
+
+struct Settings {
+  bool has_grace = false;
+  bool has_tight_memory = false;
+  bool has_reserve = false;
+  bool escalates_early = false;
+  // The commit c1 has a parent that exists nowhere, and every repository lists it in `shallow`.
+  bool is_shallow = false;
+  ObjectFormat format = ObjectFormat::kSha1;
+};
+
+// Those of the scenario that runs, or else the defaults.
+const Settings& CurrentSettings();
+
+// Makes the settings of a scenario current for its lifetime. At most one exists at a time.
+class ScopedSettings {
+ public:
+  explicit ScopedSettings(const Scenario& scenario);
+  ~ScopedSettings();
+  ScopedSettings(const ScopedSettings&) = delete;
+  ScopedSettings& operator=(const ScopedSettings&) = delete;
+
+ private:
+  std::optional<PlantedBug> early_escalation_;
+};
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_STORE_SETTINGS_H_

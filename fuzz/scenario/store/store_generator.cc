@@ -1,0 +1,208 @@
+#include "fuzz/scenario/store/store_generator.h"
+
+#include <algorithm>
+#include <random>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+
+namespace repotxn::scenario {
+namespace {
+
+class StepInserter {
+ public:
+  StepInserter(Scenario steps, uint64_t seed) : random_(seed), steps_(std::move(steps)) {}
+
+  size_t Below(size_t bound) { return random_() % bound; }
+  bool OneIn(size_t n) { return Below(n) == 0; }
+
+  void AddFault() {
+    using enum Verb;
+    size_t at = Anywhere();
+    // Most other steps make few calls, or none.
+    for (int draws = 0; draws < 3 && at < steps_.size() && !IsBusy(steps_[at]); ++draws)
+      at = Anywhere();
+    const std::string calls = OneIn(3) ? "any" : Sample(Argument::kCalls);
+    const size_t nth = 1 + Below(size_t{1} << Below(calls == "any" || calls == "recovery" ? 8 : 5));
+    const bool stays = OneIn(3);
+    Insert(at,
+           {0, stays ? kFailFrom : kFail, {calls, absl::StrCat(nth), Sample(Argument::kError)}});
+    if (calls == "recovery") {
+      Insert(After(at), OneIn(4) ? Step{0, kReopen} : Crash());
+    } else if (at + 1 == steps_.size() || OneIn(3)) {
+      if (OneIn(3)) Insert(++at, {0, kClock, {"2h"}});
+      Insert(After(at), {0, Pick<Verb>({kBackground, kBackground, kCheckpoint, kMaterialize})});
+    }
+    if (OneIn(stays ? 2 : 4)) Insert(After(at + 1), {0, kHeal});
+    if (OneIn(6)) Insert(After(at + 1), Crash());
+  }
+
+  void ToggleOption(bool with_git) {
+    std::string name = Sample(Argument::kOptionName);
+    if (name == "shallow" && !with_git) name = "escalate";
+    if (std::erase_if(steps_, [&](const Step& step) {
+          return step.verb == Verb::kOption && step.arguments[0] == name;
+        }) > 0)
+      return;
+    if (name == "tight-memory") AddLargeFiles();
+    if (name == "grace" && with_git) AddCruft();
+    Insert(0, {0, Verb::kOption, {name}});
+  }
+
+  void AddStoreCalls(bool with_git) {
+    using enum Verb;
+    const size_t at = Anywhere();
+    const std::string letter = LetterNear(at);
+    switch (Below(8)) {
+      case 0:
+        return AddPurge(at, letter);
+      case 1:
+        Insert(at, {SlotAt(at), kSetReadOnly, {letter, "on"}});
+        if (OneIn(2)) AddAfter(at, kIsReadOnly, {letter});
+        if (OneIn(2)) AddAfter(at, kSetReadOnly, {letter, "off"});
+        return;
+      case 2:
+        Insert(at, {0, kSetRef, {letter, Sample(Argument::kRef), Sample(Argument::kRefValue)}});
+        AddAfter(at, kRestoreRefs, {letter, Sample(Argument::kLimit)});
+        return Insert(After(at), Paused({0, kRefLog, {letter}}));
+      case 3:
+        if (OneIn(6)) Insert(After(at), Paused({0, kUnsubscribe}));
+        Insert(steps_.size(), {0, kConsume});
+        if (OneIn(3)) Insert(After(at), OneIn(2) ? Crash() : Step{0, kCheckpoint});
+        Insert(After(at), Paused({0, kConsume}));
+        return Insert(Below(at + 1), Paused({0, kSubscribe}));
+      case 4:
+        return AddLimit();
+      case 5:
+        if (OneIn(2)) Insert(After(at), {0, kReopen});
+        return Insert(at, Paused({0, kClose}));
+      case 6:
+        if (OneIn(4)) Insert(After(at), {0, kRelease});
+        if (OneIn(2)) Insert(After(at), {0, kBackground});
+        return Insert(at, Paused({0, with_git ? kReadSnapshot : kHold, {letter}}));
+      default:
+        // Together they have more keys than one record can delete.
+        if (OneIn(2)) Insert(After(at), {0, kDelete, {letter}});
+        Insert(at, {SlotAt(at), kPutKeys, {letter, "j"}});
+        return Insert(at, {0, kPutKeys, {letter, "l"}});
+    }
+  }
+
+  Scenario Finish() {
+    int line = 0;
+    for (Step& step : steps_) step.line = ++line;
+    return std::move(steps_);
+  }
+
+ private:
+  static bool IsBusy(const Step& step) {
+    const VerbKind kind = InfoOf(step.verb).kind;
+    return step.verb == Verb::kCommit || step.verb == Verb::kCommitAsync ||
+           kind == VerbKind::kStore || (kind == VerbKind::kWrite && step.slot == 0);
+  }
+
+  template <typename T>
+  T Pick(const std::vector<T>& from) {
+    return from[Below(from.size())];
+  }
+  std::string Sample(Argument argument) { return Pick(InfoOf(argument).samples); }
+  // A position behind the step `at`, up to the end.
+  size_t After(size_t at) {
+    return at >= steps_.size() ? steps_.size() : at + 1 + Below(steps_.size() - at);
+  }
+  size_t Anywhere() { return After(0); }
+  void Insert(size_t at, Step step) {
+    steps_.insert(steps_.begin() + static_cast<ptrdiff_t>(std::min(at, steps_.size())),
+                  std::move(step));
+  }
+  void AddAfter(size_t at, Verb verb, std::vector<std::string> arguments) {
+    at = After(at);
+    Insert(at, {SlotAt(at), verb, std::move(arguments)});
+  }
+  Step Crash() { return {0, Verb::kCrash, {Sample(Argument::kCrashKind)}}; }
+  Step Paused(Step step) {
+    if (OneIn(3))
+      step.pause = {static_cast<PausePoint>(Below(kPausePoints)), static_cast<int>(1 + Below(6))};
+    return step;
+  }
+  // The transaction of the step at this position, or none.
+  int SlotAt(size_t at) { return at < steps_.size() && OneIn(2) ? steps_[at].slot : 0; }
+  std::string LetterNear(size_t at) {
+    while (at-- > 0) {
+      const std::vector<Argument>& arguments = InfoOf(steps_[at].verb).arguments;
+      if (!arguments.empty() && arguments[0] == Argument::kRepository && !OneIn(4))
+        return steps_[at].arguments[0];
+    }
+    return "A";
+  }
+
+  void AddPurge(size_t at, const std::string& letter) {
+    if (OneIn(3)) AddAfter(at, Verb::kUndelete, {letter, "u"});
+    Insert(OneIn(2) ? at : After(at), Paused({0, Verb::kPurge, {letter}}));
+    if (!OneIn(4)) Insert(at, {0, Verb::kDelete, {letter}});
+  }
+
+  void AddLimit() {
+    const int slot = OneIn(2) ? 1 : 2;
+    const auto first = absl::c_find_if(steps_, [&](const Step& step) { return step.slot == slot; });
+    const auto at = static_cast<size_t>(first - steps_.begin());
+    Insert(at, {slot, Verb::kBeginLimited, {"1m"}});
+    Insert(After(at), OneIn(2) ? Step{0, Verb::kClock, {"2h"}}
+                               : Step{0, Verb::kCancel, {absl::StrCat("T", slot)}});
+  }
+
+  void AddLargeFiles() {
+    for (size_t n = Below(4); n > 0; --n) {
+      const size_t at = Anywhere();
+      if (OneIn(2)) Insert(at, {0, Verb::kBackground});
+      Insert(at, {0, Verb::kPutFile, {LetterNear(at), Pick<std::string>({"f", "d/f"}), "large"}});
+    }
+  }
+
+  // Sets a ref to an object that a repack has found unreachable, and takes it away again.
+  void AddCruft() {
+    for (Step& step : steps_) {
+      if (step.verb == Verb::kRepack && OneIn(2)) step.arguments[1] = "expire";
+    }
+    size_t at = Anywhere();
+    const std::string letter = LetterNear(at);
+    const std::string object = Sample(Argument::kObject);
+    Insert(at++, {0, Verb::kPush, {"A", object, "full"}});
+    Insert(at++, {0, Verb::kRepack, {"A", "expire"}});
+    if (OneIn(2)) Insert(at++, {0, Verb::kClock, {"2h"}});
+    Insert(at, {0, Verb::kSetRef, {letter, "refs/tags/v", object}});
+    AddAfter(at, Verb::kSetRef, {letter, "refs/tags/v", "-"});
+    if (OneIn(2)) AddAfter(at, Verb::kRepack, {"A", "expire"});
+  }
+
+  std::mt19937_64 random_;
+  Scenario steps_;
+};
+
+}  // namespace
+
+Scenario WithFaults(Scenario scenario, uint64_t seed) {
+  StepInserter inserter(std::move(scenario), seed ^ 0x4641554c54);
+  inserter.AddFault();
+  if (inserter.OneIn(4)) inserter.AddFault();
+  return inserter.Finish();
+}
+
+Scenario WithOptions(Scenario scenario, uint64_t seed, bool with_git) {
+  StepInserter inserter(std::move(scenario), seed ^ 0x4f5054494f4e);
+  inserter.ToggleOption(with_git);
+  if (inserter.OneIn(2)) inserter.ToggleOption(with_git);
+  return inserter.Finish();
+}
+
+Scenario WithStoreCalls(Scenario scenario, uint64_t seed, bool with_git) {
+  StepInserter inserter(std::move(scenario), seed ^ 0x53544f5245);
+  inserter.AddStoreCalls(with_git);
+  if (inserter.OneIn(3)) inserter.AddStoreCalls(with_git);
+  return inserter.Finish();
+}
+
+}  // namespace repotxn::scenario

@@ -1,0 +1,21 @@
+// Adds faults, options and calls of the store to a scenario. The same seed gives the same result.
+// Without `with_git`, they add nothing that needs a Git process.
+#ifndef REPOTXN_FUZZ_SCENARIO_STORE_STORE_GENERATOR_H_
+#define REPOTXN_FUZZ_SCENARIO_STORE_STORE_GENERATOR_H_
+
+#include <cstdint>
+
+#include "fuzz/scenario/language.h"
+
+namespace repotxn::scenario {
+
+// Makes file-system calls fail, mostly just before a step that writes to the disk.
+Scenario WithFaults(Scenario scenario, uint64_t seed);
+// Turns one or two options on or off, and adds the steps that they are about.
+Scenario WithOptions(Scenario scenario, uint64_t seed, bool with_git);
+// Adds purges, the read-only switch, the ref history, a consumer, limits or an early close.
+Scenario WithStoreCalls(Scenario scenario, uint64_t seed, bool with_git);
+
+}  // namespace repotxn::scenario
+
+#endif  // REPOTXN_FUZZ_SCENARIO_STORE_STORE_GENERATOR_H_
