@@ -200,6 +200,60 @@ TEST_F(LocalReplicatorTest, UsesRetiredSegmentsAgain) {
   EXPECT_EQ(tail.last, Lsn(40));
 }
 
+// Each reservation allows for a group record, which entries that share a group do not use.
+TEST_F(LocalReplicatorTest, SparesDoNotPileUpUnderGroupCommit) {
+  for (int group = 0; group < 60; ++group) {
+    std::vector<SealedEntry> entries = Next(50);
+    ASSERT_OK(log_->PrepareSpace());
+    for (const SealedEntry& entry : entries) ASSERT_OK(log_->ReserveSpace(BytesOf(entry)));
+    ASSERT_EQ(AppendGroup(log_.get(), std::move(entries)), AppendOutcome::kCommitted);
+    ASSERT_OK(log_->Applied(last_.lsn));
+  }
+
+  ASSERT_OK_AND_ASSIGN(const auto files, memory_.List(StorePath::Literal("log")));
+  EXPECT_LE(files.size(), 3u);
+}
+
+TEST_F(LocalReplicatorTest, RenewalDeletesEveryOldFileAndKeepsReservedEntries) {
+  ASSERT_OK(log_->PrepareSpace());
+  ASSERT_EQ(AppendGroup(log_.get(), Next(1, 14'000)), AppendOutcome::kCommitted);
+  const LogPosition old_end = last_;
+  std::vector<SealedEntry> reserved = Next(3, 14'000);
+  for (const SealedEntry& entry : reserved) ASSERT_OK(log_->ReserveSpace(BytesOf(entry)));
+  ASSERT_OK_AND_ASSIGN(const auto old_files, memory_.List(StorePath::Literal("log")));
+
+  ASSERT_OK(log_->RenewFiles());
+  EXPECT_TRUE(log_->renewal().awaits_entry);
+  ASSERT_EQ(AppendGroup(log_.get(), std::move(reserved)), AppendOutcome::kCommitted);
+  EXPECT_FALSE(log_->renewal().awaits_entry);
+  EXPECT_EQ(log_->renewal().last_old_lsn, old_end.lsn);
+  EXPECT_TRUE(log_->renewal().has_old_files);
+  const int64_t renames = fs_.CallCount(FileOperation::kRename);
+  ASSERT_OK(log_->Applied(old_end.lsn));
+
+  EXPECT_FALSE(log_->renewal().has_old_files);
+  EXPECT_EQ(fs_.CallCount(FileOperation::kRename), renames);
+  for (const storage::DirectoryEntry& file : old_files) {
+    EXPECT_FALSE(storage::Exists(memory_, StorePath::Literal("log") / file.name).value());
+  }
+  ASSERT_OK_AND_ASSIGN(const LogTail tail, OpenLog(&fs_, old_end)->Acquire());
+  EXPECT_EQ(tail.last, last_.lsn);
+}
+
+TEST_F(LocalReplicatorTest, RecoversAcrossTheSegmentThatARenewalEndsEarly) {
+  for (const size_t entries : {size_t{2}, size_t{0}, size_t{1}}) {
+    ASSERT_OK(log_->RenewFiles());
+    ASSERT_EQ(AppendGroup(log_.get(), entries == 0 ? std::vector<SealedEntry>() : Next(entries)),
+              AppendOutcome::kCommitted);
+  }
+
+  const auto reopened = OpenLog(&fs_);
+  ASSERT_OK(reopened->Acquire());
+  ASSERT_OK_AND_ASSIGN(const auto entries, ReadAll(reopened.get(), Lsn(1)));
+  EXPECT_EQ(entries.size(), 3u);
+  EXPECT_EQ(reopened->torn_bytes(), 0);
+}
+
 TEST_F(LocalReplicatorTest, FullDiskWhilePreparingSpaceLeavesTheLogUsable) {
   ASSERT_OK(log_->PrepareSpace());
   while (log_->ReserveSpace(16'000).ok()) {

@@ -40,16 +40,19 @@ std::unique_ptr<PendingAppend> LocalReplicator::Append(std::vector<SealedEntry> 
 
 AppendOutcome LocalReplicator::WriteGroup(const std::vector<SealedEntry>& group,
                                           absl::Status* status) {
+  bool leaves_old_file = false;
   {
     MutexLock lock(&mutex_);
     *status = AppendRefusal();
     if (!status->ok()) return AppendOutcome::kNotCommitted;
+    leaves_old_file = current_.number <= last_old_file_;
   }
   if (!group.empty() && REPOTXN_NEVER(group.front().lsn != written_.lsn.Next())) {
     *status = PoisonWith(absl::InternalError("commit group does not start at the next LSN"));
     return AppendOutcome::kNotCommitted;
   }
-  *status = WriteParts(group);
+  if (leaves_old_file) *status = TakeNextSegment();
+  if (status->ok()) *status = WriteParts(group);
   if (status->ok()) return AppendOutcome::kCommitted;
   IgnoreBecause(PoisonWith(*status), "the caller gets the first error");
   MutexLock lock(&mutex_);
@@ -113,11 +116,8 @@ absl::Status LocalReplicator::TakeNextSegment() {
     segment.file_bytes = options_.segment_bytes;
     segment.last_lsn = written_.lsn;
     segments_.push_back(std::move(segment));
-    if (planned_.segment > 0) {
-      --planned_.segment;
-    } else {
-      planned_ = Place{0, kSegmentHeaderBytes};
-    }
+    if (current_.number <= last_old_file_) last_old_lsn_ = written_.lsn;
+    if (!PlanAnewIn(0) && planned_.segment > 0) --planned_.segment;
   }
   current_ = header;
   file_ = std::move(spare.file);
@@ -160,9 +160,12 @@ absl::Status LocalReplicator::SyncPart() {
 }
 
 void LocalReplicator::PublishPart(absl::Span<const SealedEntry> entries) {
+  int64_t reserved = entries.empty() ? kGroupRecordBytes : 0;
+  for (const SealedEntry& entry : entries) reserved += kGroupRecordBytes + RecordBytesOf(entry);
+  MutexLock lock(&mutex_);
+  reserved_bytes_ -= std::min(reserved, reserved_bytes_);
   if (entries.empty()) return;
   written_ = LogPosition{entries.back().lsn, entries.back().chain};
-  MutexLock lock(&mutex_);
   Segment& segment = segments_.back();
   REPOTXN_DCHECK(committed_ < entries.front().lsn);  // L3
   for (const SealedEntry& entry : entries) {

@@ -7,7 +7,8 @@
 //
 // Space. Reservations are laid out as if every entry were a group of its own, in segments that
 // exist; the true layout never needs more, so a reserved entry always finds its place and only
-// writing and syncing can fail. Segments are made ahead by PrepareSpace(), zero-filled and synced;
+// writing and syncing can fail. That layout is made anew with each segment, because it runs ahead of
+// the true one. Segments are made ahead by PrepareSpace(), zero-filled and synced;
 // retired ones are renamed and used again.
 //
 // Failure. After the first failed write or sync the replicator is poisoned for ever: that group is
@@ -112,6 +113,8 @@ class LocalReplicator : public Replicator {
   // Exact at the bounds of segments, in between in proportion to the LSNs.
   int64_t BytesAbove(Lsn lsn) const override;
   bool HasSegmentsBelow(Lsn lsn) const override;
+  absl::Status RenewFiles() override;
+  Renewal renewal() const override;
   Lsn committed_lsn() const;
 
  private:
@@ -158,6 +161,8 @@ class LocalReplicator : public Replicator {
   absl::Status SyncPart();
   void PublishPart(absl::Span<const SealedEntry> entries);
   absl::Status PoisonWith(const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Lays the unwritten reservations out from the start of `segment`. False if they do not fit in it.
+  bool PlanAnewIn(size_t segment) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::Status AppendRefusal() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // Making and retiring files; one thread at a time between Begin and End.
@@ -165,6 +170,7 @@ class LocalReplicator : public Replicator {
   void EndMaintenance() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status AddSpare() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status RetireOldest() ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status ReplaceSpares() ABSL_LOCKS_EXCLUDED(mutex_);
   // Makes the name of a prepared file durable and takes the file as a spare.
   absl::Status TakeAsSpare(uint64_t number) ABSL_LOCKS_EXCLUDED(mutex_);
   // Whether the oldest segment holds nothing above `lsn`, and is not the one in use or about to be.
@@ -189,6 +195,9 @@ class LocalReplicator : public Replicator {
   std::deque<uint64_t> unused_ ABSL_GUARDED_BY(mutex_);  // files that are yet to be recycled or removed
   uint64_t number_max_ ABSL_GUARDED_BY(mutex_) = 0;
   Place planned_ ABSL_GUARDED_BY(mutex_);  // behind the last reservation (L2)
+  int64_t reserved_bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // of reservations that are not written yet
+  uint64_t last_old_file_ ABSL_GUARDED_BY(mutex_) = 0;  // see Renewal
+  Lsn last_old_lsn_ ABSL_GUARDED_BY(mutex_);
   Lsn committed_ ABSL_GUARDED_BY(mutex_);  // L3
   absl::flat_hash_set<TransactionId> unknown_ ABSL_GUARDED_BY(mutex_);  // of the group that failed
   int64_t torn_bytes_ ABSL_GUARDED_BY(mutex_) = 0;

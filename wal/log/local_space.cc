@@ -36,7 +36,14 @@ absl::Status LocalReplicator::ReserveSpace(int64_t bytes) {
   }
   place.offset += needed;
   planned_ = place;
+  reserved_bytes_ += needed;
   return absl::OkStatus();
+}
+
+bool LocalReplicator::PlanAnewIn(size_t segment) {
+  if (kSegmentHeaderBytes + reserved_bytes_ > options_.segment_bytes) return false;
+  planned_ = Place{segment, kSegmentHeaderBytes + reserved_bytes_};
+  return true;
 }
 
 bool LocalReplicator::HasSpareSpaceLocked() const {
@@ -162,7 +169,7 @@ absl::Status LocalReplicator::RetireOldest() {
   {
     MutexLock lock(&mutex_);
     number = unused_.front();
-    if (!HasSpareSpaceLocked()) spare = ++number_max_;
+    if (!HasSpareSpaceLocked() && number > last_old_file_) spare = ++number_max_;
   }
   const absl::StatusOr<storage::FileInfo> info = file_system_->Stat(PathOf(number));
   if (!absl::IsNotFound(info.status())) REPOTXN_RETURN_IF_ERROR(info.status());
@@ -176,6 +183,46 @@ absl::Status LocalReplicator::RetireOldest() {
   if (is_recycled) return TakeAsSpare(spare);
   const absl::Status synced = file_system_->SyncDirectory(options_.directory);
   return storage::IsFailedSync(synced) ? PoisonWith(synced) : synced;
+}
+
+absl::Status LocalReplicator::RenewFiles() {
+  BeginMaintenance();
+  const absl::Status replaced = ReplaceSpares();
+  EndMaintenance();
+  REPOTXN_RETURN_IF_ERROR(replaced);
+  return PrepareSpace();
+}
+
+absl::Status LocalReplicator::ReplaceSpares() {
+  uint64_t last_old = 0;
+  {
+    MutexLock lock(&mutex_);
+    REPOTXN_RETURN_IF_ERROR(AppendRefusal());
+    last_old = number_max_;
+  }
+  REPOTXN_RETURN_IF_ERROR(AddSpare());
+  MutexLock lock(&mutex_);
+  // The writer may have taken the new file already.
+  const bool is_taken = segments_.back().header.number > last_old;
+  if (!is_taken && !PlanAnewIn(1)) return absl::AbortedError("too many entries are waiting for the log");
+  last_old_file_ = last_old;
+  last_old_lsn_ = committed_;
+  for (; !spares_.empty() && spares_.front().number <= last_old; spares_.pop_front()) {
+    unused_.push_back(spares_.front().number);
+  }
+  REPOTXN_DCHECK(planned_.segment <= spares_.size());  // L2
+  return absl::OkStatus();
+}
+
+Renewal LocalReplicator::renewal() const {
+  MutexLock lock(&mutex_);
+  if (last_old_file_ == 0) return {};
+  const auto is_old = [last = last_old_file_](uint64_t number) { return number <= last; };
+  const bool has_old_segment = is_old(segments_.front().header.number);
+  return {.last_old_file = last_old_file_,
+          .last_old_lsn = last_old_lsn_,
+          .awaits_entry = has_old_segment && (is_old(segments_.back().header.number) || committed_ <= last_old_lsn_),
+          .has_old_files = has_old_segment || std::ranges::any_of(unused_, is_old)};
 }
 
 }  // namespace repotxn::wal

@@ -70,6 +70,17 @@ class EntryCursor {
   virtual absl::StatusOr<DecodedEntry> Next() = 0;
 };
 
+// How far Replicator::RenewFiles() has come since the log was acquired.
+struct Renewal {
+  // The files up to this number are old. Zero: no renewal was asked for.
+  uint64_t last_old_file = 0;
+  // The newest entry in them. It may still grow while `awaits_entry`.
+  Lsn last_old_lsn;
+  // No entry has gone into a new file yet.
+  bool awaits_entry = false;
+  bool has_old_files = false;
+};
+
 class Replicator {
  public:
   virtual ~Replicator() = default;
@@ -114,6 +125,11 @@ class Replicator {
   virtual int64_t BytesAbove(Lsn lsn) const = 0;
   // Whether Applied(lsn) would free any.
   virtual bool HasSegmentsBelow(Lsn lsn) const = 0;
+  // Files are reused without being cleared, so they keep bytes of trimmed entries. After this call the next group begins
+  // a new file, and Applied() deletes the present ones instead of reusing them. A restart forgets the request.
+  // Errors: kAborted more than a segment of entries is waiting, call again; those of PrepareSpace().
+  virtual absl::Status RenewFiles() { return absl::UnimplementedError("this log cannot renew its files"); }
+  virtual Renewal renewal() const { return {}; }
 };
 
 }  // namespace repotxn::wal

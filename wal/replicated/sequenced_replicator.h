@@ -213,6 +213,8 @@ class SequencedReplicator : public Replicator {
   int64_t torn_bytes() const override { return local_->torn_bytes(); }
   int64_t BytesAbove(Lsn lsn) const override { return local_->BytesAbove(lsn); }
   bool HasSegmentsBelow(Lsn lsn) const override { return local_->HasSegmentsBelow(lsn); }
+  absl::Status RenewFiles() override { return local_->RenewFiles(); }
+  Renewal renewal() const override { return local_->renewal(); }
 
  private:
   class Pending;
