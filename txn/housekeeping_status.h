@@ -58,6 +58,8 @@ struct HousekeepingRun {
   absl::Time deadline = absl::InfiniteFuture();
   storage::CancellationToken cancellation{};
   storage::ProgressCallback progress{};
+  // As in RepackOptions. To remove every copy of an object, use services/expunge.h.
+  std::vector<ObjectId> expire_now{};
 };
 
 struct HousekeepingPlan {

@@ -59,6 +59,7 @@ namespace repotxn::txn {
 
 class Activity;
 class Backups;
+class Expunger;
 class Imports;
 class RefHistory;
 class Replica;
@@ -401,6 +402,7 @@ class Store {
   // Parts of the store with headers of their own. Never null; they live as long as the store.
   Activity* activity();       // txn/activity.h
   Backups* backups();         // txn/backup.h
+  Expunger* expunger();       // services/expunge.h
   Imports* imports();         // txn/import.h
   RefHistory* ref_history();  // txn/ref_history.h
 

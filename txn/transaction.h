@@ -109,6 +109,8 @@ struct RepackOptions {
   bool honors_prune_expire = false;
   // Keeps the objects that the ref history names for changes at or after this time.
   absl::Time history_since = absl::InfiniteFuture();
+  // Removes these objects in spite of the three fields above, unless a ref or an object that stays names them.
+  std::vector<ObjectId> expire_now = {};
 };
 // What a repack does.
 struct Repack {
@@ -118,6 +120,8 @@ struct Repack {
   int64_t borrowed = 0;   // objects given up, since a pool has them
   int64_t removed = 0;    // objects that are gone
   int64_t borrowers = 0;  // repositories whose needs counted as reachable
+  // The last paths of those borrowers that are deleted. They keep what they use until they are purged.
+  std::vector<std::string> deleted_borrowers = {};
 };
 
 // What was written of the files that Git derives from objects and refs.

@@ -139,8 +139,8 @@ const std::vector<RouteRule>& AdminRoutes() {
   static const auto* const rules = [] {
     auto* const all = new std::vector<RouteRule>;
     for (const auto rows : {RepositoryRoutes, RefFormatRoutes, LinkRoutes, TransferRoutes, GroupRoutes, RefRoutes,
-                            RefHistoryRoutes, FileRoutes, KeyRoutes, HousekeepingRoutes, ScrubRoutes, NodeRoutes,
-                            ActivityRoutes, BackupRoutes, OutcomeRoutes}) {
+                            RefHistoryRoutes, FileRoutes, KeyRoutes, HousekeepingRoutes, ExpungeRoutes, ScrubRoutes,
+                            NodeRoutes, ActivityRoutes, BackupRoutes, OutcomeRoutes}) {
       for (RouteRule& rule : rows()) all->push_back(std::move(rule));
     }
     return all;

@@ -4,6 +4,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "admin/base/error_json.h"
 #include "admin/base/json_fields.h"
 #include "admin/routes/routes.h"
@@ -137,6 +138,22 @@ void AddResults(const std::vector<txn::TaskResult>& results, const std::string& 
   }
 }
 
+// Whoever gives a grace period expects objects to go, so he is told which deleted forks may keep them.
+void WarnOfDeletedForks(const Matched& matched, const txn::HousekeepingRun& run,
+                        const std::vector<txn::TaskResult>& results, Reply& reply) {
+  if (!run.grace) return;
+  for (const txn::TaskResult& result : results) {
+    for (const std::string& fork : result.repack.deleted_borrowers) {
+      const std::string name = matched.call.prefix.Covers(fork) ? fork : "outside your prefix";
+      Json& forks = reply.body["deleted_forks"];
+      if (std::find(forks.begin(), forks.end(), Json(name)) == forks.end()) forks.push_back(name);
+    }
+  }
+  if (!reply.body.contains("deleted_forks")) return;
+  reply.body["warning"] = absl::StrCat("deleted forks keep the objects that they use until `repo purge`: ",
+                                       absl::StrJoin(reply.body["deleted_forks"].get<std::vector<std::string>>(), ", "));
+}
+
 // Calls `visit` with each repository within the caller's prefix.
 absl::Status ForEachRepository(const Matched& matched,
                                absl::FunctionRef<absl::Status(const txn::RepositoryPath& path)> visit) {
@@ -179,6 +196,7 @@ absl::StatusOr<Reply> RunHousekeeping(const Matched& matched) {
   reply.body["path"] = path.text();
   Json tasks = Json::array();
   AddResults(results, "", tasks, reply);
+  WarnOfDeletedForks(matched, run, results, reply);
   reply.body["tasks"] = std::move(tasks);
   return reply;
 }
@@ -238,6 +256,7 @@ absl::StatusOr<Reply> ControlHousekeeping(const Matched& matched) {
     run.progress({"inspecting"});
     REPOTXN_ASSIGN_OR_RETURN(const auto results, matched.store.RunHousekeeping(path, run));
     AddResults(results, path.text(), tasks, reply);
+    WarnOfDeletedForks(matched, run, results, reply);
     return absl::OkStatus();
   }));
   reply.body["tasks"] = std::move(tasks);

@@ -88,6 +88,7 @@ std::vector<RouteRule> RefHistoryRoutes();
 std::vector<RouteRule> FileRoutes();
 std::vector<RouteRule> KeyRoutes();
 std::vector<RouteRule> HousekeepingRoutes();
+std::vector<RouteRule> ExpungeRoutes();
 std::vector<RouteRule> ScrubRoutes();
 std::vector<RouteRule> NodeRoutes();
 std::vector<RouteRule> ActivityRoutes();

@@ -41,7 +41,8 @@ absl::Status VerbSyntax::Check(const std::vector<std::string>& given_operands,
                                                                       : missing,
                                                    usage));
   }
-  if (given_operands.size() > operands.size()) {
+  const bool repeats = !operands.empty() && operands.back().ends_with("...");
+  if (!repeats && given_operands.size() > operands.size()) {
     return absl::InvalidArgumentError(
         absl::StrCat("unexpected argument ", given_operands[operands.size()], " after ", name()));
   }

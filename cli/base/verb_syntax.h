@@ -17,7 +17,8 @@ namespace repotxn::cli {
 struct VerbSyntax {
   std::vector<std::string> words;
   std::string summary;
-  // Names for help and messages. Those that end in PATH are repository paths.
+  // Names for help and messages. Those that end in PATH are repository paths. The last one may be
+  // repeated if it ends in "...".
   std::vector<std::string> operands;
   size_t operands_min = 0;
   std::vector<std::string> options;  // Names from VerbOptions().

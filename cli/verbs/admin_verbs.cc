@@ -429,7 +429,7 @@ absl::StatusOr<AdminArguments> ReadAdminArguments(
   arguments.operands.assign(words.begin() + static_cast<std::ptrdiff_t>(verb.words.size()),
                             words.end());
   REPOTXN_RETURN_IF_ERROR(verb.Check(arguments.operands, options));
-  for (size_t i = 0; i < arguments.operands.size(); ++i) {
+  for (size_t i = 0; i < std::min(arguments.operands.size(), verb.operands.size()); ++i) {
     if (!IsPath(verb.operands[i])) continue;
     REPOTXN_ASSIGN_OR_RETURN(arguments.operands[i], ReadPath(arguments.operands[i]));
   }

@@ -28,6 +28,9 @@ VerbGroup TransferVerbs();
 // Ref history.
 VerbGroup RefHistoryVerbs();
 
+// Removing leaked secrets.
+VerbGroup ExpungeVerbs();
+
 // Backups.
 VerbGroup BackupVerbs();
 

@@ -341,14 +341,14 @@ class Repacking {
 
   // Steps 2 and 3.
   absl::Status MarkExpired() {
-    if (request_.expire_before == absl::InfinitePast()) return absl::OkStatus();
+    if (request_.expire_before == absl::InfinitePast() && request_.expiring.empty()) return absl::OkStatus();
     const bool expires_all = request_.expire_before == absl::InfiniteFuture();
     const uint32_t cut_off = SecondsOf(request_.expire_before);
     std::string young;
     bool has_old = false;
     for (size_t i = 0; i < own_.ids.size(); ++i) {
       if (own_.fates[i] != Fate::kUnreachable) continue;
-      if ((expires_all || own_.times[i] < cut_off) &&
+      if ((expires_all || own_.times[i] < cut_off || std::ranges::binary_search(request_.expiring, own_.ids[i])) &&
           !std::binary_search(request_.unexpiring.begin(), request_.unexpiring.end(), own_.ids[i])) {
         own_.fates[i] = Fate::kExpired;
         has_old = true;

@@ -66,6 +66,8 @@ struct RepackRequest {
   bool collects_all_garbage = false;
   // Unreachable objects that do not expire, and keep what they name. Sorted. They need not exist.
   std::vector<ObjectId> unexpiring = {};
+  // Unreachable objects that expire whatever their time, unless they are `unexpiring`. Sorted. They need not exist.
+  std::vector<ObjectId> expiring = {};
 };
 
 struct RepackedObjects {

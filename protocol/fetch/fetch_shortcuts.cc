@@ -64,6 +64,7 @@ std::string FetchShortcuts::CacheVersion(const View& view) {
 
 absl::Status FetchShortcuts::Search(const Request& request, absl::string_view input,
                                     const std::string* session_version, FetchShortcut* shortcut) {
+  REPOTXN_ASSIGN_OR_RETURN(shortcut->files, store_->KeepFilesOf(request.path));
   REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(request));
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config,
                            txn::ReadSettings(*view.transaction, view.id));

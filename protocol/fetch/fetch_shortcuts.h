@@ -38,6 +38,8 @@ struct FetchShortcut {
   // Set if Git's response may be cached.
   std::optional<PackCache::Key> key;
   std::vector<ObjectId> wants;
+  // Makes whoever sends the response count as a reader of the repository, for an expunge to see.
+  std::shared_ptr<const wal::Lsn> files;
 };
 
 class FetchShortcuts {
@@ -59,6 +61,7 @@ class FetchShortcuts {
                                      const txn::SnapshotDirectory& snapshot,
                                      std::unique_ptr<FetchOutput> output);
 
+  void ClearCache() { cache_.Clear(); }
   void Close() { cache_.Close(); }
   FetchMetrics Metrics() const;
 

@@ -338,13 +338,19 @@ void PackCache::Sweep() {
   }
 }
 
-void PackCache::Close() {
+void PackCache::Clear() {
   Dropped dropped;
+  const storage::MutexLock lock(&mutex_);
+  dropped.swap(retired_);
+  DropIf([](const Key&, const Slot&) { return true; }, &dropped);
+}
+
+void PackCache::Close() {
   {
     const storage::MutexLock lock(&mutex_);
     is_closed_ = true;
-    DropIf([](const Key&, const Slot&) { return true; }, &dropped);
   }
+  Clear();
   sweeper_.Stop();
 }
 

@@ -74,7 +74,9 @@ class PackCache {
   // `source`.
   std::unique_ptr<FetchOutput> Add(const Key& key, const std::string& directory,
                                    std::unique_ptr<FetchOutput> source) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Drops all responses and stores no more.
+  // Drops all responses. Those that are being read last until their readers leave.
+  void Clear() ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same, and stores no more.
   void Close() ABSL_LOCKS_EXCLUDED(mutex_);
 
   void AddTo(FetchMetrics* metrics) const;

@@ -94,6 +94,17 @@ void PinnedSnapshots::StartExpiry(absl::Duration period) {
   });
 }
 
+void PinnedSnapshots::Drop(const std::string& repository, const std::string& path) {
+  Dropped dropped;
+  FilePins::node_type dropped_files;
+  storage::MutexLock lock(&mutex_);
+  for (const Entry& entry : entries_) {
+    if (entry.repository == repository) dropped.push_back(entry.snapshot);
+  }
+  std::erase_if(entries_, [&](const Entry& entry) { return entry.repository == repository; });
+  dropped_files = file_pins_.extract(path);
+}
+
 void PinnedSnapshots::Clear() {
   expiry_.Stop();
   std::deque<Entry> dropped;

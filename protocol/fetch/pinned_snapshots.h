@@ -46,6 +46,8 @@ class PinnedSnapshots {
   void PinFiles(std::shared_ptr<const wal::Lsn> files, const std::string& path = "") ABSL_LOCKS_EXCLUDED(mutex_);
   // Holds all that is pinned for the path, and points to the oldest LSN. Null if there is nothing.
   std::shared_ptr<const wal::Lsn> OldestFiles(const std::string& path = "") ABSL_LOCKS_EXCLUDED(mutex_);
+  // Lets go of the pins of one repository.
+  void Drop(const std::string& repository, const std::string& path) ABSL_LOCKS_EXCLUDED(mutex_);
   // Lets go of everything; before the store closes.
   void Clear() ABSL_LOCKS_EXCLUDED(mutex_);
   size_t size() ABSL_LOCKS_EXCLUDED(mutex_);

@@ -141,6 +141,12 @@ void UploadPack::Pin(const std::string& key, PinnedSnapshots::Snapshot snapshot)
   Pins().Pin(key, std::move(snapshot));
 }
 
+void UploadPack::Forget(const std::vector<txn::RepositoryInfo>& network) {
+  for (const txn::RepositoryInfo& repository : network) pins_.Drop(repository.id.ToHex(), repository.path);
+  // The cache may also have responses of forks that were purged or unlinked.
+  shortcuts_.ClearCache();
+}
+
 absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request) {
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;

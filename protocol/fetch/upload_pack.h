@@ -33,6 +33,7 @@
 #include "protocol/request.h"
 #include "protocol/result.h"
 #include "protocol/stream.h"
+#include "services/expunge.h"
 #include "storage/clock.h"
 #include "txn/repository_path.h"
 #include "txn/store.h"
@@ -48,7 +49,8 @@ class UploadPack {
         options_(options),
         pins_(clock, options.pin_duration, options.pins_max),
         advertiser_([this](auto files, const auto& path) { Pins().PinFiles(std::move(files), path); }, store, clock),
-        requests_(options.request_bytes_max, options.request_bytes_total_max) {}
+        requests_(options.request_bytes_max, options.request_bytes_total_max),
+        expunge_listener_(store->expunger()->Listen([this](const auto& network) { Forget(network); })) {}
 
   // As the methods of Server, after authorization.
   Result Serve(const Request& request, Stream& stream);
@@ -103,6 +105,8 @@ class UploadPack {
   void Pin(const std::string& key, PinnedSnapshots::Snapshot snapshot);
   // For adding a pin: starts their expiry.
   PinnedSnapshots& Pins();
+  // Drops all that may hold objects which were expunged from `network`.
+  void Forget(const std::vector<txn::RepositoryInfo>& network);
 
   FetchShortcuts shortcuts_;
   txn::Store* const store_;
@@ -111,6 +115,7 @@ class UploadPack {
   RefAdvertiser advertiser_;
   RequestMemory requests_;
   std::once_flag expiry_started_;
+  std::shared_ptr<void> expunge_listener_;  // Last, because it calls this object.
 };
 
 }  // namespace repotxn::protocol

@@ -26,6 +26,8 @@ class BackupService final : public Backups {
   // That of an open store. A restore examines the store that it has built through its source().
   static BackupService& Of(Store& store) { return *static_cast<BackupService*>(store.backups()); }
   const backup::BackupSource& source() const { return source_; }
+  // The store's usual backup directory, or empty.
+  std::string directory() const { return watch_.directory(); }
 
   // Call it before the first checkpoint. Stop() must follow before destruction.
   void Start();

@@ -14,6 +14,7 @@ namespace {
 constexpr int64_t kBundleBytes = 32 << 20;
 // A larger extent gets a file of its own, which can be freed as soon as no backup needs it.
 constexpr int64_t kBundledExtentBytesMax = 4 << 20;
+static_assert(kBundleBytes + 2 * kBundledExtentBytesMax <= kBundleFileBytesMax);
 // Chunks average 16 KiB.
 constexpr size_t kChunkBytesMin = 8 << 10;
 constexpr size_t kChunkBytesMax = 64 << 10;

@@ -17,6 +17,9 @@
 
 namespace repotxn::txn::backup {
 
+// A larger data file holds a single extent.
+inline constexpr int64_t kBundleFileBytesMax = 40 << 20;
+
 // Keeps the data file that was read last open.
 class DataReader {
  public:

@@ -131,6 +131,7 @@ absl::StatusOr<std::vector<RepositoryInfo>> Store::ListRepositories(absl::string
 wal::Lsn Store::committed_lsn() const { return impl_->state().committed_lsn(); }
 StoreMetrics Store::Metrics() const { return impl_->Metrics(); }
 absl::StatusOr<wal::Lsn> Store::ReadBarrier() { return impl_->pipeline().PassReadBarrier(); }
+Expunger* Store::expunger() { return &impl_->expunger(); }
 Backups* Store::backups() { return &impl_->backups(); }
 absl::Status Store::CheckNotOutsideCluster() const { return impl_->role().CheckNotOutsideCluster(); }
 StoreId Store::incarnation() const { return impl_->root().incarnation(); }

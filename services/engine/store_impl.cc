@@ -254,6 +254,21 @@ void Store::Impl::Start(const Replication* replication) {
                                                      id, {.tasks = {HousekeepingTask::kIndexes}}));
     return results.front().status;
   });
+  expunger_ = std::make_unique<ExpungeService>(expunge::StoreParts{
+      .root = &root_,
+      .state = state_.get(),
+      .role = role_.get(),
+      .applier = applier_.get(),
+      .payloads = payloads_.get(),
+      .pipeline = pipeline_.get(),
+      .stager = transactions_->stager(),
+      .consumers = feed_->table(),
+      .checkpointer = checkpointer_.get(),
+      .housekeeper = &maintenance_->housekeeper,
+      .backups = backups_.get(),
+      .replica = replica_.get(),
+      .shared = shared_.get(),
+      .link = replication != nullptr ? replication->link : nullptr});
 }
 
 // A failed step does not stop the later ones, which may free the space or the memory that it
@@ -430,6 +445,7 @@ absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
 absl::Status Store::Impl::Close() {
   // The scrubber may be waiting for a task that it has asked for.
   if (maintenance_ != nullptr) maintenance_->housekeeper.Stop();
+  if (expunger_ != nullptr) expunger_->Stop();
   if (scrub_ != nullptr) scrub_->Stop();
   if (shared_ != nullptr) shared_->Stop();
   absl::Status closed = root_.Close([this] { return ShutDown(); });

@@ -11,6 +11,7 @@
 #include "services/backup/backup_service.h"
 #include "services/engine/activity_monitor.h"
 #include "services/engine/background_worker.h"
+#include "services/expunge/expunge_service.h"
 #include "services/housekeeping/housekeeping.h"
 #include "services/housekeeping/ref_packer.h"
 #include "services/intake/importer.h"
@@ -92,6 +93,7 @@ class Store::Impl {
   BackupService& backups() { return *backups_; }
   Maintenance& maintenance() { return *maintenance_; }
   ScrubWorker& scrub() { return *scrub_; }
+  ExpungeService& expunger() { return *expunger_; }
   // These three are null on a single node.
   Replica* replica() { return replica_.get(); }
   SharedState* shared() { return shared_.get(); }
@@ -146,6 +148,7 @@ class Store::Impl {
   std::unique_ptr<ConsumerClaims> claims_;
   std::unique_ptr<BacklogSource> backlog_;
   std::unique_ptr<ScrubWorker> scrub_;
+  std::unique_ptr<ExpungeService> expunger_;
 };
 
 }  // namespace repotxn::txn

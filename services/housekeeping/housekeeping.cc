@@ -493,6 +493,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
   const absl::Duration grace = run.grace.value_or(rules_.unreachable_grace);
   repack.expire_before = grace > absl::ZeroDuration() ? root_->clock()->Now() - grace : absl::InfiniteFuture();
   repack.history_since = history_->ObjectsKeptSince(run.grace.value_or(absl::InfiniteDuration()));
+  repack.expire_now = run.expire_now;
   RunOptions options;
   options.begin.deadline = run.deadline;
   options.begin.cancellation = run.cancellation.stop_possible() ? run.cancellation : stop_source_.get_token();

@@ -145,12 +145,17 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
     REPOTXN_ASSIGN_OR_RETURN(request.never_borrowed, ParentsOfShallowCommits(*state_, changes_.get(), *repository));
   }
   // The walk cannot see the history that a staged change to the file exposes.
-  if (!request.is_chain_shallow || !repository->files.contains("shallow")) request.expire_before = options.expire_before;
+  if (!request.is_chain_shallow || !repository->files.contains("shallow")) {
+    request.expire_before = options.expire_before;
+    request.expiring = options.expire_now;
+    std::sort(request.expiring.begin(), request.expiring.end());
+  }
   request.now = state_->root().clock()->Now();
   // What a borrower's refs leave behind may be stored here.
   std::set<RepositoryId> users = borrowers;
   users.insert(id);
   REPOTXN_ASSIGN_OR_RETURN(request.unexpiring, HistoryRoots(*applier_->history(), users, options.history_since));
+  std::erase_if(request.unexpiring, [&](const ObjectId& oid) { return std::ranges::binary_search(request.expiring, oid); });
   if (request.is_chain_shallow) {
     REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfUnlistedCommits(*state_, changes_.get(), *repository, borrowers));
     request.unexpiring.insert(request.unexpiring.end(), parents.begin(), parents.end());
@@ -183,6 +188,10 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   result.reachable = packed.reachable;
   result.cruft = packed.cruft;
   result.borrowers = std::ssize(borrowers);
+  for (const RepositoryId& borrower : borrowers) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(borrower, changes_->snapshot_lsn));
+    if (row && row->is_removed()) result.deleted_borrowers.push_back(row->path);
+  }
   result.borrowed = static_cast<int64_t>(packed.borrowed.size());
   result.removed = static_cast<int64_t>(packed.expired.size());
   std::set<std::string> stays(packed.kept_packs.begin(), packed.kept_packs.end());

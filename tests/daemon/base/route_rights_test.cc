@@ -203,6 +203,7 @@ std::vector<RouteCase> RouteCases() {
       {"partitions/-/keys", kAdmin, kRefused, "DELETE /api/partitions/7/-/keys?key=k"},
       {"repositories/-/housekeeping", kRead, kInside, "GET" + r + "/-/housekeeping"},
       {"repositories/-/housekeeping", kAdmin, kInside, "POST" + r + "/-/housekeeping {}"},
+      {"repositories/-/expunge", kAdmin, kRefused, "POST" + r + "/-/expunge {}", 400},
       {"housekeeping", kRead, kAllowed, "GET /api/housekeeping"},
       {"housekeeping", kAdmin, kRefused, R"(POST /api/housekeeping {"paused":false})"},
       {"verify", kAdmin, kRefused, "POST /api/verify?repository=none", 404},

@@ -1,0 +1,318 @@
+#include "services/expunge/expunge_run.h"
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "services/expunge/fork_network.h"
+#include "services/scan/scoped_snapshot.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+
+namespace repotxn::txn::expunge {
+namespace {
+
+// A repack keeps what a concurrent push refers to, and the next survey includes that.
+constexpr int kRemovalRoundsMin = 3;
+// Even without any wait, a cluster needs a round each to commit an entry, to report checkpoints,
+// and to trim.
+constexpr int kSweepRoundsMin = 4;
+constexpr absl::Duration kFirstPause = absl::Milliseconds(20);
+constexpr absl::Duration kLongestPause = absl::Seconds(2);
+// A checkpoint is silent.
+constexpr absl::Duration kStepTimeout = absl::Minutes(1);
+
+class ExpungeRun {
+ public:
+  ExpungeRun(const StoreParts& parts, NodeSweeper& sweeper, NodeRequest request,
+             const ExpungeOptions& options)
+      : parts_(parts),
+        sweeper_(sweeper),
+        request_(std::move(request)),
+        options_(options),
+        limit_{.cancellation = options.cancellation} {}
+
+  absl::StatusOr<ExpungeReport> Run() {
+    REPOTXN_RETURN_IF_ERROR(Survey());
+    WarnAboutNames();
+    if (!options_.dry_run && survey_.holders.empty()) {
+      REPOTXN_RETURN_IF_ERROR(AskAll(Step::kRenewLog));
+      REPOTXN_RETURN_IF_ERROR(Remove());
+    }
+    if (options_.dry_run || !survey_.holders.empty()) {
+      REPOTXN_RETURN_IF_ERROR(Look());
+    } else {
+      REPOTXN_RETURN_IF_ERROR(Sweep());
+    }
+    REPOTXN_RETURN_IF_ERROR(ListBackups());
+    REPOTXN_DCHECK(report_.is_gone || options_.dry_run || !report_.holders.empty());
+    return std::move(report_);
+  }
+
+ private:
+  using Kind = ExpungeHolder::Kind;
+
+  // Paces a loop that goes on for at least `rounds_min` rounds, and until it has waited long
+  // enough.
+  class Patience {
+   public:
+    Patience(const ExpungeRun* run, int rounds_min) : run_(run), rounds_left_(rounds_min) {}
+
+    bool PauseForNextRound() {
+      const absl::Duration left = end_ - storage::MonotonicNow();
+      if (--rounds_left_ <= 0 && left <= absl::ZeroDuration()) return false;
+      storage::Mutex mutex(storage::MutexRank::kLeaf);
+      storage::CondVar woken;
+      const storage::CancellationWaker waker(run_->limit_, &mutex, &woken);
+      const storage::MutexLock lock(&mutex);
+      if (run_->limit_.Check().ok()) woken.WaitFor(&mutex, std::clamp(left, kFirstPause, pause_));
+      pause_ = std::min(2 * pause_, kLongestPause);
+      return true;
+    }
+
+   private:
+    const ExpungeRun* const run_;
+    int rounds_left_;
+    const absl::Duration end_ = storage::MonotonicNow() + run_->options_.wait;
+    absl::Duration pause_ = kFirstPause;
+  };
+
+  absl::Status Survey() {
+    storage::ReportProgress(options_.progress, {"searching the fork network"});
+    REPOTXN_ASSIGN_OR_RETURN(survey_, SurveyForkNetwork(parts_, request_.repository,
+                                                        request_.objects, options_.cancellation));
+    return absl::OkStatus();
+  }
+
+  void WarnAboutNames() {
+    for (const ObjectId& oid : survey_.absent) {
+      report_.warnings.push_back(
+          absl::StrCat("no repository of the fork network has ", oid.ToHex()));
+    }
+    for (const ObjectId& oid : survey_.not_blobs) {
+      report_.warnings.push_back(absl::StrCat(
+          oid.ToHex(),
+          " is not a blob: the files that it refers to stay, unless they are named too"));
+    }
+  }
+
+  absl::Status Repack(const NetworkSurvey::Target& target) {
+    storage::ReportProgress(options_.progress, {"repacking " + target.member.row.path});
+    HousekeepingRun run;
+    run.tasks = {HousekeepingTask::kRepack, HousekeepingTask::kIndexes};
+    if (target.has_loose_objects) run.tasks.push_back(HousekeepingTask::kMergePacks);
+    run.cancellation = options_.cancellation;
+    run.expire_now = target.objects;
+    REPOTXN_ASSIGN_OR_RETURN(const auto results, parts_.housekeeper->Run(target.member.id, run));
+    absl::Status status;
+    for (const TaskResult& result : results) {
+      // Indexes are an optimization, and housekeeping tries again.
+      if (result.task != HousekeepingTask::kIndexes) status.Update(result.status);
+    }
+    return status;
+  }
+
+  absl::Status Remove() {
+    std::map<std::string, int64_t> removed;
+    Patience patience(this, kRemovalRoundsMin);
+    while (!survey_.targets.empty() && survey_.holders.empty()) {
+      bool is_hopeless = false;
+      const std::vector<NetworkSurvey::Target> targets = std::move(survey_.targets);
+      for (const NetworkSurvey::Target& target : targets) {
+        const absl::Status& status = repacks_[target.member.id] = Repack(target);
+        REPOTXN_RETURN_IF_ERROR(limit_.Check());
+        REPOTXN_RETURN_IF_ERROR(parts_.pipeline->refusal());
+        is_hopeless |= !status.ok() && !absl::IsAborted(status);
+      }
+      REPOTXN_RETURN_IF_ERROR(Survey());
+      for (const NetworkSurvey::Target& target : targets) {
+        const auto left = std::ranges::find(survey_.targets, target.member.id,
+                                            [](const auto& each) { return each.member.id; });
+        if (left == survey_.targets.end())
+          removed[target.member.row.path] += std::ssize(target.objects);
+      }
+      if (is_hopeless || survey_.targets.empty() || !patience.PauseForNextRound()) break;
+    }
+    for (const auto& [path, count] : removed) report_.removals.push_back({path, count});
+    return absl::OkStatus();
+  }
+
+  // Reports the holders that a removal would leave.
+  absl::Status Look() {
+    Patience patience(this, /*rounds_min=*/1);
+    request_.lsn = parts_.state->committed_lsn();
+    // A node that is up needs a moment to apply the newest entry.
+    for (int round = 0; round < 2 * kSweepRoundsMin; ++round) {
+      REPOTXN_RETURN_IF_ERROR(AskAll(Step::kLook));
+      if (answers_.size() == nodes_.size() || !patience.PauseForNextRound()) break;
+    }
+    report_.is_gone = holders_.empty() && survey_.holders.empty() && survey_.targets.empty();
+    std::erase_if(holders_, [this](const ExpungeHolder& holder) {
+      return holder.kind == Kind::kLog || IsAboutTarget(holder);
+    });
+    report_.holders = survey_.holders;
+    for (const ExpungeHolder& holder : holders_) {
+      const auto is_same = [&](const ExpungeHolder& known) { return IsSame(known, holder); };
+      if (std::ranges::none_of(survey_.holders, is_same)) report_.holders.push_back(holder);
+    }
+    if (!options_.dry_run) return absl::OkStatus();
+    for (const NetworkSurvey::Target& target : survey_.targets)
+      report_.removals.push_back({target.member.row.path, std::ssize(target.objects)});
+    return absl::OkStatus();
+  }
+
+  absl::Status Sweep() {
+    request_.lsn = parts_.state->committed_lsn();
+    Patience patience(this, kSweepRoundsMin);
+    const auto may_pass = [](const ExpungeHolder& holder) {
+      return holder.kind != Kind::kRepository && holder.kind != Kind::kDeletedFork &&
+             !(holder.kind == Kind::kFile && holder.name.starts_with(layout::LostFound().text()));
+    };
+    do {
+      storage::ReportProgress(options_.progress, {"deleting old packs and log files"});
+      REPOTXN_RETURN_IF_ERROR(AskAll(Step::kSweep));
+      if (std::ranges::any_of(answers_, &NodeAnswer::awaits_entry))
+        REPOTXN_RETURN_IF_ERROR(CommitEmptyEntry());
+    } while (std::ranges::any_of(holders_, may_pass) && patience.PauseForNextRound());
+
+    std::erase_if(holders_, [this](const ExpungeHolder& holder) { return IsAboutTarget(holder); });
+    for (const NetworkSurvey::Target& target : survey_.targets) {
+      const absl::Status& status = repacks_[target.member.id];
+      report_.holders.push_back({Kind::kRepository, target.member.row.path,
+                                 status.ok()
+                                     ? "other objects there or in a fork still refer to them"
+                                     : absl::StrCat("its repack failed: ", status.message())});
+    }
+    report_.holders.insert(report_.holders.end(), holders_.begin(), holders_.end());
+    report_.is_gone = report_.holders.empty();
+    return absl::OkStatus();
+  }
+
+  absl::Status CommitEmptyEntry() {
+    const ScopedSnapshot snapshot(parts_.state->registry());
+    auto commit = std::make_unique<PendingCommit>();
+    commit->snapshot_lsn = snapshot.lsn();
+    return parts_.pipeline->CommitOwn(parts_.pipeline->NewOwnManifest(), std::move(commit)).status;
+  }
+
+  absl::Status ListBackups() {
+    storage::ReportProgress(options_.progress, {"searching the backups"});
+    REPOTXN_RETURN_IF_ERROR(AskAll(Step::kListBackups));
+    if (options_.backup_directory != parts_.backups->directory())
+      SearchBackupDirectory(options_.backup_directory, request_.objects, Pace(),
+                            &answers_.emplace_back());
+    REPOTXN_RETURN_IF_ERROR(limit_.Check());
+    const auto add = [](const std::string& text, std::vector<std::string>* texts) {
+      if (std::ranges::find(*texts, text) == texts->end()) texts->push_back(text);
+    };
+    for (const NodeAnswer& answer : answers_) {
+      for (const std::string& backup : answer.backups) add(backup, &report_.backups);
+      for (const std::string& warning : answer.warnings) add(warning, &report_.warnings);
+    }
+    for (const ExpungeHolder& node : holders_)
+      add(absl::StrCat("the backups of node ", node.name, " were not searched"), &report_.warnings);
+    return absl::OkStatus();
+  }
+
+  bool IsAboutTarget(const ExpungeHolder& holder) const {
+    return holder.kind == Kind::kRepository &&
+           std::ranges::any_of(survey_.targets, [&](const auto& target) {
+             return target.member.row.path == holder.name;
+           });
+  }
+
+  static bool IsSame(const ExpungeHolder& a, const ExpungeHolder& b) {
+    return std::tie(a.kind, a.name, a.detail) == std::tie(b.kind, b.name, b.detail);
+  }
+
+  FileSearch::Pace Pace() const {
+    return [this] { return limit_.Check(); };
+  }
+
+  // This node comes first, so that the others see what it has trimmed. Nodes that are joining
+  // count.
+  absl::Status ListNodes() {
+    nodes_ = {wal::NodeName()};
+    if (parts_.replica == nullptr) return absl::OkStatus();
+    wal::SequencedReplicator& log = *parts_.replica->log();
+    REPOTXN_ASSIGN_OR_RETURN(const auto record, log.ReadRecord());
+    REPOTXN_ASSIGN_OR_RETURN(const auto positions, log.ReadPositions());
+    if (!record) return absl::UnavailableError("store has no replicas yet");
+    std::set<wal::NodeName> others(record->replicas.begin(), record->replicas.end());
+    for (const wal::ReplicaPosition& position : positions) others.insert(position.node);
+    others.erase(log.self());
+    nodes_ = {log.self()};
+    nodes_.insert(nodes_.end(), others.begin(), others.end());
+    return absl::OkStatus();
+  }
+
+  absl::StatusOr<NodeAnswer> Ask(const wal::NodeName& node, const NodeRequest& request) {
+    if (node == nodes_.front()) return sweeper_.Run(request, Pace());
+    const auto answer = parts_.link->Call(
+        node, kExpungeMethod, EncodeNodeRequest(request), {},
+        [this](absl::string_view) { return limit_.Check(); }, kStepTimeout);
+    if (absl::IsUnimplemented(answer.status()))
+      return absl::UnavailableError("it is starting, or runs an older release");
+    REPOTXN_RETURN_IF_ERROR(answer.status());
+    return DecodeNodeAnswer(*answer);
+  }
+
+  // Sets answers_ and holders_. A node that fails is a holder, unless it is the only one.
+  absl::Status AskAll(Step step) {
+    REPOTXN_RETURN_IF_ERROR(ListNodes());
+    answers_.clear();
+    holders_.clear();
+    for (const wal::NodeName& node : nodes_) {
+      request_.step = step == Step::kSweep && !swept_.contains(node) ? Step::kFirstSweep : step;
+      absl::StatusOr<NodeAnswer> answer = Ask(node, request_);
+      REPOTXN_RETURN_IF_ERROR(limit_.Check());
+      const std::string name = node.plain().text();
+      if (!answer.ok()) {
+        // A later sweep renews a log that was too busy.
+        if (node.IsNone() && !absl::IsAborted(answer.status())) return answer.status();
+        holders_.push_back({Kind::kNode, name, std::string(answer.status().message())});
+        continue;
+      }
+      if (step == Step::kSweep) swept_.insert(node);
+      for (const ExpungeHolder& holder : answer->holders) {
+        auto known =
+            std::ranges::find_if(holders_, [&](const auto& each) { return IsSame(each, holder); });
+        if (known == holders_.end()) known = holders_.insert(known, holder);
+        if (!name.empty() && (known->nodes.empty() || known->nodes.back() != name))
+          known->nodes.push_back(name);
+      }
+      answers_.push_back(*std::move(answer));
+    }
+    return absl::OkStatus();
+  }
+
+  const StoreParts& parts_;
+  NodeSweeper& sweeper_;
+  NodeRequest request_;
+  const ExpungeOptions& options_;
+  const storage::WaitLimit limit_;
+  NetworkSurvey survey_;
+  std::map<RepositoryId, absl::Status> repacks_;  // The last result of each.
+  std::set<wal::NodeName> swept_;
+  // Of the last step that the nodes were asked for.
+  std::vector<wal::NodeName> nodes_;
+  std::vector<NodeAnswer> answers_;
+  std::vector<ExpungeHolder> holders_;
+  ExpungeReport report_;
+};
+
+}  // namespace
+
+absl::StatusOr<ExpungeReport> RunExpunge(const StoreParts& parts, NodeSweeper& sweeper,
+                                         NodeRequest request, const ExpungeOptions& options) {
+  return ExpungeRun(parts, sweeper, std::move(request), options).Run();
+}
+
+}  // namespace repotxn::txn::expunge

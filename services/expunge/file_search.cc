@@ -1,0 +1,176 @@
+#include "services/expunge/file_search.h"
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
+#include "objects/format/index_search.h"
+#include "objects/format/pack_index.h"
+#include "objects/read/object_reader.h"
+#include "objects/read/object_set.h"
+#include "services/backup/data_files.h"
+#include "services/backup/directory_index.h"
+#include "services/backup/directory_session.h"
+#include "services/backup/frame_io.h"
+#include "storage/fs/tree_walk.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn::expunge {
+namespace {
+
+constexpr size_t kSearchedPieceBytes = 256 << 10;
+
+// A large pack is a file of its own, and reading it would find no index.
+bool BeginsPack(absl::string_view bytes) { return absl::StartsWith(bytes, "PACK"); }
+
+}  // namespace
+
+FileSearch::FileSearch(storage::FileSystem* fs, const std::vector<ObjectId>* objects, Pace pace)
+    : fs_(fs), objects_(*objects), pace_(std::move(pace)) {}
+
+bool FileSearch::IsLooseObject(const storage::StorePath& path) const {
+  const auto oid = ObjectId::FromHex(absl::StrCat(path.Parent().Name(), path.Name()));
+  return oid.ok() && std::ranges::binary_search(objects_, *oid);
+}
+
+absl::StatusOr<bool> FileSearch::FileHolds(const storage::StorePath& path) {
+  if (IsLooseObject(path)) return true;
+  const auto file = fs_->OpenForRead(path);
+  if (absl::IsNotFound(file.status())) return false;
+  REPOTXN_RETURN_IF_ERROR(file.status());
+  objects::IndexSearch search(objects_);
+  std::string buffer(kSearchedPieceBytes, '\0');
+  for (int64_t offset = 0; !search.found();) {
+    REPOTXN_RETURN_IF_ERROR(pace_());
+    REPOTXN_ASSIGN_OR_RETURN(const size_t size, (*file)->ReadAt(offset, absl::MakeSpan(buffer)));
+    if (size == 0 || (offset == 0 && BeginsPack(buffer))) break;
+    search.Feed(absl::string_view(buffer.data(), size));
+    offset += static_cast<int64_t>(size);
+  }
+  return search.found();
+}
+
+absl::StatusOr<std::vector<storage::StorePath>> FileSearch::InTree(
+    const storage::StorePath& directory, bool doubts_packs) {
+  std::vector<storage::StorePath> found;
+  storage::TreeWalk walk(*fs_, directory, {.vanished = storage::Vanished::kMissingOrReplaced});
+  while (walk.Next()) {
+    if (walk.kind() != storage::FileKind::kRegular) continue;
+    const objects::GitPath name = objects::ClassifyInPacks(walk.path().Name());
+    bool is_doubtful = false;
+    if (doubts_packs && name.kind == objects::PathKind::kPack) {
+      const std::string index = objects::PackFileName(name.pack, objects::PathKind::kPackIndex);
+      REPOTXN_ASSIGN_OR_RETURN(const bool has_index,
+                               storage::Exists(*fs_, walk.path().Parent() / index));
+      is_doubtful = !has_index;
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const bool holds, FileHolds(walk.path()));
+    if (holds || is_doubtful) found.push_back(walk.path());
+  }
+  REPOTXN_RETURN_IF_ERROR(walk.status());
+  return found;
+}
+
+absl::StatusOr<bool> FileSearch::IndexLists(const storage::StorePath& path) {
+  REPOTXN_RETURN_IF_ERROR(pace_());
+  const auto index = objects::PackIndex::Open(*fs_, path, objects_.front().format());
+  if (absl::IsNotFound(index.status())) return false;
+  REPOTXN_RETURN_IF_ERROR(index.status());
+  for (const ObjectId& oid : objects_) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto offset, (*index)->Find(oid));
+    if (offset) return true;
+  }
+  return false;
+}
+
+absl::StatusOr<std::vector<storage::StorePath>> FileSearch::InObjects(
+    const storage::StorePath& directory) {
+  std::vector<storage::StorePath> found;
+  const storage::StorePath packs = directory / "pack";
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, packs));
+  for (const storage::DirectoryEntry& entry : entries) {
+    if (objects::ClassifyInPacks(entry.name).kind != objects::PathKind::kPackIndex) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const bool lists, IndexLists(packs / entry.name));
+    if (lists) found.push_back(packs / entry.name);
+  }
+  REPOTXN_RETURN_IF_ERROR(objects::VisitLooseObjects(
+      *fs_, directory, objects_.front().format(), [&](const ObjectId& oid) {
+        if (std::ranges::binary_search(objects_, oid))
+          found.push_back(directory / objects::LooseObjectName(oid));
+        return absl::OkStatus();
+      }));
+  return found;
+}
+
+absl::StatusOr<bool> FileSearch::FramesHold(const storage::StorePath& path, backup::FileId id) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, backup::FrameReader::Open(fs_, path, id));
+  objects::IndexSearch search(objects_);
+  std::string buffer;
+  for (backup::Extent rest{id, 0, file->size()}; rest.bytes > 0 && !search.found();) {
+    REPOTXN_RETURN_IF_ERROR(pace_());
+    const bool is_first = rest.offset == 0;
+    REPOTXN_ASSIGN_OR_RETURN(const absl::string_view content, file->ReadFrame(&rest, &buffer));
+    if (is_first && BeginsPack(content) && file->size() > backup::kBundleFileBytesMax) break;
+    search.Feed(content);
+  }
+  return search.found();
+}
+
+absl::StatusOr<bool> FileSearch::HasLooseObject(const backup::Descriptor& backup) {
+  for (const bool is_bulk : {false, true}) {
+    const auto in = backup::DataReader::OpenStream(fs_, is_bulk ? backup.bulk : backup.files);
+    while (true) {
+      REPOTXN_RETURN_IF_ERROR(pace_());
+      REPOTXN_ASSIGN_OR_RETURN(const bool at_end, in->AtEnd());
+      if (at_end) break;
+      REPOTXN_ASSIGN_OR_RETURN(const std::string record, in->ReadRecord());
+      REPOTXN_ASSIGN_OR_RETURN(const backup::Item item, backup::DecodeItem(record));
+      if (IsLooseObject(item.file.path)) return true;
+      REPOTXN_RETURN_IF_ERROR(in->Skip(is_bulk ? 0 : item.file.size));
+    }
+  }
+  return false;
+}
+
+absl::StatusOr<std::vector<std::string>> FileSearch::InBackups() {
+  using backup::DirectoryIndex;
+  using backup::DirectorySession;
+  REPOTXN_ASSIGN_OR_RETURN(const auto session,
+                           DirectorySession::Begin(fs_, DirectorySession::Purpose::kRead));
+  REPOTXN_ASSIGN_OR_RETURN(const auto index,
+                           DirectoryIndex::Load(fs_, DirectoryIndex::Scope::kAll));
+  // What is damaged may still hold the objects.
+  const auto may_hold = [](const absl::StatusOr<bool>& holds) {
+    return absl::IsDataLoss(holds.status()) ? absl::StatusOr<bool>(true) : holds;
+  };
+  std::vector<std::string> found;
+  // A backup counts even if it needs only other parts of a data file, since it keeps that file.
+  std::map<backup::FileId, bool> data;
+  for (const backup::Descriptor& each : index.backups()) {
+    REPOTXN_ASSIGN_OR_RETURN(bool holds, may_hold(HasLooseObject(each)));
+    for (auto use = each.data.begin(); use != each.data.end() && !holds; ++use) {
+      const backup::FileId id = use->first;
+      if (!data.contains(id)) {
+        REPOTXN_ASSIGN_OR_RETURN(data[id], may_hold(FramesHold(backup::DataPath(id), id)));
+      }
+      holds = data[id];
+    }
+    if (holds) found.push_back(each.info.id);
+  }
+  for (const auto& [id, problem] : index.unreadable()) found.push_back(id);
+  for (const auto& [incarnation, segments] : index.archive()) {
+    for (const backup::SegmentFile& file : segments) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool holds, may_hold(FramesHold(file.path, file.name.id)));
+      if (holds)
+        found.push_back(
+            absl::StrCat("archive ", file.name.first.value(), "-", file.name.last.value()));
+    }
+  }
+  return found;
+}
+
+}  // namespace repotxn::txn::expunge

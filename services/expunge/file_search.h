@@ -1,0 +1,50 @@
+// Searches the files of a store or a backup directory for objects, by the indexes of packs and the
+// names of loose objects. It believes no record of what should be there. Not thread-safe.
+#ifndef REPOTXN_SERVICES_EXPUNGE_FILE_SEARCH_H_
+#define REPOTXN_SERVICES_EXPUNGE_FILE_SEARCH_H_
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "services/backup/backup_format.h"
+#include "storage/file_system.h"
+#include "storage/object_id.h"
+
+namespace repotxn::txn::expunge {
+
+class FileSearch {
+ public:
+  // Called for each file and each piece. Its error ends the search.
+  using Pace = std::function<absl::Status()>;
+
+  // `objects` is as in NodeRequest. It and `fs` must outlive the search.
+  FileSearch(storage::FileSystem* fs, const std::vector<ObjectId>* objects, Pace pace);
+
+  // A file that vanishes during a search holds nothing.
+  absl::StatusOr<bool> FileHolds(const storage::StorePath& path);
+  // The files below `directory` that hold any of the objects. With `doubts_packs`, so does a pack
+  // without its index.
+  absl::StatusOr<std::vector<storage::StorePath>> InTree(const storage::StorePath& directory,
+                                                         bool doubts_packs);
+  // The same for the object directory of a repository that has the format of the objects. For a
+  // pack it gives the index, of which it reads only a little.
+  absl::StatusOr<std::vector<storage::StorePath>> InObjects(const storage::StorePath& directory);
+  // If the file system is a backup directory: what ExpungeReport::backups lists.
+  absl::StatusOr<std::vector<std::string>> InBackups();
+
+ private:
+  bool IsLooseObject(const storage::StorePath& path) const;
+  absl::StatusOr<bool> IndexLists(const storage::StorePath& path);
+  absl::StatusOr<bool> FramesHold(const storage::StorePath& path, backup::FileId id);
+  absl::StatusOr<bool> HasLooseObject(const backup::Descriptor& backup);
+
+  storage::FileSystem* const fs_;
+  const std::vector<ObjectId>& objects_;
+  const Pace pace_;
+};
+
+}  // namespace repotxn::txn::expunge
+
+#endif  // REPOTXN_SERVICES_EXPUNGE_FILE_SEARCH_H_

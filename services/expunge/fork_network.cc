@@ -1,0 +1,250 @@
+#include "services/expunge/fork_network.h"
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "objects/read/object_links.h"
+#include "objects/read/object_set.h"
+#include "services/scan/scoped_snapshot.h"
+#include "storage/status_macros.h"
+#include "txn/staging/live_objects.h"
+
+namespace repotxn::txn::expunge {
+namespace {
+
+// Trees have far more links than memory can hold. Those beyond this bound are read again.
+constexpr size_t kTreeLinksKeptMax = 500'000;
+
+// The named objects and all that refer to them, directly or not.
+class Referrers {
+ public:
+  explicit Referrers(const std::vector<ObjectId>& named) : found_(named.begin(), named.end()) {}
+
+  // Returns false if the object has to be shown again once more referrers are known.
+  bool Take(const ObjectId& oid, objects::ObjectType type, absl::Span<const ObjectId> links) {
+    if (std::ranges::any_of(links, [this](const ObjectId& link) { return Has(link); })) {
+      Add(oid);
+      return true;
+    }
+    // The links of commits are always kept, since a history would take one pass for each commit.
+    if (type == objects::ObjectType::kTree) {
+      if (tree_links_ + links.size() > kTreeLinksKeptMax) return false;
+      tree_links_ += links.size();
+    }
+    for (const ObjectId& link : links) named_by_[link].push_back(oid);
+    return true;
+  }
+
+  bool Has(const ObjectId& oid) const { return found_.contains(oid); }
+  const absl::flat_hash_set<ObjectId>& found() const { return found_; }
+
+ private:
+  void Add(const ObjectId& first) {
+    for (std::vector<ObjectId> stack = {first}; !stack.empty();) {
+      const ObjectId oid = stack.back();
+      stack.pop_back();
+      found_.insert(oid);
+      if (const auto node = named_by_.extract(oid))
+        stack.insert(stack.end(), node.mapped().begin(), node.mapped().end());
+    }
+  }
+
+  absl::flat_hash_set<ObjectId> found_;
+  absl::flat_hash_map<ObjectId, std::vector<ObjectId>> named_by_;
+  size_t tree_links_ = 0;
+};
+
+class Surveyor {
+ public:
+  Surveyor(const StoreParts& parts, const std::vector<ObjectId>& named,
+           storage::CancellationToken cancellation)
+      : parts_(parts),
+        named_(named),
+        limit_{.cancellation = std::move(cancellation)},
+        referrers_(named) {}
+
+  absl::StatusOr<NetworkSurvey> Run(const RepositoryId& id) {
+    REPOTXN_ASSIGN_OR_RETURN(survey_.members, ListForkNetwork(*parts_.state, id));
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<NetworkMember> users, MembersThatSeeAny());
+    // A member without an entry has all of its objects read.
+    std::map<RepositoryId, std::string> to_read;
+    for (size_t known = 0; known != referrers_.found().size();) {
+      known = referrers_.found().size();
+      for (const NetworkMember& user : users) REPOTXN_RETURN_IF_ERROR(ReadLinks(user, &to_read));
+    }
+    for (const NetworkMember& user : users) REPOTXN_RETURN_IF_ERROR(Judge(user));
+    survey_.not_blobs.assign(not_blobs_.begin(), not_blobs_.end());
+    return std::move(survey_);
+  }
+
+ private:
+  struct OwnObjects {
+    std::shared_ptr<const wal::Lsn> files;
+    std::shared_ptr<RepositoryState> state;
+    std::unique_ptr<objects::ObjectSet> set;
+  };
+
+  absl::StatusOr<OwnObjects> Open(const NetworkMember& member) {
+    REPOTXN_RETURN_IF_ERROR(limit_.Check());
+    CommittedState& state = *parts_.state;
+    const ScopedSnapshot snapshot(state.registry());
+    OwnObjects own;
+    REPOTXN_ASSIGN_OR_RETURN(own.files, state.HoldFilesOf(member.id, snapshot.lsn()));
+    own.state = state.OpenState(member.id, member.row);
+    const auto is_condemned = PackingOptions(state, member.row.format).is_condemned;
+    REPOTXN_ASSIGN_OR_RETURN(own.set, objects::ObjectSet::Open(*state.file_system(),
+                                                               {own.state->directory() / "objects"},
+                                                               member.row.format, is_condemned));
+    return own;
+  }
+
+  // No other member can refer to the objects, because a repository has all that it refers to.
+  absl::StatusOr<std::vector<NetworkMember>> MembersThatSeeAny() {
+    std::set<RepositoryId> owners;
+    std::set<ObjectId> absent(named_.begin(), named_.end());
+    for (const NetworkMember& member : survey_.members) {
+      REPOTXN_ASSIGN_OR_RETURN(const OwnObjects own, Open(member));
+      for (const ObjectId& oid : named_) {
+        REPOTXN_ASSIGN_OR_RETURN(const bool is_there, own.set->Holds(oid));
+        if (!is_there) continue;
+        owners.insert(member.id);
+        absent.erase(oid);
+      }
+    }
+    survey_.absent.assign(absent.begin(), absent.end());
+    std::vector<NetworkMember> users = survey_.members;
+    std::erase_if(users, [&](const NetworkMember& member) {
+      return std::ranges::none_of(member.chain,
+                                  [&](const auto& id) { return owners.contains(id); });
+    });
+    return users;
+  }
+
+  absl::Status ReadLinks(const NetworkMember& member,
+                         std::map<RepositoryId, std::string>* to_read) {
+    const auto [entry, is_first] = to_read->try_emplace(member.id);
+    std::string& again = entry->second;
+    if (!is_first && again.empty()) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const OwnObjects own, Open(member));
+    if (own.set->count() == 0) return absl::OkStatus();
+    storage::FileSystem& fs = *parts_.root->file_system();
+    const TransactionId id = parts_.pipeline->NewOwnManifest().transaction_id;
+    REPOTXN_ASSIGN_OR_RETURN(const auto staged,
+                             parts_.stager->StageObjectsOf(id, own.state, member.row.format));
+    objects::LinkScan scan;
+    REPOTXN_ASSIGN_OR_RETURN(scan.repository, fs.AbsolutePath(staged->directory()));
+    REPOTXN_ASSIGN_OR_RETURN(scan.shallow,
+                             objects::ReadShallow(fs, staged->directory(), member.row.format));
+    scan.format = member.row.format;
+    scan.lock_fd = parts_.root->lock_descriptor();
+    scan.cancellation = limit_.cancellation;
+    objects::InputSource ids =
+        is_first ? own.set->HexLines() : objects::TextSource(std::exchange(again, {}));
+    return objects::ScanLinks(
+        scan, std::move(ids),
+        [&](const ObjectId& oid, objects::ObjectType type, absl::Span<const ObjectId> links) {
+          if (std::ranges::binary_search(named_, oid)) not_blobs_.insert(oid);
+          if (!referrers_.Take(oid, type, links)) absl::StrAppend(&again, oid.ToHex(), "\n");
+          return absl::OkStatus();
+        });
+  }
+
+  absl::StatusOr<std::vector<std::string>> RefsThatReachAny(RepositoryState& repository) {
+    const ScopedSnapshot snapshot(parts_.state->registry());
+    REPOTXN_RETURN_IF_ERROR(repository.CheckRefsAreReadable(snapshot.lsn()));
+    const auto reaches = [this](const refs::RefValue& value) {
+      return value.is_object() && referrers_.Has(value.oid());
+    };
+    std::vector<std::string> names;
+    REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue head,
+                             repository.ReadRef(refs::RefName::Head(), snapshot.lsn()));
+    if (reaches(head)) names.emplace_back("HEAD");
+    REPOTXN_ASSIGN_OR_RETURN(const auto listed, repository.ListRefs("", snapshot.lsn()));
+    for (const refs::NamedRef& ref : listed) {
+      if (reaches(ref.value)) names.emplace_back(ref.name.text());
+    }
+    return names;
+  }
+
+  absl::Status Judge(const NetworkMember& member) {
+    REPOTXN_ASSIGN_OR_RETURN(const OwnObjects own, Open(member));
+    NetworkSurvey::Target target{member, {}};
+    for (const ObjectId& oid : referrers_.found()) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own.set->Holds(oid));
+      if (is_own) target.objects.push_back(oid);
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto names, RefsThatReachAny(*own.state));
+    if (member.row.is_removed()) {
+      if (!names.empty() || !target.objects.empty())
+        survey_.holders.push_back(DeletedForkHolder(member.id, member.row));
+      return absl::OkStatus();
+    }
+    for (const std::string& name : names)
+      survey_.holders.push_back({ExpungeHolder::Kind::kRef, member.row.path, name});
+    if (target.objects.empty()) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto loose,
+        objects::ListLooseObjects(*parts_.root->file_system(), own.state->directory() / "objects",
+                                  member.row.format));
+    target.has_loose_objects = !loose.empty();
+    survey_.targets.push_back(std::move(target));
+    return absl::OkStatus();
+  }
+
+  const StoreParts& parts_;
+  const std::vector<ObjectId>& named_;
+  const storage::WaitLimit limit_;
+  Referrers referrers_;
+  std::set<ObjectId> not_blobs_;
+  NetworkSurvey survey_;
+};
+
+}  // namespace
+
+absl::StatusOr<std::vector<NetworkMember>> ListForkNetwork(CommittedState& state,
+                                                           const RepositoryId& id) {
+  const ScopedSnapshot snapshot(state.registry());
+  std::vector<NetworkMember> members;
+  std::set<RepositoryId> seen = {id};
+  for (std::vector<RepositoryId> stack = {id}; !stack.empty();) {
+    const RepositoryId next = stack.back();
+    stack.pop_back();
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, state.RowOf(next, snapshot.lsn()));
+    if (!row) continue;
+    absl::Status failure;
+    std::vector<RepositoryId> neighbors = state.ChainOf(next, snapshot.lsn(), &failure);
+    REPOTXN_RETURN_IF_ERROR(failure);
+    members.push_back({next, *row, neighbors});
+    REPOTXN_ASSIGN_OR_RETURN(const auto links, state.LinksTo(next, snapshot.lsn()));
+    for (const LinkRow& link : links) neighbors.push_back(link.member);
+    for (const RepositoryId& neighbor : neighbors) {
+      if (seen.insert(neighbor).second) stack.push_back(neighbor);
+    }
+  }
+  // The chain of a borrower contains that of each of its pools.
+  std::sort(members.begin(), members.end(), [](const NetworkMember& a, const NetworkMember& b) {
+    if (a.chain.size() != b.chain.size()) return a.chain.size() > b.chain.size();
+    return a.row.path < b.row.path;
+  });
+  return members;
+}
+
+absl::StatusOr<NetworkSurvey> SurveyForkNetwork(const StoreParts& parts, const RepositoryId& id,
+                                                const std::vector<ObjectId>& named,
+                                                const storage::CancellationToken& cancellation) {
+  return Surveyor(parts, named, cancellation).Run(id);
+}
+
+ExpungeHolder DeletedForkHolder(const RepositoryId& id, const RepositoryRow& row) {
+  return {ExpungeHolder::Kind::kDeletedFork, row.path,
+          absl::StrCat("remove it for good with `repo purge ", id.ToHex(), "`")};
+}
+
+}  // namespace repotxn::txn::expunge

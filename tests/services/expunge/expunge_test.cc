@@ -1,0 +1,243 @@
+// An expunge reports success only when no file of the store has the secret. The oracle is grep: the
+// secret is stored without compression.
+#include "services/expunge.h"
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "services/backup.h"
+#include "storage/posix_file_system.h"
+#include "tests/support/fault_file_system.h"
+#include "tests/txn/repack_world.h"
+#include "txn/verify.h"
+
+namespace repotxn::testing {
+namespace {
+
+class ExpungeTest : public RepackWorld {
+ protected:
+  using Names = std::vector<std::string>;
+
+  // The secret is in a subdirectory of the first commit of two on the branch `leak`.
+  ExpungeTest() {
+    git().Run(absl::StrCat(
+        "cd work; git config pack.compression 0; git checkout -q -b leak ", commits_[2],
+        "\nmkdir deep; echo leaked-password >deep/key; git add .; git commit -qm leak\n",
+        "echo x >other; git add .; git commit -qm later"));
+    secret_ = git().Oid("git -C work rev-parse leak:deep/key");
+  }
+
+  void Leak(const std::string& path = "r") {
+    ASSERT_OK(world_.Push("work", "leak", path, "refs/heads/leak", "^" + commits_[2]));
+    ASSERT_NE(FilesWithSecret(), "");
+  }
+  void LeakAndDeleteRef() {
+    Leak();
+    DeleteRef("refs/heads/leak");
+  }
+  std::string FilesWithSecret(const std::string& directory = "store") {
+    return git().Run("grep -rl leaked-password " + directory + " || true");
+  }
+  txn::ExpungeReport Expunge(bool dry_run = false, const std::string& path = "r") {
+    auto report = store().expunger()->Expunge(GitStore::Path(path), {secret_},
+                                              {.dry_run = dry_run, .wait = absl::ZeroDuration()});
+    EXPECT_OK(report);
+    return report.value_or(txn::ExpungeReport());
+  }
+  static Names HoldersOf(const txn::ExpungeReport& report) {
+    Names names;
+    for (const txn::ExpungeHolder& holder : report.holders) {
+      names.push_back(absl::StrCat(txn::ExpungeHolderKindName(holder.kind), " ", holder.name));
+      if (holder.kind == txn::ExpungeHolder::Kind::kRef) names.back() += " " + holder.detail;
+    }
+    EXPECT_TRUE(names.empty() || !report.is_gone);
+    return names;
+  }
+  bool Has(const ObjectId& oid, const std::string& path = "r") {
+    auto txn = store().Begin({}).value();
+    return txn->ObjectExists(txn->OpenRepository(GitStore::Path(path)).value(), oid).value();
+  }
+  void ExpectExpungeSucceeds(const std::string& path = "r") {
+    const txn::ExpungeReport report = Expunge(false, path);
+    EXPECT_EQ(HoldersOf(report), Names());
+    EXPECT_TRUE(report.is_gone);
+    EXPECT_EQ(FilesWithSecret(), "");
+    EXPECT_FALSE(Has(secret_, path));
+  }
+
+  ObjectId secret_;
+};
+
+TEST_P(ExpungeTest, RemovesTheObjectAndItsReferrersAndNoOtherGarbage) {
+  LeaveBehind();
+  LeakAndDeleteRef();
+  const wal::Lsn before = store().committed_lsn();
+
+  const txn::ExpungeReport plan = Expunge(/*dry_run=*/true);
+
+  EXPECT_FALSE(plan.is_gone);
+  EXPECT_EQ(HoldersOf(plan), Names());
+  ASSERT_EQ(plan.removals.size(), 1U);
+  // The blob, its directory, two root trees and two commits.
+  EXPECT_EQ(plan.removals.front().objects, 6);
+  EXPECT_EQ(store().committed_lsn(), before);
+
+  ExpectExpungeSucceeds();
+
+  EXPECT_FALSE(Has(git().Oid("git -C work rev-parse leak")));
+  EXPECT_TRUE(Has(git().Oid("git -C work rev-parse leak:other")));
+  EXPECT_TRUE(Exists(4));
+  EXPECT_TRUE(Expunge(/*dry_run=*/true).is_gone);
+  ExpectSoundAtRest();
+  EXPECT_EQ(FilesWithSecret(), "");
+}
+
+TEST_P(ExpungeTest, NamesRefsAndDeletedForksAndChangesNothingUntilTheyAreGone) {
+  Leak();
+  const RepositoryId live = Fork(id_, "live");
+  const RepositoryId deleted = Fork(live, "deleted");
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.DeleteRepository(deleted); }));
+  DeleteRef("refs/heads/leak");
+  const wal::Lsn before = store().committed_lsn();
+
+  EXPECT_EQ(HoldersOf(Expunge()), Names({"deleted fork deleted", "ref live refs/heads/leak"}));
+  EXPECT_EQ(store().committed_lsn(), before);
+  EXPECT_EQ(RepackNow().deleted_borrowers, Names({"deleted"}));
+
+  ASSERT_OK(store().PurgeRepository(deleted));
+  // The fork's own commit refers to the secret too.
+  git().Run("git -C work commit -q --allow-empty -m more");
+  ASSERT_OK(world_.Push("work", "leak", "live", "refs/heads/leak", "^leak~"));
+  ASSERT_OK(SetRef(live, "refs/heads/leak", refs::RefValue::Absent()));
+  ExpectExpungeSucceeds("live");
+  ExpectSoundAtRest({live});
+}
+
+TEST_P(ExpungeTest, NamesEachReaderConsumerAndStrayCopy) {
+  ASSERT_OK(store().CreateConsumer("mirror", {}));
+  LeakAndDeleteRef();
+  const RepositoryId other = world_.Create("other");
+  ASSERT_OK(world_.Push("work", "leak", "other", "refs/heads/leak"));
+  auto reader = store().ReadSnapshot(GitStore::Path("r")).value();
+  git().Run(
+      "mkdir -p store/lost-found; echo leak | git -C work pack-objects -q --revs --stdout "
+      ">store/lost-found/pack-" +
+      commits_[0] + ".pack");
+
+  EXPECT_THAT(HoldersOf(Expunge()),
+              ::testing::UnorderedElementsAre("reader r", "repository other", "consumer mirror",
+                                              ::testing::StartsWith("file lost-found/pack-")));
+  EXPECT_FALSE(Has(secret_));
+
+  reader.reset();
+  git().Run("rm store/lost-found/*");
+  ASSERT_OK(SetRef(other, "refs/heads/leak", refs::RefValue::Absent()));
+  EXPECT_EQ(HoldersOf(Expunge(false, "other")), Names({"consumer mirror"}));
+  ASSERT_OK_AND_ASSIGN(const auto entries, store().NextEntries("mirror", {}));
+  ASSERT_OK(store().AcknowledgeEntries("mirror", entries.back().lsn));
+  ExpectExpungeSucceeds();
+}
+
+TEST_P(ExpungeTest, ClearsReusedLogFilesAndTellsListeners) {
+  LeakAndDeleteRef();
+  ASSERT_EQ(RepackNow().removed, 7);
+  // Recovery turns the segment into a spare, with its bytes.
+  ExpectSoundAtRest();
+  ASSERT_NE(FilesWithSecret("store/log"), "");
+  Names told;
+  auto listening = store().expunger()->Listen(
+      [&](const auto& network) { told.push_back(network.front().path); });
+
+  ExpectExpungeSucceeds();
+
+  EXPECT_EQ(told, Names({"r"}));
+  listening.reset();
+  EXPECT_THAT(Expunge().warnings, ::testing::ElementsAre(::testing::HasSubstr(secret_.ToHex())));
+  EXPECT_EQ(told.size(), 1U);
+}
+
+TEST_P(ExpungeTest, RemovesFromAShallowRepositoryInSpiteOfItsSettings) {
+  LeakAndDeleteRef();
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const auto config, txn.ReadFile(id_, "config"));
+    REPOTXN_RETURN_IF_ERROR(
+        txn.PutFile(id_, "config", {config.content + "[gc]\npruneExpire = never\n"}));
+    return txn.PutFile(id_, "shallow", {commits_[1] + "\n"});
+  }));
+
+  ExpectExpungeSucceeds();
+
+  EXPECT_TRUE(Exists(0));
+  ExpectSoundAtRest();
+}
+
+TEST_P(ExpungeTest, WaitsForTheArchiveAndListsTheBackupsThatHaveTheObject) {
+  world_.Close();
+  txn::StoreOptions options = GitStore::Options();
+  options.archive_directory = git().path() + "/backups";
+  world_.Open(options);
+  txn::Backups* const backups = store().backups();
+  ASSERT_OK(backups->Create(options.archive_directory, {}));
+  LeakAndDeleteRef();
+  ASSERT_OK_AND_ASSIGN(const auto tainted, backups->Create(options.archive_directory, {}));
+  git().Run("mv backups away; touch backups");
+
+  EXPECT_EQ(HoldersOf(Expunge()), Names({"archive log"}));
+
+  git().Run("rm backups; mv away backups");
+  ExpectExpungeSucceeds();
+  EXPECT_THAT(Expunge().backups,
+              ::testing::ElementsAre(tainted.id, ::testing::StartsWith("archive ")));
+  ASSERT_OK(backups->Create(options.archive_directory, {.full = true}));
+  ASSERT_OK(txn::PruneBackups(options.archive_directory, {.keep_last = 1}));
+  EXPECT_EQ(Expunge().backups, Names());
+  EXPECT_EQ(FilesWithSecret("backups"), "");
+  ASSERT_OK(txn::RestoreBackup(options.archive_directory, git().path() + "/restored", {}));
+}
+
+TEST_P(ExpungeTest, NeverReportsSuccessWhileAFileCannotBeDeleted) {
+  LeakAndDeleteRef();
+  world_.Close();
+  ASSERT_OK_AND_ASSIGN(const auto disk, storage::OpenPosixFileSystem(git().path() + "/store"));
+  FaultFileSystem faulty(disk.get());
+  world_.OpenOn(&faulty);
+  faulty.AddRule({.operation = FileOperation::kRemove,
+                  .path_prefix = "log/",
+                  .status = absl::InternalError("EIO")});
+
+  const auto report = store().expunger()->Expunge(GitStore::Path("r"), {secret_}, {});
+
+  EXPECT_EQ(faulty.fault_count(), 1);
+  EXPECT_THAT(report, StatusIs(absl::StatusCode::kInternal));
+  ExpectExpungeSucceeds();
+  world_.Close();
+}
+
+TEST_P(ExpungeTest, RefusesBadIdsAndPaths) {
+  const ObjectFormat other =
+      GetParam() == ObjectFormat::kSha1 ? ObjectFormat::kSha256 : ObjectFormat::kSha1;
+  const ObjectId foreign = ObjectId::FromBytes(std::string(ObjectIdBytes(other), 'x')).value();
+  for (const std::vector<ObjectId>& ids :
+       {std::vector<ObjectId>(), {secret_, foreign}, {ObjectId()}, {ObjectId::Zero(GetParam())}}) {
+    EXPECT_THAT(store().expunger()->Expunge(GitStore::Path("r"), ids, {}),
+                StatusIs(absl::StatusCode::kInvalidArgument));
+  }
+  EXPECT_THAT(store().expunger()->Expunge(GitStore::Path("none"), {secret_}, {}),
+              StatusIs(absl::StatusCode::kNotFound));
+  ASSERT_OK(store().Close());
+  EXPECT_THAT(store().expunger()->Expunge(GitStore::Path("r"), {secret_}, {}),
+              StatusIs(absl::StatusCode::kUnavailable));
+}
+
+INSTANTIATE_TEST_SUITE_P(BothFormats, ExpungeTest,
+                         ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256),
+                         [](const auto& each) {
+                           return std::string(ObjectFormatName(each.param));
+                         });
+
+}  // namespace
+}  // namespace repotxn::testing
