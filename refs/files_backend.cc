@@ -130,7 +130,13 @@ class FilesImage final : public RefImage {
       REPOTXN_ASSIGN_OR_RETURN(is_trusted,
                                directory.MatchesChecksum(kPackedRefsPath, packed_->content()));
     }
-    if (edit.changed || is_retry) {
+    const bool has_packed = edit.changed || !packed_->content().empty();
+    if (is_retry && !has_packed) {
+      // The failed attempt may have written one. An empty file would fail `git fsck`.
+      REPOTXN_RETURN_IF_ERROR(directory.Remove(kPackedRefsPath, ""));
+      if (is_trusted)
+        REPOTXN_RETURN_IF_ERROR(directory.ForgetChecksums({std::string(kPackedRefsPath)}));
+    } else if (edit.changed || is_retry) {
       REPOTXN_RETURN_IF_ERROR(
           directory.PutSynced(kPackedRefsPath, edit.changed ? edit.content : packed_->content()));
     }
@@ -159,7 +165,7 @@ class FilesImage final : public RefImage {
       left.erase(*name);
     }
     REPOTXN_RETURN_IF_ERROR(MakeFilesDirectories(directory));
-    if (is_trusted) directory.RecordChecksum(kPackedRefsPath, packed->content());
+    if (is_trusted && has_packed) directory.RecordChecksum(kPackedRefsPath, packed->content());
     return std::make_shared<const FilesImage>(std::move(packed), std::move(loose), std::move(left),
                                               written);
   }

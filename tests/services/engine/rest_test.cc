@@ -183,6 +183,28 @@ TEST_F(RestTest, RunWithAUsedIdGivesTheTrueOutcome) {
   EXPECT_EQ(bodies, 1);
 }
 
+TEST_F(RestTest, ARepeatedBatchLeavesNoEmptyPackedRefs) {
+  const RepositoryId id = world_.Create("r");
+  ASSERT_OK(store().Close());
+  FaultFileSystem faulty(&world_.fs());
+  ASSERT_OK(world_.OpenOn(&faulty));
+  const absl::Cleanup drop = [this] { world_.Drop(); };
+  ASSERT_OK(Do([&](txn::Transaction& txn) {
+    return txn.UpdateRef(
+        id, {.name = Branch("main"), .value = refs::RefValue::Object(MakeCommit(1).oid)});
+  }));
+  faulty.AddRule({.operation = FileOperation::kOpenForWrite,
+                  .path_prefix = "staging/",
+                  .status = absl::UnavailableError("EIO")});
+  ASSERT_FALSE(store().Materialize().ok());
+
+  ASSERT_OK(store().Materialize());
+
+  EXPECT_THAT(storage::Exists(faulty, txn::layout::RepositoryDirectory(id) / "packed-refs"),
+              IsOkAndHolds(false));
+  EXPECT_THAT(store().CheckFiles(id, /*accept=*/false), IsOkAndHolds(::testing::IsEmpty()));
+}
+
 TEST_F(RestTest, ScrubsAgainWhatAFailedScrubHasTakenForDamage) {
   Rewrite(world_.Create("r"), 'a');
   ASSERT_OK(store().Close());
