@@ -79,6 +79,7 @@ absl::Status Transaction::UnlinkAlternate(const RepositoryId& member, const Repo
   if (borrower->live == nullptr || borrower->alternates) {
     return absl::FailedPreconditionError("alternates were changed by the same transaction");
   }
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, member, /*has_borrowers=*/true));
   REPOTXN_RETURN_IF_ERROR(
       ConflictOr(*state_, *validator_, changes_.get(), member,
                  StageBorrowedObjects(*state_, *validator_, *stager_, changes_.get(), borrower, pool)));

@@ -56,6 +56,7 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return CreatedInSameTransaction();
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
   // Git would index the committed packs, which this transaction removes or has indexed already.
   if (repository->removes_packs() || repository->has_operation<wal::ReplaceDerived>()) {
     return IndexesAfter(*state_->file_system(), *repository);

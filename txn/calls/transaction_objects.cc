@@ -185,6 +185,7 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return CreatedInSameTransaction();
   if (repository->removes_packs()) return absl::FailedPreconditionError("transaction already repacks a repository");
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
   storage::FileSystem* const fs = state_->file_system();
   // Whatever was there at the snapshot stays until this transaction ends; what was added since waits for the next [hard
   // case A7].
@@ -253,6 +254,7 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
         "cannot create a pool from a repository that borrows objects");
   }
   REPOTXN_RETURN_IF_ERROR(PackAllPendingObjects(*stager_, changes_.get()));
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, member));
   CreateOptions create;
   create.format = live->format();
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));

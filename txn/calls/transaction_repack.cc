@@ -105,6 +105,7 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live != nullptr) REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(*state_, live.get(), changes_->snapshot_lsn));
   if (live == nullptr) return CreatedInSameTransaction();
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id, /*has_borrowers=*/true));
   // One: what a second one relies on may be what the first one gives up.
   for (const auto& [other, staged] : changes_->repositories) {
     if (staged.removes_packs() || !staged.given_up_objects.empty()) {

@@ -1,5 +1,6 @@
 #include "txn/staging/visible_objects.h"
 
+#include <set>
 #include <utility>
 
 #include "absl/algorithm/container.h"
@@ -184,11 +185,36 @@ objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& comm
   };
 }
 
+absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedChanges& changes,
+                                      const RepositoryId& id, bool has_borrowers) {
+  std::set<RepositoryId> ids;
+  if (has_borrowers) {
+    REPOTXN_ASSIGN_OR_RETURN(ids, committed.BorrowersOf(id, changes.snapshot_lsn));
+  }
+  absl::Status failure;
+  for (const RepositoryId& each : committed.ChainOf(id, changes.snapshot_lsn, &failure))
+    ids.insert(each);
+  REPOTXN_RETURN_IF_ERROR(failure);
+  for (const RepositoryId& each : ids) {
+    // A purge drops the state from the table, and leaves it to the transactions that have it.
+    const StagedRepository* const staged = changes.Find(each);
+    const auto state = staged != nullptr ? staged->live : committed.FindState(each);
+    if (state == nullptr) continue;
+    REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
+    if (state->fault().ok()) continue;
+    // Refs that could not be written do not matter here.
+    if (absl::Status objects = state->Objects().status(); absl::IsUnavailable(objects))
+      return objects;
+  }
+  return absl::OkStatus();
+}
+
 absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,
                         StagedChanges* changes, const RepositoryId& id,
                         const absl::Status& status) {
   if (!absl::IsDataLoss(status) && !absl::IsNotFound(status) && !absl::IsFailedPrecondition(status))
     return status;
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(committed, *changes, id));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain,
                            LinkGraph(committed, changes).Chain(id));
   REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));

@@ -48,6 +48,12 @@ absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validat
 absl::Status CheckPoolsHaveTheirPacks(CommittedState& committed, RepositoryState* repository,
                                       wal::Lsn at);
 
+// For calls that read object directories themselves: those of the repository and its pools, and
+// with `has_borrowers` those of its borrowers. kAborted if one was purged since the snapshot, and
+// kUnavailable if one is set aside and may lack committed files.
+absl::Status CheckDirectoriesAreWhole(CommittedState& committed, const StagedChanges& changes,
+                                      const RepositoryId& id, bool has_borrowers = false);
+
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_VISIBLE_OBJECTS_H_
