@@ -302,8 +302,12 @@ absl::Status SharedState::CreateConsumer(absl::string_view name, const ConsumerS
   REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
   if (start.is_replicated) TrySync();
   const auto known = table_.FindByConsumer(name);
-  REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, feed_->StartPosition(start));
-  absl::Status created = table_.Create(name, position, start.large_files, start.is_replicated);
+  wal::LogPosition position;
+  absl::Status created;
+  do {
+    REPOTXN_ASSIGN_OR_RETURN(position, feed_->StartPosition(start));
+    created = table_.Create(name, position, start.large_files, start.is_replicated);
+  } while (feed_->WasOvertaken(start, position, created));
   if (const auto found = table_.FindByConsumer(name); found && !known) Publish(found->key);
   return created;
 }

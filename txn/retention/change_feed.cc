@@ -88,8 +88,15 @@ absl::StatusOr<wal::LogPosition> ChangeFeed::StartPosition(const ConsumerStart& 
 
 absl::Status ChangeFeed::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
   REPOTXN_RETURN_IF_ERROR(CheckConsumerName(name));
-  REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, StartPosition(start));
-  return consumers_->Create(name, position, start.large_files);
+  while (true) {
+    REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, StartPosition(start));
+    absl::Status created = consumers_->Create(name, position, start.large_files);
+    if (!WasOvertaken(start, position, created)) return created;
+  }
+}
+
+bool ChangeFeed::WasOvertaken(const ConsumerStart& start, const wal::LogPosition& position, const absl::Status& created) const {
+  return absl::IsOutOfRange(created) && !start.from && position.lsn < state_->committed_lsn();
 }
 
 std::vector<ConsumerInfo> ChangeFeed::ListConsumers() {
