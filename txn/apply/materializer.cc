@@ -268,9 +268,15 @@ absl::Status Materializer::WriteOwedPaths() {
     const auto child = failed.lower_bound(path + "/");
     if (child != failed.end() && child->starts_with(path + "/")) failed.insert(path);
   }
-  std::erase_if(owed_paths_, [&failed](const auto& owed) { return !failed.contains(owed.first); });
+  bool has_caught_up = false;
+  std::erase_if(owed_paths_, [&](const auto& owed) {
+    const bool is_done = !failed.contains(owed.first);
+    has_caught_up |= is_done && owed.second.has_failed;
+    return is_done;
+  });
   while (owed_paths_.size() > kOwedPathsMax) owed_paths_.erase(owed_paths_.begin());
-  return absl::OkStatus();
+  // A checkpoint may have passed their entries, so that recovery would not write them again.
+  return has_caught_up ? NoteSync(fs_->SyncAll()) : absl::OkStatus();
 }
 
 absl::Status Materializer::StageSkeleton(const wal::CreateRepository& created) {
