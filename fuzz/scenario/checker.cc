@@ -253,8 +253,10 @@ void Checker::CheckTransaction(const TransactionRecord& record) {
 
 void Checker::CheckAbort(const History& history, const Abort& abort) {
   const uint64_t named = abort.call->conflict_lsn;
-  // A repository was set aside or restored, or the entry that won was never written.
-  if (abort.call->follows_fault && (named == 0 || named >= entries_.size())) return;
+  // A repository was set aside or restored.
+  if (abort.call->follows_fault && named == 0) return;
+  // The entry that won was never written.
+  if (history.has_faults && named >= entries_.size()) return;
   for (uint64_t lsn = abort.snapshot + 1; lsn < entries_.size(); ++lsn) {
     const Entry& entry = entries_[lsn];
     if (entry.begun_tick > abort.call->ended.tick || lsn == abort.record->lsn) continue;

@@ -92,6 +92,9 @@ absl::Status Client::Stage(const TransactionId& id, const std::string& path,
   const SampleObject& sample = *FindSample(object);
   absl::Status indexed = staging->IndexPack(
       objects::TextSource(kind == "thin" ? sample.thin_pack : sample.full_pack), {});
+  // After a failed read the store hands the pack to Git too.
+  if (absl::IsUnimplemented(indexed) && faults_.is_disturbed())
+    return absl::UnavailableError("cannot run Git in memory");
   // The store hands an incomplete pack to Git for the error message, which fails in memory.
   if (!disk_.has_git() && (absl::IsUnimplemented(indexed) || absl::IsInvalidArgument(indexed)))
     return MissingObject(object);

@@ -9,6 +9,7 @@
 
 #include "fuzz/scenario/disk.h"
 #include "fuzz/scenario/history.h"
+#include "fuzz/scenario/store/faults.h"
 #include "fuzz/scenario/vocabulary.h"
 #include "txn/store.h"
 
@@ -17,8 +18,8 @@ namespace repotxn::scenario {
 class Client {
  public:
   // The arguments must outlive it.
-  Client(txn::Store* store, const Disk* disk, RepositoryNames* names)
-      : store_(*store), disk_(*disk), names_(*names) {}
+  Client(txn::Store* store, const Disk* disk, RepositoryNames* names, const Faults* faults)
+      : store_(*store), disk_(*disk), names_(*names), faults_(*faults) {}
 
   // Returns the result in the model's notation, and completes the arguments of `call`.
   absl::StatusOr<std::string> Perform(txn::Transaction& txn, bool is_read_only, Call* call);
@@ -40,6 +41,7 @@ class Client {
   txn::Store& store_;
   const Disk& disk_;
   RepositoryNames& names_;
+  const Faults& faults_;
   std::shared_ptr<txn::ObjectStaging> staging_;
   std::vector<std::string> staged_arguments_;
   std::map<RepositoryId, txn::WriteSnapshot*> snapshots_;

@@ -162,6 +162,7 @@ struct History {
   std::vector<Purge> purges;
   std::vector<ReportedChanges> reports;
   uint64_t last_lsn = 0;
+  bool has_faults = false;
   int callbacks_owed = 0;  // of asynchronous commits
 };
 

@@ -85,7 +85,8 @@ bool RowView::OverlapsCoarsely(const RowWrites& writes) const {
     // The keys of a partition escalate together, and a fork shares the partition of its source.
     if (key.find(":key:") != std::string::npos) scopes->insert("key");
   };
-  std::set<std::string> own;
+  // Most calls read a path, which the model does not record.
+  std::set<std::string> own = {"path"};
   for (const std::string& key : reads_) add_scopes(key, &own);
   for (const std::string& key : parent_reads_) add_scopes(key, &own);
   for (const Range& range : ranges_) add_scopes(range.first, &own);

@@ -123,6 +123,7 @@ class Runner {
     if (faults().count() > 0 && faults().is_disturbed()) NoteUncleanEnd();
     session_->RequireCallsToFail(line_);
     session_.reset();
+    recorder_.history().has_faults = faults().count() > 0;
     recorder_.history().last_lsn = store_->committed_lsn().value();
     store_.reset();
     return closed.ok();
@@ -131,7 +132,7 @@ class Runner {
   Faults& faults() { return recorder_.faults(); }
 
   // The store has gone down before it got over a fault, and forgets which paths it still owes.
-  void NoteUncleanEnd() { has_crashed_ = may_miss_groups_ = needs_reconciling_ = true; }
+  void NoteUncleanEnd() { has_crashed_ = may_miss_groups_ = true; }
 
   bool HasUnknownOutcomes() {
     return absl::c_any_of(recorder_.history().transactions, IsUnresolved);
@@ -245,6 +246,7 @@ class Runner {
     // A write to the log that has failed may have reached the disk.
     History& history = recorder_.history();
     if (may_miss_groups_) history.last_lsn = std::max(history.last_lsn, restart.recovered_lsn);
+    needs_reconciling_ = may_miss_groups_;
     faults().Clear();
     ResolveUnknownOutcomes();
     consumer_.Resume(*store_, recorder_, !restart.crash_tick, line_);

@@ -54,7 +54,7 @@ class Session {
     std::optional<storage::CancellationSource> cancellation = {};
   };
 
-  Slot NewSlot() { return {Client(&store_, &disk_, &recorder_.names())}; }
+  Slot NewSlot() { return {Client(&store_, &disk_, &recorder_.names(), &recorder_.faults())}; }
   std::string PerformInSlot(int number, const Call& call);
   std::string PerformAlone(const Call& call);
   std::string PerformOnStore(const Call& call);

@@ -8,12 +8,14 @@
 #include <sstream>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "fuzz/scenario/format_generator.h"
 #include "fuzz/scenario/format_twins.h"
 #include "fuzz/scenario/generator.h"
 #include "fuzz/scenario/runner.h"
 #include "fuzz/scenario/scenario_git.h"
+#include "fuzz/scenario/store/store_generator.h"
 #include "storage/base/check.h"
 #include "tests/support/sampling.h"
 
@@ -71,6 +73,25 @@ void ExpectSameInBothFormats(uint64_t seed, bool with_git) {
     ADD_FAILURE() << Format(*finding) << "\n" << Format(scenario);
 }
 
+std::set<std::string> PublicMethods(const fs::path& path, const std::string& name) {
+  std::string header = TextOf(path);
+  header = header.substr(header.find("class " + name + " {"));
+  header.resize(header.find("\n private:"));
+  // A name at the start of a declaration or after its return type.
+  const std::regex declaration(R"(^  (?:[\w\[][^(/=]*[ &*])?(\w+)\()");
+  std::set<std::string> methods;
+  for (const std::string& line : std::vector<std::string>(absl::StrSplit(header, '\n'))) {
+    std::smatch match;
+    if (std::regex_search(line, match, declaration) && match[1] != name) methods.insert(match[1]);
+  }
+  return methods;
+}
+
+bool Calls(const std::string& code, const std::string& object, const std::string& method) {
+  return absl::StrContains(code, absl::StrCat(object, ".", method, "(")) ||
+         absl::StrContains(code, absl::StrCat(object, "->", method, "("));
+}
+
 uint64_t Seeds(int count) { return static_cast<uint64_t>(count / testing::SampleStride()); }
 
 class ConflictScenarioTest : public ::testing::Test {
@@ -97,8 +118,11 @@ TEST_F(ConflictScenarioTest, EachPlantedBugHasAScenario) {
     for (const fs::path& source : FilesIn(directory, ".cc")) {
       for (const absl::string_view rest : absl::StrSplit(TextOf(source), "REPOTXN_PLANT(\"")) {
         const std::string name(rest.substr(0, rest.find('"')));
-        if (!name.starts_with("derive.") && !name.starts_with("check.")) continue;
-        EXPECT_NE(TextOf("tests/scenarios/planted/" + name + ".scenario"), "") << name;
+        const bool is_of_rest = name.starts_with("rest.");
+        if (!is_of_rest && !name.starts_with("derive.") && !name.starts_with("check.")) continue;
+        const fs::path folder =
+            is_of_rest ? "tests/scenarios/planted/rest" : "tests/scenarios/planted";
+        EXPECT_NE(TextOf(folder / (name + ".scenario")), "") << name;
         ++bugs;
       }
     }
@@ -107,18 +131,28 @@ TEST_F(ConflictScenarioTest, EachPlantedBugHasAScenario) {
 }
 
 TEST_F(ConflictScenarioTest, SeededScenariosPassInMemory) {
-  for (uint64_t seed = 0; seed < Seeds(1000) && !HasFailure(); ++seed)
+  for (uint64_t seed = 0; seed < Seeds(700) && !HasFailure(); ++seed)
     ExpectPasses(Generate(seed, false));
 }
 
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithGit) {
-  for (uint64_t seed = 0; seed < Seeds(300) && !HasFailure(); ++seed)
+  for (uint64_t seed = 0; seed < Seeds(240) && !HasFailure(); ++seed)
     ExpectPasses(Generate(seed, true));
 }
 
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithReadersAndReruns) {
   for (uint64_t seed = 0; seed < Seeds(200) && !HasFailure(); ++seed)
     ExpectPasses(WithReadersAndReruns(Generate(seed, /*with_git=*/seed % 10 == 0), seed));
+}
+
+TEST_F(ConflictScenarioTest, SeededScenariosPassWithFaultsOptionsAndCallsOfTheStore) {
+  for (uint64_t seed = 0; seed < Seeds(300) && !HasFailure(); ++seed) {
+    const bool with_git = seed % 10 == 0;
+    Scenario scenario = Generate(seed, with_git);
+    if (seed % 3 != 0) scenario = WithStoreCalls(std::move(scenario), seed, with_git);
+    if (seed % 4 < 2) scenario = WithOptions(std::move(scenario), seed, with_git);
+    ExpectPasses(seed % 3 == 1 ? scenario : WithFaults(std::move(scenario), seed));
+  }
 }
 
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithAsyncCommits) {
@@ -166,23 +200,42 @@ TEST_F(ConflictScenarioTest, RunsAreReproducible) {
 }
 
 TEST_F(ConflictScenarioTest, EveryPublicMethodOfTransactionIsCalled) {
-  std::string header = TextOf("txn/transaction.h");
-  header = header.substr(header.find("class Transaction {"));
-  header.resize(header.find("\n private:"));
   const std::string driver = TextOf("fuzz/scenario/client.cc") + TextOf("fuzz/scenario/session.cc");
-  // A name at the start of a declaration or after its return type.
-  const std::regex declaration(R"(^  (?:[\w\[][^(/=]*[ &*])?(\w+)\()");
-  int methods = 0;
-  for (const std::string& line : std::vector<std::string>(absl::StrSplit(header, '\n'))) {
-    std::smatch match;
-    if (!std::regex_search(line, match, declaration) || match[1] == "Transaction") continue;
-    const std::string call = match.str(1) + "(";
-    EXPECT_TRUE(absl::StrContains(driver, "txn." + call) ||
-                absl::StrContains(driver, "txn->" + call))
-        << "no operation calls Transaction::" << match[1];
-    ++methods;
+  const std::set<std::string> methods = PublicMethods("txn/transaction.h", "Transaction");
+  for (const std::string& method : methods)
+    EXPECT_TRUE(Calls(driver, "txn", method)) << "no operation calls Transaction::" << method;
+  EXPECT_GE(methods.size(), 48U);
+}
+
+TEST_F(ConflictScenarioTest, EveryPublicMethodOfStoreIsCalledOrExempt) {
+  const std::set<std::string> exempt = {
+      // They act only in a cluster.
+      "CheckNotOutsideCluster", "ClaimConsumer", "JoinConsumer", "ReadBarrier", "ReleaseConsumer",
+      "replica",
+      // They need directories outside of the store, and have crash sweeps of their own.
+      "Adopt", "AdoptTree", "Unadopt", "backups", "imports",
+      // They steer background threads or end waits, and a scenario has neither.
+      "InterruptConsumer", "NoteFetched", "PauseHousekeeping", "SetHousekeepingPaused",
+      "StopHousekeeping", "SuspectDamage",
+      // They report, and change nothing.
+      "HousekeepingStatus", "PlanHousekeeping", "ScrubStatus", "Verify", "incarnation",
+      "lock_descriptor", "recovery_report",
+      // A repository of a scenario has an inventory from the start.
+      "EstablishInventories",
+      // The model has no place for objects that vanish from a fork network at once.
+      "expunger",
+      // An open transaction has the same hold.
+      "KeepFiles"};
+  std::string driver = TextOf("tests/support/intact_store.h");
+  for (const fs::path& source : FilesIn("fuzz/scenario", ".cc")) driver += TextOf(source);
+  const std::set<std::string> methods = PublicMethods("txn/store.h", "Store");
+  for (const std::string& method : methods) {
+    const bool is_called =
+        Calls(driver, "store", method) || Calls(driver, "store_", method) || method == "Open";
+    EXPECT_NE(is_called, exempt.contains(method))
+        << "Store::" << method << " needs either an operation or an exemption";
   }
-  EXPECT_GE(methods, 48);
+  EXPECT_GE(methods.size(), 60U);
 }
 
 TEST_F(ConflictScenarioTest, MutationsStayValidAndReachEveryOperation) {

@@ -74,12 +74,12 @@ std::string Session::PerformOnStore(const Call& call) {
 
 std::string Session::Accept(const Call& call) {
   const std::string& name = call.arguments[0];
+  const uint64_t after_lsn = store_.committed_lsn().value();
   const auto path = CurrentPath(name);
   if (!path) return "not-found";
   txn::Accepted what = txn::Accepted::kEverything;
   if (call.arguments[1] == "refs") what = txn::Accepted::kRefs;
   if (call.arguments[1] == "files") what = txn::Accepted::kRefsAndFiles;
-  const uint64_t after_lsn = store_.committed_lsn().value();
   const absl::Status status =
       AcceptIntact(store_, recorder_.names().IdOf(name), *txn::RepositoryPath::Parse(*path), what);
   const uint64_t until_lsn = store_.committed_lsn().value();
