@@ -197,6 +197,7 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(ReftablesAreServedAndMigrated reftable --clients 3 --rounds 6 --kills 2)
   repotxn_e2e(SitesAreImportedAndExported import_export)
   repotxn_e2e(NobodyFailsBesideHousekeeping housekeeping_soak --seconds 20)
+  repotxn_e2e(UnattendedStoreComesToRest unattended/soak --seconds 6 --restarts 1 --retention 1 --pause-ms 400)
   repotxn_e2e(KillsInsideHousekeepingLoseNothing housekeeping_kill --kills 8)
   repotxn_e2e(BackupsRestoreTheRecordedState backup_restore --only node --pushes 30 --restores 2 --kills 1)
   repotxn_e2e(ClusterIsFoundedFromAFollowersBackup backup_restore --only cluster)
@@ -218,7 +219,7 @@ if(TARGET repotxnd AND TARGET repotxn)
   # These mostly wait for timeouts, so two of them can run at once.
   set_tests_properties(EndToEnd.ClusterRecoversWithoutAnOperator EndToEnd.ReadsOnOtherNodesAreAsNewAsAsked
     EndToEnd.AcceptedLossIsWhatWasTold EndToEnd.DamagedNodeRepairsItself EndToEnd.WellFormedDamageLosesNoPush
-    PROPERTIES PROCESSORS 1)
+    EndToEnd.UnattendedStoreComesToRest PROPERTIES PROCESSORS 1)
   add_test(NAME EndToEnd.HistoryCheckerFindsPlantedViolations
     COMMAND ${CMAKE_SOURCE_DIR}/tests/e2e/cluster_history_test)
   set_tests_properties(EndToEnd.HistoryCheckerFindsPlantedViolations PROPERTIES LABELS e2e
