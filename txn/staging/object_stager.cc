@@ -39,6 +39,17 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
   context.lock_descriptor = root_->lock_descriptor();
   context.small_pack_bytes_max = root_->options().small_pack_bytes_max;
   context.options = options;
+  // The file on disk lags, and Git refuses to index a boundary commit that it does not list. A push
+  // brings its own list, and must not pay for this read.
+  if (live != nullptr && !options.shallow && !options.waits_with_directory) {
+    const wal::Lsn at = state_->registry()->Enter();
+    const absl::StatusOr<FileState> shallow = live->ReadFile("shallow", at);
+    state_->registry()->Leave(at);
+    // A repository that is blocked for damage must stay open to its repair.
+    if (!absl::IsDataLoss(shallow.status())) REPOTXN_RETURN_IF_ERROR(shallow.status());
+    if (shallow.ok())
+      context.options.shallow = shallow->content != nullptr ? *shallow->content : "";
+  }
   context.check_space = [this] {
     REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
     return root_->space()->CheckNotFull();
