@@ -25,6 +25,7 @@ class StepInserter {
     // Most other steps make few calls, or none.
     for (int draws = 0; draws < 3 && at < steps_.size() && !IsBusy(steps_[at]); ++draws)
       at = Anywhere();
+    if (OneIn(3) && AddFaultToDirectoryWork()) return;
     const std::string calls = OneIn(3) ? "any" : Sample(Argument::kCalls);
     const size_t nth = 1 + Below(size_t{1} << Below(calls == "any" || calls == "recovery" ? 8 : 5));
     const bool stays = OneIn(3);
@@ -137,6 +138,31 @@ class StepInserter {
         return steps_[at].arguments[0];
     }
     return "A";
+  }
+
+  // Makes the disk fail between the log entry of a commit and the work on its directories.
+  bool AddFaultToDirectoryWork() {
+    using enum Verb;
+    static constexpr Verb kWithWork[] = {kWriteIndexes, kRepack, kMerge, kUnlink,
+                                         kLink,         kPool,   kFork,  kPush};
+    std::vector<size_t> commits;
+    for (size_t at = 0; at < steps_.size(); ++at) {
+      if (!absl::c_linear_search(kWithWork, steps_[at].verb)) continue;
+      const int slot = steps_[at].slot;
+      size_t end = at;
+      while (slot != 0 && end < steps_.size() &&
+             (steps_[end].slot != slot || InfoOf(steps_[end].verb).is_call()))
+        ++end;
+      if (slot != 0 || OneIn(3)) commits.push_back(end);
+    }
+    if (commits.empty()) return false;
+    const size_t at = Pick(commits);
+    Insert(at, {0,
+                kFailFrom,
+                {OneIn(2) ? "rename" : "repositories", absl::StrCat(1 + Below(3)),
+                 Sample(Argument::kError)}});
+    if (OneIn(2)) Insert(After(at + 1), OneIn(4) ? Crash() : Step{0, kHeal});
+    return true;
   }
 
   void AddPurge(size_t at, const std::string& letter) {
