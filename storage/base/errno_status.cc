@@ -12,6 +12,7 @@
 namespace repotxn::storage {
 namespace {
 
+constexpr absl::string_view kBeforeSyncPayload = "repotxn/before-sync";
 constexpr absl::string_view kErrnoPayload = "repotxn/errno";
 
 std::string ErrnoName(int error) {
@@ -85,7 +86,13 @@ bool IsUnusableFile(const absl::Status& status) {
   return HasVanished(status) || absl::IsInvalidArgument(status) || absl::IsOutOfRange(status);
 }
 
+absl::Status BeforeSync(absl::Status opened) {
+  opened.SetPayload(kBeforeSyncPayload, absl::Cord());
+  return opened;
+}
+
 bool IsFailedSync(const absl::Status& status) {
+  if (status.GetPayload(kBeforeSyncPayload).has_value()) return false;
   const int error = ErrnoOf(status);
   return !status.ok() && error != EMFILE && error != ENFILE && error != ENOENT && error != ENOTDIR && error != EACCES;
 }

@@ -30,6 +30,8 @@ bool IsUnusableFile(const absl::Status& status);
 // For the result of a sync by path. False if the file could not be opened, so that the sync never
 // ran and may be tried again.
 bool IsFailedSync(const absl::Status& status);
+// Marks such an error of opening. Its errno may be one that a sync has too, such as EIO.
+absl::Status BeforeSync(absl::Status opened);
 
 }  // namespace repotxn::storage
 

@@ -371,9 +371,10 @@ absl::Status PosixFileSystem::SetPermissions(const StorePath& path, uint32_t per
 }
 
 absl::Status PosixFileSystem::SyncFile(const StorePath& path) {
-  REPOTXN_ASSIGN_OR_RETURN(const OwnedDescriptor fd, OpenRegular(path, O_RDONLY, "sync"));
+  const absl::StatusOr<OwnedDescriptor> fd = OpenRegular(path, O_RDONLY, "sync");
+  if (!fd.ok()) return BeforeSync(fd.status());
   // Not fdatasync: permissions and times that were set by path are to survive too.
-  if (fsync(fd.get()) != 0) return ErrnoStatus(errno, "sync", path);
+  if (fsync(fd->get()) != 0) return ErrnoStatus(errno, "sync", path);
   return absl::OkStatus();
 }
 
@@ -382,8 +383,9 @@ absl::Status PosixFileSystem::SyncFiles(absl::Span<const StorePath> paths) {
     const absl::Span<const StorePath> some = paths.first(std::min(paths.size(), kSyncedAtOnce));
     std::vector<OwnedDescriptor> files;
     for (const StorePath& path : some) {
-      REPOTXN_ASSIGN_OR_RETURN(OwnedDescriptor file, OpenRegular(path, O_RDONLY, "sync"));
-      files.push_back(std::move(file));
+      absl::StatusOr<OwnedDescriptor> file = OpenRegular(path, O_RDONLY, "sync");
+      if (!file.ok()) return BeforeSync(file.status());
+      files.push_back(*std::move(file));
       // Gives it its blocks, and waits for nothing: the commit of the journal that the first fsync needs is then that of all.
       // What goes wrong fsync tells.
       if (some.size() > 1) sync_file_range(files.back().get(), 0, 0, SYNC_FILE_RANGE_WRITE);
@@ -397,9 +399,9 @@ absl::Status PosixFileSystem::SyncFiles(absl::Span<const StorePath> paths) {
 }
 
 absl::Status PosixFileSystem::SyncDirectory(const StorePath& path) {
-  REPOTXN_ASSIGN_OR_RETURN(const OwnedDescriptor fd,
-                           Open(path, O_RDONLY | O_DIRECTORY, "sync directory"));
-  if (fsync(fd.get()) != 0) return ErrnoStatus(errno, "sync directory", path);
+  const absl::StatusOr<OwnedDescriptor> fd = Open(path, O_RDONLY | O_DIRECTORY, "sync directory");
+  if (!fd.ok()) return BeforeSync(fd.status());
+  if (fsync(fd->get()) != 0) return ErrnoStatus(errno, "sync directory", path);
   return absl::OkStatus();
 }
 

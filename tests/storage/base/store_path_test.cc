@@ -1,6 +1,7 @@
 // Paths: the lexical rule as a table, and the kernel's refusal of what a table cannot see.
 #include "storage/base/store_path.h"
 
+#include <cerrno>
 #include <fstream>
 #include <memory>
 #include <string>
@@ -9,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "storage/base/errno_status.h"
 #include "storage/posix_file_system.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/temp_directory.h"
@@ -217,6 +219,16 @@ TEST_F(PosixEscape, NoCallLeavesTheRootThroughASymlink) {
   std::string content;
   std::ifstream(outside_.path() + "/secret") >> content;
   EXPECT_EQ(content, "secret");
+}
+
+TEST_F(PosixEscape, ASyncThatCannotOpenItsPathHasNotFailedAsASync) {
+  const StorePath path = P("absolute/secret");
+  for (const absl::Status& refused :
+       {fs_->SyncFile(path), fs_->SyncFiles({path}), fs_->SyncDirectory(path)}) {
+    EXPECT_THAT(refused, StatusIs(absl::StatusCode::kInvalidArgument));
+    EXPECT_FALSE(IsFailedSync(refused));
+  }
+  EXPECT_TRUE(IsFailedSync(ErrnoStatus(EIO, "sync")));
 }
 
 TEST_F(PosixEscape, RemovingATreeRemovesTheLinksOnly) {
