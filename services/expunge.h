@@ -78,7 +78,8 @@ struct ExpungeReport {
   std::vector<Removal> removals;
   // If the objects are not gone, and this is no dry run, it has at least one.
   std::vector<ExpungeHolder> holders;
-  // The ids of the backups that have the objects, and the archived entries, as "archive 5-9".
+  // The backups and archived entries that have the objects, as "ID in DIRECTORY" and
+  // "archive 5-9 in DIRECTORY".
   std::vector<std::string> backups;
   // Such as an id that no repository has, or a backup directory that cannot be read.
   std::vector<std::string> warnings;
@@ -97,7 +98,7 @@ class Expunger {
   // Errors
   //   kInvalidArgument  no id, more than kExpungedObjectsMax, an id of the other object format, the
   //                     zero id or the empty tree.
-  //   kNotFound         no repository is at `path`.
+  //   kNotFound         no repository is at `path`, or ExpungeOptions::backup_directory is missing.
   //   kUnavailable      this node does not own the log, or the store is closing.
   //   kCancelled        the token was triggered.
   //   kDataLoss         a repository of the fork network is damaged.

@@ -27,7 +27,9 @@ class StoreBackend final : public Backend {
  public:
   // `store` must outlive it.
   explicit StoreBackend(txn::Store* store) : api_(store) {}
-  absl::StatusOr<admin::Reply> Send(const admin::Call& call) override { return api_.Handle(call); }
+  absl::StatusOr<admin::Reply> Send(const admin::Call& call) override {
+    return api_.Handle(admin::MatchRoute(call.method, call.path), call, {.paths = admin::BackupPaths::Anywhere()});
+  }
 
  private:
   const admin::AdminApi api_;

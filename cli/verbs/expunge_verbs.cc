@@ -69,15 +69,17 @@ void WriteExpungeReport(const admin::Json& body, std::ostream& out) {
   for (const admin::Json& warning : body.at("warnings"))
     out << "warning: " << PrintableValue(warning) << "\n";
   if (body.value("ok", false)) {
-    out << "The objects are not in the store" << (is_dry_run ? ".\n" : " any more.\n");
+    out << "The objects are not in the store.\n";
   } else if (is_dry_run) {
     out << "The objects are in the store. Nothing was changed.\n";
   } else {
-    out << "The objects are NOT gone. Deal with each holder, then run this command again.\n";
+    out << "The objects are NOT gone"
+        << (body.at("removals").empty() ? ", and none was removed" : "")
+        << ". Deal with each holder, then run this command again.\n";
   }
   if (!body.at("backups").empty() && body.value("ok", false)) {
-    out << "The backups still have them: run `backup create --full`, then `backup prune --keep "
-           "1`.\n";
+    out << "The backups still have them. Take a `backup create --full`, then prune the earlier "
+           "backups, which gives up their restore points.\n";
   }
 }
 

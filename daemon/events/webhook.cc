@@ -52,7 +52,7 @@ class Webhook final : public EventSink {
 absl::StatusOr<http::Url> ParseWebhookUrl(const std::string& url) {
   const absl::StatusOr<http::Url> parsed = http::ParseUrl(url);
   if (!parsed.ok()) {
-    return absl::InvalidArgumentError("invalid value for --webhook: expected http[s]://HOST[:PORT][/PATH]");
+    return absl::InvalidArgumentError("expected http[s]://HOST[:PORT][/PATH]");
   }
   return *parsed;
 }

@@ -14,6 +14,7 @@
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
@@ -83,6 +84,7 @@ class HttpExchange final : public ResponseWriter {
   void Abort() override { response_.Break(absl::AbortedError("the response was cut off")); }
   ClientState client_state() override;
   void SetHeld(bool is_held) override;
+  void KeepUntilSent(const std::shared_ptr<const void>& owned) override { kept_.push_back(owned); }
   // Whether SetHeld(true) has been in force for kLongHold. Thread-safe.
   bool IsHeldLong() const;
 
@@ -92,6 +94,7 @@ class HttpExchange final : public ResponseWriter {
   Spool* const spool_;
   bool is_bulk_ = false;
   std::atomic<int64_t> held_since_ns_{-1};  // Monotonic; negative if not held.
+  std::vector<std::shared_ptr<const void>> kept_;  // Before the pipes, so that it outlives their files.
   BytePipe body_;
   BytePipe response_;
   TransferRecord record_;

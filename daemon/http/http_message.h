@@ -104,6 +104,8 @@ class ResponseWriter {
   // Whether the handler is waiting for its turn. After kLongHold a node that has forwarded the request is told that it is queued,
   // and cancels it if its client has left.
   virtual void SetHeld(bool /*is_held*/) {}
+  // Keeps `owned` until the response has left this process, which may be long after the handler has returned.
+  virtual void KeepUntilSent(const std::shared_ptr<const void>& /*owned*/) {}
 
   // A whole answer at once, with its length.
   virtual void Reply(int status, absl::string_view content_type, absl::string_view body,
@@ -135,6 +137,7 @@ class ResponseFilter : public ResponseWriter {
   void Abort() override { out_->Abort(); }
   ClientState client_state() override { return out_->client_state(); }
   void SetHeld(bool is_held) override { out_->SetHeld(is_held); }
+  void KeepUntilSent(const std::shared_ptr<const void>& owned) override { out_->KeepUntilSent(owned); }
   RequestNotes& notes() override { return out_->notes(); }
 
  private:

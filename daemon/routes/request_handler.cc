@@ -185,6 +185,11 @@ void RequestHandler::Serve(const Route& route, const Caller& caller, const HttpR
     Dispatch(route, caller, request, input, output);
   };
   if (!route.is_read) return dispatch(body, out);
+  if (route.kind == RequestKind::kFetch) {
+    // A response in the spool has copies of objects, even if another node made it. An expunge must see it as a reader.
+    const auto path = txn::RepositoryPath::ParseUrl(route.repository);
+    if (path.ok()) out.KeepUntilSent(store_->KeepFilesOf(*path).value_or(nullptr));
+  }
   if (const absl::Status read = Read(route, request, body, out, dispatch); !read.ok()) {
     route.kind == RequestKind::kRest ? ReplyJsonError(read, out) : ReplyTextError(read, out);
   }

@@ -155,11 +155,14 @@ class ExpungeRun {
     }
     report_.is_gone = holders_.empty() && survey_.holders.empty() && survey_.targets.empty();
     std::erase_if(holders_, [this](const ExpungeHolder& holder) {
-      return holder.kind == Kind::kLog || IsAboutTarget(holder);
+      return (holder.kind == Kind::kLog && !survey_.targets.empty()) || IsAboutTarget(holder);
     });
     report_.holders = survey_.holders;
     for (const ExpungeHolder& holder : holders_) {
-      const auto is_same = [&](const ExpungeHolder& known) { return IsSame(known, holder); };
+      // A node reports a deleted fork as it does any deleted repository.
+      const auto is_same = [&](const ExpungeHolder& known) {
+        return known.detail == holder.detail;
+      };
       if (std::ranges::none_of(survey_.holders, is_same)) report_.holders.push_back(holder);
     }
     if (!options_.dry_run) return absl::OkStatus();
@@ -172,7 +175,7 @@ class ExpungeRun {
     request_.lsn = parts_.state->committed_lsn();
     Patience patience(this, kSweepRoundsMin);
     const auto may_pass = [](const ExpungeHolder& holder) {
-      return holder.kind != Kind::kRepository && holder.kind != Kind::kDeletedFork &&
+      return holder.kind != Kind::kRepository &&
              !(holder.kind == Kind::kFile && holder.name.starts_with(layout::LostFound().text()));
     };
     do {

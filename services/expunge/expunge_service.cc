@@ -7,6 +7,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/read/object_set.h"
+#include "services/backup/directory_session.h"
 #include "services/expunge/expunge_run.h"
 #include "services/expunge/messages.h"
 #include "services/scan/scoped_snapshot.h"
@@ -31,8 +32,8 @@ absl::StatusOr<std::vector<ObjectId>> CheckedObjects(std::vector<ObjectId> objec
                                                      " hex digits"));
     }
     if (oid.IsZero() || oid == objects::EmptyTree(format)) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "cannot expunge ", oid.ToHex(), ": expected neither the zero id nor the empty tree"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("cannot expunge ", oid.ToHex(), ": Git knows this id without storing it"));
     }
   }
   std::sort(objects.begin(), objects.end());
@@ -120,6 +121,8 @@ absl::StatusOr<ExpungeReport> ExpungeService::Expunge(const RepositoryPath& path
       const RepositoryInfo info,
       parts_.state->Describe(request.repository, ScopedSnapshot(parts_.state->registry()).lsn()));
   REPOTXN_ASSIGN_OR_RETURN(request.objects, CheckedObjects(objects, info.format));
+  if (!options.backup_directory.empty())
+    REPOTXN_RETURN_IF_ERROR(backup::OpenBackupDirectory(options.backup_directory).status());
 
   storage::CancellationSource either;
   const auto cancel = [&either] { either.request_stop(); };

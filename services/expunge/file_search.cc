@@ -54,22 +54,32 @@ absl::StatusOr<bool> FileSearch::FileHolds(const storage::StorePath& path) {
   return search.found();
 }
 
+absl::StatusOr<bool> FileSearch::HasUnnamedObjects(const storage::StorePath& path) {
+  const objects::GitPath name = objects::ClassifyInPacks(path.Name());
+  if (name.kind == objects::PathKind::kPack) {
+    const std::string index = objects::PackFileName(name.pack, objects::PathKind::kPackIndex);
+    REPOTXN_ASSIGN_OR_RETURN(const bool has_index, storage::Exists(*fs_, path.Parent() / index));
+    return !has_index;
+  }
+  // Git gives these names to packs and loose objects while it writes them.
+  if (absl::StartsWith(path.Name(), "tmp_")) return true;
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, fs_->OpenForRead(path));
+  std::string start(4, '\0');
+  REPOTXN_RETURN_IF_ERROR(file->ReadAt(0, absl::MakeSpan(start)).status());
+  return BeginsPack(start);
+}
+
 absl::StatusOr<std::vector<storage::StorePath>> FileSearch::InTree(
-    const storage::StorePath& directory, bool doubts_packs) {
+    const storage::StorePath& directory, bool with_unnamed) {
   std::vector<storage::StorePath> found;
   storage::TreeWalk walk(*fs_, directory, {.vanished = storage::Vanished::kMissingOrReplaced});
   while (walk.Next()) {
     if (walk.kind() != storage::FileKind::kRegular) continue;
-    const objects::GitPath name = objects::ClassifyInPacks(walk.path().Name());
-    bool is_doubtful = false;
-    if (doubts_packs && name.kind == objects::PathKind::kPack) {
-      const std::string index = objects::PackFileName(name.pack, objects::PathKind::kPackIndex);
-      REPOTXN_ASSIGN_OR_RETURN(const bool has_index,
-                               storage::Exists(*fs_, walk.path().Parent() / index));
-      is_doubtful = !has_index;
+    REPOTXN_ASSIGN_OR_RETURN(bool holds, FileHolds(walk.path()));
+    if (!holds && with_unnamed) {
+      REPOTXN_ASSIGN_OR_RETURN(holds, HasUnnamedObjects(walk.path()));
     }
-    REPOTXN_ASSIGN_OR_RETURN(const bool holds, FileHolds(walk.path()));
-    if (holds || is_doubtful) found.push_back(walk.path());
+    if (holds) found.push_back(walk.path());
   }
   REPOTXN_RETURN_IF_ERROR(walk.status());
   return found;

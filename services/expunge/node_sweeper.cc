@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <limits>
+#include <set>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
@@ -18,8 +20,28 @@
 #include "wal/format/segment.h"
 
 namespace repotxn::txn::expunge {
+namespace {
 
 using Kind = ExpungeHolder::Kind;
+
+// A server also writes backups into directories below its own.
+absl::StatusOr<std::set<std::string>> ListBackupDirectories(const std::string& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(path));
+  std::set<std::string> found;
+  storage::TreeWalk walk(*fs, storage::StorePath(), {.vanished = storage::Vanished::kMissing});
+  while (walk.Next()) {
+    // Only root may list it.
+    if (walk.path().Name() == "lost+found") walk.Prune();
+    if (walk.kind() != storage::FileKind::kRegular ||
+        !absl::StartsWith(walk.path().Name(), backup::kFamilyFilePrefix))
+      continue;
+    found.insert(walk.depth() == 1 ? path : absl::StrCat(path, "/", walk.path().Parent().text()));
+  }
+  REPOTXN_RETURN_IF_ERROR(walk.status());
+  return found;
+}
+
+}  // namespace
 
 std::shared_ptr<void> NodeSweeper::Listen(Expunger::Listener listener) {
   const storage::MutexLock lock(&listeners_->mutex);
@@ -74,7 +96,7 @@ absl::StatusOr<NodeAnswer> NodeSweeper::Run(const NodeRequest& request,
   REPOTXN_ASSIGN_OR_RETURN(const auto in_payload, SearchPayload(search, &answer));
   REPOTXN_RETURN_IF_ERROR(SearchRepositories(request, search, &answer));
   REPOTXN_ASSIGN_OR_RETURN(const auto deleted,
-                           search.InTree(layout::PendingDelete(), /*doubts_packs=*/false));
+                           search.InTree(layout::PendingDelete(), /*with_unnamed=*/false));
   for (const storage::StorePath& file : deleted)
     answer.holders.push_back({Kind::kFile, file.text(), "it is being deleted"});
   REPOTXN_ASSIGN_OR_RETURN(const auto in_log, SearchLog(sweeps, search, &answer));
@@ -83,8 +105,10 @@ absl::StatusOr<NodeAnswer> NodeSweeper::Run(const NodeRequest& request,
 }
 
 absl::StatusOr<std::string> NodeSweeper::FreeFiles() {
-  absl::Status archived;
-  if (!parts_.root->options().archive_directory.empty()) archived = parts_.backups->ArchiveNow();
+  const absl::Status archived =
+      parts_.root->options().archive_directory.empty()
+          ? absl::FailedPreconditionError("run this command on a server with --archive-log")
+          : parts_.backups->ArchiveNow();
   if (parts_.shared != nullptr) parts_.shared->TrySync();
   REPOTXN_RETURN_IF_ERROR(parts_.checkpointer->Checkpoint());
   if (parts_.replica != nullptr) {
@@ -94,22 +118,23 @@ absl::StatusOr<std::string> NodeSweeper::FreeFiles() {
     REPOTXN_RETURN_IF_ERROR(parts_.checkpointer->TrimBehindConsumers());
   }
   REPOTXN_RETURN_IF_ERROR(UnlinkCondemned(*parts_.state, *parts_.applier));
+  REPOTXN_RETURN_IF_ERROR(parts_.applier->materializer()->EmptyPendingDelete());
   return std::string(archived.message());
 }
 
 absl::Status NodeSweeper::SearchOtherFiles(FileSearch& search, NodeAnswer* answer) {
   for (const storage::StorePath& directory : {layout::Staging(), layout::Snapshots()}) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto files, search.InTree(directory, /*doubts_packs=*/false));
+    REPOTXN_ASSIGN_OR_RETURN(const auto files, search.InTree(directory, /*with_unnamed=*/false));
     for (const storage::StorePath& file : files)
       answer->holders.push_back(
           {Kind::kReader, file.text(), "a running push or transaction has it"});
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto kept,
-                           search.InTree(layout::LostFound(), /*doubts_packs=*/true));
+                           search.InTree(layout::LostFound(), /*with_unnamed=*/true));
   for (const storage::StorePath& file : kept) {
     answer->holders.push_back(
         {Kind::kFile, file.text(),
-         "the store does not need it; delete it with the other files of its pack"});
+         "it may have them, and the store does not need it; delete it, and for an index its pack"});
   }
   return absl::OkStatus();
 }
@@ -118,7 +143,7 @@ absl::StatusOr<std::optional<wal::Lsn>> NodeSweeper::SearchPayload(FileSearch& s
                                                                    NodeAnswer* answer) {
   std::optional<wal::Lsn> last;
   REPOTXN_ASSIGN_OR_RETURN(const auto files,
-                           search.InTree(layout::Payload(), /*doubts_packs=*/false));
+                           search.InTree(layout::Payload(), /*with_unnamed=*/false));
   for (const storage::StorePath& file : files) {
     const auto id = TransactionId::FromHex(file.Parent().Name());
     if (id.ok() && parts_.payloads->retention()->Has(*id)) {
@@ -205,7 +230,7 @@ absl::Status NodeSweeper::SearchRepository(const storage::StorePath& directory, 
     REPOTXN_ASSIGN_OR_RETURN(row, state.RowOf(*id, ScopedSnapshot(state.registry()).lsn()));
   }
   if (!row) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto files, search.InTree(directory, /*doubts_packs=*/false));
+    REPOTXN_ASSIGN_OR_RETURN(const auto files, search.InTree(directory, /*with_unnamed=*/false));
     if (!files.empty())
       answer->holders.push_back({Kind::kFile, directory.text(), "it belongs to no repository"});
     return absl::OkStatus();
@@ -228,13 +253,14 @@ absl::Status NodeSweeper::SearchRepository(const storage::StorePath& directory, 
           {Kind::kReader, row->path,
            state.registry()->OldestReader() < removed
                ? "an older transaction is still open"
-               : "an older fetch or snapshot of it or of a fork has not ended"});
+               : "an older fetch, ref listing or snapshot of it or of a fork lasts"});
     } else if (row->is_removed()) {
-      answer->holders.push_back(DeletedForkHolder(*id, *row));
+      answer->holders.push_back(
+          {Kind::kRepository, row->path, DeletedForkHolder(*id, *row).detail});
     } else if (storage::Exists(*state.file_system(), file).value_or(true)) {
       // Otherwise it was condemned, and has been deleted since the search.
       answer->holders.push_back(
-          {Kind::kRepository, row->path, "it has a copy; expunge them there"});
+          {Kind::kRepository, row->path, "it has its own copy; run an expunge there too"});
     }
   }
   return absl::OkStatus();
@@ -243,13 +269,21 @@ absl::Status NodeSweeper::SearchRepository(const storage::StorePath& directory, 
 void SearchBackupDirectory(const std::string& path, const std::vector<ObjectId>& objects,
                            const FileSearch::Pace& pace, NodeAnswer* answer) {
   if (path.empty()) return;
-  const auto fs = backup::OpenBackupDirectory(path);
-  const auto found = fs.ok() ? FileSearch(fs->get(), &objects, pace).InBackups() : fs.status();
-  if (found.ok()) {
-    answer->backups.insert(answer->backups.end(), found->begin(), found->end());
-  } else {
+  const auto warn = [answer](const std::string& where, const absl::Status& why) {
     answer->warnings.push_back(
-        absl::StrCat("cannot search the backups in ", path, ": ", found.status().message()));
+        absl::StrCat("cannot search the backups in ", where, ": ", why.message()));
+  };
+  const auto directories = ListBackupDirectories(path);
+  if (!directories.ok()) return warn(path, directories.status());
+  for (const std::string& directory : *directories) {
+    const auto fs = backup::OpenBackupDirectory(directory);
+    const auto found = fs.ok() ? FileSearch(fs->get(), &objects, pace).InBackups() : fs.status();
+    if (!found.ok()) {
+      warn(directory, found.status());
+      continue;
+    }
+    for (const std::string& name : *found)
+      answer->backups.push_back(absl::StrCat(name, " in ", directory));
   }
 }
 

@@ -51,8 +51,8 @@ class NodeSweeper {
   const std::shared_ptr<Listeners> listeners_ = std::make_shared<Listeners>();
 };
 
-// Adds what the backup directory at `path` has to `*answer`. If it cannot be read, that is a
-// warning.
+// Adds what the backup directories at and below `path` have to `*answer`. If it cannot be read,
+// that is a warning.
 void SearchBackupDirectory(const std::string& path, const std::vector<ObjectId>& objects,
                            const FileSearch::Pace& pace, NodeAnswer* answer);
 

@@ -124,13 +124,12 @@ TEST_P(ExpungeTest, NamesEachReaderConsumerAndStrayCopy) {
   ASSERT_OK(world_.Push("work", "leak", "other", "refs/heads/leak"));
   auto reader = store().ReadSnapshot(GitStore::Path("r")).value();
   git().Run(
-      "mkdir -p store/lost-found; echo leak | git -C work pack-objects -q --revs --stdout "
-      ">store/lost-found/pack-" +
-      commits_[0] + ".pack");
+      "mkdir -p store/lost-found; cd store/lost-found; echo part >tmp_obj_a; echo x >harmless\n"
+      "echo leak | git -C ../../work pack-objects -q --revs --stdout >renamed");
 
-  EXPECT_THAT(HoldersOf(Expunge()),
-              ::testing::UnorderedElementsAre("reader r", "repository other", "consumer mirror",
-                                              ::testing::StartsWith("file lost-found/pack-")));
+  EXPECT_THAT(HoldersOf(Expunge()), ::testing::UnorderedElementsAre(
+                                        "reader r", "repository other", "consumer mirror",
+                                        "file lost-found/tmp_obj_a", "file lost-found/renamed"));
   EXPECT_FALSE(Has(secret_));
 
   reader.reset();
@@ -191,7 +190,8 @@ TEST_P(ExpungeTest, WaitsForTheArchiveAndListsTheBackupsThatHaveTheObject) {
   git().Run("rm backups; mv away backups");
   ExpectExpungeSucceeds();
   EXPECT_THAT(Expunge().backups,
-              ::testing::ElementsAre(tainted.id, ::testing::StartsWith("archive ")));
+              ::testing::ElementsAre(tainted.id + " in " + options.archive_directory,
+                                     ::testing::StartsWith("archive ")));
   ASSERT_OK(backups->Create(options.archive_directory, {.full = true}));
   ASSERT_OK(txn::PruneBackups(options.archive_directory, {.keep_last = 1}));
   EXPECT_EQ(Expunge().backups, Names());
