@@ -49,6 +49,77 @@ absl::StatusOr<DerivedIndexes> IndexesAfter(storage::FileSystem& fs, const Stage
   return indexes;
 }
 
+absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
+                                            Transaction& transaction, StagedChanges* changes, StagedRepository* repository) {
+  const RepositoryId& id = repository->id;
+  const std::shared_ptr<RepositoryState> live = repository->live;
+  // Git would index the committed packs, which this transaction removes or has indexed already.
+  if (repository->removes_packs() || repository->has_operation<wal::ReplaceDerived>()) {
+    return IndexesAfter(*committed.file_system(), *repository);
+  }
+  // From here on what is there stays, removed or not.
+  REPOTXN_ASSIGN_OR_RETURN(const auto staged, stager.StageObjectsOf(changes->id, live, live->format()));
+  // What was pushed since the transaction began is covered too.
+  REPOTXN_RETURN_IF_ERROR(validator.ExtendSnapshot(changes));
+  objects::DerivedFilesRequest request;
+  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(committed, *live, changes->snapshot_lsn));
+  request.format = live->format();
+  request.is_incremental = changes->is_incremental;
+  request.snapshot = staged->directory();
+  request.live = live->directory();
+  request.lock_fd = committed.root().lock_descriptor();
+  request.cancellation = changes->limit.cancellation;
+  REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes->snapshot_lsn));
+  // A graph must not tell of commits that are removed meanwhile; with its tips all the rest is there.
+  repository->needed_objects.insert(repository->needed_objects.end(), request.tips.begin(), request.tips.end());
+  // The indexes describe the committed packs, which depend on the committed links whatever is staged.
+  REPOTXN_RETURN_IF_ERROR(transaction.Alternates(id).status());
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, committed.AlternatesOf(id, changes->snapshot_lsn));
+  for (const RepositoryId& pool : alternates) {
+    request.alternates.push_back(layout::RepositoryDirectory(pool) / "objects");
+  }
+  const auto shallow = transaction.ReadFile(id, "shallow");
+  if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
+  const bool is_whole = alternates.empty() && !repository->alternates && (!shallow.ok() || shallow->content.empty());
+  // A pool's objects go without regard to what a member's graph says of them; and Git reads the pool's graph and bitmap
+  // through the link. One bitmap in a network of forks: of two, Git takes one and warns the client.
+  request.has_commit_graph = is_whole;
+  request.has_bitmap = is_whole && !request.tips.empty();
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, committed.LinksTo(id, changes->snapshot_lsn));
+  request.has_all_commits = std::any_of(links.begin(), links.end(), [](const LinkRow& link) { return !link.member_is_removed; });
+
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> before,
+                           objects::ListDerivedFiles(*committed.file_system(), request.live));
+  DeclareDerivedRead(changes, id, objects::kCommitGraph, before);
+  DeclareDerivedRead(changes, id, objects::kMultiPackIndex, before);
+  for (const std::string& pack : request.packs) {
+    // Git copies the ids into the multi-pack-index without checking them.
+    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*committed.file_system(), request.live / "objects/pack", pack,
+                                                    objects::PathKind::kPackIndex));
+    changes->reads.files.push_back({id, objects::PackFilePath(pack, objects::PathKind::kPack)});
+  }
+  const auto list_loose = [&] {
+    return objects::ListLooseObjects(*committed.file_system(), request.live / "objects", live->format());
+  };
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, list_loose());
+  auto files = validator.RunLongStep(changes,
+                                       [&] { return objects::WriteDerivedFiles(*committed.file_system(), request); });
+  if (absl::IsDataLoss(files.status())) {
+    // Nothing is missing when what Git looked for lay loose, and is packed now.
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> now, list_loose());
+    if (now != loose) return absl::AbortedError("loose objects were packed concurrently");
+  }
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(committed, validator, changes, id, files.status()));
+  const objects::DerivedFiles& written = *files;
+  REPOTXN_RETURN_IF_ERROR(StageDerivedFiles(stager, changes, repository, written));
+  DerivedIndexes indexes;
+  indexes.has_commit_graph = written.has_commit_graph;
+  indexes.has_multi_pack_index = written.has_multi_pack_index;
+  indexes.has_bitmap = written.has_bitmap;
+  indexes.is_changed = !written.changes.empty();
+  return indexes;
+}
+
 }  // namespace
 absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const RepositoryId& id) {
   const ActiveCall call(outcomes_, changes_.get());
@@ -57,70 +128,9 @@ absl::StatusOr<DerivedIndexes> Transaction::WriteDerivedIndexes(const Repository
   const std::shared_ptr<RepositoryState> live = repository->live;
   if (live == nullptr) return CreatedInSameTransaction();
   REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
-  // Git would index the committed packs, which this transaction removes or has indexed already.
-  if (repository->removes_packs() || repository->has_operation<wal::ReplaceDerived>()) {
-    return IndexesAfter(*state_->file_system(), *repository);
-  }
-  // From here on what is there stays, removed or not.
-  REPOTXN_ASSIGN_OR_RETURN(const auto staged, stager_->StageObjectsOf(changes_->id, live, live->format()));
-  // What was pushed since the transaction began is covered too.
-  REPOTXN_RETURN_IF_ERROR(validator_->ExtendSnapshot(changes_.get()));
-  objects::DerivedFilesRequest request;
-  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(*state_, *live, changes_->snapshot_lsn));
-  request.format = live->format();
-  request.is_incremental = changes_->is_incremental;
-  request.snapshot = staged->directory();
-  request.live = live->directory();
-  request.lock_fd = state_->root().lock_descriptor();
-  request.cancellation = changes_->limit.cancellation;
-  REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes_->snapshot_lsn));
-  // A graph must not tell of commits that are removed meanwhile; with its tips all the rest is there.
-  repository->needed_objects.insert(repository->needed_objects.end(), request.tips.begin(), request.tips.end());
-  // The indexes describe the committed packs, which depend on the committed links whatever is staged.
-  REPOTXN_RETURN_IF_ERROR(Alternates(id).status());
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> alternates, state_->AlternatesOf(id, changes_->snapshot_lsn));
-  for (const RepositoryId& pool : alternates) {
-    request.alternates.push_back(layout::RepositoryDirectory(pool) / "objects");
-  }
-  const auto shallow = ReadFile(id, "shallow");
-  if (!shallow.ok() && !absl::IsNotFound(shallow.status())) return shallow.status();
-  const bool is_whole = alternates.empty() && !repository->alternates && (!shallow.ok() || shallow->content.empty());
-  // A pool's objects go without regard to what a member's graph says of them; and Git reads the pool's graph and bitmap
-  // through the link. One bitmap in a network of forks: of two, Git takes one and warns the client.
-  request.has_commit_graph = is_whole;
-  request.has_bitmap = is_whole && !request.tips.empty();
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, state_->LinksTo(id, changes_->snapshot_lsn));
-  request.has_all_commits = std::any_of(links.begin(), links.end(), [](const LinkRow& link) { return !link.member_is_removed; });
-
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> before,
-                           objects::ListDerivedFiles(*state_->file_system(), request.live));
-  DeclareDerivedRead(changes_.get(), id, objects::kCommitGraph, before);
-  DeclareDerivedRead(changes_.get(), id, objects::kMultiPackIndex, before);
-  for (const std::string& pack : request.packs) {
-    // Git copies the ids into the multi-pack-index without checking them.
-    REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(*state_->file_system(), request.live / "objects/pack", pack,
-                                                    objects::PathKind::kPackIndex));
-    changes_->reads.files.push_back({id, objects::PackFilePath(pack, objects::PathKind::kPack)});
-  }
-  const auto list_loose = [&] {
-    return objects::ListLooseObjects(*state_->file_system(), request.live / "objects", live->format());
-  };
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, list_loose());
-  auto files = validator_->RunLongStep(changes_.get(),
-                                       [&] { return objects::WriteDerivedFiles(*state_->file_system(), request); });
-  if (absl::IsDataLoss(files.status())) {
-    // Nothing is missing when what Git looked for lay loose, and is packed now.
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> now, list_loose());
-    if (now != loose) return absl::AbortedError("loose objects were packed concurrently");
-  }
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), id, files.status()));
-  const objects::DerivedFiles& written = *files;
-  REPOTXN_RETURN_IF_ERROR(StageDerivedFiles(*stager_, changes_.get(), repository, written));
-  DerivedIndexes indexes;
-  indexes.has_commit_graph = written.has_commit_graph;
-  indexes.has_multi_pack_index = written.has_multi_pack_index;
-  indexes.has_bitmap = written.has_bitmap;
-  indexes.is_changed = !written.changes.empty();
+  auto indexes = StageIndexes(*state_, *validator_, *stager_, *this, changes_.get(), repository);
+  // A purge on demand does not wait, and may have taken the directory away during the call.
+  if (!indexes.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
   return indexes;
 }
 

@@ -176,23 +176,17 @@ absl::Status CheckPushedPackInPool(CommittedState& committed, StagedChanges* cha
       missing->ToHex());
 }
 
-}  // namespace
-
-absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const PackMergeOptions& options) {
-  const ActiveCall call(outcomes_, changes_.get());
-  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
+                                     StagedChanges* changes, StagedRepository* repository, const PackMergeOptions& options) {
+  const RepositoryId& id = repository->id;
   const std::shared_ptr<RepositoryState> live = repository->live;
-  if (live == nullptr) return CreatedInSameTransaction();
-  if (repository->removes_packs()) return absl::FailedPreconditionError("transaction already repacks a repository");
-  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
-  storage::FileSystem* const fs = state_->file_system();
+  storage::FileSystem* const fs = committed.file_system();
   // Whatever was there at the snapshot stays until this transaction ends; what was added since waits for the next [hard
   // case A7].
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(*state_, *live, changes_->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn));
   const int64_t packs_before = static_cast<int64_t>(names.size());
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> chosen,
-                           ChoosePacks(*fs, *live, std::move(names), options.all, changes_->is_incremental));
+                           ChoosePacks(*fs, *live, std::move(names), options.all, changes->is_incremental));
   std::map<std::string, std::unique_ptr<objects::PackIndex>> indexes;
   for (const std::string& name : chosen) {
     REPOTXN_ASSIGN_OR_RETURN(
@@ -205,7 +199,7 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
                            objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
   merge.loose_objects = static_cast<int64_t>(loose.size());
   if (chosen.size() < 2 && loose.empty()) return merge;
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), id, chosen));
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, changes, id, chosen));
   // The new pack takes its object ids from these indexes, and their CRCs vouch for the bytes that are copied.
   for (const std::string& name : chosen) {
     REPOTXN_RETURN_IF_ERROR(
@@ -213,10 +207,10 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
   }
   std::optional<objects::IndexedPack> copied;
   if (loose.empty()) {
-    const int64_t bytes_max = kCopiedSmallPacks * state_->root().options().small_pack_bytes_max;
+    const int64_t bytes_max = kCopiedSmallPacks * committed.root().options().small_pack_bytes_max;
     copied = CopySmallPacks(*fs, *live, indexes, chosen, bytes_max);
   }
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsOf(changes_->id, live, live->format(),
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageObjectsOf(changes->id, live, live->format(),
                                                                 {.waits_with_directory = copied.has_value()}));
   objects::PackedObjects packed;
   if (copied) {
@@ -226,18 +220,34 @@ absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const 
   } else {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, IdsOf(indexes, chosen, loose));
     const auto rewrite = [&] {
-      return MergeWithGit(*fs, *live, *staged, ids, chosen, PackingOptions(*state_, live->format(), changes_->limit));
+      return MergeWithGit(*fs, *live, *staged, ids, chosen, PackingOptions(committed, live->format(), changes->limit));
     };
-    REPOTXN_ASSIGN_OR_RETURN(packed, validator_->RunLongStep(changes_.get(), rewrite));
+    REPOTXN_ASSIGN_OR_RETURN(packed, validator.RunLongStep(changes, rewrite));
   }
   REPOTXN_RETURN_IF_ERROR(
-      validator_->RunLongStep(changes_.get(), [&] { return StagePacked(packed, std::move(staged), repository); }));
+      validator.RunLongStep(changes, [&] { return StagePacked(packed, std::move(staged), repository); }));
   std::set<std::string> removed(chosen.begin(), chosen.end());
   removed.erase(packed.pack_name);
   for (const std::string& name : removed) repository->operations.push_back(wal::RemovePack{id, name});
-  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(*state_, changes_.get(), repository, removed));
+  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed, changes, repository, removed));
   merge.packs_merged = static_cast<int64_t>(chosen.size());
   merge.objects = packed.objects;
+  return merge;
+}
+
+}  // namespace
+
+absl::StatusOr<PackMerge> Transaction::MergePacks(const RepositoryId& id, const PackMergeOptions& options) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
+  const std::shared_ptr<RepositoryState> live = repository->live;
+  if (live == nullptr) return CreatedInSameTransaction();
+  if (repository->removes_packs()) return absl::FailedPreconditionError("transaction already repacks a repository");
+  REPOTXN_RETURN_IF_ERROR(CheckDirectoriesAreWhole(*state_, *changes_, id));
+  auto merge = StageMerge(*state_, *validator_, *stager_, changes_.get(), repository, options);
+  // A purge on demand does not wait, and may have taken the directory away during the call.
+  if (!merge.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
   return merge;
 }
 
@@ -262,8 +272,9 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
   StagedRepository& pool = changes_->repositories[id];
   storage::FileSystem* const fs = state_->file_system();
   // Loose objects first: a merge may move them into a pack meanwhile, and then they are in both lists.
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose_ids,
-                           objects::ListLooseObjects(*fs, live->directory() / "objects", live->format()));
+  const auto listed = objects::ListLooseObjects(*fs, live->directory() / "objects", live->format());
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), member, listed.status()));
+  const std::vector<ObjectId>& loose_ids = *listed;
   REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), member, {}));
   const absl::Status pooled = validator_->RunLongStep(
       changes_.get(), [&] { return StagePooledPacks(*state_, *stager_, changes_.get(), member, &pool); });

@@ -96,6 +96,128 @@ absl::StatusOr<bool> IsChainShallow(CommittedState& committed, StagedChanges* ch
   return is_shallow;
 }
 
+absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
+                                   EntryApplier& applier, StagedChanges* changes, StagedRepository* repository,
+                                   const RepackOptions& options) {
+  const RepositoryId& id = repository->id;
+  const std::shared_ptr<RepositoryState> live = repository->live;
+  storage::FileSystem& fs = *committed.file_system();
+  const storage::StorePath objects = live->directory() / "objects";
+  const objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
+  REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs, objects / "pack"));
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs, objects, live->format()));
+  if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
+
+  objects::RepackRequest request;
+  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(committed, *live, changes->snapshot_lsn));  // [hard case A7]
+  REPOTXN_RETURN_IF_ERROR(GuardPacks(committed, changes, id, request.packs));
+  auto removal = std::make_unique<ObjectRemoval>();
+  removal->id = id;
+  removal->format = live->format();
+  WatchedUser& own = removal->watched[id];
+  own.live = live;
+  own.packs.insert(request.packs.begin(), request.packs.end());
+  own.refs_seen = changes->snapshot_lsn;
+  REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers, committed.BorrowersOf(id, changes->snapshot_lsn));
+  REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(committed, validator, stager, changes, borrowers,
+                                                  live->format(), {objects}, &removal->watched, &request.tips));
+  // The chain must not change: what it has is given up here.
+  REPOTXN_RETURN_IF_ERROR(LinkGraph(committed, changes).Chain(id).status());
+  REPOTXN_ASSIGN_OR_RETURN(request.alternates, CommittedPoolDirectories(committed, *changes, id));
+  request.objects = objects;
+  request.is_incremental = changes->is_incremental;
+  request.collects_all_garbage = changes->collects_all_garbage;
+  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageObjectsToWalk(changes->id, live, changes->snapshot_lsn));
+  request.snapshot = staged->directory();
+  REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(committed, changes, id));
+  if (request.is_chain_shallow) {
+    REPOTXN_ASSIGN_OR_RETURN(request.never_borrowed, ParentsOfShallowCommits(committed, changes, *repository));
+  }
+  // The walk cannot see the history that a staged change to the file exposes.
+  if (!request.is_chain_shallow || !repository->files.contains("shallow")) {
+    request.expire_before = options.expire_before;
+    request.expiring = options.expire_now;
+    std::sort(request.expiring.begin(), request.expiring.end());
+  }
+  request.now = committed.root().clock()->Now();
+  // What a borrower's refs leave behind may be stored here.
+  std::set<RepositoryId> users = borrowers;
+  users.insert(id);
+  REPOTXN_ASSIGN_OR_RETURN(request.unexpiring, HistoryRoots(*applier.history(), users, options.history_since));
+  std::erase_if(request.unexpiring, [&](const ObjectId& oid) { return std::ranges::binary_search(request.expiring, oid); });
+  if (request.is_chain_shallow) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfUnlistedCommits(committed, changes, *repository, borrowers));
+    request.unexpiring.insert(request.unexpiring.end(), parents.begin(), parents.end());
+    std::sort(request.unexpiring.begin(), request.unexpiring.end());
+  }
+  if (options.honors_prune_expire) {
+    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, LongestConfiguredGrace(committed, changes, users));
+    if (grace > absl::ZeroDuration()) request.expire_before = std::min(request.expire_before, *request.now - grace);
+  }
+
+  auto repacked = validator.RunLongStep(changes, [&] { return objects::RepackObjects(fs, request, packing); });
+  if (absl::IsDataLoss(repacked.status())) {
+    // Nothing is missing when what it was looked for in has been packed anew meanwhile.
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(committed, id));
+    if (now != request.packs) {
+      return absl::AbortedError("packs of the repository changed concurrently");
+    }
+  }
+  REPOTXN_RETURN_IF_ERROR(ConflictOr(committed, validator, changes, id, repacked.status()));
+  objects::RepackedObjects& packed = *repacked;
+  if (!packed.expired.empty()) {
+    for (const auto& [user, watched] : removal->watched) {
+      REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(fs, applier, watched.live.get(), changes->snapshot_lsn));
+    }
+  }
+  Repack result;
+  result.packs_before = static_cast<int64_t>(request.packs.size());
+  result.packs_after =
+      std::ssize(packed.kept_packs) + (packed.reachable_pack.empty() ? 0 : 1) + (packed.cruft_pack.empty() ? 0 : 1);
+  result.reachable = packed.reachable;
+  result.cruft = packed.cruft;
+  result.borrowers = std::ssize(borrowers);
+  for (const RepositoryId& borrower : borrowers) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(borrower, changes->snapshot_lsn));
+    if (row && row->is_removed()) result.deleted_borrowers.push_back(row->path);
+  }
+  result.borrowed = static_cast<int64_t>(packed.borrowed.size());
+  result.removed = static_cast<int64_t>(packed.expired.size());
+  std::set<std::string> stays(packed.kept_packs.begin(), packed.kept_packs.end());
+  stays.insert(packed.reachable_pack);
+  stays.insert(packed.cruft_pack);
+  if (!packed.cruft_pack.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager.StageObjectsOf(changes->id, live, live->format()));
+    for (const objects::PathKind kind : objects::kCruftPackFiles) {
+      const std::string name = objects::PackFilePath(packed.cruft_pack, kind);
+      REPOTXN_RETURN_IF_ERROR(fs.Rename(staged->directory() / name, cruft->directory() / name));
+    }
+    REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] {
+      return StagePacked({packed.cruft_pack, packed.cruft}, std::move(cruft), repository, /*is_cruft=*/true);
+    }));
+  }
+  REPOTXN_RETURN_IF_ERROR(validator.RunLongStep(changes, [&] {
+    return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged), repository);
+  }));
+  for (const std::string& name : request.packs) {
+    if (stays.contains(name)) continue;
+    repository->operations.push_back(wal::RemovePack{id, name});
+    removal->removed_packs.insert(name);
+  }
+  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(committed, changes, repository, removal->removed_packs));
+  // Git believes it about commits that are gone; those that are given up may go elsewhere later.
+  if (!packed.expired.empty() || !packed.borrowed.empty())
+    REPOTXN_RETURN_IF_ERROR(StageDropOfCommitGraph(committed, changes, repository));
+  repository->given_up_objects = std::move(packed.borrowed);
+  if (!packed.expired.empty()) {
+    removal->objects.insert(packed.expired.begin(), packed.expired.end());
+    repository->removed_objects = std::move(packed.expired);
+    changes->removal = std::move(removal);
+  }
+  return result;
+}
+
 }  // namespace
 
 absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const RepackOptions& options) {
@@ -112,121 +234,10 @@ absl::StatusOr<Repack> Transaction::RepackObjects(const RepositoryId& id, const 
       return absl::FailedPreconditionError("transaction already repacks a repository");
     }
   }
-  storage::FileSystem& fs = *state_->file_system();
-  const storage::StorePath objects = live->directory() / "objects";
-  const objects::ObjectPackingOptions packing = PackingOptions(*state_, live->format(), changes_->limit);
-  REPOTXN_RETURN_IF_ERROR(CheckNothingIsKept(fs, objects / "pack"));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> loose, objects::ListLooseObjects(fs, objects, live->format()));
-  if (!loose.empty()) return absl::FailedPreconditionError("loose objects have to be packed first");
-
-  objects::RepackRequest request;
-  REPOTXN_ASSIGN_OR_RETURN(request.packs, ListPacksAt(*state_, *live, changes_->snapshot_lsn));  // [hard case A7]
-  REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), id, request.packs));
-  auto removal = std::make_unique<ObjectRemoval>();
-  removal->id = id;
-  removal->format = live->format();
-  WatchedUser& own = removal->watched[id];
-  own.live = live;
-  own.packs.insert(request.packs.begin(), request.packs.end());
-  own.refs_seen = changes_->snapshot_lsn;
-  REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes_->snapshot_lsn));
-  REPOTXN_ASSIGN_OR_RETURN(const std::set<RepositoryId> borrowers, state_->BorrowersOf(id, changes_->snapshot_lsn));
-  REPOTXN_RETURN_IF_ERROR(CollectNeedsOfBorrowers(*state_, *validator_, *stager_, changes_.get(), borrowers,
-                                                  live->format(), {objects}, &removal->watched, &request.tips));
-  // The chain must not change: what it has is given up here.
-  REPOTXN_RETURN_IF_ERROR(LinkGraph(*state_, changes_.get()).Chain(id).status());
-  REPOTXN_ASSIGN_OR_RETURN(request.alternates, CommittedPoolDirectories(*state_, *changes_, id));
-  request.objects = objects;
-  request.is_incremental = changes_->is_incremental;
-  request.collects_all_garbage = changes_->collects_all_garbage;
-  REPOTXN_ASSIGN_OR_RETURN(auto staged, stager_->StageObjectsToWalk(changes_->id, live, changes_->snapshot_lsn));
-  request.snapshot = staged->directory();
-  REPOTXN_ASSIGN_OR_RETURN(request.is_chain_shallow, IsChainShallow(*state_, changes_.get(), id));
-  if (request.is_chain_shallow) {
-    REPOTXN_ASSIGN_OR_RETURN(request.never_borrowed, ParentsOfShallowCommits(*state_, changes_.get(), *repository));
-  }
-  // The walk cannot see the history that a staged change to the file exposes.
-  if (!request.is_chain_shallow || !repository->files.contains("shallow")) {
-    request.expire_before = options.expire_before;
-    request.expiring = options.expire_now;
-    std::sort(request.expiring.begin(), request.expiring.end());
-  }
-  request.now = state_->root().clock()->Now();
-  // What a borrower's refs leave behind may be stored here.
-  std::set<RepositoryId> users = borrowers;
-  users.insert(id);
-  REPOTXN_ASSIGN_OR_RETURN(request.unexpiring, HistoryRoots(*applier_->history(), users, options.history_since));
-  std::erase_if(request.unexpiring, [&](const ObjectId& oid) { return std::ranges::binary_search(request.expiring, oid); });
-  if (request.is_chain_shallow) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto parents, ParentsOfUnlistedCommits(*state_, changes_.get(), *repository, borrowers));
-    request.unexpiring.insert(request.unexpiring.end(), parents.begin(), parents.end());
-    std::sort(request.unexpiring.begin(), request.unexpiring.end());
-  }
-  if (options.honors_prune_expire) {
-    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, LongestConfiguredGrace(*state_, changes_.get(), users));
-    if (grace > absl::ZeroDuration()) request.expire_before = std::min(request.expire_before, *request.now - grace);
-  }
-
-  auto repacked = validator_->RunLongStep(changes_.get(), [&] { return objects::RepackObjects(fs, request, packing); });
-  if (absl::IsDataLoss(repacked.status())) {
-    // Nothing is missing when what it was looked for in has been packed anew meanwhile.
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> now, ListPacks(*state_, id));
-    if (now != request.packs) {
-      return absl::AbortedError("packs of the repository changed concurrently");
-    }
-  }
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), id, repacked.status()));
-  objects::RepackedObjects& packed = *repacked;
-  if (!packed.expired.empty()) {
-    for (const auto& [user, watched] : removal->watched) {
-      REPOTXN_RETURN_IF_ERROR(CheckNoRefIsLost(fs, *applier_, watched.live.get(), changes_->snapshot_lsn));
-    }
-  }
-  Repack result;
-  result.packs_before = static_cast<int64_t>(request.packs.size());
-  result.packs_after =
-      std::ssize(packed.kept_packs) + (packed.reachable_pack.empty() ? 0 : 1) + (packed.cruft_pack.empty() ? 0 : 1);
-  result.reachable = packed.reachable;
-  result.cruft = packed.cruft;
-  result.borrowers = std::ssize(borrowers);
-  for (const RepositoryId& borrower : borrowers) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(borrower, changes_->snapshot_lsn));
-    if (row && row->is_removed()) result.deleted_borrowers.push_back(row->path);
-  }
-  result.borrowed = static_cast<int64_t>(packed.borrowed.size());
-  result.removed = static_cast<int64_t>(packed.expired.size());
-  std::set<std::string> stays(packed.kept_packs.begin(), packed.kept_packs.end());
-  stays.insert(packed.reachable_pack);
-  stays.insert(packed.cruft_pack);
-  if (!packed.cruft_pack.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(auto cruft, stager_->StageObjectsOf(changes_->id, live, live->format()));
-    for (const objects::PathKind kind : objects::kCruftPackFiles) {
-      const std::string name = objects::PackFilePath(packed.cruft_pack, kind);
-      REPOTXN_RETURN_IF_ERROR(fs.Rename(staged->directory() / name, cruft->directory() / name));
-    }
-    REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_.get(), [&] {
-      return StagePacked({packed.cruft_pack, packed.cruft}, std::move(cruft), repository, /*is_cruft=*/true);
-    }));
-  }
-  REPOTXN_RETURN_IF_ERROR(validator_->RunLongStep(changes_.get(), [&] {
-    return StagePacked({packed.reachable_pack, packed.reachable}, std::move(staged), repository);
-  }));
-  for (const std::string& name : request.packs) {
-    if (stays.contains(name)) continue;
-    repository->operations.push_back(wal::RemovePack{id, name});
-    removal->removed_packs.insert(name);
-  }
-  REPOTXN_RETURN_IF_ERROR(StageDropOfPackIndexes(*state_, changes_.get(), repository, removal->removed_packs));
-  // Git believes it about commits that are gone; those that are given up may go elsewhere later.
-  if (!packed.expired.empty() || !packed.borrowed.empty())
-    REPOTXN_RETURN_IF_ERROR(StageDropOfCommitGraph(*state_, changes_.get(), repository));
-  repository->given_up_objects = std::move(packed.borrowed);
-  if (!packed.expired.empty()) {
-    removal->objects.insert(packed.expired.begin(), packed.expired.end());
-    repository->removed_objects = std::move(packed.expired);
-    changes_->removal = std::move(removal);
-  }
-  return result;
+  auto repack = StageRepack(*state_, *validator_, *stager_, *applier_, changes_.get(), repository, options);
+  // A purge on demand does not wait, and may have taken the directory away during the call.
+  if (!repack.ok()) REPOTXN_RETURN_IF_ERROR(live->CheckNotPurged());
+  return repack;
 }
 
 }  // namespace repotxn::txn
