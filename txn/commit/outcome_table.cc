@@ -123,7 +123,7 @@ CommitResult OutcomeTable::OutcomeOf(const TransactionId& id, absl::FunctionRef<
       return unknown(absl::OutOfRangeError("outcome is older than the retention time"));
     // The answer has to hold after a restart and on the next owner, so it goes through the log first.
     const absl::Status recorded = record(OutcomeRequest(id), /*is_fence=*/!known);
-    if (!recorded.ok() && !absl::IsAborted(recorded)) return known ? known->result : unknown(recorded);
+    if (!recorded.ok() && !absl::IsAborted(recorded)) return unknown(recorded);
   }
 }
 
