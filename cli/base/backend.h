@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "admin/base/call.h"
 #include "admin/routes/admin_api.h"
+#include "admin/routes/backup_calls.h"
 #include "txn/store.h"
 
 namespace repotxn::cli {
