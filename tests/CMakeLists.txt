@@ -34,11 +34,9 @@ if(NOT REPOTXN_TESTING)
   list(JOIN unsupported ":" unsupported)
 endif()
 
-# Keeps the files of a list that start threads or use a part of the product that does.
-function(repotxn_keep_threaded list)
-  set(signs "std::j?thread" "std::async" "background_thread = true" "StoreOptions options[^ ]"
-    "ThreadPool" "PeerCalls" "Housekeeper" "GitStream" "// Uses threads")
-  list(JOIN signs "|" signs)
+# Keeps the files of a list that contain one of the remaining arguments.
+function(repotxn_keep_matching list)
+  list(JOIN ARGN "|" signs)
   foreach(source ${${list}})
     file(STRINGS ${source} found REGEX "${signs}")
     if(found STREQUAL "")
@@ -47,6 +45,23 @@ function(repotxn_keep_threaded list)
   endforeach()
   return(PROPAGATE ${list})
 endfunction()
+
+# Signs of a file that starts threads, or uses a part of the product that does.
+set(threaded_signs "std::j?thread" "std::async" "background_thread = true" "StoreOptions options[^ ]"
+  "ThreadPool" "PeerCalls" "Housekeeper" "GitStream" "// Uses threads")
+# Suites that run again without the intent queue, without small packs, and with reftables.
+set(queue_neutral TransactionTest ConcurrencyTest OutcomeTest RunOnceTest CancellationTest HotRefTest)
+set(small_pack_neutral GitScenarioTest ForkNetworkTest PoolTest)
+set(format_neutral TransactionTest OutcomeTest RefHistoryTest RepositoryLifeTest ReadOnlyTest RecoveryTest
+  ConcurrencyTest)
+# Signs of a file whose tests the sanitizers of scripts/test --all shorten, or run in only one variant.
+set(shortened_signs ${queue_neutral} ${small_pack_neutral} ${format_neutral} "[A-Za-z]*Formats")
+list(TRANSFORM shortened_signs REPLACE "^.+$" "[(]\\0,")
+list(APPEND shortened_signs "support/(sanitizers|sampling)[.]h" "crash_sweep[.]h" SerialHistoryTest)
+foreach(suites queue_neutral small_pack_neutral format_neutral)
+  list(TRANSFORM ${suites} APPEND ".*")
+  list(JOIN ${suites} ":" ${suites})
+endforeach()
 
 foreach(folder storage wal locks refs objects txn protocol cluster admin daemon cli)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*_test.cc)
@@ -59,7 +74,9 @@ foreach(folder storage wal locks refs objects txn protocol cluster admin daemon 
     list(APPEND sources ${of_services})
   endif()
   if(REPOTXN_THREADED_TESTS_ONLY AND folder MATCHES "^(storage|wal|locks|txn)$")
-    repotxn_keep_threaded(sources)
+    repotxn_keep_matching(sources ${threaded_signs})
+  elseif(REPOTXN_SHORTENED_TESTS_ONLY AND folder STREQUAL "txn")
+    repotxn_keep_matching(sources ${shortened_signs})
   endif()
   if(sources AND (NOT REPOTXN_TEST_FOLDERS OR folder IN_LIST REPOTXN_TEST_FOLDERS))
     add_executable(${folder}_tests ${sources})
@@ -100,24 +117,21 @@ set_source_files_properties(wal/payload_quorum_model_test.cc PROPERTIES
 # The intent queue is for speed alone: what it could change is run without it as well.
 if(TARGET txn_tests)
   gtest_discover_tests(txn_tests TEST_PREFIX IntentQueueOff. TEST_LIST txn_tests_without_intent_queue
-    TEST_FILTER "TransactionTest.*:ConcurrencyTest.*:OutcomeTest.*:RunOnceTest.*:CancellationTest.*:HotRefTest.*-${unsupported}"
+    TEST_FILTER "${queue_neutral}-${unsupported}"
     DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
     PROPERTIES TIMEOUT 300 LABELS txn ENVIRONMENT REPOTXN_TEST_INTENT_QUEUE=off)
 endif()
 # So is indexing without a child.
 if(TARGET txn_tests)
   gtest_discover_tests(txn_tests TEST_PREFIX SmallPacksOff. TEST_LIST txn_tests_without_small_packs
-    TEST_FILTER "GitScenarioTest.*:ForkNetworkTest.*:PoolTest.*:*RepackTest.*Sha1:*RepackInterleavingTest.*Sha1-${unsupported}"
+    TEST_FILTER "${small_pack_neutral}:*RepackTest.*Sha1:*RepackInterleavingTest.*Sha1-${unsupported}"
     DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
     PROPERTIES TIMEOUT 300 LABELS txn ENVIRONMENT REPOTXN_TEST_SMALL_PACKS=off)
 endif()
 # Transactions behave the same in both ref formats.
 if(TARGET txn_tests)
-  set(format_neutral TransactionTest.* OutcomeTest.* RefHistoryTest.* RepositoryLifeTest.* ReadOnlyTest.*
-    RecoveryTest.* ConcurrencyTest.* CommitCrashTest.ConvergesWhereverMaterializingDies)
-  list(JOIN format_neutral ":" format_neutral)
   gtest_discover_tests(txn_tests TEST_PREFIX Reftable. TEST_LIST txn_tests_with_reftable
-    TEST_FILTER "${format_neutral}-${unsupported}"
+    TEST_FILTER "${format_neutral}:CommitCrashTest.ConvergesWhereverMaterializingDies-${unsupported}"
     DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
     PROPERTIES TIMEOUT 300 LABELS txn ENVIRONMENT REPOTXN_TEST_REF_FORMAT=reftable)
 endif()

@@ -5,21 +5,36 @@
 #include <gtest/gtest.h>
 
 #include <cstdlib>
+#include <string>
 
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
 
 namespace repotxn::testing {
 
-// The number by which such a test divides its cases: REPOTXN_SAMPLE_STRIDE, or 1 if that is unset.
-// Fails the test if the value is not from 1 to 5, because a larger one could leave it no case.
-inline int SampleStride() {
-  const char* const text = std::getenv("REPOTXN_SAMPLE_STRIDE");
+// Returns the value of `variable`, or 1 if it is unset. Fails the test if the value is not from 1
+// to 5, because a larger one could leave it no case.
+inline int StrideFrom(const char* variable) {
+  const char* const text = std::getenv(variable);
   int stride = 1;
   if (text == nullptr || (absl::SimpleAtoi(text, &stride) && stride >= 1 && stride <= 5)) {
     return stride;
   }
-  ADD_FAILURE() << "invalid REPOTXN_SAMPLE_STRIDE \"" << text << "\": expected 1 to 5";
+  ADD_FAILURE() << "invalid " << variable << " \"" << text << "\": expected 1 to 5";
   return 1;
+}
+
+// The number by which such a test divides its cases.
+inline int SampleStride() { return StrideFrom("REPOTXN_SAMPLE_STRIDE"); }
+
+// The same for a sweep that the release build runs in full. It cannot run a test that looks for a
+// planted bug (tests/instrumented_tests.txt), and a sample might miss that bug.
+inline int SweepStride() {
+  const auto* const test = ::testing::UnitTest::GetInstance()->current_test_info();
+  const std::string name = absl::StrCat(test->test_suite_name(), ".", test->name());
+  if (absl::StrContains(name, "Notice") || absl::StrContains(name, "Planted")) return 1;
+  return StrideFrom("REPOTXN_SWEEP_STRIDE");
 }
 
 }  // namespace repotxn::testing

@@ -2,7 +2,7 @@
 //
 //   CrashSweep sweep(&world);
 //   sweep.Record([&] { ... commit ...; sweep.NoteAcknowledged(); });
-//   for (const CrashSweep::Image& image : sweep.images()) ...
+//   for (const CrashSweep::Image& image : sweep.Sample()) ...
 //
 // Clones that are alike are kept once. Single-threaded, apart from the hook.
 #ifndef REPOTXN_TESTS_TXN_CRASH_SWEEP_H_
@@ -22,6 +22,7 @@
 #include "absl/strings/str_split.h"
 #include "storage/base/checksum.h"
 #include "tests/support/intact_store.h"
+#include "tests/support/sampling.h"
 #include "tests/txn/ref_layout.h"
 #include "tests/txn/world.h"
 
@@ -62,6 +63,13 @@ class CrashSweep {
     is_acknowledged_ = true;
   }
   std::vector<Image>& images() { return images_; }
+  // Drops the images that SweepStride() leaves out, but never the last. Call it once.
+  std::vector<Image>& Sample() {
+    const int stride = SweepStride();
+    int64_t left = std::ssize(images_);
+    std::erase_if(images_, [&](const Image&) { return --left % stride != 0; });
+    return images_;
+  }
 
  private:
   void Clone(const std::string& when) {
@@ -218,7 +226,7 @@ inline std::string Fault(CrashSweep::Image& image, const std::string& before, co
 // The first fault among all images, or "".
 inline std::string FirstFault(CrashSweep& sweep, const std::string& before, const std::string& after,
                               const TransactionId& id = {}, const RecoveryCheck& check = nullptr) {
-  for (CrashSweep::Image& image : sweep.images()) {
+  for (CrashSweep::Image& image : sweep.Sample()) {
     const std::string when = image.when;
     if (std::string fault = Fault(image, before, after, id, check); !fault.empty()) {
       return absl::StrCat("crash before ", when, ": ", fault);

@@ -110,7 +110,7 @@ TEST_F(MemorySiteTest, RepairsAreAllOrNothingAfterACrashAtAnyCall) {
     sweep.NoteAcknowledged();
   });
   int repeated = 0;
-  for (CrashSweep::Image& image : sweep.images()) {
+  for (CrashSweep::Image& image : sweep.Sample()) {
     SCOPED_TRACE(image.when);
     World after(7);
     after.owned_fs() = std::move(image.fs);

@@ -146,7 +146,7 @@ TEST_F(AdoptionCrashTest, IsUntouchedOrAdoptedWholeAfterACrashAtAnyCall) {
   });
 
   int untouched = 0, adopted = 0;
-  for (CrashSweep::Image& image : sweep.images()) {
+  for (CrashSweep::Image& image : sweep.Sample()) {
     SCOPED_TRACE("crash before " + image.when);
     World after(7);
     after.owned_fs() = std::move(image.fs);
@@ -182,7 +182,7 @@ TEST_F(AdoptionCrashTest, GivesTheDirectoryBackAsItWas) {
 
   const StorePath back = StorePath::Literal("incoming/back.git");
   EXPECT_EQ(Files(world_.fs(), back), before);
-  for (CrashSweep::Image& image : sweep.images()) {
+  for (CrashSweep::Image& image : sweep.Sample()) {
     SCOPED_TRACE("crash before " + image.when);
     World after(7);
     after.owned_fs() = std::move(image.fs);

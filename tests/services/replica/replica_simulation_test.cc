@@ -14,6 +14,7 @@
 #include "objects/child/git_program.h"
 #include "objects/config/ref_format_config.h"
 #include "refs/ref_backend.h"
+#include "tests/support/sampling.h"
 #include "tests/txn/replicas.h"
 
 namespace repotxn::testing {
@@ -283,7 +284,7 @@ int64_t Setting(const char* name, int64_t fallback) {
 
 TEST(ReplicaSimulationTest, KeepsEveryAnswerWhateverHappens) {
   std::vector<uint64_t> seeds(std::begin(kRemembered), std::end(kRemembered));
-  for (int64_t seed = 1; seed <= Setting("REPOTXN_SIMULATION_SEEDS", 12); ++seed) seeds.push_back(static_cast<uint64_t>(seed));
+  for (int64_t seed = 1; seed <= Setting("REPOTXN_SIMULATION_SEEDS", 12 / SweepStride()); ++seed) seeds.push_back(static_cast<uint64_t>(seed));
   const int64_t alone = Setting("REPOTXN_SIMULATION_SEED", 0);
   if (alone != 0) seeds = {static_cast<uint64_t>(alone)};
   int changes = 0;
@@ -300,7 +301,7 @@ TEST(ReplicaSimulationTest, KeepsEveryAnswerWhateverHappens) {
 TEST(ReplicaSimulationTest, KeepsEveryAnswerAcrossRefMigrations) {
   const objects::GitRequirementWaiver waiver;
   const int64_t alone = Setting("REPOTXN_SIMULATION_SEED", 0);
-  const int64_t last = alone != 0 ? alone : Setting("REPOTXN_SIMULATION_SEEDS", 6);
+  const int64_t last = alone != 0 ? alone : Setting("REPOTXN_SIMULATION_SEEDS", 6 / SweepStride());
   int migrations = 0;
   for (int64_t seed = std::max<int64_t>(alone, 1); seed <= last && !HasFailure(); ++seed) {
     SCOPED_TRACE(absl::StrCat("seed ", seed));

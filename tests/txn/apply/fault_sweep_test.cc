@@ -9,6 +9,7 @@
 #include "tests/objects/pack_builder.h"
 #include "tests/support/fault_file_system.h"
 #include "tests/support/intact_store.h"
+#include "tests/support/sampling.h"
 #include "tests/txn/ref_layout.h"
 #include "tests/txn/world.h"
 
@@ -315,6 +316,7 @@ class SweptStore {
 };
 
 void SweepFaults(SweptStore::Workload workload, int error, int64_t stride) {
+  stride *= SweepStride();
   if (const char* const text = std::getenv("REPOTXN_FAULT_STRIDE")) {
     ASSERT_TRUE(absl::SimpleAtoi(text, &stride) && stride > 0);
   }

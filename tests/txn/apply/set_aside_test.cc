@@ -287,7 +287,7 @@ class SetAsideCrashTest : public SetAsideTest {
       EXPECT_THAT(world_.store().Checkpoint(), IsOk());
     });
     EXPECT_GT(sweep.images().size(), 20u);
-    for (CrashSweep::Image& image : sweep.images()) {
+    for (CrashSweep::Image& image : sweep.Sample()) {
       std::string seen;
       const auto after = AfterCrash(std::move(image.fs), &seen);
       if (seen != acknowledged) return absl::StrCat(image.when, ":\n", seen);

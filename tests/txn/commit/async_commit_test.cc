@@ -186,7 +186,7 @@ TEST_F(AsyncCommitTest, CrashLeavesAPrefixOfWholeCommits) {
   });
 
   int acknowledged = 0;
-  for (CrashSweep::Image& image : sweep.images()) {
+  for (CrashSweep::Image& image : sweep.Sample()) {
     World world;
     world.owned_fs() = std::move(image.fs);
     ASSERT_OK(world.Open(SmallOptions())) << image.when;

@@ -537,7 +537,7 @@ class ConsumerCrashTest : public ConsumersTest {
       ASSERT_THAT(store().RunBackgroundWork(), IsOk());
     });
     EXPECT_GT(sweep.images().size(), 100u);
-    for (CrashSweep::Image& image : sweep.images()) {
+    for (CrashSweep::Image& image : sweep.Sample()) {
       const std::string when = image.when;
       if (std::string fault = Fault(image, first_, Committed()); !fault.empty()) {
         return absl::StrCat("crash before ", when, ": ", fault);
@@ -568,7 +568,7 @@ TEST_F(ConsumerCrashTest, AsksForNothingThatIsGoneWhereverATrimDies) {
   });
   EXPECT_FALSE(IsInLog(first_));
 
-  for (CrashSweep::Image& image : sweep.images()) {
+  for (CrashSweep::Image& image : sweep.Sample()) {
     const std::string when = image.when;
     EXPECT_EQ(Fault(image, first_, Committed()), "") << when;
   }
