@@ -146,7 +146,7 @@ TEST_F(AdoptionCrashTest, IsUntouchedOrAdoptedWholeAfterACrashAtAnyCall) {
   });
 
   int untouched = 0, adopted = 0;
-  for (CrashSweep::Image& image : sweep.Sample()) {
+  for (CrashSweep::Image& image : sweep.images()) {
     SCOPED_TRACE("crash before " + image.when);
     World after(7);
     after.owned_fs() = std::move(image.fs);

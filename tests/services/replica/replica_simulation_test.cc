@@ -301,7 +301,7 @@ TEST(ReplicaSimulationTest, KeepsEveryAnswerWhateverHappens) {
 TEST(ReplicaSimulationTest, KeepsEveryAnswerAcrossRefMigrations) {
   const objects::GitRequirementWaiver waiver;
   const int64_t alone = Setting("REPOTXN_SIMULATION_SEED", 0);
-  const int64_t last = alone != 0 ? alone : Setting("REPOTXN_SIMULATION_SEEDS", 6 / SweepStride());
+  const int64_t last = alone != 0 ? alone : Setting("REPOTXN_SIMULATION_SEEDS", 6);
   int migrations = 0;
   for (int64_t seed = std::max<int64_t>(alone, 1); seed <= last && !HasFailure(); ++seed) {
     SCOPED_TRACE(absl::StrCat("seed ", seed));
