@@ -29,8 +29,10 @@ class ChangeFeed {
   absl::Status CreateConsumer(absl::string_view name, const ConsumerStart& start);
   // What a consumer that starts now has acknowledged. Errors: those of `start.from`.
   absl::StatusOr<wal::LogPosition> StartPosition(const ConsumerStart& start);
-  // Whether a consumer that starts at the end could not be `created` only because a checkpoint has passed `position` since.
-  bool WasOvertaken(const ConsumerStart& start, const wal::LogPosition& position, const absl::Status& created) const;
+  // Whether a consumer that starts at the end could not be `created` only because a checkpoint has
+  // passed `position` since.
+  bool WasOvertaken(const ConsumerStart& start, const wal::LogPosition& position,
+                    const absl::Status& created) const;
   std::vector<ConsumerInfo> ListConsumers();
   absl::StatusOr<std::vector<ConsumedEntry>> NextEntries(absl::string_view name,
                                                          const NextOptions& options);

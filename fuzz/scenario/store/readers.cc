@@ -42,7 +42,9 @@ std::string Readers::Add(const Call& call, const std::string& path, wal::Lsn see
 
 absl::Status Readers::NoteInUse(const RepositoryId& id) {
   in_use_.insert(id);
-  REPOTXN_ASSIGN_OR_RETURN(const auto txn, store_.Begin({.access = txn::Access::kReadOnly}));
+  txn::BeginOptions options;
+  options.access = txn::Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(const auto txn, store_.Begin(options));
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, txn->Alternates(id));
   for (const RepositoryId& pool : pools) REPOTXN_RETURN_IF_ERROR(NoteInUse(pool));
   return absl::OkStatus();
