@@ -186,7 +186,8 @@ void RequestHandler::Serve(const Route& route, const Caller& caller, const HttpR
   };
   if (!route.is_read) return dispatch(body, out);
   if (route.kind == RequestKind::kFetch) {
-    // A response in the spool has copies of objects, even if another node made it. An expunge must see it as a reader.
+    // A response in the spool has copies of objects, even if another node made it. An expunge must
+    // see it as a reader.
     const auto path = txn::RepositoryPath::ParseUrl(route.repository);
     if (path.ok()) out.KeepUntilSent(store_->KeepFilesOf(*path).value_or(nullptr));
   }

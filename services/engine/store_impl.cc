@@ -254,21 +254,21 @@ void Store::Impl::Start(const Replication* replication) {
                                                      id, {.tasks = {HousekeepingTask::kIndexes}}));
     return results.front().status;
   });
-  expunger_ = std::make_unique<ExpungeService>(expunge::StoreParts{
-      .root = &root_,
-      .state = state_.get(),
-      .role = role_.get(),
-      .applier = applier_.get(),
-      .payloads = payloads_.get(),
-      .pipeline = pipeline_.get(),
-      .stager = transactions_->stager(),
-      .consumers = feed_->table(),
-      .checkpointer = checkpointer_.get(),
-      .housekeeper = &maintenance_->housekeeper,
-      .backups = backups_.get(),
-      .replica = replica_.get(),
-      .shared = shared_.get(),
-      .link = replication != nullptr ? replication->link : nullptr});
+  expunger_ = std::make_unique<ExpungeService>(
+      expunge::StoreParts{.root = &root_,
+                          .state = state_.get(),
+                          .role = role_.get(),
+                          .applier = applier_.get(),
+                          .payloads = payloads_.get(),
+                          .pipeline = pipeline_.get(),
+                          .stager = transactions_->stager(),
+                          .consumers = feed_->table(),
+                          .checkpointer = checkpointer_.get(),
+                          .housekeeper = &maintenance_->housekeeper,
+                          .backups = backups_.get(),
+                          .replica = replica_.get(),
+                          .shared = shared_.get(),
+                          .link = replication != nullptr ? replication->link : nullptr});
 }
 
 // A failed step does not stop the later ones, which may free the space or the memory that it
