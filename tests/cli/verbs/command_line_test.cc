@@ -108,6 +108,7 @@ TEST(CommandLineTest, TakesEveryVerbOfTheAdministrationOnStoreAndServer) {
     for (const std::string& operand : verb.operands) {
       arguments.push_back(operand == "NAME" || operand == "REF" ? "refs/heads/x" : "operand");
     }
+    if (verb.name() == "objects expunge") arguments.back() = std::string(40, 'a');
     if (verb.name() == "refs restore") arguments.emplace_back("--before=1");
     if (verb.name() == "repo migrate") arguments.emplace_back("--ref-format=files");
     for (const char* where : {"--store=d", "--server=http://localhost:1"}) {

@@ -102,7 +102,9 @@ std::string RightsCell(const AdminVerb& verb) {
   std::set<Right> rights;
   for (size_t count = verb.operands_min; count <= verb.operands.size(); ++count) {
     for (const auto& options : choices) {
-      const auto call = verb.call({std::vector<std::string>(count, "refs/heads/x"), options});
+      std::vector<std::string> operands(count, "refs/heads/x");
+      if (verb.name() == "objects expunge") operands.back() = std::string(40, 'a');
+      const auto call = verb.call({operands, options});
       if (!call.ok()) continue;
       const daemon::Route route =
           RouteFor(call->method, absl::StrCat(daemon::kRestPrefix, call->path));
