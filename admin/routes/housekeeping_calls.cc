@@ -138,7 +138,7 @@ void AddResults(const std::vector<txn::TaskResult>& results, const std::string& 
   }
 }
 
-// Whoever gives a grace period expects objects to go, so he is told which deleted forks may keep them.
+// A run with a grace period is meant to remove objects, so the reply names the deleted forks that may keep them.
 void WarnOfDeletedForks(const Matched& matched, const txn::HousekeepingRun& run,
                         const std::vector<txn::TaskResult>& results, Reply& reply) {
   if (!run.grace) return;

@@ -267,14 +267,29 @@ class ExpungeRun {
     return DecodeNodeAnswer(*answer);
   }
 
+  // A node that has missed an earlier step does it first. Without its own renewal, this run would
+  // rely on that of an earlier one.
+  absl::StatusOr<NodeAnswer> AskInOrder(const wal::NodeName& node, Step step) {
+    if (step == Step::kSweep && !renewed_.contains(node))
+      REPOTXN_RETURN_IF_ERROR(AskFor(node, Step::kRenewLog).status());
+    return AskFor(node, step == Step::kSweep && !swept_.contains(node) ? Step::kFirstSweep : step);
+  }
+
+  absl::StatusOr<NodeAnswer> AskFor(const wal::NodeName& node, Step step) {
+    request_.step = step;
+    absl::StatusOr<NodeAnswer> answer = Ask(node, request_);
+    if (answer.ok() && step == Step::kRenewLog) renewed_.insert(node);
+    if (answer.ok() && step == Step::kFirstSweep) swept_.insert(node);
+    return answer;
+  }
+
   // Sets answers_ and holders_. A node that fails is a holder, unless it is the only one.
   absl::Status AskAll(Step step) {
     REPOTXN_RETURN_IF_ERROR(ListNodes());
     answers_.clear();
     holders_.clear();
     for (const wal::NodeName& node : nodes_) {
-      request_.step = step == Step::kSweep && !swept_.contains(node) ? Step::kFirstSweep : step;
-      absl::StatusOr<NodeAnswer> answer = Ask(node, request_);
+      absl::StatusOr<NodeAnswer> answer = AskInOrder(node, step);
       REPOTXN_RETURN_IF_ERROR(limit_.Check());
       const std::string name = node.plain().text();
       if (!answer.ok()) {
@@ -283,7 +298,6 @@ class ExpungeRun {
         holders_.push_back({Kind::kNode, name, std::string(answer.status().message())});
         continue;
       }
-      if (step == Step::kSweep) swept_.insert(node);
       for (const ExpungeHolder& holder : answer->holders) {
         auto known =
             std::ranges::find_if(holders_, [&](const auto& each) { return IsSame(each, holder); });
@@ -303,7 +317,7 @@ class ExpungeRun {
   const storage::WaitLimit limit_;
   NetworkSurvey survey_;
   std::map<RepositoryId, absl::Status> repacks_;  // The last result of each.
-  std::set<wal::NodeName> swept_;
+  std::set<wal::NodeName> renewed_, swept_;
   // Of the last step that the nodes were asked for.
   std::vector<wal::NodeName> nodes_;
   std::vector<NodeAnswer> answers_;

@@ -10,6 +10,7 @@
 #include "objects/format/git_path.h"
 #include "objects/format/index_search.h"
 #include "objects/format/pack_index.h"
+#include "objects/read/file_check.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
 #include "services/backup/data_files.h"
@@ -57,9 +58,10 @@ absl::StatusOr<bool> FileSearch::FileHolds(const storage::StorePath& path) {
 absl::StatusOr<bool> FileSearch::HasUnnamedObjects(const storage::StorePath& path) {
   const objects::GitPath name = objects::ClassifyInPacks(path.Name());
   if (name.kind == objects::PathKind::kPack) {
-    const std::string index = objects::PackFileName(name.pack, objects::PathKind::kPackIndex);
-    REPOTXN_ASSIGN_OR_RETURN(const bool has_index, storage::Exists(*fs_, path.Parent() / index));
-    return !has_index;
+    // A repair keeps damaged files, and a damaged index may have lost the very id.
+    const absl::Status index =
+        objects::VerifyPackFile(*fs_, path.Parent(), name.pack, objects::PathKind::kPackIndex);
+    return !index.ok();
   }
   // Git gives these names to packs and loose objects while it writes them.
   if (absl::StartsWith(path.Name(), "tmp_")) return true;
@@ -88,7 +90,8 @@ absl::StatusOr<std::vector<storage::StorePath>> FileSearch::InTree(
 absl::StatusOr<bool> FileSearch::IndexLists(const storage::StorePath& path) {
   REPOTXN_RETURN_IF_ERROR(pace_());
   const auto index = objects::PackIndex::Open(*fs_, path, objects_.front().format());
-  if (absl::IsNotFound(index.status())) return false;
+  // An index is deleted before its pack, which may still be there.
+  if (absl::IsNotFound(index.status())) return true;
   REPOTXN_RETURN_IF_ERROR(index.status());
   for (const ObjectId& oid : objects_) {
     REPOTXN_ASSIGN_OR_RETURN(const auto offset, (*index)->Find(oid));
@@ -103,7 +106,13 @@ absl::StatusOr<std::vector<storage::StorePath>> FileSearch::InObjects(
   const storage::StorePath packs = directory / "pack";
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, packs));
   for (const storage::DirectoryEntry& entry : entries) {
-    if (objects::ClassifyInPacks(entry.name).kind != objects::PathKind::kPackIndex) continue;
+    const objects::GitPath name = objects::ClassifyInPacks(entry.name);
+    if (name.kind == objects::PathKind::kPack) {
+      const std::string index = objects::PackFileName(name.pack, objects::PathKind::kPackIndex);
+      REPOTXN_ASSIGN_OR_RETURN(const bool has_index, storage::Exists(*fs_, packs / index));
+      if (!has_index) found.push_back(packs / entry.name);
+    }
+    if (name.kind != objects::PathKind::kPackIndex) continue;
     REPOTXN_ASSIGN_OR_RETURN(const bool lists, IndexLists(packs / entry.name));
     if (lists) found.push_back(packs / entry.name);
   }

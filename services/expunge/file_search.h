@@ -25,11 +25,12 @@ class FileSearch {
   // A file that vanishes during a search holds nothing.
   absl::StatusOr<bool> FileHolds(const storage::StorePath& path);
   // The files below `directory` that hold any of the objects. With `with_unnamed`, also those that
-  // have objects of unknown ids: a pack without its index, or a temporary file of Git.
+  // have objects of unknown ids: a pack without an intact index, or a temporary file of Git.
   absl::StatusOr<std::vector<storage::StorePath>> InTree(const storage::StorePath& directory,
                                                          bool with_unnamed);
   // The same for the object directory of a repository that has the format of the objects. For a
-  // pack it gives the index, of which it reads only a little.
+  // pack it gives the index, of which it reads only a little. It also gives each pack that has no
+  // index.
   absl::StatusOr<std::vector<storage::StorePath>> InObjects(const storage::StorePath& directory);
   // If the file system is a backup directory: the backups and archived entries that hold any.
   absl::StatusOr<std::vector<std::string>> InBackups();

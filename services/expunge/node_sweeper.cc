@@ -118,6 +118,7 @@ absl::StatusOr<std::string> NodeSweeper::FreeFiles() {
     REPOTXN_RETURN_IF_ERROR(parts_.checkpointer->TrimBehindConsumers());
   }
   REPOTXN_RETURN_IF_ERROR(UnlinkCondemned(*parts_.state, *parts_.applier));
+  parts_.root->leftovers()->RemoveSome(*parts_.root->file_system());
   REPOTXN_RETURN_IF_ERROR(parts_.applier->materializer()->EmptyPendingDelete());
   return std::string(archived.message());
 }
@@ -129,12 +130,21 @@ absl::Status NodeSweeper::SearchOtherFiles(FileSearch& search, NodeAnswer* answe
       answer->holders.push_back(
           {Kind::kReader, file.text(), "a running push or transaction has it"});
   }
+  // A failed removal may have taken an index and left its pack.
+  for (const auto& directory : {layout::Staging(), layout::Snapshots(), layout::Payload()}) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries,
+                             storage::ListOrEmpty(*parts_.root->file_system(), directory));
+    for (const storage::DirectoryEntry& entry : entries) {
+      REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, directory.Child(entry.name));
+      if (!parts_.root->leftovers()->CheckFree(path).ok())
+        answer->holders.push_back({Kind::kFile, path.text(), "it could not be deleted yet"});
+    }
+  }
   REPOTXN_ASSIGN_OR_RETURN(const auto kept,
                            search.InTree(layout::LostFound(), /*with_unnamed=*/true));
   for (const storage::StorePath& file : kept) {
     answer->holders.push_back(
-        {Kind::kFile, file.text(),
-         "it may have them, and the store does not need it; delete it, and for an index its pack"});
+        {Kind::kFile, file.text(), "it may have them; the store does not need it, so delete it"});
   }
   return absl::OkStatus();
 }
@@ -152,7 +162,7 @@ absl::StatusOr<std::optional<wal::Lsn>> NodeSweeper::SearchPayload(FileSearch& s
       answer->holders.push_back(
           {Kind::kReader, file.text(),
            parts_.replica != nullptr
-               ? "a push has it that has not committed; if that has ended, run `cluster transfer`"
+               ? "it belongs to an uncommitted push; if that push has ended, run `cluster transfer`"
                : "a running push or transaction has it"});
     }
   }
@@ -248,12 +258,16 @@ absl::Status NodeSweeper::SearchRepository(const storage::StorePath& directory, 
     const wal::Lsn removed = name.kind == objects::PathKind::kPackIndex
                                  ? state.condemned().RemovalOf(*id, name.pack)
                                  : wal::Lsn::Zero();
-    if (removed != wal::Lsn::Zero()) {
+    if (name.kind == objects::PathKind::kPack) {
+      // Its deletion has begun or failed, or a commit is putting it in place.
+      answer->holders.push_back(
+          {Kind::kFile, file.text(), "this pack has no index, so it cannot be searched"});
+    } else if (removed != wal::Lsn::Zero()) {
       answer->holders.push_back(
           {Kind::kReader, row->path,
            state.registry()->OldestReader() < removed
                ? "an older transaction is still open"
-               : "an older fetch, ref listing or snapshot of it or of a fork lasts"});
+               : "an older fetch, ref listing or snapshot still uses its packs"});
     } else if (row->is_removed()) {
       answer->holders.push_back(
           {Kind::kRepository, row->path, DeletedForkHolder(*id, *row).detail});

@@ -217,6 +217,26 @@ TEST_P(ExpungeTest, NeverReportsSuccessWhileAFileCannotBeDeleted) {
   world_.Close();
 }
 
+TEST_P(ExpungeTest, NamesAPackWhoseIndexIsGoneOrDamaged) {
+  LeakAndDeleteRef();
+  auto reader = store().ReadSnapshot(GitStore::Path("r")).value();
+  ASSERT_EQ(HoldersOf(Expunge()), Names({"reader r"}));
+  const std::string pack = git().Run(
+      absl::StrCat("grep -rl leaked-password ", GitStore::Directory(id_), " | tr -d '\\n'"));
+  const std::string index = pack.substr(0, pack.size() - 4) + "idx";
+  // The deletion of a pack leaves this state if it fails halfway.
+  git().Run(absl::StrCat("mv ", index, " ."));
+
+  EXPECT_EQ(HoldersOf(Expunge()), Names({"file " + pack.substr(pack.find('/') + 1)}));
+
+  git().Run(absl::StrCat("mkdir -p store/lost-found; cp ", pack, " store/lost-found\n",
+                         "head -c 1000 pack-*.idx >store/lost-found/$(ls pack-*.idx)"));
+  reader.reset();
+  EXPECT_EQ(HoldersOf(Expunge()), Names({"file lost-found" + pack.substr(pack.rfind('/'))}));
+  git().Run("rm store/lost-found/*");
+  ExpectExpungeSucceeds();
+}
+
 TEST_P(ExpungeTest, RefusesBadIdsAndPaths) {
   const ObjectFormat other =
       GetParam() == ObjectFormat::kSha1 ? ObjectFormat::kSha256 : ObjectFormat::kSha1;
