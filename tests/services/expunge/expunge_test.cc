@@ -217,6 +217,35 @@ TEST_P(ExpungeTest, NeverReportsSuccessWhileAFileCannotBeDeleted) {
   world_.Close();
 }
 
+TEST_P(ExpungeTest, NamesAStagingDirectoryThatCannotBeDeleted) {
+  LeakAndDeleteRef();
+  world_.Close();
+  ASSERT_OK_AND_ASSIGN(const auto disk, storage::OpenPosixFileSystem(git().path() + "/store"));
+  FaultFileSystem faulty(disk.get());
+  world_.OpenOn(&faulty);
+  // The pack is too large to stay in memory.
+  const std::string pack = git().Run(
+      "cd work; seq 100000 >large; git add .; git commit -qm large\n"
+      "echo leak | git pack-objects -q --revs --stdout");
+  auto staging =
+      store().StageObjects(store().NewTransactionId(), GitStore::Path("r"), GetParam()).value();
+  EXPECT_OK(staging->IndexPack(objects::TextSource(pack), {}));
+  faulty.AddRule({.operation = FileOperation::kRemove,
+                  .path_prefix = "staging/",
+                  .path_suffix = ".pack",
+                  .status = absl::InternalError("EIO"),
+                  .is_sticky = true});
+  staging.reset();
+  git().Run("find store/staging -name '*.idx' -delete");
+  EXPECT_NE(FilesWithSecret("store/staging"), "");
+
+  EXPECT_THAT(HoldersOf(Expunge()), ::testing::Contains(::testing::StartsWith("file staging/")));
+
+  faulty.ClearRules();
+  ExpectExpungeSucceeds();
+  world_.Close();
+}
+
 TEST_P(ExpungeTest, NamesAPackWhoseIndexIsGoneOrDamaged) {
   LeakAndDeleteRef();
   auto reader = store().ReadSnapshot(GitStore::Path("r")).value();
