@@ -126,7 +126,8 @@ class Replica {
   absl::Status ReportAndTrim(uint64_t entries_max) ABSL_LOCKS_EXCLUDED(role_mutex_);
   // Newest entry whose row is known to be gone from the sequencer: no node will ask for its payload.
   wal::Lsn trimmed_lsn() const;
-  // Removes payload files of entries that will never be in the log [hard case A8]. Now and then.
+  // Removes payload files of entries that will never be in the log [hard case A8], and on the owner
+  // repeats the discards that other nodes have missed. Now and then.
   absl::Status RemoveDeadPayload() ABSL_LOCKS_EXCLUDED(role_mutex_);
 
   // What this node knows of the log, for the others.

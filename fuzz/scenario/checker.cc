@@ -5,6 +5,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "fuzz/scenario/sample_objects.h"
 #include "fuzz/scenario/state_check.h"
 #include "fuzz/scenario/store/settings.h"
 
@@ -66,6 +67,7 @@ std::optional<Finding> Checker::Check(const History& history, const Restart& res
     entries_.push_back({entries_.back().rows, {}});
     if (by_lsn.contains(lsn)) CheckTransaction(*by_lsn[lsn]);
     ApplyPurges(history);
+    ApplyExpunges(history);
   }
   if (finding_) return finding_;
   for (const TransactionRecord& record : history.transactions) {
@@ -80,6 +82,7 @@ std::optional<Finding> Checker::Check(const History& history, const Restart& res
       finding_ = CheckReport(RowsAt(report.lsn - 1), RowsAt(report.lsn), has_keys, report);
   }
   for (const Purge& purge : history.purges) CheckPurge(purge);
+  for (const Expunge& expunge : history.expunges) CheckExpunge(expunge);
   for (const Abort& abort : std::exchange(aborts_, {})) CheckAbort(history, abort);
   CheckAnswers(history, restart);
   entries_.resize(restart.recovered_lsn + 1);
@@ -119,6 +122,59 @@ void Checker::CheckPurge(const Purge& purge) {
     }
   }
   if (!is_right) Report("wrong result of purge", purge.call.line, "it returned " + result);
+}
+
+void Checker::ApplyExpunges(const History& history) {
+  const uint64_t lsn = entries_.size() - 1;
+  Entry& entry = entries_.back();
+  for (const Expunge& expunge : history.expunges) {
+    const Call& call = expunge.call;
+    // The entry of a call that has failed may still be on its way.
+    if (!entry.is_internal || lsn <= expunge.after_lsn ||
+        (lsn > expunge.until_lsn && call.result != kFailed))
+      continue;
+    RowView view(entry.rows.get());
+    // Links may come and go while the call runs.
+    Names network;
+    for (uint64_t at = expunge.after_lsn; at < lsn; ++at) {
+      RowView then(&RowsAt(at));
+      network.merge(NetworkOf(then, call.arguments[0]));
+    }
+    for (const std::string& member : network) {
+      for (const auto& object : view.PeekUnder(member + ":object:"))
+        view.Put(member + ":object:" + object.first, kOptionalObject);
+      for (const char* row : {":rewritten", ":pruned", ":indexed", ":merged"})
+        view.Put(member + row, absl::StrCat("expunge ", lsn));
+    }
+    bool is_alone = call.result == "ok" && lsn == expunge.until_lsn;
+    for (uint64_t at = expunge.after_lsn + 1; at < lsn; ++at) is_alone &= entries_[at].is_internal;
+    for (const SampleObject& sample : SampleObjects()) {
+      Names reached;
+      AddReachable(sample.name, &reached);
+      if (!is_alone || !reached.contains(call.arguments[1])) continue;
+      for (const std::string& member : network) view.Erase(member + ":object:" + sample.name);
+    }
+    entry.writes.insert(view.writes().begin(), view.writes().end());
+    entry.rows = std::make_shared<const Rows>(view.Result());
+  }
+}
+
+void Checker::CheckExpunge(const Expunge& expunge) {
+  const Call& call = expunge.call;
+  if (call.result != "ok" && call.result != "refused") return;
+  for (uint64_t lsn = expunge.after_lsn; lsn <= expunge.until_lsn; ++lsn) {
+    const RowView view(&RowsAt(lsn));
+    Names repositories = RepositoriesIn(RowsAt(lsn));
+    if (call.result == "refused") {
+      if (PossibleObjects(view, repositories).contains(call.arguments[1])) return;
+      continue;
+    }
+    std::erase_if(repositories, [&](const std::string& each) {
+      return MayBePurged(RowsAt(lsn), each, call.ended.clock);
+    });
+    if (!RequiredObjects(view, repositories).contains(call.arguments[1])) return;
+  }
+  Report("wrong result of expunge", call.line, "it returned " + call.result);
 }
 
 ModelTransaction Checker::NewModel(const TransactionRecord& record, uint64_t lsn) const {
@@ -261,9 +317,9 @@ void Checker::CheckAbort(const History& history, const Abort& abort) {
     const Entry& entry = entries_[lsn];
     if (entry.begun_tick > abort.call->ended.tick || lsn == abort.record->lsn) continue;
     if (named != 0 && lsn != named) continue;
-    const RowWrites writes =
-        entry.is_internal ? InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock)
-                          : entry.writes;
+    RowWrites writes = entry.writes;
+    if (entry.is_internal)
+      writes.merge(InternalWrites(*entry.rows, *abort.record, abort.call->ended.clock));
     if (abort.view.Overlaps(writes) ||
         (CurrentSettings().escalates_early && abort.view.OverlapsCoarsely(writes)))
       return;

@@ -66,6 +66,9 @@ class Checker {
   // Marks in the newest entry the repositories that calls have purged, or may have.
   void ApplyPurges(const History& history);
   void CheckPurge(const Purge& purge);
+  // Marks in the newest entry what the repacks of an expunge may have removed, and have.
+  void ApplyExpunges(const History& history);
+  void CheckExpunge(const Expunge& expunge);
   void CheckAbort(const History& history, const Abort& abort);
   void CheckAnswers(const History& history, const Restart& restart);
 

@@ -117,7 +117,6 @@ struct Observation {
   Moment at;
   int line = 0;
   std::string repository = {};   // of the snapshot directory; its rows lack this name
-  bool may_miss_groups = false;  // the store went down before it could write their directories
 };
 
 // What a consumer, or the ref history, says that an entry changed. An absent row is empty.
@@ -153,6 +152,12 @@ struct Purge {
   Call call;
 };
 
+// A call of Expunger::Expunge(), with the same bounds. Its arguments are a repository and an object.
+struct Expunge {
+  uint64_t after_lsn = 0, until_lsn = 0;
+  Call call;
+};
+
 // Everything between one opening of the store and its close or crash.
 struct History {
   std::deque<TransactionRecord> transactions;
@@ -160,6 +165,7 @@ struct History {
   std::vector<Answer> answers;
   std::vector<Acceptance> acceptances;
   std::vector<Purge> purges;
+  std::vector<Expunge> expunges;
   std::vector<ReportedChanges> reports;
   uint64_t last_lsn = 0;
   bool has_faults = false;

@@ -317,6 +317,7 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kBeginLimited, "begin-limited", kControl, {kDuration}},
       {kCancel, "cancel", kStore, {kSlot}},
       {kClose, "close", kStore, {}},
+      {kExpunge, "expunge", kStore, {kRepository, kObject}, kGit},
   };
   return *all;
 }

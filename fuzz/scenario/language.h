@@ -106,6 +106,7 @@ enum class Verb : uint8_t {
   kBeginLimited,
   kCancel,
   kClose,
+  kExpunge,
 };
 
 enum class VerbKind : uint8_t {

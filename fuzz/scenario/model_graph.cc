@@ -33,6 +33,18 @@ Names UsersOf(RowView& view, const std::string& repository) {
   return users;
 }
 
+Names NetworkOf(RowView& view, const std::string& repository) {
+  Names network = {repository};
+  for (size_t known = 0; known != network.size();) {
+    known = network.size();
+    for (const std::string& member : Names(network)) {
+      network.merge(ChainOf(view, member));
+      network.merge(UsersOf(view, member));
+    }
+  }
+  return network;
+}
+
 int DepthBelow(RowView& view, const std::string& repository) {
   int depth = 0;
   for (const std::string& pool : PoolsOf(view, repository))

@@ -24,6 +24,8 @@ Names LiveMembersOf(RowView& view, const std::string& pool);
 Names ChainOf(RowView& view, const std::string& repository);
 // The repository and all that borrow from it, deleted or not.
 Names UsersOf(RowView& view, const std::string& repository);
+// All that links connect to the repository, in either direction.
+Names NetworkOf(RowView& view, const std::string& repository);
 // The number of links in the longest chain that starts, or ends, at the repository.
 int DepthBelow(RowView& view, const std::string& repository);
 int DepthAbove(RowView& view, const std::string& repository);

@@ -16,6 +16,7 @@
 #include "fuzz/scenario/scenario_git.h"
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/session.h"
+#include "fuzz/scenario/store/expunge.h"
 #include "fuzz/scenario/store/settings.h"
 #include "storage/base/check.h"
 #include "storage/lock_order.h"
@@ -131,8 +132,8 @@ class Runner {
 
   Faults& faults() { return recorder_.faults(); }
 
-  // The store has gone down before it got over a fault, and forgets which paths it still owes.
-  void NoteUncleanEnd() { has_crashed_ = may_miss_groups_ = true; }
+  // The store has gone down before it got over a fault.
+  void NoteUncleanEnd() { has_crashed_ = has_ended_in_fault_ = true; }
 
   bool HasUnknownOutcomes() {
     return absl::c_any_of(recorder_.history().transactions, IsUnresolved);
@@ -165,12 +166,6 @@ class Runner {
       faults().NoteRecovered();
       recorder_.Require(recovered, "recovering from the faults", line_);
     }
-    // The background does the same after half an hour.
-    if (std::exchange(needs_reconciling_, false)) {
-      recorder_.Require(
-          store_->Reconcile({.misses_min = 1, .grace = absl::ZeroDuration()}).status(),
-          "reconciling", line_);
-    }
   }
 
   void Start(const Step& step) {
@@ -181,7 +176,20 @@ class Runner {
       recorder_.Print(step, "(paused)");
     } else if (step.verb == Verb::kMaterialize && was_idle && !faults().is_disturbed()) {
       ObserveDisk(store_->committed_lsn().value());
+    } else if (step.verb == Verb::kExpunge && was_idle) {
+      CheckExpunge(step);
     }
+  }
+
+  // Nothing else has run during the step.
+  void CheckExpunge(const Step& step) {
+    const std::string& result = result_.results.at(step.line);
+    if (result == "ok")
+      recorder_.Require(CheckNoFileNames(disk_.files(), step.arguments[1]), "expunge", line_);
+    if (result == "pending" && faults().count() == 0 && !session_->has_transactions() &&
+        session_->readers().in_use().empty() && !consumer_.may_exist() &&
+        recorder_.history().callbacks_owed == 0)
+      recorder_.Report({"wrong result of expunge", line_, "it waits, and nothing holds the object"});
   }
 
   void Conclude(const Step& step, const std::string& result) {
@@ -245,8 +253,7 @@ class Runner {
     restart.recovered_lsn = store_->committed_lsn().value();
     // A write to the log that has failed may have reached the disk.
     History& history = recorder_.history();
-    if (may_miss_groups_) history.last_lsn = std::max(history.last_lsn, restart.recovered_lsn);
-    needs_reconciling_ = may_miss_groups_;
+    if (has_ended_in_fault_) history.last_lsn = std::max(history.last_lsn, restart.recovered_lsn);
     faults().Clear();
     ResolveUnknownOutcomes();
     consumer_.Resume(*store_, recorder_, !restart.crash_tick, line_);
@@ -331,7 +338,7 @@ class Runner {
                            line_))
       return false;
     recorder_.history().observations.push_back({is_of_disk, lsn, *std::move(rows), recorder_.Tick(),
-                                                line_, "", is_of_disk && may_miss_groups_});
+                                                line_});
     return true;
   }
 
@@ -349,8 +356,7 @@ class Runner {
   RunResult result_;
   bool has_crashed_ = false;
   bool has_faults_ = false;
-  bool may_miss_groups_ = false;
-  bool needs_reconciling_ = false;
+  bool has_ended_in_fault_ = false;
   bool is_undecidable_ = false;
 };
 

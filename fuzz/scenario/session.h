@@ -39,6 +39,7 @@ class Session {
 
   // No step may be under way during the following.
   void AbortTransactions() { slots_.clear(); }
+  bool has_transactions() const { return !slots_.empty(); }
   Readers& readers() { return readers_; }
   // After the store is closed, its open transactions must refuse to work.
   void RequireCallsToFail(int line);

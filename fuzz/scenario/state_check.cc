@@ -3,7 +3,6 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_replace.h"
 #include "fuzz/scenario/model_graph.h"
 
 namespace repotxn::scenario {
@@ -87,16 +86,8 @@ std::optional<Finding> CheckObservation(const Rows& model, const Observation& ob
     if (!observation.is_of_disk || MayBePurged(model, repository, observation.at.clock))
       hidden.insert(repository);
   }
-  Rows expected = Comparable(model, observation.is_of_disk, hidden);
-  Rows found = Comparable(observation.rows, observation.is_of_disk, {});
-  if (observation.may_miss_groups) {
-    for (Rows* rows : {&expected, &found}) {
-      for (auto& [key, value] : *rows) {
-        if (key.starts_with("path:")) absl::StrReplaceAll({{kGroupRow, ""}}, &value);
-      }
-      std::erase_if(*rows, [](const auto& row) { return row.second.empty(); });
-    }
-  }
+  const Rows expected = Comparable(model, observation.is_of_disk, hidden);
+  const Rows found = Comparable(observation.rows, observation.is_of_disk, {});
   if (expected != found)
     return Finding{observation.is_of_disk ? "wrong files on disk" : "wrong state", observation.line,
                    DescribeDifference(expected, found)};

@@ -162,7 +162,7 @@ absl::StatusOr<std::optional<wal::Lsn>> NodeSweeper::SearchPayload(FileSearch& s
       answer->holders.push_back(
           {Kind::kReader, file.text(),
            parts_.replica != nullptr
-               ? "it belongs to an uncommitted push; if that push has ended, run `cluster transfer`"
+               ? "it belongs to an uncommitted push; if it stays after that push has ended, run `cluster transfer`"
                : "a running push or transaction has it"});
     }
   }

@@ -236,6 +236,7 @@ absl::Status Replica::ReportAndTrim(uint64_t entries_max) {
 }
 
 absl::Status Replica::RemoveDeadPayload() {
+  log_->RepeatDiscards();
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<TransactionId> ids, payloads_->store()->List());
   const absl::flat_hash_set<TransactionId> logged = payloads_->retention()->ids();
   const storage::MutexLock role(&role_mutex_);

@@ -17,7 +17,7 @@ namespace {
 
 bool IsRowOfThisNode(absl::string_view key) {
   for (const absl::string_view prefix : {kFileChecksumPrefix, kScrubRowPrefix, kLargeFilesPrefix,
-                                         kSharedPrefix, kLocalBackupPrefix}) {
+                                         kSharedPrefix, kLocalBackupPrefix, kOwedPathPrefix}) {
     if (absl::StartsWith(key, prefix)) return true;
   }
   return key == kPositionsKey;

@@ -222,8 +222,6 @@ TEST_F(ConflictScenarioTest, EveryPublicMethodOfStoreIsCalledOrExempt) {
       "lock_descriptor", "recovery_report",
       // A repository of a scenario has an inventory from the start.
       "EstablishInventories",
-      // The model has no place for objects that vanish from a fork network at once.
-      "expunger",
       // An open transaction has the same hold.
       "KeepFiles"};
   std::string driver = TextOf("tests/support/intact_store.h");

@@ -306,6 +306,33 @@ TEST_F(PayloadCopiesTest, NodeWithAnUnansweredDiscardDoesNotCountForARetry) {
   EXPECT_EQ(Send(files, nodes, /*epoch=*/2), nodes);
 }
 
+TEST_F(PayloadCopiesTest, RepeatsALostDiscardUnlessThePayloadIsStagedAgain) {
+  const std::vector<PayloadFile> files = Stage(*owner_, {100});
+  const std::vector<NodeName> nodes = {first_->name()};
+  const auto lose_discard = [&](uint64_t epoch) {
+    ASSERT_EQ(Send(files, nodes, epoch), nodes);
+    network_.Cut(owner_->name(), first_->name());
+    owner_->copies().Discard(id_, epoch, nodes);
+    owner_->copies().RepeatDiscards(epoch, nodes);
+    network_.Heal(owner_->name(), first_->name());
+    ASSERT_THAT(first_->store().List(), testing::IsOkAndHolds(ElementsAre(id_)));
+  };
+  lose_discard(1);
+  owner_->copies().RepeatDiscards(1, nodes);
+  EXPECT_THAT(first_->store().List(), testing::IsOkAndHolds(std::vector<TransactionId>()));
+
+  lose_discard(2);
+  EXPECT_EQ(Send(files, nodes, 2), std::vector<NodeName>());
+  owner_->copies().RepeatDiscards(2, nodes);
+  EXPECT_THAT(first_->store().List(), testing::IsOkAndHolds(ElementsAre(id_)));
+
+  // Only in its own epoch does an owner know that a transaction was never proposed.
+  lose_discard(3);
+  owner_->copies().RepeatDiscards(4, nodes);
+  owner_->copies().RepeatDiscards(3, nodes);
+  EXPECT_THAT(first_->store().List(), testing::IsOkAndHolds(ElementsAre(id_)));
+}
+
 TEST_F(PayloadCopiesTest, DiscardComesAfterWhatIsStillBeingSent) {
   Node sender(&network_, "sender", std::make_unique<MemoryFileSystem>());
   const std::vector<PayloadFile> files = Stage(sender, {1'000'000});

@@ -18,6 +18,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/live_ref_directory.h"
 #include "txn/format/layout.h"
+#include "txn/repository_path.h"
 #include "wal/log/payload_store.h"
 
 namespace repotxn::txn {
@@ -277,6 +278,30 @@ absl::Status Materializer::WriteOwedPaths() {
   while (owed_paths_.size() > kOwedPathsMax) owed_paths_.erase(owed_paths_.begin());
   // A checkpoint may have passed their entries, so that recovery would not write them again.
   return has_caught_up ? NoteSync(fs_->SyncAll()) : absl::OkStatus();
+}
+
+void Materializer::AddOwedPaths(storage::MetadataBatch* rows) {
+  const storage::MutexLock lock(&mutex_);
+  if (may_have_owed_rows_) rows->DeleteRange(kOwedPathPrefix, storage::PrefixEnd(kOwedPathPrefix));
+  for (const auto& owed : owed_paths_) rows->Put(absl::StrCat(kOwedPathPrefix, owed.first), "");
+  may_have_owed_rows_ |= !owed_paths_.empty();
+}
+
+absl::Status Materializer::LoadOwedPaths(storage::MetadataStore* metadata, wal::Lsn applied) {
+  std::vector<std::string> paths;
+  REPOTXN_RETURN_IF_ERROR(metadata->Scan(kOwedPathPrefix, storage::PrefixEnd(kOwedPathPrefix),
+                                         [&paths](absl::string_view key, absl::string_view) {
+                                           paths.emplace_back(key.substr(kOwedPathPrefix.size()));
+                                           return true;
+                                         }));
+  const storage::MutexLock lock(&mutex_);
+  may_have_owed_rows_ = !paths.empty();
+  for (const std::string& path : paths) {
+    // An older release leaves these rows alone while it changes the paths, so only the catalogue knows what each names.
+    REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> row, rows_->Get(PathKey(path), applied));
+    if (RepositoryPath::Parse(path).ok()) owed_paths_[path].row = row ? std::optional(std::move(row->value)) : std::nullopt;
+  }
+  return absl::OkStatus();
 }
 
 absl::Status Materializer::StageSkeleton(const wal::CreateRepository& created) {

@@ -58,6 +58,10 @@ class Materializer {
   // kWhatIsDue is kWhatIsWorthIt, and also leaves out repositories that postpone their batch.
   enum class Try : uint8_t { kWhatIsWorthIt, kAll, kWhatIsDue };
   Round MaterializeAll(wal::Lsn target, absl::Duration now, Try which) ABSL_LOCKS_EXCLUDED(mutex_);
+  // A checkpoint may pass the entries of paths that could not be written, so it stores their names, as rows
+  // "m/owed/<path>" with empty values. LoadOwedPaths() takes them up again before the log is replayed.
+  void AddOwedPaths(storage::MetadataBatch* rows) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::Status LoadOwedPaths(storage::MetadataStore* metadata, wal::Lsn applied) ABSL_LOCKS_EXCLUDED(mutex_);
   // Brings one repository to `target` now.
   absl::Status MaterializeRepository(RepositoryState* repository, wal::Lsn target)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(repository->latch());
@@ -145,12 +149,14 @@ class Materializer {
 
   // One round of MaterializeAll at a time.
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
-  // A path whose symlink or directory is not on disk yet. After a restart only reconciliation finds it.
+  // A path whose symlink or directory is not on disk yet.
   struct OwedPath {
     std::optional<std::string> row;  // none: it is given up
     bool has_failed = false;
   };
   std::map<std::string, OwedPath> owed_paths_ ABSL_GUARDED_BY(mutex_);
+  // It is never reset, because the checkpoint that would delete the rows may fail.
+  bool may_have_owed_rows_ ABSL_GUARDED_BY(mutex_) = false;
   absl::Duration paths_retry_at_ ABSL_GUARDED_BY(mutex_);
   storage::Mutex pending_delete_mutex_{storage::MutexRank::kLeaf};
   storage::Mutex stale_mutex_{storage::MutexRank::kLeaf};

@@ -20,6 +20,7 @@
 //   m/positions               applied position and consumers (wal/log/positions.h)
 //   m/large-files/<consumer>  empty value: this consumer of this node has ConsumerStart::large_files
 //   m/shared/...              this node's copy of replicated consumers and settings (services/shared/shared_table.cc)
+//   m/owed/<path>             empty value: this node has yet to write that symlink or group (txn/apply/materializer.h)
 //   m/forgotten               how far outcomes have been forgotten
 //
 // Thread-compatible.
@@ -67,6 +68,7 @@ struct OutcomeRow {
 
 inline constexpr absl::string_view kPositionsKey = "m/positions";
 inline constexpr absl::string_view kLargeFilesPrefix = "m/large-files/";
+inline constexpr absl::string_view kOwedPathPrefix = "m/owed/";
 inline constexpr absl::string_view kSharedPrefix = "m/shared/";
 
 std::string RepositoryKey(const RepositoryId& id);

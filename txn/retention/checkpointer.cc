@@ -109,6 +109,7 @@ absl::Status Checkpointer::TryCheckpoint() {
   // Before the sync: who is not among them is on disk, and durable with it.
   std::set<RepositoryId> set_aside;
   storage::MetadataBatch local_rows = SetAsideRows(behind, position.lsn, &set_aside);
+  applier_->materializer()->AddOwedPaths(&local_rows);
   REPOTXN_RETURN_IF_ERROR(applier_->checksums_or_hints()->AddRows(position.lsn, &local_rows));
   REPOTXN_RETURN_IF_ERROR(state_->StoreInventories());
   state_->inventories()->AddApplied(position.lsn, &local_rows);

@@ -9,6 +9,15 @@
 #include "txn/staging/visible_objects.h"
 
 namespace repotxn::txn {
+namespace {
+
+// The file on disk lags, and Git refuses to index a boundary commit that it does not list.
+absl::StatusOr<std::string> ShallowFileOf(RepositoryState& repository, wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const FileState shallow, repository.ReadFile("shallow", at));
+  return shallow.content != nullptr ? *shallow.content : "";
+}
+
+}  // namespace
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjects(
     const TransactionId& id, const RepositoryPath& path, ObjectFormat format_if_absent) {
@@ -23,10 +32,25 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjects(
     REPOTXN_RETURN_IF_ERROR(CheckPoolsHaveTheirPacks(*state_, live.get(), at));
   }
   const ObjectFormat format = live != nullptr ? live->format() : format_if_absent;
-  return StageObjectsOf(id, std::move(live), format, {.waits_with_directory = true});
+  // A push brings its own list of shallow commits, and must not pay for reading ours.
+  return Create(id, std::move(live), format, {.waits_with_directory = true});
 }
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
+    const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format,
+    StagingOptions options) {
+  if (live != nullptr && !options.shallow) {
+    const wal::Lsn at = state_->registry()->Enter();
+    absl::StatusOr<std::string> shallow = ShallowFileOf(*live, at);
+    state_->registry()->Leave(at);
+    // A repository that is blocked for damage must stay open to its repair.
+    if (!absl::IsDataLoss(shallow.status())) REPOTXN_RETURN_IF_ERROR(shallow.status());
+    if (shallow.ok()) options.shallow = *std::move(shallow);
+  }
+  return Create(id, std::move(live), format, options);
+}
+
+absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::Create(
     const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format,
     const StagingOptions& options) {
   StagedObjects::Context context;
@@ -39,17 +63,6 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
   context.lock_descriptor = root_->lock_descriptor();
   context.small_pack_bytes_max = root_->options().small_pack_bytes_max;
   context.options = options;
-  // The file on disk lags, and Git refuses to index a boundary commit that it does not list. A push
-  // brings its own list, and must not pay for this read.
-  if (live != nullptr && !options.shallow && !options.waits_with_directory) {
-    const wal::Lsn at = state_->registry()->Enter();
-    const absl::StatusOr<FileState> shallow = live->ReadFile("shallow", at);
-    state_->registry()->Leave(at);
-    // A repository that is blocked for damage must stay open to its repair.
-    if (!absl::IsDataLoss(shallow.status())) REPOTXN_RETURN_IF_ERROR(shallow.status());
-    if (shallow.ok())
-      context.options.shallow = shallow->content != nullptr ? *shallow->content : "";
-  }
   context.check_space = [this] {
     REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
     return root_->space()->CheckNotFull();
@@ -69,9 +82,8 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsToWalk(
     const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at) {
-  REPOTXN_ASSIGN_OR_RETURN(const FileState shallow, live->ReadFile("shallow", at));
-  return StageObjectsOf(id, live, live->format(),
-                        {.shallow = shallow.content != nullptr ? *shallow.content : ""});
+  REPOTXN_ASSIGN_OR_RETURN(std::string shallow, ShallowFileOf(*live, at));
+  return Create(id, live, live->format(), {.shallow = std::move(shallow)});
 }
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageCheckedPack(

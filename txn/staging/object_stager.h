@@ -24,10 +24,11 @@ class ObjectStager {
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjects(const TransactionId& id,
                                                               const RepositoryPath& path,
                                                               ObjectFormat format_if_absent);
-  // `live` is null for a repository that does not exist yet.
+  // `live` is null for a repository that does not exist yet. Without `options.shallow`, Git sees
+  // the newest committed file.
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageObjectsOf(
       const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format,
-      const StagingOptions& options = {});
+      StagingOptions options = {});
   // Stages a pack whose links the transaction has checked itself.
   absl::StatusOr<std::shared_ptr<StagedObjects>> StageCheckedPack(const TransactionId& id,
                                                                   const objects::IndexedPack& pack,
@@ -41,6 +42,8 @@ class ObjectStager {
       const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at);
 
  private:
+  absl::StatusOr<std::shared_ptr<StagedObjects>> Create(const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format, const StagingOptions& options);
+
   StoreRoot* const root_;
   CommittedState* const state_;
   PayloadManager* const payloads_;

@@ -72,6 +72,15 @@ void SequencedReplicator::DiscardPayload(const TransactionId& id) {
   transport_->Discard(id, own.epoch, holders);
 }
 
+void SequencedReplicator::RepeatDiscards() {
+  ReplicaRecord own;
+  {
+    const MutexLock lock(&mutex_);
+    if (is_owner_) own = *record_;
+  }
+  transport_->RepeatDiscards(own.epoch, own.replicas);
+}
+
 // A group on its way: nothing happens before somebody waits for it.
 class SequencedReplicator::Pending : public PendingAppend {
  public:

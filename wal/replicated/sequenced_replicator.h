@@ -197,6 +197,9 @@ class SequencedReplicator : public Replicator {
   // kAborted: others have changed the rows. kUnavailable: perhaps done in part. In both cases make a new plan.
   absl::Status Restore(const DecidingRows& seen, const RestorePlan& plan);
 
+  // On the owner, tells nodes again to discard the payload of transactions that were not committed. Call it now and then.
+  void RepeatDiscards();
+
   // --- The seam's.
 
   absl::Status Release() override;

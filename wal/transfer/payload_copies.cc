@@ -14,10 +14,8 @@
 namespace repotxn::wal {
 namespace {
 
-// Whoever does not hear of a discard finds out by himself: no reason to wait long.
+// A discard without an answer is repeated, so there is no reason to wait long.
 constexpr absl::Duration kDiscardTimeout = absl::Seconds(10);
-// Bounds memory while a node is down. Far more than the transactions that can await a retry.
-constexpr size_t kUnansweredDiscardsMax = 1 << 17;
 
 std::vector<PayloadFile> InOrder(absl::Span<const PayloadFile> files) {
   std::vector<PayloadFile> sorted(files.begin(), files.end());
@@ -115,6 +113,7 @@ std::vector<NodeName> PayloadCopies::Stage(const TransactionId& id, absl::Span<c
     stagings_.push_back(staging);
   }
   for (const NodeName& node : nodes) {
+    discards_.Cancel({node, id, epoch});
     const auto finish = [this, staging, node](const absl::Status& sent) {
       if (!sent.ok() && options_.on_refusal) options_.on_refusal(node, sent);
       staging->Answered(node, sent.ok());
@@ -126,11 +125,8 @@ std::vector<NodeName> PayloadCopies::Stage(const TransactionId& id, absl::Span<c
 }
 
 absl::Status PayloadCopies::Send(Staging& staging, const NodeName& node) {
-  {
-    const storage::MutexLock lock(&mutex_);
-    if (unanswered_.contains(DiscardKey(node, staging.id, staging.epoch))) {
-      return absl::UnavailableError("the node has not confirmed that it discarded an earlier attempt's payload");
-    }
+  if (discards_.MayStillRun({node, staging.id, staging.epoch})) {
+    return absl::UnavailableError("the node has not confirmed that it discarded an earlier attempt's payload");
   }
   return ForEachRequest(staging.files,
                         [&](absl::Span<const PayloadFile> files) { return SendFiles(staging, node, files); });
@@ -186,23 +182,24 @@ void PayloadCopies::CallOff(std::optional<TransactionId> id) {
 
 void PayloadCopies::Discard(const TransactionId& id, uint64_t epoch, absl::Span<const NodeName> nodes) {
   CallOff(id);
-  const std::string header = EncodePayloadRequest({id, epoch, {}});
-  for (const NodeName& node : nodes) {
-    // Behind what is being sent to the node; not made when too much waits there.
-    calls_.Add(node, id, [this, node, header, id, epoch] {
-      const auto answer = link_->Call(node, kPayloadDiscardMethod, header, nullptr, nullptr, kDiscardTimeout);
-      if (!answer.ok() && !absl::IsFailedPrecondition(answer.status())) NoteUnanswered({node, id, epoch});
-      if (!answer.ok() && options_.on_refusal) options_.on_refusal(node, answer.status());
-    });
-  }
+  for (const NodeName& node : nodes) SendDiscard(discards_.Begin({node, id, epoch}));
 }
 
-void PayloadCopies::NoteUnanswered(const DiscardKey& discard) {
-  const storage::MutexLock lock(&mutex_);
-  if (unanswered_.insert(discard).second) unanswered_order_.push_back(discard);
-  if (unanswered_order_.size() <= kUnansweredDiscardsMax) return;
-  unanswered_.erase(unanswered_order_.front());
-  unanswered_order_.pop_front();
+void PayloadCopies::RepeatDiscards(uint64_t epoch, absl::Span<const NodeName> nodes) {
+  for (const PendingDiscards::Call& call : discards_.TakeRepeats(epoch, nodes)) SendDiscard(call);
+}
+
+void PayloadCopies::SendDiscard(const PendingDiscards::Call& call) {
+  // Behind what is being sent to the node; not made when too much waits there.
+  const bool is_added = calls_.Add(call.key.node, call.key.id, [this, call] {
+    const auto& [node, id, epoch] = call.key;
+    const auto answer = link_->Call(node, kPayloadDiscardMethod, EncodePayloadRequest({id, epoch, {}}), nullptr, nullptr,
+                                    kDiscardTimeout);
+    const bool is_answered = answer.ok() || absl::IsFailedPrecondition(answer.status());
+    discards_.End(call, is_answered ? PendingDiscards::Result::kAnswered : PendingDiscards::Result::kUnanswered);
+    if (!answer.ok() && options_.on_refusal) options_.on_refusal(node, answer.status());
+  });
+  if (!is_added) discards_.End(call, PendingDiscards::Result::kNotSent);
 }
 
 absl::Status PayloadCopies::Fetch(const TransactionId& id, absl::Span<const PayloadFile> files,

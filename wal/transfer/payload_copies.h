@@ -38,6 +38,7 @@
 #include "wal/transfer/payload_service.h"
 #include "wal/transfer/payload_transport.h"
 #include "wal/transfer/peer_calls.h"
+#include "wal/transfer/pending_discards.h"
 
 namespace repotxn::wal {
 
@@ -67,6 +68,7 @@ class PayloadCopies final : public PayloadTransport {
   // Also ends what is still being sent of the transaction.
   void Discard(const TransactionId& id, uint64_t epoch, absl::Span<const NodeName> nodes) override
       ABSL_LOCKS_EXCLUDED(mutex_);
+  void RepeatDiscards(uint64_t epoch, absl::Span<const NodeName> nodes) override;
 
   // This node has heard of an ownership: from now on it refuses senders of older ones.
   void ObserveEpoch(uint64_t epoch) { service_.ObserveEpoch(epoch); }
@@ -77,9 +79,8 @@ class PayloadCopies final : public PayloadTransport {
 
  private:
   class Staging;
-  using DiscardKey = std::tuple<NodeName, TransactionId, uint64_t>;  // with the epoch
 
-  void NoteUnanswered(const DiscardKey& discard) ABSL_LOCKS_EXCLUDED(mutex_);
+  void SendDiscard(const PendingDiscards::Call& call);
 
   absl::Status Send(Staging& staging, const NodeName& node);
   absl::Status SendFiles(Staging& staging, const NodeName& node, absl::Span<const PayloadFile> files);
@@ -113,11 +114,9 @@ class PayloadCopies final : public PayloadTransport {
   absl::flat_hash_set<TransactionId> fetching_ ABSL_GUARDED_BY(mutex_);
   // Those whose calls are not all done, and some that went since.
   std::vector<std::weak_ptr<Staging>> stagings_ ABSL_GUARDED_BY(mutex_);
-  // A discard without an answer may still run. A retry reuses the transaction id, so its copy on that node would be lost.
-  absl::flat_hash_set<DiscardKey> unanswered_ ABSL_GUARDED_BY(mutex_);
-  std::deque<DiscardKey> unanswered_order_ ABSL_GUARDED_BY(mutex_);
 
   std::atomic<int64_t> bytes_sent_{0}, bytes_fetched_{0};
+  PendingDiscards discards_;
   PayloadArrivals arrivals_;
   PayloadService service_;
   PeerCalls calls_;

@@ -46,6 +46,10 @@ class PayloadTransport {
   // Tells `nodes` that a transaction of this node, in its own epoch, will never be proposed: they may remove its
   // payload. Behind the call and without a promise: who does not hear of it finds out by itself.
   virtual void Discard(const TransactionId& id, uint64_t epoch, absl::Span<const NodeName> nodes) = 0;
+
+  // Repeats some of the discards of `epoch` that `nodes` have not answered, and forgets all others. Otherwise such a node
+  // would keep the payload until the owner changes. Behind the call, like Discard().
+  virtual void RepeatDiscards(uint64_t /*epoch*/, absl::Span<const NodeName> /*nodes*/) {}
 };
 
 }  // namespace repotxn::wal

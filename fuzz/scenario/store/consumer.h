@@ -18,6 +18,7 @@ class Consumer {
   // Checks what a store that was just opened knows of the consumer, and continues from there.
   // `was_clean`: the store was closed, so that no acknowledgement may be lost.
   void Resume(txn::Store& store, Recorder& recorder, bool was_clean, int line);
+  bool may_exist() const { return acknowledged_ || !is_certain_; }
 
  private:
   absl::Status Consume(txn::Store& store, Recorder& recorder, int line);

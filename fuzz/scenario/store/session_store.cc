@@ -6,6 +6,7 @@
 #include "fuzz/scenario/inventory_check.h"
 #include "fuzz/scenario/scheduler.h"
 #include "fuzz/scenario/session.h"
+#include "fuzz/scenario/store/expunge.h"
 #include "txn/ref_history.h"
 
 namespace repotxn::scenario {
@@ -46,6 +47,10 @@ std::string Session::PerformOnStore(const Call& call) {
       return Hold(call);
     case Verb::kPurge:
       return PurgeNow(call);
+    case Verb::kExpunge: {
+      const auto path = CurrentPath(call.arguments[0]);
+      return path ? PerformExpunge(store_, recorder_, *path, call) : "not-found";
+    }
     case Verb::kRefLog:
       return ReadRefLog(call);
     case Verb::kSubscribe:

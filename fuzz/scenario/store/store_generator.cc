@@ -57,6 +57,7 @@ class StepInserter {
     using enum Verb;
     const size_t at = Anywhere();
     const std::string letter = LetterNear(at);
+    if (with_git && OneIn(4)) return AddExpunge(at, letter);
     switch (Below(8)) {
       case 0:
         return AddPurge(at, letter);
@@ -169,6 +170,14 @@ class StepInserter {
     if (OneIn(3)) AddAfter(at, Verb::kUndelete, {letter, "u"});
     Insert(OneIn(2) ? at : After(at), Paused({0, Verb::kPurge, {letter}}));
     if (!OneIn(4)) Insert(at, {0, Verb::kDelete, {letter}});
+  }
+
+  void AddExpunge(size_t at, const std::string& letter) {
+    const std::string object = Pick<std::string>({"c2", "c3", "c3", "c4", "c4", "tag"});
+    if (OneIn(2)) AddAfter(at, Verb::kHasObject, {letter, object});
+    if (OneIn(3)) AddAfter(at, Verb::kSetRef, {letter, "refs/tags/v", object});
+    Insert(OneIn(2) ? at : After(at), Paused({0, Verb::kExpunge, {letter, object}}));
+    if (!OneIn(4)) Insert(at, {0, Verb::kPush, {letter, object, "full"}});
   }
 
   void AddLimit() {
