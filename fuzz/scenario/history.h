@@ -116,7 +116,7 @@ struct Observation {
   Rows rows;
   Moment at;
   int line = 0;
-  std::string repository = {};   // of the snapshot directory; its rows lack this name
+  std::string repository = {};  // of the snapshot directory; its rows lack this name
 };
 
 // What a consumer, or the ref history, says that an entry changed. An absent row is empty.
@@ -152,7 +152,8 @@ struct Purge {
   Call call;
 };
 
-// A call of Expunger::Expunge(), with the same bounds. Its arguments are a repository and an object.
+// A call of Expunger::Expunge(), with the same bounds. Its arguments are a repository and an
+// object.
 struct Expunge {
   uint64_t after_lsn = 0, until_lsn = 0;
   Call call;

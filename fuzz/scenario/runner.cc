@@ -189,7 +189,8 @@ class Runner {
     if (result == "pending" && faults().count() == 0 && !session_->has_transactions() &&
         session_->readers().in_use().empty() && !consumer_.may_exist() &&
         recorder_.history().callbacks_owed == 0)
-      recorder_.Report({"wrong result of expunge", line_, "it waits, and nothing holds the object"});
+      recorder_.Report(
+          {"wrong result of expunge", line_, "it waits, and nothing holds the object"});
   }
 
   void Conclude(const Step& step, const std::string& result) {
@@ -337,8 +338,8 @@ class Runner {
     if (!recorder_.Require(rows.status(), is_of_disk ? "reading the disk" : "reading the state",
                            line_))
       return false;
-    recorder_.history().observations.push_back({is_of_disk, lsn, *std::move(rows), recorder_.Tick(),
-                                                line_});
+    recorder_.history().observations.push_back(
+        {is_of_disk, lsn, *std::move(rows), recorder_.Tick(), line_});
     return true;
   }
 

@@ -159,11 +159,11 @@ absl::StatusOr<std::optional<wal::Lsn>> NodeSweeper::SearchPayload(FileSearch& s
     if (id.ok() && parts_.payloads->retention()->Has(*id)) {
       last = parts_.state->committed_lsn();
     } else {
-      answer->holders.push_back(
-          {Kind::kReader, file.text(),
-           parts_.replica != nullptr
-               ? "it belongs to an uncommitted push; if it stays after that push has ended, run `cluster transfer`"
-               : "a running push or transaction has it"});
+      answer->holders.push_back({Kind::kReader, file.text(),
+                                 parts_.replica != nullptr
+                                     ? "it belongs to an uncommitted push; if it stays after that "
+                                       "push has ended, run `cluster transfer`"
+                                     : "a running push or transaction has it"});
     }
   }
   // The index of a pack may have travelled in the entry, so all older payload has to go.

@@ -42,7 +42,10 @@ class ObjectStager {
       const TransactionId& id, const std::shared_ptr<RepositoryState>& live, wal::Lsn at);
 
  private:
-  absl::StatusOr<std::shared_ptr<StagedObjects>> Create(const TransactionId& id, std::shared_ptr<RepositoryState> live, ObjectFormat format, const StagingOptions& options);
+  absl::StatusOr<std::shared_ptr<StagedObjects>> Create(const TransactionId& id,
+                                                        std::shared_ptr<RepositoryState> live,
+                                                        ObjectFormat format,
+                                                        const StagingOptions& options);
 
   StoreRoot* const root_;
   CommittedState* const state_;

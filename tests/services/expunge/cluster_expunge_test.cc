@@ -16,7 +16,7 @@ TEST(ClusterExpungeTest, RenewsTheLogOfANodeThatWasCutOffAtFirst) {
   const auto expunge = [&] {
     txn::ExpungeOptions options{.wait = absl::ZeroDuration()};
     options.progress = [&](const storage::Progress& progress) {
-      if (!absl::StartsWith(progress.phase, "deleting")) return;
+      if (!absl::StartsWith(progress.step, "deleting")) return;
       nodes.network().Heal(nodes.names()[0], nodes.names()[2]);
       EXPECT_OK(nodes.FollowAll());
     };
