@@ -185,7 +185,7 @@ class Runner {
   void CheckExpunge(const Step& step) {
     const std::string& result = result_.results.at(step.line);
     if (result == "ok")
-      recorder_.Require(CheckNoFileNames(disk_.files(), step.arguments[1]), "expunge", line_);
+      recorder_.Require(CheckNoFileHolds(disk_.files(), step.arguments[1]), "expunge", line_);
     if (result == "pending" && faults().count() == 0 && !session_->has_transactions() &&
         session_->readers().in_use().empty() && !consumer_.may_exist() &&
         recorder_.history().callbacks_owed == 0)

@@ -5,6 +5,7 @@
 #include "services/expunge.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::scenario {
 namespace {
@@ -38,12 +39,18 @@ std::string PerformExpunge(txn::Store& store, Recorder& recorder, const std::str
   return call.result;
 }
 
-absl::Status CheckNoFileNames(storage::FileSystem& fs, const std::string& sample) {
+absl::Status CheckNoFileHolds(storage::FileSystem& fs, const std::string& sample) {
+  // The object is the first in its pack, and a repack copies its compressed bytes.
+  constexpr size_t kPackHeaderBytes = 12;
+  const std::string start =
+      FindSample(sample)->thin_pack.substr(kPackHeaderBytes, sample == "tag" ? 40 : 11);
   storage::TreeWalk walk(fs, storage::StorePath(), {});
   while (walk.Next()) {
     if (walk.kind() != storage::FileKind::kRegular) continue;
     REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(fs, walk.path()));
-    if (absl::StrContains(content, SecretOf(sample)))
+    // The entry of a repack lists the ids that it has removed.
+    const bool may_name = walk.path().IsWithin(txn::layout::Log());
+    if (absl::StrContains(content, start) || (!may_name && absl::StrContains(content, SecretOf(sample))))
       return absl::UnknownError(absl::StrCat(walk.path().text(), " still has ", sample));
   }
   return walk.status();

@@ -12,8 +12,8 @@ namespace repotxn::scenario {
 // Expunges the blob of a sample commit, or the sample tag, from the repository at `path`.
 std::string PerformExpunge(txn::Store& store, Recorder& recorder, const std::string& path,
                            Call call);
-// Searches every file for the id of what PerformExpunge() names. The index of a pack has it.
-absl::Status CheckNoFileNames(storage::FileSystem& fs, const std::string& sample);
+// Searches every file for the id and the packed bytes of what PerformExpunge() names.
+absl::Status CheckNoFileHolds(storage::FileSystem& fs, const std::string& sample);
 
 }  // namespace repotxn::scenario
 
