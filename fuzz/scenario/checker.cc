@@ -143,8 +143,9 @@ void Checker::ApplyExpunges(const History& history) {
     for (const std::string& member : network) {
       for (const auto& object : view.PeekUnder(member + ":object:"))
         view.Put(member + ":object:" + object.first, kOptionalObject);
-      for (const char* row : {":rewritten", ":pruned", ":indexed", ":merged"})
-        view.Put(member + row, absl::StrCat("expunge ", lsn));
+      view.Put(member + ":pruned", absl::StrCat("expunge ", lsn));
+      // These only explain aborts, since the entry may not be one of the expunge's.
+      for (const char* row : {":rewritten", ":indexed", ":merged"}) entry.writes[member + row] = {};
     }
     bool is_alone = call.result == "ok" && lsn == expunge.until_lsn;
     for (uint64_t at = expunge.after_lsn + 1; at < lsn; ++at) is_alone &= entries_[at].is_internal;

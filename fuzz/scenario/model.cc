@@ -65,7 +65,12 @@ bool ModelTransaction::HasWritten(const std::string& prefix) const {
 
 std::string ModelTransaction::Apply(const Call& call, CallMemo* memo, ObjectCheck check) {
   const VerbInfo& info = InfoOf(call.verb);
-  if (record_->is_read_only && info.kind == VerbKind::kWrite) return "read-only";
+  if (record_->is_read_only && info.kind == VerbKind::kWrite) {
+    // The client reads the ref format first, to choose the content.
+    if (call.verb == Verb::kPutFile && call.arguments[1] == "config" && IsLive(call.arguments[0]))
+      ReadFormat(view_, call.arguments[0]);
+    return "read-only";
+  }
   if (!info.arguments.empty() && call.verb != Verb::kUndelete) {
     const std::string& first = call.arguments[0];
     if (NamesRepository(info.arguments[0], first) && !IsLive(first)) return "not-found";

@@ -25,9 +25,17 @@ absl::Status FindWorkLeft(txn::Store& store, storage::FileSystem& fs,
   if (metrics.repositories_set_aside > 0) return absl::UnknownError("a repository is set aside");
   if (const auto purged = fs.List(txn::layout::PendingDelete()); purged.ok() && !purged->empty())
     return absl::UnknownError("the files of a purged repository are still on disk");
+  REPOTXN_ASSIGN_OR_RETURN(const auto live, store.ListRepositories("", "", INT_MAX));
+  size_t directories = 0;
+  REPOTXN_ASSIGN_OR_RETURN(const auto buckets, fs.List(txn::layout::RepositoryDirectories()));
+  for (const storage::DirectoryEntry& bucket : buckets) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(txn::layout::RepositoryDirectories() / bucket.name));
+    directories += entries.size();
+  }
+  if (directories > live.size() + deleted.size())
+    return absl::UnknownError("the directory of a purged repository is still in place");
   if (metrics.packs_condemned == 0) return absl::OkStatus();
   if (in_use.empty()) return absl::UnknownError("a pack is still condemned");
-  REPOTXN_ASSIGN_OR_RETURN(const auto live, store.ListRepositories("", "", INT_MAX));
   for (const txn::RepositoryInfo& info : live) {
     if (in_use.contains(info.id)) continue;
     REPOTXN_ASSIGN_OR_RETURN(const auto summary,

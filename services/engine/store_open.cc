@@ -137,6 +137,7 @@ absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, Entry
                                                 wal::Lsn last, RecoveryReport* report) {
   wal::Lsn applied = applier.materialized_lsn();
   REPOTXN_RETURN_IF_ERROR(applier.checksums_or_hints()->DropUnlessAt(applied));
+  REPOTXN_RETURN_IF_ERROR(applier.materializer()->LoadOwedPaths(committed.metadata(), applied));
   if (absl::Status emptied = applier.materializer()->EmptyPendingDelete(); !emptied.ok()) {
     storage::LogError(
         absl::StrCat("cannot free the space of purged repositories: ", emptied.message()));
@@ -145,7 +146,6 @@ absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, Entry
   REPOTXN_RETURN_IF_ERROR(OpenReleasedInTail(*committed.file_system(), log, applied, last, committed.repositories()));
   std::set<RepositoryId> set_aside;
   REPOTXN_RETURN_IF_ERROR(LoadSetAside(committed, applier, applied, &set_aside));
-  REPOTXN_RETURN_IF_ERROR(applier.materializer()->LoadOwedPaths(committed.metadata(), applied));
   // Nobody is older any more, and nobody may be answered from them. Those of the tail go with its rows.
   REPOTXN_RETURN_IF_ERROR(UnlinkCondemned(committed, applier));
   // Those that could not be: whether objects went with them is not remembered.

@@ -131,6 +131,14 @@ absl::Status InventoryKeeper::PackLooseObjects(const RepositoryState& state) {
 absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::Accept(
     const RepositoryId& id, Accepted what, const std::function<absl::Status()>& before_loss) {
   REPOTXN_ASSIGN_OR_RETURN(const auto state, inspector_.Open(id));
+  auto differences = AcceptOpen(state, what, before_loss);
+  if (!differences.ok() && !state->CheckNotPurged().ok())
+    return absl::NotFoundError("repository does not exist");
+  return differences;
+}
+
+absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::AcceptOpen(
+    const std::shared_ptr<RepositoryState>& state, Accepted what, const std::function<absl::Status()>& before_loss) {
   REPOTXN_RETURN_IF_ERROR(pipeline_->refusal());
   REPOTXN_ASSIGN_OR_RETURN(const auto before, state->Inventory());
   REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> differences, state->CompareWithInventory());

@@ -243,7 +243,7 @@ absl::Status EntryApplier::DoPurgeWork(const EntryEffects& effects) {
     if (absl::Status moved =
             materializer_->CondemnDirectory(id, state_->repositories()->Find(id).get());
         !moved.ok()) {
-      // The background tries again, and after a restart reconciliation finds it.
+      // The background tries again, also after a restart.
       storage::LogError(absl::StrCat("cannot remove the directory of purged repository ",
                                      id.ToHex(), ": ", moved.message()));
     }

@@ -28,6 +28,8 @@ constexpr uint32_t kSkeletonPermissions = 0644;
 // Reconciliation finds the failed paths beyond this number.
 constexpr size_t kOwedPathsMax = 1000;
 constexpr absl::Duration kPathRetryDelay = absl::Seconds(1);
+// No repository path begins like this.
+constexpr absl::string_view kOwedDirectory = "@id/";
 
 storage::StorePath SkeletonPath(const RepositoryId& id) {
   return layout::Staging() / absl::StrCat("skeleton-", id.ToHex());
@@ -284,7 +286,9 @@ void Materializer::AddOwedPaths(storage::MetadataBatch* rows) {
   const storage::MutexLock lock(&mutex_);
   if (may_have_owed_rows_) rows->DeleteRange(kOwedPathPrefix, storage::PrefixEnd(kOwedPathPrefix));
   for (const auto& owed : owed_paths_) rows->Put(absl::StrCat(kOwedPathPrefix, owed.first), "");
-  may_have_owed_rows_ |= !owed_paths_.empty();
+  const storage::MutexLock stale(&stale_mutex_);
+  for (const RepositoryId& id : uncondemned_) rows->Put(absl::StrCat(kOwedPathPrefix, kOwedDirectory, id.ToHex()), "");
+  may_have_owed_rows_ |= !owed_paths_.empty() || !uncondemned_.empty();
 }
 
 absl::Status Materializer::LoadOwedPaths(storage::MetadataStore* metadata, wal::Lsn applied) {
@@ -297,9 +301,15 @@ absl::Status Materializer::LoadOwedPaths(storage::MetadataStore* metadata, wal::
   const storage::MutexLock lock(&mutex_);
   may_have_owed_rows_ = !paths.empty();
   for (const std::string& path : paths) {
-    // An older release leaves these rows alone while it changes the paths, so only the catalogue knows what each names.
-    REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> row, rows_->Get(PathKey(path), applied));
-    if (RepositoryPath::Parse(path).ok()) owed_paths_[path].row = row ? std::optional(std::move(row->value)) : std::nullopt;
+    // An older release leaves these rows alone while it goes on, so only the catalogue knows what is right now.
+    if (RepositoryPath::Parse(path).ok()) {
+      REPOTXN_ASSIGN_OR_RETURN(std::optional<Row> row, rows_->Get(PathKey(path), applied));
+      owed_paths_[path].row = row ? std::optional(std::move(row->value)) : std::nullopt;
+    } else if (const auto id = RepositoryId::FromHex(absl::StripPrefix(path, kOwedDirectory)); id.ok()) {
+      REPOTXN_ASSIGN_OR_RETURN(const std::optional<Row> row, rows_->Get(RepositoryKey(*id), applied));
+      const storage::MutexLock stale(&stale_mutex_);
+      if (!row) uncondemned_.insert(*id);
+    }
   }
   return absl::OkStatus();
 }
@@ -443,9 +453,12 @@ absl::Status Materializer::CondemnDirectory(const RepositoryId& id, RepositorySt
     const storage::MutexLock latch(state->latch());
     status = CondemnOnce(id);
   }
-  if (status.ok()) return status;
   const storage::MutexLock lock(&stale_mutex_);
-  uncondemned_.insert(id);
+  if (status.ok()) {
+    uncondemned_.erase(id);
+  } else {
+    uncondemned_.insert(id);
+  }
   return status;
 }
 
@@ -453,7 +466,8 @@ absl::Status Materializer::EmptyPendingDelete() {
   std::set<RepositoryId> left;
   {
     const storage::MutexLock lock(&stale_mutex_);
-    left.swap(uncondemned_);
+    // They stay listed meanwhile, for a checkpoint that runs beside this.
+    left = uncondemned_;
   }
   absl::Status condemned;
   for (const RepositoryId& id : left) condemned.Update(CondemnDirectory(id, nullptr));

@@ -58,8 +58,9 @@ class Materializer {
   // kWhatIsDue is kWhatIsWorthIt, and also leaves out repositories that postpone their batch.
   enum class Try : uint8_t { kWhatIsWorthIt, kAll, kWhatIsDue };
   Round MaterializeAll(wal::Lsn target, absl::Duration now, Try which) ABSL_LOCKS_EXCLUDED(mutex_);
-  // A checkpoint may pass the entries of paths that could not be written, so it stores their names, as rows
-  // "m/owed/<path>" with empty values. LoadOwedPaths() takes them up again before the log is replayed.
+  // A checkpoint may pass the entries of paths that could not be written, and of purged repositories whose directories
+  // could not be moved. It stores them as rows "m/owed/<path>" and "m/owed/@id/<id in hex>" with empty values.
+  // LoadOwedPaths() takes them up again before the log is replayed.
   void AddOwedPaths(storage::MetadataBatch* rows) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status LoadOwedPaths(storage::MetadataStore* metadata, wal::Lsn applied) ABSL_LOCKS_EXCLUDED(mutex_);
   // Brings one repository to `target` now.

@@ -20,7 +20,7 @@
 //   m/positions               applied position and consumers (wal/log/positions.h)
 //   m/large-files/<consumer>  empty value: this consumer of this node has ConsumerStart::large_files
 //   m/shared/...              this node's copy of replicated consumers and settings (services/shared/shared_table.cc)
-//   m/owed/<path>             empty value: this node has yet to write that symlink or group (txn/apply/materializer.h)
+//   m/owed/...                empty value: work on a path that this node has yet to do (txn/apply/materializer.h)
 //   m/forgotten               how far outcomes have been forgotten
 //
 // Thread-compatible.

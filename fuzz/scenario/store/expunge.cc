@@ -2,6 +2,7 @@
 
 #include "absl/strings/match.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/store/settings.h"
 #include "services/expunge.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
@@ -16,6 +17,8 @@ const std::string& SecretOf(const std::string& sample) { return FindSample(sampl
 
 std::string PerformExpunge(txn::Store& store, Recorder& recorder, const std::string& path,
                            Call call) {
+  // Its housekeeping prunes the file `shallow`, which the model takes as fixed.
+  if (CurrentSettings().is_shallow) return kSkipped;
   const uint64_t after_lsn = store.committed_lsn().value();
   const auto report = store.expunger()->Expunge(*txn::RepositoryPath::Parse(path),
                                                 {*ObjectId::FromBytes(SecretOf(call.arguments[1]))},
@@ -50,7 +53,8 @@ absl::Status CheckNoFileHolds(storage::FileSystem& fs, const std::string& sample
     REPOTXN_ASSIGN_OR_RETURN(const std::string content, storage::ReadFile(fs, walk.path()));
     // The entry of a repack lists the ids that it has removed.
     const bool may_name = walk.path().IsWithin(txn::layout::Log());
-    if (absl::StrContains(content, start) || (!may_name && absl::StrContains(content, SecretOf(sample))))
+    if (absl::StrContains(content, start) ||
+        (!may_name && absl::StrContains(content, SecretOf(sample))))
       return absl::UnknownError(absl::StrCat(walk.path().text(), " still has ", sample));
   }
   return walk.status();
