@@ -266,6 +266,7 @@ std::string ModelTransaction::Delete(const std::string& repository) {
       !LiveMembersOf(view_, repository).empty())
     return "refused";
   view_.ReadUnder(repository + ":");
+  view_.Read("path:" + view_.Peek(row));
   view_.Erase("path:" + view_.Peek(row));
   view_.Put(row, kDeletedRow);
   view_.Put(repository + ":deleted-at", absl::FormatDuration(record_->commit.begun.clock));
@@ -279,6 +280,7 @@ std::string ModelTransaction::Move(const std::string& repository, const std::str
   const std::string from = view_.Peek(repository + ":repository");
   if (from == path) return "ok";
   if (!IsPathFree(view_, path, from)) return "already-exists";
+  view_.Read("path:" + from);
   view_.Erase("path:" + from);
   Place(repository, path);
   return "ok";

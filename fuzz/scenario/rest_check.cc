@@ -29,7 +29,8 @@ absl::Status FindWorkLeft(txn::Store& store, storage::FileSystem& fs,
   size_t directories = 0;
   REPOTXN_ASSIGN_OR_RETURN(const auto buckets, fs.List(txn::layout::RepositoryDirectories()));
   for (const storage::DirectoryEntry& bucket : buckets) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(txn::layout::RepositoryDirectories() / bucket.name));
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries,
+                             fs.List(txn::layout::RepositoryDirectories() / bucket.name));
     directories += entries.size();
   }
   if (directories > live.size() + deleted.size())

@@ -83,7 +83,8 @@ bool RowView::OverlapsCoarsely(const RowWrites& writes) const {
   const auto add_scopes = [](const std::string& key, std::set<std::string>* scopes) {
     scopes->insert(key.substr(0, key.find(':')));
     // The keys of a partition escalate together, and a fork shares the partition of its source.
-    if (key.find(":key:") != std::string::npos) scopes->insert("key");
+    const bool is_whole_repository = key.find(':') + 1 == key.size() && key != "path:";
+    if (is_whole_repository || key.find(":key:") != std::string::npos) scopes->insert("key");
   };
   // Most calls read a path, which the model does not record.
   std::set<std::string> own = {"path"};

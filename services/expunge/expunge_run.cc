@@ -90,9 +90,11 @@ class ExpungeRun {
     absl::StatusOr<NetworkSurvey> survey;
     // The purge of a member aborts a survey.
     do {
-      survey = SurveyForkNetwork(parts_, request_.repository, request_.objects, options_.cancellation);
+      survey =
+          SurveyForkNetwork(parts_, request_.repository, request_.objects, options_.cancellation);
     } while (absl::IsAborted(survey.status()) && patience.PauseForNextRound());
-    if (absl::IsAborted(survey.status())) return absl::UnavailableError("a repository of the fork network is being purged; try again");
+    if (absl::IsAborted(survey.status()))
+      return absl::UnavailableError("a repository of the fork network is being purged; try again");
     REPOTXN_ASSIGN_OR_RETURN(survey_, std::move(survey));
     return absl::OkStatus();
   }

@@ -138,7 +138,8 @@ absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::Accept(
 }
 
 absl::StatusOr<std::vector<FileDamage>> InventoryKeeper::AcceptOpen(
-    const std::shared_ptr<RepositoryState>& state, Accepted what, const std::function<absl::Status()>& before_loss) {
+    const std::shared_ptr<RepositoryState>& state, Accepted what,
+    const std::function<absl::Status()>& before_loss) {
   REPOTXN_RETURN_IF_ERROR(pipeline_->refusal());
   REPOTXN_ASSIGN_OR_RETURN(const auto before, state->Inventory());
   REPOTXN_ASSIGN_OR_RETURN(std::vector<FileDamage> differences, state->CompareWithInventory());

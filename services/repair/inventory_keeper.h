@@ -78,7 +78,9 @@ class InventoryKeeper {
                                                const std::function<absl::Status()>& before_loss);
   absl::Status TryToLog(RepositoryState* state, std::optional<Accepted> accepted,
                         const objects::ReadPacer& pacer, Progress* progress);
-  absl::StatusOr<std::vector<FileDamage>> AcceptOpen(const std::shared_ptr<RepositoryState>& state, Accepted what, const std::function<absl::Status()>& before_loss);
+  absl::StatusOr<std::vector<FileDamage>> AcceptOpen(
+      const std::shared_ptr<RepositoryState>& state, Accepted what,
+      const std::function<absl::Status()>& before_loss);
   absl::Status AddPacks(const RepositoryState& state, wal::Lsn at, const objects::ReadPacer& pacer,
                         Progress* progress, RepositoryInventory* inventory);
 

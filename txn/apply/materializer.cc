@@ -218,6 +218,8 @@ Materializer::Round Materializer::MaterializeAll(wal::Lsn target, absl::Duration
     if (const auto after = repository->disk_refs(); before != nullptr && after != before) {
       repository->NoteBulkWritten(after->written_bytes(), now);
     }
+    // A purge does not wait for the latch before it makes reads fail.
+    if (!repository->CheckNotPurged().ok() && !has_failed_sync()) continue;
     if (!status.ok() || repository->has_dirty()) repositories_->MarkDirty(repository->id());
     if (absl::IsResourceExhausted(status) || has_failed_sync()) {
       round.status.Update(status);
