@@ -51,7 +51,10 @@ ModelTransaction::ModelTransaction(const Rows* base, const TransactionRecord* re
 
 bool ModelTransaction::IsLive(const std::string& repository) {
   const std::string path = view_.Read(repository + ":repository");
-  return !path.empty() && path != kDeletedRow;
+  if (path.empty() || path == kDeletedRow) return false;
+  // An abort may name the commit that took this path after the repository had left it.
+  view_.Read("path:" + path);
+  return true;
 }
 
 bool ModelTransaction::IsCreatedHere(const std::string& repository) const {
@@ -266,7 +269,6 @@ std::string ModelTransaction::Delete(const std::string& repository) {
       !LiveMembersOf(view_, repository).empty())
     return "refused";
   view_.ReadUnder(repository + ":");
-  view_.Read("path:" + view_.Peek(row));
   view_.Erase("path:" + view_.Peek(row));
   view_.Put(row, kDeletedRow);
   view_.Put(repository + ":deleted-at", absl::FormatDuration(record_->commit.begun.clock));
@@ -280,7 +282,6 @@ std::string ModelTransaction::Move(const std::string& repository, const std::str
   const std::string from = view_.Peek(repository + ":repository");
   if (from == path) return "ok";
   if (!IsPathFree(view_, path, from)) return "already-exists";
-  view_.Read("path:" + from);
   view_.Erase("path:" + from);
   Place(repository, path);
   return "ok";

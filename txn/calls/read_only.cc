@@ -40,9 +40,10 @@ absl::Status CheckNoneIsReadOnly(CommittedState& committed, const StagedChanges&
 }
 
 absl::StatusOr<bool> IsReadOnly(Transaction& transaction, const RepositoryId& id) {
+  REPOTXN_RETURN_IF_ERROR(TransactionManager::CheckOpen(transaction));
   const StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
   // Opening the repository has declared a read of its root, which a later switch writes.
-  const StagedRepository* const opened = changes.has_ended ? nullptr : changes.Find(id);
+  const StagedRepository* const opened = changes.Find(id);
   if (opened != nullptr && opened->live != nullptr && !opened->is_removed &&
       !StagesReadOnlySwitch(*opened) && opened->live->IsKnownWritable(changes.snapshot_lsn)) {
     return false;

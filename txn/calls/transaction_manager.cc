@@ -10,6 +10,7 @@
 #include "absl/functional/function_ref.h"
 #include "locks/verdict.h"
 #include "storage/status_macros.h"
+#include "txn/staging/transaction_internal.h"
 
 namespace repotxn::txn {
 namespace {
@@ -230,6 +231,10 @@ CommitResult TransactionManager::OutcomeOfRequest(absl::string_view request_id,
                                                   absl::Time issued_at) {
   return outcomes_->OutcomeOfRequest(request_id, issued_at,
                                      std::bind_front(&TransactionManager::RecordRequest, this));
+}
+
+absl::Status TransactionManager::CheckOpen(Transaction& transaction) {
+  return ActiveCall(transaction.outcomes_, transaction.changes_.get()).CheckOpen();
 }
 
 void TransactionManager::AddTo(StoreMetrics* metrics) const {

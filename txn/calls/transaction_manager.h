@@ -37,6 +37,8 @@ class TransactionManager {
 
   // For maintenance work that stages operations which Transaction does not offer.
   static StagedChanges* ChangesOf(Transaction& transaction) { return transaction.changes_.get(); }
+  // Fails as a call of the transaction would: once it has ended, or the store is closed.
+  static absl::Status CheckOpen(Transaction& transaction);
   ObjectStager* stager() { return &stager_; }
   void AddTo(StoreMetrics* metrics) const;
 
