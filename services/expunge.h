@@ -99,9 +99,8 @@ class Expunger {
   //   kInvalidArgument  no id, more than kExpungedObjectsMax, an id of the other object format, the
   //                     zero id or the empty tree.
   //   kNotFound         no repository is at `path`, or ExpungeOptions::backup_directory is missing.
-  //   kUnavailable      this node does not own the log, the store is closing, or a member of the
-  //   fork
-  //                     network is being purged.
+  //   kUnavailable      this node does not own the log, the store is closing, or a member of
+  //                     the fork network is being purged.
   //   kCancelled        the token was triggered.
   //   kDataLoss         a repository of the fork network is damaged.
   virtual absl::StatusOr<ExpungeReport> Expunge(const RepositoryPath& path,
