@@ -1,4 +1,7 @@
 // repotxn-scenario: runs, generates and minimizes conflict scenarios.
+#include <unistd.h>
+
+#include <csignal>
 #include <filesystem>
 #include <fstream>
 #include <iostream>
@@ -113,13 +116,22 @@ Scenario Draw(uint64_t seed, const DrawOptions& options) {
   return options.is_async ? WithAsyncCommits(std::move(scenario), seed) : scenario;
 }
 
+// A failed assertion ends the process, and would not say which seed has reached it.
+std::string abort_note;
+extern "C" void ReportAbort(int /*signal*/) {
+  // NOLINTNEXTLINE(bugprone-signal-handler,cert-sig30-c): these calls only read the string.
+  if (write(STDOUT_FILENO, abort_note.data(), abort_note.size()) < 0) return;
+}
+
 int ExploreCommand(uint64_t first, uint64_t count, const DrawOptions& options, bool compares) {
   if (options.with_git && (options.with_formats || options.is_mixed || compares)) {
     const absl::Status usable = ScenarioGit::CheckHostReadsReftable();
     if (!usable.ok()) return Fail(usable.message());
   }
   uint64_t failed = 0;
+  (void)std::signal(SIGABRT, ReportAbort);
   for (uint64_t i = 0; i < count; ++i) {
+    abort_note = absl::StrCat("seed ", first + i, ": aborted\n");
     const Scenario scenario = Draw(first + i, options);
     if (const auto finding =
             compares ? CompareRefFormats(scenario) : RunScenario(scenario).finding) {

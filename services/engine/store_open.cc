@@ -138,7 +138,7 @@ absl::StatusOr<std::set<RepositoryId>> LoadTail(CommittedState& committed, Entry
   wal::Lsn applied = applier.materialized_lsn();
   REPOTXN_RETURN_IF_ERROR(applier.checksums_or_hints()->DropUnlessAt(applied));
   REPOTXN_RETURN_IF_ERROR(applier.materializer()->LoadOwedPaths(committed.metadata(), applied));
-  if (absl::Status emptied = applier.materializer()->EmptyPendingDelete(); !emptied.ok()) {
+  if (absl::Status emptied = applier.RemovePurgedDirectories(); !emptied.ok()) {
     storage::LogError(
         absl::StrCat("cannot free the space of purged repositories: ", emptied.message()));
   }

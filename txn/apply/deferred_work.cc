@@ -5,12 +5,19 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/log.h"
+#include "txn/state/set_aside_fault.h"
 
 namespace repotxn::txn {
 namespace {
 
 bool HaveCommonId(const std::set<RepositoryId>& few, const std::set<RepositoryId>& many) {
   return std::any_of(few.begin(), few.end(), [&](const auto& id) { return many.contains(id); });
+}
+
+bool ChangesObjectsOf(const EntryEffects& effects, const RepositoryId& id) {
+  const auto is_its = [&id](const auto& operation) { return operation.id == id; };
+  return std::ranges::any_of(effects.created, is_its) || std::ranges::any_of(effects.packs, is_its) ||
+         std::ranges::any_of(effects.alternates, is_its);
 }
 
 }  // namespace
@@ -75,14 +82,14 @@ void DeferredWork::NoteFailure(Entry& entry) {
   // Writes should resume as soon as space returns.
   if (!absl::IsResourceExhausted(entry.failure))
     entry.delay = std::min(2 * entry.delay, absl::Minutes(1));
-  // The cause may have a code such as kNotFound, which a reader would take for an answer.
-  const absl::Status fault =
-      absl::UnavailableError(absl::StrCat("repository is set aside: ", entry.failure.message()));
   for (const RepositoryId& id : DirectoriesOf(entry.effects)) {
     const std::shared_ptr<RepositoryState> state = repositories_->Find(id);
     if (state == nullptr) continue;  // Purged.
+    const bool may_lack_objects =
+        ChangesObjectsOf(entry.effects, id) ||
+        std::ranges::any_of(entries_, [&](const auto& other) { return ChangesObjectsOf(other.second.effects, id); });
     const storage::MutexLock latch(state->latch());
-    state->SetAside(fault, clock_->Monotonic());
+    state->SetAside(SetAsideFault(entry.failure, may_lack_objects), clock_->Monotonic());
     state->SetOwesDirectoryWork(true);
   }
 }

@@ -71,7 +71,10 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
                                          std::bind_front(&EntryApplier::DoDirectoryWork, this))),
       snapshots_(root->file_system(), materializer_.get(), state->publisher(),
                  storage::NextUint64(*root->random())),
-      materialized_lsn_(applied.value()) {}
+      materialized_lsn_(applied.value()) {
+  // An earlier process may have left some.
+  has_pending_delete_.store(true);
+}
 
 absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, RecoveryReport* report) {
   REPOTXN_RETURN_IF_ERROR(payloads_->RestoreInlineFiles(entry));
@@ -260,7 +263,11 @@ absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFiles(const Reposito
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
   if (!row) return absl::NotFoundError("repository does not exist");
   if (checksums() == nullptr) return std::vector<std::string>();
-  return CheckFilesOf(state_->OpenState(id, *row).get(), at, accept);
+  const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
+  auto differences = CheckFilesOf(state.get(), at, accept);
+  if (!differences.ok() && !state->CheckNotPurged().ok())
+    return absl::NotFoundError("repository does not exist");
+  return differences;
 }
 
 absl::StatusOr<std::vector<std::string>> EntryApplier::CheckFilesOf(RepositoryState* state,

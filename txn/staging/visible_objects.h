@@ -43,8 +43,9 @@ objects::ObjectLookup::CondemnedPredicate RemovedAtSnapshot(CommittedState& comm
 absl::Status ConflictOr(CommittedState& committed, TransactionValidator& validator,
                         StagedChanges* changes, const RepositoryId& id, const absl::Status& status);
 
-// The error of a pool of `repository` that is blocked because of a pack. Other damage to a pool
-// does not concern its borrowers. `at` is a snapshot in use.
+// The error of a pool of `repository` that is blocked because of a pack, or is set aside before a
+// pack or link was in place. Other faults of a pool do not concern its borrowers. `at` is a
+// snapshot in use.
 absl::Status CheckPoolsHaveTheirPacks(CommittedState& committed, RepositoryState* repository,
                                       wal::Lsn at);
 
