@@ -16,7 +16,8 @@ bool HaveCommonId(const std::set<RepositoryId>& few, const std::set<RepositoryId
 
 bool ChangesObjectsOf(const EntryEffects& effects, const RepositoryId& id) {
   const auto is_its = [&id](const auto& operation) { return operation.id == id; };
-  return std::ranges::any_of(effects.created, is_its) || std::ranges::any_of(effects.packs, is_its) ||
+  return std::ranges::any_of(effects.created, is_its) ||
+         std::ranges::any_of(effects.packs, is_its) ||
          std::ranges::any_of(effects.alternates, is_its);
 }
 
@@ -85,9 +86,10 @@ void DeferredWork::NoteFailure(Entry& entry) {
   for (const RepositoryId& id : DirectoriesOf(entry.effects)) {
     const std::shared_ptr<RepositoryState> state = repositories_->Find(id);
     if (state == nullptr) continue;  // Purged.
-    const bool may_lack_objects =
-        ChangesObjectsOf(entry.effects, id) ||
-        std::ranges::any_of(entries_, [&](const auto& other) { return ChangesObjectsOf(other.second.effects, id); });
+    const bool may_lack_objects = ChangesObjectsOf(entry.effects, id) ||
+                                  std::ranges::any_of(entries_, [&](const auto& other) {
+                                    return ChangesObjectsOf(other.second.effects, id);
+                                  });
     const storage::MutexLock latch(state->latch());
     state->SetAside(SetAsideFault(entry.failure, may_lack_objects), clock_->Monotonic());
     state->SetOwesDirectoryWork(true);
