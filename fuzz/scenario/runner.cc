@@ -309,8 +309,9 @@ class Runner {
   }
 
   void CheckHistory(const Restart& restart) {
+    const History history = std::exchange(recorder_.history(), {});
     if (violation_ || is_undecidable_) return;
-    violation_ = checker_.Check(std::exchange(recorder_.history(), {}), restart);
+    violation_ = checker_.Check(history, restart);
     if (violation_) recorder_.Report(*violation_);
   }
 

@@ -79,6 +79,7 @@ void DeferredWork::DropWorkOfPurged(const EntryEffects& purge) {
 }
 
 void DeferredWork::NoteFailure(Entry& entry) {
+  mutex_.AssertHeld();
   entry.retry_at = clock_->Monotonic() + entry.delay;
   // Writes should resume as soon as space returns.
   if (!absl::IsResourceExhausted(entry.failure))
