@@ -52,8 +52,10 @@ ModelTransaction::ModelTransaction(const Rows* base, const TransactionRecord* re
 bool ModelTransaction::IsLive(const std::string& repository) {
   const std::string path = view_.Read(repository + ":repository");
   if (path.empty() || path == kDeletedRow) return false;
-  // An abort may name the commit that took this path after the repository had left it.
+  // An abort may name a commit that took this path, or removed its group, after the repository had
+  // left it.
   view_.Read("path:" + path);
+  for (const std::string& group : ParentsOf("path:" + path)) view_.ReadParent(group);
   return true;
 }
 

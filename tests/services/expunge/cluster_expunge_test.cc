@@ -38,6 +38,8 @@ TEST(ClusterExpungeTest, RenewsTheLogOfANodeThatWasCutOffAtFirst) {
   });
   ASSERT_OK(put.status);
   ASSERT_OK(nodes.FollowAll());
+  // A follower writes its log in batches.
+  ASSERT_OK(nodes.world(2).store().Checkpoint());
   ASSERT_TRUE(log_has_value());
   nodes.network().Cut(nodes.names()[0], nodes.names()[2]);
 
