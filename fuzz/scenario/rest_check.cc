@@ -95,6 +95,12 @@ absl::Status CheckComesToRest(txn::Store& store, storage::FileSystem& fs, Record
   }
   REPOTXN_RETURN_IF_ERROR(left);
   REPOTXN_RETURN_IF_ERROR(store.Checkpoint());
+  // The store's own work must leave nothing for reconciliation, which would take half an hour.
+  REPOTXN_ASSIGN_OR_RETURN(const txn::ReconcileReport report, store.Reconcile({.dry_run = true}));
+  if (!report.found.empty()) {
+    const txn::Discrepancy& first = report.found.front();
+    return absl::UnknownError(absl::StrCat(txn::DiscrepancyName(first.kind), " ", first.path));
+  }
   for (const txn::HealthReason& reason : txn::CheckHealth(store)) {
     if (!reason.is_warning) return absl::UnknownError(reason.message);
   }
