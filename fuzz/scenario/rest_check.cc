@@ -1,6 +1,7 @@
 #include "fuzz/scenario/rest_check.h"
 
 #include <climits>
+#include <filesystem>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
@@ -14,6 +15,16 @@ namespace {
 
 // One round may only finish an asynchronous deletion, and a round purges 16 repositories.
 constexpr int kRestRoundsMax = 4;
+
+// An open descriptor keeps the space of a deleted pack. Only scenarios with Git have real files.
+absl::Status CheckNoDeletedPackIsOpen() {
+  std::error_code error;
+  for (const auto& descriptor : std::filesystem::directory_iterator("/proc/self/fd", error)) {
+    if (std::filesystem::read_symlink(descriptor, error).native().ends_with(".pack (deleted)"))
+      return absl::UnknownError("a deleted pack is still open");
+  }
+  return absl::OkStatus();
+}
 
 absl::Status FindWorkLeft(txn::Store& store, storage::FileSystem& fs,
                           const std::set<RepositoryId>& in_use) {
@@ -91,6 +102,8 @@ absl::Status CheckComesToRest(txn::Store& store, storage::FileSystem& fs, Record
     clock.Advance(kUndeleteRetention);
     REPOTXN_RETURN_IF_ERROR(store.RunBackgroundWork());
     left = FindWorkLeft(store, fs, in_use);
+    if (in_use.empty() && fs.AbsolutePath(storage::StorePath()).ok())
+      left.Update(CheckNoDeletedPackIsOpen());
     if (left.ok()) break;
   }
   REPOTXN_RETURN_IF_ERROR(left);

@@ -46,6 +46,15 @@ void OpenPacks::Drop(const storage::StorePath& stem) {
   if (place != places_.end()) TakeOut(place->second, &closed);
 }
 
+void OpenPacks::DropBelow(const storage::StorePath& directory) {
+  UseOrder closed;
+  const storage::MutexLock lock(&mutex_);
+  for (auto next = packs_.begin(); next != packs_.end();) {
+    const auto kept = next++;
+    if (kept->stem.IsWithin(directory)) TakeOut(kept, &closed);
+  }
+}
+
 void OpenPacks::TakeOut(UseOrder::iterator kept, UseOrder* out) {
   index_bytes_ -= kept->pack->index().resident_bytes();
   places_.erase(kept->stem);

@@ -43,6 +43,8 @@ class OpenPacks {
   // Keeps it, in the place of another of that name, and closes those for which there is no more room.
   void Keep(const storage::StorePath& stem, std::shared_ptr<const Pack> pack) ABSL_LOCKS_EXCLUDED(mutex_);
   void Drop(const storage::StorePath& stem) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Drops every pack below `directory`. Takes time in proportion to all that are kept.
+  void DropBelow(const storage::StorePath& directory) ABSL_LOCKS_EXCLUDED(mutex_);
 
   int64_t size() const ABSL_LOCKS_EXCLUDED(mutex_);
 

@@ -409,11 +409,7 @@ StoreMetrics Store::Impl::Metrics() {
   metrics.snapshots_live = applier_->snapshots()->live();
   metrics.overlay_bytes = state_->OverlayBytes();
   metrics.repositories = state_->repositories()->open_count();
-  // The count includes a purged repository until its last transaction ends.
-  if (state_->repositories()->set_aside_count() > 0) {
-    metrics.repositories_set_aside = std::ranges::count_if(
-        state_->repositories()->All(), [](const auto& each) { return !each->fault().ok(); });
-  }
+  metrics.repositories_set_aside = state_->repositories()->set_aside_count();
   metrics.committed_lsn = state_->committed_lsn().value();
   metrics.materialized_lsn = applier_->materialized_lsn().value();
   metrics.oldest_snapshot_lsn = state_->registry()->OldestInUse().value();

@@ -5,7 +5,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/log.h"
-#include "txn/state/set_aside_fault.h"
 
 namespace repotxn::txn {
 namespace {
@@ -79,21 +78,19 @@ void DeferredWork::DropWorkOfPurged(const EntryEffects& purge) {
 }
 
 void DeferredWork::NoteFailure(Entry& entry) {
-  mutex_.AssertHeld();
   entry.retry_at = clock_->Monotonic() + entry.delay;
   // Writes should resume as soon as space returns.
   if (!absl::IsResourceExhausted(entry.failure))
     entry.delay = std::min(2 * entry.delay, absl::Minutes(1));
+  // The cause may have a code such as kNotFound, which a reader would take for an answer.
+  const absl::Status fault =
+      absl::UnavailableError(absl::StrCat("repository is set aside: ", entry.failure.message()));
   for (const RepositoryId& id : DirectoriesOf(entry.effects)) {
     const std::shared_ptr<RepositoryState> state = repositories_->Find(id);
     if (state == nullptr) continue;  // Purged.
-    const bool may_lack_objects = ChangesObjectsOf(entry.effects, id) ||
-                                  std::ranges::any_of(entries_, [&](const auto& other) {
-                                    return ChangesObjectsOf(other.second.effects, id);
-                                  });
     const storage::MutexLock latch(state->latch());
-    state->SetAside(SetAsideFault(entry.failure, may_lack_objects), clock_->Monotonic());
-    state->SetOwesDirectoryWork(true);
+    state->SetAside(fault, clock_->Monotonic());
+    state->SetOwesDirectoryWork(true, ChangesObjectsOf(entry.effects, id));
   }
 }
 

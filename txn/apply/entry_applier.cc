@@ -71,10 +71,7 @@ EntryApplier::EntryApplier(StoreRoot* root, CommittedState* state, NodeRole* rol
                                          std::bind_front(&EntryApplier::DoDirectoryWork, this))),
       snapshots_(root->file_system(), materializer_.get(), state->publisher(),
                  storage::NextUint64(*root->random())),
-      materialized_lsn_(applied.value()) {
-  // An earlier process may have left some.
-  has_pending_delete_.store(true);
-}
+      materialized_lsn_(applied.value()) {}
 
 absl::Status EntryApplier::ApplyRecovered(const wal::DecodedEntry& entry, RecoveryReport* report) {
   REPOTXN_RETURN_IF_ERROR(payloads_->RestoreInlineFiles(entry));

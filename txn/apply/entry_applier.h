@@ -88,7 +88,8 @@ class EntryApplier {
   const std::unique_ptr<DeferredWork> deferred_;
   SnapshotMaker snapshots_;
   std::atomic<uint64_t> materialized_lsn_;
-  std::atomic<bool> has_pending_delete_{false};
+  // True at first, since an earlier process may have left purged directories.
+  std::atomic<bool> has_pending_delete_{true};
   std::function<absl::Status(const RepositoryId&)> before_loss_;
 };
 

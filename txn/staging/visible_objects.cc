@@ -15,7 +15,6 @@
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/inventory_check.h"
-#include "txn/state/set_aside_fault.h"
 
 namespace repotxn::txn {
 namespace {
@@ -111,11 +110,7 @@ absl::Status CheckPoolsHaveTheirPacks(CommittedState& committed, RepositoryState
     // The pool of a deleted repository may have left.
     const auto pool = committed.StateOf(id, at);
     if (!pool.ok()) continue;
-    if (const absl::Status fault = (*pool)->fault(); !fault.ok() && MayLackObjects(fault)) {
-      // Refs that could not be written do not matter here.
-      if (absl::Status objects = (*pool)->Objects().status(); absl::IsUnavailable(objects))
-        return objects;
-    }
+    REPOTXN_RETURN_IF_ERROR((*pool)->CheckObjectsAreInPlace());
     if (absl::Status status = (*pool)->CheckReadable(); absl::IsDataLoss(status)) {
       const std::vector<FileDamage> damage = committed.inventories()->blocked()[id];
       const auto pack =

@@ -281,7 +281,7 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
       const auto row = RowOf(changed.id, lsn);
       if (REPOTXN_NEVER(!row.ok()) || !*row) continue;
       state = repositories_->Get(changed.id, **row);
-      // This entry has brought the row back until that purge, so OpenStatesOf() has not seen it.
+      // OpenStatesOf() skipped it, because the row was absent before this entry wrote it again.
       if (REPOTXN_NEVER(!state->LoadInventory().ok())) continue;
     }
     bytes += state->Publish(changed, change, lsn);

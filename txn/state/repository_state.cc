@@ -603,6 +603,17 @@ absl::Status RepositoryState::CheckCreated() const {
   return refs::HasHead(*fs_, directory_, format_) ? absl::OkStatus() : fault;
 }
 
+absl::Status RepositoryState::CheckObjectsAreInPlace() const {
+  const storage::MutexLock lock(&mutex_);
+  return set_aside_.may_lack_objects() ? set_aside_.fault() : absl::OkStatus();
+}
+
+void RepositoryState::NotePurged() {
+  is_purged_.store(true);
+  Lock(&set_aside_)->StopCounting();
+  if (open_packs_ != nullptr) open_packs_->DropBelow(directory_);
+}
+
 absl::Status RepositoryState::CheckNotPurged() const {
   return is_purged_.load() ? absl::AbortedError("repository was purged after the snapshot of the transaction")
                            : absl::OkStatus();
@@ -628,6 +639,9 @@ void RepositoryState::NotePackRemoved(absl::string_view name) {
     objects = objects_;
   }
   if (objects != nullptr) objects->NotePackRemoved(name);
+  // A borrower may have opened the pack while this repository has no lookup.
+  const auto stem = directory_.Child(absl::StrCat("objects/pack/", name));
+  if (stem.ok() && open_packs_ != nullptr) open_packs_->Drop(*stem);
 }
 
 void RepositoryState::ApplyToInventory(const InventoryChange& change, wal::Lsn lsn) {
@@ -707,9 +721,9 @@ void RepositoryState::NoteBulkWritten(size_t bytes, absl::Duration now) {
   if (BatchPacing::IsLarge(bytes)) Lock(&pacing_)->NoteLargeWrite(bytes, now);
 }
 
-void RepositoryState::SetOwesDirectoryWork(bool owes) {
+void RepositoryState::SetOwesDirectoryWork(bool owes, bool changes_objects) {
   const storage::MutexLock lock(&mutex_);
-  set_aside_.SetOwesDirectoryWork(owes, versions_.has_dirty());
+  set_aside_.SetOwesDirectoryWork(owes, versions_.has_dirty(), changes_objects);
   SetCruft(Cruft::kUnknown);
 }
 

@@ -152,7 +152,7 @@ class RepositoryState : public PackCounts {
   // The same, for a change of the alternates file in `objects`.
   absl::Status NoteAlternatesChanged(const storage::StorePath& objects) ABSL_LOCKS_EXCLUDED(mutex_);
   // The directory is about to be removed. From here on, reads that need it are kAborted and nothing is materialized.
-  void NotePurged() { is_purged_.store(true); }
+  void NotePurged() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status CheckNotPurged() const;
   // A pack was linked into the live object directory. `lsn`: of the entry, which may not be published yet.
   void NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -209,7 +209,9 @@ class RepositoryState : public PackCounts {
     return Lock(&set_aside_)->NoteFailure(fault, now);
   }
   // Nothing is materialized while it does (txn/apply/deferred_work.h).
-  void SetOwesDirectoryWork(bool owes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
+  void SetOwesDirectoryWork(bool owes, bool changes_objects = false) ABSL_EXCLUSIVE_LOCKS_REQUIRED(latch_);
+  // For borrowers: the fault while a committed pack or link may be missing from the directory.
+  absl::Status CheckObjectsAreInPlace() const ABSL_LOCKS_EXCLUDED(mutex_);
   bool IsWorthATry(absl::Duration now) const ABSL_LOCKS_EXCLUDED(mutex_) { return Lock(&set_aside_)->IsWorthATry(now); }
 
   // Whether a background round should leave the changes in memory for now. A batch may rewrite the bulk of the refs, so a

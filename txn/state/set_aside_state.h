@@ -26,6 +26,8 @@ class SetAsideState {
 
   const absl::Status& fault() const { return fault_; }
   bool owes_directory_work() const { return owes_directory_work_; }
+  // Whether the owed work includes a pack, a link or the creation, and not only derived files.
+  bool may_lack_objects() const { return may_lack_objects_; }
   bool IsWorthATry(absl::Duration now) const { return fault_.ok() || now >= next_try_; }
 
   // Doubles the wait for the next try, up to a minute. Returns whether there was no fault before.
@@ -42,11 +44,17 @@ class SetAsideState {
   }
   // Once the work is done, the fault stays only if unwritten changes still need a batch, which is
   // then due at once.
-  void SetOwesDirectoryWork(bool owes, bool needs_batch) {
+  void SetOwesDirectoryWork(bool owes, bool needs_batch, bool changes_objects = false) {
     owes_directory_work_ = owes;
+    may_lack_objects_ = owes && (may_lack_objects_ || changes_objects);
     if (owes) return;
     if (!needs_batch) SetFault(absl::OkStatus());
     next_try_ = absl::ZeroDuration();
+  }
+  // A purged repository is not counted, even while a transaction keeps this object alive.
+  void StopCounting() {
+    if (count_ != nullptr && !fault_.ok()) count_->fetch_sub(1);
+    count_ = nullptr;
   }
 
  private:
@@ -55,9 +63,10 @@ class SetAsideState {
     fault_ = std::move(fault);
   }
 
-  const std::shared_ptr<std::atomic<int64_t>> count_;
+  std::shared_ptr<std::atomic<int64_t>> count_;
   absl::Status fault_;
   bool owes_directory_work_ = false;
+  bool may_lack_objects_ = false;
   absl::Duration next_try_, patience_;
 };
 

@@ -47,8 +47,8 @@ class PayloadTransport {
   // payload. Behind the call and without a promise: who does not hear of it finds out by itself.
   virtual void Discard(const TransactionId& id, uint64_t epoch, absl::Span<const NodeName> nodes) = 0;
 
-  // Repeats some of the discards of `epoch` that `nodes` have not answered, and forgets all others. Otherwise such a node
-  // would keep the payload until the owner changes. Behind the call, like Discard().
+  // Repeats a batch of unanswered discards, since a node that has missed one keeps the payload until the owner changes.
+  // Forgets the discards of other epochs and of nodes outside `nodes`. Does not wait for the answers.
   virtual void RepeatDiscards(uint64_t /*epoch*/, absl::Span<const NodeName> /*nodes*/) {}
 };
 
