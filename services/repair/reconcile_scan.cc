@@ -54,6 +54,9 @@ absl::Status ReconcileScan::CheckRepositoryRow(const Row& row) {
     Note(DiscrepancyKind::kMissingDirectory, directory);
     return absl::OkStatus();
   }
+  // The chain of a deleted repository may grow too deep or lose a pool. Undeleting checks it.
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryRow repository, DecodeRepositoryRow(row.value));
+  if (repository.is_removed()) return absl::OkStatus();
   absl::Status chain = objects::ResolveChain(*fs_, directory / "objects").status();
   if (!absl::IsInvalidArgument(chain) && !absl::IsFailedPrecondition(chain)) return chain;
   Note(DiscrepancyKind::kDanglingLink, directory / "objects/info/alternates",
