@@ -95,6 +95,8 @@ absl::StatusOr<LocalLog> OpenLocalLog(const StoreRoot& root, storage::MetadataSt
   REPOTXN_ASSIGN_OR_RETURN(opened.positions, ConsumerTable::Load(metadata));
   const wal::Positions& positions = opened.positions;
   REPOTXN_ASSIGN_OR_RETURN(opened.was_clean, CheckCleanMarker(*fs, positions.applied));
+  // Recovery drops the log below the consumers' positions, so a power cut must not take those back.
+  if (!opened.was_clean) REPOTXN_RETURN_IF_ERROR(metadata->Sync());
   opened.may_be_dropped = opened.was_clean && wal::LowWaterMark(positions) == positions.applied && is_only_copy;
   if (opened.may_be_dropped) REPOTXN_RETURN_IF_ERROR(ReplaceMissingLog(fs, positions.applied, root.random()));
   wal::LocalReplicator::Options options;

@@ -223,6 +223,7 @@ class RocksdbMetadataStore final : public MetadataStore {
     const GatedCall call(&gate_);
     REPOTXN_RETURN_IF_ERROR(call.status());
     const MutexLock write(&write_mutex_);
+    if (Current()->is_read_only && failed_ == nullptr && written_ == 0 && CanResume()) return SyncInheritedLog();
     REPOTXN_RETURN_IF_ERROR(Health());
     return Checked(Current()->db->SyncWAL(), "sync");
   }
@@ -245,7 +246,7 @@ class RocksdbMetadataStore final : public MetadataStore {
   }
 
   absl::Status Close() override {
-    const absl::Status synced = Sync();
+    const absl::Status synced = Health().ok() ? Sync() : Health();
     if (!gate_.Close()) return absl::FailedPreconditionError("metadata store is already closed");
     const absl::Status closed = FromRocksdb(Current()->db->Close(), "close");
     return synced.ok() ? closed : synced;
@@ -264,6 +265,17 @@ class RocksdbMetadataStore final : public MetadataStore {
     return current_;
   }
   absl::Status OpenInstance(bool is_read_only, bool may_create) ABSL_EXCLUSIVE_LOCKS_REQUIRED(write_mutex_);
+  // A store that starts read-only shows the batches that a killed process had not synced.
+  absl::Status SyncInheritedLog() {
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_->List(directory_));
+    absl::Status synced;
+    for (const DirectoryEntry& entry : entries) {
+      if (entry.name.ends_with(".log")) synced.Update(fs_->SyncFile(directory_ / entry.name));
+    }
+    synced.Update(fs_->SyncDirectory(directory_));
+    if (!synced.ok()) permanent_->Set(synced);
+    return synced;
+  }
   // Poisons on failure, and then answers with the poison.
   absl::Status Checked(const rocksdb::Status& status, absl::string_view operation) {
     if (status.ok()) return absl::OkStatus();

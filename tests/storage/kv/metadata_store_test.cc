@@ -378,5 +378,30 @@ TEST(MetadataStore, DamageInATableIsDataLoss) {
               StatusIs(absl::StatusCode::kDataLoss));
 }
 
+TEST(MetadataStoreRestartTest, SyncsWhileReadOnlyWhatAKilledProcessHadNotSynced) {
+  MemoryFileSystem disk;
+  FaultFileSystem faulty(&disk);
+  {
+    const auto first = MetadataStore::Open(&faulty, Meta()).value();
+    ASSERT_THAT(first->Write(PutOf("k", "v"), MetadataSync::kUnsynced), IsOk());
+    // Its end syncs nothing, like a kill.
+    testing::FaultRule rule;
+    rule.operation = FileOperation::kSync;
+    rule.is_sticky = true;
+    faulty.AddRule(std::move(rule));
+  }
+  const auto after_power_cut = [&disk] {
+    const auto clone = disk.CrashClone({CrashSurvival::kNothing});
+    return AllOf(*MetadataStore::Open(clone.get(), Meta()).value());
+  };
+  const auto second = MetadataStore::OpenWith(&disk, Meta(), {.start_read_only = true}).value();
+  ASSERT_THAT(second->Get("k"), IsOkAndHolds("v"));
+  ASSERT_THAT(after_power_cut(), IsOkAndHolds(Content()));
+
+  ASSERT_THAT(second->Sync(), IsOk());
+
+  EXPECT_THAT(after_power_cut(), IsOkAndHolds(Content{{"k", "v"}}));
+}
+
 }  // namespace
 }  // namespace repotxn::storage
