@@ -58,6 +58,8 @@ class GitStream {
   // since a signal ended the child,
   // kResourceExhausted when one is longer than kLineBytesMax.
   absl::StatusOr<bool> ReadLine(std::string* line);
+  // The same, but drops the middle of a line that is too long.
+  absl::StatusOr<bool> ReadShortenedLine(std::string* line);
   // Exactly `size` bytes. kDataLoss or kUnavailable when the output ends before.
   absl::StatusOr<std::string> ReadExactly(size_t size);
 

@@ -13,7 +13,8 @@
 // it to the log. Dropping it removes the staging directory in any case.
 //
 // Errors
-//   kInvalidArgument     not a pack, damaged, trailing bytes, wrong object format, too many bytes.
+//   kInvalidArgument     not a pack, damaged, trailing bytes, wrong object format, too many bytes, or an object beyond
+//                        a limit of docs/reference/limits.md.
 //   kFailedPrecondition  an object that the pack names is neither in it nor in the repository (detail "oid").
 //   kDeadlineExceeded, kResourceExhausted, kUnavailable as everywhere.
 // After an error nothing is staged.

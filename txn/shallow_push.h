@@ -29,6 +29,15 @@ absl::StatusOr<std::vector<ObjectId>> FindShallowRoots(ObjectStaging& staging,
 absl::Status AddShallowRoots(Transaction& txn, const RepositoryId& id,
                              const std::vector<ObjectId>& roots);
 
+// Replaces the three staging calls for a repository that must not become shallow. Indexes the pack
+// of a client whose shallow commits are `commits`, but leaves out the commits and tags whose
+// history neither the pack nor the repository has. Returns those, sorted. Errors are those of
+// ObjectStaging::IndexPack(); after one, discard `staging`.
+absl::StatusOr<std::vector<ObjectId>> IndexWholeHistories(ObjectStaging& staging,
+                                                          const ByteSource& pack,
+                                                          const IndexPackOptions& options,
+                                                          const std::vector<ObjectId>& commits);
+
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_TXN_SHALLOW_PUSH_H_

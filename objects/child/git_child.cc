@@ -68,6 +68,8 @@ absl::StatusOr<std::vector<std::string>> ClosedArguments(const GitCommand& comma
                    command.hooks_path.empty() ? kNowhere : absl::string_view(command.hooks_path)),
       "core.logAllRefUpdates=false",
       "core.fsync=none",
+      // New trees are limited to Git's default, but deeper ones that are stored must stay readable.
+      "core.maxTreeDepth=16384",
       "core.fsmonitor=false",
       "core.untrackedCache=false",
       "core.attributesFile=/dev/null",

@@ -106,6 +106,14 @@ absl::StatusOr<bool> GitStream::ReadLine(std::string* line) {
   }
 }
 
+absl::StatusOr<bool> GitStream::ReadShortenedLine(std::string* line) {
+  for (;;) {
+    absl::StatusOr<bool> has_line = ReadLine(line);
+    if (!absl::IsResourceExhausted(has_line.status()) || buffer_.size() - consumed_ <= kLineBytesMax) return has_line;
+    buffer_.resize(consumed_ + kLineBytesMax / 2);
+  }
+}
+
 absl::StatusOr<std::string> GitStream::ReadExactly(size_t size) {
   while (buffer_.size() - consumed_ < size) {
     REPOTXN_ASSIGN_OR_RETURN(const bool has_more, Fill());

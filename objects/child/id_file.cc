@@ -43,8 +43,10 @@ absl::Status IdFile::Finish() {
   return file_->Close();
 }
 
-absl::StatusOr<InputSource> IdFile::Lines() const {
-  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<storage::ReadableFile> file, fs_->OpenForRead(path_));
+absl::StatusOr<InputSource> IdFile::Lines() const { return FileSource(*fs_, path_); }
+
+absl::StatusOr<InputSource> FileSource(storage::FileSystem& fs, const storage::StorePath& path) {
+  REPOTXN_ASSIGN_OR_RETURN(std::shared_ptr<storage::ReadableFile> file, fs.OpenForRead(path));
   const auto at = std::make_shared<int64_t>(0);
   return [file, at](absl::Span<char> out) -> absl::StatusOr<size_t> {
     REPOTXN_ASSIGN_OR_RETURN(const size_t got, file->ReadAt(*at, out));

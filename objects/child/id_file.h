@@ -53,6 +53,9 @@ class IdFile {
   int64_t count_ = 0;
 };
 
+// The bytes of a file, which stays open as long as the source exists.
+absl::StatusOr<InputSource> FileSource(storage::FileSystem& fs, const storage::StorePath& path);
+
 }  // namespace repotxn::objects
 
 #endif  // REPOTXN_OBJECTS_ID_FILE_H_

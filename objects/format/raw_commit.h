@@ -68,6 +68,8 @@ absl::Status ParseRawCommit(absl::string_view content, ObjectFormat format, RawC
     }
     content.remove_prefix(digits + 1);
     commit->rest = content;
+    // Git ignores a rest that is too short for a whole parent line.
+    if (content.size() <= absl::string_view("parent ").size() + digits) break;
   }
   return commit->tree.empty() ? absl::DataLossError("commit is malformed") : absl::OkStatus();
 }

@@ -21,9 +21,8 @@ struct RawTreeEntry {
 
   bool is_tree() const { return (mode & 0170000) == 0040000; }
   bool is_blob() const { return (mode & 0170000) == 0100000 || (mode & 0170000) == 0120000; }
-  // Git also takes every unknown mode for a gitlink. A walk must not, or it would let a prune
-  // remove the object of such an entry.
-  bool is_gitlink() const { return (mode & 0170000) == 0160000; }
+  // Git takes every unknown mode for a gitlink: it neither requires, sends nor keeps the object.
+  bool is_gitlink() const { return !is_tree() && !is_blob(); }
 };
 
 // Git's order, in which the name of a directory ends in a slash.

@@ -1,7 +1,7 @@
 // Says what an object names, and walks what many objects name with the help of Git's reader.
 //
 // Links of an object: of a commit its tree and its parents, of a tree its entries, of a tag its
-// target. Gitlinks (mode 160000) are no links: their commits live elsewhere. The empty tree is a
+// target. Gitlinks (mode 160000, or an unknown one) are no links: their commits live elsewhere. The empty tree is a
 // link like others; it exists everywhere (ObjectSet says so). Replace refs and grafts are not
 // applied; in a shallow repository the parents of the commits listed in `shallow` are no links.
 //

@@ -179,10 +179,11 @@ absl::StatusOr<ObjectLookup::Peeled> ObjectLookup::Peel(const ObjectId& oid) {
   REPOTXN_ASSIGN_OR_RETURN(peeled.type, Type(oid));
   while (peeled.type == ObjectType::kTag) {
     if (peeled.tags++ >= kTagChainMax) {
-      return WithDetail(absl::ResourceExhaustedError("chain of tags is too long"), "oid",
-                        oid.ToHex());
+      const std::string message =
+          absl::StrCat("chain of tags is too long: expected at most ", kTagChainMax, " nested tags");
+      return WithDetail(absl::ResourceExhaustedError(message), "oid", oid.ToHex());
     }
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectContent tag, Read(peeled.oid));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectContent tag, ReadAtMost(peeled.oid, kLinkingBytesMax));
     const auto target = ParseTagTarget(tag.content, options_.format);
     if (!target.ok()) return WithDetail(target.status(), "oid", peeled.oid.ToHex());
     REPOTXN_ASSIGN_OR_RETURN(peeled.type, Type(target->oid));
@@ -200,7 +201,7 @@ absl::StatusOr<std::vector<ObjectId>> ObjectLookup::CommitParents(const ObjectId
   if (type != ObjectType::kCommit) {
     return WithDetail(absl::FailedPreconditionError("object is not a commit"), "oid", oid.ToHex());
   }
-  REPOTXN_ASSIGN_OR_RETURN(const ObjectContent commit, Read(oid));
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectContent commit, ReadAtMost(oid, kLinkingBytesMax));
   auto parents = ParseCommitParents(commit.content, options_.format);
   if (!parents.ok()) return WithDetail(parents.status(), "oid", oid.ToHex());
   return parents;

@@ -56,7 +56,7 @@ namespace repotxn::objects {
 class PendingObjects;
 
 // Most annotated tags that Peel() follows.
-inline constexpr int kTagChainMax = 64;
+inline constexpr int kTagChainMax = 1000;
 
 class ObjectLookup {
  public:
@@ -67,7 +67,7 @@ class ObjectLookup {
     ObjectFormat format = ObjectFormat::kSha1;
     // Where open packs are kept, shared by the look-ups of one file system; unset: one of its own.
     std::shared_ptr<OpenPacks> open_packs = nullptr;
-    // Largest commit or tag that is read, in bytes.
+    // Largest object that Read() returns, in bytes.
     int64_t content_bytes_max = kContentBytesMax;
     // Unset: nothing is condemned.
     CondemnedPredicate is_condemned = nullptr;

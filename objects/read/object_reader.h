@@ -34,6 +34,8 @@ namespace repotxn::objects {
 inline constexpr int kDeltaDepthMax = 4096;
 // Default bound on content, in bytes: commits and tags are far below it.
 inline constexpr int64_t kContentBytesMax = 1 << 20;
+// The largest commit, tree or tag that the store accepts, and reads to follow its links.
+inline constexpr int64_t kLinkingBytesMax = int64_t{256} << 20;
 
 // An open pack with its index.
 class Pack {

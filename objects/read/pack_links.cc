@@ -8,11 +8,6 @@
 #include "storage/status_macros.h"
 
 namespace repotxn::objects {
-namespace {
-
-constexpr int64_t kLinkingBytesMax = int64_t{256} << 20;
-
-}  // namespace
 
 absl::Status VisitPackLinks(storage::FileSystem& fs, const storage::StorePath& directory, absl::string_view name,
                             ObjectFormat format, const ShallowCommits& shallow, const LinkVisitor& visit) {

@@ -104,7 +104,6 @@ absl::Status ReachabilityWalk::AddChangedEntries(absl::string_view tree, absl::s
     if (!ParseRawTreeEntry(tree, format, &entry)) return IrregularHistory();
     // A submodule's commit is stored elsewhere.
     if (unchanged.Consume(entry) || entry.is_gitlink()) continue;
-    if (!entry.is_tree() && !entry.is_blob()) return IrregularHistory();
     REPOTXN_ASSIGN_OR_RETURN(
         const uint32_t child,
         Resolve(entry.id, entry.is_tree() ? ObjectType::kTree : ObjectType::kBlob));

@@ -4,7 +4,7 @@
 // path and looks up only the entries that differ.
 //
 // It handles complete, well-formed histories only. It fails on anything else, such as a missing
-// object, a link of the wrong type or an unknown file mode, and the caller then lets Git decide.
+// object or a link of the wrong type, and the caller then lets Git decide.
 //
 // Not thread-safe. The table must outlive the walk.
 #ifndef REPOTXN_OBJECTS_REACHABILITY_H_

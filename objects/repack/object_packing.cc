@@ -164,6 +164,7 @@ absl::StatusOr<PackedObjects> PackIdFile(storage::FileSystem& fs, const StorePat
   indexer.lock_fd = options.lock_fd;
   indexer.cancellation = options.cancellation;
   indexer.program = options.program;
+  indexer.checks_links = options.checks_links;
   REPOTXN_ASSIGN_OR_RETURN(const PackIndexer::Result indexed,
                            PackIndexer(indexer).Index(absolute, options.format, source));
   if (indexed.is_empty) return absl::InternalError("generated pack is unexpectedly empty");
@@ -182,7 +183,7 @@ absl::Status WalkObjects(const std::string& snapshot, InputSource revisions, con
   const size_t hex_bytes = 2 * ObjectIdBytes(options.format);
   std::string line;
   for (;;) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool has_line, walk->ReadLine(&line));
+    REPOTXN_ASSIGN_OR_RETURN(const bool has_line, walk->ReadShortenedLine(&line));
     if (!has_line) break;
     const absl::string_view text = line;
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, ObjectId::FromHex(text.substr(0, hex_bytes), options.format));

@@ -36,6 +36,8 @@ struct ObjectPackingOptions {
   // Ends each child when it is requested: kCancelled.
   storage::CancellationToken cancellation{};
   std::string program = "git";
+  // Whether Git parses the packed objects and requires what they refer to. Hashes are always checked.
+  bool checks_links = true;
 };
 
 // A pack that was made, or none.

@@ -7,6 +7,7 @@
 #include <optional>
 #include <utility>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/functional/function_ref.h"
 #include "absl/strings/match.h"
@@ -358,12 +359,34 @@ class Repacking {
     }
     if (!has_old || young.empty()) return absl::OkStatus();
     for (const ObjectId& root : roots_) AddRevision(root, /*is_excluded=*/true, &young);
-    return WalkObjects(snapshot_, TextSource(std::move(young)), options_,
-                       [&](const ObjectId& oid, absl::string_view) {
-                         const auto at = own_.Find(oid);
-                         if (at && own_.fates[*at] == Fate::kExpired) own_.fates[*at] = Fate::kUnreachable;
-                         return absl::OkStatus();
-                       });
+    const absl::Status walked =
+        WalkObjects(snapshot_, TextSource(std::move(young)), options_, [&](const ObjectId& oid, absl::string_view) {
+          const auto at = own_.Find(oid);
+          if (at && own_.fates[*at] == Fate::kExpired) own_.fates[*at] = Fate::kUnreachable;
+          return absl::OkStatus();
+        });
+    return absl::IsDataLoss(walked) ? KeepWhatYoungGarbageNeeds() : walked;
+  }
+
+  // Git stops at a commit or tag that is cut short, but its links can still be read. Unlike Git's walk, this reads the
+  // expired objects too.
+  absl::Status KeepWhatYoungGarbageNeeds() {
+    absl::flat_hash_map<ObjectId, std::vector<size_t>> expired_links;
+    REPOTXN_RETURN_IF_ERROR(ScanUnreachableAnd(
+        Fate::kExpired, [&](const ObjectId& oid, ObjectType, absl::Span<const ObjectId> links) {
+          for (const ObjectId& link : links) {
+            const auto at = own_.Find(link);
+            if (at && own_.fates[*at] == Fate::kExpired) expired_links[oid].push_back(*at);
+          }
+          return absl::OkStatus();
+        }));
+    std::vector<ObjectId> kept = own_.With(Fate::kUnreachable);
+    for (size_t i = 0; i < kept.size(); ++i) {
+      for (const size_t at : expired_links[kept[i]]) {
+        if (std::exchange(own_.fates[at], Fate::kUnreachable) == Fate::kExpired) kept.push_back(own_.ids[at]);
+      }
+    }
+    return absl::OkStatus();
   }
 
   // The old pack that holds just the `count` objects of `fate`, cruft or not, with their times; null: none.
@@ -447,7 +470,10 @@ class Repacking {
       result->kept_packs.push_back(same->name);
       return absl::OkStatus();
     }
-    REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed, PackObjects(fs_, request_.snapshot, ids, options_));
+    // Garbage that Git cannot parse must not stop the repack. ProveClosure() checks the links.
+    ObjectPackingOptions unparsed = options_;
+    unparsed.checks_links = false;
+    REPOTXN_ASSIGN_OR_RETURN(const PackedObjects packed, PackObjects(fs_, request_.snapshot, ids, unparsed));
     const StorePath packs = request_.snapshot / "objects/pack";
     REPOTXN_ASSIGN_OR_RETURN(
         const auto index, PackIndex::Open(fs_, packs / PackFileName(packed.pack_name, PathKind::kPackIndex), options_.format));
@@ -461,13 +487,12 @@ class Repacking {
     return absl::OkStatus();
   }
 
-  // Step 5.
-  absl::Status ProveClosure(const RepackedObjects& result) {
-    if (result.expired.empty()) return absl::OkStatus();
+  // Reads the links of the unreachable objects and those of the `other` fate.
+  absl::Status ScanUnreachableAnd(Fate other, const LinkVisitor& visit) {
     const auto kept = IdFile::Create(&fs_, request_.snapshot / "kept-objects");
     REPOTXN_RETURN_IF_ERROR(kept.status());
     for (size_t i = 0; i < own_.ids.size(); ++i) {
-      if (own_.fates[i] == Fate::kReachable || own_.fates[i] == Fate::kUnreachable) {
+      if (own_.fates[i] == other || own_.fates[i] == Fate::kUnreachable) {
         REPOTXN_RETURN_IF_ERROR((*kept)->Append(own_.ids[i]));
       }
     }
@@ -481,7 +506,13 @@ class Repacking {
     scan.program = options_.program;
     REPOTXN_ASSIGN_OR_RETURN(scan.shallow, ReadShallow(fs_, request_.snapshot, options_.format));
     REPOTXN_ASSIGN_OR_RETURN(InputSource lines, (*kept)->Lines());
-    return ScanLinks(scan, std::move(lines), [&](const ObjectId& oid, ObjectType, absl::Span<const ObjectId> links) {
+    return ScanLinks(scan, std::move(lines), visit);
+  }
+
+  // Step 5.
+  absl::Status ProveClosure(const RepackedObjects& result) {
+    if (result.expired.empty()) return absl::OkStatus();
+    return ScanUnreachableAnd(Fate::kReachable, [&](const ObjectId& oid, ObjectType, absl::Span<const ObjectId> links) {
       for (const ObjectId& link : links) {
         const auto at = own_.Find(link);
         if (at && own_.fates[*at] == Fate::kExpired) {

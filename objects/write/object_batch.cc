@@ -6,6 +6,7 @@
 #include "objects/error_detail.h"
 #include "objects/format/object_hash.h"
 #include "objects/read/object_links.h"
+#include "objects/read/tree_depth.h"
 #include "objects/write/object_rules.h"
 #include "objects/write/special_files.h"
 #include "storage/status_macros.h"
@@ -31,6 +32,15 @@ absl::StatusOr<ObjectId> ObjectBatch::Add(ObjectType type, absl::string_view con
   } else {
     REPOTXN_ASSIGN_OR_RETURN(const auto links, ParseTypedLinks(type, content, format()));
     for (const ObjectLink& link : links) REPOTXN_RETURN_IF_ERROR(CheckLink(link.oid, link.type));
+    // The depth is checked with the commit or tag, since a parent shows what need not be walked.
+    if (!links.empty() && links[0].type == ObjectType::kTree) {
+      TreeDepthCheck depth(format(), [this](const ObjectId& oid) -> absl::StatusOr<std::string> {
+        REPOTXN_ASSIGN_OR_RETURN(ObjectContent object, Read(oid));
+        return std::move(object.content);
+      });
+      REPOTXN_RETURN_IF_ERROR(
+          depth.Check(links[0].oid, links.size() > 1 ? links[1].oid : ObjectId()));
+    }
   }
   return Insert(type, content);
 }

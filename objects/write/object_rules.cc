@@ -131,7 +131,6 @@ absl::Status CheckNewTree(absl::string_view content, ObjectFormat format) {
 }  // namespace
 
 absl::Status CheckNewObject(ObjectType type, absl::string_view content, ObjectFormat format) {
-  // Ref updates and shallow checks read commits and tags only up to kContentBytesMax.
   const int64_t bytes_max =
       type == ObjectType::kCommit || type == ObjectType::kTag ? kContentBytesMax : kObjectBytesMax;
   if (std::ssize(content) > bytes_max) {

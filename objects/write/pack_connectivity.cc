@@ -4,8 +4,11 @@
 #include <iterator>
 
 #include "absl/strings/match.h"
+#include "objects/format/raw_commit.h"
 #include "objects/format/reference_cursor.h"
 #include "objects/read/object_links.h"
+#include "objects/read/tree_depth.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::objects {
 namespace {
@@ -16,9 +19,13 @@ constexpr size_t kDeferredTreeBytesMin = 512;
 constexpr int64_t kReferenceBytesMax = 4 << 20;
 constexpr size_t kReferenceDepthMax = 64;
 constexpr size_t kReferenceNameBytesMax = 255;
+// A pack whose depth check needs more memory is left to Git.
+constexpr int64_t kDirectoryBytesMax = 16 << 20;
 
-// ParseTypedLinks() reads only the first two lines.
-bool HasTagName(absl::string_view tag) {
+// ParseTypedLinks() reads only the first two lines. Git also wants a name and a minimum size.
+bool GitParsesTag(absl::string_view tag, ObjectFormat format) {
+  constexpr size_t kBytesBesideIdMin = 24;
+  if (tag.size() < 2 * ObjectIdBytes(format) + kBytesBesideIdMin) return false;
   const size_t object_line = tag.find('\n');
   const size_t type_line = tag.find('\n', object_line + 1);
   if (type_line == absl::string_view::npos) return false;
@@ -53,15 +60,48 @@ bool PackConnectivity::AddWhole(const ObjectId& oid, ObjectType type, absl::stri
 bool PackConnectivity::AddDelta(const ObjectId& oid, ObjectType type, absl::string_view content,
                                 absl::string_view base) {
   if (type == ObjectType::kTree) return AddTree(oid, content, base);
-  const auto links = ParseTypedLinks(type, content, format_);
-  if (!links.ok() || (type == ObjectType::kTag && !HasTagName(content))) return false;
-  for (const ObjectLink& link : *links) {
-    if (link.type == ObjectType::kTree) places_.try_emplace(link.oid);
-    if (link.type == ObjectType::kCommit && !links_.contains(link.oid))
-      parent_commits_.push_back(link.oid);
-    if (!AddLink(link.oid, link.type)) return false;
-  }
-  return true;
+  if (type == ObjectType::kCommit) return AddCommit(content);
+  if (type == ObjectType::kBlob) return true;
+  const auto target = ParseTagTarget(content, format_);
+  return target.ok() && GitParsesTag(content, format_) && AddLink(target->oid, target->type);
+}
+
+bool PackConnectivity::AddCommit(absl::string_view content) {
+  RawCommit commit;
+  bool is_sound = true;
+  const absl::Status parsed =
+      ParseRawCommit(content, format_, &commit, [&](const ObjectId& parent) {
+        if (is_sound && !links_.contains(parent)) parent_commits_.push_back(parent);
+        is_sound = is_sound && AddLink(parent, ObjectType::kCommit);
+      });
+  // Git cannot parse a commit that ends with its last link.
+  if (!parsed.ok() || !is_sound || commit.rest.empty()) return false;
+  places_.try_emplace(commit.tree);
+  roots_.push_back(commit.tree);
+  return AddLink(commit.tree, ObjectType::kTree);
+}
+
+void PackConnectivity::AddStoredBase(const ObjectId& oid, ObjectType type,
+                                     absl::string_view content) {
+  if (type == ObjectType::kTree) KeepDirectories(oid, content);
+}
+
+void PackConnectivity::KeepDirectories(const ObjectId& oid, absl::string_view tree) {
+  if (directory_bytes_ > kDirectoryBytesMax) return;
+  directory_bytes_ += std::ssize(directories_[oid] = DirectoryEntriesOf(tree, format_));
+}
+
+bool PackConnectivity::FitsDepthLimit(const ObjectId& stored_parent) const {
+  if (directory_bytes_ > kDirectoryBytesMax) return false;
+  const auto read = [this](const ObjectId& oid) -> absl::StatusOr<std::string> {
+    if (const auto kept = directories_.find(oid); kept != directories_.end()) return kept->second;
+    const auto stored = stored_trees_.find(oid);
+    if (stored != stored_trees_.end() && !stored->second.empty()) return stored->second;
+    if (known_ == nullptr) return "";
+    REPOTXN_ASSIGN_OR_RETURN(ObjectContent object, known_->ReadAtMost(oid, kDirectoryBytesMax));
+    return std::move(object.content);
+  };
+  return TreeDepthCheck(format_, read).CheckAll(roots_, new_trees_, stored_parent).ok();
 }
 
 bool PackConnectivity::AddLink(const ObjectId& oid, ObjectType type) {
@@ -70,6 +110,8 @@ bool PackConnectivity::AddLink(const ObjectId& oid, ObjectType type) {
 
 bool PackConnectivity::AddTree(const ObjectId& oid, absl::string_view tree,
                                absl::string_view reference) {
+  new_trees_.push_back(oid);
+  KeepDirectories(oid, tree);
   ReferenceCursor unchanged(reference, format_);
   for (RawTreeEntry entry; !tree.empty(); tree.remove_prefix(entry.bytes.size())) {
     if (!ParseRawTreeEntry(tree, format_, &entry) || entry.name.empty()) return false;
@@ -88,11 +130,15 @@ void PackConnectivity::NotePlace(const ObjectId& parent, const RawTreeEntry& ent
   places_.try_emplace(TargetOf(entry), Place{parent, std::string(entry.name)});
 }
 
-ObjectId PackConnectivity::StoredRoot(PackedType packed_type) const {
+ObjectId PackConnectivity::StoredParent(PackedType packed_type) const {
   const auto parent = std::find_if(parent_commits_.begin(), parent_commits_.end(),
                                    [&](const ObjectId& oid) { return !packed_type(oid); });
-  if (parent == parent_commits_.end()) return {};
-  const auto commit = known_->ReadListed(*parent);
+  return parent != parent_commits_.end() ? *parent : ObjectId();
+}
+
+ObjectId PackConnectivity::StoredRoot(const ObjectId& parent) const {
+  if (parent.empty()) return {};
+  const auto commit = known_->ReadListed(parent);
   if (!commit.ok() || commit->type != ObjectType::kCommit) return {};
   const auto links = ParseTypedLinks(commit->type, commit->content, format_);
   return links.ok() ? links->front().oid : ObjectId();
@@ -125,11 +171,12 @@ absl::string_view PackConnectivity::StoredTree(const ObjectId& oid) {
 }
 
 bool PackConnectivity::Finish(PackedType packed_type) {
-  const ObjectId root = deferred_trees_.empty() ? ObjectId() : StoredRoot(packed_type);
+  const ObjectId parent = StoredParent(packed_type);
+  const ObjectId root = deferred_trees_.empty() ? ObjectId() : StoredRoot(parent);
   for (const auto& [oid, tree] : deferred_trees_) {
     if (!AddTree(oid, tree, ReferenceFor(oid, root))) return false;
   }
-  return std::all_of(links_.begin(), links_.end(), [&](const auto& link) {
+  const bool is_connected = std::all_of(links_.begin(), links_.end(), [&](const auto& link) {
     const auto& [oid, type] = link;
     if (const auto packed = packed_type(oid)) return *packed == type;
     if (oid == EmptyTree(format_)) return type == ObjectType::kTree;
@@ -137,6 +184,7 @@ bool PackConnectivity::Finish(PackedType packed_type) {
     const auto stored = known_->Type(oid);
     return stored.ok() && *stored == type;
   });
+  return is_connected && FitsDepthLimit(parent);
 }
 
 }  // namespace repotxn::objects

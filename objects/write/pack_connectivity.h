@@ -1,5 +1,5 @@
 // Checks that the objects of a new pack are well-formed, and that every object they refer to is in
-// the pack or the repository and has the stated type.
+// the pack or the repository and has the stated type. No tree may be nested too deeply.
 //
 // A commit changes few entries of a tree, so each tree is compared with a reference tree and only
 // the entries that differ are looked up. The reference is the tree's delta base or, for a tree that
@@ -48,6 +48,8 @@ class PackConnectivity {
   // `base` is an object of the same type that was added before, or was read from `known`.
   bool AddDelta(const ObjectId& oid, ObjectType type, absl::string_view content,
                 absl::string_view base);
+  // Optional. Spares reading this delta base from `known` again.
+  void AddStoredBase(const ObjectId& oid, ObjectType type, absl::string_view content);
   // Call once, after every object was added.
   bool Finish(PackedType packed_type);
 
@@ -59,10 +61,14 @@ class PackConnectivity {
   };
 
   bool AddLink(const ObjectId& oid, ObjectType type);
+  bool AddCommit(absl::string_view content);
   bool AddTree(const ObjectId& oid, absl::string_view tree, absl::string_view reference);
   void NotePlace(const ObjectId& parent, const RawTreeEntry& entry);
-  // The root tree of the first parent commit that is not in the pack; empty if there is none.
-  ObjectId StoredRoot(PackedType packed_type) const;
+  void KeepDirectories(const ObjectId& oid, absl::string_view tree);
+  bool FitsDepthLimit(const ObjectId& stored_parent) const;
+  // The first parent commit that is not in the pack, and its tree; empty if there is none.
+  ObjectId StoredParent(PackedType packed_type) const;
+  ObjectId StoredRoot(const ObjectId& parent) const;
   // The tree below `root` at the path of the new tree `oid`; empty if there is none.
   absl::string_view ReferenceFor(ObjectId oid, const ObjectId& root);
   absl::string_view StoredTree(const ObjectId& oid);
@@ -76,6 +82,12 @@ class PackConnectivity {
   std::vector<std::pair<ObjectId, absl::string_view>> deferred_trees_;
   std::map<ObjectId, std::string> stored_trees_;
   int64_t reference_bytes_ = 0;  // Of stored trees, counted at each use.
+
+  // For the depth check, which runs after the contents of deltas are freed.
+  std::vector<ObjectId> roots_;
+  std::vector<ObjectId> new_trees_;
+  absl::flat_hash_map<ObjectId, std::string> directories_;
+  int64_t directory_bytes_ = 0;
 };
 
 }  // namespace repotxn::objects

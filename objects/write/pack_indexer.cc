@@ -20,7 +20,8 @@ namespace {
 // input buffer, which has 128 KiB in Git 2.56.
 constexpr int64_t kOutputBytesMax = 1 << 20;
 
-absl::Status TooLarge() { return absl::ResourceExhaustedError("pack is larger than allowed"); }
+constexpr absl::string_view kPackTooLarge = "pack is larger than allowed";
+constexpr absl::string_view kDuplicateObject = "the pack holds an object twice";
 
 // The source as index-pack sees it: counted, bounded, hashed, and begun with what was read to judge
 // the header.
@@ -65,7 +66,9 @@ class WatchedSource {
     REPOTXN_ASSIGN_OR_RETURN(const size_t got, source_(out));
     is_over_ = got == 0;
     stream_.Add(absl::string_view(out.data(), got));
-    if (bytes_max_ > 0 && stream_.bytes() > bytes_max_) return TooLarge();
+    if (bytes_max_ > 0 && stream_.bytes() > bytes_max_) {
+      return absl::ResourceExhaustedError(absl::StrCat(kPackTooLarge, ": expected at most ", bytes_max_, " bytes"));
+    }
     return got;
   }
 
@@ -104,7 +107,11 @@ absl::Status Refusal(const GitResult& result, absl::string_view object_snapshot)
       absl::StrContains(errors, "unresolved delta")) {
     status = absl::FailedPreconditionError("an object that the pack needs is missing");
   } else if (absl::StrContains(errors, "exceeds maximum allowed size")) {
-    status = TooLarge();
+    status = absl::ResourceExhaustedError(kPackTooLarge);
+  } else if (absl::StrContains(errors, "appears twice in the pack") && !ReportsMalformedTree(errors)) {
+    status = absl::InvalidArgumentError(kDuplicateObject);
+  } else if (absl::StrContains(errors, "duplicate base")) {
+    status = absl::InvalidArgumentError("the pack holds the base of a delta twice");
   } else if (absl::StrContains(errors, "No space left on device") ||
              absl::StrContains(errors, "Disk quota exceeded") ||
              absl::StrContains(errors, "Out of memory") ||
@@ -121,6 +128,8 @@ absl::Status Refusal(const GitResult& result, absl::string_view object_snapshot)
 }
 
 }  // namespace
+
+bool IsDuplicateObjectError(const absl::Status& status) { return status.message() == kDuplicateObject; }
 
 absl::StatusOr<std::string> JudgeIndexPack(const GitResult& result, ObjectFormat format,
                                            absl::string_view object_snapshot) {
@@ -144,8 +153,8 @@ absl::StatusOr<GitCommand> PackIndexer::Command(const std::string& object_snapsh
   }
   GitCommand command;
   command.repository = object_snapshot;
-  command.arguments = {"index-pack", "--stdin", "--fix-thin",
-                       "--check-self-contained-and-connected", "--rev-index"};
+  command.arguments = {"index-pack", "--stdin", "--fix-thin", "--rev-index"};
+  if (options_.checks_links) command.arguments.push_back("--check-self-contained-and-connected");
   if (options_.fsck) {
     std::string rules = options_.fsck_severities;
     for (const std::string& file : options_.fsck_skip_files) {
@@ -209,7 +218,7 @@ absl::StatusOr<PackIndexer::Result> PackIndexer::Index(const std::string& object
   if (!watched.stream().EndsInItsTrailer()) return NotAPack("unexpected data after the pack");
   indexed.sent_objects = *count;
   indexed.sent_bytes = watched.stream().bytes();
-  indexed.is_self_contained = result.exit_code == 0;
+  indexed.is_self_contained = options_.checks_links && result.exit_code == 0;
   return indexed;
 }
 

@@ -55,6 +55,8 @@ class PackIndexer {
     std::vector<std::string> fsck_skip_files = {};
     // Refuses a tree that Git cannot parse to its end. Leave it off for objects that are stored already.
     bool refuses_malformed_trees = false;
+    // Off, only hashes and deltas are checked: objects are not parsed, and may be in the pack twice.
+    bool checks_links = true;
   };
 
   struct Result {
@@ -92,6 +94,9 @@ class PackIndexer {
 
   const Options options_;
 };
+
+// Whether Index() refused a pack for holding an object twice.
+bool IsDuplicateObjectError(const absl::Status& status);
 
 // Verdict on a finished index-pack, without side effects: maps exit code and output to a pack name
 // or a status.

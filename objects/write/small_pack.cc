@@ -181,6 +181,7 @@ bool SmallPack::ResolveThin() {
 
 bool SmallPack::AppendBase(const ObjectId& oid, ObjectContent object, absl::string_view stream) {
   if (!Take(std::ssize(object.content)) || !StoredObjectHasId(object, oid)) return false;
+  connectivity_.AddStoredBase(oid, object.type, object.content);
   if (completed_.empty()) completed_.assign(pack_.data(), EntriesEnd());
   Entry& base = entries_.emplace_back();
   base.offset = std::ssize(completed_);
@@ -250,7 +251,10 @@ bool SmallPack::Register(size_t index, const ObjectId& oid) {
 bool SmallPack::IsConnected() {
   return connectivity_.Finish([this](const ObjectId& oid) -> std::optional<ObjectType> {
     const auto found = by_id_.find(oid);
-    if (found == by_id_.end()) return std::nullopt;
+    // An appended commit is a stored parent, with which the new trees can be compared.
+    if (found == by_id_.end() || (found->second >= sent_ && entries_[found->second].type == ObjectType::kCommit)) {
+      return std::nullopt;
+    }
     return entries_[found->second].type;
   });
 }

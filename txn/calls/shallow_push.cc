@@ -1,10 +1,16 @@
 #include "txn/shallow_push.h"
 
+#include <algorithm>
+#include <iterator>
 #include <set>
 #include <string>
 
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "objects/format/git_path.h"
+#include "objects/read/pack_links.h"
+#include "objects/repack/pack_filter.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/staging/shallow_file.h"
@@ -19,6 +25,27 @@ std::string WithShallowCommits(absl::string_view content, const std::vector<Obje
   std::string text;
   for (const std::string& line : lines) absl::StrAppend(&text, line, "\n");
   return text;
+}
+
+// Returns `roots` and the commits and tags of the staged pack that reach them.
+absl::StatusOr<std::vector<ObjectId>> WithDescendants(const StagedObjects& staged,
+                                                      std::vector<ObjectId> roots) {
+  absl::flat_hash_map<ObjectId, std::vector<ObjectId>> children;
+  REPOTXN_RETURN_IF_ERROR(objects::VisitPackLinks(
+      *staged.context().fs, staged.directory() / objects::kPackDirectory, staged.pack_name(),
+      staged.format(), {},
+      [&children](const ObjectId& oid, objects::ObjectType type, absl::Span<const ObjectId> links) {
+        if (type == objects::ObjectType::kTree) return absl::OkStatus();
+        for (const ObjectId& link : links) children[link].push_back(oid);
+        return absl::OkStatus();
+      }));
+  std::set<ObjectId> found;
+  while (!roots.empty()) {
+    const ObjectId oid = roots.back();
+    roots.pop_back();
+    if (found.insert(oid).second) std::ranges::copy(children[oid], std::back_inserter(roots));
+  }
+  return std::vector<ObjectId>(found.begin(), found.end());
 }
 
 }  // namespace
@@ -65,6 +92,34 @@ absl::Status AddShallowRoots(Transaction& txn, const RepositoryId& id,
   after.content = WithShallowCommits(after.content, roots);
   if (before.ok() && *before == after) return absl::OkStatus();
   return txn.PutFile(id, "shallow", std::move(after));
+}
+
+absl::StatusOr<std::vector<ObjectId>> IndexWholeHistories(ObjectStaging& staging,
+                                                          const ByteSource& pack,
+                                                          const IndexPackOptions& options,
+                                                          const std::vector<ObjectId>& commits) {
+  auto& staged = dynamic_cast<StagedObjects&>(staging);
+  // Most shallow clients have cloned this repository, and then their push needs no further work.
+  std::vector<ObjectId> unknown;
+  for (const ObjectId& commit : commits) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto lookup, staged.AllObjects());
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup->Exists(commit));
+    if (!exists) unknown.push_back(commit);
+  }
+  if (!unknown.empty()) REPOTXN_RETURN_IF_ERROR(AssumeShallow(staging, unknown));
+  REPOTXN_RETURN_IF_ERROR(staging.IndexPack(pack, options));
+  if (unknown.empty() || !staging.has_pack()) return std::vector<ObjectId>();
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> cut, FindShallowRoots(staging, unknown));
+  if (cut.empty()) return cut;
+  REPOTXN_ASSIGN_OR_RETURN(cut, WithDescendants(staged, std::move(cut)));
+  const objects::ObjectPackingOptions packing = {.format = staged.format(),
+                                                 .timeout = options.timeout,
+                                                 .lock_fd = staged.context().lock_descriptor};
+  REPOTXN_ASSIGN_OR_RETURN(
+      std::string name, objects::FilterPack(*staged.context().fs, staged.directory(),
+                                            staged.pack_name(), {cut.begin(), cut.end()}, packing));
+  staged.UsePack(std::move(name));
+  return cut;
 }
 
 }  // namespace repotxn::txn

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/child/id_file.h"
 #include "objects/format/git_path.h"
 #include "objects/format/pack_index.h"
 #include "storage/child_process.h"
@@ -28,17 +29,6 @@ absl::StatusOr<PackIndexes> OpenIndexes(storage::FileSystem& fs, const storage::
     indexes.push_back(std::move(index));
   }
   return indexes;
-}
-
-// The bytes of one file.
-absl::StatusOr<ByteSource> FileSource(storage::FileSystem& fs, const storage::StorePath& path) {
-  REPOTXN_ASSIGN_OR_RETURN(auto opened, fs.OpenForRead(path));
-  const std::shared_ptr<storage::ReadableFile> file = std::move(opened);
-  return ByteSource([file, at = int64_t{0}](absl::Span<char> out) mutable -> absl::StatusOr<size_t> {
-    REPOTXN_ASSIGN_OR_RETURN(const size_t size, file->ReadAt(at, out));
-    at += static_cast<int64_t>(size);
-    return size;
-  });
 }
 
 // pack-objects reads all names before it writes the first byte, so feeding it first cannot stop both of us.
@@ -102,7 +92,8 @@ absl::StatusOr<int64_t> StageNewObjects(storage::FileSystem* fs, const storage::
   for (const auto& index : indexes) count += index->count();
   ByteSource source;
   if (found.loose.empty() && found.packs.size() == 1) {
-    REPOTXN_ASSIGN_OR_RETURN(source, FileSource(*fs, packs / objects::PackFileName(found.packs[0], objects::PathKind::kPack)));
+    REPOTXN_ASSIGN_OR_RETURN(source,
+                             objects::FileSource(*fs, packs / objects::PackFileName(found.packs[0], objects::PathKind::kPack)));
   } else {
     REPOTXN_ASSIGN_OR_RETURN(source, PackedSource(command, found.loose, indexes));
   }

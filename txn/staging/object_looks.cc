@@ -26,8 +26,6 @@ namespace {
 // Rounds of a removal before it takes a turn, and at all. A round beside pushes is over before the next few of them.
 constexpr int kRoundsBeforeTurn = 3;
 constexpr int kRoundsMax = 64;
-// Largest object that is read for its links.
-constexpr int64_t kLinkingBytesMax = int64_t{256} << 20;
 constexpr absl::Duration kTurnPatience = absl::Seconds(2);
 
 // Its objects were looked at before there was a transaction, and it borrows.
@@ -84,7 +82,7 @@ absl::Status CheckLooseLinks(storage::FileSystem* fs, const RepositoryState& liv
     const storage::StorePath file = objects / objects::LooseObjectName(oid);
     const auto info = objects::LooseObjectInfo(*fs, file);
     if (info.ok() && info->type == objects::ObjectType::kBlob) continue;
-    const auto object = info.ok() ? objects::ReadLooseObject(*fs, file, kLinkingBytesMax) : info.status();
+    const auto object = info.ok() ? objects::ReadLooseObject(*fs, file, objects::kLinkingBytesMax) : info.status();
     if (absl::IsNotFound(object.status())) {
       return absl::AbortedError("loose objects were packed concurrently");
     }

@@ -9,7 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
 #include "objects/read/object_links.h"
+#include "objects/repack/pack_filter.h"
 #include "objects/write/pack_indexer.h"
+#include "objects/write/pack_limits.h"
 #include "objects/write/quarantine.h"
 #include "objects/write/repository_skeleton.h"
 #include "objects/write/small_pack.h"
@@ -119,11 +121,22 @@ absl::Status StagedObjects::IndexPack(const ByteSource& source, const IndexPackO
     given += n;
     return n;
   };
-  REPOTXN_ASSIGN_OR_RETURN(const std::string git_directory, context_.fs->AbsolutePath(directory_));
-  REPOTXN_ASSIGN_OR_RETURN(const objects::PackIndexer::Result result,
-                           objects::PackIndexer(indexer).Index(git_directory, format_, whole));
-  if (!result.is_empty) pack_name_ = result.pack_name;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string name,
+                           objects::IndexWithoutDuplicates(*context_.fs, directory_, format_, whole, indexer));
+  if (name.empty()) return absl::OkStatus();
+  pack_name_ = name;
+  if (absl::Status checked = CheckLimits(); !checked.ok()) {
+    pack_name_.clear();
+    return checked;
+  }
   return CopyPackForHooks();
+}
+
+absl::Status StagedObjects::CheckLimits() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto table,
+                           objects::PackTable::Open(*context_.fs, directory_ / objects::kPackDirectory, {pack_name_}, format_, {}));
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, AllObjects());
+  return objects::CheckPackLimits(*table, *lookup);
 }
 
 absl::Status StagedObjects::CopyPackForHooks() {

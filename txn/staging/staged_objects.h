@@ -109,6 +109,7 @@ class StagedObjects final : public ObjectStaging {
 
  private:
   absl::Status CopyPackForHooks();
+  absl::Status CheckLimits();
   // Indexes `pack` here, without a child; false: it is for the child to judge.
   absl::StatusOr<bool> IndexHere(absl::string_view pack, const IndexPackOptions& options);
 

@@ -364,6 +364,24 @@ TEST(LargeObjectsTest, HeadersAreLimited) {
               StatusIs(absl::StatusCode::kOutOfRange));
 }
 
+TEST(LargeObjectsTest, ACommitOfATreeThatGitCannotWalkIsRefused) {
+  GitStore world(ObjectFormat::kSha256);
+  const RepositoryId id = world.Create("r");
+  const absl::Status status = world.Do([&](txn::Transaction& txn) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(auto* odb, txn.Objects(id));
+    objects::Commit commit;
+    commit.author = commit.committer = {"A", "a@example.org", 1};
+    commit.tree = objects::EmptyTree(ObjectFormat::kSha256);
+    for (int level = 0; level <= 2048; ++level) {
+      if (level == 2048) commit.parents = {odb->WriteCommit(commit).value()};
+      REPOTXN_ASSIGN_OR_RETURN(commit.tree,
+                               odb->WriteTree({{"d", EntryMode::kDirectory, commit.tree}}));
+    }
+    return odb->WriteCommit(commit).status();
+  });
+  EXPECT_THAT(status.ToString(), ::testing::HasSubstr("at most 2048 levels"));
+}
+
 TEST(LargeObjectsTest, MoveToDiskAndStayReadable) {
   GitStore world(ObjectFormat::kSha256);
   const RepositoryId id = world.Create("r");

@@ -1,0 +1,35 @@
+// Rewrites a pushed pack, in the object snapshot where it was indexed, without the entries that the
+// store cannot keep. Nothing is synced. After an error, discard the snapshot.
+//
+// Errors: those of PackIndexer::Index() and PackIdFile().
+//
+// Private to the library. Thread-safe for different snapshots.
+#ifndef REPOTXN_OBJECTS_REPACK_PACK_FILTER_H_
+#define REPOTXN_OBJECTS_REPACK_PACK_FILTER_H_
+
+#include <string>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/status/statusor.h"
+#include "objects/repack/object_packing.h"
+#include "objects/write/pack_indexer.h"
+
+namespace repotxn::objects {
+
+// Replaces the pack `name` by one that has each of its objects once, except the `dropped` ones.
+// Returns the new name, which is empty if no object is left.
+absl::StatusOr<std::string> FilterPack(storage::FileSystem& fs, const storage::StorePath& snapshot,
+                                       const std::string& name,
+                                       const absl::flat_hash_set<ObjectId>& dropped,
+                                       const ObjectPackingOptions& options);
+
+// Indexes a pack as PackIndexer does, and filters it if it holds an object twice. With `fsck`, such
+// a pack is refused, as by `git index-pack --strict`. The name is empty for an empty pack.
+absl::StatusOr<std::string> IndexWithoutDuplicates(storage::FileSystem& fs,
+                                                   const storage::StorePath& snapshot,
+                                                   ObjectFormat format, InputSource source,
+                                                   PackIndexer::Options options);
+
+}  // namespace repotxn::objects
+
+#endif  // REPOTXN_OBJECTS_REPACK_PACK_FILTER_H_
