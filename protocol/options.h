@@ -45,7 +45,7 @@ struct ReceivePackOptions {
   // Retries after a conflict with another transaction.
   int retries_max = 7;
   // The format of repositories that pushes create. The server has to name it before the client
-  // sends anything.
+  // sends anything. See also Request::chooses_object_format.
   ObjectFormat create_format = ObjectFormat::kSha1;
   // Decides which updates are allowed. Runs after the repository's pre-receive and update hooks,
   // while the refs still have their old values.

@@ -42,6 +42,9 @@ struct Request {
   // For a push that the transport has listed already (txn/activity.h), so that it can interrupt its
   // Stream after an abort. Otherwise the session lists the push itself.
   std::shared_ptr<txn::TrackedTransaction> transaction = {};
+  // Offers both object formats for a repository that the push would create. Git 2.28 and later
+  // picks its own, but other clients may refuse an advertisement that repeats a capability.
+  bool chooses_object_format = false;
 };
 
 // Parses "git-upload-pack" or "git-receive-pack".

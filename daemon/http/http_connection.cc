@@ -214,9 +214,10 @@ bool HttpConnection::ReadBody() {
   // refused push, the body is read to its end: Git reads no report before it has sent everything.
   const HttpExchange::Head* const response = exchange.head();
   const bool is_refused = response != nullptr && response->status >= 400;
+  const absl::Duration pause = std::max(options_.idle_timeout, request_->admission.body_pause_max);
   const Input input = is_refused && request_->dropped_bytes > kDrainRefusedBytes
                           ? Input::kEnded
-                          : Receive(last_progress_ + options_.idle_timeout);
+                          : Receive(last_progress_ + pause);
   if (input == Input::kBytes) return true;
   if (input == Input::kWaiting && !is_refused) return false;
   return FailBody(absl::InvalidArgumentError("the request body is truncated or timed out"));

@@ -44,6 +44,8 @@ struct Admission {
   std::shared_ptr<txn::TrackedTransaction> transaction = {};
   // Becomes HttpRequest::route, so that a request is matched only once.
   std::shared_ptr<const Route> route = {};
+  // The client may pause for so long in its body, even beyond HttpServerOptions::idle_timeout.
+  absl::Duration body_pause_max = absl::ZeroDuration();
 };
 
 // A request that has been answered or abandoned. The references are valid during the call.

@@ -15,6 +15,7 @@ namespace {
 constexpr int kThreadCountMax = 10'000;
 constexpr int kSocketCountMax = 1'000'000;
 constexpr int kHousekeepingWorkersMax = 64;
+constexpr int kPushRefsMax = 10'000'000;
 
 absl::Status SetListen(const std::string& value, OptionDraft& draft) {
   absl::string_view address = value;
@@ -50,6 +51,15 @@ OptionValue WebhookValue(std::string* url) {
           }};
 }
 
+OptionValue ObjectFormatValue(ObjectFormat* field) {
+  return {"FORMAT", std::string(ObjectFormatName(*field)), [field](const std::string& text) {
+            const auto format = ParseObjectFormat(absl::AsciiStrToLower(text));
+            if (!format.ok()) return absl::InvalidArgumentError("expected sha1 or sha256");
+            *field = *format;
+            return absl::OkStatus();
+          }};
+}
+
 }  // namespace
 
 std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
@@ -75,6 +85,8 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
        "in a cluster, answer reads without asking etcd; they may be stale"},
       {"create-on-push", SwitchValue(&o.push.create_on_push),
        "create a repository on the first push to it"},
+      {"create-object-format", ObjectFormatValue(&o.push.create_format),
+       "`sha1` or `sha256`, for a repository that a push creates; Git 2.28 and later picks its own"},
       {"token-file", FileValue(&o.token_file),
        "access tokens; without it all requests are allowed and HOST must be a loopback address"},
       {"git-program", FileValue(&o.git_program), "the Git program to run instead of `git` on PATH"},
@@ -115,10 +127,13 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
   add_group("limits", {
       {"max-body-bytes", SizeValue(&o.http.body_bytes_max),
        "maximum request body after decompression, except for imports and restores"},
+      {"max-push-refs", CountValue(&o.push_refs_max, 1, kPushRefsMax), "maximum refs in one push"},
       {"request-timeout", TimeValue(&o.http.request_timeout),
        "maximum duration of a request other than a long command"},
       {"idle-timeout", TimeValue(&o.http.idle_timeout),
        "maximum time without traffic on a connection"},
+      {"packing-timeout", TimeValue(&o.packing_timeout),
+       "how long Git may pause in a large push to build its pack, if above `--idle-timeout`"},
       {"hook-timeout", TimeValue(&o.push.hook_timeout), "maximum duration of a hook"},
       {"pin-time", TimeValue(&o.fetch.pin_duration), "how long advertised refs stay fetchable"},
       {"pack-cache", SizeOrOffValue(&o.fetch.cache_bytes_max),

@@ -44,6 +44,8 @@ struct ServerOptions {
   absl::Duration stop_grace = absl::Seconds(30);
   int pushes_max = 64;
   int fetches_max = 64;
+  int push_refs_max = static_cast<int>(protocol::PushRequestLimits().commands_max);
+  absl::Duration packing_timeout = absl::Minutes(10);
 
   // The server passes these on. It overwrites the fields that follow from other options, such as
   // `http.tls`, `push.pack_bytes_max` and `store_options.archive_directory`.

@@ -1,8 +1,11 @@
 #include "daemon/routes/git_routes.h"
 
 #include <string>
+#include <utility>
 
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "daemon/routes/git_stream.h"
 
 namespace repotxn::daemon {
@@ -23,6 +26,15 @@ protocol::Request FetchOf(const txn::RepositoryPath& path, const HttpRequest& re
           .deadline = request.deadline};
 }
 
+// Libraries that pose as Git name version 1.0 or 2.0.
+bool ChoosesObjectFormat(absl::string_view user_agent) {
+  if (!absl::ConsumePrefix(&user_agent, "git/")) return false;
+  const std::pair<absl::string_view, absl::string_view> words = absl::StrSplit(user_agent, '.');
+  std::pair<int, int> version;
+  return absl::SimpleAtoi(words.first, &version.first) &&
+         absl::SimpleAtoi(words.second, &version.second) && version >= std::pair(2, 28);
+}
+
 protocol::Request PushOf(const txn::RepositoryPath& path, absl::string_view actor,
                          const HttpRequest& request) {
   return {.service = protocol::Service::kReceivePack,
@@ -30,7 +42,8 @@ protocol::Request PushOf(const txn::RepositoryPath& path, absl::string_view acto
           .actor = std::string(actor),
           .origin = request.peer,
           .deadline = request.deadline,
-          .transaction = request.transaction};
+          .transaction = request.transaction,
+          .chooses_object_format = ChoosesObjectFormat(request.Header("user-agent"))};
 }
 
 }  // namespace

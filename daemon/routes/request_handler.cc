@@ -1,11 +1,12 @@
 #include "daemon/routes/request_handler.h"
 
 #include <algorithm>
-#include <limits>
 #include <memory>
 #include <system_error>
 #include <utility>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "daemon/base/error_reply.h"
@@ -56,6 +57,11 @@ class WatchedWriter final : public ResponseFilter {
 protocol::ReceivePackOptions ReceiveOptions(const ServerOptions& options) {
   protocol::ReceivePackOptions receive = options.push;
   receive.pack_bytes_max = options.http.body_bytes_max;
+  protocol::PushRequestLimits& limits = receive.request_limits;
+  const size_t bytes_per_ref = limits.bytes_max / limits.commands_max;
+  limits.commands_max = static_cast<size_t>(options.push_refs_max);
+  limits.bytes_max = std::min(std::max(limits.bytes_max, bytes_per_ref * limits.commands_max),
+                              static_cast<size_t>(options.http.body_bytes_max));
   return receive;
 }
 
@@ -91,6 +97,8 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
       store_(store),
       cluster_(cluster),
       store_directory_(options.store),
+      body_bytes_max_(options.http.body_bytes_max),
+      packing_timeout_(options.packing_timeout),
       append_metrics_(std::move(append_metrics)),
       rest_(store, BackupHostOf(options, cluster), cluster),
       git_(store, {.push = ReceiveOptions(options), .fetch = options.fetch}, cluster) {}
@@ -127,7 +135,13 @@ Admission RequestHandler::Schedule(const Route& route, const HttpRequest& reques
   if (route.is_git() && route.is_upload) {
     admission = {kFetchLane, static_cast<int64_t>(protocol::UploadPackOptions().request_bytes_max)};
   } else if (route.is_git()) {
-    admission = {kPushLane, std::numeric_limits<int64_t>::max()};
+    admission = {kPushLane, body_bytes_max_};
+    if (absl::StrContains(absl::AsciiStrToLower(request.Header("user-agent")), "git/")) {
+      // Git does not show the body of an HTTP error, so the push's report has to name the limit.
+      admission.limits_own_body = true;
+      // Git starts a request of unknown length once its buffer is full, and may only then pack.
+      if (request.Header("content-length").empty()) admission.body_pause_max = packing_timeout_;
+    }
   } else if (route.is_long) {
     admission = {.lane = kLongLane,
                  .buffered_bytes = route.streams_body ? 0 : admission.buffered_bytes,

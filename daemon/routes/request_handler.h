@@ -55,6 +55,8 @@ class RequestHandler {
   txn::Store* const store_;
   ClusterRole* const cluster_;
   const std::string store_directory_;
+  const int64_t body_bytes_max_;
+  const absl::Duration packing_timeout_;
   const std::function<void(std::string*)> append_metrics_;
   RestApi rest_;
   GitRoutes git_;

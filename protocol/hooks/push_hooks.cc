@@ -68,7 +68,10 @@ absl::Status PushHooks::MakeWorkspace(const std::optional<RepositoryId>& reposit
 void PushHooks::RunPreReceive(PushReport* report) {
   // As in Git it also sees commands that are refused anyway, unless a name could forge a line.
   std::string input;
-  for (const PushCommand& command : context_.request->commands) {
+  for (size_t i = 0; i < report->refs.size(); ++i) {
+    // The commits of such a ref were left out, and a hook that failed on them would refuse all.
+    if (report->refs[i].refusal == reason::kShallowNotAllowed) continue;
+    const PushCommand& command = context_.request->commands[i];
     const bool is_one_word = std::none_of(command.name.begin(), command.name.end(),
                                           [](unsigned char c) { return c <= ' '; });
     if (is_one_word) AppendUpdateLine(command.old_value, command.new_value, command.name, &input);

@@ -6,6 +6,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "locks/lock_key.h"
 #include "locks/verdict.h"
 #include "objects/error_detail.h"
@@ -38,6 +39,11 @@ absl::StatusOr<refs::NamedRef> FollowRef(txn::Transaction& txn, const Repository
     at = value.target();
   }
   return refs::NamedRef{name, RefValue::Absent()};
+}
+
+// Such as a chain of tags that is too long. A full disk has the same code, but names no object.
+bool IsObjectLimit(const absl::Status& status) {
+  return absl::IsResourceExhausted(status) && !objects::ErrorDetail(status, "oid").empty();
 }
 
 void RefuseIfHidden(const PushPolicy& policy, const PushCommand& command, RefReport* ref) {
@@ -91,6 +97,13 @@ absl::StatusOr<RefValue> ReadResolved(txn::Transaction& txn, const RepositoryId&
 
 std::string PushJudge::JudgeName(const PushCommand& command) {
   const absl::StatusOr<RefName> name = RefName::Parse(command.name);
+  if (!name.ok()) {
+    const auto is_long = [](absl::string_view part) { return part.size() > refs::kRefComponentBytesMax; };
+    if (command.name.size() > refs::kRefNameBytesMax || absl::c_any_of(absl::StrSplit(command.name, '/'), is_long)) {
+      return absl::StrCat("ref name is too long: expected at most ", refs::kRefNameBytesMax, " bytes, and ",
+                          refs::kRefComponentBytesMax, " in a component");
+    }
+  }
   // A ref directly below refs/, such as refs/stash, can only be deleted.
   const bool is_too_short = !command.is_delete() && absl::c_count(command.name, '/') < 2;
   return name.ok() && !name->IsHead() && !is_too_short ? "" : std::string(reason::kBadName);
@@ -223,7 +236,7 @@ absl::Status PushJudge::Stage(txn::Transaction& txn, const RepositoryId& id,
           id, refs::RefUpdate{name, ValueOf(command.old_value), ValueOf(command.new_value), false});
       if (status.ok()) continue;
       // A command that cannot hold is the client's matter; anything else ends the push.
-      if (!absl::IsFailedPrecondition(status) && !absl::IsInvalidArgument(status)) return status;
+      if (!absl::IsFailedPrecondition(status) && !absl::IsInvalidArgument(status) && !IsObjectLimit(status)) return status;
       ref.refusal = RefusalOf(status, command.name, &ref.detail);
     }
   }
@@ -273,7 +286,7 @@ std::string RefusalOf(const absl::Status& status, const std::string& name, std::
     if (status.message() == known) return std::string(known);
   }
   // It was there when the pack was proved, or the ref judged.
-  if (!oid.empty()) {
+  if (!oid.empty() && !IsObjectLimit(status) && !absl::IsDataLoss(status)) {
     return absl::StrCat(reason::kMissingObjects, ": removed concurrently, push again");
   }
   return absl::StrCat(reason::kUpdateFailed, ": ", status.message());

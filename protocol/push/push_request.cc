@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "refs/ref_name.h"
@@ -14,9 +15,14 @@ namespace repotxn::protocol {
 namespace {
 
 constexpr absl::string_view kShallowPrefix = "shallow ";
+// A name that is too long refuses only its own command, as long as it fits in a line of the report.
+constexpr size_t kReportedNameBytesMax = 32 << 10;
 
 absl::Status Malformed(absl::string_view what) { return absl::InvalidArgumentError(what); }
-absl::Status TooMuch(absl::string_view what) { return absl::ResourceExhaustedError(what); }
+absl::Status TooMuch(absl::string_view what, size_t limit) {
+  return absl::ResourceExhaustedError(
+      absl::StrCat("the push request has too many ", what, ": expected at most ", limit));
+}
 
 }  // namespace
 
@@ -48,7 +54,7 @@ absl::Status PushRequestParser::Finish() const {
 
 absl::Status PushRequestParser::Take(const Pkt& pkt) {
   bytes_taken_ += pkt.payload.size() + kPktHeaderBytes;
-  if (bytes_taken_ > limits_.bytes_max) return TooMuch("the push request has too many bytes");
+  if (bytes_taken_ > limits_.bytes_max) return TooMuch("bytes before its pack", limits_.bytes_max);
   switch (pkt.kind) {
     case PktKind::kFlush:
       return TakeFlush();
@@ -88,9 +94,8 @@ absl::Status PushRequestParser::TakeFlush() {
 }
 
 absl::Status PushRequestParser::TakeShallow(absl::string_view line) {
-  if (request_.shallow.size() >= limits_.shallow_max) {
-    return TooMuch("the push request has too many shallow lines");
-  }
+  // One line too many is kept, and refused once the capabilities say how to tell the client.
+  if (request_.shallow.size() > limits_.shallow_max) return absl::OkStatus();
   line.remove_prefix(kShallowPrefix.size());
   absl::StatusOr<ObjectId> id = ObjectId::FromHex(absl::StripSuffix(line, "\n"));
   if (!id.ok() || id->IsZero()) return Malformed("malformed shallow line in a push request");
@@ -99,9 +104,6 @@ absl::Status PushRequestParser::TakeShallow(absl::string_view line) {
 }
 
 absl::Status PushRequestParser::TakeCommand(absl::string_view line) {
-  if (request_.commands.size() >= limits_.commands_max) {
-    return TooMuch("the push request has too many commands");
-  }
   const size_t nul = line.find('\0');
   if (state_ != State::kCommands) {
     state_ = State::kCommands;
@@ -111,6 +113,8 @@ absl::Status PushRequestParser::TakeCommand(absl::string_view line) {
   } else if (nul != absl::string_view::npos) {
     return Malformed("malformed push request: expected capabilities only after the first command");
   }
+  if (request_.shallow.size() > limits_.shallow_max) return TooMuch("shallow lines", limits_.shallow_max);
+  if (request_.commands.size() >= limits_.commands_max) return TooMuch("refs", limits_.commands_max);
   line = absl::StripSuffix(line.substr(0, nul), "\n");
 
   const ObjectFormat format = request_.capabilities.object_format;
@@ -122,9 +126,7 @@ absl::Status PushRequestParser::TakeCommand(absl::string_view line) {
   absl::StatusOr<ObjectId> new_value = ObjectId::FromHex(line.substr(hex + 1, hex), format);
   if (!old_value.ok() || !new_value.ok()) return Malformed("malformed command in a push request");
   const absl::string_view name = line.substr(2 * hex + 2);
-  if (name.size() > refs::kRefNameBytesMax) {
-    return TooMuch("a ref name in the push request is too long");
-  }
+  if (name.size() > kReportedNameBytesMax) return TooMuch("bytes in a ref name", refs::kRefNameBytesMax);
   PushCommand command{*old_value, *new_value, std::string(name.data(), name.size())};
   if (!names_.insert(command.name).second) {
     return Malformed("the push request has multiple commands for the same ref");
@@ -135,9 +137,8 @@ absl::Status PushRequestParser::TakeCommand(absl::string_view line) {
 
 absl::Status PushRequestParser::TakeOption(absl::string_view line) {
   line = absl::StripSuffix(line, "\n");
-  if (request_.options.size() >= limits_.options_max || line.size() > limits_.option_bytes_max) {
-    return TooMuch("the push options are too many or too long");
-  }
+  if (request_.options.size() >= limits_.options_max) return TooMuch("push options", limits_.options_max);
+  if (line.size() > limits_.option_bytes_max) return TooMuch("bytes in a push option", limits_.option_bytes_max);
   if (line.find('\0') != absl::string_view::npos) {
     return Malformed("a push option contains a NUL byte");
   }

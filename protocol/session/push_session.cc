@@ -123,9 +123,11 @@ absl::Status PushSession::Prepare() {
   if (id.ok()) return PrepareExisting(*txn, *id);
   hooks_ = server_hooks_;
   judge_.JudgeWithoutRepository(&settled_);
-  if (request_.capabilities.object_format != context_.options->create_format) {
+  if (request_.capabilities.object_format != context_.options->create_format &&
+      !context_.client->chooses_object_format) {
     settled_.RefuseAll(absl::StrCat("wrong object format: a repository created by a push uses ",
-                                    ObjectFormatName(context_.options->create_format)));
+                                    ObjectFormatName(context_.options->create_format),
+                                    " (see the server's option --create-object-format)"));
     return absl::OkStatus();
   }
   runs_hooks_before_ = hooks_.has_any_before();
@@ -175,11 +177,6 @@ absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const Repositor
 absl::Status PushSession::FailUnpack(const absl::Status& status, BandWriter& out) {
   const std::string oid = objects::ErrorDetail(status, "oid");
   const bool is_missing = absl::IsFailedPrecondition(status);
-  // A shallow client may lack the history that its new root stands on.
-  if (is_missing && !request_.shallow.empty() && !policy_.shallow_update) {
-    settled_.RefuseAll(reason::kShallowNotAllowed);
-    return status;
-  }
   settled_.unpack_error = absl::StrCat(status.message(), oid.empty() ? "" : " ", oid);
   settled_.RefuseAll(is_missing ? reason::kMissingObjects : reason::kUnpackerError);
   std::string errors;
@@ -196,7 +193,14 @@ absl::Status PushSession::IndexPack(const txn::ByteSource& pack) {
   if (!request_.has_pack()) return absl::OkStatus();
   index_options_.timeout = context_.client->deadline - absl::Now();
   if (!policy_.shallow_update || request_.shallow.empty()) {
-    return staging_->IndexPack(pack, index_options_);
+    REPOTXN_ASSIGN_OR_RETURN(
+        const std::vector<ObjectId> cut,
+        txn::IndexWholeHistories(*staging_, pack, index_options_, request_.shallow));
+    for (size_t i = 0; i < request_.commands.size(); ++i) {
+      if (std::binary_search(cut.begin(), cut.end(), request_.commands[i].new_value))
+        settled_.refs[i].refusal = std::string(reason::kShallowNotAllowed);
+    }
+    return absl::OkStatus();
   }
   REPOTXN_RETURN_IF_ERROR(txn::AssumeShallow(*staging_, request_.shallow));
   REPOTXN_RETURN_IF_ERROR(staging_->IndexPack(pack, index_options_));

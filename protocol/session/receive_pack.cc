@@ -29,22 +29,26 @@ constexpr const char* kBorrowedName = ".have";
 struct Advertised {
   std::optional<RepositoryId> repository;
   ObjectFormat format = ObjectFormat::kSha1;
+  bool offers_other_format = false;
   PushPolicy policy;
   std::string session_id;  // Empty unless transfer.advertiseSID is set.
   std::optional<refs::RefList> refs;  // With the hidden ones; symbolic refs are resolved.
   std::vector<ObjectId> borrowed;
 };
 
-absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const txn::RepositoryPath& path,
-                                          const ReceivePackOptions& options, absl::Time deadline) {
+absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const Request& request,
+                                          const ReceivePackOptions& options) {
   Advertised shown;
   shown.format = options.create_format;
   txn::BeginOptions begin;
   begin.access = txn::Access::kReadOnly;
-  begin.deadline = deadline;
+  begin.deadline = request.deadline;
   REPOTXN_ASSIGN_OR_RETURN(std::unique_ptr<txn::Transaction> txn, store->Begin(begin));
-  absl::StatusOr<RepositoryId> id = txn->OpenRepository(path);
-  if (absl::IsNotFound(id.status()) && options.create_on_push) return shown;
+  absl::StatusOr<RepositoryId> id = txn->OpenRepository(request.path);
+  if (absl::IsNotFound(id.status()) && options.create_on_push) {
+    shown.offers_other_format = request.chooses_object_format;
+    return shown;
+  }
   REPOTXN_RETURN_IF_ERROR(id.status());
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn->Describe(*id));
   REPOTXN_RETURN_IF_ERROR(CheckRefFormatIsServed(*txn, *id));
@@ -72,12 +76,16 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const txn::Reposito
 
 std::string Capabilities(const Advertised& shown) {
   const PushPolicy& policy = shown.policy;
+  // The first format is that of the advertised ids.
+  const char* const other_format =
+      shown.format == ObjectFormat::kSha1 ? " object-format=sha256" : " object-format=sha1";
   return absl::StrCat("report-status report-status-v2 delete-refs side-band-64k quiet",
                       policy.advertise_atomic ? " atomic" : "",
                       policy.advertise_ofs_delta ? " ofs-delta" : "",
                       policy.advertise_push_options ? " push-options" : "",
                       shown.session_id.empty() ? "" : " session-id=", shown.session_id,
-                      " object-format=", ObjectFormatName(shown.format), " agent=repotxn");
+                      " object-format=", ObjectFormatName(shown.format),
+                      shown.offers_other_format ? other_format : "", " agent=repotxn");
 }
 
 // Reads up to the end of the commands.
@@ -125,7 +133,7 @@ absl::Status WriteAdvertised(const Advertised& shown, Version version, PktBatch&
 }  // namespace
 
 Result ReceivePack::Advertise(const Request& request, Stream& stream) {
-  auto shown = ReadAdvertised(store_, request.path, options_, request.deadline);
+  auto shown = ReadAdvertised(store_, request, options_);
   if (!shown.ok()) return {shown.status()};
   if (absl::Status status = CheckHttpPushes(shown->policy); !status.ok()) return {std::move(status)};
   stream.BeginResponse();
@@ -138,6 +146,11 @@ Result ReceivePack::Advertise(const Request& request, Stream& stream) {
 Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
   PushRequestParser parser(options_.request_limits);
   Result result{ReadRequest(stream, /*may_be_empty=*/false, &parser)};
+  if (absl::IsResourceExhausted(result.status) && parser.request().capabilities.side_band_64k) {
+    // Git would show only the status code of an HTTP error, and not which limit was passed.
+    stream.BeginResponse();
+    result.status.Update(stream.Write(EncodeFatal(result.status.message())));
+  }
   if (!result.status.ok() || parser.request().is_probe()) return result;
 
   PushSession session({store_, &options_, &recent_changes_, &hook_turns_, &hook_jobs_, &request,
@@ -155,7 +168,7 @@ Result ReceivePack::ServeStateless(const Request& request, Stream& stream) {
 }
 
 Result ReceivePack::Serve(const Request& request, Stream& stream) {
-  auto shown = ReadAdvertised(store_, request.path, options_, request.deadline);
+  auto shown = ReadAdvertised(store_, request, options_);
   if (!shown.ok()) return {SendError(shown.status(), stream)};
   PktBatch lines(stream);
   Result result{WriteAdvertised(*shown, request.version, lines)};
