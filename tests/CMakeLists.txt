@@ -200,6 +200,9 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(HistoryBenchmarkReportsEveryRow history_benchmark)
   repotxn_e2e(SettingsAndHooksActAsInGit differential)
   repotxn_e2e(SmallAndCachedFetchesAgreeWithGit fetches)
+  repotxn_e2e(RandomHistoriesAgreeWithGit git_rules/histories --seed 2 --seeds 2 --steps 6)
+  repotxn_e2e(OddObjectsAreJudgedAsByGit git_rules/pushes --seed 1 --seeds 1 --sample 20)
+  repotxn_e2e(GitIsToldWhyAPushIsRefused git_rules/clients)
   repotxn_e2e(TlsWorksDirectlyAndThroughNginx network)
   repotxn_e2e(LongCommandsCanBeInterrupted long_commands)
   repotxn_e2e(StatusPageAndAbortsWork status_page)
@@ -234,6 +237,9 @@ if(TARGET repotxnd AND TARGET repotxn)
   set_tests_properties(EndToEnd.ClusterRecoversWithoutAnOperator EndToEnd.ReadsOnOtherNodesAreAsNewAsAsked
     EndToEnd.AcceptedLossIsWhatWasTold EndToEnd.DamagedNodeRepairsItself EndToEnd.WellFormedDamageLosesNoPush
     EndToEnd.UnattendedStoreComesToRest PROPERTIES PROCESSORS 1)
+  # These run one command at a time.
+  set_tests_properties(EndToEnd.RandomHistoriesAgreeWithGit EndToEnd.OddObjectsAreJudgedAsByGit
+    EndToEnd.GitIsToldWhyAPushIsRefused PROPERTIES PROCESSORS 1)
   add_test(NAME EndToEnd.HistoryCheckerFindsPlantedViolations
     COMMAND ${CMAKE_SOURCE_DIR}/tests/e2e/cluster_history_test)
   set_tests_properties(EndToEnd.HistoryCheckerFindsPlantedViolations PROPERTIES LABELS e2e
