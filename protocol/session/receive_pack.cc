@@ -126,7 +126,10 @@ absl::Status WriteAdvertised(const Advertised& shown, Version version, PktBatch&
     });
   }
   for (const ObjectId& oid : shown.borrowed) add(oid.ToHex(), kBorrowedName);
-  if (is_first) add(ObjectId::Zero(shown.format).ToHex(), "capabilities^{}");
+  // Git 2.39 does not recognize the usual placeholder if its id is shorter than its own. Every
+  // version ignores a borrowed tip that it does not have.
+  const char* const placeholder = shown.offers_other_format ? kBorrowedName : "capabilities^{}";
+  if (is_first) add(ObjectId::Zero(shown.format).ToHex(), placeholder);
   return lines.Finish();
 }
 

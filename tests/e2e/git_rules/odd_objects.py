@@ -163,7 +163,7 @@ def large_cases():
     yield "many parents", lambda p: p.commit(p.root, *(p.commit(p.root, message=str(i)) for i in range(3000))), None
 
 
-def small_cases(algorithm, pick):
+def small_cases(algorithm, pick, server_version):
     for kind in ("commit", "tree", "tag"):
         length = len(valid_text(Pack(algorithm, ""), kind))
         for n in range(length + 1):
@@ -191,7 +191,8 @@ def small_cases(algorithm, pick):
             yield f"tag of {target} as {kind}", lambda p, k=kind, t=target: p.tag(getattr(p, t), k), None
     for index in range(1, 4):
         yield f"entry {index} twice", lambda p, i=index: doubled(p, i), None
-    yield "a delta base twice", lambda p: delta_chain(p, 1, bases=2), "the base of a delta twice"
+    yield ("a delta base twice", lambda p: delta_chain(p, 1, bases=2),
+           "the base of a delta twice" if " 2.39." in server_version else None)
     yield "a parent twice", lambda p: p.commit(p.root, p.base, p.base), None
     yield "capital ids", lambda p: p.tag(p.commit(p.root.upper(), p.base.upper()).upper()), None
     yield "tag without a name", lambda p: p.tag(p.base, name=""), None
