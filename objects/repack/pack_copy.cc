@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
+#include "objects/read/object_reader.h"
 
 namespace repotxn::objects {
 namespace {
@@ -155,7 +156,8 @@ bool PackCopy::WriteOrAsk(size_t place, size_t* needed) {
       return true;
     }
     const bool has_whole = object.copies.back().base == kNone;
-    if (base.offset > 0 && (base.chain < kDeltaChainMax || !has_whole)) break;
+    // Chains of several packs may join into one that is too long to read. Git then merges them.
+    if (base.offset > 0 && base.chain < (has_whole ? kDeltaChainMax : kDeltaDepthMax - 1)) break;
   }
   object.is_open = false;
   if (object.next_copy == object.copies.size()) return false;

@@ -59,7 +59,7 @@ TEST(ClosedGitTest, CommandLineIsExactlyThis) {
   EXPECT_THAT(arguments,
               ElementsAre(::testing::EndsWith("git"), "-c", "core.alternateRefsPrefixes=refs/none", "-c",
                           "core.hooksPath=/srv/hooks", "-c", "core.logAllRefUpdates=false", "-c",
-                          "core.fsync=none", "-c", "core.fsmonitor=false", "-c",
+                          "core.fsync=none", "-c", "core.maxTreeDepth=16384", "-c", "core.fsmonitor=false", "-c",
                           "core.untrackedCache=false", "-c", "core.attributesFile=/dev/null", "-c",
                           "core.excludesFile=/dev/null", "-c", "core.sshCommand=false", "-c",
                           "core.askPass=false", "-c", "core.editor=false", "-c", "core.pager=cat",

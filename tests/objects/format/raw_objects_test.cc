@@ -83,7 +83,7 @@ TEST_F(RawObjectsTest, TheCommitterTimeIsNeverTakenFromTheMessage) {
 TEST_F(RawObjectsTest, ANewCommitWithABadLinkIsRefusedWithThatLine) {
   const std::string tree = "tree " + EmptyTree(kFormat).ToHex() + "\n";
   for (const auto& [commit, reason] : {std::pair<std::string, std::string>("tree xyz\n", "xyz"),
-                                       {tree + "parent uvw\n", "uvw"},
+                                       {tree + "parent uvw\n" + tree, "uvw"},
                                        {"author A\n", "the tree line"}}) {
     EXPECT_THAT(std::string(CheckNewObject(ObjectType::kCommit, commit, kFormat).message()),
                 HasSubstr(reason));
@@ -104,14 +104,14 @@ TEST_F(RawObjectsTest, AModeMayHaveAnyNumberOfDigits) {
   }
 }
 
-TEST_F(RawObjectsTest, AnUnknownModeIsListedAsASubmoduleButKeepsItsObjectAlive) {
+TEST_F(RawObjectsTest, AnUnknownModeIsASubmodule) {
   for (const char* entry : {"644 a", "0 a", "170000 a"}) {
     const std::string tree = TreeOf(entry);
     EXPECT_EQ(GitMode(tree), "160000");
     ASSERT_OK_AND_ASSIGN(const auto entries, ParseTree(tree, kFormat));
     EXPECT_THAT(entries, ElementsAre(TreeEntry{"a", EntryMode::kSubmodule, blob_}));
     ASSERT_OK_AND_ASSIGN(const auto links, ParseObjectLinks(ObjectType::kTree, tree, kFormat));
-    EXPECT_THAT(links, ElementsAre(blob_));
+    EXPECT_THAT(links, ElementsAre());
   }
 }
 

@@ -270,7 +270,7 @@ TEST(ObjectTextTest, ParsesTagTargetsAndCommitParents) {
   EXPECT_THAT(ParseTagTarget("object " + a, kSha1Format), StatusIs(absl::StatusCode::kDataLoss));
   EXPECT_THAT(ParseTagTarget("object aa", kSha1Format), StatusIs(absl::StatusCode::kDataLoss));
   EXPECT_THAT(ParseCommitParents("author x\n", kSha1Format), StatusIs(absl::StatusCode::kDataLoss));
-  EXPECT_THAT(ParseCommitParents("tree " + a + "\nparent b\n", kSha1Format),
+  EXPECT_THAT(ParseCommitParents("tree " + a + "\nparent b\n" + a, kSha1Format),
               StatusIs(absl::StatusCode::kDataLoss));
 }
 

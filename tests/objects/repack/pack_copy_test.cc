@@ -17,6 +17,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "tests/objects/git_sandbox.h"
+#include "tests/objects/pack_builder.h"
 #include "tests/objects/text_file.h"
 #include "tests/support/status_matchers.h"
 
@@ -98,6 +99,24 @@ TEST_P(PackCopyTest, HoldsEveryObjectOfItsSourcesOnceAsGitIndexesIt) {
 }
 
 // Of what one push sends as a delta and the next brings whole, as the base of its own delta.
+TEST_P(PackCopyTest, LeavesChainsThatJoinBeyondTheReadersLimitToGit) {
+  git_.Run(absl::StrCat("git init -q --bare --object-format=", ObjectFormatName(GetParam()), " r.git"));
+  std::vector<Source> sources;
+  for (const auto& [first, last] : {std::pair(1000, 1001), std::pair(1001, 1001 + 4095)}) {
+    repotxn::testing::PackBuilder pack(GetParam());
+    ObjectId base = pack.Add(ObjectType::kBlob, absl::StrCat("x", first));
+    for (int n = first + 1; n <= last; ++n) {
+      const ObjectId oid = repotxn::testing::OidOf(ObjectType::kBlob, absl::StrCat("x", n), GetParam());
+      pack.AddIdDelta(oid, std::exchange(base, oid), repotxn::testing::SmallDelta(5, 0, 1, absl::StrCat(n)));
+    }
+    git_.Write("sent", pack.Pack());
+    sources.push_back(Open("r.git/objects/pack/pack-" + git_.Line("git -C r.git index-pack --stdin < sent | cut -f 2")));
+  }
+
+  EXPECT_TRUE(CopyPacks({Views(sources)[1]}, GetParam()).has_value());
+  EXPECT_FALSE(CopyPacks(Views(sources), GetParam()).has_value());
+}
+
 TEST_P(PackCopyTest, KeepsDeltasInChainsThatEnd) {
   const std::string format(ObjectFormatName(GetParam()));
   git_.Run("git init -q --object-format=" + format + " client.git && cd client.git && git config user.name a && "

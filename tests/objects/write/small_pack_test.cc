@@ -334,7 +334,6 @@ TEST_P(SmallPackTest, JudgesEditedTreesAsGitDoes) {
   const size_t rounds = 4 * replacements.size();
   for (size_t round = 0; round < rounds; ++round) {
     std::vector<std::string> entries = stored;
-    // The last entry stays in its place or is replaced: if it moved, the pack would be left to Git.
     const size_t last = entries.size() - 1;
     if (random.Below(2) == 0) std::swap(entries[random.Below(last)], entries[random.Below(last)]);
     const std::string& replacement = replacements[round / 4];
