@@ -121,6 +121,9 @@ struct GitResult {
   int exit_code = 0;  // 128 + signal when one ended the child
   std::string output;
   std::string errors;
+
+  // Git itself exits with 255 after some errors, which is no signal.
+  bool was_killed() const { return exit_code > 128 && exit_code <= 128 + 64; }
 };
 
 // Runs the command to its end. A child that exits with any code is a result, not an error; so is

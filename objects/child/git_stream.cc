@@ -127,7 +127,7 @@ absl::StatusOr<std::string> GitStream::ReadExactly(size_t size) {
 absl::Status GitStream::EndsEarly(absl::string_view what) {
   REPOTXN_ASSIGN_OR_RETURN(const GitResult result, Finish());
   // Somebody killed it; that says nothing about what it read.
-  if (result.exit_code > 128) return absl::UnavailableError("Git process was killed by a signal");
+  if (result.was_killed()) return absl::UnavailableError("Git process was killed by a signal");
   return absl::DataLossError(what);
 }
 

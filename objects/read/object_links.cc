@@ -43,7 +43,7 @@ absl::StatusOr<std::vector<ObjectLink>> TreeLinks(absl::string_view content, Obj
 
 absl::Status Unreadable(const GitResult& result, absl::string_view oid) {
   absl::Status status = absl::DataLossError("an object cannot be read");
-  if (result.exit_code > 128) {
+  if (result.was_killed()) {
     status = absl::UnavailableError("Git process was killed by a signal");
   }
   if (!oid.empty()) status = WithDetail(status, "oid", oid);

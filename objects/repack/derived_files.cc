@@ -126,7 +126,7 @@ class Writer {
 
   absl::Status Failed(const GitResult& result, absl::string_view what) {
     absl::Status status = absl::DataLossError(what);
-    if (result.exit_code > 128) {
+    if (result.was_killed()) {
       status = absl::UnavailableError("Git process was killed by a signal");
     } else if (absl::StrContains(result.errors, "No space left on device") ||
                absl::StrContains(result.errors, "Out of memory")) {
@@ -182,7 +182,7 @@ class Writer {
     if (!request_.has_all_commits) arguments.push_back("--stdin-commits");
     const std::string input = request_.has_all_commits ? "" : TipLines();
     REPOTXN_ASSIGN_OR_RETURN(GitResult written, Run(arguments, input));
-    if (written.exit_code > 0 && written.exit_code <= 128 && layers) {
+    if (written.exit_code > 0 && !written.was_killed() && layers) {
       // Whatever is wrong with those that were there: from nothing.
       REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, request_.snapshot / kCommitGraphs));
       REPOTXN_ASSIGN_OR_RETURN(written, Run(arguments, input));
@@ -257,7 +257,7 @@ class Writer {
       REPOTXN_ASSIGN_OR_RETURN(const GitResult written, Run(std::move(with_bitmap), ""));
       if (written.exit_code == 0) return NotePackIndex();
       // A killed child says nothing, and leaves its lock.
-      if (written.exit_code > 128) return Failed(written, "cannot write the multi-pack-index");
+      if (written.was_killed()) return Failed(written, "cannot write the multi-pack-index");
       // Tips reach objects that lie loose: there can be no bitmap until they are packed.
       REPOTXN_RETURN_IF_ERROR(RemoveWrittenPackIndex());
       if (request_.packs.size() == 1) return absl::OkStatus();

@@ -36,7 +36,7 @@ GitCommand Command(const std::string& snapshot, std::vector<std::string> argumen
 // What a child that walks or packs says when it fails: its business is only to read.
 absl::Status Failed(const GitResult& result, absl::string_view what, absl::string_view snapshot) {
   absl::Status status = absl::DataLossError(what);
-  if (result.exit_code > 128) {
+  if (result.was_killed()) {
     status = absl::UnavailableError("Git process was killed by a signal");
   } else if (result.errors.find("No space left on device") != std::string::npos ||
              result.errors.find("Out of memory") != std::string::npos) {

@@ -118,7 +118,7 @@ absl::Status Refusal(const GitResult& result, absl::string_view object_snapshot)
              absl::StrContains(errors, "Too many open files")) {
     status = absl::ResourceExhaustedError(
         "not enough disk space, memory or file descriptors to index the pack");
-  } else if (result.exit_code > 128) {
+  } else if (result.was_killed()) {
     // A signal: somebody killed the child; that says nothing about the pack.
     status = absl::UnavailableError("index-pack was killed by a signal");
   }
