@@ -16,6 +16,7 @@
 //   kInvalidArgument     not a pack, damaged, trailing bytes, wrong object format, too many bytes, or an object beyond
 //                        a limit of docs/reference/limits.md.
 //   kFailedPrecondition  an object that the pack names is neither in it nor in the repository (detail "oid").
+//   kAborted             the repository was deleted and purged meanwhile.
 //   kDeadlineExceeded, kResourceExhausted, kUnavailable as everywhere.
 // After an error nothing is staged.
 //

@@ -111,7 +111,9 @@ std::string Session::Stage(Slot& slot, const Call& call) {
     slot.staged_for = slot.txn != nullptr ? slot.txn->id() : store_.NewTransactionId();
   const absl::Status staged =
       slot.client.Stage(slot.staged_for, *path, call.arguments[1], call.arguments[2]);
-  if (WordOf(staged) != "missing-object") recorder_.Require(staged, "stage", call.line);
+  const bool is_purged = absl::IsAborted(staged) && !CurrentPath(call.arguments[0]);
+  if (WordOf(staged) != "missing-object" && !is_purged)
+    recorder_.Require(staged, "stage", call.line);
   return recorder_.WordFor(staged);
 }
 

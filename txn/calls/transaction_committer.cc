@@ -262,6 +262,7 @@ absl::Status TransactionCommitter::CheckNotSetAside(const EntryEffects& effects)
     const auto state = state_->repositories()->Find(id);
     const absl::Status fault = state == nullptr ? absl::OkStatus() : state->fault();
     if (fault.ok()) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(state->CheckNotPurged());
     return absl::UnavailableError(absl::StrCat(
         "repository is set aside because its directory cannot be written: ", fault.message()));
   };

@@ -600,12 +600,16 @@ absl::Status RepositoryState::CheckCreated() const {
     if (!set_aside_.owes_directory_work()) return absl::OkStatus();
     fault = set_aside_.fault();
   }
+  // The work of a purged repository is never done, so its fault would never pass.
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
   return refs::HasHead(*fs_, directory_, format_) ? absl::OkStatus() : fault;
 }
 
 absl::Status RepositoryState::CheckObjectsAreInPlace() const {
   const storage::MutexLock lock(&mutex_);
-  return set_aside_.may_lack_objects() ? set_aside_.fault() : absl::OkStatus();
+  if (!set_aside_.may_lack_objects()) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(CheckNotPurged());
+  return set_aside_.fault();
 }
 
 void RepositoryState::NotePurged() {
