@@ -1,9 +1,22 @@
 #include "admin/base/call.h"
 
 #include "absl/strings/escaping.h"
+#include "storage/base/clean_text.h"
 #include "storage/text/text_file.h"
 
 namespace repotxn::admin {
+namespace {
+
+Json WithEscapedBytes(const Json& value) {
+  if (value.is_string()) return storage::EscapeInvalidUtf8(value.get_ref<const std::string&>());
+  Json copy = value;
+  if (copy.is_structured()) {
+    for (Json& item : copy) item = WithEscapedBytes(item);
+  }
+  return copy;
+}
+
+}  // namespace
 
 void SetBytes(Json& object, absl::string_view field, const std::string& bytes) {
   const std::string key(field.data(), field.size());
@@ -14,7 +27,12 @@ void SetBytes(Json& object, absl::string_view field, const std::string& bytes) {
 }
 
 std::string JsonText(const Json& document, int indent) {
-  return document.dump(indent, ' ', false, Json::error_handler_t::replace) + "\n";
+  try {
+    return document.dump(indent) + "\n";
+  } catch (const Json::type_error&) {
+    // Bytes that are not UTF-8 are rare, so only they cost a copy.
+    return WithEscapedBytes(document).dump(indent, ' ', false, Json::error_handler_t::replace) + "\n";
+  }
 }
 
 }  // namespace repotxn::admin

@@ -57,7 +57,7 @@ inline constexpr size_t kBodyBytesMax = 4 << 20;
 void SetBytes(Json& object, absl::string_view field, const std::string& bytes);
 
 // `document` as text on one line or (`indent` > 0) on several, newline at the end. Never fails: what
-// is not UTF-8 is replaced.
+// is not UTF-8 is written as \xNN.
 std::string JsonText(const Json& document, int indent = -1);
 
 }  // namespace repotxn::admin

@@ -6,6 +6,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
+#include "absl/strings/strip.h"
 #include "cli/base/answer.h"
 #include "storage/os/standard_streams.h"
 
@@ -106,7 +107,8 @@ ExitCode CodeOf(const admin::Reply& reply) {
 }  // namespace
 
 std::string PrintableValue(const Json& value) {
-  return Printable(value.is_string() ? value.get<std::string>() : value.dump());
+  if (value.is_string()) return Printable(value.get<std::string>());
+  return Printable(std::string(absl::StripSuffix(admin::JsonText(value), "\n")));
 }
 
 std::string BytesOfField(const Json& object, const std::string& name) {

@@ -12,6 +12,7 @@
 #include "spdlog/details/file_helper.h"
 #include "spdlog/details/thread_pool.h"
 #include "spdlog/sinks/base_sink.h"
+#include "storage/base/clean_text.h"
 #include "storage/os/timed_write.h"
 #include "storage/status_macros.h"
 
@@ -74,7 +75,7 @@ class AccessLogSink final : public spdlog::sinks::base_sink<std::mutex> {
 std::string AccessLogLine(const FinishedRequest& finished, absl::Time now) {
   admin::Json line;
   const auto add_text = [&line](const char* name, const std::string& text) {
-    if (!text.empty()) line[name] = text.substr(0, kLoggedTextBytesMax);
+    if (!text.empty()) line[name] = storage::EscapeInvalidUtf8(text.substr(0, kLoggedTextBytesMax));
   };
   const RequestNotes& notes = finished.notes;
   line["time"] = absl::FormatTime("%Y-%m-%dT%H:%M:%E3SZ", now, absl::UTCTimeZone());

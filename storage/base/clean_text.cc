@@ -1,5 +1,7 @@
 #include "storage/base/clean_text.h"
 
+#include "absl/strings/str_format.h"
+
 namespace repotxn::storage {
 namespace {
 
@@ -15,10 +17,14 @@ size_t SequenceBytes(absl::string_view text, size_t offset) {
   for (size_t i = 1; i < size; ++i) {
     if ((static_cast<unsigned char>(text[offset + i]) & 0xc0) != 0x80) return 0;
   }
-  // U+0080 to U+009F are control characters too, and terminals obey them.
-  if (lead == 0xc2 && static_cast<unsigned char>(text[offset + 1]) < 0xa0) return 0;
+  // Overlong forms, surrogates and code points above U+10FFFF.
+  const unsigned char second = static_cast<unsigned char>(text[offset + 1]);
+  if ((lead == 0xe0 && second < 0xa0) || (lead == 0xed && second >= 0xa0)) return 0;
+  if ((lead == 0xf0 && second < 0x90) || (lead == 0xf4 && second >= 0x90)) return 0;
   return size;
 }
+
+std::string EscapedByte(char byte) { return absl::StrFormat("\\x%02x", static_cast<unsigned char>(byte)); }
 
 std::string Clean(absl::string_view text, bool keep_lines, size_t bytes_max) {
   std::string out;
@@ -26,11 +32,15 @@ std::string Clean(absl::string_view text, bool keep_lines, size_t bytes_max) {
     const unsigned char c = static_cast<unsigned char>(text[i]);
     const size_t size = SequenceBytes(text, i);
     const bool is_kept_control = keep_lines && (c == '\n' || c == '\t');
-    const bool is_control = (c < 0x20 || c == 0x7f) && !is_kept_control;
+    // U+0080 to U+009F are control characters too, and terminals obey them.
+    const bool is_c1 = c == 0xc2 && size == 2 && static_cast<unsigned char>(text[i + 1]) < 0xa0;
+    const bool is_control = (c < 0x20 || c == 0x7f || is_c1) && !is_kept_control;
     const size_t take = size == 0 ? 1 : size;
-    if (out.size() + take > bytes_max) break;
-    if (size == 0 || is_control) {
-      out.push_back('?');
+    if (out.size() + (size == 0 ? 4 : size) > bytes_max) break;
+    if (size == 0) {
+      out += EscapedByte(text[i]);
+    } else if (is_control) {
+      out.append(size, '?');
     } else {
       out.append(text.data() + i, size);
     }
@@ -48,7 +58,18 @@ std::string CleanLine(absl::string_view text, size_t bytes_max) {
 }
 
 std::string CleanText(absl::string_view text) {
-  return Clean(text, /*keep_lines=*/true, text.size());
+  return Clean(text, /*keep_lines=*/true, std::string::npos);
+}
+
+std::string EscapeInvalidUtf8(absl::string_view text) {
+  std::string out;
+  for (size_t i = 0; i < text.size();) {
+    const size_t size = SequenceBytes(text, i);
+    if (size == 0) out += EscapedByte(text[i++]);
+    out.append(text.data() + i, size);
+    i += size;
+  }
+  return out;
 }
 
 }  // namespace repotxn::storage

@@ -11,11 +11,13 @@
 
 namespace repotxn::storage {
 
-// One line of text that is safe to show: control characters and what is no UTF-8 become '?', at
+// One line of text that is safe to show: control characters become '?' and what is no UTF-8 \xNN, at
 // most `bytes_max` bytes, "unknown reason" when nothing is left.
 std::string CleanLine(absl::string_view text, size_t bytes_max = 1000);
 // The same for text of several lines; newlines and tabs stay. May be empty.
 std::string CleanText(absl::string_view text);
+// Only writes each byte that is no UTF-8 as \xNN.
+std::string EscapeInvalidUtf8(absl::string_view text);
 
 }  // namespace repotxn::storage
 

@@ -9,6 +9,7 @@
 #include "absl/strings/escaping.h"
 #include "spdlog/sinks/stdout_color_sinks.h"
 #include "spdlog/spdlog.h"
+#include "storage/base/clean_text.h"
 #include "storage/base/sync.h"
 
 namespace repotxn::storage {
@@ -57,7 +58,7 @@ std::string OneLine(absl::string_view message) {
 void Log(LogLevel level, absl::string_view message) {
   Destination& destination = GlobalDestination();
   if (level < destination.level.load(std::memory_order_relaxed)) return;
-  const std::string line = OneLine(message);
+  const std::string line = OneLine(EscapeInvalidUtf8(message));
   {
     const MutexLock lock(&destination.mutex);
     if (destination.sink) {

@@ -375,7 +375,7 @@ TEST(AccessLogTest, TextFromTheClientStaysInItsField) {
   const TransferRecord transfer = {.status = 403, .bytes_sent = 3, .is_complete = true};
   EXPECT_EQ(AccessLogLine({request, notes, transfer, absl::Microseconds(1500)}, absl::UnixEpoch()),
             R"({"time":"1970-01-01T00:00:00.000Z","user":"b\",\"lsn\":1","method":"GET",)"
-            R"("path":"/a\n\"\u001b\ufffd\u2028","status":403,"result":"denied","lsn":7,)"
+            R"("path":"/a\n\"\u001b\\xff\u2028","status":403,"result":"denied","lsn":7,)"
             R"("duration_ms":1.5,"queue_ms":0.0,"bytes_in":0,"bytes_out":3})");
 }
 

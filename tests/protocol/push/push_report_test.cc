@@ -92,7 +92,8 @@ TEST_F(PushReportTest, StripsControlCharactersAndNeverLeavesAReasonEmpty) {
 TEST_F(PushReportTest, CleanLineKeepsUtf8AndCutsBetweenCharacters) {
   EXPECT_EQ(CleanLine("gr\xc3\xbcn"), "gr\xc3\xbcn");
   EXPECT_EQ(CleanLine("gr\xc3\xbcn", 3), "gr");
-  EXPECT_EQ(CleanLine("a\xff\xc3"), "a??");
+  EXPECT_EQ(CleanLine("a\xff\xc3"), "a\\xff\\xc3");
+  EXPECT_EQ(CleanLine("\xed\xa0\x80", 11), "\\xed\\xa0");  // a surrogate
   EXPECT_EQ(CleanLine("\xc2\x9b" "31m"), "??31m");  // a terminal obeys U+009B
   EXPECT_EQ(CleanText("a\tb\nc\r"), "a\tb\nc?");
 }
