@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "refs/foreign_refs.h"
 #include "refs/packed_refs.h"
 
 namespace {
@@ -29,6 +30,9 @@ std::vector<repotxn::wal::PackedRef> RefsOf(const PackedRefs& packed) {
 
 void RunOne(const std::string& content, ObjectFormat format) {
   const auto first = PackedRefs::Parse(content, format);
+  std::vector<repotxn::refs::RefFinding> invalid;
+  const std::string kept = repotxn::refs::WithoutInvalidPackedNames(content, format, &invalid);
+  if (invalid.empty() != (kept == content) || (first.ok() && !invalid.empty())) std::abort();
   if (!first.ok()) return;
   const std::vector<repotxn::wal::PackedRef> refs = RefsOf(*first);
   // Setting every line to what it is changes nothing.

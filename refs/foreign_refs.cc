@@ -14,6 +14,7 @@
 #include "refs/reftable/stack.h"
 #include "refs/reftable/stubs.h"
 #include "storage/base/errno_status.h"
+#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::refs {
@@ -29,6 +30,10 @@ absl::StatusOr<int64_t> SizeOfForeignFile(storage::FileSystem& fs, const storage
 
 RefFinding DescribeForeignDamage(std::string name, const absl::Status& status, RefFormat format) {
   const std::optional<RefFileDamage> damage = RefFileDamageDetail(status);
+  if (damage && damage->line > 0 && name == kPackedRefsPath) {
+    return {std::move(name), absl::StrCat("line ", damage->line, ": ", damage->rule,
+                                          "; correct that line, and keep the others")};
+  }
   if (format == RefFormat::kFiles || !damage) {
     return {std::move(name), std::string(status.message())};
   }
@@ -72,7 +77,74 @@ absl::StatusOr<bool> HasForeignOriginals(storage::FileSystem& fs,
   return entries.size() != listed.size() + 1 || !absl::c_all_of(listed, is_ours);
 }
 
+// A name that is merely too long for a store is served by Git, so it must not be dropped.
+bool IsNameThatGitIgnores(absl::string_view name) {
+  const std::optional<RefNameFault> fault = FindRefNameFault(name);
+  return name == kHeadText || (fault && !absl::StrContains(fault->rule, "longer than"));
+}
+
+RefFinding IgnoredRef(absl::string_view name, absl::string_view content, ObjectFormat format) {
+  const auto value = ParseLooseRef(content, format, name);
+  if (!value.ok()) return {std::string(name), "not a ref"};
+  return {std::string(name), "not a valid ref name; its value is " + value->ToString()};
+}
+
 }  // namespace
+
+bool IsHiddenAmongRefs(absl::string_view path) {
+  return absl::StartsWith(path, "refs/") && absl::StrContains(path, "/.");
+}
+
+std::string WithoutInvalidPackedNames(absl::string_view text, ObjectFormat format,
+                                      std::vector<RefFinding>* removed) {
+  const size_t digits = 2 * ObjectIdBytes(format);
+  std::string kept;
+  bool is_removed = false;
+  for (size_t end = 0; (end = text.find('\n')) != text.npos; text.remove_prefix(end + 1)) {
+    const absl::string_view line = text.substr(0, end);
+    // A peeled line goes with the ref before it.
+    if (!absl::StartsWith(line, "^")) {
+      // CRLF line ends and zeroed blocks are damage to valid refs, for the parser to report.
+      is_removed = line.size() > digits + 1 && line[digits] == ' ' &&
+                   IsNameThatGitIgnores(line.substr(digits + 1)) && line.back() != '\r' &&
+                   !absl::StrContains(line, '\0') &&
+                   ObjectId::FromHex(line.substr(0, digits), format).ok();
+      if (is_removed) removed->push_back(IgnoredRef(line.substr(digits + 1), line, format));
+    }
+    if (!is_removed) absl::StrAppend(&kept, line, "\n");
+  }
+  absl::StrAppend(&kept, text);
+  return kept;
+}
+
+absl::StatusOr<std::vector<RefFinding>> RemoveRefsThatGitIgnores(storage::FileSystem& fs,
+                                                                 const storage::StorePath& copy,
+                                                                 ObjectFormat format) {
+  std::vector<RefFinding> removed;
+  const storage::StorePath packed = copy / kPackedRefsPath;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text,
+                           storage::ReadOrEmpty(fs, packed, kPackedRefsBytesMax));
+  const std::string kept = WithoutInvalidPackedNames(text, format, &removed);
+  if (!removed.empty()) {
+    REPOTXN_RETURN_IF_ERROR(fs.Remove(packed));
+    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(fs, packed, kept));
+  }
+  storage::TreeWalk walk(fs, copy / "refs", {.revisits_directories = true});
+  while (walk.Next()) {
+    const std::string name = "refs/" + walk.relative();
+    if (walk.kind() == storage::FileKind::kDirectory) {
+      if (walk.is_revisit() && IsNameThatGitIgnores(name + "/x")) {
+        REPOTXN_RETURN_IF_ERROR(fs.RemoveDirectory(walk.path()));
+      }
+    } else if (name != reftable::kBranchesStubPath && IsNameThatGitIgnores(name)) {
+      const auto content = storage::ReadFile(fs, walk.path(), kLooseRefBytesMax);
+      removed.push_back(IgnoredRef(name, content.value_or(""), format));
+      REPOTXN_RETURN_IF_ERROR(fs.Remove(walk.path()));
+    }
+  }
+  REPOTXN_RETURN_IF_ERROR(walk.status());
+  return removed;
+}
 
 std::string DescribeFormatMismatch(RefFormat declared) {
   return declared == RefFormat::kFiles

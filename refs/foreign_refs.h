@@ -37,6 +37,20 @@ absl::StatusOr<ForeignRefs> ReadForeignRefs(storage::FileSystem& fs,
                                             const storage::StorePath& repository,
                                             ObjectFormat format, RefFormat declared);
 
+// Whether `path` is below refs/ and has a name like .DS_Store, which Git passes over in silence.
+bool IsHiddenAmongRefs(absl::string_view path);
+
+// The text of a packed-refs file without the refs whose names Git does not allow, and therefore
+// does not serve. Appends them to `removed`. Every other line stays, even a malformed one.
+std::string WithoutInvalidPackedNames(absl::string_view text, ObjectFormat format,
+                                      std::vector<RefFinding>* removed);
+
+// Removes such refs, loose or packed, and hidden files from a private copy of a repository. Returns
+// what it removed. Syncs nothing.
+absl::StatusOr<std::vector<RefFinding>> RemoveRefsThatGitIgnores(storage::FileSystem& fs,
+                                                                 const storage::StorePath& copy,
+                                                                 ObjectFormat format);
+
 // The reason of the fault for a directory whose stubs contradict its `config`.
 std::string DescribeFormatMismatch(RefFormat declared);
 

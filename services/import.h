@@ -60,6 +60,9 @@ struct ImportOptions {
   // The ref format of the new repository, if it is not to be that of the source. If either is
   // reftable and Git is older than 2.45, the repository is refused.
   std::optional<RefFormat> ref_format{};
+  // The stream is a repository that a store has held. Its objects must be intact and complete, but
+  // whatever else would refuse an import is kept, with a note.
+  bool is_restore = false;
 };
 
 enum class ImportVerdict : uint8_t {

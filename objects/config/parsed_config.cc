@@ -203,6 +203,33 @@ absl::Status InvalidSetting(const ParsedConfig::Setting& setting, absl::string_v
                    " in the repository's config: expected ", expected));
 }
 
+std::string FormatConfig(absl::Span<const ParsedConfig::Setting> settings) {
+  const auto quoted = [](absl::string_view text) {
+    return absl::StrCat(
+        "\"", absl::StrReplaceAll(text, {{"\\", "\\\\"}, {"\"", "\\\""}, {"\n", "\\n"}}), "\"");
+  };
+  std::string text;
+  absl::string_view current;
+  for (const ParsedConfig::Setting& setting : settings) {
+    const absl::string_view key = setting.key;
+    const size_t first = key.find('.');
+    const size_t last = key.rfind('.');
+    // A key without a section stands before every header.
+    if (last != key.npos && key.substr(0, last) != current) {
+      current = key.substr(0, last);
+      absl::StrAppend(&text, "[", key.substr(0, first),
+                      first == last ? "" : " " + quoted(current.substr(first + 1)), "]\n");
+    }
+    absl::StrAppend(&text, "\t", last == key.npos ? key : key.substr(last + 1));
+    if (setting.value) {
+      const bool is_plain = setting.value->find_first_of(" \t\r\n\v\f\"\\#;") == std::string::npos;
+      absl::StrAppend(&text, " = ", is_plain ? *setting.value : quoted(*setting.value));
+    }
+    text.push_back('\n');
+  }
+  return text;
+}
+
 absl::StatusOr<bool> BoolOf(const ParsedConfig::Setting& setting) {
   const std::optional<bool> value = ConfigBool(setting.value.value_or("true"));
   if (!value) return InvalidSetting(setting, "a boolean");

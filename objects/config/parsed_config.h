@@ -54,6 +54,9 @@ class ParsedConfig {
   std::shared_ptr<const std::vector<Setting>> settings_;
 };
 
+// The text of a file that has exactly these settings.
+std::string FormatConfig(absl::Span<const ParsedConfig::Setting> settings);
+
 // The value of one setting. Errors: kFailedPrecondition, from InvalidSetting().
 absl::StatusOr<bool> BoolOf(const ParsedConfig::Setting& setting);
 absl::StatusOr<std::string> TextOf(const ParsedConfig::Setting& setting);

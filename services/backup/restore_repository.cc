@@ -7,7 +7,7 @@
 #include "services/backup/path_history.h"
 #include "services/backup/restore_scratch.h"
 #include "services/backup/restored_keys.h"
-#include "services/export.h"
+#include "services/intake/stored_export.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
 
@@ -69,7 +69,7 @@ class ScratchStoreRepository final : public BackedUpRepository {
     REPOTXN_ASSIGN_OR_RETURN(store_, Store::Open(scratch_->store_path(), idle));
     REPOTXN_RETURN_IF_ERROR(ReadKeys(path));
     const BackupControl& control = options.source.control;
-    auto opened = OpenExport(*store_, path, {control.progress, control.cancellation});
+    auto opened = OpenStoredExport(*store_, path, {control.progress, control.cancellation});
     if (absl::IsDataLoss(opened.status())) {
       return absl::DataLossError(absl::StrCat("the repository is damaged in backup ",
                                               report_.backup, ": ", opened.status().message(),
@@ -137,6 +137,7 @@ absl::StatusOr<ImportReport> ImportBackedUpRepository(Store& store, const Reposi
                                                       const ByteSource& stream,
                                                       ImportOptions options) {
   REPOTXN_ASSIGN_OR_RETURN(const RestoredKeys keys, ReadRestoredKeys(stream));
+  options.is_restore = true;
   options.also_stage = [&keys](Transaction& transaction, const RepositoryId& id) -> absl::Status {
     for (const auto& [key, value] : keys) {
       REPOTXN_RETURN_IF_ERROR(transaction.PutKey(KeySpace::OfRepository(id), key, value));

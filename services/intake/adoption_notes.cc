@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "objects/config/parsed_config.h"
 
 namespace repotxn::txn {
 namespace {
@@ -34,10 +35,39 @@ absl::string_view ServerNeededByHook(storage::FileSystem& fs, const storage::Sto
   return "";
 }
 
+// Whether `text` has a URL with a password, or with a token in place of the user name.
+bool HasUrlWithSecret(absl::string_view text) {
+  constexpr size_t kTokenBytesMin = 20;
+  const size_t scheme = text.find("://");
+  // Git's proxy settings may leave out the scheme.
+  absl::string_view authority = text.substr(scheme == text.npos ? 0 : scheme + 3);
+  authority = authority.substr(0, authority.find_first_of("/ "));
+  const size_t at = authority.rfind('@');
+  if (at == authority.npos) return false;
+  return authority.find(':') < at || (scheme != text.npos && at >= kTokenBytesMin);
+}
+
+// The notes name the setting but never the secret, since they end up in logs.
+void AddSecretNotes(const std::string& text, std::vector<AdoptionFinding>* notes) {
+  const auto config = objects::ParsedConfig::Parse(text);
+  if (!config.ok()) return;
+  for (const auto& [key, value] : config->settings()) {
+    const bool is_in_key = HasUrlWithSecret(key);
+    const bool is_header = key.ends_with(".extraheader") &&
+                           absl::StartsWithIgnoreCase(value.value_or(""), "authorization:");
+    if (!is_in_key && !is_header && !HasUrlWithSecret(value.value_or(""))) continue;
+    notes->push_back(
+        {"config", absl::StrCat(is_in_key ? "the URL that names a section" : key,
+                                " holds a password or token, which even read-only tokens can "
+                                "read; remove it with `repotxn file put`, and change it")});
+  }
+}
+
 }  // namespace
 
 void AddSiteNotes(storage::FileSystem& fs, const storage::StorePath& repository,
                   const AdoptionListing& listing, std::vector<AdoptionFinding>* notes) {
+  AddSecretNotes(listing.config, notes);
   for (const AdoptionEntry& entry : listing.entries) {
     const std::string& path = entry.path;
     if (path == "custom_hooks") {

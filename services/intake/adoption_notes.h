@@ -9,7 +9,8 @@
 
 namespace repotxn::txn {
 
-// Appends a note for each such file in `repository`. A file that cannot be read gets none.
+// Appends a note for each such file in `repository`, and for each password in its `config`. A file
+// that cannot be read gets none.
 void AddSiteNotes(storage::FileSystem& fs, const storage::StorePath& repository,
                   const AdoptionListing& listing, std::vector<AdoptionFinding>* notes);
 

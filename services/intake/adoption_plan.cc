@@ -114,6 +114,7 @@ class Planner {
     }
     if (!absl::ConsumePrefix(&extension, "extensions.") || extension == "noop") return;
     if (extension == "preciousobjects") return;  // Housekeeping obeys it.
+    if (extension == "worktreeconfig") return;   // The survey judges config.worktree.
     const auto format = ParseObjectFormat(setting.value);
     const auto ref_format = ParseRefFormat(setting.value);
     if (extension == "objectformat" && format.ok()) {

@@ -38,6 +38,7 @@ constexpr RemedyRule kRemedyRules[] = {
     {"HEAD ", "write a line such as `ref: refs/heads/main` to HEAD"},
     {"points to a missing object", kMissingHistoryRemedy},
     {"depends on an object", kMissingHistoryRemedy},
+    {"is a branch but", "delete the ref with `git update-ref --no-deref -d`"},
     {"git fsck", "repair what `git fsck --full` reports, or restore the repository from a backup"},
     {"shares objects with", "fix that repository, or move it out of the tree to give it up"},
     {"path already exists", kOtherPathRemedy},
@@ -55,6 +56,7 @@ std::string RemedyFor(const AdoptionFinding& refusal) {
     if (absl::StartsWith(refusal.reason, rule.reason)) return std::string(rule.remedy);
   }
   if (absl::StrContains(refusal.reason, "; ")) return "";
+  if (refusal.path == "config" || refusal.path == "packed-refs") return "correct this file";
   if (!refusal.path.empty()) return "correct or remove this file";
   return "check its owner and permissions, and that `git fsck --full` passes in it";
 }

@@ -13,6 +13,7 @@
 #include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
+#include "refs/foreign_refs.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/os/host_programs.h"
 #include "storage/posix_file_system.h"
@@ -158,6 +159,9 @@ absl::Status RepairPlanner::PlanBelow(const StorePath& repository, AdoptionRepai
     const bool is_work_tree = walk.depth() == 2 && path.starts_with("worktrees/");
     if (path == "gitlab-worktree" || (is_work_tree && IsGitalyWorkTree(*fs_, walk.path()))) {
       repairs->set_aside.push_back({path, "temporary work trees of GitLab"});
+      walk.Prune();
+    } else if (refs::IsHiddenAmongRefs(path)) {
+      repairs->set_aside.push_back({path, "not a ref"});
       walk.Prune();
     } else if (walk.kind() == FileKind::kSymlink) {
       REPOTXN_RETURN_IF_ERROR(PlanLink(walk.path(), path, repairs));

@@ -30,6 +30,7 @@
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/entry_effects.h"
+#include "txn/staging/file_rules.h"
 
 namespace repotxn::txn {
 namespace {
@@ -38,10 +39,9 @@ using storage::FileKind;
 using storage::StorePath;
 
 constexpr int64_t kSmallFileBytesMax = 1 << 20;
-constexpr size_t kDepthMax = 64;  // of directories below a repository
-constexpr int64_t kFsckOutputBytesMax = int64_t{1} << 30;
+constexpr size_t kDepthMax = 600;  // of directories below a repository; no ref name is as deep
 constexpr int kFsckLinesMax = 5;
-constexpr int kFsckDamagedPack = 4;  // bit of git fsck's exit code
+constexpr int kSymbolicHopsMax = 4;  // as in Git
 
 absl::StatusOr<std::string> ReadIfThere(storage::FileSystem& fs, const StorePath& path) {
   auto text = storage::ReadFile(fs, path, kSmallFileBytesMax);
@@ -76,8 +76,9 @@ bool IsOfMultiPackIndex(absl::string_view path) {
 // A survey on its way.
 class Surveyor {
  public:
-  Surveyor(storage::FileSystem* fs, StorePath source, const AdoptOptions& options, int lock_descriptor)
-      : fs_(fs), options_(options), lock_descriptor_(lock_descriptor) {
+  Surveyor(storage::FileSystem* fs, StorePath source, const AdoptOptions& options, int lock_descriptor,
+           bool was_stored = false)
+      : fs_(fs), options_(options), lock_descriptor_(lock_descriptor), was_stored_(was_stored) {
     survey_.source = std::move(source);
     survey_.report.source = survey_.source.text();
   }
@@ -96,11 +97,19 @@ class Surveyor {
     return std::move(survey_);
   }
 
+  absl::StatusOr<AdoptionReport> RunOnFiles() {
+    REPOTXN_RETURN_IF_ERROR(JudgeFiles(absl::UnixEpoch()));
+    return std::move(survey_.report);
+  }
+
  private:
   bool IsRefused() const { return !survey_.report.refusals.empty(); }
   void Refuse(absl::string_view path, absl::string_view reason) {
     survey_.report.refusals.push_back(
         {std::string(path.data(), path.size()), std::string(reason.data(), reason.size())});
+  }
+  void RefuseUnlessStored(std::string path, std::string reason) {
+    (was_stored_ ? survey_.report.notes : survey_.report.refusals).push_back({std::move(path), std::move(reason)});
   }
   void SetAside(std::string path, absl::string_view reason) {
     auto& set_aside = survey_.report.set_aside;
@@ -125,6 +134,12 @@ class Surveyor {
     packs_ = std::move(plan.packs);
     if (const auto config = objects::ParsedConfig::Parse(listing.config); config.ok()) {
       JudgeConfiguredPaths(*config, listing);
+      if (config->Bool("extensions.worktreeconfig", false).value_or(false)) {
+        REPOTXN_ASSIGN_OR_RETURN(const std::string text, ReadIfThere(*fs_, survey_.source / "config.worktree"));
+        const absl::Status usable = CheckFileWrite("config.worktree", text, 0644, {plan.format, survey_.ref_format},
+                                                   [] { return std::string(); });
+        if (!usable.ok()) Refuse("config.worktree", usable.message());
+      }
     }
     AddSiteNotes(*fs_, survey_.source, listing, &survey_.report.notes);
     for (AdoptionEntry& entry : listing.entries) files_.push_back(std::move(entry.path));
@@ -209,8 +224,13 @@ class Surveyor {
                     [&](const AdoptionFinding& finding) { return read.image->backend().Owns(finding.path); });
       SetAside(std::string(backend.own_directory), "the original tables, with any reflogs; the refs are in a new table");
     }
-    read.image->Walk("", "", [this](absl::string_view name, const refs::RefValue& value) {
-      if (value.is_object()) tips_.emplace_back(std::string(name), value.oid());
+    read.image->Walk("", "", [&](absl::string_view name, const refs::RefValue& value) {
+      // A clone turns a symbolic branch into an ordinary one, so its object is judged too.
+      refs::RefValue tip = value;
+      for (int hops = 0; hops < kSymbolicHopsMax && tip.is_symbolic() && absl::StartsWith(name, "refs/heads/"); ++hops) {
+        tip = read.image->Find(tip.target().text());
+      }
+      if (tip.is_object()) tips_.emplace_back(std::string(name), tip.oid());
       if (name != refs::kHeadText) ++survey_.report.refs;
       if (name == refs::kHeadText && value.is_symbolic()) survey_.head_target = value.target().text();
       return true;
@@ -250,8 +270,8 @@ class Surveyor {
 
   // Link checks trust what an object's name says; so every object is hashed once.
   absl::Status VerifyContent() {
-    REPOTXN_ASSIGN_OR_RETURN(const std::string damage,
-                             FindDamageWithFsck(*fs_, survey_.source, survey_.source, options_, lock_descriptor_));
+    REPOTXN_ASSIGN_OR_RETURN(const FsckVerdict verdict, RunFsck(*fs_, survey_.source, options_, lock_descriptor_));
+    const std::string damage = RefusalByFsck(verdict, *fs_, survey_.source);
     if (!damage.empty()) Refuse("", damage);
     return absl::OkStatus();
   }
@@ -285,6 +305,9 @@ class Surveyor {
       if (!exists) Refuse(name, "points to a missing object");
       if (std::binary_search(open.begin(), open.end(), oid)) {
         Refuse(name, "depends on an object that is missing");
+      } else if (exists && name.starts_with("refs/heads/")) {
+        REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, objects->Type(oid));
+        if (type != objects::ObjectType::kCommit) RefuseUnlessStored(name, "is a branch but not a commit");
       }
     }
     return absl::OkStatus();
@@ -387,6 +410,7 @@ class Surveyor {
   storage::FileSystem* const fs_;
   const AdoptOptions options_;
   const int lock_descriptor_;
+  const bool was_stored_;
   Survey survey_;
   std::vector<std::string> files_;
   std::set<std::string> packs_;  // stems of the packs that are not set aside
@@ -395,49 +419,43 @@ class Surveyor {
 
 }  // namespace
 
-absl::StatusOr<std::string> FindDamageWithFsck(storage::FileSystem& fs, const StorePath& repository,
-                                               const StorePath& shown, const AdoptOptions& options,
-                                               int lock_descriptor) {
+absl::StatusOr<FsckVerdict> RunFsck(storage::FileSystem& fs, const StorePath& repository, const AdoptOptions& options,
+                                    int lock_descriptor) {
   const auto absolute = fs.AbsolutePath(repository);
-  if (absl::IsUnimplemented(absolute.status())) return std::string();
+  if (absl::IsUnimplemented(absolute.status())) return FsckVerdict();
   REPOTXN_RETURN_IF_ERROR(absolute.status());
   objects::GitCommand command;
   command.repository = *absolute;
-  command.arguments = {"fsck", "--full", "--no-dangling", "--no-progress", "--no-reflogs"};
-  command.settings = {"core.multiPackIndex=false"};
+  command.arguments = FsckArguments();
+  command.settings = FsckSettings();
   command.is_check = true;
   command.lock_fd = lock_descriptor;
   command.cancellation = options.cancellation;
-  // The exit code does not tell damage from bad style, so no message may be lost.
   const objects::RunLimits limits{
       .timeout = options.timeout, .output_bytes_max = kFsckOutputBytesMax, .error_bytes_max = kFsckOutputBytesMax};
   REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, objects::RunGit(command, nullptr, limits));
-  if (std::ssize(result.errors) >= kFsckOutputBytesMax) {
-    return absl::ResourceExhaustedError("git fsck reports too many problems");
-  }
   if (result.exit_code > 128) return absl::UnavailableError("git fsck was killed by a signal");
-  bool is_damaged = result.exit_code == 128 || (result.exit_code & kFsckDamagedPack) != 0;
-  std::string damage;
-  for (const absl::string_view error : absl::StrSplit(result.errors, '\n')) {
-    // "error in commit …" is about style, in which old histories are free.
-    if (error.empty() || absl::StartsWith(error, "error in ") || absl::StartsWith(error, "warning in ")) continue;
-    if (absl::StartsWith(error, "notice: ") || IsFsckComplaintAboutHead(error)) continue;
-    absl::StrAppend(&damage, error, "\n");
-    // What is missing is the walk's to find.
-    is_damaged = is_damaged || (absl::StartsWith(error, "error: ") && !absl::StrContains(error, "Could not read"));
-  }
-  if (!is_damaged) return std::string();
-  REPOTXN_ASSIGN_OR_RETURN(const std::string base, fs.AbsolutePath(shown));
-  return absl::StrCat("git fsck: ", objects::SanitisedErrors(damage, kFsckLinesMax, base));
+  return JudgeFsck(result);
+}
+
+std::string RefusalByFsck(const FsckVerdict& verdict, storage::FileSystem& fs, const StorePath& shown) {
+  const std::vector<std::string>& lines = verdict.damage.empty() ? verdict.unparsable : verdict.damage;
+  if (lines.empty()) return "";
+  return absl::StrCat("git fsck: ", objects::SanitisedErrors(absl::StrJoin(lines, "\n"), kFsckLinesMax,
+                                                             fs.AbsolutePath(shown).value_or("")));
+}
+
+absl::StatusOr<AdoptionReport> SurveyFiles(storage::FileSystem& fs, const StorePath& source) {
+  return Surveyor(&fs, source, {.lock_age_min = absl::ZeroDuration()}, -1).RunOnFiles();
 }
 
 absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const StorePath& source, absl::Time now,
-                                        const AdoptOptions& options, int lock_descriptor) {
+                                        const AdoptOptions& options, int lock_descriptor, bool was_stored) {
   REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs.Stat(source));
   if (info.kind != FileKind::kDirectory) {
     return absl::FailedPreconditionError("source is not a directory");
   }
-  return Surveyor(&fs, source, options, lock_descriptor).Run(now);
+  return Surveyor(&fs, source, options, lock_descriptor, was_stored).Run(now);
 }
 
 }  // namespace repotxn::txn

@@ -10,7 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "services/scan/git_check.h"
+#include "services/scan/fsck_verdict.h"
 #include "storage/file_system.h"
 #include "storage/ref_format.h"
 #include "txn/adoption.h"
@@ -34,14 +34,21 @@ struct Survey {
 
 // What stands in the way of the adoption is in report.refusals; the dear steps (content, closure) are left out once
 // there is one. Errors: those of the disk and of Git children; kNotFound when there is no directory `source`.
+// If a store has held the repository (`was_stored`), history that is complete but that Git cannot clone is only noted.
 absl::StatusOr<Survey> SurveyRepository(storage::FileSystem& fs, const storage::StorePath& source,
-                                        absl::Time now, const AdoptOptions& options, int lock_descriptor);
+                                        absl::Time now, const AdoptOptions& options, int lock_descriptor,
+                                        bool was_stored = false);
 
-// Runs `git fsck` in `repository`, which hashes its objects and those of its alternates. Returns the damage, with paths relative
-// to `shown`, or nothing. Missing objects and bad style are no damage, and neither is anything in a file system without a disk.
-absl::StatusOr<std::string> FindDamageWithFsck(storage::FileSystem& fs, const storage::StorePath& repository,
-                                               const storage::StorePath& shown, const AdoptOptions& options,
-                                               int lock_descriptor);
+// The first step of a survey alone, which judges the files and `config` and runs no program.
+absl::StatusOr<AdoptionReport> SurveyFiles(storage::FileSystem& fs, const storage::StorePath& source);
+
+// Runs `git fsck` in `repository`, which hashes its objects and those of its alternates. It finds nothing in a file system
+// without a disk.
+absl::StatusOr<FsckVerdict> RunFsck(storage::FileSystem& fs, const storage::StorePath& repository,
+                                    const AdoptOptions& options, int lock_descriptor);
+// The reason for which `verdict` refuses a repository, with paths relative to `shown`, or nothing. Missing objects are left to
+// the survey, which names the refs that need them.
+std::string RefusalByFsck(const FsckVerdict& verdict, storage::FileSystem& fs, const storage::StorePath& shown);
 
 }  // namespace repotxn::txn
 

@@ -139,7 +139,23 @@ class TreeImport {
           by_objects_.emplace(*found.objects, &found);
       }
     }
-    for (auto& [shown, found] : found_) REPOTXN_RETURN_IF_ERROR(ImportFound(&found, 0));
+    // As in an adoption, tools/build.git and its siblings win against the one tools.git.
+    for (auto& [shown, found] : found_) {
+      const auto path = PathForFoundRepository(root_, shown, group_);
+      if (!path.ok() || !found.git_directory.ok()) continue;
+      for (StorePath above = shown.Parent(); above.IsWithin(root_) && above != root_;
+           above = above.Parent()) {
+        const auto name = above.Parent().Child(absl::StrCat(above.Name(), ".git"));
+        const auto rival = name.ok() ? found_.find(*name) : found_.end();
+        if (rival != found_.end()) rival->second.is_also_group = true;
+      }
+    }
+    for (auto& [shown, found] : found_) {
+      if (!found.is_also_group) REPOTXN_RETURN_IF_ERROR(ImportFound(&found, 0));
+    }
+    for (auto rest = found_.rbegin(); rest != found_.rend(); ++rest) {
+      REPOTXN_RETURN_IF_ERROR(ImportFound(&rest->second, 0));
+    }
     return std::move(reports_);
   }
 
@@ -150,6 +166,7 @@ class TreeImport {
     absl::StatusOr<StorePath> git_directory;
     std::optional<StorePath> objects{};
     bool has_begun = false;
+    bool is_also_group = false;
     std::optional<RepositoryPath> imported_as{};
   };
 
@@ -235,7 +252,7 @@ class TreeImport {
     if (!lenders.ok()) return paths;
     for (const StorePath& objects : *lenders) {
       const auto lender = by_objects_.find(objects);
-      if (lender != by_objects_.end())
+      if (lender != by_objects_.end() && !lender->second->is_also_group)
         REPOTXN_RETURN_IF_ERROR(ImportFound(lender->second, depth + 1));
       if (lender == by_objects_.end() || !lender->second->imported_as)
         return std::vector<RepositoryPath>();

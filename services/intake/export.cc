@@ -4,21 +4,58 @@
 #include <optional>
 #include <utility>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
-#include "objects/git_stream.h"
+#include "absl/strings/strip.h"
+#include "objects/read/object_links.h"
+#include "objects/read/object_lookup.h"
+#include "refs/ref_backend.h"
 #include "services/intake/source_directory.h"
+#include "services/intake/stored_export.h"
 #include "services/intake/stream_format.h"
+#include "services/intake/streamed_pack.h"
 #include "services/intake/unpacked_repository.h"
 #include "storage/log.h"
 #include "storage/os/host_programs.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
+#include "txn/format/layout.h"
 #include "txn/store.h"
 
 namespace repotxn::txn {
 namespace {
 
 using storage::StorePath;
+
+// Lists what `waiting` reaches in `repository` without Git, which stops at an object that it cannot
+// parse.
+absl::StatusOr<std::string> ListReachedObjects(storage::FileSystem& fs, const StorePath& repository,
+                                               ObjectFormat format, std::vector<ObjectId> waiting,
+                                               const storage::CancellationToken& cancellation) {
+  objects::ObjectLookup::Options options;
+  options.format = format;
+  options.content_bytes_max = objects::LinkScan().content_bytes_max;
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup,
+                           objects::ObjectLookup::Open(&fs, repository / "objects", options));
+  REPOTXN_ASSIGN_OR_RETURN(const auto shallow, objects::ReadShallow(fs, repository, format));
+  absl::flat_hash_set<ObjectId> seen(waiting.begin(), waiting.end());
+  std::string lines;
+  while (!waiting.empty()) {
+    if (cancellation.stop_requested()) return absl::CancelledError("the export was cancelled");
+    const ObjectId oid = waiting.back();
+    waiting.pop_back();
+    absl::StrAppend(&lines, oid.ToHex(), "\n");
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, lookup->Type(oid));
+    if (type == objects::ObjectType::kBlob) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto object, lookup->Read(oid));
+    REPOTXN_ASSIGN_OR_RETURN(auto links, objects::ParseObjectLinks(type, object.content, format));
+    if (shallow.contains(oid) && links.size() > 1) links.resize(1);
+    for (const ObjectId& link : links) {
+      if (seen.insert(link).second) waiting.push_back(link);
+    }
+  }
+  return lines;
+}
 
 // Streams the files of a snapshot directory, then a pack that Git makes from its refs.
 class SnapshotExport final : public RepositoryExport {
@@ -34,6 +71,11 @@ class SnapshotExport final : public RepositoryExport {
         encoder_([this] { return Next(); }) {}
 
   absl::Status Scan() { return files_.Scan(); }
+  // Makes Git run in `staging`, which has the objects but none of the files of the repository.
+  void PackIn(std::shared_ptr<ObjectStaging> staging, const RepositoryId& id) {
+    staging_ = std::move(staging);
+    id_ = id;
+  }
   wal::Lsn lsn() const override { return snapshot_->lsn(); }
   ByteSource source() override {
     return [this](absl::Span<char> out) -> absl::StatusOr<size_t> {
@@ -49,33 +91,41 @@ class SnapshotExport final : public RepositoryExport {
 
  private:
   absl::StatusOr<std::optional<StreamItem>> Next() {
-    if (packer_ != nullptr) return std::optional<StreamItem>();
+    if (has_pack_) return std::optional<StreamItem>();
     REPOTXN_ASSIGN_OR_RETURN(std::optional<StreamItem> file, files_.Next());
     if (file) return file;
-    objects::GitCommand command;
-    command.repository = snapshot_->absolute_path();
-    command.arguments = {"pack-objects", "-q", "--all", "--delta-base-offset", "--stdout"};
-    command.settings = snapshot_->GitSettings();
-    command.settings.emplace_back("pack.windowMemory=256m");
-    command.is_check = true;  // Replace refs must not hide the objects that they replace.
-    command.lock_fd = lock_descriptor_;
-    command.cancellation = options_.cancellation;
-    REPOTXN_ASSIGN_OR_RETURN(packer_, objects::GitStream::Start(command, nullptr, absl::Hours(24)));
-    return std::optional<StreamItem>(StreamItem{
-        std::string(kUnindexedPack), 0644, [this](absl::Span<char> out) { return ReadPack(out); }});
+    has_pack_ = true;
+    REPOTXN_ASSIGN_OR_RETURN(ByteSource pack, OpenPack());
+    return std::optional(StreamItem{std::string(kUnindexedPack), 0644, std::move(pack)});
   }
 
-  absl::StatusOr<size_t> ReadPack(absl::Span<char> out) {
-    REPOTXN_ASSIGN_OR_RETURN(const size_t got, packer_->Read(out));
-    if (got > 0) return got;
-    REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, packer_->Finish());
-    if (result.exit_code == 0) return size_t{0};
-    if (result.exit_code > 128)
-      return absl::UnavailableError("git pack-objects was killed by a signal");
-    return absl::DataLossError(
-        absl::StrCat("cannot pack the objects: ",
-                     objects::SanitisedErrors(result.errors, objects::kErrorLinesMax,
-                                              snapshot_->absolute_path())));
+  absl::StatusOr<ByteSource> OpenPack() {
+    // Git's --all would add the HEADs in worktrees/, whose objects may have been pruned.
+    REPOTXN_ASSIGN_OR_RETURN(const auto* backend, refs::RefBackend::Detect(*fs_, StorePath()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto image,
+                             backend->Load(*fs_, StorePath(), snapshot_->format()));
+    std::vector<ObjectId> tips;
+    image->Walk("", "", [&tips](absl::string_view, const refs::RefValue& value) {
+      if (value.is_object()) tips.push_back(value.oid());
+      return true;
+    });
+    objects::GitCommand command;
+    command.repository = staging_ ? staging_->absolute_path() : snapshot_->absolute_path();
+    command.arguments = {"--revs"};
+    command.settings = snapshot_->GitSettings();
+    command.lock_fd = lock_descriptor_;
+    command.cancellation = options_.cancellation;
+    absl::StatusOr<ByteSource> pack = OpenStreamedPack(command, RevisionLines(tips));
+    if (staging_ == nullptr || !absl::IsDataLoss(pack.status())) return pack;
+
+    const std::string root(absl::StripSuffix(snapshot_->absolute_path(), snapshot_->path().text()));
+    REPOTXN_ASSIGN_OR_RETURN(const auto store, storage::OpenPosixFileSystem(root));
+    auto listed = ListReachedObjects(*store, layout::RepositoryDirectory(id_), snapshot_->format(),
+                                     std::move(tips), options_.cancellation);
+    // Git has named the object that is missing.
+    if (!listed.ok()) return absl::IsNotFound(listed.status()) ? pack.status() : listed.status();
+    command.arguments.clear();
+    return OpenStreamedPack(command, *std::move(listed));
   }
 
   const std::shared_ptr<const SnapshotDirectory> snapshot_;
@@ -83,7 +133,9 @@ class SnapshotExport final : public RepositoryExport {
   const int lock_descriptor_;
   const ExportOptions options_;
   SourceDirectory files_;
-  std::unique_ptr<objects::GitStream> packer_;
+  std::shared_ptr<ObjectStaging> staging_;
+  RepositoryId id_;
+  bool has_pack_ = false;
   StreamEncoder encoder_;
   int64_t bytes_ = 0;
 };
@@ -98,7 +150,7 @@ class StagedExportDirectory final : public ExportDirectory {
         scratch_(std::move(scratch)),
         options_(options),
         unpacked_(fs_.get(), scratch_ / "data", {.cancellation = options.cancellation}),
-        unpacker_(fs_.get(), unpacked_.directory()) {}
+        unpacker_(fs_.get(), unpacked_.directory(), /*is_from_store=*/true) {}
   ~StagedExportDirectory() override {
     if (lock_ == nullptr) return;
     if (const absl::Status removed = storage::RemoveTree(*fs_, scratch_); !removed.ok()) {
@@ -125,9 +177,10 @@ class StagedExportDirectory final : public ExportDirectory {
 
   absl::Status Finish() override {
     REPOTXN_RETURN_IF_ERROR(unpacker_.Finish());
-    REPOTXN_RETURN_IF_ERROR(CheckHasOnlyUnindexedPack());
+    REPOTXN_RETURN_IF_ERROR(unpacked_.CheckHasOnlyUnindexedPack());
     storage::ReportProgress(options_.progress, {"verifying objects"});
-    REPOTXN_RETURN_IF_ERROR(unpacked_.Load());
+    REPOTXN_RETURN_IF_ERROR(unpacked_.LoadFormats());
+    REPOTXN_RETURN_IF_ERROR(unpacked_.LoadRefs());
     REPOTXN_RETURN_IF_ERROR(unpacked_.CompleteObjects());
     REPOTXN_RETURN_IF_ERROR(unpacked_.CheckConnected());
     storage::ReportProgress(options_.progress, {"syncing"});
@@ -151,19 +204,6 @@ class StagedExportDirectory final : public ExportDirectory {
   }
 
  private:
-  // Indexing hashes that pack. Any other object would be believed to be what its name says.
-  absl::Status CheckHasOnlyUnindexedPack() const {
-    const auto listed = fs_->List(unpacked_.directory() / "objects");
-    if (!listed.ok()) return absl::IsNotFound(listed.status()) ? absl::OkStatus() : listed.status();
-    for (const storage::DirectoryEntry& item : *listed) {
-      const std::string path = absl::StrCat("objects/", item.name);
-      if (path == kUnindexedPack) continue;
-      return absl::InvalidArgumentError(
-          absl::StrCat("the export has ", path, ": expected only ", kUnindexedPack));
-    }
-    return absl::OkStatus();
-  }
-
   absl::Status CheckTargetIsFree() const {
     const auto listed = fs_->List(target_);
     if (listed.ok() ? listed->empty() : absl::IsNotFound(listed.status())) return absl::OkStatus();
@@ -192,6 +232,19 @@ absl::StatusOr<std::unique_ptr<RepositoryExport>> OpenExport(Store& store,
                                                    store.lock_descriptor(), options);
   REPOTXN_RETURN_IF_ERROR(exported->Scan());
   return std::unique_ptr<RepositoryExport>(std::move(exported));
+}
+
+absl::StatusOr<std::unique_ptr<RepositoryExport>> OpenStoredExport(Store& store,
+                                                                   const RepositoryPath& path,
+                                                                   const ExportOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(auto exported, OpenExport(store, path, options));
+  REPOTXN_ASSIGN_OR_RETURN(const auto transaction, store.Begin({}));
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction->OpenRepository(path));
+  REPOTXN_ASSIGN_OR_RETURN(auto staging,
+                           store.StageObjects(store.NewTransactionId(), path, ObjectFormat::kSha1));
+  REPOTXN_RETURN_IF_ERROR(staging->MakeDirectory());
+  static_cast<SnapshotExport&>(*exported).PackIn(std::move(staging), id);
+  return exported;
 }
 
 absl::StatusOr<std::unique_ptr<ExportDirectory>> ExportDirectory::Create(

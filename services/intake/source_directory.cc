@@ -231,7 +231,8 @@ absl::Status SourceDirectory::FollowLink(Entry* entry) {
 
 bool SourceDirectory::IsLeftOut(const std::string& name) {
   if (name == "objects" || name == kReadOnlyMarker) return true;
-  if (options_.is_snapshot) return false;
+  // An earlier release let a transaction write these two, which no stream may have.
+  if (options_.is_snapshot) return name == "commondir" || name == ".git";
   constexpr std::pair<absl::string_view, absl::string_view> kNoted[] = {
       {"logs", "reflogs are not used"},
       {"lfs", "Git LFS is not served; keep these files on an LFS server"},

@@ -103,7 +103,7 @@ class SourceDirectory {
   size_t next_ = 0;
   int64_t bytes_ = 0;
   int links_ = 0;
-  StreamLimits limits_;
+  StreamLimits limits_{options_.is_snapshot};
   std::vector<AdoptionFinding> notes_;
 };
 

@@ -1,26 +1,21 @@
 #include "services/intake/store_imports.h"
 
 #include <algorithm>
-#include <map>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_program.h"
 #include "objects/config/served_settings.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
-#include "refs/ref_backend.h"
-#include "services/adoption_remedy.h"
-#include "services/intake/adoption_survey.h"
+#include "services/intake/import_check.h"
 #include "services/intake/stream_format.h"
 #include "services/intake/unpacked_repository.h"
 #include "services/replica/replica_role.h"
-#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/entry_effects.h"
@@ -44,16 +39,6 @@ constexpr int64_t kImportRoomBytes = 16 << 20;
 constexpr size_t kImportFindingsMax = 100;
 // Bounds what a file's content takes in a log entry, apart from inline bytes.
 constexpr int64_t kImportBytesPerFile = 128;
-
-bool IsFaultOfImportedRepository(const absl::Status& status) {
-  return absl::IsDataLoss(status) || absl::IsFailedPrecondition(status) ||
-         absl::IsInvalidArgument(status) || absl::IsOutOfRange(status);
-}
-
-absl::Status AboutImported(absl::string_view name, const absl::Status& status) {
-  if (!IsFaultOfImportedRepository(status)) return status;
-  return absl::Status(status.code(), absl::StrCat(name, ": ", status.message()));
-}
 
 void LimitImportFindings(std::vector<AdoptionFinding>* findings) {
   if (findings->size() <= kImportFindingsMax) return;
@@ -91,7 +76,8 @@ class StoreImports::Job {
         scratch_(layout::Staging() / absl::StrCat("import-", id_.ToHex())),
         unpacked_(
             &fs_, scratch_,
-            {.lock_fd = owner.root_->lock_descriptor(), .cancellation = options.cancellation}) {
+            {.lock_fd = owner.root_->lock_descriptor(), .cancellation = options.cancellation}),
+        check_(owner.root_, &unpacked_, options, &report_) {
     report_.path = path.text();
   }
   ~Job() { RemoveTemporary(fs_, scratch_, owner_.root_->leftovers()); }
@@ -105,8 +91,11 @@ class StoreImports::Job {
       const std::string said = objects::ErrorDetail(status, "stderr");
       report_.verdict = ImportVerdict::kRefused;
       report_.refusals.push_back(
-          {"", absl::StrCat(status.message(), said.empty() ? "" : ": ", said,
-                            "; correct the source (`git fsck` shows damage) and import it again")});
+          {"", absl::StrCat(
+                   status.message(), said.empty() ? "" : ": ", said,
+                   options_.is_restore
+                       ? ""
+                       : "; correct the source (`git fsck` shows damage) and import it again")});
     } else {
       REPOTXN_RETURN_IF_ERROR(status);
     }
@@ -127,7 +116,7 @@ class StoreImports::Job {
 
   absl::Status Receive(const ByteSource& stream) {
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs_, unpacked_.directory()));
-    StreamUnpacker unpacker(&fs_, unpacked_.directory());
+    StreamUnpacker unpacker(&fs_, unpacked_.directory(), options_.is_restore);
     std::string buffer(kStreamChunkBytes, '\0');
     for (int64_t received = 0, checked_at = 0;;) {
       REPOTXN_ASSIGN_OR_RETURN(const size_t got, stream(absl::MakeSpan(buffer)));
@@ -143,38 +132,26 @@ class StoreImports::Job {
   }
 
   absl::Status ImportReceived() {
-    const absl::Status loaded = unpacked_.Load();
-    if (!IsFaultOfImportedRepository(loaded)) REPOTXN_RETURN_IF_ERROR(loaded);
+    REPOTXN_RETURN_IF_ERROR(check_.Load());
     report_.format = unpacked_.format();
     report_.ref_format = options_.ref_format.value_or(unpacked_.ref_format());
-    report_.refs = loaded.ok() ? std::ssize(unpacked_.refs()) - 1 : 0;
+    report_.refs = std::max<int64_t>(std::ssize(unpacked_.refs()) - 1, 0);
     REPOTXN_RETURN_IF_ERROR(CheckPath());
     if (report_.verdict != ImportVerdict::kImportable || options_.mode == ImportMode::kCheckPath)
       return absl::OkStatus();
-    REPOTXN_RETURN_IF_ERROR(unpacked_.AdaptConfig());
-    if (loaded.ok()) {
-      REPOTXN_RETURN_IF_ERROR(Step("indexing objects"));
-      REPOTXN_RETURN_IF_ERROR(BorrowFromLenders());
-      REPOTXN_RETURN_IF_ERROR(unpacked_.CompleteObjects());
-      REPOTXN_RETURN_IF_ERROR(Step("verifying objects"));
-      REPOTXN_ASSIGN_OR_RETURN(std::string damage, unpacked_.FindDamage());
-      if (!damage.empty()) {
-        Refuse({{"", std::move(damage)}});
-        return absl::OkStatus();
-      }
-    }
-    // The survey explains unreadable refs better.
-    REPOTXN_ASSIGN_OR_RETURN(const AdoptionReport survey, Judge());
+    REPOTXN_RETURN_IF_ERROR(Step("indexing objects"));
+    REPOTXN_RETURN_IF_ERROR(BorrowFromLenders());
+    REPOTXN_RETURN_IF_ERROR(check_.IndexObjects());
+    REPOTXN_RETURN_IF_ERROR(Step("verifying objects"));
+    REPOTXN_RETURN_IF_ERROR(check_.Judge());
     if (report_.verdict == ImportVerdict::kRefused) return absl::OkStatus();
-    REPOTXN_RETURN_IF_ERROR(loaded);
-    if (!lookalike_.IsZero()) return CompareObjects(survey);
+    if (!lookalike_.IsZero()) return CompareObjects();
     // `git fsck` has not seen the borrowed objects, and the survey does not check their types.
     if (!lenders_.empty()) REPOTXN_RETURN_IF_ERROR(unpacked_.CheckConnected());
-    REPOTXN_RETURN_IF_ERROR(ReadFiles(survey));
     REPOTXN_RETURN_IF_ERROR(Step("storing packs"));
-    REPOTXN_RETURN_IF_ERROR(StagePacks(survey));
+    REPOTXN_RETURN_IF_ERROR(StagePacks());
     REPOTXN_RETURN_IF_ERROR(Step("committing"));
-    return Commit(survey);
+    return Commit();
   }
 
   absl::Status CheckPath() {
@@ -236,23 +213,13 @@ class StoreImports::Job {
         {"", absl::StrCat(why, "; import it at another path, or move what is in the way")});
   }
 
-  void Refuse(std::vector<AdoptionFinding> refusals) {
-    report_.verdict = ImportVerdict::kRefused;
-    report_.refusals = std::move(refusals);
-    for (AdoptionFinding& refusal : report_.refusals) {
-      const std::string remedy = RemedyFor(refusal);
-      absl::StripTrailingAsciiWhitespace(&refusal.reason);
-      if (!remedy.empty()) absl::StrAppend(&refusal.reason, "; ", remedy);
-    }
-  }
-
   // The repository is already there if `lookalike_` has every object that an import would copy.
-  absl::Status CompareObjects(const AdoptionReport& survey) {
+  absl::Status CompareObjects() {
     REPOTXN_ASSIGN_OR_RETURN(const auto transaction, owner_.transactions_->Begin({}));
     bool has_all = true;
     REPOTXN_RETURN_IF_ERROR(unpacked_.ForEachObject([&](const ObjectId& oid) -> absl::Status {
       if (has_all &&
-          !std::binary_search(survey.open_objects.begin(), survey.open_objects.end(), oid)) {
+          !std::binary_search(check_.open_objects().begin(), check_.open_objects().end(), oid)) {
         REPOTXN_ASSIGN_OR_RETURN(has_all, transaction->ObjectExists(lookalike_, oid));
       }
       return absl::OkStatus();
@@ -305,62 +272,8 @@ class StoreImports::Job {
                               objects::FormatAlternates(own, directories));
   }
 
-  absl::StatusOr<AdoptionReport> Judge() {
-    AdoptOptions options;
-    options.lock_age_min = absl::ZeroDuration();  // Nobody else uses the copy.
-    options.verify_content = false;  // The survey's `git fsck` would obey the stream's config.
-    options.cancellation = options_.cancellation;
-    REPOTXN_ASSIGN_OR_RETURN(
-        Survey survey, SurveyRepository(fs_, unpacked_.directory(), owner_.root_->clock()->Now(),
-                                        options, owner_.root_->lock_descriptor()));
-    report_.objects = survey.report.objects - std::ssize(survey.report.open_objects);
-    report_.notes = std::move(survey.report.notes);
-    if (!survey.report.refusals.empty()) {
-      Refuse(std::move(survey.report.refusals));
-    } else if (!survey.report.open_objects.empty()) {
-      report_.notes.push_back(
-          {"objects", absl::StrCat("not copied: ", survey.report.open_objects.size(),
-                                   " unreachable objects that depend on missing ones")});
-    }
-    return std::move(survey.report);
-  }
-
-  absl::Status ReadFiles(const AdoptionReport& survey) {
-    storage::TreeWalk walk(fs_, unpacked_.directory());
-    while (walk.Next()) {
-      walk.Prune();  // Only a directory that is copied is entered.
-      const std::string& name = walk.relative();
-      const objects::PathArea area = objects::AreaOfPath(name);
-      if (area == objects::PathArea::kRefs || area == objects::PathArea::kObjects ||
-          name == kReadOnlyMarker)
-        continue;
-      const auto aside =
-          std::find_if(survey.set_aside.begin(), survey.set_aside.end(),
-                       [&name](const AdoptionFinding& finding) { return finding.path == name; });
-      const absl::Status writable = CheckWritablePath(name);
-      if (refs::RefBackend::Of(unpacked_.ref_format()).Owns(name)) {
-        if (aside == survey.set_aside.end()) continue;
-        report_.notes.push_back({name, "only the refs are copied: reflogs are not used"});
-      } else if (aside != survey.set_aside.end()) {
-        report_.notes.push_back({name, absl::StrCat("not copied: ", aside->reason)});
-      } else if (!writable.ok()) {
-        report_.notes.push_back({name, absl::StrCat("not copied: ", writable.message())});
-      } else if (walk.kind() == storage::FileKind::kDirectory) {
-        files_[name] = FileState{FileState::Kind::kDirectory, 0755, nullptr};
-        walk.DescendInto(walk.path());
-      } else {
-        REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, fs_.Stat(walk.path()));
-        REPOTXN_ASSIGN_OR_RETURN(std::string content,
-                                 storage::ReadFile(fs_, walk.path(), kFileBytesMax));
-        files_[name] = FileState{FileState::Kind::kFile, info.mode & 0777,
-                                 std::make_shared<const std::string>(std::move(content))};
-      }
-    }
-    return walk.status();
-  }
-
-  absl::Status StagePacks(const AdoptionReport& survey) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto packs, unpacked_.CollectPacks(survey.open_objects));
+  absl::Status StagePacks() {
+    REPOTXN_ASSIGN_OR_RETURN(const auto packs, unpacked_.CollectPacks(check_.open_objects()));
     for (const UnpackedRepository::Pack& pack : packs) {
       REPOTXN_RETURN_IF_ERROR(Step("storing packs"));
       REPOTXN_ASSIGN_OR_RETURN(
@@ -379,8 +292,10 @@ class StoreImports::Job {
   }
 
   absl::Status StageFiles(Transaction& transaction, StagedRepository* repository) const {
-    for (const auto& [name, file] : files_) {
-      if (file.kind == FileState::Kind::kDirectory) {
+    for (const auto& [name, file] : check_.files()) {
+      if (options_.is_restore) {
+        repository->files[name] = file;
+      } else if (file.kind == FileState::Kind::kDirectory) {
         REPOTXN_RETURN_IF_ERROR(
             AboutImported(name, transaction.MakeDirectory(repository->id, name)));
       } else if (name == "config" || !objects::UnsupportedHookMessage(name).empty()) {
@@ -421,8 +336,14 @@ class StoreImports::Job {
       if (ref.name.IsHead() && head.is_symbolic()) continue;
       refs::RefUpdate update{.name = ref.name, .value = ref.value};
       update.no_deref = true;
-      REPOTXN_RETURN_IF_ERROR(
-          AboutImported(ref.name.view(), transaction.UpdateRef(created_, update)));
+      absl::Status staged = transaction.UpdateRef(created_, update);
+      if (options_.is_restore && IsFaultOfImportedRepository(staged)) {
+        // Adoption takes refs that no transaction may write, such as a/b beside a. The survey has
+        // found their objects.
+        const auto absent = [](const refs::RefName&) { return refs::RefValue::Absent(); };
+        staged = repository->refs.Stage(update, absent).status();
+      }
+      REPOTXN_RETURN_IF_ERROR(AboutImported(ref.name.view(), staged));
     }
     return options_.also_stage ? options_.also_stage(transaction, created_) : absl::OkStatus();
   }
@@ -452,7 +373,7 @@ class StoreImports::Job {
         "out and pushed later");
   }
 
-  absl::Status Commit(const AdoptionReport& survey) {
+  absl::Status Commit() {
     RunOptions run;
     run.begin.transaction_id = id_;
     run.begin.cancellation = options_.cancellation;
@@ -480,7 +401,7 @@ class StoreImports::Job {
     }
     // Another import may have won the path.
     if (absl::IsAlreadyExists(result.status)) REPOTXN_RETURN_IF_ERROR(CheckPath());
-    if (!lookalike_.IsZero()) return CompareObjects(survey);
+    if (!lookalike_.IsZero()) return CompareObjects();
     return report_.verdict == ImportVerdict::kImportable ? result.status : absl::OkStatus();
   }
 
@@ -494,12 +415,12 @@ class StoreImports::Job {
   UnpackedRepository unpacked_;
   std::vector<RepositoryId> lenders_;
   wal::Lsn borrowed_at_;
-  std::map<std::string, FileState> files_;
   std::vector<std::shared_ptr<StagedObjects>> packs_;
   RepositoryId lookalike_;  // At the path, with the same HEAD, if neither has refs.
   RepositoryId created_;
   bool has_tried_commit_ = false;  // From then on an error is the store's, not the repository's.
   ImportReport report_;
+  ImportCheck check_;
 };
 
 absl::StatusOr<ImportReport> StoreImports::Import(const RepositoryPath& path,

@@ -21,7 +21,7 @@ namespace {
 constexpr absl::string_view kStreamGreeting = "repotxn repository 1\n";
 constexpr size_t kStreamHeaderBytes = 5;
 constexpr int64_t kStreamEntriesMax = 16 << 20;
-constexpr int kStreamDepthMax = 48;
+constexpr int kStreamDepthMax = 600;  // No ref name is as deep.
 // Leaves room for the directory in front of the path.
 constexpr size_t kStreamPathBytesMax = 3000;
 // Files other than refs and objects are held in memory until they are materialized.
@@ -123,6 +123,7 @@ void StreamEncoder::AddRecord(char type, absl::string_view payload) {
 }
 
 absl::Status StreamLimits::AddEntry(absl::string_view path) {
+  if (is_from_store_) return absl::OkStatus();
   path_ = std::string(path);
   file_bytes_ = 0;
   is_held_in_memory_ = !absl::StartsWith(path, "objects/") && !absl::StartsWith(path, "refs/") &&
@@ -144,6 +145,7 @@ absl::Status StreamLimits::AddEntry(absl::string_view path) {
 }
 
 absl::Status StreamLimits::AddBytes(int64_t bytes) {
+  if (is_from_store_) return absl::OkStatus();
   file_bytes_ += bytes;
   if (path_ == refs::kPackedRefsPath && file_bytes_ > kStreamPackedRefsBytesMax) {
     return absl::InvalidArgumentError(

@@ -78,12 +78,16 @@ class StreamEncoder {
 // Applies the size limits of a stream, so that both of its ends refuse the same repositories.
 class StreamLimits {
  public:
+  // What comes from a store may have any size, since it must be possible to get it back.
+  explicit StreamLimits(bool is_from_store) : is_from_store_(is_from_store) {}
+
   // kInvalidArgument, with a remedy, once a limit is exceeded.
   absl::Status AddEntry(absl::string_view path);
   // Counts bytes of the last entry.
   absl::Status AddBytes(int64_t bytes);
 
  private:
+  bool is_from_store_;
   std::string path_;
   bool is_held_in_memory_ = false;
   int64_t entries_ = 0;
@@ -96,8 +100,8 @@ class StreamLimits {
 // Writes the files of a stream below `directory`, which must exist and be empty. Syncs nothing.
 class StreamUnpacker {
  public:
-  StreamUnpacker(storage::FileSystem* fs, storage::StorePath directory)
-      : fs_(fs), directory_(std::move(directory)) {}
+  StreamUnpacker(storage::FileSystem* fs, storage::StorePath directory, bool is_from_store = false)
+      : fs_(fs), directory_(std::move(directory)), limits_(is_from_store) {}
 
   // Errors: kInvalidArgument for a malformed stream, and those of the disk. They are permanent.
   absl::Status Write(absl::string_view bytes);

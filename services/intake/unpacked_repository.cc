@@ -13,6 +13,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "objects/config/config_rules.h"
+#include "objects/config/parsed_config.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/format/big_endian.h"
 #include "objects/format/checksum.h"
@@ -22,13 +23,17 @@
 #include "objects/read/object_set.h"
 #include "objects/write/pack_indexer.h"
 #include "objects/write/quarantine.h"
+#include "objects/write/repository_skeleton.h"
 #include "refs/foreign_refs.h"
+#include "refs/ref_backend.h"
+#include "refs/ref_inspection.h"
 #include "services/intake/adoption_repairs.h"
 #include "services/intake/adoption_survey.h"
 #include "services/intake/stream_format.h"
+#include "services/intake/streamed_pack.h"
+#include "storage/base/check.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
-#include "txn/adoption_plan.h"
 
 namespace repotxn::txn {
 namespace {
@@ -58,26 +63,31 @@ UnpackedRepository::UnpackedRepository(storage::FileSystem* fs, const StorePath&
       work_(scratch / "work"),
       packing_(std::move(packing)) {
   packing_.timeout = absl::Hours(24);
+  packing_.format = ObjectFormat::kSha1;
 }
 
-absl::Status UnpackedRepository::Load() {
+absl::Status UnpackedRepository::LoadFormats() {
   for (const char* name : {"objects/info", "objects/pack", "refs"}) {
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory_ / name));
   }
   REPOTXN_ASSIGN_OR_RETURN(config_, storage::ReadOrEmpty(*fs_, directory_ / "config"));
   REPOTXN_ASSIGN_OR_RETURN(shallow_, storage::ReadOrEmpty(*fs_, directory_ / "shallow"));
-  AdoptionListing listing;
-  listing.config = config_;
-  packing_.format = PlanAdoption(listing, absl::UnixEpoch(), absl::ZeroDuration()).format;
   // The survey reports a config that is malformed or declares an unknown format.
-  ref_format_ = objects::DeclaredRefFormat(config_).value_or(RefFormat::kFiles);
-  absl::Status loaded = LoadRefs();
-  // A part of the refs could be taken for the whole of another repository.
-  if (!loaded.ok()) refs_.clear();
-  return loaded;
+  const auto config = objects::ParsedConfig::Parse(config_);
+  if (absl::IsInvalidArgument(config.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(config.status());
+  for (const auto& [key, value] : config->settings()) {
+    if (key == "extensions.objectformat") {
+      packing_.format = ParseObjectFormat(value.value_or("")).value_or(ObjectFormat::kSha1);
+    } else if (key == "extensions.refstorage") {
+      ref_format_ = ParseRefFormat(value.value_or("")).value_or(RefFormat::kFiles);
+    }
+  }
+  return absl::OkStatus();
 }
 
 absl::Status UnpackedRepository::LoadRefs() {
+  refs_.clear();
   REPOTXN_ASSIGN_OR_RETURN(const refs::ForeignRefs read,
                            refs::ReadForeignRefs(*fs_, directory_, format(), ref_format_));
   if (!read.faults.empty()) {
@@ -94,7 +104,56 @@ absl::Status UnpackedRepository::LoadRefs() {
         {*std::move(name), value.is_object() ? refs::RefValue::Object(value.oid()) : value});
     return true;
   });
+  // A part of the refs could be taken for the whole of another repository.
+  if (!status.ok()) refs_.clear();
   return status;
+}
+
+std::vector<ObjectId> UnpackedRepository::Tips() const {
+  std::set<ObjectId> tips;
+  for (const refs::NamedRef& ref : refs_) {
+    if (ref.value.is_object()) tips.insert(ref.value.oid());
+  }
+  return {tips.begin(), tips.end()};
+}
+
+void UnpackedRepository::ForgetRefs(const std::set<std::string>& names) {
+  REPOTXN_DCHECK(!names.contains("HEAD"));
+  std::erase_if(refs_, [&](const refs::NamedRef& ref) { return names.contains(ref.name.text()); });
+}
+
+absl::Status UnpackedRepository::RemoveOtherFiles() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto listed, fs_->List(directory_));
+  for (const storage::DirectoryEntry& item : listed) {
+    if (item.name == "objects" || item.name == "shallow" ||
+        refs::IsRefStorage(refs::RefBackend::Of(ref_format_), item.name))
+      continue;
+    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, directory_ / item.name));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(
+      config_, objects::ConfigWithRefFormat(objects::SkeletonConfig(format()), ref_format_));
+  return storage::WriteFile(*fs_, directory_ / "config", config_);
+}
+
+absl::Status UnpackedRepository::CheckHasOnlyUnindexedPack() const {
+  storage::TreeWalk walk(*fs_, directory_ / "objects", {.vanished = storage::Vanished::kMissing});
+  while (walk.Next()) {
+    const std::string path = absl::StrCat("objects/", walk.relative());
+    if (walk.kind() == storage::FileKind::kDirectory || path == kUnindexedPack) continue;
+    return absl::InvalidArgumentError(
+        absl::StrCat("the export has ", path, ": expected only ", kUnindexedPack));
+  }
+  return walk.status();
+}
+
+absl::Status UnpackedRepository::AcceptUnparsableObjects() {
+  REPOTXN_RETURN_IF_ERROR(CheckHasOnlyUnindexedPack());
+  const std::string stem = (directory_ / "objects/pack/streamed").text();
+  absl::Status moved =
+      fs_->Rename(directory_ / kUnindexedPack, FileOfStem(stem, objects::PathKind::kPack));
+  if (!moved.ok()) return absl::IsNotFound(moved) ? absl::OkStatus() : moved;
+  // UpgradeIndex() replaces an index that is not current, and parses nothing to do so.
+  return storage::WriteFile(*fs_, FileOfStem(stem, objects::PathKind::kPackIndex), "");
 }
 
 absl::Status UnpackedRepository::AdaptConfig() {
@@ -195,20 +254,37 @@ absl::Status UnpackedRepository::IndexStreamedPack() {
   return TakeFromWork(indexed.pack_name);
 }
 
-absl::Status UnpackedRepository::CopyBorrowedObjects() {
-  REPOTXN_ASSIGN_OR_RETURN(const auto own,
-                           objects::ObjectSet::Open(*fs_, {directory_ / "objects"}, format()));
+absl::StatusOr<std::string> UnpackedRepository::PackReached(const std::vector<StorePath>& except) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto excepted, objects::ObjectSet::Open(*fs_, except, format()));
+  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, work_ / "reached-objects"));
   REPOTXN_ASSIGN_OR_RETURN(const auto needed,
-                           objects::IdFile::Create(fs_, work_ / "borrowed-objects"));
+                           objects::IdFile::Create(fs_, work_ / "reached-objects"));
   REPOTXN_RETURN_IF_ERROR(
       WalkFromRefs([&](const ObjectId& oid, absl::string_view name) -> absl::Status {
-        REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own->Holds(oid));
-        return is_own ? absl::OkStatus() : needed->Append(oid, name);
+        REPOTXN_ASSIGN_OR_RETURN(const bool is_excepted, excepted->Holds(oid));
+        return is_excepted ? absl::OkStatus() : needed->Append(oid, name);
       }));
   REPOTXN_RETURN_IF_ERROR(needed->Finish());
   REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects packed,
                            objects::PackIdFile(*fs_, work_, *needed, packing_));
-  REPOTXN_RETURN_IF_ERROR(TakeFromWork(packed.pack_name));
+  return packed.pack_name;
+}
+
+absl::Status UnpackedRepository::DropUnreachableObjects() {
+  const StorePath own = directory_ / "objects";
+  REPOTXN_ASSIGN_OR_RETURN(const auto lenders, objects::ResolveChain(*fs_, own));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string pack, PackReached(lenders));
+  REPOTXN_ASSIGN_OR_RETURN(const auto listed, fs_->List(own));
+  for (const storage::DirectoryEntry& item : listed) {
+    if (item.name != "info") REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, own / item.name));
+  }
+  REPOTXN_RETURN_IF_ERROR(fs_->MakeDirectory(own / "pack"));
+  return TakeFromWork(pack);
+}
+
+absl::Status UnpackedRepository::CopyBorrowedObjects() {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string pack, PackReached({directory_ / "objects"}));
+  REPOTXN_RETURN_IF_ERROR(TakeFromWork(pack));
   REPOTXN_RETURN_IF_ERROR(fs_->Remove(work_ / "objects/info/alternates"));
   REPOTXN_RETURN_IF_ERROR(
       storage::WriteFile(*fs_, work_ / "objects/info/alternates",
@@ -216,7 +292,7 @@ absl::Status UnpackedRepository::CopyBorrowedObjects() {
   return storage::RemoveTree(*fs_, borrowed_);
 }
 
-absl::StatusOr<std::string> UnpackedRepository::FindDamage() {
+absl::StatusOr<FsckVerdict> UnpackedRepository::Fsck() {
   // Git would hash the lenders too, which the store has verified. It does not miss their objects,
   // because the snapshot has no refs.
   const StorePath lenders = directory_ / "objects/info/alternates";
@@ -225,10 +301,9 @@ absl::StatusOr<std::string> UnpackedRepository::FindDamage() {
   AdoptOptions options;
   options.timeout = packing_.timeout;
   options.cancellation = packing_.cancellation;
-  absl::StatusOr<std::string> damage =
-      FindDamageWithFsck(*fs_, work_, directory_, options, packing_.lock_fd);
+  absl::StatusOr<FsckVerdict> verdict = RunFsck(*fs_, work_, options, packing_.lock_fd);
   if (has_lenders) REPOTXN_RETURN_IF_ERROR(fs_->Rename(work_ / "lenders", lenders));
-  return damage;
+  return verdict;
 }
 
 absl::Status UnpackedRepository::ForEachObject(
@@ -252,10 +327,7 @@ absl::Status UnpackedRepository::CheckConnected() {
 }
 
 absl::Status UnpackedRepository::WalkFromRefs(const objects::WalkVisitor& visit) {
-  std::string tips;
-  for (const refs::NamedRef& ref : refs_) {
-    if (ref.value.is_object()) absl::StrAppend(&tips, ref.value.oid().ToHex(), "\n");
-  }
+  std::string tips = RevisionLines(Tips());
   if (tips.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const std::string work, fs_->AbsolutePath(work_));
   return objects::WalkObjects(work, objects::TextSource(std::move(tips)), packing_, visit);

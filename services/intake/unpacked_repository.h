@@ -10,6 +10,7 @@
 #define REPOTXN_TXN_TRANSFER_UNPACKED_REPOSITORY_H_
 
 #include <functional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,7 @@
 #include "absl/status/statusor.h"
 #include "objects/repack/object_packing.h"
 #include "refs/ref_value.h"
+#include "services/scan/fsck_verdict.h"
 #include "storage/file_system.h"
 #include "storage/ref_format.h"
 
@@ -36,21 +38,37 @@ class UnpackedRepository {
 
   const storage::StorePath& directory() const { return directory_; }
 
-  // Reads the formats, refs and `shallow`. Call it first, once the stream has ended.
-  absl::Status Load();
+  // Reads the formats and `shallow`. Call it first, once the stream has ended.
+  absl::Status LoadFormats();
+  // After an error there are no refs.
+  absl::Status LoadRefs();
   ObjectFormat format() const { return packing_.format; }
   RefFormat ref_format() const { return ref_format_; }
   // Sorted by name, so HEAD is first.
   const std::vector<refs::NamedRef>& refs() const { return refs_; }
   const std::string& shallow() const { return shallow_; }
+  // The objects of the refs, sorted and distinct.
+  std::vector<ObjectId> Tips() const;
+  // Takes refs other than HEAD out of refs(). Their files stay.
+  void ForgetRefs(const std::set<std::string>& names);
 
   // Makes the config that of a bare repository, without extensions that only restate a default.
   absl::Status AdaptConfig();
+  // Removes all files but the refs, the objects and `shallow`, and writes a `config` that only
+  // declares the formats.
+  absl::Status RemoveOtherFiles();
+  // Lets CompleteObjects() hash the streamed pack without parsing its objects. kInvalidArgument if
+  // the stream has other objects.
+  absl::Status AcceptUnparsableObjects();
+  // Indexing hashes that pack. Any other object would be believed to be what its name says.
+  absl::Status CheckHasOnlyUnindexedPack() const;
   // Gives every pack a current index, and copies the borrowed objects that the refs reach.
   absl::Status CompleteObjects();
-  // Hashes its own objects, whatever its config says. Returns the damage, or nothing. Requires
-  // CompleteObjects().
-  absl::StatusOr<std::string> FindDamage();
+  // Hashes its own objects, whatever its config says. Requires CompleteObjects().
+  absl::StatusOr<FsckVerdict> Fsck();
+  // Replaces its own objects by a new pack of those that the refs reach, which Git hashes and
+  // parses. Requires CompleteObjects(). After an error the objects cannot be used.
+  absl::Status DropUnreachableObjects();
   // Visits its own objects, some of them more than once. Requires CompleteObjects().
   absl::Status ForEachObject(const std::function<absl::Status(const ObjectId&)>& visit) const;
   // Checks that everything the refs reach is there. Requires CompleteObjects().
@@ -61,11 +79,12 @@ class UnpackedRepository {
   absl::StatusOr<std::vector<Pack>> CollectPacks(const std::vector<ObjectId>& left_out);
 
  private:
-  absl::Status LoadRefs();
   absl::StatusOr<std::vector<std::string>> PackStems() const;
   absl::Status UpgradeIndex(const std::string& stem);
   absl::Status IndexStreamedPack();
   absl::Status CopyBorrowedObjects();
+  // Packs what the refs reach, except for the objects in the directories `except`.
+  absl::StatusOr<std::string> PackReached(const std::vector<storage::StorePath>& except);
   absl::Status WalkFromRefs(const objects::WalkVisitor& visit);
   absl::Status TakeFromWork(const std::string& pack);
   absl::StatusOr<Pack> AddReverseIndex(const std::string& stem);

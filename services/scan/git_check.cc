@@ -8,10 +8,10 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
+#include "services/scan/fsck_verdict.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {
@@ -23,26 +23,28 @@ constexpr std::chrono::milliseconds kGitPacerInterval(100);
 absl::StatusOr<std::vector<FileDamage>> DamageByFsck(const std::string& directory,
                                                      const objects::ReadPacer& pacer,
                                                      GitCheck* check) {
-  REPOTXN_ASSIGN_OR_RETURN(
-      const objects::GitResult result,
-      RunGitForScan(directory, {"fsck", "--full", "--strict", "--no-dangling", "--no-progress"},
-                    pacer));
+  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
+                           RunGitForScan(directory, FsckArguments(), pacer));
   check->has_run = true;
-  const std::string text = absl::StrCat(result.output, "\n", result.errors);
+  FsckVerdict verdict = JudgeFsck(result);
+  if (!verdict.unparsable.empty() && verdict.damage.empty() && verdict.missing.empty()) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const objects::GitResult walk,
+        RunGitForScan(directory, {"rev-list", "--objects", "--all", "--quiet"}, pacer));
+    if (walk.exit_code == 0) {
+      verdict.unparsable.clear();
+      verdict.notes.emplace_back("contains unreachable objects that Git cannot parse");
+    }
+  }
   std::vector<FileDamage> damage;
-  for (const std::string& line : DamageInFsckOutput(text)) {
-    if (damage.size() == kGitFindingsMax) break;
-    damage.push_back({kObjectsItem, absl::StrReplaceAll(line, {{directory + "/", ""}})});
+  for (const auto* lines : {&verdict.missing, &verdict.damage, &verdict.unparsable}) {
+    for (const std::string& line : *lines) {
+      if (damage.size() == kGitFindingsMax) break;
+      damage.push_back({kObjectsItem, absl::StrReplaceAll(line, {{directory + "/", ""}})});
+    }
   }
-  if (result.exit_code == 0 || !damage.empty()) return damage;
-  if (absl::StrContains(text, "error in ")) {
-    check->notes.push_back({kObjectsItem, "contains objects that fail Git's strict checks"});
-  } else if (IsFsckComplaintAboutHead(text)) {
-    check->notes.push_back({kObjectsItem, "HEAD points to a ref that is not a branch"});
-  } else {
-    damage.push_back(
-        {kObjectsItem, absl::StrCat("git fsck exited with status ", result.exit_code)});
-  }
+  if (!damage.empty()) return damage;
+  for (std::string& note : verdict.notes) check->notes.push_back({kObjectsItem, std::move(note)});
   return damage;
 }
 
@@ -84,11 +86,12 @@ absl::StatusOr<objects::GitResult> RunGitForScan(const std::string& directory,
   objects::GitCommand command;
   command.repository = directory;
   command.arguments = std::move(arguments);
+  command.settings = FsckSettings();
   command.is_check = true;
   command.cancellation = stop.get_token();
   const objects::RunLimits limits = {.timeout = absl::Hours(6),
-                                     .output_bytes_max = int64_t{1} << 30,
-                                     .error_bytes_max = int64_t{1} << 20};
+                                     .output_bytes_max = kFsckOutputBytesMax,
+                                     .error_bytes_max = kFsckOutputBytesMax};
   REPOTXN_RETURN_IF_ERROR(pacer(0));
   std::future<absl::StatusOr<objects::GitResult>> result;
   try {
@@ -158,30 +161,6 @@ std::vector<FileDamage> CompareRefListings(const RefListing& of_git, const RefLi
     if (!of_git.contains(name)) tell(name, ": a transaction sees ", value, ", git does not see it");
   }
   return damage;
-}
-
-std::vector<std::string> DamageInFsckOutput(absl::string_view output) {
-  static constexpr absl::string_view kHarmless[] = {
-      "error in commit ", "error in tree ",     "error in tag ",
-      "error in blob ",   "warning in commit ", "warning in tree ",
-      "warning in tag ",  "warning in blob ",   "notice: ",
-      "dangling ",        "unreachable ",       "root ",
-      "tagged ",          "Checking ",          "hint: "};
-  std::vector<std::string> damage;
-  for (absl::string_view line : absl::StrSplit(output, '\n')) {
-    line = absl::StripTrailingAsciiWhitespace(line);
-    const auto begins_with = [&](absl::string_view text) { return absl::StartsWith(line, text); };
-    if (!line.empty() && !IsFsckComplaintAboutHead(line) &&
-        absl::c_none_of(kHarmless, begins_with)) {
-      damage.emplace_back(line);
-    }
-  }
-  return damage;
-}
-
-bool IsFsckComplaintAboutHead(absl::string_view text) {
-  return absl::StrContains(text, "error: HEAD points to something strange (refs/") ||
-         absl::StrContains(text, "error: HEAD: badHeadTarget: ");
 }
 
 }  // namespace repotxn::txn

@@ -47,14 +47,6 @@ absl::StatusOr<std::vector<FileDamage>> CheckWithGit(const std::string& director
 // Names at most 20 refs that are on one side only or have different values.
 std::vector<FileDamage> CompareRefListings(const RefListing& of_git, const RefListing& of_store);
 
-// The lines of `git fsck` about missing or corrupt objects and bad refs. Dangling objects and
-// complaints about the content of one object are no damage.
-std::vector<std::string> DamageInFsckOutput(absl::string_view output);
-
-// Whether `text` has the error that `git fsck` prints for a HEAD outside refs/heads/. That is no
-// damage: Gerrit points HEAD at refs/meta/config, and Git serves such a repository.
-bool IsFsckComplaintAboutHead(absl::string_view text);
-
 }  // namespace repotxn::txn
 
 #endif  // REPOTXN_SERVICES_SCAN_GIT_CHECK_H_

@@ -1,6 +1,7 @@
 #include "services/scan/scan_copy.h"
 
 #include "absl/strings/str_cat.h"
+#include "objects/config/parsed_config.h"
 #include "objects/read/object_reader.h"
 #include "objects/read/object_set.h"
 #include "services/scan/damage_scan.h"
@@ -30,9 +31,20 @@ absl::Status ScanCopy::LinkPlainFiles(const RepositoryId& id) {
                            ListRepositoryFiles(*fs_, layout::RepositoryDirectory(id),
                                                [](absl::string_view) { return false; }));
   for (const std::string& name : names) {
+    // `git fsck` would demand the objects of a hook's work tree, which the store does not keep.
+    if (name == "index" || name.starts_with("worktrees/")) continue;
     if (!IsLeftOutOfSnapshots(name)) REPOTXN_RETURN_IF_ERROR(Link(id, name));
   }
-  return absl::OkStatus();
+  // A missing fsck.skipList, or a message id of another version, would end `git fsck`. A config
+  // that cannot be read stays, for Git to report.
+  const storage::StorePath file = directory_ / "config";
+  const auto config = objects::ParsedConfig::Parse(storage::ReadFile(*fs_, file).value_or(""));
+  if (!config.ok()) return absl::OkStatus();
+  std::vector settings(config->settings().begin(), config->settings().end());
+  const auto is_for_fsck = [](const auto& setting) { return setting.key.starts_with("fsck."); };
+  if (std::erase_if(settings, is_for_fsck) == 0) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(fs_->Remove(file));  // It is a link to the live file.
+  return storage::WriteFile(*fs_, file, objects::FormatConfig(settings));
 }
 
 absl::Status ScanCopy::LinkObjects(const RepositoryId& id, ObjectFormat format, wal::Lsn at,

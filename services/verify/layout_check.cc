@@ -20,7 +20,8 @@ using storage::StorePath;
 const std::set<std::string>& RootNames() {
   static const std::set<std::string>* const names = new std::set<std::string>{
       "STORE", "NODE", "CLEAN",   "LOCK",           "repositories", "log", "payload",
-      "snapshots", "staging", "pending-delete", "lost-found",   "meta", "RESERVE"};
+      "snapshots", "staging", "pending-delete", "lost-found",   "meta", "RESERVE",
+      "lost+found"};
   return *names;
 }
 

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "services/scan/fsck_verdict.h"
 
 namespace repotxn::txn {
 namespace {
@@ -40,22 +41,33 @@ TEST(RefComparisonTest, StopsTellingAfterTwenty) {
 // C156: dangling and unreachable objects are ordinary; so are faults in the content of old objects,
 // which pushes may bring.
 TEST(FsckOutputTest, TakesOnlyDamageForDamage) {
-  EXPECT_THAT(DamageInFsckOutput(
-                  "Checking object directories: 100% (256/256), done.\n"
-                  "notice: HEAD points to an unborn branch (main)\n"
-                  "dangling commit 0123\n"
-                  "error in commit 0123: missingSpaceBeforeDate: invalid author/committer line\n"
-                  "warning in tree 0123: zeroPaddedFilemode: contains zero-padded file modes\n\n"),
-              IsEmpty());
+  // Git 2.39 gives a packed object in bad style the exit code of a damaged pack.
+  const FsckVerdict verdict = JudgeFsck(
+      {6, "dangling commit 0123\nmissing tree 4b825dc642cb6eb9a060e54bf8d69288fbee4904\n",
+       "notice: HEAD points to an unborn branch (main)\n"
+       "error: refs/heads/x: invalid sha1 pointer 0000000000000000000000000000000000000000\n"
+       "error in commit 0123: missingSpaceBeforeDate: invalid author/committer line\n"
+       "warning in tree 0123: zeroPaddedFilemode: contains zero-padded file modes\n\n"});
+  EXPECT_THAT(verdict.damage, IsEmpty());
+  EXPECT_THAT(verdict.missing, IsEmpty());
+  EXPECT_THAT(verdict.notes, SizeIs(3));
 }
 
 TEST(FsckOutputTest, TellsMissingBrokenAndCorruptObjects) {
-  EXPECT_THAT(DamageInFsckOutput("missing blob 0123\n"
-                                 "broken link from    tree 0123\n"
-                                 "              to    blob 4567\n"
-                                 "error: refs/heads/x: invalid sha1 pointer 0000\n"
-                                 "fatal: loose object 0123 is corrupt\n"),
-              SizeIs(5));
+  const FsckVerdict verdict = JudgeFsck(
+      {128, "missing blob 0123\nbroken link from    tree 0123\n              to    blob 4567\n",
+       "error: refs/heads/x: invalid sha1 pointer 0000\n"
+       "error: 0123: object corrupt or missing\n"
+       "error: 0123: object corrupt or missing: objects/01/23\n"
+       "fatal: loose object 0123 is corrupt\n"});
+  EXPECT_THAT(verdict.missing, SizeIs(3));
+  EXPECT_THAT(verdict.unparsable, SizeIs(1));
+  EXPECT_THAT(verdict.damage, SizeIs(2));
+}
+
+TEST(FsckOutputTest, AnUnexplainedOrUnfinishedRunProvesNothing) {
+  EXPECT_THAT(JudgeFsck({4, "", ""}).damage, SizeIs(1));
+  EXPECT_THAT(JudgeFsck({137, "", "error in tag 0123: badDate: x\n"}).damage, SizeIs(1));
 }
 
 }  // namespace
