@@ -1,5 +1,6 @@
 // A configuration that a transaction may write must be readable when a push is judged, and must
 // fit only one object format. A change of its ref format keeps it usable.
+#include <algorithm>
 #include <cstdint>
 #include <cstdlib>
 #include <string>
@@ -32,6 +33,15 @@ void CheckRefFormatEdits(absl::string_view text) {
   }
 }
 
+void CheckFormatKeepsSettings(const repotxn::objects::ParsedConfig& config) {
+  const auto again = repotxn::objects::ParsedConfig::Parse(FormatConfig(config.settings()));
+  const auto is_same = [](const auto& a, const auto& b) {
+    return a.key == b.key && a.value == b.value;
+  };
+  if (again.ok() && !std::ranges::equal(again->settings(), config.settings(), is_same))
+    std::abort();
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
@@ -43,6 +53,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (fits_sha1 && fits_sha256) std::abort();
   const auto config = repotxn::objects::ParsedConfig::Parse(text);
   if (config.ok()) {
+    CheckFormatKeepsSettings(*config);
     const auto faults = repotxn::objects::FindUnsupportedSettings(*config);
     const bool is_writable = (fits_sha1 || fits_sha256) && faults.ok() && faults->empty();
     const bool is_served = repotxn::protocol::PushPolicy::Parse(*config).ok() &&

@@ -10,7 +10,7 @@
 //   REPOTXN_RETURN_IF_ERROR(report.ToStatus());
 //
 // Durability: an import is one transaction. A repository that is reported as imported is durable.
-// After a crash it is either complete or absent, and opening the store removes the temporary files.
+// After a crash it is either complete or as it was, and opening the store removes temporary files.
 //
 // Thread-safe.
 #ifndef REPOTXN_TXN_IMPORT_H_
@@ -63,6 +63,20 @@ struct ImportOptions {
   // The stream is a repository that a store has held. Its objects must be intact and complete, but
   // whatever else would refuse an import is kept, with a note.
   bool is_restore = false;
+  // Leaves out the files, settings and refs that would refuse the import, and another server's
+  // hooks, and lists them in ImportReport::left_out. Never leaves out the branch that HEAD names.
+  bool leaves_out = false;
+  // Records what was imported in the repository's keys below "repotxn/import/". Without that record
+  // an update cannot tell which side changed a ref, and only creates and fast-forwards refs.
+  bool keeps_record = false;
+  // If the path has a repository, applies to it what changed in the source since the last import,
+  // and keeps what changed only in the store. If both changed the same ref or file, or they share
+  // no history, the verdict is kPathTaken and nothing changes. Implies `keeps_record`.
+  bool updates = false;
+  // Lets the source win in both of those cases.
+  bool overwrites = false;
+  // The stream has only the objects that ImportReport::needs asked for.
+  bool is_incremental = false;
 };
 
 enum class ImportVerdict : uint8_t {
@@ -73,6 +87,12 @@ enum class ImportVerdict : uint8_t {
   kAlreadyThere,
   kPathTaken,
   kRefused,
+};
+
+// An update needs the objects that `wanted` reaches and `known` does not.
+struct ImportNeeds {
+  std::vector<ObjectId> wanted;
+  std::vector<ObjectId> known;
 };
 
 struct ImportReport {
@@ -90,8 +110,17 @@ struct ImportReport {
   // Links that were followed, files that were left out, settings that will have no effect.
   std::vector<AdoptionFinding> notes;
   RefFormat ref_format = RefFormat::kFiles;  // In the store.
+  std::vector<AdoptionFinding> left_out{};
+  // Whether this was an update of an existing repository. Then `objects` counts the new ones, and
+  // kAlreadyThere means that it was up to date.
+  bool is_update = false;
+  int64_t changed_refs = 0;
+  int64_t changed_files = 0;
+  // The answer to the path check of an update. Unset if the store needs all objects.
+  std::optional<ImportNeeds> needs{};
 
-  // OK for kImported and kImportable, kFailedPrecondition for kRefused, otherwise kAlreadyExists.
+  // OK for kImported, kImportable and an update that had nothing to do; kFailedPrecondition for
+  // kRefused; otherwise kAlreadyExists.
   absl::Status ToStatus() const;
 };
 
@@ -101,7 +130,7 @@ class Imports {
   virtual ~Imports() = default;
 
   // Reads a repository stream to its end, verifies the repository by the rules of adoption, and
-  // creates it at `path`. Trusts nothing in the stream. An existing repository is never changed.
+  // creates it at `path`. Trusts nothing in the stream. Only an update changes a repository.
   // A repository that cannot be imported is a verdict, not an error.
   //
   // Errors: kInvalidArgument for a malformed or incomplete stream; kResourceExhausted; kCancelled;
@@ -120,7 +149,14 @@ struct DirectoryImportOptions {
   std::function<void(const ImportReport&)> on_report{};
   storage::ProgressCallback progress{};
   storage::CancellationToken cancellation{};
-  std::optional<RefFormat> ref_format{};  // As in ImportOptions.
+  std::optional<RefFormat> ref_format{};  // These five are as in ImportOptions.
+  bool leaves_out = false;
+  bool keeps_record = false;
+  bool updates = false;
+  bool overwrites = false;
+  // An update runs Git in a few small files below this directory, to pack the new objects. Without
+  // one, it sends all objects and says so in a note.
+  std::string scratch_directory{};
 };
 
 // Imports the repository in `directory`, which is bare, a work tree or its `.git`. The copy has the

@@ -22,6 +22,26 @@ constexpr std::array<const char*, 3> kImportModeNames = {"import", "dry-run", "c
 constexpr std::array<const char*, 5> kImportVerdictNames = {
     "imported", "importable", "already-there", "path-taken", "refused"};
 
+constexpr std::pair<const char*, bool txn::ImportOptions::*> kImportSwitches[] = {
+    {"leave_out", &txn::ImportOptions::leaves_out},
+    {"update", &txn::ImportOptions::updates},
+    {"overwrite", &txn::ImportOptions::overwrites},
+    {"incremental", &txn::ImportOptions::is_incremental}};
+
+Json ObjectIdsToJson(const std::vector<ObjectId>& ids) {
+  Json list = Json::array();
+  for (const ObjectId& oid : ids) list.push_back(oid.ToHex());
+  return list;
+}
+
+absl::StatusOr<std::vector<ObjectId>> ObjectIdsFromJson(const Json& list) {
+  std::vector<ObjectId> ids;
+  for (const Json& item : list) {
+    REPOTXN_ASSIGN_OR_RETURN(ids.emplace_back(), ObjectId::FromHex(item.get<std::string>()));
+  }
+  return ids;
+}
+
 Json ImportFindingsToJson(const std::vector<txn::AdoptionFinding>& findings) {
   Json list = Json::array();
   for (const txn::AdoptionFinding& finding : findings) {
@@ -60,6 +80,15 @@ absl::StatusOr<Reply> ImportRepository(const Matched& matched) {
       return FieldError("invalid ref_format: expected files or reftable", "ref_format");
     options.ref_format = *format;
   }
+  for (const auto& [name, field] : kImportSwitches) {
+    const std::string value = QueryOr(call, name, "false");
+    if (value != "true" && value != "false")
+      return FieldError("invalid value: expected true or false", name);
+    options.*field = value == "true";
+  }
+  if ((options.overwrites || options.is_incremental) && !options.updates)
+    return FieldError("overwrite and incremental need update=true", "update");
+  options.keeps_record = true;
   if (!call.input)
     return absl::InvalidArgumentError("expected a repository stream as the request body");
   options.actor = call.actor;
@@ -115,6 +144,13 @@ Json ImportReportToJson(const txn::ImportReport& report) {
   body["lenders"] = report.lenders;
   body["refusals"] = ImportFindingsToJson(report.refusals);
   body["notes"] = ImportFindingsToJson(report.notes);
+  body["left_out"] = ImportFindingsToJson(report.left_out);
+  if (report.is_update)
+    body["changed"] = {{"refs", report.changed_refs}, {"files", report.changed_files}};
+  if (report.needs) {
+    body["wanted"] = ObjectIdsToJson(report.needs->wanted);
+    body["known"] = ObjectIdsToJson(report.needs->known);
+  }
   return body;
 }
 
@@ -139,6 +175,18 @@ absl::StatusOr<txn::ImportReport> ImportReportFromJson(const Json& body) {
     report.lenders = body.at("lenders").get<std::vector<std::string>>();
     report.refusals = ImportFindingsFromJson(body.at("refusals"));
     report.notes = ImportFindingsFromJson(body.at("notes"));
+    report.left_out = ImportFindingsFromJson(body.value("left_out", Json::array()));
+    report.is_update = body.contains("changed");
+    if (report.is_update) {
+      report.changed_refs = body.at("changed").at("refs").get<int64_t>();
+      report.changed_files = body.at("changed").at("files").get<int64_t>();
+    }
+    if (body.contains("wanted")) {
+      const auto wanted = ObjectIdsFromJson(body.at("wanted"));
+      const auto known = ObjectIdsFromJson(body.at("known"));
+      if (!wanted.ok() || !known.ok()) return malformed;
+      report.needs = {*wanted, *known};
+    }
     return report;
   } catch (const Json::exception&) {
     return malformed;
@@ -157,6 +205,9 @@ Call ImportCall(const txn::RepositoryPath& path, const txn::ByteSource& stream,
   }
   if (options.ref_format)
     call.query["ref_format"] = std::string(RefFormatName(*options.ref_format));
+  for (const auto& [name, field] : kImportSwitches) {
+    if (options.*field) call.query[name] = "true";
+  }
   call.input = std::cref(stream);
   call.progress = options.progress;
   call.cancellation = options.cancellation;
@@ -172,7 +223,9 @@ std::vector<RouteRule> TransferRoutes() {
        ImportRepository,
        kAdmin,
        kOwner,
-       {.query = {"mode", "lenders", "ref_format"}, .kind = CallKind::kUpload}},
+       {.query = {"mode", "lenders", "ref_format", "leave_out", "update", "overwrite",
+                  "incremental"},
+        .kind = CallKind::kUpload}},
       {"GET",
        "repositories/-/export",
        ExportRepository,

@@ -1,7 +1,6 @@
 // The `backup` verbs. With --server their directories are the server's; otherwise the handlers of
 // the routes run in this process, and open the store only if they need it.
 #include <cstdint>
-#include <cstdlib>
 #include <limits>
 #include <set>
 #include <string>
@@ -141,11 +140,6 @@ absl::StatusOr<admin::Reply> ServeBackupHere(const VerbContext& context, admin::
   return reply.ok() ? *std::move(reply) : admin::ErrorReply(reply.status());
 }
 
-std::string BackupTemporaryDirectory() {
-  const char* const temporary = std::getenv("TMPDIR");
-  return temporary != nullptr && *temporary != '\0' ? temporary : "/var/tmp";
-}
-
 Outcome RunBackupCall(VerbContext& context, const AdminArguments& arguments,
                       admin::BackupRoute route, bool needs_store) {
   const AdminVerb& verb = *context.command().admin;
@@ -160,7 +154,7 @@ Outcome RunBackupCall(VerbContext& context, const AdminArguments& arguments,
   admin::BackupHost host;
   host.scratch_directory = needs_store
                                ? absl::StrCat(context.root(), "/", txn::layout::Staging().text())
-                               : BackupTemporaryDirectory();
+                               : TemporaryDirectory();
   return context.Show(ServeBackupHere(context, route, *store, host, *std::move(call)));
 }
 
@@ -202,7 +196,7 @@ Outcome RestoreRepositoryToServer(VerbContext& context) {
                 << "; reading it on this machine\n";
   absl::Status unreached;
   admin::BackupHost host;
-  host.scratch_directory = BackupTemporaryDirectory();
+  host.scratch_directory = TemporaryDirectory();
   bool is_unreadable = false;
   host.send_to_owner = [&](admin::Call upload) {
     upload.input = [&, input = std::move(upload.input)](absl::Span<char> out) {

@@ -75,7 +75,13 @@ class CommandImports final : public txn::Imports {
 };
 
 void WriteImportReport(const txn::ImportReport& report, bool is_dry_run, std::ostream& out) {
-  if (report.ToStatus().ok()) {
+  if (report.is_update && report.verdict == txn::ImportVerdict::kAlreadyThere) {
+    out << "up to date " << Printable(report.source) << " as " << report.path;
+  } else if (report.is_update && report.ToStatus().ok()) {
+    out << (is_dry_run ? "would update " : "updated ") << Printable(report.source) << " as "
+        << report.path << ": " << report.changed_refs << " refs and " << report.changed_files
+        << " files changed, " << report.objects << " new objects";
+  } else if (report.ToStatus().ok()) {
     out << (is_dry_run ? "would import " : "imported ") << Printable(report.source) << " as "
         << report.path << ": " << report.refs << " refs, " << report.objects << " objects";
     if (!report.lenders.empty())
@@ -88,7 +94,8 @@ void WriteImportReport(const txn::ImportReport& report, bool is_dry_run, std::os
   }
   out << "\n";
   for (const auto& [label, findings] :
-       {std::pair{"refused", &report.refusals}, std::pair{"note", &report.notes}}) {
+       {std::pair{"refused", &report.refusals}, std::pair{"left out", &report.left_out},
+        std::pair{"note", &report.notes}}) {
     for (const txn::AdoptionFinding& finding : *findings) {
       out << "  " << label << ": " << Printable(finding.path) << (finding.path.empty() ? "" : ": ")
           << Printable(finding.reason) << "\n";
@@ -109,6 +116,8 @@ absl::StatusOr<admin::Call> CheckImportArguments(const AdminArguments& arguments
   if (!arguments.options.contains("tree") && arguments.operands.size() < 2) {
     return absl::InvalidArgumentError("repo import needs a repository path, or --tree");
   }
+  if (arguments.options.contains("overwrite") && !arguments.options.contains("update"))
+    return absl::InvalidArgumentError("--overwrite needs --update");
   // RunImportVerb() sends a call like this one for each repository.
   return VerbCall("POST", "repositories/$2/-/import")(arguments);
 }
@@ -135,6 +144,10 @@ Outcome RunImportVerb(VerbContext& context) {
   options.dry_run = context.arguments().options.contains("dry-run");
   options.follows_all_links = context.arguments().options.contains("follow-links");
   options.ref_format = RefFormatOfImport(context.arguments());
+  options.leaves_out = context.arguments().options.contains("leave-out");
+  options.updates = context.arguments().options.contains("update");
+  options.overwrites = context.arguments().options.contains("overwrite");
+  options.scratch_directory = TemporaryDirectory();
   options.progress = command.progress;
   options.cancellation = stop.get_token();
   Json reports = Json::array();
@@ -190,12 +203,13 @@ Outcome RunExportVerb(VerbContext& context) {
 }  // namespace
 
 VerbGroup TransferVerbs() {
-  AdminVerb import = {{{"repo", "import"},
-                       "copy the repository in DIR into the store",
-                       {"DIR", "PATH"},
-                       1,
-                       {"dry-run", "tree", "follow-links", "ref-format"}},
-                      CheckImportArguments};
+  AdminVerb import = {
+      {{"repo", "import"},
+       "copy the repository in DIR into the store",
+       {"DIR", "PATH"},
+       1,
+       {"dry-run", "tree", "follow-links", "ref-format", "leave-out", "update", "overwrite"}},
+      CheckImportArguments};
   // Each report has been printed as it came.
   import.output.write = [](const Json&, std::ostream&){};
   import.run = RunImportVerb;
@@ -210,6 +224,10 @@ VerbGroup TransferVerbs() {
           {{"tree", "", "import all repositories under DIR, into the group PATH if given"},
            {"follow-links", "",
             "also copy other files than objects, refs and hooks that are links to the outside"},
+           {"leave-out", "",
+            "leave out and list what blocks the import, and the hooks of other servers"},
+           {"update", "", "bring a repository that was imported before up to date"},
+           {"overwrite", "", "with --update: let the source win where the store has changed too"},
            {"ref-format", "files|reftable",
             "how the copy stores its refs; by default as the source does"}}};
 }

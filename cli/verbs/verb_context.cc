@@ -1,5 +1,7 @@
 #include "cli/verbs/verb_context.h"
 
+#include <cstdlib>
+
 #include "admin/base/error_json.h"
 #include "admin/base/retention_record.h"
 #include "cli/base/server_reply.h"
@@ -52,6 +54,11 @@ Outcome VerbContext::Close(Outcome outcome) {
   backend_.reset();
   if (store_ == nullptr) return outcome;
   return CloseStore(*std::exchange(store_, nullptr), std::move(outcome));
+}
+
+std::string TemporaryDirectory() {
+  const char* const temporary = std::getenv("TMPDIR");
+  return temporary != nullptr && *temporary != '\0' ? temporary : "/var/tmp";
 }
 
 }  // namespace repotxn::cli

@@ -72,6 +72,9 @@ class VerbContext {
 Outcome RunAdminVerb(CommandLine command, const std::string& root, std::ostream& out,
                      std::ostream& err);
 
+// Where a verb keeps scratch data on this machine.
+std::string TemporaryDirectory();
+
 }  // namespace repotxn::cli
 
 #endif  // REPOTXN_CLI_VERB_CONTEXT_H_

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/backup.h"
-#include "services/backup/restore_scratch.h"
+#include "services/intake/scratch_directory.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "txn/verify.h"
@@ -25,14 +25,14 @@ absl::Status CheckScratchHasRoom(const std::string& directory, int64_t bytes) {
 
 absl::StatusOr<RestoreReport> RestoreToScratch(const std::string& directory,
                                                const std::string& parent,
-                                               const RestoreScratch& scratch,
+                                               const ScratchDirectory& scratch,
                                                const BackupControl& control) {
   RestoreOptions options{.control = control, .dry_run = true};
   REPOTXN_ASSIGN_OR_RETURN(const RestoreReport planned,
-                           RestoreBackup(directory, scratch.store_path(), options));
+                           RestoreBackup(directory, scratch.path(), options));
   REPOTXN_RETURN_IF_ERROR(CheckScratchHasRoom(parent, planned.bytes));
   options.dry_run = false;
-  return RestoreBackup(directory, scratch.store_path(), options);
+  return RestoreBackup(directory, scratch.path(), options);
 }
 
 }  // namespace
@@ -40,7 +40,7 @@ absl::StatusOr<RestoreReport> RestoreToScratch(const std::string& directory,
 absl::StatusOr<BackupProof> ProveBackups(const std::string& directory,
                                          const std::string& scratch_directory,
                                          const BackupControl& control) {
-  const auto scratch = RestoreScratch::Create(scratch_directory);
+  const auto scratch = ScratchDirectory::Create(scratch_directory);
   if (!scratch.ok()) {
     return absl::InvalidArgumentError(absl::StrCat(
         "cannot use the scratch directory ", scratch_directory, ": ", scratch.status().message()));
@@ -59,8 +59,7 @@ absl::StatusOr<BackupProof> ProveBackups(const std::string& directory,
     return proof;
   }
   const VerifyOptions options{.cancellation = control.cancellation, .progress = control.progress};
-  REPOTXN_ASSIGN_OR_RETURN(const VerifyReport checked,
-                           VerifyStore((*scratch)->store_path(), options));
+  REPOTXN_ASSIGN_OR_RETURN(const VerifyReport checked, VerifyStore((*scratch)->path(), options));
   for (const VerifyFinding& finding : checked.findings) {
     findings.push_back(
         {".",

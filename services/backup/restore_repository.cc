@@ -5,8 +5,8 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/last_presence.h"
 #include "services/backup/path_history.h"
-#include "services/backup/restore_scratch.h"
 #include "services/backup/restored_keys.h"
+#include "services/intake/scratch_directory.h"
 #include "services/intake/stored_export.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
@@ -52,21 +52,21 @@ class ScratchStoreRepository final : public BackedUpRepository {
   absl::Status Restore(const std::string& directory, const RestoreRepositoryOptions& options) {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path,
                              RepositoryPath::Parse(options.source.only_repository));
-    auto scratch = RestoreScratch::Create(options.scratch_directory);
+    auto scratch = ScratchDirectory::Create(options.scratch_directory);
     if (!scratch.ok()) {
       return {scratch.status().code(),
               absl::StrCat("cannot use the scratch directory ", options.scratch_directory, ": ",
                            scratch.status().message())};
     }
     scratch_ = *std::move(scratch);
-    REPOTXN_ASSIGN_OR_RETURN(
-        report_, RestoreWithRepository(directory, scratch_->store_path(), options.source));
+    REPOTXN_ASSIGN_OR_RETURN(report_,
+                             RestoreWithRepository(directory, scratch_->path(), options.source));
     if (options.source.dry_run) return absl::OkStatus();
 
     StoreOptions idle;
     idle.background_thread = false;
     idle.reserve_bytes = 0;
-    REPOTXN_ASSIGN_OR_RETURN(store_, Store::Open(scratch_->store_path(), idle));
+    REPOTXN_ASSIGN_OR_RETURN(store_, Store::Open(scratch_->path(), idle));
     REPOTXN_RETURN_IF_ERROR(ReadKeys(path));
     const BackupControl& control = options.source.control;
     auto opened = OpenStoredExport(*store_, path, {control.progress, control.cancellation});
@@ -106,7 +106,7 @@ class ScratchStoreRepository final : public BackedUpRepository {
   }
 
   // Each uses the one before it.
-  std::unique_ptr<RestoreScratch> scratch_;
+  std::unique_ptr<ScratchDirectory> scratch_;
   std::unique_ptr<Store> store_;
   std::unique_ptr<RepositoryExport> export_;
 

@@ -24,17 +24,6 @@ constexpr std::pair<absl::string_view, absl::string_view> kHookSignatures[] = {
     {"GL_ID", "GitLab"},
 };
 
-// The server that the hook at `path` depends on; empty if none is known or the hook is disabled.
-absl::string_view ServerNeededByHook(storage::FileSystem& fs, const storage::StorePath& path) {
-  const auto info = fs.Stat(path);
-  if (!info.ok() || (info->mode & 0111) == 0) return "";
-  const std::string text = storage::ReadFile(fs, path, kHookScriptBytesMax).value_or("");
-  for (const auto& [signature, server] : kHookSignatures) {
-    if (absl::StrContains(text, signature)) return server;
-  }
-  return "";
-}
-
 // Whether `text` has a URL with a password, or with a token in place of the user name.
 bool HasUrlWithSecret(absl::string_view text) {
   constexpr size_t kTokenBytesMin = 20;
@@ -65,6 +54,20 @@ void AddSecretNotes(const std::string& text, std::vector<AdoptionFinding>* notes
 
 }  // namespace
 
+absl::string_view ServerNeededByHook(storage::FileSystem& fs, const storage::StorePath& repository,
+                                     const std::string& name) {
+  if (!name.starts_with("hooks/") || name.ends_with(".sample")) return "";
+  const auto info = fs.Stat(repository / name);
+  if (!info.ok() || info->kind != storage::FileKind::kRegular || (info->mode & 0111) == 0)
+    return "";
+  const std::string text =
+      storage::ReadFile(fs, repository / name, kHookScriptBytesMax).value_or("");
+  for (const auto& [signature, server] : kHookSignatures) {
+    if (absl::StrContains(text, signature)) return server;
+  }
+  return "";
+}
+
 void AddSiteNotes(storage::FileSystem& fs, const storage::StorePath& repository,
                   const AdoptionListing& listing, std::vector<AdoptionFinding>* notes) {
   AddSecretNotes(listing.config, notes);
@@ -75,15 +78,14 @@ void AddSiteNotes(storage::FileSystem& fs, const storage::StorePath& repository,
     } else if (path == "gl-conf" || path == "gl-perms") {
       notes->push_back({path, "gitolite's access rules are not enforced; use tokens"});
     }
-    if (entry.kind != storage::FileKind::kRegular || !path.starts_with("hooks/") ||
-        path.ends_with(".sample")) {
-      continue;
-    }
-    const absl::string_view server = ServerNeededByHook(fs, repository / path);
+    const absl::string_view server = ServerNeededByHook(fs, repository, path);
     if (server.empty()) continue;
     const char* const effect = path.starts_with("hooks/post-") ? "fail" : "refuse every push";
-    notes->push_back({path, absl::StrCat("this hook needs ", server, " and will probably ", effect,
-                                         " without it; remove it with `repotxn file delete`")});
+    notes->push_back(
+        {path,
+         absl::StrCat(
+             "this hook needs ", server, " and will probably ", effect,
+             " without it; remove it with `repotxn file delete`, or import with --leave-out")});
   }
 }
 

@@ -9,6 +9,11 @@
 
 namespace repotxn::txn {
 
+// The server without which the file `name` of `repository` fails as a hook. Empty if none is known,
+// or if the file is not an active hook.
+absl::string_view ServerNeededByHook(storage::FileSystem& fs, const storage::StorePath& repository,
+                                     const std::string& name);
+
 // Appends a note for each such file in `repository`, and for each password in its `config`. A file
 // that cannot be read gets none.
 void AddSiteNotes(storage::FileSystem& fs, const storage::StorePath& repository,

@@ -56,6 +56,8 @@ std::string RemedyFor(const AdoptionFinding& refusal) {
     if (absl::StartsWith(refusal.reason, rule.reason)) return std::string(rule.remedy);
   }
   if (absl::StrContains(refusal.reason, "; ")) return "";
+  if (refusal.path == "objects")
+    return "rewrite the history that has it, and run `git gc --prune=now`";
   if (refusal.path == "config" || refusal.path == "packed-refs") return "correct this file";
   if (!refusal.path.empty()) return "correct or remove this file";
   return "check its owner and permissions, and that `git fsck --full` passes in it";

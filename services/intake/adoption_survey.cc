@@ -22,6 +22,8 @@
 #include "objects/read/alternates.h"
 #include "objects/read/object_lookup.h"
 #include "objects/read/object_reader.h"
+#include "objects/read/object_set.h"
+#include "objects/write/pack_limits.h"
 #include "refs/foreign_refs.h"
 #include "refs/ref_backend.h"
 #include "services/intake/adoption_notes.h"
@@ -290,15 +292,38 @@ class Surveyor {
     survey_.report.objects = closure->objects;
     survey_.report.missing_links = std::move(closure->missing_links);
     survey_.report.open_objects = std::move(closure->open_objects);
-    REPOTXN_RETURN_IF_ERROR(JudgeTips());
+    REPOTXN_ASSIGN_OR_RETURN(const auto objects,
+                             objects::ObjectLookup::Open(fs_, survey_.source / "objects", {.format = walk.format}));
+    REPOTXN_RETURN_IF_ERROR(JudgeTips(objects.get()));
+    REPOTXN_RETURN_IF_ERROR(JudgeLimits(objects.get()));
     return IsRefused() || survey_.report.open_objects.empty() ? absl::OkStatus() : SetAsideOpenObjects();
   }
 
-  absl::Status JudgeTips() {
-    objects::ObjectLookup::Options lookup;
-    lookup.format = survey_.report.format;
-    REPOTXN_ASSIGN_OR_RETURN(const auto objects,
-                             objects::ObjectLookup::Open(fs_, survey_.source / "objects", lookup));
+  // Unreachable objects count too, because a push could refer to them without being checked.
+  absl::Status JudgeLimits(objects::ObjectLookup* objects) {
+    const ObjectFormat format = survey_.report.format;
+    const StorePath directory = survey_.source / "objects";
+    const auto open = [&](const std::vector<std::string>& packs) {
+      return objects::PackTable::Open(*fs_, directory / "pack", packs, format, options_.cancellation);
+    };
+    REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> others, objects::ListLooseObjects(*fs_, directory, format));
+    auto table = open({packs_.begin(), packs_.end()});
+    if (absl::IsDataLoss(table.status())) {
+      // The table asks more of a pack's layout than a reader does, and damage is for `git fsck` to judge.
+      table = open({});
+      for (const std::string& stem : packs_) {
+        REPOTXN_ASSIGN_OR_RETURN(const auto index, OpenIndex(stem));
+        REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, index->Ids(0, index->count()));
+        others.insert(others.end(), ids.begin(), ids.end());
+      }
+    }
+    absl::Status status = table.ok() ? objects::CheckPackLimits(**table, *objects, others) : table.status();
+    if (!absl::IsInvalidArgument(status) && !absl::IsDataLoss(status)) return status;
+    RefuseUnlessStored("objects", std::string(status.message()));
+    return absl::OkStatus();
+  }
+
+  absl::Status JudgeTips(objects::ObjectLookup* objects) {
     const std::vector<ObjectId>& open = survey_.report.open_objects;
     for (const auto& [name, oid] : tips_) {
       REPOTXN_ASSIGN_OR_RETURN(const bool exists, objects->Exists(oid));
@@ -441,8 +466,9 @@ absl::StatusOr<FsckVerdict> RunFsck(storage::FileSystem& fs, const StorePath& re
 std::string RefusalByFsck(const FsckVerdict& verdict, storage::FileSystem& fs, const StorePath& shown) {
   const std::vector<std::string>& lines = verdict.damage.empty() ? verdict.unparsable : verdict.damage;
   if (lines.empty()) return "";
-  return absl::StrCat("git fsck: ", objects::SanitisedErrors(absl::StrJoin(lines, "\n"), kFsckLinesMax,
-                                                             fs.AbsolutePath(shown).value_or("")));
+  const std::string text =
+      objects::SanitisedErrors(absl::StrJoin(lines, "\n"), kFsckLinesMax, fs.AbsolutePath(shown).value_or(""));
+  return absl::StrCat("git fsck: ", absl::StrJoin(absl::StrSplit(text, '\n', absl::SkipEmpty()), " | "));
 }
 
 absl::StatusOr<AdoptionReport> SurveyFiles(storage::FileSystem& fs, const StorePath& source) {

@@ -7,10 +7,12 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "services/import.h"
+#include "services/intake/incremental_pack.h"
 #include "services/intake/repository_finder.h"
 #include "services/intake/source_directory.h"
 #include "services/intake/stream_format.h"
@@ -57,57 +59,137 @@ class RepositorySender {
 
   absl::StatusOr<ImportReport> Send(const StorePath& directory, const RepositoryPath& path,
                                     const std::vector<RepositoryPath>& lenders) const {
-    using Objects = SourceDirectory::Objects;
-    // Saves sending the objects of a repository that an earlier run has imported.
-    REPOTXN_ASSIGN_OR_RETURN(ImportReport report, SendAs(directory, path, Objects::kNone, {}));
-    if (report.verdict != ImportVerdict::kImportable) return report;
-    if (!lenders.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(report, SendAs(directory, path, Objects::kOwn, lenders));
+    // Saves sending the objects that an earlier run has imported.
+    REPOTXN_ASSIGN_OR_RETURN(const Sent first, SendAs(directory, path, Objects::kNone, {}));
+    if (!first.needs_all_objects) return first.report;
+    if (!lenders.empty() && !first.report.is_update) {
+      REPOTXN_ASSIGN_OR_RETURN(const Sent linked, SendAs(directory, path, Objects::kOwn, lenders));
       // A link is only an optimization, so the verdict is that of a dry run, which cannot link.
-      if (report.verdict != ImportVerdict::kRefused) return report;
+      if (linked.report.verdict != ImportVerdict::kRefused) return linked.report;
     }
-    return SendAs(directory, path, Objects::kOwnAndBorrowed, {});
+    REPOTXN_ASSIGN_OR_RETURN(Sent all, SendAs(directory, path, Objects::kOwnAndBorrowed, {}));
+    if (!first.cause.empty() && all.report.refusals.empty()) {
+      all.report.notes.push_back(
+          {"objects", absl::StrCat("all were sent: ", absl::StripAsciiWhitespace(first.cause))});
+    }
+    return all.report;
   }
 
  private:
-  absl::StatusOr<ImportReport> SendAs(const StorePath& directory, const RepositoryPath& path,
-                                      SourceDirectory::Objects objects,
-                                      const std::vector<RepositoryPath>& lenders) const {
-    ImportOptions request;
-    request.mode = options_.dry_run ? ImportMode::kDryRun : ImportMode::kImport;
-    if (objects == SourceDirectory::Objects::kNone) request.mode = ImportMode::kCheckPath;
+  using Objects = SourceDirectory::Objects;
+  using PackOpener = std::function<absl::StatusOr<ByteSource>()>;
+  struct Sent {
+    ImportReport report;
+    bool needs_all_objects = false;
+    std::string cause{};  // Why the new objects alone did not do.
+  };
+
+  // Without `objects` it checks the path, and then sends what an update needs.
+  absl::StatusOr<Sent> SendAs(const StorePath& directory, const RepositoryPath& path,
+                              Objects objects, const std::vector<RepositoryPath>& lenders) const {
+    ImportOptions request = NewRequest();
+    const bool is_check = objects == Objects::kNone;
+    if (is_check) request.mode = ImportMode::kCheckPath;
     request.lenders = lenders;
-    request.ref_format = options_.ref_format;
-    request.cancellation = options_.cancellation;
     for (int attempt = 1;; ++attempt) {
-      SourceDirectory source(
-          host_, directory,
-          {objects, options_.follows_all_links, relocate_, options_.cancellation});
-      StreamEncoder encoder([&source] { return source.Next(); });
-      request.progress = [&](storage::Progress progress) {
-        progress.step = absl::StrCat(path.text(), ": ", progress.step);
-        if (progress.unit == storage::Progress::Unit::kBytes)
-          progress.total = std::max(progress.done, source.bytes());
-        storage::ReportProgress(options_.progress, progress);
-      };
+      SourceDirectory source(host_, directory,
+                             {.objects = objects,
+                              .follows_all_links = options_.follows_all_links,
+                              .relocate = relocate_,
+                              .cancellation = options_.cancellation,
+                              .leaves_out = options_.leaves_out});
       absl::Status read = source.Scan();
       if (read.ok()) {
-        absl::StatusOr<ImportReport> report = target_->Import(
-            path, [&encoder](absl::Span<char> out) { return encoder.Read(out); }, request);
-        if (report.ok() && request.mode != ImportMode::kCheckPath) AddSourceNotes(source, &*report);
-        read = encoder.status();
-        if (read.ok()) return report;
+        absl::StatusOr<Sent> sent = Stream(source, nullptr, path, request, &read);
+        if (sent.ok() && is_check && sent->report.verdict == ImportVerdict::kImportable) {
+          sent->needs_all_objects = true;
+          if (sent->report.needs)
+            sent = SendNewObjects(source, directory, path, sent->report, &read);
+        }
+        if (read.ok()) return sent;
       }
       if (absl::IsCancelled(read)) return read;
-      if (!absl::IsAborted(read) || attempt == kCopyAttemptsMax) return UnreadableSource(read);
+      if (!absl::IsAborted(read) || attempt == kCopyAttemptsMax)
+        return Sent{UnreadableSource(read)};
     }
   }
 
+  absl::StatusOr<Sent> SendNewObjects(SourceDirectory& source, const StorePath& directory,
+                                      const RepositoryPath& path, const ImportReport& check,
+                                      absl::Status* read) const {
+    ImportOptions request = NewRequest();
+    request.is_incremental = true;
+    // Git starts after the refs have been sent, so that pushes need to pause only for those.
+    absl::Status packed;
+    const auto open_pack = [&]() -> absl::StatusOr<ByteSource> {
+      REPOTXN_ASSIGN_OR_RETURN(const auto directories,
+                               source.ObjectDirectories(/*with_borrowed=*/true));
+      auto pack =
+          OpenIncrementalPack(*host_, directory, directories, check.format, *check.needs, options_);
+      packed = pack.status();
+      return pack;
+    };
+    source.Rewind();
+    absl::StatusOr<Sent> sent =
+        Stream(source, check.needs->wanted.empty() ? PackOpener() : open_pack, path, request, read);
+    if ((!packed.ok() && !absl::IsCancelled(packed)) || absl::IsDataLoss(*read)) {
+      return Sent{check, true, std::string(std::exchange(*read, absl::OkStatus()).message())};
+    }
+    // The store may have pruned what it knew, and only a whole copy shows which refs are broken.
+    if (sent.ok() && sent->report.verdict == ImportVerdict::kRefused) {
+      const auto is_about_objects = [](const AdoptionFinding& refusal) {
+        return refusal.path.empty() || refusal.path == "HEAD" || refusal.path.starts_with("refs/");
+      };
+      sent->needs_all_objects = std::ranges::all_of(sent->report.refusals, is_about_objects);
+      sent->cause = "the new ones alone were refused";
+    }
+    return sent;
+  }
+
+  ImportOptions NewRequest() const {
+    return {.mode = options_.dry_run ? ImportMode::kDryRun : ImportMode::kImport,
+            .cancellation = options_.cancellation,
+            .ref_format = options_.ref_format,
+            .leaves_out = options_.leaves_out,
+            .keeps_record = options_.keeps_record,
+            .updates = options_.updates,
+            .overwrites = options_.overwrites};
+  }
+
+  // Sends the items of `source`, and then the pack if there is one. `read` gets their error.
+  absl::StatusOr<Sent> Stream(SourceDirectory& source, PackOpener open_pack,
+                              const RepositoryPath& path, ImportOptions request,
+                              absl::Status* read) const {
+    bool has_sent_items = false;
+    StreamEncoder encoder([&]() -> absl::StatusOr<std::optional<StreamItem>> {
+      if (has_sent_items) return std::nullopt;
+      REPOTXN_ASSIGN_OR_RETURN(std::optional<StreamItem> item, source.Next());
+      if (item || !open_pack) return item;
+      has_sent_items = true;
+      REPOTXN_ASSIGN_OR_RETURN(ByteSource pack, open_pack());
+      return StreamItem{std::string(kUnindexedPack), 0644, std::move(pack)};
+    });
+    request.progress = [&](storage::Progress progress) {
+      progress.step = absl::StrCat(path.text(), ": ", progress.step);
+      if (progress.unit == storage::Progress::Unit::kBytes)
+        progress.total = std::max(progress.done, source.bytes());
+      storage::ReportProgress(options_.progress, progress);
+    };
+    absl::StatusOr<ImportReport> report = target_->Import(
+        path, [&encoder](absl::Span<char> out) { return encoder.Read(out); }, request);
+    *read = encoder.status();
+    REPOTXN_RETURN_IF_ERROR(report.status());
+    if (request.mode != ImportMode::kCheckPath) AddSourceNotes(source, &*report);
+    return Sent{*std::move(report)};
+  }
+
   static void AddSourceNotes(const SourceDirectory& source, ImportReport* report) {
+    report->left_out.insert(report->left_out.begin(), source.left_out().begin(),
+                            source.left_out().end());
     report->notes.insert(report->notes.begin(), source.notes().begin(), source.notes().end());
-    if (report->verdict == ImportVerdict::kImported && absl::IsAborted(source.CheckUnchanged())) {
+    if (!report->id.IsZero() && absl::IsAborted(source.CheckUnchanged())) {
       report->notes.push_back(
-          {"", "the source changed after its refs were read; push the newer changes"});
+          {"", "the source changed after its refs were read; run it again with --update"});
     }
   }
 

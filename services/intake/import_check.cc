@@ -12,6 +12,7 @@
 #include "refs/ref_backend.h"
 #include "services/adoption_remedy.h"
 #include "services/intake/adoption_survey.h"
+#include "services/intake/import_blockers.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/read_only.h"
@@ -42,6 +43,9 @@ absl::Status ImportCheck::Load() {
                                                    fs_, unpacked_.directory(), unpacked_.format()));
   for (const refs::RefFinding& ref : ignored) NoteNotCopied(ref.name, ref.reason);
   loaded_ = unpacked_.LoadRefs();
+  if (options_.leaves_out && IsFaultOfImportedRepository(loaded_)) {
+    loaded_ = LeaveOutUnreadableRefs(fs_, unpacked_, &report_.left_out);
+  }
   std::set<std::string> loops;
   for (const refs::NamedRef& ref : unpacked_.refs()) {
     if (!ref.value.is_symbolic() || ref.value.target() != ref.name) continue;
@@ -58,6 +62,8 @@ absl::Status ImportCheck::IndexObjects() {
     REPOTXN_RETURN_IF_ERROR(unpacked_.AcceptUnparsableObjects());
   } else {
     REPOTXN_RETURN_IF_ERROR(unpacked_.AdaptConfig());
+    if (options_.leaves_out)
+      REPOTXN_RETURN_IF_ERROR(LeaveOutFiles(fs_, unpacked_, &report_.left_out));
   }
   return loaded_.ok() ? unpacked_.CompleteObjects() : absl::OkStatus();
 }
@@ -84,8 +90,20 @@ absl::Status ImportCheck::Judge() {
   if (!report_.refusals.empty()) return absl::OkStatus();
   // The survey explains unreadable refs better than `loaded_` does.
   REPOTXN_RETURN_IF_ERROR(RunSurvey());
+  if (survey_.refusals.size() == 1 && survey_.refusals[0].path == "objects") {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_dropped,
+                             DropUnreachableObjects("an object is beyond the limits"));
+    if (is_dropped) REPOTXN_RETURN_IF_ERROR(RunSurvey());
+    if (is_dropped && !survey_.refusals.empty()) report_.left_out.pop_back();
+  }
   report_.objects = survey_.objects - std::ssize(survey_.open_objects);
   absl::c_move(survey_.notes, std::back_inserter(report_.notes));
+  if (!options_.is_restore)
+    absl::c_move(FindShadowedRefs(unpacked_), std::back_inserter(survey_.refusals));
+  // History may be missing from a stream with only some objects, although the source has it.
+  if (options_.leaves_out && loaded_.ok() && !options_.is_incremental && options_.lenders.empty()) {
+    LeaveOutRefs(unpacked_, &survey_.refusals, &report_.left_out);
+  }
   if (!survey_.refusals.empty()) {
     Refuse(std::move(survey_.refusals));
     return absl::OkStatus();
@@ -103,14 +121,20 @@ absl::Status ImportCheck::HashObjects() {
   std::string reason = RefusalByFsck(verdict, fs_, unpacked_.directory());
   if (reason.empty()) return absl::OkStatus();
   // Git serves a repository with such garbage, but here a later push could make it reachable.
-  if (verdict.damage.empty()) {
-    absl::Status dropped = unpacked_.DropUnreachableObjects();
-    if (dropped.ok())
-      NoteNotCopied("objects", "all unreachable ones, because Git cannot read some of them");
-    if (!IsFaultOfImportedRepository(dropped)) return dropped;
-  }
-  Refuse({{"", std::move(reason)}});
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_dropped,
+                           DropUnreachableObjects("Git cannot read some of them"));
+  if (!is_dropped) Refuse({{"", std::move(reason)}});
   return absl::OkStatus();
+}
+
+absl::StatusOr<bool> ImportCheck::DropUnreachableObjects(absl::string_view cause) {
+  // Nothing would be left of a pool without refs.
+  if (unpacked_.Tips().empty()) return false;
+  const absl::Status dropped = unpacked_.DropUnreachableObjects();
+  if (IsFaultOfImportedRepository(dropped)) return false;
+  REPOTXN_RETURN_IF_ERROR(dropped);
+  report_.left_out.push_back({"objects", absl::StrCat("all unreachable ones, because ", cause)});
+  return true;
 }
 
 absl::Status ImportCheck::RunSurvey() {

@@ -46,6 +46,8 @@ class ImportCheck {
  private:
   absl::Status TakeStoredFiles();
   absl::Status HashObjects();
+  // False if Git cannot pack what the refs reach either.
+  absl::StatusOr<bool> DropUnreachableObjects(absl::string_view cause);
   absl::Status RunSurvey();
   absl::Status ReadFiles();
   absl::Status ReadOneFile(const std::string& name, const storage::StorePath& path);

@@ -8,9 +8,11 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "objects/format/git_path.h"
 #include "objects/git_child.h"
 #include "objects/read/alternates.h"
+#include "services/intake/import_blockers.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/read_only.h"
@@ -171,11 +173,17 @@ absl::Status SourceDirectory::ScanFiles() {
         continue;
       }
     }
-    REPOTXN_RETURN_IF_ERROR(FollowLink(&entry));
-    REPOTXN_ASSIGN_OR_RETURN(const bool descends, ScanFile(entry, above.back().second && !is_link));
-    if (!descends) continue;
+    const size_t notes_before = notes_.size();
+    absl::Status followed = FollowLink(&entry);
     if (absl::c_any_of(above, [&entry](const auto& each) { return each.first == entry.at; }))
-      return SourceFault(entry.name + "/", "symbolic links form a loop; remove the link");
+      followed = SourceFault(entry.name + "/", "symbolic links form a loop; remove the link");
+    const absl::StatusOr<bool> descends =
+        followed.ok() ? ScanFile(entry, above.back().second && !is_link) : followed;
+    if (!descends.ok()) {
+      REPOTXN_RETURN_IF_ERROR(LeaveOut(entry.name, descends.status()));
+      notes_.resize(notes_before);
+    }
+    if (!descends.value_or(false)) continue;
     above.emplace_back(entry.at, IsSourceHookPath(entry.name) && HoldsServerHook(*host_, entry.at));
     walk.DescendInto(entry.at);
   }
@@ -206,6 +214,11 @@ absl::StatusOr<bool> SourceDirectory::ScanFile(const Entry& entry, bool is_in_ho
     notes_.push_back({entry.name, "not copied: it is another repository"});
     return false;
   }
+  if (options_.leaves_out && !IsSourceRefPath(entry.name)) {
+    // Once the stream has begun, it is too late to leave out what cannot be read.
+    REPOTXN_RETURN_IF_ERROR(is_directory ? host_->List(entry.at).status()
+                                         : host_->OpenForRead(entry.at).status());
+  }
   REPOTXN_RETURN_IF_ERROR(Add(entry));
   return is_directory;
 }
@@ -226,6 +239,17 @@ absl::Status SourceDirectory::FollowLink(Entry* entry) {
                        "too many symbolic links to directories; replace them with copies");
   }
   notes_.push_back({entry->name, absl::StrCat("symbolic link; copied from /", entry->at.text())});
+  return absl::OkStatus();
+}
+
+absl::Status SourceDirectory::LeaveOut(const std::string& name, absl::Status fault) {
+  const objects::PathArea area = objects::AreaOfPath(name);
+  const bool is_needed = area == objects::PathArea::kRefs || area == objects::PathArea::kReftable ||
+                         name == "config" || name == "shallow" || name == "commondir";
+  const bool is_lasting = absl::IsFailedPrecondition(fault) || absl::IsInvalidArgument(fault) ||
+                          absl::IsPermissionDenied(fault);
+  if (!options_.leaves_out || is_needed || !is_lasting) return fault;
+  left_out_.push_back({name, WithoutRemedy(absl::StripPrefix(fault.message(), name + ": "))});
   return absl::OkStatus();
 }
 
@@ -255,12 +279,21 @@ bool SourceDirectory::IsForeign(const StorePath& at) const {
 }
 
 absl::Status SourceDirectory::ScanAllObjects() {
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain,
+                           ObjectDirectories(options_.objects == Objects::kOwnAndBorrowed));
+  for (size_t i = 0; i < chain.size(); ++i) {
+    REPOTXN_RETURN_IF_ERROR(
+        ScanObjects(chain[i], i == 0 ? "objects/" : absl::StrCat(kBorrowedObjects, "/", i, "/")));
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<StorePath>> SourceDirectory::ObjectDirectories(bool with_borrowed) {
   Entry own{"objects", directory_ / "objects", {}};
   REPOTXN_ASSIGN_OR_RETURN(own.info, host_->Stat(own.at));
   REPOTXN_RETURN_IF_ERROR(FollowLink(&own));
-  REPOTXN_RETURN_IF_ERROR(ScanObjects(own.at, "objects/"));
   std::vector<StorePath> chain = {own.at};
-  for (size_t i = 0; options_.objects == Objects::kOwnAndBorrowed && i < chain.size(); ++i) {
+  for (size_t i = 0; with_borrowed && i < chain.size(); ++i) {
     REPOTXN_ASSIGN_OR_RETURN(const auto lenders,
                              ReadSourceAlternates(*host_, chain[i], options_.relocate, &notes_));
     for (const StorePath& lender : lenders) {
@@ -270,12 +303,10 @@ absl::Status SourceDirectory::ScanAllObjects() {
                            "too many alternates; run `git repack -a` and remove the file");
       }
       notes_.push_back({"objects/info/alternates", absl::StrCat("borrows from /", lender.text())});
-      REPOTXN_RETURN_IF_ERROR(
-          ScanObjects(lender, absl::StrCat(kBorrowedObjects, "/", chain.size(), "/")));
       chain.push_back(lender);
     }
   }
-  return absl::OkStatus();
+  return chain;
 }
 
 // Packs are listed last, so that an object which `git gc` moves meanwhile is seen at least once.
@@ -319,11 +350,13 @@ absl::Status SourceDirectory::ScanObjectFiles(const StorePath& at, const std::st
 }
 
 absl::Status SourceDirectory::Add(Entry entry) {
-  REPOTXN_RETURN_IF_ERROR(limits_.AddEntry(entry.name));
+  StreamLimits limits = limits_;  // A file that is left out must not count.
+  REPOTXN_RETURN_IF_ERROR(limits.AddEntry(entry.name));
   if (entry.info.kind == FileKind::kRegular) {
-    REPOTXN_RETURN_IF_ERROR(limits_.AddBytes(entry.info.size));
+    REPOTXN_RETURN_IF_ERROR(limits.AddBytes(entry.info.size));
     bytes_ += entry.info.size;
   }
+  limits_ = std::move(limits);
   entries_.push_back(std::move(entry));
   return absl::OkStatus();
 }

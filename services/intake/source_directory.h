@@ -54,6 +54,8 @@ class SourceDirectory {
     storage::CancellationToken cancellation{};
     // In a store's snapshot every file was committed on purpose, whatever its name.
     bool is_snapshot = false;
+    // Leaves out an ordinary file that cannot be copied, instead of failing.
+    bool leaves_out = false;
   };
 
   // `directory` is a result of FindGitDirectory().
@@ -68,11 +70,16 @@ class SourceDirectory {
   absl::Status Scan();
   // A StreamEncoder::ItemSource.
   absl::StatusOr<std::optional<StreamItem>> Next();
+  // Makes Next() start over.
+  void Rewind() { next_ = 0; }
   // Lists the refs and files again. kAborted if they differ.
   absl::Status CheckUnchanged() const;
+  // Its own object directory, and then those that it borrows from if they are asked for.
+  absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(bool with_borrowed);
 
   int64_t bytes() const { return bytes_; }
   const std::vector<AdoptionFinding>& notes() const { return notes_; }
+  const std::vector<AdoptionFinding>& left_out() const { return left_out_; }
 
  private:
   struct Entry {
@@ -87,6 +94,8 @@ class SourceDirectory {
   // Returns whether the entry is a directory whose entries are copied.
   absl::StatusOr<bool> ScanFile(const Entry& entry, bool is_in_hooks_directory);
   absl::Status FollowLink(Entry* entry);
+  // Returns `fault`, unless the file may be left out.
+  absl::Status LeaveOut(const std::string& name, absl::Status fault);
   bool IsLeftOut(const std::string& name);
   bool IsForeign(const storage::StorePath& at) const;
   absl::Status ScanAllObjects();
@@ -105,6 +114,7 @@ class SourceDirectory {
   int links_ = 0;
   StreamLimits limits_{options_.is_snapshot};
   std::vector<AdoptionFinding> notes_;
+  std::vector<AdoptionFinding> left_out_;
 };
 
 }  // namespace repotxn::txn

@@ -2,20 +2,25 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_program.h"
-#include "objects/config/served_settings.h"
 #include "objects/error_detail.h"
 #include "objects/format/git_path.h"
 #include "objects/read/alternates.h"
+#include "objects/read/object_lookup.h"
+#include "objects/read/object_set.h"
 #include "services/intake/import_check.h"
+#include "services/intake/import_update.h"
 #include "services/intake/stream_format.h"
 #include "services/intake/unpacked_repository.h"
 #include "services/replica/replica_role.h"
+#include "services/scan/scan_copy.h"
+#include "services/scan/scoped_snapshot.h"
 #include "storage/status_macros.h"
 #include "txn/apply/ref_storage_check.h"
 #include "txn/format/entry_effects.h"
@@ -43,6 +48,9 @@ constexpr int64_t kImportBytesPerFile = 128;
 void LimitImportFindings(std::vector<AdoptionFinding>* findings) {
   if (findings->size() <= kImportFindingsMax) return;
   const size_t more = findings->size() - kImportFindingsMax;
+  // A note about a password must not be lost among those about refs.
+  std::stable_partition(findings->begin(), findings->end(),
+                        [](const AdoptionFinding& finding) { return finding.path == "config"; });
   findings->resize(kImportFindingsMax);
   findings->push_back({"", absl::StrCat("and ", more, " more")});
 }
@@ -52,7 +60,8 @@ void LimitImportFindings(std::vector<AdoptionFinding>* findings) {
 absl::Status ImportReport::ToStatus() const {
   if (verdict == ImportVerdict::kImported || verdict == ImportVerdict::kImportable)
     return absl::OkStatus();
-  std::string message = absl::StrCat("cannot import ", path);
+  if (verdict == ImportVerdict::kAlreadyThere && is_update) return absl::OkStatus();
+  std::string message = absl::StrCat(is_update ? "cannot update " : "cannot import ", path);
   if (verdict == ImportVerdict::kAlreadyThere)
     absl::StrAppend(&message, ": it already exists, with the same refs");
   if (!refusals.empty()) {
@@ -77,7 +86,8 @@ class StoreImports::Job {
         unpacked_(
             &fs_, scratch_,
             {.lock_fd = owner.root_->lock_descriptor(), .cancellation = options.cancellation}),
-        check_(owner.root_, &unpacked_, options, &report_) {
+        check_(owner.root_, &unpacked_, options, &report_),
+        stored_objects_(owner.state_, scratch_ / "stored") {
     report_.path = path.text();
   }
   ~Job() { RemoveTemporary(fs_, scratch_, owner_.root_->leftovers()); }
@@ -99,6 +109,7 @@ class StoreImports::Job {
     } else {
       REPOTXN_RETURN_IF_ERROR(status);
     }
+    report_.refs = std::max<int64_t>(std::ssize(unpacked_.refs()) - 1, 0);
     LimitImportFindings(&report_.refusals);
     LimitImportFindings(&report_.notes);
     return std::move(report_);
@@ -135,12 +146,11 @@ class StoreImports::Job {
     REPOTXN_RETURN_IF_ERROR(check_.Load());
     report_.format = unpacked_.format();
     report_.ref_format = options_.ref_format.value_or(unpacked_.ref_format());
-    report_.refs = std::max<int64_t>(std::ssize(unpacked_.refs()) - 1, 0);
-    REPOTXN_RETURN_IF_ERROR(CheckPath());
+    REPOTXN_RETURN_IF_ERROR(CheckPath(options_.updates));
     if (report_.verdict != ImportVerdict::kImportable || options_.mode == ImportMode::kCheckPath)
       return absl::OkStatus();
     REPOTXN_RETURN_IF_ERROR(Step("indexing objects"));
-    REPOTXN_RETURN_IF_ERROR(BorrowFromLenders());
+    REPOTXN_RETURN_IF_ERROR(report_.is_update ? BorrowStoredObjects() : BorrowFromLenders());
     REPOTXN_RETURN_IF_ERROR(check_.IndexObjects());
     REPOTXN_RETURN_IF_ERROR(Step("verifying objects"));
     REPOTXN_RETURN_IF_ERROR(check_.Judge());
@@ -148,15 +158,18 @@ class StoreImports::Job {
     if (!lookalike_.IsZero()) return CompareObjects();
     // `git fsck` has not seen the borrowed objects, and the survey does not check their types.
     if (!lenders_.empty()) REPOTXN_RETURN_IF_ERROR(unpacked_.CheckConnected());
+    std::vector<ObjectId> not_copied = check_.open_objects();
+    if (report_.is_update) REPOTXN_RETURN_IF_ERROR(CompareWithStoredObjects(&not_copied));
     REPOTXN_RETURN_IF_ERROR(Step("storing packs"));
-    REPOTXN_RETURN_IF_ERROR(StagePacks());
+    REPOTXN_RETURN_IF_ERROR(StagePacks(not_copied));
     REPOTXN_RETURN_IF_ERROR(Step("committing"));
     return Commit();
   }
 
-  absl::Status CheckPath() {
+  absl::Status CheckPath(bool may_update) {
     REPOTXN_ASSIGN_OR_RETURN(const auto transaction, owner_.transactions_->Begin({}));
     const absl::StatusOr<RepositoryId> existing = transaction->OpenRepository(path_);
+    if (existing.ok() && may_update) return CheckUpdate(*transaction, *existing);
     absl::Status free = existing.status();
     if (existing.ok()) {
       REPOTXN_ASSIGN_OR_RETURN(const bool is_same, HasSameRefs(*transaction, *existing));
@@ -182,6 +195,10 @@ class StoreImports::Job {
       return absl::OkStatus();
     }
     REPOTXN_RETURN_IF_ERROR(free);
+    return AcceptIfSupported();
+  }
+
+  absl::Status AcceptIfSupported() {
     const absl::Status supported = CheckIsSupported();
     if (absl::IsFailedPrecondition(supported)) {
       report_.verdict = ImportVerdict::kRefused;
@@ -191,6 +208,27 @@ class StoreImports::Job {
     REPOTXN_RETURN_IF_ERROR(supported);
     report_.verdict = ImportVerdict::kImportable;
     return absl::OkStatus();
+  }
+
+  absl::Status CheckUpdate(Transaction& transaction, const RepositoryId& id) {
+    report_.is_update = true;
+    updated_ = id;
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, transaction.Describe(id));
+    if (info.format != unpacked_.format()) {
+      RefusePath("a repository with another object format already exists at this path");
+      return absl::OkStatus();
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const RefFormat stored, transaction.ReadRefFormat(id));
+    report_.ref_format = options_.ref_format.value_or(stored);
+    if (options_.mode == ImportMode::kCheckPath) {
+      REPOTXN_ASSIGN_OR_RETURN(report_.needs, FindImportNeeds(transaction, id, unpacked_));
+    } else {
+      REPOTXN_ASSIGN_OR_RETURN(const auto listed, transaction.ListRefs(id, ""));
+      for (const auto& [name, value] : listed) {
+        if (value.is_object()) stored_tips_.push_back(value.oid());
+      }
+    }
+    return AcceptIfSupported();
   }
 
   // kFailedPrecondition if Git or a node of the cluster is too old for the repository.
@@ -267,13 +305,61 @@ class StoreImports::Job {
       report_.lenders.push_back(lender.text());
       directories.push_back(layout::RepositoryDirectory(*id) / "objects");
     }
+    return BorrowFrom(directories);
+  }
+
+  // Links keep the objects from a repack, and make no chain of alternates longer.
+  absl::Status BorrowStoredObjects() {
+    // While the snapshot is in use, the store remembers every later removal of objects.
+    borrowed_at_ = snapshot_.emplace(owner_.state_->registry()).lsn();
+    const StorePath objects = stored_objects_.directory() / "objects";
+    absl::Status status = storage::MakeDirectories(fs_, objects / "pack");
+    chain_ = owner_.state_->ChainOf(updated_, borrowed_at_, &status);
+    REPOTXN_RETURN_IF_ERROR(status);
+    for (const RepositoryId& id : chain_) {
+      REPOTXN_RETURN_IF_ERROR(
+          stored_objects_.LinkObjects(id, unpacked_.format(), borrowed_at_,
+                                      [this](int64_t) { return Step("indexing objects"); }));
+    }
+    std::sort(chain_.begin(), chain_.end());
+    return BorrowFrom({objects});
+  }
+
+  // Adds the received objects that the repository has already to the sorted `not_copied`.
+  absl::Status CompareWithStoredObjects(std::vector<ObjectId>* not_copied) {
+    const StorePath directory = stored_objects_.directory() / "objects";
+    REPOTXN_ASSIGN_OR_RETURN(const auto stored,
+                             objects::ObjectSet::Open(fs_, {directory}, unpacked_.format()));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const auto lookup,
+        objects::ObjectLookup::Open(&fs_, directory, {.format = unpacked_.format()}));
+    // The sender of an incremental stream has found a common tip. A shallow history may have none.
+    bool is_related = options_.is_incremental || options_.overwrites || stored_tips_.empty() ||
+                      !unpacked_.shallow().empty();
+    REPOTXN_RETURN_IF_ERROR(unpacked_.ForEachObject([&](const ObjectId& oid) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_stored, stored->Holds(oid));
+      if (!is_stored) return absl::OkStatus();
+      not_copied->push_back(oid);
+      --report_.objects;
+      if (is_related) return absl::OkStatus();
+      REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, lookup->Type(oid));
+      is_related = type == objects::ObjectType::kCommit;
+      return absl::OkStatus();
+    }));
+    std::sort(not_copied->begin(), not_copied->end());
+    is_unrelated_ = !is_related;
+    // `git fsck` has not seen the stored objects, and the survey does not check their types.
+    return report_.objects == 0 ? absl::OkStatus() : unpacked_.CheckConnected(stored_tips_);
+  }
+
+  absl::Status BorrowFrom(const std::vector<StorePath>& directories) {
     const StorePath own = unpacked_.directory() / "objects";
     return storage::WriteFile(fs_, own / "info/alternates",
                               objects::FormatAlternates(own, directories));
   }
 
-  absl::Status StagePacks() {
-    REPOTXN_ASSIGN_OR_RETURN(const auto packs, unpacked_.CollectPacks(check_.open_objects()));
+  absl::Status StagePacks(const std::vector<ObjectId>& not_copied) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto packs, unpacked_.CollectPacks(not_copied));
     for (const UnpackedRepository::Pack& pack : packs) {
       REPOTXN_RETURN_IF_ERROR(Step("storing packs"));
       REPOTXN_ASSIGN_OR_RETURN(
@@ -285,6 +371,8 @@ class StoreImports::Job {
                      staged->directory() / objects::PackFilePath(pack.name, kind)));
       }
       staged->UsePack(pack.name);
+      // The commit proves the links again if objects were pruned or unlinked since.
+      if (report_.is_update) staged->NoteLinksChecked(borrowed_at_, chain_);
       REPOTXN_RETURN_IF_ERROR(staged->Seal());
       packs_.push_back(std::move(staged));
     }
@@ -295,22 +383,63 @@ class StoreImports::Job {
     for (const auto& [name, file] : check_.files()) {
       if (options_.is_restore) {
         repository->files[name] = file;
-      } else if (file.kind == FileState::Kind::kDirectory) {
-        REPOTXN_RETURN_IF_ERROR(
-            AboutImported(name, transaction.MakeDirectory(repository->id, name)));
-      } else if (name == "config" || !objects::UnsupportedHookMessage(name).empty()) {
-        // PutFile() refuses what the server does not support. The survey keeps it, with a note.
-        repository->files[name] = file;
       } else {
-        REPOTXN_RETURN_IF_ERROR(AboutImported(
-            name, transaction.PutFile(repository->id, name, {*file.content, file.mode})));
+        REPOTXN_RETURN_IF_ERROR(StageImportedFile(transaction, repository->id, name, file));
       }
     }
     return absl::OkStatus();
   }
 
-  absl::Status Stage(Transaction& transaction) {
-    transaction.SetActor(options_.actor, options_.origin);
+  absl::Status AddPacks(StagedRepository* repository) const {
+    for (const std::shared_ptr<StagedObjects>& pack : packs_) {
+      REPOTXN_RETURN_IF_ERROR(StagePacked({pack->pack_name()}, pack, repository));
+    }
+    return absl::OkStatus();
+  }
+
+  ImportedState source() const { return {unpacked_.refs(), check_.files(), report_.left_out}; }
+  const RepositoryId& target() const { return report_.is_update ? updated_ : created_; }
+
+  absl::Status StageUpdate(Transaction& transaction) {
+    update_ = {};
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction.OpenRepository(path_));
+    if (id != updated_)
+      return absl::UnavailableError("the repository was replaced during the update");
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_read_only, IsReadOnly(transaction, id));
+    REPOTXN_ASSIGN_OR_RETURN(const RefFormat format, transaction.ReadRefFormat(id));
+    REPOTXN_RETURN_IF_ERROR(
+        AddPacks(&TransactionManager::ChangesOf(transaction)->repositories.at(id)));
+    REPOTXN_ASSIGN_OR_RETURN(update_, StageImportUpdate(transaction, id, source(), options_));
+    report_.ref_format = options_.ref_format.value_or(format);
+    REPOTXN_RETURN_IF_ERROR(transaction.SetRefFormat(id, report_.ref_format));
+    is_up_to_date_ =
+        update_.refs == 0 && update_.files == 0 && packs_.empty() && report_.ref_format == format;
+    // A mistyped path or an emptied source must not replace every ref.
+    if (is_unrelated_ && update_.refs > 0) {
+      update_.conflicts = {{"",
+                            "the repository at this path shares no commit with the source; check "
+                            "the path, or use --overwrite"}};
+    }
+    if (is_read_only && !is_up_to_date_) {
+      update_.conflicts.push_back(
+          {"", "the repository is read-only; use `repo read-only PATH off`"});
+    }
+    return update_.conflicts.empty() ? absl::OkStatus()
+                                     : absl::AlreadyExistsError("the update has conflicts");
+  }
+
+  // Completes the report of an update that was committed or rehearsed.
+  void ReportUpdate() {
+    report_.changed_refs = update_.refs;
+    report_.changed_files = update_.files;
+    report_.notes.insert(report_.notes.begin(), update_.notes.begin(), update_.notes.end());
+    if (!is_up_to_date_) return;
+    report_.verdict = ImportVerdict::kAlreadyThere;
+    report_.id = updated_;
+    report_.lsn = wal::Lsn();
+  }
+
+  absl::Status StageCreation(Transaction& transaction) {
     CreateOptions create;
     create.format = unpacked_.format();
     create.ref_format = unpacked_.ref_format();
@@ -320,9 +449,7 @@ class StoreImports::Job {
     StagedRepository* const repository =
         &TransactionManager::ChangesOf(transaction)->repositories[created_];
     repository->is_fork = true;  // Its refs go straight to packed-refs.
-    for (const std::shared_ptr<StagedObjects>& pack : packs_) {
-      REPOTXN_RETURN_IF_ERROR(StagePacked({pack->pack_name()}, pack, repository));
-    }
+    REPOTXN_RETURN_IF_ERROR(AddPacks(repository));
     REPOTXN_RETURN_IF_ERROR(StageFiles(transaction, repository));
     // After the files, because it edits `config`.
     REPOTXN_RETURN_IF_ERROR(transaction.SetRefFormat(created_, report_.ref_format));
@@ -345,7 +472,8 @@ class StoreImports::Job {
       }
       REPOTXN_RETURN_IF_ERROR(AboutImported(ref.name.view(), staged));
     }
-    return options_.also_stage ? options_.also_stage(transaction, created_) : absl::OkStatus();
+    if (!options_.keeps_record && !options_.updates) return absl::OkStatus();
+    return RecordOfImport(source()).Write(transaction, created_);
   }
 
   // The survey may have found objects in a pool from which a lender has been unlinked since.
@@ -361,7 +489,7 @@ class StoreImports::Job {
     REPOTXN_ASSIGN_OR_RETURN(const wal::Manifest outline,
                              BuildManifest(*owner_.root_, changes, nullptr));
     int64_t bytes = std::ssize(wal::EncodeManifest(outline));
-    for (const auto& [name, file] : changes.repositories.at(created_).files) {
+    for (const auto& [name, file] : changes.repositories.at(target()).files) {
       const int64_t size = file.content == nullptr ? 0 : std::ssize(*file.content);
       bytes += kImportBytesPerFile + (size <= wal::kInlineContentBytesMax ? size : 0);
     }
@@ -381,18 +509,29 @@ class StoreImports::Job {
     const CommitResult result =
         owner_.transactions_->Run(run, [&](Transaction& transaction) -> absl::Status {
           is_staged = false;
-          REPOTXN_RETURN_IF_ERROR(Stage(transaction));
+          transaction.SetActor(options_.actor, options_.origin);
+          REPOTXN_RETURN_IF_ERROR(report_.is_update ? StageUpdate(transaction)
+                                                    : StageCreation(transaction));
+          if (options_.also_stage)
+            REPOTXN_RETURN_IF_ERROR(options_.also_stage(transaction, target()));
           REPOTXN_RETURN_IF_ERROR(CheckEntryFits(transaction));
           is_staged = true;
           return options_.mode == ImportMode::kDryRun ? absl::CancelledError("dry run")
                                                       : absl::OkStatus();
         });
-    if (is_staged && options_.mode == ImportMode::kDryRun) return absl::OkStatus();
     has_tried_commit_ = is_staged;
     if (result.committed()) {
       report_.verdict = ImportVerdict::kImported;
-      report_.id = created_;
+      report_.id = target();
       report_.lsn = result.lsn;
+    }
+    if (result.committed() || (is_staged && options_.mode == ImportMode::kDryRun)) {
+      if (report_.is_update) ReportUpdate();
+      return absl::OkStatus();
+    }
+    if (!update_.conflicts.empty()) {
+      report_.verdict = ImportVerdict::kPathTaken;
+      report_.refusals = std::move(update_.conflicts);
       return absl::OkStatus();
     }
     if (result.outcome == CommitOutcome::kUnknown) {
@@ -400,7 +539,8 @@ class StoreImports::Job {
           absl::StrCat("the outcome of the import is unknown: ", result.status.message()));
     }
     // Another import may have won the path.
-    if (absl::IsAlreadyExists(result.status)) REPOTXN_RETURN_IF_ERROR(CheckPath());
+    if (absl::IsAlreadyExists(result.status))
+      REPOTXN_RETURN_IF_ERROR(CheckPath(/*may_update=*/false));
     if (!lookalike_.IsZero()) return CompareObjects();
     return report_.verdict == ImportVerdict::kImportable ? result.status : absl::OkStatus();
   }
@@ -418,9 +558,18 @@ class StoreImports::Job {
   std::vector<std::shared_ptr<StagedObjects>> packs_;
   RepositoryId lookalike_;  // At the path, with the same HEAD, if neither has refs.
   RepositoryId created_;
+  RepositoryId updated_;
+  std::vector<ObjectId> stored_tips_;
+  StagedUpdate update_;
+  bool is_unrelated_ = false;
+  bool is_up_to_date_ = false;
   bool has_tried_commit_ = false;  // From then on an error is the store's, not the repository's.
   ImportReport report_;
   ImportCheck check_;
+  // Of an update: links to all objects that the repository had at `borrowed_at_`, and their owners.
+  ScanCopy stored_objects_;
+  std::optional<ScopedSnapshot> snapshot_;
+  std::vector<RepositoryId> chain_;
 };
 
 absl::StatusOr<ImportReport> StoreImports::Import(const RepositoryPath& path,

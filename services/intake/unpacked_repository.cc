@@ -147,13 +147,8 @@ absl::Status UnpackedRepository::CheckHasOnlyUnindexedPack() const {
 }
 
 absl::Status UnpackedRepository::AcceptUnparsableObjects() {
-  REPOTXN_RETURN_IF_ERROR(CheckHasOnlyUnindexedPack());
-  const std::string stem = (directory_ / "objects/pack/streamed").text();
-  absl::Status moved =
-      fs_->Rename(directory_ / kUnindexedPack, FileOfStem(stem, objects::PathKind::kPack));
-  if (!moved.ok()) return absl::IsNotFound(moved) ? absl::OkStatus() : moved;
-  // UpgradeIndex() replaces an index that is not current, and parses nothing to do so.
-  return storage::WriteFile(*fs_, FileOfStem(stem, objects::PathKind::kPackIndex), "");
+  packing_.checks_links = false;
+  return CheckHasOnlyUnindexedPack();
 }
 
 absl::Status UnpackedRepository::AdaptConfig() {
@@ -173,9 +168,13 @@ absl::Status UnpackedRepository::AdaptConfig() {
     if (entry.key == "bare" && objects::ConfigBool(entry.value) == false) line = "\tbare = true";
   }
   const std::string edited = WithoutNeedlessExtensions(absl::StrJoin(lines, "\n"));
-  if (edited == config_) return absl::OkStatus();
+  return edited == config_ ? absl::OkStatus() : ReplaceConfig(edited);
+}
+
+absl::Status UnpackedRepository::ReplaceConfig(std::string text) {
+  config_ = std::move(text);
   REPOTXN_RETURN_IF_ERROR(fs_->Remove(directory_ / "config"));
-  return storage::WriteFile(*fs_, directory_ / "config", edited);
+  return storage::WriteFile(*fs_, directory_ / "config", config_);
 }
 
 absl::Status UnpackedRepository::CompleteObjects() {
@@ -244,6 +243,7 @@ absl::Status UnpackedRepository::IndexStreamedPack() {
   absl::StatusOr<ByteSource> source = OpenByteSource(*fs_, pack);
   if (!source.ok()) return absl::IsNotFound(source.status()) ? absl::OkStatus() : source.status();
   objects::PackIndexer::Options options;
+  options.checks_links = packing_.checks_links;
   options.timeout = packing_.timeout;
   options.lock_fd = packing_.lock_fd;
   options.cancellation = packing_.cancellation;
@@ -293,6 +293,11 @@ absl::Status UnpackedRepository::CopyBorrowedObjects() {
 }
 
 absl::StatusOr<FsckVerdict> UnpackedRepository::Fsck() {
+  // Most updates of a site bring nothing, and should start no program.
+  REPOTXN_ASSIGN_OR_RETURN(const auto folders, fs_->List(directory_ / "objects"));
+  REPOTXN_ASSIGN_OR_RETURN(const auto stems, PackStems());
+  const auto is_fan_out = [](const auto& folder) { return objects::IsFanOutName(folder.name); };
+  if (stems.empty() && std::ranges::none_of(folders, is_fan_out)) return FsckVerdict();
   // Git would hash the lenders too, which the store has verified. It does not miss their objects,
   // because the snapshot has no refs.
   const StorePath lenders = directory_ / "objects/info/alternates";
@@ -322,12 +327,15 @@ absl::Status UnpackedRepository::ForEachObject(
   return absl::OkStatus();
 }
 
-absl::Status UnpackedRepository::CheckConnected() {
-  return WalkFromRefs([](const ObjectId&, absl::string_view) { return absl::OkStatus(); });
+absl::Status UnpackedRepository::CheckConnected(const std::vector<ObjectId>& known) {
+  // As with Fsck(), Git cannot look at a file system without a disk.
+  if (absl::IsUnimplemented(fs_->AbsolutePath(work_).status())) return absl::OkStatus();
+  return WalkFromRefs([](const ObjectId&, absl::string_view) { return absl::OkStatus(); }, known);
 }
 
-absl::Status UnpackedRepository::WalkFromRefs(const objects::WalkVisitor& visit) {
-  std::string tips = RevisionLines(Tips());
+absl::Status UnpackedRepository::WalkFromRefs(const objects::WalkVisitor& visit,
+                                              const std::vector<ObjectId>& known) {
+  std::string tips = RevisionLines(Tips(), known);
   if (tips.empty()) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const std::string work, fs_->AbsolutePath(work_));
   return objects::WalkObjects(work, objects::TextSource(std::move(tips)), packing_, visit);

@@ -54,6 +54,8 @@ class UnpackedRepository {
 
   // Makes the config that of a bare repository, without extensions that only restate a default.
   absl::Status AdaptConfig();
+  const std::string& config() const { return config_; }
+  absl::Status ReplaceConfig(std::string text);
   // Removes all files but the refs, the objects and `shallow`, and writes a `config` that only
   // declares the formats.
   absl::Status RemoveOtherFiles();
@@ -71,8 +73,9 @@ class UnpackedRepository {
   absl::Status DropUnreachableObjects();
   // Visits its own objects, some of them more than once. Requires CompleteObjects().
   absl::Status ForEachObject(const std::function<absl::Status(const ObjectId&)>& visit) const;
-  // Checks that everything the refs reach is there. Requires CompleteObjects().
-  absl::Status CheckConnected();
+  // Checks that everything the refs reach is there, down to what `known` reaches. Requires
+  // CompleteObjects().
+  absl::Status CheckConnected(const std::vector<ObjectId>& known = {});
   // Returns packs that hold all its objects except `left_out`, which is sorted. Loose objects and
   // the smallest of many packs are packed anew. The caller must have verified the packs and their
   // indexes.
@@ -85,7 +88,8 @@ class UnpackedRepository {
   absl::Status CopyBorrowedObjects();
   // Packs what the refs reach, except for the objects in the directories `except`.
   absl::StatusOr<std::string> PackReached(const std::vector<storage::StorePath>& except);
-  absl::Status WalkFromRefs(const objects::WalkVisitor& visit);
+  absl::Status WalkFromRefs(const objects::WalkVisitor& visit,
+                            const std::vector<ObjectId>& known = {});
   absl::Status TakeFromWork(const std::string& pack);
   absl::StatusOr<Pack> AddReverseIndex(const std::string& stem);
 

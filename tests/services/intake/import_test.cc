@@ -98,6 +98,67 @@ TEST(ImportTest, ReachesEveryNodeAndIsNotRepeated) {
   EXPECT_EQ(Visible(cluster.world(0)), seen);
 }
 
+TEST(ImportTest, AnUpdateReachesEveryNode) {
+  ImportHost host;
+  Replicas cluster(3);
+  ASSERT_THAT(cluster.Found(), IsOk());
+  ASSERT_THAT(ImportStatus(host.Into(cluster.world(0), {.keeps_record = true})), IsOk());
+  host.Put("site/a.git/packed-refs", host.tip.ToHex() + " refs/tags/v1/again\n");
+  host.Put("site/a.git/description", "new");
+  PackBuilder pack(ObjectFormat::kSha1);
+  host.Put("site/a.git/refs/tags/blob", pack.Add(objects::ObjectType::kBlob, "new").ToHex());
+  host.Put("site/a.git/objects/pack/new.pack", pack.Pack());
+  host.Put("site/a.git/objects/pack/new.idx", pack.Index());
+
+  const auto report = host.Into(cluster.world(0), {.updates = true});
+  ASSERT_THAT(ImportStatus(report), IsOk());
+  EXPECT_EQ(report->changed_refs, 3);
+  EXPECT_EQ(report->changed_files, 1);
+  EXPECT_EQ(report->objects, 1);
+  ASSERT_THAT(cluster.FollowAll(), IsOk());
+  EXPECT_THAT(Visible(cluster.world(2)), HasSubstr("refs/tags/v1/again"));
+  EXPECT_EQ(Visible(cluster.world(2)), Visible(cluster.world(0)));
+}
+
+// Commits a change of its own after the update has been staged.
+class RacedImports final : public txn::Imports {
+ public:
+  RacedImports(txn::Store* store, refs::RefUpdate change)
+      : store_(store), change_(std::move(change)) {}
+
+  absl::StatusOr<txn::ImportReport> Import(const txn::RepositoryPath& path,
+                                           const txn::ByteSource& stream,
+                                           const txn::ImportOptions& options) override {
+    txn::ImportOptions raced = options;
+    raced.also_stage = [this](txn::Transaction&, const RepositoryId& id) {
+      return store_->Run({}, [&](txn::Transaction& other) { return other.UpdateRef(id, change_); })
+          .status;
+    };
+    return store_->imports()->Import(path, stream, raced);
+  }
+
+ private:
+  txn::Store* const store_;
+  const refs::RefUpdate change_;
+};
+
+TEST(ImportTest, AnUpdateDoesNotOverwriteAConcurrentChange) {
+  ImportHost host;
+  World world;
+  ASSERT_THAT(world.Open(), IsOk());
+  ASSERT_THAT(ImportStatus(host.Into(world, {.keeps_record = true})), IsOk());
+  host.Put("site/a.git/HEAD", "ref: refs/heads/theirs\n");
+  RacedImports raced(&world.store(),
+                     {.name = refs::RefName::Head(),
+                      .value = refs::RefValue::Symbolic(refs::RefName::Literal("refs/heads/ours")),
+                      .no_deref = true});
+
+  const auto report =
+      txn::ImportDirectory(host.fs, "/site/a.git", Path("team/a"), raced, {.updates = true});
+  EXPECT_THAT(ImportStatus(report).ToString(), HasSubstr("HEAD: changed both"));
+  EXPECT_THAT(Visible(world), HasSubstr("HEAD ref: refs/heads/ours"));
+}
+
 TEST(ImportTest, CopiesAFileWithATemporaryNameButNoLock) {
   ImportHost host;
   host.Put("site/a.git/tmp_notes", "mine");

@@ -1,9 +1,9 @@
-// A private directory for a scratch store, removed with the object.
+// A private directory outside any store, removed with the object.
 //
 // It is locked while it is in use, so that a later one can tell what a killed process left behind.
 // Thread-compatible; several threads and processes may share a parent.
-#ifndef REPOTXN_TXN_BACKUP_RESTORE_SCRATCH_H_
-#define REPOTXN_TXN_BACKUP_RESTORE_SCRATCH_H_
+#ifndef REPOTXN_SERVICES_INTAKE_SCRATCH_DIRECTORY_H_
+#define REPOTXN_SERVICES_INTAKE_SCRATCH_DIRECTORY_H_
 
 #include <memory>
 #include <string>
@@ -14,24 +14,24 @@
 
 namespace repotxn::txn {
 
-class RestoreScratch {
+class ScratchDirectory {
  public:
   // Also removes the abandoned ones in `parent`, which must exist.
-  static absl::StatusOr<std::unique_ptr<RestoreScratch>> Create(const std::string& parent);
-  ~RestoreScratch();
+  static absl::StatusOr<std::unique_ptr<ScratchDirectory>> Create(const std::string& parent);
+  ~ScratchDirectory();
 
-  // The path for the store. Nothing is there at first.
-  const std::string& store_path() const { return store_path_; }
+  // An absolute path in it. Nothing is there at first.
+  const std::string& path() const { return path_; }
 
  private:
-  RestoreScratch() = default;
+  ScratchDirectory() = default;
 
   std::unique_ptr<storage::FileSystem> parent_;
   storage::StorePath name_;
   std::unique_ptr<storage::FileLock> lock_;
-  std::string store_path_;
+  std::string path_;
 };
 
 }  // namespace repotxn::txn
 
-#endif  // REPOTXN_TXN_BACKUP_RESTORE_SCRATCH_H_
+#endif  // REPOTXN_SERVICES_INTAKE_SCRATCH_DIRECTORY_H_
