@@ -30,7 +30,7 @@ absl::StatusOr<ByteSource> OpenStreamedPack(objects::GitCommand command, std::st
     if (got > 0) return got;
     REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, packer->Finish());
     if (result.exit_code == 0) return size_t{0};
-    if (result.exit_code > 128)
+    if (result.was_killed())
       return absl::UnavailableError("git pack-objects was killed by a signal");
     return absl::DataLossError(
         absl::StrCat("cannot pack the objects: ",
