@@ -33,6 +33,10 @@ bool IsFinal(const absl::Status& status) { return status.ok() || absl::IsOutOfRa
 
 }  // namespace
 
+bool IsTagChainTooLong(const absl::Status& status) {
+  return absl::IsResourceExhausted(status) && !ErrorDetail(status, "oid").empty();
+}
+
 ObjectLookup::ObjectLookup(storage::FileSystem* fs, StorePath objects, Options options)
     : fs_(fs),
       objects_(std::move(objects)),

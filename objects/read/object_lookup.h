@@ -57,6 +57,8 @@ class PendingObjects;
 
 // Most annotated tags that Peel() follows.
 inline constexpr int kTagChainMax = 1000;
+// Whether `status` is the error of Peel() beyond that. A full disk has the same code, but names no object.
+bool IsTagChainTooLong(const absl::Status& status);
 
 class ObjectLookup {
  public:

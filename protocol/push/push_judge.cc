@@ -10,6 +10,7 @@
 #include "locks/lock_key.h"
 #include "locks/verdict.h"
 #include "objects/error_detail.h"
+#include "objects/read/object_lookup.h"
 #include "objects/write/closure_check.h"
 #include "refs/ref_error.h"
 #include "refs/ref_name.h"
@@ -39,11 +40,6 @@ absl::StatusOr<refs::NamedRef> FollowRef(txn::Transaction& txn, const Repository
     at = value.target();
   }
   return refs::NamedRef{name, RefValue::Absent()};
-}
-
-// Such as a chain of tags that is too long. A full disk has the same code, but names no object.
-bool IsObjectLimit(const absl::Status& status) {
-  return absl::IsResourceExhausted(status) && !objects::ErrorDetail(status, "oid").empty();
 }
 
 void RefuseIfHidden(const PushPolicy& policy, const PushCommand& command, RefReport* ref) {
@@ -236,7 +232,7 @@ absl::Status PushJudge::Stage(txn::Transaction& txn, const RepositoryId& id,
           id, refs::RefUpdate{name, ValueOf(command.old_value), ValueOf(command.new_value), false});
       if (status.ok()) continue;
       // A command that cannot hold is the client's matter; anything else ends the push.
-      if (!absl::IsFailedPrecondition(status) && !absl::IsInvalidArgument(status) && !IsObjectLimit(status)) return status;
+      if (!absl::IsFailedPrecondition(status) && !absl::IsInvalidArgument(status) && !objects::IsTagChainTooLong(status)) return status;
       ref.refusal = RefusalOf(status, command.name, &ref.detail);
     }
   }
@@ -286,7 +282,7 @@ std::string RefusalOf(const absl::Status& status, const std::string& name, std::
     if (status.message() == known) return std::string(known);
   }
   // It was there when the pack was proved, or the ref judged.
-  if (!oid.empty() && !IsObjectLimit(status) && !absl::IsDataLoss(status)) {
+  if (!oid.empty() && !objects::IsTagChainTooLong(status) && !absl::IsDataLoss(status)) {
     return absl::StrCat(reason::kMissingObjects, ": removed concurrently, push again");
   }
   return absl::StrCat(reason::kUpdateFailed, ": ", status.message());

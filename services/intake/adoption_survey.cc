@@ -272,8 +272,8 @@ class Surveyor {
 
   // Link checks trust what an object's name says; so every object is hashed once.
   absl::Status VerifyContent() {
-    REPOTXN_ASSIGN_OR_RETURN(const FsckVerdict verdict, RunFsck(*fs_, survey_.source, options_, lock_descriptor_));
-    const std::string damage = RefusalByFsck(verdict, *fs_, survey_.source);
+    REPOTXN_ASSIGN_OR_RETURN(const std::string damage,
+                             FindDamageWithFsck(*fs_, survey_.source, survey_.source, options_, lock_descriptor_));
     if (!damage.empty()) Refuse("", damage);
     return absl::OkStatus();
   }
@@ -333,6 +333,9 @@ class Surveyor {
       } else if (exists && name.starts_with("refs/heads/")) {
         REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, objects->Type(oid));
         if (type != objects::ObjectType::kCommit) RefuseUnlessStored(name, "is a branch but not a commit");
+      } else if (exists) {
+        const absl::Status peeled = objects->Peel(oid).status();
+        if (objects::IsTagChainTooLong(peeled)) RefuseUnlessStored(name, std::string(peeled.message()));
       }
     }
     return absl::OkStatus();
@@ -469,6 +472,13 @@ std::string RefusalByFsck(const FsckVerdict& verdict, storage::FileSystem& fs, c
   const std::string text =
       objects::SanitisedErrors(absl::StrJoin(lines, "\n"), kFsckLinesMax, fs.AbsolutePath(shown).value_or(""));
   return absl::StrCat("git fsck: ", absl::StrJoin(absl::StrSplit(text, '\n', absl::SkipEmpty()), " | "));
+}
+
+absl::StatusOr<std::string> FindDamageWithFsck(storage::FileSystem& fs, const StorePath& repository,
+                                               const StorePath& shown, const AdoptOptions& options,
+                                               int lock_descriptor) {
+  REPOTXN_ASSIGN_OR_RETURN(const FsckVerdict verdict, RunFsck(fs, repository, options, lock_descriptor));
+  return RefusalByFsck(verdict, fs, shown);
 }
 
 absl::StatusOr<AdoptionReport> SurveyFiles(storage::FileSystem& fs, const StorePath& source) {

@@ -464,7 +464,8 @@ class StoreImports::Job {
       refs::RefUpdate update{.name = ref.name, .value = ref.value};
       update.no_deref = true;
       absl::Status staged = transaction.UpdateRef(created_, update);
-      if (options_.is_restore && IsFaultOfImportedRepository(staged)) {
+      if (options_.is_restore &&
+          (IsFaultOfImportedRepository(staged) || objects::IsTagChainTooLong(staged))) {
         // Adoption takes refs that no transaction may write, such as a/b beside a. The survey has
         // found their objects.
         const auto absent = [](const refs::RefName&) { return refs::RefValue::Absent(); };

@@ -38,9 +38,7 @@ bool IsAboutUnparsableObject(absl::string_view line) {
 // Empty unless `line` is an error about something that Git serves.
 absl::string_view NoteForFsckError(absl::string_view line) {
   if (absl::StartsWith(line, "error in ")) return "contains objects that fail Git's strict checks";
-  // Gerrit points HEAD at refs/meta/config.
-  if (StartsWithAnyOf(line, {"error: HEAD points to something strange (refs/",
-                             "error: HEAD: badHeadTarget: ", "error: HEAD: not a commit"})) {
+  if (IsFsckComplaintAboutHead(line) || absl::StartsWith(line, "error: HEAD: not a commit")) {
     return "HEAD points to a ref that is not a branch";
   }
   // Git says the same of a damaged ref file, which every caller finds by reading the refs itself.
@@ -71,6 +69,11 @@ void JudgeFsckLine(absl::string_view line, FsckVerdict* verdict) {
 }
 
 }  // namespace
+
+bool IsFsckComplaintAboutHead(absl::string_view text) {
+  return absl::StrContains(text, "error: HEAD points to something strange (refs/") ||
+         absl::StrContains(text, "error: HEAD: badHeadTarget: ");
+}
 
 std::vector<std::string> FsckArguments() {
   return {"fsck", "--full", "--strict", "--no-dangling", "--no-progress", "--no-reflogs"};
