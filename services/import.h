@@ -77,6 +77,9 @@ struct ImportOptions {
   bool overwrites = false;
   // The stream has only the objects that ImportReport::needs asked for.
   bool is_incremental = false;
+  // Identifies the source in the record. If it differs from that of the last import, an update
+  // needs `overwrites` to rewind or delete a ref, or to replace or delete a file. May be empty.
+  std::string source_id{};
 };
 
 enum class ImportVerdict : uint8_t {

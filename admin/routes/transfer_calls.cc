@@ -89,6 +89,7 @@ absl::StatusOr<Reply> ImportRepository(const Matched& matched) {
   if ((options.overwrites || options.is_incremental) && !options.updates)
     return FieldError("overwrite and incremental need update=true", "update");
   options.keeps_record = true;
+  options.source_id = QueryOr(call, "source_id", "");
   if (!call.input)
     return absl::InvalidArgumentError("expected a repository stream as the request body");
   options.actor = call.actor;
@@ -208,6 +209,7 @@ Call ImportCall(const txn::RepositoryPath& path, const txn::ByteSource& stream,
   for (const auto& [name, field] : kImportSwitches) {
     if (options.*field) call.query[name] = "true";
   }
+  if (!options.source_id.empty()) call.query["source_id"] = options.source_id;
   call.input = std::cref(stream);
   call.progress = options.progress;
   call.cancellation = options.cancellation;
@@ -224,7 +226,7 @@ std::vector<RouteRule> TransferRoutes() {
        kAdmin,
        kOwner,
        {.query = {"mode", "lenders", "ref_format", "leave_out", "update", "overwrite",
-                  "incremental"},
+                  "incremental", "source_id"},
         .kind = CallKind::kUpload}},
       {"GET",
        "repositories/-/export",

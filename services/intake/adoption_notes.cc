@@ -47,8 +47,9 @@ void AddSecretNotes(const std::string& text, std::vector<AdoptionFinding>* notes
     if (!is_in_key && !is_header && !HasUrlWithSecret(value.value_or(""))) continue;
     notes->push_back(
         {"config", absl::StrCat(is_in_key ? "the URL that names a section" : key,
-                                " holds a password or token, which even read-only tokens can "
-                                "read; remove it with `repotxn file put`, and change it")});
+                                " holds a password or token in the source, and even read-only "
+                                "tokens can read a copied config; change it, and remove it with "
+                                "`repotxn file put` after the last update")});
   }
 }
 

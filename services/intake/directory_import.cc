@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
@@ -16,6 +17,7 @@
 #include "services/intake/repository_finder.h"
 #include "services/intake/source_directory.h"
 #include "services/intake/stream_format.h"
+#include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn {
@@ -87,7 +89,7 @@ class RepositorySender {
   // Without `objects` it checks the path, and then sends what an update needs.
   absl::StatusOr<Sent> SendAs(const StorePath& directory, const RepositoryPath& path,
                               Objects objects, const std::vector<RepositoryPath>& lenders) const {
-    ImportOptions request = NewRequest();
+    ImportOptions request = NewRequest(directory);
     const bool is_check = objects == Objects::kNone;
     if (is_check) request.mode = ImportMode::kCheckPath;
     request.lenders = lenders;
@@ -117,7 +119,7 @@ class RepositorySender {
   absl::StatusOr<Sent> SendNewObjects(SourceDirectory& source, const StorePath& directory,
                                       const RepositoryPath& path, const ImportReport& check,
                                       absl::Status* read) const {
-    ImportOptions request = NewRequest();
+    ImportOptions request = NewRequest(directory);
     request.is_incremental = true;
     // Git starts after the refs have been sent, so that pushes need to pause only for those.
     absl::Status packed;
@@ -146,14 +148,15 @@ class RepositorySender {
     return sent;
   }
 
-  ImportOptions NewRequest() const {
+  ImportOptions NewRequest(const StorePath& directory) const {
     return {.mode = options_.dry_run ? ImportMode::kDryRun : ImportMode::kImport,
             .cancellation = options_.cancellation,
             .ref_format = options_.ref_format,
             .leaves_out = options_.leaves_out,
             .keeps_record = options_.keeps_record,
             .updates = options_.updates,
-            .overwrites = options_.overwrites};
+            .overwrites = options_.overwrites,
+            .source_id = absl::BytesToHexString(storage::Sha256(directory.text()))};
   }
 
   // Sends the items of `source`, and then the pack if there is one. `read` gets their error.
@@ -348,9 +351,10 @@ class TreeImport {
     REPOTXN_ASSIGN_OR_RETURN(std::vector<RepositoryPath> lenders, ImportLenders(found, depth));
     // A dry run creates nothing, so the store cannot see conflicts within the tree.
     if (const std::string other = CollidingPath(taken_, path); !other.empty()) {
-      return RefusedImport(absl::StrCat("its path conflicts with the repository ", other,
-                                        " of this tree; import it separately, at another path"),
-                           ImportVerdict::kPathTaken);
+      return RefusedImport(
+          absl::StrCat("its path conflicts with the repository ", other, " of this tree; ",
+                       options_.updates ? "update" : "import", " it separately, at another path"),
+          ImportVerdict::kPathTaken);
     }
     if (options_.dry_run) lenders.clear();
     absl::StatusOr<ImportReport> sent = sender_.Send(*found.git_directory, path, lenders);

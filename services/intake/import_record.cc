@@ -54,6 +54,10 @@ std::string ImportDigestOf(absl::string_view name, const FileState& file) {
   return ShortDigest(absl::StrCat((file.mode & 0100) != 0 ? "x" : "-", *file.content));
 }
 
+std::string ImportDigestOfSource(absl::string_view source_id) {
+  return source_id.empty() ? "" : ShortDigest(source_id);
+}
+
 absl::StatusOr<ImportRecord> ImportRecord::Read(Transaction& transaction, const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, ScanImportKeys(transaction, id));
   ImportRecord record;

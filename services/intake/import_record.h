@@ -22,6 +22,9 @@ namespace repotxn::txn {
 // Each is empty for what is absent.
 std::string ImportDigestOf(const refs::RefValue& value);
 std::string ImportDigestOf(absl::string_view name, const FileState& file);
+std::string ImportDigestOfSource(absl::string_view source_id);
+// The name of that digest in a record, which no ref or file has.
+inline constexpr absl::string_view kSourceItem = "/";
 // Stands for the digest of a hook that was left out.
 inline constexpr absl::string_view kLeftOutDigest = "----------------";
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "objects/config/ref_format_config.h"
 #include "objects/config/served_settings.h"
 #include "refs/ref_error.h"
@@ -50,6 +51,12 @@ class UpdateMerge {
 
   absl::StatusOr<StagedUpdate> Run() {
     REPOTXN_ASSIGN_OR_RETURN(last_, ImportRecord::Read(transaction_, id_));
+    const std::string last_source = last_.Find(kSourceItem);
+    is_other_source_ = !last_source.empty() && last_source != next_.Find(kSourceItem);
+    // A mistyped path that happens to do no harm must not become the trusted source.
+    if (!options_.overwrites) next_.Set(kSourceItem, last_source);
+    REPOTXN_RETURN_IF_ERROR(CheckKeepsHistory());
+    if (!staged_.conflicts.empty()) return std::move(staged_);
     // The files come first, because `shallow` says where the history of the refs ends.
     REPOTXN_RETURN_IF_ERROR(MergeFiles());
     REPOTXN_RETURN_IF_ERROR(MergeRefs());
@@ -58,6 +65,32 @@ class UpdateMerge {
   }
 
  private:
+  // A new line in `shallow` would cut every branch at that commit, and let its parents be pruned.
+  absl::Status CheckKeepsHistory() {
+    const auto file = source_.files.find("shallow");
+    if (file == source_.files.end() || file->second.content == nullptr) return absl::OkStatus();
+    const absl::StatusOr<FileValue> stored = transaction_.ReadFile(id_, "shallow");
+    if (!absl::IsNotFound(stored.status())) REPOTXN_RETURN_IF_ERROR(stored.status());
+    const std::set<std::string> listed = absl::StrSplit(stored.ok() ? stored->content : "", '\n');
+    REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const objects, transaction_.Objects(id_));
+    for (const absl::string_view line : absl::StrSplit(*file->second.content, '\n')) {
+      const auto oid = ObjectId::FromHex(line);
+      if (!oid.ok() || listed.contains(std::string(line))) continue;
+      const auto commit = objects->ReadCommit(*oid);
+      if (absl::IsNotFound(commit.status())) continue;
+      REPOTXN_RETURN_IF_ERROR(commit.status());
+      for (const ObjectId& parent : commit->parents) {
+        REPOTXN_ASSIGN_OR_RETURN(const bool exists, transaction_.ObjectExists(id_, parent));
+        if (!exists) continue;
+        staged_.conflicts.push_back(
+            {"shallow", absl::StrCat("would cut off the history that the store has below ", line,
+                                     "; deepen the source, or import it at another path")});
+        return absl::OkStatus();
+      }
+    }
+    return absl::OkStatus();
+  }
+
   absl::Status MergeRefs() {
     REPOTXN_ASSIGN_OR_RETURN(RefsOfBothSides pairs, PairRefs(transaction_, id_, source_.refs));
     // A ref that broke in the source was not deleted there, and the store may have its only copy.
@@ -81,12 +114,12 @@ class UpdateMerge {
   absl::StatusOr<bool> TakesRef(const std::string& name, const BothSides<refs::RefValue>& sides) {
     const std::string last = last_.Find(name);
     const std::string old = sides.store.ToString();
-    if (ImportDigestOf(sides.store) == last) {
-      if (sides.source.is_absent()) Note(name, "deleted as in the source; it was " + old);
-      return true;
-    }
-    if (ImportDigestOf(sides.source) == last) return Keep(name);
+    if (ImportDigestOf(sides.source) == last) return Keep(name, sides.store.is_absent());
     REPOTXN_ASSIGN_OR_RETURN(const bool is_behind, IsAncestor(sides.store, sides.source));
+    if (ImportDigestOf(sides.store) == last) {
+      return is_behind || sides.store.is_absent() ||
+             Discards(name, sides.source.is_absent(), "; it was " + old);
+    }
     if (is_behind) {
       if (!last_.empty()) Note(name, "changed on both sides; fast-forwarded from " + old);
       return true;
@@ -114,8 +147,8 @@ class UpdateMerge {
     const auto blocked = refs::DirectoryFileDetail(status);
     if (!blocked) return AboutImported(name.view(), status);
     staged_.conflicts.push_back(
-        {name.text(),
-         absl::StrCat("cannot exist beside ", blocked->blocked_by, "; rename one of them")});
+        {name.text(), absl::StrCat("cannot exist beside the store's ", blocked->blocked_by,
+                                   "; rename one of them")});
     return absl::OkStatus();
   }
 
@@ -184,16 +217,32 @@ class UpdateMerge {
       Note(name, "left out, as by the last import");
       return false;
     }
-    if (store == last) return true;
+    if (store == last)
+      return store.empty() || name == "info/refs" || Discards(name, source.empty(), "");
     // The new objects were checked against the source's `shallow`, so no other may stay.
-    if (source == last && name != "shallow") return Keep(name);
+    if (source == last && name != "shallow") return Keep(name, store.empty());
     // Git derives info/refs from the refs.
     return name == "info/refs" || SourceWins(name, "");
   }
 
-  bool Keep(const std::string& name) {
-    Note(name,
-         last_.empty() ? "kept: only the store has it" : "kept: it changed only in the store");
+  bool Keep(const std::string& name, bool is_deleted) {
+    Note(name, last_.empty() ? "kept: only the store has it"
+               : is_deleted  ? "stays deleted: the source has not changed it since the last import"
+                             : "kept: the source has not changed it since the last import");
+    return false;
+  }
+
+  // Returns whether the store may give up a value that came from the last import.
+  bool Discards(const std::string& name, bool is_deleted, const std::string& old) {
+    const char* const what = is_deleted ? "deleted" : "replaced";
+    if (!is_other_source_ || options_.overwrites) {
+      Note(name, absl::StrCat(what, " as in the source", old));
+      return true;
+    }
+    staged_.conflicts.push_back(
+        {name, absl::StrCat("would be ", what,
+                            ", but the repository was imported from another "
+                            "directory; check the path, or use --overwrite")});
     return false;
   }
 
@@ -220,6 +269,7 @@ class UpdateMerge {
   const ImportOptions& options_;
   ImportRecord last_;
   ImportRecord next_;
+  bool is_other_source_ = false;
   StagedUpdate staged_;
 };
 
@@ -227,6 +277,7 @@ class UpdateMerge {
 
 ImportRecord RecordOfImport(const ImportedState& source) {
   ImportRecord record;
+  record.Set(kSourceItem, ImportDigestOfSource(source.source_id));
   for (const refs::NamedRef& ref : source.refs)
     record.Set(ref.name.view(), ImportDigestOf(ref.value));
   for (const auto& [name, file] : source.files) record.Set(name, ImportDigestOf(name, file));

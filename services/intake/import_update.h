@@ -22,6 +22,7 @@ struct ImportedState {
   const std::vector<refs::NamedRef>& refs;
   const std::map<std::string, FileState>& files;
   const std::vector<AdoptionFinding>& left_out;
+  const std::string& source_id;
 };
 
 ImportRecord RecordOfImport(const ImportedState& source);

@@ -397,7 +397,9 @@ class StoreImports::Job {
     return absl::OkStatus();
   }
 
-  ImportedState source() const { return {unpacked_.refs(), check_.files(), report_.left_out}; }
+  ImportedState source() const {
+    return {unpacked_.refs(), check_.files(), report_.left_out, options_.source_id};
+  }
   const RepositoryId& target() const { return report_.is_update ? updated_ : created_; }
 
   absl::Status StageUpdate(Transaction& transaction) {
@@ -538,6 +540,13 @@ class StoreImports::Job {
     if (result.outcome == CommitOutcome::kUnknown) {
       return absl::UnknownError(
           absl::StrCat("the outcome of the import is unknown: ", result.status.message()));
+    }
+    if (report_.is_update && is_staged && !objects::ErrorDetail(result.status, "oid").empty()) {
+      // A sender answers this refusal by sending all objects.
+      report_.verdict = ImportVerdict::kRefused;
+      report_.refusals.push_back(
+          {"", "housekeeping pruned an object that the update needs; run the command again"});
+      return absl::OkStatus();
     }
     // Another import may have won the path.
     if (absl::IsAlreadyExists(result.status))
