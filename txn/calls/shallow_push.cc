@@ -48,6 +48,52 @@ absl::StatusOr<std::vector<ObjectId>> WithDescendants(const StagedObjects& stage
   return std::vector<ObjectId>(found.begin(), found.end());
 }
 
+absl::StatusOr<std::vector<ObjectId>> RootsAmong(StagedObjects& staged,
+                                                 const std::vector<ObjectId>& commits) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, staged.AllObjects());
+  std::vector<ObjectId> roots;
+  for (const ObjectId& commit : commits) {
+    const absl::StatusOr<std::vector<ObjectId>> parents = lookup->CommitParents(commit);
+    // It was not sent, or is no commit.
+    if (absl::IsNotFound(parents.status()) || absl::IsFailedPrecondition(parents.status()))
+      continue;
+    REPOTXN_RETURN_IF_ERROR(parents.status());
+    for (const ObjectId& parent : *parents) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup->Exists(parent));
+      if (exists) continue;
+      roots.push_back(commit);
+      break;
+    }
+  }
+  return roots;
+}
+
+absl::StatusOr<std::vector<ObjectId>> IndexAndCut(StagedObjects& staged, const ByteSource& pack,
+                                                  const IndexPackOptions& options,
+                                                  const std::vector<ObjectId>& commits) {
+  // Most shallow clients have cloned this repository, and then their push needs no further work.
+  std::vector<ObjectId> unknown;
+  for (const ObjectId& commit : commits) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto lookup, staged.AllObjects());
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup->Exists(commit));
+    if (!exists) unknown.push_back(commit);
+  }
+  if (!unknown.empty()) REPOTXN_RETURN_IF_ERROR(AssumeShallow(staged, unknown));
+  REPOTXN_RETURN_IF_ERROR(staged.IndexPack(pack, options));
+  if (unknown.empty() || !staged.has_pack()) return std::vector<ObjectId>();
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> cut, RootsAmong(staged, unknown));
+  if (cut.empty()) return cut;
+  REPOTXN_ASSIGN_OR_RETURN(cut, WithDescendants(staged, std::move(cut)));
+  const objects::ObjectPackingOptions packing = {.format = staged.format(),
+                                                 .timeout = options.timeout,
+                                                 .lock_fd = staged.context().lock_descriptor};
+  REPOTXN_ASSIGN_OR_RETURN(
+      std::string name, objects::FilterPack(*staged.context().fs, staged.directory(),
+                                            staged.pack_name(), {cut.begin(), cut.end()}, packing));
+  staged.UsePack(std::move(name));
+  return cut;
+}
+
 }  // namespace
 
 absl::Status ExtendShallowFile(storage::FileSystem& fs, const storage::StorePath& directory,
@@ -65,21 +111,9 @@ absl::Status AssumeShallow(ObjectStaging& staging, const std::vector<ObjectId>& 
 
 absl::StatusOr<std::vector<ObjectId>> FindShallowRoots(ObjectStaging& staging,
                                                        const std::vector<ObjectId>& commits) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, dynamic_cast<StagedObjects&>(staging).AllObjects());
-  std::vector<ObjectId> roots;
-  for (const ObjectId& commit : commits) {
-    const absl::StatusOr<std::vector<ObjectId>> parents = lookup->CommitParents(commit);
-    // It was not sent, or is no commit.
-    if (absl::IsNotFound(parents.status()) || absl::IsFailedPrecondition(parents.status()))
-      continue;
-    REPOTXN_RETURN_IF_ERROR(parents.status());
-    for (const ObjectId& parent : *parents) {
-      REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup->Exists(parent));
-      if (exists) continue;
-      roots.push_back(commit);
-      break;
-    }
-  }
+  auto& staged = dynamic_cast<StagedObjects&>(staging);
+  absl::StatusOr<std::vector<ObjectId>> roots = RootsAmong(staged, commits);
+  REPOTXN_RETURN_IF_ERROR(staged.UnlessPurged(roots.status()));
   return roots;
 }
 
@@ -99,26 +133,8 @@ absl::StatusOr<std::vector<ObjectId>> IndexWholeHistories(ObjectStaging& staging
                                                           const IndexPackOptions& options,
                                                           const std::vector<ObjectId>& commits) {
   auto& staged = dynamic_cast<StagedObjects&>(staging);
-  // Most shallow clients have cloned this repository, and then their push needs no further work.
-  std::vector<ObjectId> unknown;
-  for (const ObjectId& commit : commits) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto lookup, staged.AllObjects());
-    REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup->Exists(commit));
-    if (!exists) unknown.push_back(commit);
-  }
-  if (!unknown.empty()) REPOTXN_RETURN_IF_ERROR(AssumeShallow(staging, unknown));
-  REPOTXN_RETURN_IF_ERROR(staging.IndexPack(pack, options));
-  if (unknown.empty() || !staging.has_pack()) return std::vector<ObjectId>();
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<ObjectId> cut, FindShallowRoots(staging, unknown));
-  if (cut.empty()) return cut;
-  REPOTXN_ASSIGN_OR_RETURN(cut, WithDescendants(staged, std::move(cut)));
-  const objects::ObjectPackingOptions packing = {.format = staged.format(),
-                                                 .timeout = options.timeout,
-                                                 .lock_fd = staged.context().lock_descriptor};
-  REPOTXN_ASSIGN_OR_RETURN(
-      std::string name, objects::FilterPack(*staged.context().fs, staged.directory(),
-                                            staged.pack_name(), {cut.begin(), cut.end()}, packing));
-  staged.UsePack(std::move(name));
+  absl::StatusOr<std::vector<ObjectId>> cut = IndexAndCut(staged, pack, options, commits);
+  REPOTXN_RETURN_IF_ERROR(staged.UnlessPurged(cut.status()));
   return cut;
 }
 

@@ -68,6 +68,11 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> StagedObjects::Create(
   return staged;
 }
 
+absl::Status StagedObjects::UnlessPurged(absl::Status status) const {
+  if (!status.ok() && live_ != nullptr) REPOTXN_RETURN_IF_ERROR(live_->CheckNotPurged());
+  return status;
+}
+
 absl::Status StagedObjects::MakeDirectory() {
   if (is_directory_made_) return absl::OkStatus();
   objects::ObjectSnapshotOptions options;
@@ -75,7 +80,7 @@ absl::Status StagedObjects::MakeDirectory() {
   options.shallow = context_.options.shallow;
   if (live_ != nullptr) options.live_repository = live_->directory();
   options.has_packs = has_pack();
-  REPOTXN_RETURN_IF_ERROR(objects::MakeObjectSnapshot(*context_.fs, directory_, options));
+  REPOTXN_RETURN_IF_ERROR(UnlessPurged(objects::MakeObjectSnapshot(*context_.fs, directory_, options)));
   is_directory_made_ = true;
   return absl::OkStatus();
 }
@@ -87,6 +92,10 @@ StagedObjects::~StagedObjects() {
 }
 
 absl::Status StagedObjects::IndexPack(const ByteSource& source, const IndexPackOptions& options) {
+  return UnlessPurged(Index(source, options));
+}
+
+absl::Status StagedObjects::Index(const ByteSource& source, const IndexPackOptions& options) {
   if (context_.check_space) REPOTXN_RETURN_IF_ERROR(context_.check_space());
   // A transaction is not idle while its objects come, however long a client takes to send them.
   if (context_.registry != nullptr) context_.registry->EnterChild(id_);
@@ -194,7 +203,7 @@ absl::Status StagedObjects::CompleteWithRefs() {
   }
   REPOTXN_RETURN_IF_ERROR(CopyTree(fs, directory_, *hook_directory_));
   if (live_ == nullptr) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(context_.snapshots->LinkInto(live_.get(), *hook_directory_).status());
+  REPOTXN_RETURN_IF_ERROR(UnlessPurged(context_.snapshots->LinkInto(live_.get(), *hook_directory_).status()));
   return BreakHardLinks(fs, *hook_directory_);
 }
 

@@ -106,8 +106,12 @@ class StagedObjects final : public ObjectStaging {
   absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> AllObjects();
   // The operation that adds the sealed pack. Requires Seal() and has_pack().
   wal::AddPack AddPackTo(const RepositoryId& repository) const;
+  // Returns kAborted in place of an error if the repository is purged. An explicit purge does not wait for staging,
+  // and the files that it takes away would otherwise be blamed on the disk or on the sender.
+  absl::Status UnlessPurged(absl::Status status) const;
 
  private:
+  absl::Status Index(const ByteSource& source, const IndexPackOptions& options);
   absl::Status CopyPackForHooks();
   absl::Status CheckLimits();
   // Indexes `pack` here, without a child; false: it is for the child to judge.

@@ -83,7 +83,7 @@ TEST_F(RawObjectsTest, TheCommitterTimeIsNeverTakenFromTheMessage) {
 TEST_F(RawObjectsTest, ANewCommitWithABadLinkIsRefusedWithThatLine) {
   const std::string tree = "tree " + EmptyTree(kFormat).ToHex() + "\n";
   for (const auto& [commit, reason] : {std::pair<std::string, std::string>("tree xyz\n", "xyz"),
-                                       {tree + "parent uvw\n" + tree, "uvw"},
+                                       {absl::StrCat(tree, "parent uvw\n", tree), "uvw"},
                                        {"author A\n", "the tree line"}}) {
     EXPECT_THAT(std::string(CheckNewObject(ObjectType::kCommit, commit, kFormat).message()),
                 HasSubstr(reason));
