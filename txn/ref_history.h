@@ -110,6 +110,7 @@ class RefHistory {
   //   kFailedPrecondition  the point is before the start of the history; objects have been removed
   //                        (the message names the refs); or another ref is in the way of `ref`.
   //   kNotFound            `ref` has not existed since that point.
+  //   kAborted             the repository was purged after the transaction's snapshot.
   absl::StatusOr<std::vector<RefTransition>> StageRestore(Transaction& transaction,
                                                           const RepositoryId& id,
                                                           const RefRestoreOptions& options) const;

@@ -125,6 +125,9 @@ absl::StatusOr<std::string> Client::BindNew(txn::Transaction& txn,
 
 absl::StatusOr<std::string> Client::Perform(txn::Transaction& txn, bool is_read_only, Call* call) {
   auto result = Dispatch(txn, is_read_only, call);
+  // After a failed read the store leaves the packs to Git.
+  if (absl::IsUnimplemented(result.status()) && faults_.is_disturbed())
+    result = absl::UnavailableError("cannot run Git in memory");
   has_written_ |= InfoOf(call->verb).kind == VerbKind::kWrite;
   return result;
 }

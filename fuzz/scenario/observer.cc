@@ -13,6 +13,7 @@
 #include "fuzz/scenario/store/settings.h"
 #include "fuzz/scenario/table_observer.h"
 #include "objects/git_child.h"
+#include "objects/read/alternates.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::scenario {
@@ -104,14 +105,8 @@ std::string NameInPath(absl::string_view path, const RepositoryNames& names) {
   return id.ok() ? names.NameOf(*id) : std::string(path);
 }
 
-absl::Status ReadObjectDirectory(storage::FileSystem& fs, const StorePath& objects,
-                                 const RepositoryNames& names, Rows* rows) {
-  if (const auto alternates = storage::ReadFile(fs, objects / "info/alternates"); alternates.ok()) {
-    (*rows)["pools"] = absl::StrJoin(
-        absl::StrSplit(*alternates, '\n', absl::SkipEmpty()), " ",
-        [&](std::string* out, absl::string_view line) { *out += NameInPath(line, names); });
-  }
-  // A pack index holds its ids verbatim, so a substring search finds them.
+// A pack index holds its ids verbatim, so a substring search of the result finds them.
+absl::StatusOr<std::string> ReadIndexes(storage::FileSystem& fs, const StorePath& objects) {
   std::string indexes;
   const StorePath packs = objects / "pack";
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(packs));
@@ -126,10 +121,36 @@ absl::Status ReadObjectDirectory(storage::FileSystem& fs, const StorePath& objec
         pack->ends_with(index.substr(index.size() - 2 * hash, hash)))
       indexes += index;
   }
+  return indexes;
+}
+
+// The indexes of the pools that an alternates file names, and of their pools.
+std::string ReadBorrowedIndexes(storage::FileSystem& fs, const StorePath& objects, int depth = 0) {
+  const std::string text = storage::ReadFile(fs, objects / "info/alternates").value_or("");
+  const auto pools = objects::ParseAlternates(text, objects, "");
+  std::string indexes;
+  if (!pools.ok() || depth > 6) return indexes;
+  for (const StorePath& pool : *pools) {
+    indexes += ReadIndexes(fs, pool).value_or("") + ReadBorrowedIndexes(fs, pool, depth + 1);
+  }
+  return indexes;
+}
+
+absl::Status ReadObjectDirectory(storage::FileSystem& fs, const StorePath& objects,
+                                 const RepositoryNames& names, Rows* rows) {
+  if (const auto alternates = storage::ReadFile(fs, objects / "info/alternates"); alternates.ok()) {
+    (*rows)["pools"] = absl::StrJoin(
+        absl::StrSplit(*alternates, '\n', absl::SkipEmpty()), " ",
+        [&](std::string* out, absl::string_view line) { *out += NameInPath(line, names); });
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::string own, ReadIndexes(fs, objects));
+  const auto is_own = [&](const std::string& id) { return absl::StrContains(own, id); };
+  // A fork may hold only the commit of a sample, and borrow its tree and blob.
+  const auto is_seen = [&](const std::string& id) {
+    return is_own(id) || absl::StrContains(ReadBorrowedIndexes(fs, objects), id);
+  };
   for (const SampleObject& sample : SampleObjects()) {
-    if (absl::c_all_of(sample.parts, [&](const std::string& id) {
-          return indexes.find(id) != std::string::npos;
-        }))
+    if (is_own(sample.parts.back()) && absl::c_all_of(sample.parts, is_seen))
       (*rows)["object:" + sample.name] = "present";
   }
   return absl::OkStatus();

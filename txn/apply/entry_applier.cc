@@ -198,7 +198,10 @@ absl::Status EntryApplier::AddPackFiles(const wal::AddPack& pack, const Transact
     state->NotePackAdded(pack.name, lsn, before);
     state_->repositories()->MarkKeeping(pack.id);
   }
-  REPOTXN_RETURN_IF_ERROR(materializer_->LinkPack(pack, id, created_at));
+  const absl::Status linked = materializer_->LinkPack(pack, id, created_at);
+  // It may have replaced a pack of the same name.
+  if (state != nullptr) state->ClosePack(pack.name);
+  REPOTXN_RETURN_IF_ERROR(linked);
   if (pack.is_cruft()) {
     // Looked up again: it may have been opened, and have listed its packs, in the meantime.
     if (const auto open = state_->repositories()->Find(pack.id)) open->NoteCruftPackAdded();

@@ -172,8 +172,15 @@ absl::StatusOr<std::vector<RefTransition>> RefHistory::StageRestore(
                            ReadSelectedRefs(transaction, id, options));
   const wal::Lsn snapshot = transaction.snapshot_lsn();
   REPOTXN_RETURN_IF_ERROR(CheckPointIsPast(options, snapshot, state_->root().clock()->Now()));
-  REPOTXN_ASSIGN_OR_RETURN(const RefValuesByName wanted,
-                           ValuesAtPoint(*table_, id, snapshot, options));
+  const absl::StatusOr<RefValuesByName> read = ValuesAtPoint(*table_, id, snapshot, options);
+  // A purge on demand removes the history under open transactions, and what is left of it would
+  // say that nothing has changed.
+  REPOTXN_ASSIGN_OR_RETURN(const auto at_snapshot, state_->RowOf(id, snapshot));
+  REPOTXN_ASSIGN_OR_RETURN(const auto at_present, state_->RowOf(id, wal::Lsn::Max()));
+  if (at_snapshot && !at_present)
+    return absl::AbortedError("repository was purged after the snapshot of the transaction");
+  REPOTXN_RETURN_IF_ERROR(read.status());
+  const RefValuesByName& wanted = *read;
   if (options.ref && current.empty() && wanted.empty())
     return absl::NotFoundError("the ref has not existed since that point");
 

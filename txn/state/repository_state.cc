@@ -643,6 +643,10 @@ void RepositoryState::NotePackRemoved(absl::string_view name) {
     objects = objects_;
   }
   if (objects != nullptr) objects->NotePackRemoved(name);
+  ClosePack(name);
+}
+
+void RepositoryState::ClosePack(absl::string_view name) {
   // A borrower may have opened the pack while this repository has no lookup.
   const auto stem = directory_.Child(absl::StrCat("objects/pack/", name));
   if (stem.ok() && open_packs_ != nullptr) open_packs_->Drop(*stem);

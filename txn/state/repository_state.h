@@ -163,6 +163,8 @@ class RepositoryState : public PackCounts {
   }
   // A pack was unlinked there.
   void NotePackRemoved(absl::string_view name) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The files of a pack were unlinked or replaced, and an open descriptor would keep their space.
+  void ClosePack(absl::string_view name);
 
   // False if the pack directory holds no cruft pack. Lists the directory only when that is not known.
   bool MayHaveCruftPack() ABSL_LOCKS_EXCLUDED(mutex_);
