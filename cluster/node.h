@@ -7,8 +7,10 @@
 //   * follows what the owner commits; after it has lost ownership, or the sequencer was away, it follows again, and takes the log
 //     back when nobody else has it;
 //   * founds the store's rows when there are none: the first of `nodes` by name does, once all are there;
-//   * gives the log up when it reaches no majority of the replicas for a lease, and takes it only when it does: who can talk to the
-//     sequencer alone could commit nothing that has payload;
+//   * gives the log up when it can call, or be called by, no majority of the replicas for a lease, and takes it only when it can: who
+//     can talk to the sequencer alone could commit nothing that has payload, and nobody could forward writes to it;
+//   * believes only the etcd cluster that it belongs to (cluster/health/etcd_binding.h), and stops writing when a replica knows of a
+//     newer epoch than that etcd shows;
 //   * hands the log over when a local fault makes it refuse writes, and leaves it to healthier nodes (cluster/health/fault_watch.h);
 //   * asks to be restarted when its store has stopped after an I/O error and the disk works again;
 //   * bounds its use of etcd (cluster/health/etcd_upkeep.h), and removes payload that nobody will commit;
@@ -56,8 +58,10 @@ class Node {
   // it needs a copy, or recovery after an I/O error.
   // It must not be empty, and must not call Stop() itself, which joins that thread.
   //
-  // Errors: those of CheckNodeOptions(), txn::Store::Open() and txn::CopyStore(), of the certificates and of the address
-  // for the other nodes.
+  // A copy of the store can take hours; see NodeOptions::cancellation and on_progress.
+  //
+  // Errors: those of CheckNodeOptions(), txn::Store::Open() and txn::CopyStore(), and of the address for the other nodes. kNotFound
+  // or kInvalidArgument if the node's certificate cannot be read, or the other nodes would refuse it. kCancelled.
   static absl::StatusOr<std::unique_ptr<Node>> Open(const std::string& root, const txn::StoreOptions& store_options,
                                                     const NodeOptions& options, std::function<void()> restart);
   // As Stop().
@@ -87,6 +91,8 @@ class Node {
   void AwaitOtherOwner(const wal::NodeName& known, absl::Duration timeout);
   // OK: it follows, or owns. Else why reads may be old here, or why it has stopped. kFailedPrecondition: it is no member.
   absl::Status Health() const;
+  // Whether a write that is sent to this node would find an owner that commits, as of a moment ago. Does not block. kUnavailable.
+  absl::Status CheckWritable() const;
 
   // An entry that is not older than anything that was acknowledged, by whichever node, before the call: who begins a transaction
   // here at_least there reads strictly. The owner tells it. kUnavailable: nobody owned the log for `timeout`.
@@ -119,6 +125,14 @@ class Node {
   // etcd's size and alarms, and this store's share; see RisksOfEtcdUsage(). The first asks etcd, the second is a few seconds old.
   EtcdUsage CurrentEtcdUsage() const;
   EtcdUsage LastEtcdUsage() const;
+
+  // Reads the node's certificate files again and uses them for new connections. After an error, as of Open(), the old ones stay.
+  absl::Status ReloadCertificates();
+  // When the certificate, or one of its chain, expires. Infinite without one.
+  absl::Time certificate_expiry() const;
+  // Declares a setting of the embedder that should be equal on all nodes. WarningsOf() a survey shows the values where it is not,
+  // except those that start with kHiddenSetting. The other nodes get the value, so give a digest in place of a secret.
+  void DeclareSetting(const std::string& name, const std::string& value);
 
   // Hands over when it can, takes the announcement away, closes the store.
   absl::Status Stop();

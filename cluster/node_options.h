@@ -4,6 +4,7 @@
 //     "store": "5f0c…",                        32 hex digits, the same on every node, chosen once (`openssl rand -hex 16`)
 //     "node": "a",                             which of `nodes` this one is
 //     "nodes": {"a": {"peer": "10.0.0.1:7400", "url": "http://10.0.0.1:8470"}, …},     1 to 7, this one too
+//     "listen": "0.0.0.0:7400",                optional: where this node listens, if not at its own "peer"
 //     "etcd": {"endpoints": ["10.0.0.1:2379", …], "ca": "FILE", "certificate": "FILE", "key": "FILE",
 //              "user": "NAME", "password_file": "FILE", "prefix": "/repotxn/"},        or "password"; only endpoints are required
 //     "certificates": {"ca": "FILE", "certificate": "FILE", "key": "FILE"},            of the nodes among themselves
@@ -14,12 +15,14 @@
 // from them, and addresses that stand here hold (cluster/members.h).
 //
 // Without certificates everything is on loopback. Unknown and duplicate fields are refused. Comments and other
-// encodings are accepted (cluster/base/json_file.h), field names ignore letter case, and a FILE may start with ~.
+// encodings are accepted (cluster/base/json_file.h), field names ignore letter case, and a FILE may start with ~. A relative FILE
+// that is not in the working directory is looked for beside the configuration file.
 //
 // Thread-compatible.
 #ifndef REPOTXN_CLUSTER_NODE_OPTIONS_H_
 #define REPOTXN_CLUSTER_NODE_OPTIONS_H_
 
+#include <functional>
 #include <map>
 #include <string>
 #include <vector>
@@ -29,6 +32,7 @@
 #include "absl/time/time.h"
 #include "cluster/etcd/etcd_usage.h"
 #include "storage/id128.h"
+#include "storage/wait_limit.h"
 #include "wal/node_name.h"
 
 namespace repotxn::cluster {
@@ -58,6 +62,15 @@ struct NodeOptions {
   std::string etcd_user{}, etcd_password{}, etcd_password_file{};
   // The store's keys are PREFIX<store>/... Ends with a slash. The same on every node, for the life of its directory.
   std::string etcd_prefix = "/repotxn/";
+  // "host:port" to listen on for the other nodes. Empty: this node's own `peer` address, which is the one that it announces.
+  std::string listen_address{};
+
+  // The file has neither of these. A stop request ends a copy of the store in Node::Open(), which then returns kCancelled. If one is
+  // possible, Open() also waits for a source that has gone away during a copy, instead of failing.
+  storage::CancellationToken cancellation{};
+  // Called while Open() copies the store, with words such as "is copying the store of node a: 3 of 70 repositories, 12 MiB received".
+  // It runs on one thread at a time, not always the caller's, and must return soon.
+  std::function<void(const std::string& progress)> on_progress = nullptr;
 
   std::vector<wal::NodeName> names() const;
 };

@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -51,9 +52,14 @@ bool IsFaultOfThisMachine(const absl::Status& failure) { return cluster::LocalEr
 // Only a node of a cluster restarts itself, so nothing asks this.
 bool IsFaultOfThisMachine(const absl::Status&) { return false; }
 
-absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const auto&...) {
-  return absl::UnimplementedError(
-      "this repotxnd was built without cluster support: --cluster needs a build with -DREPOTXN_CLUSTER=ON");
+constexpr const char* kNoClusterSupport =
+    "this repotxnd was built without cluster support: --cluster needs a build with -DREPOTXN_CLUSTER=ON";
+
+absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const auto&...) { return absl::UnimplementedError(kNoClusterSupport); }
+
+admin::Json CheckClusterFile(const std::string&) {
+  const admin::Json finding = {{"subject", "repotxnd"}, {"result", "error"}, {"detail", kNoClusterSupport}};
+  return {{"ok", false}, {"findings", admin::Json::array({finding})}};
 }
 #endif
 
@@ -107,6 +113,26 @@ absl::StatusOr<Prerequisites> LoadPrerequisites(const ServerOptions& options) {
   return loaded;
 }
 
+// Starts a server, and turns SIGTERM or SIGINT, which must be blocked, into a request to `stop` meanwhile.
+absl::StatusOr<std::unique_ptr<Server>> StartUnlessSignalled(const ServerOptions& options, storage::CancellationSource stop) {
+  const auto restart = [] { kill(storage::CurrentProcessId(), kRestartSignal); };
+  if (options.cluster_file.empty()) return Server::Start(options, restart);
+  std::thread watcher([&stop] {
+    sigset_t signals;
+    sigemptyset(&signals);
+    for (const int number : {SIGTERM, SIGINT}) sigaddset(&signals, number);
+    siginfo_t received{};
+    while (sigwaitinfo(&signals, &received) < 0) {
+    }
+    if (received.si_pid != storage::CurrentProcessId()) stop.request_stop();
+  });
+  absl::StatusOr<std::unique_ptr<Server>> server = Server::Start(options, restart, stop.get_token());
+  // A signal for one thread is taken before one for the process, which stays pending for the caller.
+  pthread_kill(watcher.native_handle(), SIGINT);
+  watcher.join();
+  return server;
+}
+
 }  // namespace
 
 class Server::Impl {
@@ -127,13 +153,13 @@ class Server::Impl {
   // Before the first push: the consumers are there when it is committed.
   absl::Status StartDeliveries() {
     if (!options_.events_file.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(auto file, EventFile::OpenPath(options_.events_file, store_->incarnation()));
+      REPOTXN_ASSIGN_OR_RETURN(auto file, EventFile::OpenPath(options_.events_file));
       REPOTXN_RETURN_IF_ERROR(StartDelivery("events-file", NodeName(), std::move(file)));
     }
     if (!options_.webhook.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(const http::Url url, ParseWebhookUrl(options_.webhook));
       REPOTXN_RETURN_IF_ERROR(
-          StartDelivery("webhook", WebhookDigest(url), MakeWebhook(url, {.tls = client_tls_}, store_->incarnation())));
+          StartDelivery("webhook", WebhookDigest(url), MakeWebhook(url, {.tls = client_tls_})));
     }
     return absl::OkStatus();
   }
@@ -181,6 +207,7 @@ class Server::Impl {
     };
     note("tokens", authorizer_->Reload());
     note("TLS certificate", tls.status());
+    if (cluster_ != nullptr) note("node certificate", cluster_->Reload());
     if (access_log_ != nullptr) note("access log file", access_log_->Reopen());
     return result;
   }
@@ -247,7 +274,8 @@ Server::~Server() {
   if (!status.ok()) storage::LogError(absl::StrCat("stopping failed: ", status.message()));
 }
 
-absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options, std::function<void()> restart) {
+absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options, std::function<void()> restart,
+                                                      storage::CancellationToken cancellation) {
   if (options.token_file.empty() && !IsLoopback(options.http.host)) {
     return absl::FailedPreconditionError(
         "listening on an address other than loopback requires --token-file");
@@ -267,7 +295,9 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
     REPOTXN_ASSIGN_OR_RETURN(store, txn::Store::Open(root, store_options));
     REPOTXN_RETURN_IF_ERROR(store->CheckNotOutsideCluster());
   } else {
-    REPOTXN_ASSIGN_OR_RETURN(cluster, OpenClusterRole(options, root, store_options, prerequisites.client_tls, std::move(restart)));
+    const ClusterHost host = {prerequisites.authorizer.get(), prerequisites.server_tls, prerequisites.client_tls, std::move(restart),
+                              std::move(cancellation)};
+    REPOTXN_ASSIGN_OR_RETURN(cluster, OpenClusterRole(options, root, store_options, host));
   }
   (cluster != nullptr ? cluster->store() : store.get())->backups()->Watch(backup_directory, options.backup_age_max);
   if (const absl::Status recorded = admin::RecordRetention(root, store_options); !recorded.ok()) {
@@ -298,6 +328,11 @@ int RunDaemon(int argc, char** argv) {
     complain(line.status());
     return 2;
   }
+  if (line->action == CommandLine::Action::kCheckCluster) {
+    const admin::Json checked = CheckClusterFile(line->options.cluster_file);
+    std::fputs(admin::JsonText(checked).c_str(), stdout);
+    return checked.value("ok", false) ? 0 : 1;
+  }
   if (line->action != CommandLine::Action::kServe) {
     std::fputs(line->action == CommandLine::Action::kHelp ? HelpText().c_str()
                                                           : VersionText().c_str(),
@@ -312,8 +347,13 @@ int RunDaemon(int argc, char** argv) {
 
   int signal = kRestartSignal;
   for (bool is_restart = false; signal == kRestartSignal; is_restart = true) {
-    const absl::StatusOr<std::unique_ptr<Server>> server =
-        Server::Start(line->options, [] { kill(storage::CurrentProcessId(), kRestartSignal); });
+    const storage::CancellationSource stop;
+    const absl::StatusOr<std::unique_ptr<Server>> server = StartUnlessSignalled(line->options, stop);
+    if (stop.stop_requested()) {
+      const absl::Status stopped = server.ok() ? (*server)->Stop() : server.status();
+      if (!stopped.ok()) complain(stopped);
+      return stopped.ok() || absl::IsCancelled(stopped) ? 0 : 1;
+    }
     if (!server.ok()) {
       complain(server.status());
       // A node that reopens its store after an I/O error waits for the disk to work.

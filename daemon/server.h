@@ -13,6 +13,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "daemon/options/server_options.h"
+#include "storage/wait_limit.h"
 
 namespace repotxn::daemon {
 
@@ -28,15 +29,17 @@ class Server {
   // and those of the store and of the token file.
   //
   // `restart`: called, from another thread, when a node of a cluster wants to be stopped and started again (cluster/node.h).
+  // `cancellation`: ends such a node's copy of the store, with kCancelled.
   static absl::StatusOr<std::unique_ptr<Server>> Start(const ServerOptions& options,
-                                                       std::function<void()> restart = [] {});
+                                                       std::function<void()> restart = [] {},
+                                                       storage::CancellationToken cancellation = {});
   // As Stop().
   ~Server();
 
   // "http://HOST:PORT" with the port that was picked.
   std::string url() const;
 
-  // Reads the token file again. After an error the previous tokens stay in force.
+  // Reads the token file and the certificates again. What cannot be read stays as it was.
   absl::Status Reload();
 
   // Finishes running requests, bounded by stop_grace, then closes the store. Idempotent; not OK when

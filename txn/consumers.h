@@ -175,6 +175,8 @@ struct ConsumedEntry {
   std::vector<ConsumedFileChange> file_changes{};
   std::vector<ConsumedKeyChange> key_changes{};
   std::vector<ConsumedRefFormatChange> ref_format_changes{};
+  // With `lsn`, it names the entry for ever. It differs from Store::incarnation() if a cluster has accepted a loss since.
+  StoreId incarnation{};
 };
 
 struct ConsumerInfo {

@@ -14,7 +14,7 @@ namespace repotxn::txn {
 
 // The same on every node that has applied the same entries. Borrowed objects do not count.
 struct InventorySummary {
-  wal::Lsn lsn;      // The last entry that changed the inventory.
+  wal::Lsn lsn;      // The last entry that changed the inventory or a derived file.
   int64_t refs = 0;  // HEAD is one of them.
   int64_t packs = 0;
   int64_t pack_bytes = 0;  // With the index and the reverse index of each pack.

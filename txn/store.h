@@ -415,7 +415,7 @@ class Store {
   // that changes something is refused with this status.
   absl::Status CheckNotOutsideCluster() const;
   // LSNs of different incarnations do not compare. A store restored from a backup (services/backup.h) has a new one; a
-  // plain copy of the directory keeps it.
+  // plain copy of the directory keeps it. A cluster that accepts a loss gets a new one while it is open.
   StoreId incarnation() const;
   StoreMetrics Metrics() const;
   const RecoveryReport& recovery_report() const;

@@ -72,6 +72,7 @@ const std::vector<admin::OptionSpec>& GlobalOptions() {
 const std::vector<admin::OptionSpec>& CommonVerbOptions() {
   static const auto* const options = new std::vector<admin::OptionSpec>{
       {"accept-files", "", "accept refs and files that were changed outside the store"},
+      {"accept-loss", "", "repair the node even if no other has some of its entries"},
       {"accept-objects", "", "also accept missing and changed packs; their objects stay lost"},
       {"after", "NAME", "start the list after NAME"},
       {"all", "", "run all tasks, needed or not"},

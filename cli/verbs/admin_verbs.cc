@@ -234,6 +234,14 @@ CallOr ClusterAcceptLoss(const Arguments& a) {
   call.body = JsonText(body);
   return call;
 }
+CallOr ClusterRepair(const Arguments& a) {
+  Call call = Of("POST", "cluster/repair", a);
+  Json body = {{"node", a.Operand(0)}};
+  if (a.options.count("from") > 0) body["from"] = a.Option("from");
+  if (a.options.count("accept-loss") > 0) body["accept_loss"] = true;
+  call.body = JsonText(body);
+  return call;
+}
 CallOr ClusterReplace(const Arguments& a) {
   Call call = Of("POST", "cluster/replace", a);
   call.body = JsonText({{"by", a.operands.back()}, {"node", a.Operand(0)}});
@@ -406,8 +414,8 @@ VerbGroup BasicVerbs() {
        ClusterAcceptLoss, {.shown = "summary"}, kServer},
       {{{"cluster", "verify"}, "compare all nodes; reports the first file that differs, and where", {}, 0, {}},
        {"POST", "cluster/verify"}, {.shown = "summary"}, kServer},
-      {{{"cluster", "repair"}, "rebuild NODE from another node's store, copying only what differs", {"NODE"}, 1, {"from"}},
-       {"POST", "cluster/repair", {}, {{"node", "$1"}, {"from", "--from"}}}, {}, kServer},
+      {{{"cluster", "repair"}, "rebuild NODE from another node's store, copying only what differs", {"NODE"}, 1, {"from", "accept-loss"}},
+       ClusterRepair, {}, kServer},
       {{{"outcome"},
         "show the outcome of a transaction or request; an id reported as not committed can no longer commit",
         {"ID"}, 0, {"request", "issued-at"}}, OutcomeCall},

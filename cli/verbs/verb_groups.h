@@ -22,6 +22,9 @@ struct VerbGroup {
 // Repositories, refs, files, keys, housekeeping and the cluster.
 VerbGroup BasicVerbs();
 
+// Setting a cluster up.
+VerbGroup SetupVerbs();
+
 // Import and export.
 VerbGroup TransferVerbs();
 

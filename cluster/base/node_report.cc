@@ -6,6 +6,7 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "services/scan/copy_stream.h"
 #include "storage/status_macros.h"
 
@@ -18,7 +19,8 @@ using ReportField = std::pair<absl::string_view, T NodeReport::*>;
 constexpr ReportField<std::string> kReportTexts[] = {{"fault", &NodeReport::fault},
                                                      {"weakness", &NodeReport::weakness},
                                                      {"not_following", &NodeReport::not_following},
-                                                     {"etcd_error", &NodeReport::etcd_error}};
+                                                     {"etcd_error", &NodeReport::etcd_error},
+                                                     {"copying", &NodeReport::copying}};
 constexpr ReportField<bool> kReportFlags[] = {
     {"owner", &NodeReport::is_owner},
     {"refuses_all_writes", &NodeReport::refuses_all_writes},
@@ -30,8 +32,10 @@ constexpr ReportField<std::optional<int64_t>> kReportNumbers[] = {
     {"staged_bytes", &NodeReport::staged_bytes},
     {"format_level", &NodeReport::format_level},
     {"behind_ms", &NodeReport::behind_ms},
-    {"etcd_latency_ms", &NodeReport::etcd_latency_ms}};
+    {"etcd_latency_ms", &NodeReport::etcd_latency_ms},
+    {"certificate_expiry", &NodeReport::certificate_expiry}};
 constexpr absl::string_view kUnreachableKey = "unreachable";
+constexpr absl::string_view kSettingKeyPrefix = "setting/";
 
 // Nodes hold the same data, so a small difference in free space is no reason to move the log.
 constexpr int64_t kMoreRoomBytesMin = 8 << 20;
@@ -55,6 +59,9 @@ absl::Status ReadReportField(absl::string_view key, absl::string_view value, Nod
     const auto node = wal::NodeName::Parse(value);
     if (!node.ok()) return absl::DataLossError("invalid node report: expected a node name");
     report->unreachable.push_back(*node);
+  }
+  if (absl::ConsumePrefix(&key, kSettingKeyPrefix)) {
+    report->settings[std::string(key)] = std::string(value);
   }
   return absl::OkStatus();
 }
@@ -81,6 +88,9 @@ std::string EncodeNodeReport(const NodeReport& report) {
   }
   for (const wal::NodeName& node : report.unreachable) {
     txn::AppendCopiedRow(kUnreachableKey, node.text(), &bytes);
+  }
+  for (const auto& [name, value] : report.settings) {
+    txn::AppendCopiedRow(absl::StrCat(kSettingKeyPrefix, name), value, &bytes);
   }
   return bytes;
 }

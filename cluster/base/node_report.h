@@ -20,6 +20,9 @@
 namespace repotxn::cluster {
 
 // Texts are empty if there is no such problem. They may hold any bytes; escape them for display.
+// The value of a setting that starts with this is only compared, and never shown.
+inline constexpr absl::string_view kHiddenSetting = "hidden:";
+
 struct NodeReport {
   // Why the node cannot commit to some or all repositories.
   std::string fault = {};
@@ -43,6 +46,11 @@ struct NodeReport {
   std::string etcd_error = {};
   std::optional<int64_t> etcd_latency_ms = {};
   std::vector<wal::NodeName> unreachable = {};
+  // How far it is, if it is copying the store. It then answers nothing else.
+  std::string copying = {};
+  std::optional<int64_t> certificate_expiry = {};  // In seconds since 1970.
+  // What should be equal on all nodes but is not replicated, by name.
+  std::map<std::string, std::string> settings = {};
 
   bool has_problem() const { return !fault.empty() || !weakness.empty() || has_damage; }
   int64_t room_bytes() const;  // Free and staged.

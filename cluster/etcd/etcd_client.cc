@@ -54,6 +54,7 @@ class LeaseRenewal final : public EtcdSending {
     return {grpc::StatusCode::UNAVAILABLE, "response is truncated"};
   }
 
+  uint64_t cluster_id() const override { return response_.header().cluster_id(); }
   void Deliver() override { result_->insert(result_->end(), gone_.begin(), gone_.end()); }
 
  private:
@@ -81,9 +82,19 @@ EtcdClient::EtcdClient(const EtcdOptions& options) : members_(std::make_unique<E
 EtcdClient::~EtcdClient() = default;
 
 absl::Duration EtcdClient::latency() const { return members_->latency(); }
+EtcdIdentity* EtcdClient::identity() { return members_->identity(); }
+
+absl::Status EtcdClient::CheckClusterBeforeWrite(absl::Duration timeout) {
+  const uint64_t bound = identity()->bound();
+  if (bound == 0 || bound == identity()->seen()) return absl::OkStatus();
+  etcdserverpb::RangeRequest request;
+  request.set_key(members_->prefix() + "id");
+  return Range(request, timeout).status();
+}
 
 absl::StatusOr<etcdserverpb::TxnResponse> EtcdClient::Txn(const etcdserverpb::TxnRequest& request,
                                                           absl::Duration timeout, Route* route) {
+  REPOTXN_RETURN_IF_ERROR(CheckClusterBeforeWrite(timeout));
   etcdserverpb::TxnResponse response;
   const auto send = UnaryEtcdCall(&response, [&](auto* member, auto* context, auto* queue) {
     return member->rows.AsyncTxn(context, request, queue);
@@ -94,11 +105,13 @@ absl::StatusOr<etcdserverpb::TxnResponse> EtcdClient::Txn(const etcdserverpb::Tx
 
 absl::StatusOr<etcdserverpb::TxnResponse> EtcdClient::TxnOnce(const etcdserverpb::TxnRequest& request,
                                                               absl::Duration timeout) {
+  REPOTXN_RETURN_IF_ERROR(CheckClusterBeforeWrite(timeout));
   etcdserverpb::TxnResponse response;
   const auto send = [&](EtcdConnection* member, grpc::ClientContext* context) {
     return member->rows.Txn(context, request, &response);
   };
   REPOTXN_RETURN_IF_ERROR(members_->CallOnce(members_->timeouts().Stretch(timeout), send));
+  REPOTXN_RETURN_IF_ERROR(identity()->Check(response.header().cluster_id()));
   return response;
 }
 
@@ -120,6 +133,7 @@ absl::StatusOr<etcdserverpb::RangeResponse> EtcdClient::RangeAt(size_t member, e
     return asked->rows.Range(context, request, &response);
   };
   REPOTXN_RETURN_IF_ERROR(members_->CallMember(member, members_->timeouts().Stretch(timeout), send));
+  REPOTXN_RETURN_IF_ERROR(identity()->Check(response.header().cluster_id()));
   return response;
 }
 
@@ -154,10 +168,12 @@ absl::StatusOr<std::unique_ptr<RowWatch>> EtcdClient::WatchPuts(const std::strin
     watch = std::make_unique<EtcdWatch>();
     return watch->Start(&members_->current()->watches, token, begin, end, members_->timeouts().Stretch(timeout));
   }));
+  REPOTXN_RETURN_IF_ERROR(identity()->Check(watch->cluster_id()));
   return watch;
 }
 
 absl::Status EtcdClient::Compact(int64_t revision, absl::Duration timeout) {
+  REPOTXN_RETURN_IF_ERROR(CheckClusterBeforeWrite(timeout));
   etcdserverpb::CompactionRequest request;
   request.set_revision(revision);
   etcdserverpb::CompactionResponse response;
@@ -168,6 +184,7 @@ absl::Status EtcdClient::Compact(int64_t revision, absl::Duration timeout) {
 }
 
 absl::StatusOr<int64_t> EtcdClient::GrantLease(int64_t seconds, absl::Duration timeout) {
+  REPOTXN_RETURN_IF_ERROR(CheckClusterBeforeWrite(timeout));
   etcdserverpb::LeaseGrantRequest request;
   request.set_ttl(seconds);
   etcdserverpb::LeaseGrantResponse response;
@@ -205,7 +222,8 @@ std::vector<etcdserverpb::StatusResponse> EtcdClient::AskMembers() {
     const auto ask = [&](EtcdConnection* asked, grpc::ClientContext* context) {
       return asked->maintenance.Status(context, {}, &response);
     };
-    if (members_->CallMember(member, members_->patience(), ask).ok()) answers.push_back(response);
+    if (!members_->CallMember(member, members_->patience(), ask).ok()) continue;
+    if (identity()->Check(response.header().cluster_id()).ok()) answers.push_back(response);
   }
   return answers;
 }
@@ -220,6 +238,7 @@ absl::StatusOr<std::optional<std::string>> EtcdClient::FirstKeyFrom(const std::s
   REPOTXN_RETURN_IF_ERROR(members_->CallOnce(timeout, [&](auto* member, grpc::ClientContext* context) {
     return member->rows.Range(context, request, &response);
   }));
+  REPOTXN_RETURN_IF_ERROR(identity()->Check(response.header().cluster_id()));
   if (response.kvs_size() == 0) return std::nullopt;
   return response.kvs(0).key();
 }
@@ -229,9 +248,10 @@ absl::Status EtcdClient::CompactAndDefragment(int64_t revision, absl::Duration t
   etcdserverpb::CompactionRequest request;
   request.set_revision(revision);
   request.set_physical(true);  // Waits until the member has freed the pages.
-  const auto is_up = [](auto* member, grpc::ClientContext* context) {
+  const auto is_up = [this](auto* member, grpc::ClientContext* context) {
     etcdserverpb::StatusResponse response;
-    return member->maintenance.Status(context, {}, &response);
+    const grpc::Status status = member->maintenance.Status(context, {}, &response);
+    return identity()->Check(response.header().cluster_id()).ok() ? status : grpc::Status::CANCELLED;
   };
   const auto compact = [&](auto* member, grpc::ClientContext* context) {
     etcdserverpb::CompactionResponse response;

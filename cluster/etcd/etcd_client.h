@@ -3,7 +3,8 @@
 // Everything of gRPC is behind this header. What is sent and what an answer means is the caller's.
 //
 // Errors of all calls
-//   kUnavailable        no member answered in time, or none that has a leader. What was sent may be done all the same.
+//   kUnavailable        no member answered in time, or none that has a leader and is of the right cluster.
+//                       What was sent may be done all the same.
 //   kResourceExhausted  etcd says that it has no space left. A transaction may have been applied all the same: see
 //                       EtcdSequencer::Propose.
 //   kInvalidArgument, kNotFound, kOutOfRange  etcd refused, and did nothing: no such request, lease or revision.
@@ -26,6 +27,7 @@
 #include "absl/types/span.h"
 #include "cluster/base/row_watch.h"
 #include "cluster/etcd.pb.h"
+#include "cluster/etcd/etcd_identity.h"
 #include "cluster/etcd/etcd_options.h"
 #include "storage/wait_limit.h"
 
@@ -83,8 +85,12 @@ class EtcdClient {
 
   // A moving average of the time that answers take.
   absl::Duration latency() const;
+  EtcdIdentity* identity();
 
  private:
+  // Reads before it lets a write go to a cluster that may be another one.
+  absl::Status CheckClusterBeforeWrite(absl::Duration timeout);
+
   const std::unique_ptr<EtcdMembers> members_;
 };
 

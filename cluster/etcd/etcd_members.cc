@@ -158,6 +158,7 @@ class EtcdMembers::HedgedCall {
   absl::Status Finish(Flight& flight) {
     const grpc::Status ended = flight.sending->status();
     absl::Status status = members_->StatusOf(ended);
+    if (status.ok()) status = members_->identity_.Check(flight.sending->cluster_id());
     const absl::Duration now = storage::MonotonicNow();
     if (!absl::IsUnavailable(status)) {
       ++flight.connection->answers;

@@ -22,6 +22,7 @@
 #include "absl/time/time.h"
 #include "cluster/base/timeouts.h"
 #include "cluster/etcd/etcd_client.h"
+#include "cluster/etcd/etcd_identity.h"
 #include "cluster/etcd/etcd_login.h"
 #include "cluster/etcd/etcd_options.h"
 #include "cluster/etcd/etcd_sending.h"
@@ -53,6 +54,9 @@ class EtcdMembers {
   std::shared_ptr<EtcdConnection> current() { return ConnectionTo(current_); }
   size_t size() const { return options_.endpoints.size(); }
   const Timeouts& timeouts() const { return timeouts_; }
+  const std::string& prefix() const { return options_.prefix; }
+  // Call() ignores the answers of another cluster. The callers of the other two have to.
+  EtcdIdentity* identity() { return &identity_; }
   // A moving average of the time that answers take.
   absl::Duration latency() const { return absl::Nanoseconds(latency_ns_.load()); }
   // How long an answer may take before the next member is asked as well.
@@ -74,6 +78,7 @@ class EtcdMembers {
   const EtcdOptions options_;
   const Timeouts timeouts_;
   EtcdLogin login_;
+  EtcdIdentity identity_;
   std::atomic<size_t> current_ = 0;
   std::atomic<int64_t> latency_ns_ = 0;
 

@@ -43,6 +43,8 @@ class EtcdSending {
   // Handles the completion of the operation. Returns whether status() is final.
   virtual bool Advance(bool succeeded) = 0;
   virtual grpc::Status status() const = 0;
+  // Of the member that has answered, or 0.
+  virtual uint64_t cluster_id() const = 0;
   // Called on the one sending whose answer the caller gets.
   virtual void Deliver() = 0;
 };
@@ -60,6 +62,7 @@ class UnaryEtcdSending final : public EtcdSending {
   }
   bool Advance(bool /*succeeded*/) override { return true; }
   grpc::Status status() const override { return status_; }
+  uint64_t cluster_id() const override { return response_.header().cluster_id(); }
   void Deliver() override { *result_ = std::move(response_); }
 
  private:

@@ -141,6 +141,7 @@ absl::Status EtcdSequencer::CheckAccess(const std::string& key, absl::Duration t
 }
 
 absl::Duration EtcdSequencer::latency() const { return client_->latency(); }
+EtcdIdentity* EtcdSequencer::identity() { return client_->identity(); }
 
 absl::Status EtcdSequencer::Explain(const absl::Status& status) const {
   if (!absl::IsPermissionDenied(status)) return status;

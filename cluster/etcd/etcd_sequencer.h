@@ -22,6 +22,7 @@
 #include "absl/time/time.h"
 #include "cluster/base/row_watch.h"
 #include "cluster/etcd/etcd_contact.h"
+#include "cluster/etcd/etcd_identity.h"
 #include "cluster/etcd/etcd_options.h"
 #include "cluster/etcd/etcd_prefix.h"
 #include "wal/sequencer.h"
@@ -63,6 +64,8 @@ class EtcdSequencer final : public wal::Sequencer {
 
   // Reads `key`. kPermissionDenied: the password is wrong, or the user may not read it. kUnavailable: no answer.
   absl::Status CheckAccess(const std::string& key, absl::Duration timeout);
+  // Once it is bound, every call to another cluster is kUnavailable.
+  EtcdIdentity* identity();
   // A moving average of the time that etcd's answers take.
   absl::Duration latency() const;
 

@@ -24,6 +24,8 @@ class EtcdWatch final : public RowWatch {
   absl::Status Start(etcdserverpb::Watch::Stub* stub, const std::string& token,
                      const std::string& begin, const std::string& end, absl::Duration timeout);
   absl::StatusOr<std::vector<wal::SequencerRow>> Next(absl::Duration timeout) override;
+  // After Start(). The stream stays with that member.
+  uint64_t cluster_id() const { return response_.header().cluster_id(); }
 
  private:
   enum class Progress { kDone, kPending, kEnded };

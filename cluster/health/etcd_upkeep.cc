@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "cluster/peers/stoppable_link.h"
 #include "storage/clock.h"
 #include "storage/log.h"
 
@@ -33,29 +34,6 @@ int64_t RetentionWithin(int64_t wanted, int64_t quota, int64_t stores) {
   const int64_t share = quota / std::max<int64_t>(4 * stores, 8);
   return std::min(wanted, std::max(share, EtcdSpaceOptions::kRetentionMin));
 }
-
-// A link whose calls end at a stop request.
-class StoppableLink final : public wal::PeerLink {
- public:
-  StoppableLink(GrpcPeerLink* link, storage::CancellationToken stop)
-      : link_(link), stop_(std::move(stop)) {}
-
-  absl::StatusOr<std::string> Call(const wal::NodeName& node, absl::string_view method,
-                                   absl::string_view header, const wal::ByteSource& body,
-                                   const wal::ByteSink& reply, absl::Duration timeout) override {
-    return link_->CallUnlessCancelled(node, method, header, body, reply, timeout, stop_);
-  }
-  bool IsGone(const wal::NodeName& node, absl::Duration timeout) override {
-    return link_->IsGone(node, timeout);
-  }
-  void Serve(absl::string_view method, Handler handler) override {
-    link_->Serve(method, std::move(handler));
-  }
-
- private:
-  GrpcPeerLink* const link_;
-  const storage::CancellationToken stop_;
-};
 
 }  // namespace
 

@@ -55,11 +55,9 @@ absl::StatusOr<bool> LogRetention::Measure(wal::Lsn trimmed,
                                            const storage::CancellationToken& stop) {
   for (int i = 0; i < kMeasuredBatchesPerRound; ++i) {
     if (stop.stop_requested()) return absl::CancelledError("the node is stopping");
-    absl::StatusOr<bool> is_complete = log_->MeasureRowsAbove(trimmed, rows_per_batch_);
-    if (!is_complete.ok()) rows_per_batch_ = std::max<uint64_t>(rows_per_batch_ / 4, 1);
+    absl::StatusOr<bool> is_complete = log_->MeasureRowsAbove(trimmed, kMeasuredRowsPerBatchMax);
     if (is_complete.value_or(true)) return is_complete;
   }
-  rows_per_batch_ = std::min(2 * rows_per_batch_, kMeasuredRowsPerBatchMax);
   return false;
 }
 

@@ -54,7 +54,6 @@ class LogRetention {
   wal::SequencedReplicator* const log_;
   wal::PeerLink* const link_;
   const std::launch calls_;
-  uint64_t rows_per_batch_ = 16;  // Adapts to what the link to the sequencer delivers in time.
   // The bytes ever appended when the last round began, if it found nothing to do.
   std::optional<int64_t> settled_at_;
   wal::ReplicaViews views_;  // Of the nodes that answered the last call.

@@ -1,19 +1,24 @@
 #include "cluster/health/recovery.h"
 
 #include <algorithm>
+#include <map>
 #include <string>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "cluster/base/timeouts.h"
+#include "cluster/health/etcd_binding.h"
 #include "services/store_copy.h"
 #include "storage/status_macros.h"
+#include "wal/replicated/log_history.h"
 #include "wal/replicated/replica_view.h"
 
 namespace repotxn::cluster {
 namespace {
 
 constexpr absl::string_view kCopyMethod = "node.copy";
+constexpr absl::string_view kCopyWithLossMethod = "node.copy_with_loss";
 constexpr absl::Duration kRecoveryTimeout = absl::Seconds(10);
 // Newest entries whose payload is looked for.
 constexpr uint64_t kShownEntries = 20;
@@ -25,6 +30,11 @@ std::optional<wal::ReplicaView> AskForView(wal::PeerLink* link, const wal::NodeN
   if (!told.ok()) return std::nullopt;
   auto view = wal::DecodeReplicaView(*told);
   return view.ok() ? std::optional(*std::move(view)) : std::nullopt;
+}
+
+wal::NodeName AskForDisk(wal::PeerLink* link, const wal::NodeName& node) {
+  const auto disk = wal::NodeName::Parse(link->Call(node, kLinkHelloMethod, "", {}, {}, kRoundTripTimeout).value_or(""));
+  return disk.ok() && disk->plain() == node.plain() ? *disk : node;
 }
 
 absl::StatusOr<std::vector<wal::NodeName>> CopySources(storage::FileSystem* file_system, wal::PeerLink* link,
@@ -41,27 +51,43 @@ absl::StatusOr<std::vector<wal::NodeName>> CopySources(storage::FileSystem* file
   return sources;
 }
 
+std::set<std::string> RecoveryMethods() {
+  std::set<std::string> methods = txn::LogRestore::Methods();
+  for (const absl::string_view method : {kCopyMethod, kCopyWithLossMethod, kEtcdBindingMethod, kLinkHelloMethod}) methods.emplace(method);
+  return methods;
+}
+
 Recovery::Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system,
                    std::vector<wal::NodeName> configured, std::function<void()> begin_again)
+    : Recovery(replica, members, link, file_system, std::move(configured), std::move(begin_again), nullptr) {}
+
+Recovery::Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system,
+                   std::vector<wal::NodeName> configured, std::function<void()> begin_again, EtcdBinding* binding)
     : replica_(replica),
       members_(members),
       link_(link),
       file_system_(file_system),
       configured_(std::move(configured)),
       begin_again_(std::move(begin_again)),
+      binding_(binding),
       restore_(replica, link) {
-  link_->Serve(kCopyMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&,
-                                   const wal::ByteSink&) -> absl::StatusOr<std::string> {
+  const auto repair = [this](const wal::PeerRequest& request, const wal::ByteSource&,
+                             const wal::ByteSink&) -> absl::StatusOr<std::string> {
     wal::NodeName from;
     if (!request.header.empty()) {
       REPOTXN_ASSIGN_OR_RETURN(from, wal::NodeName::Parse(request.header));
     }
-    REPOTXN_RETURN_IF_ERROR(Repair(replica_->log()->self(), from));
+    REPOTXN_RETURN_IF_ERROR(RepairHere(from, /*accepts_loss=*/request.method == kCopyWithLossMethod));
     return std::string();
-  });
+  };
+  link_->Serve(kCopyMethod, repair);
+  link_->Serve(kCopyWithLossMethod, repair);
 }
 
-Recovery::~Recovery() { link_->Serve(kCopyMethod, nullptr); }
+Recovery::~Recovery() {
+  link_->Serve(kCopyMethod, nullptr);
+  link_->Serve(kCopyWithLossMethod, nullptr);
+}
 
 std::vector<wal::NodeName> Recovery::Nodes() const {
   const auto record = replica_->View().record;
@@ -137,16 +163,104 @@ absl::StatusOr<Survey> Recovery::Look() {
   return survey;
 }
 
+std::pair<std::vector<wal::NodeName>, wal::ReplicaViews> Recovery::FindMembers() {
+  std::optional<wal::ReplicaRecord> newest = replica_->View().record;
+  std::vector<wal::NodeName> nodes = Nodes();
+  std::set<wal::NodeName> asked;
+  // This node may have missed a change of members, or know none, so each name is asked for the disk that it has now.
+  std::map<wal::NodeName, wal::NodeName> disks = {{replica_->log()->self().plain(), replica_->log()->self()}};
+  wal::ReplicaViews views = {{replica_->log()->self(), replica_->View()}};
+  for (std::vector<wal::NodeName> unasked = nodes; !unasked.empty();) {
+    const wal::NodeName node = unasked.back();
+    unasked.pop_back();
+    if (disks.contains(node.plain()) || !asked.insert(node).second) continue;
+    const wal::NodeName disk = AskForDisk(link_, node);
+    const auto view = AskForView(link_, disk);
+    if (!view) continue;
+    disks[node.plain()] = disk;
+    views[disk] = *view;
+    if (!view->record || (newest && newest->configuration >= view->record->configuration)) continue;
+    newest = view->record;
+    unasked.insert(unasked.end(), newest->replicas.begin(), newest->replicas.end());
+  }
+  if (newest) nodes = newest->replicas;
+  for (wal::NodeName& node : nodes) {
+    if (!newest && disks.contains(node)) node = disks.at(node);
+  }
+  std::erase_if(views, [&](const auto& view) { return !absl::c_linear_search(nodes, view.first); });
+  return {std::move(nodes), std::move(views)};
+}
+
+absl::StatusOr<txn::RestoredLog> Recovery::Restore(const std::vector<wal::NodeName>& without) {
+  const auto [nodes, views] = FindMembers();
+  std::vector<wal::NodeName> left_out;
+  for (const wal::NodeName& node : nodes) {
+    const auto is_it = [&node](const wal::NodeName& named) { return named.plain() == node.plain(); };
+    if (absl::c_any_of(without, is_it)) left_out.push_back(node);
+  }
+  // No node is moved unless the restore can follow. It names the node that is missing.
+  const auto is_accounted_for = [&, &answered = views](const wal::NodeName& node) {
+    return answered.contains(node) || absl::c_linear_search(left_out, node);
+  };
+  bool has_moved = false;
+  if (binding_ != nullptr && absl::c_all_of(nodes, is_accounted_for)) {
+    REPOTXN_ASSIGN_OR_RETURN(has_moved, binding_->BindAll(views));
+  }
+  absl::StatusOr<txn::RestoredLog> restored = restore_.Run(nodes, left_out);
+  if (!has_moved || !absl::IsFailedPrecondition(restored.status())) return restored;
+  // The etcd that they now belong to may lack nothing.
+  REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, replica_->log()->ReadRows());
+  const auto is_ahead = [&rows](const auto& view) { return wal::IsAheadOf(rows, view.second); };
+  if (!rows.record || !rows.head || absl::c_any_of(Views(nodes, nodes.size() + 1, {}), is_ahead)) return restored;
+  return txn::RestoredLog{rows.record->owner, rows.head->position.lsn, rows.head->position.lsn};
+}
+
+bool Recovery::WasGivenUp() {
+  const wal::ReplicaMemory memory = replica_->log()->memory();
+  return memory.record && !memory.record->HasReplica(replica_->log()->self()) && wal::EraOfEpoch(memory.record->epoch) > memory.era;
+}
+
 absl::Status Recovery::Repair(const wal::NodeName& node, const wal::NodeName& from) {
+  if (node == replica_->log()->self()) return RepairHere(from, /*accepts_loss=*/false);
   if (node == from) return absl::InvalidArgumentError("a node cannot copy its own store");
-  if (node != replica_->log()->self()) return link_->Call(node, kCopyMethod, from.text(), {}, {}, kRecoveryTimeout).status();
+  return link_->Call(node, kCopyMethod, from.text(), {}, {}, kRecoveryTimeout).status();
+}
+
+absl::Status Recovery::RepairAcceptingLoss(const wal::NodeName& node, const wal::NodeName& from) {
+  if (node == replica_->log()->self()) return RepairHere(from, /*accepts_loss=*/true);
+  const absl::Status asked = link_->Call(node, kCopyWithLossMethod, from.text(), {}, {}, kRecoveryTimeout).status();
+  // An earlier release never refuses.
+  return absl::IsUnimplemented(asked) ? Repair(node, from) : asked;
+}
+
+absl::Status Recovery::RepairHere(const wal::NodeName& from, bool accepts_loss) {
+  const wal::NodeName& self = replica_->log()->self();
+  if (self == from) return absl::InvalidArgumentError("a node cannot copy its own store");
   if (replica_->log()->is_owner()) return absl::FailedPreconditionError("node owns the log: transfer ownership first");
   // A node that has begun opens no store before it has the whole copy.
   const std::vector<wal::NodeName> sources = from.IsNone() ? Nodes() : std::vector{from};
   if (Views(sources, /*wanted=*/2, {}).size() < 2) return absl::UnavailableError("no reachable node can provide a copy of the store");
-  REPOTXN_RETURN_IF_ERROR(txn::AskForCopy(file_system_, from));
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogRelation relation, restore_.RelateOwnLog(Nodes(), wal::Lsn::Zero()));
+  const bool may_lose = relation.kind != wal::LogRelation::Kind::kPrefix && !WasGivenUp();
+  if (may_lose && !accepts_loss) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("a repair could discard acknowledged entries: ", relation.reason, "; if etcd has lost them, run `cluster restore`, ",
+                     "or give them up with `cluster repair ", self.plain().text(), " --accept-loss`"));
+  }
+  REPOTXN_RETURN_IF_ERROR(may_lose ? txn::AskForCopyKeepingLog(file_system_, from) : txn::AskForCopy(file_system_, from));
   begin_again_();
   return absl::OkStatus();
+}
+
+absl::Status Recovery::AskToCatchUp() {
+  if (WasGivenUp()) return txn::AskForCopy(file_system_);
+  // Another node that lags may have the same lost entries.
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim, replica_->log()->ReadTrim());
+  REPOTXN_ASSIGN_OR_RETURN(const wal::LogRelation relation, restore_.RelateOwnLog(Nodes(), trim.lsn));
+  if (relation.kind == wal::LogRelation::Kind::kPrefix) return txn::AskToCatchUp(file_system_);
+  // One of the two had an earlier release. Nothing is discarded, so the node need not wait for an operator.
+  if (relation.kind == wal::LogRelation::Kind::kUnknown) return txn::AskForCopyKeepingLog(file_system_, {});
+  return absl::DataLossError(absl::StrCat("this node's log has diverged from the sequencer: ", relation.reason));
 }
 
 }  // namespace repotxn::cluster

@@ -7,6 +7,9 @@
 
 #include <functional>
 #include <optional>
+#include <set>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -28,10 +31,18 @@ namespace repotxn::cluster {
 // What `node` says of its log, when it answers. Not of this node.
 std::optional<wal::ReplicaView> AskForView(wal::PeerLink* link, const wal::NodeName& node);
 
+// The name of `node` with the disk that it has now, or `node` itself if it does not tell.
+wal::NodeName AskForDisk(wal::PeerLink* link, const wal::NodeName& node);
+
 // `others` in the order in which their stores are to be copied: the one that the operator wants (txn::WantedSource()), then who has the
 // newest entries.
 absl::StatusOr<std::vector<wal::NodeName>> CopySources(storage::FileSystem* file_system, wal::PeerLink* link,
                                                        const std::vector<wal::NodeName>& others);
+
+class EtcdBinding;
+
+// The methods that are needed while the nodes belong to different etcd clusters.
+std::set<std::string> RecoveryMethods();
 
 class Recovery {
  public:
@@ -39,6 +50,9 @@ class Recovery {
   // to be stopped and opened again, with a copy of another one's store.
   Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system, std::vector<wal::NodeName> configured,
            std::function<void()> begin_again);
+  // With `binding`, Restore() also moves the nodes to another etcd.
+  Recovery(txn::Replica* replica, const Members* members, wal::PeerLink* link, storage::FileSystem* file_system, std::vector<wal::NodeName> configured,
+           std::function<void()> begin_again, EtcdBinding* binding);
   ~Recovery();
 
   // Before this node takes the log over: whether a majority of the replicas, as it finds them now, agrees that the sequencer knows
@@ -57,14 +71,20 @@ class Recovery {
   absl::StatusOr<Survey> Look();
 
   // What an operator does; the contracts are those of txn/.
-  absl::StatusOr<txn::RestoredLog> Restore(const std::vector<wal::NodeName>& without) { return restore_.Run(Nodes(), without); }
+  absl::StatusOr<txn::RestoredLog> Restore(const std::vector<wal::NodeName>& without);
   absl::StatusOr<txn::AcceptedLoss> AcceptLoss(const std::vector<wal::NodeName>& gone, absl::string_view confirmed) {
     return restore_.AcceptLoss(Nodes(), gone, confirmed);
   }
   absl::StatusOr<txn::ComparedReplicas> Compare() { return replica_->Compare(Nodes()); }
   // Has `node` begin again with a copy of the store of `from`, or of the node that has the newest; only what differs travels. Returns
-  // when it knows of that. kFailedPrecondition: it owns the log. kUnavailable: it does not answer.
+  // when it knows of that. kFailedPrecondition: it owns the log, or may have entries that no other log has and whose loss was not
+  // accepted. kUnavailable: it does not answer.
   absl::Status Repair(const wal::NodeName& node, const wal::NodeName& from);
+  // The same, but such entries are given up. The node keeps its old log in lost-found/.
+  absl::Status RepairAcceptingLoss(const wal::NodeName& node, const wal::NodeName& from);
+  // Call it when the entries that this node needs are trimmed. OK: it will copy the store at its next start.
+  // Errors: kDataLoss its log has diverged, which is for an operator to decide; kUnavailable no source answers; those of the disk.
+  absl::Status AskToCatchUp();
 
   // The newest replicas that this node remembers, and the nodes that run and are no members.
   std::vector<wal::NodeName> NodesAndOthers() const;
@@ -72,6 +92,11 @@ class Recovery {
   absl::StatusOr<wal::NodeName> Find(absl::string_view name) const;
 
  private:
+  absl::Status RepairHere(const wal::NodeName& from, bool accepts_loss);
+  // Whether an operator has accepted the loss of this node, with whatever only it has.
+  bool WasGivenUp();
+  // The newest replicas that any node remembers, and the views of those that answer.
+  std::pair<std::vector<wal::NodeName>, wal::ReplicaViews> FindMembers();
   // Of the newest replicas that this node remembers.
   std::vector<wal::NodeName> Nodes() const;
   // Those that answer, this node among them, until there are `wanted`; `last` is asked last.
@@ -83,6 +108,7 @@ class Recovery {
   storage::FileSystem* const file_system_;
   const std::vector<wal::NodeName> configured_;
   const std::function<void()> begin_again_;
+  EtcdBinding* const binding_;
   txn::LogRestore restore_;
 };
 

@@ -1,10 +1,14 @@
 #include "cluster/health/risks.h"
 
 #include <algorithm>
+#include <map>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "cluster/base/node_certificate.h"
 
 namespace repotxn::cluster {
 namespace {
@@ -20,8 +24,13 @@ const NodeReport* FindReport(const Survey& survey, const wal::NodeName& node) {
   return found == survey.reports.end() ? nullptr : &found->second;
 }
 
+bool IsCopying(const Survey& survey, const wal::NodeName& node) {
+  const NodeReport* const report = FindReport(survey, node);
+  return report != nullptr && !report->copying.empty();
+}
+
 bool Answers(const Survey& survey, const wal::NodeName& node) {
-  return survey.views.contains(node) || survey.reports.contains(node);
+  return survey.views.contains(node) || (survey.reports.contains(node) && !IsCopying(survey, node));
 }
 
 // Nodes of earlier releases make no probes, and do not tell whether they own the log.
@@ -130,7 +139,9 @@ std::vector<std::string> RisksOf(const Survey& survey) {
   const wal::Lsn trim = survey.rows.trim ? survey.rows.trim->lsn : wal::Lsn::Zero();
   for (const wal::NodeName& node : record.replicas) {
     const auto view = survey.views.find(node);
-    if (view == survey.views.end()) {
+    if (IsCopying(survey, node)) {
+      risks.push_back(absl::StrCat("node ", node.text(), " ", absl::CHexEscape(survey.reports.at(node).copying)));
+    } else if (view == survey.views.end()) {
       risks.push_back(absl::StrCat("node ", node.text(), " does not answer"));
     } else if (view->second.committed.lsn < trim) {
       risks.push_back(absl::StrCat("node ", node.text(), " was away for longer than the log is kept, and needs a copy"));
@@ -139,6 +150,29 @@ std::vector<std::string> RisksOf(const Survey& survey) {
   }
   AddOwnerRisks(survey, &risks);
   return risks;
+}
+
+std::vector<std::string> WarningsOf(const Survey& survey, absl::Time now) {
+  std::vector<std::string> warnings;
+  // The nodes with each value of each setting. A node of an earlier release reports none.
+  std::map<std::string, std::map<std::string, std::vector<wal::NodeName>>> settings;
+  for (const auto& [node, report] : survey.reports) {
+    for (const auto& [name, value] : report.settings) settings[name][value].push_back(node);
+    if (!report.certificate_expiry) continue;
+    const std::string expiry = ExpiryWarning(absl::FromUnixSeconds(*report.certificate_expiry), now);
+    if (!expiry.empty()) warnings.push_back(absl::StrCat("node ", node.plain().text(), " ", expiry));
+  }
+  for (const auto& [name, values] : settings) {
+    if (values.size() == 1) continue;
+    int number = 0;
+    const auto describe = [&number](std::string* out, const auto& value) {
+      ++number;
+      absl::StrAppend(out, absl::StartsWith(value.first, kHiddenSetting) ? absl::StrCat("version ", number) : absl::CHexEscape(value.first),
+                      " on ", PlainNames(value.second));
+    };
+    warnings.push_back(absl::StrCat("the nodes differ in ", absl::CHexEscape(name), ": ", absl::StrJoin(values, "; ", describe)));
+  }
+  return warnings;
 }
 
 bool IsWritable(const Survey& survey) {

@@ -24,6 +24,7 @@ void FailoverWatch::WatchOwner() {
     const auto record = log->record();
     const bool has_other = record && !record->owner.IsNone() && record->owner != self_;
     const auto found = has_other ? watch.Look(*record) : OwnerWatch::Finding::kAnswers;
+    is_owner_writable_.store(has_other && watch.is_owner_writable());
     const bool may_own =
         record && record->HasReplica(self_) && !record->IsDrained(self_) && store_->Health().ok();
     const bool is_due = found == OwnerWatch::Finding::kReplace ||

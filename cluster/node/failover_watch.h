@@ -4,6 +4,8 @@
 #ifndef REPOTXN_CLUSTER_NODE_FAILOVER_WATCH_H_
 #define REPOTXN_CLUSTER_NODE_FAILOVER_WATCH_H_
 
+#include <atomic>
+
 #include "cluster/etcd/etcd_sequencer.h"
 #include "cluster/health/local_condition.h"
 #include "cluster/node/node_signal.h"
@@ -31,6 +33,8 @@ class FailoverWatch {
   }
   // Wakes and stops the thread.
   storage::Worker* worker() { return &worker_; }
+  // Whether this node reached the owner at its last look, and the owner took writes.
+  bool is_owner_writable() const { return is_owner_writable_.load(); }
 
  private:
   void WatchOwner();
@@ -42,6 +46,7 @@ class FailoverWatch {
   LocalCondition* const condition_;
   Ownership* const ownership_;
   NodeSignal* const signal_;
+  std::atomic<bool> is_owner_writable_{false};
   storage::Worker worker_;
 };
 

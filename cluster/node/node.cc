@@ -5,68 +5,48 @@
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "cluster/base/pem.h"
 #include "cluster/etcd/disk_name.h"
 #include "cluster/etcd/etcd_sequencer.h"
+#include "cluster/health/etcd_binding.h"
 #include "cluster/health/etcd_upkeep.h"
 #include "cluster/health/fault_watch.h"
 #include "cluster/health/local_condition.h"
 #include "cluster/health/peer_hearsay.h"
+#include "cluster/node/catch_up.h"
 #include "cluster/node/failover_watch.h"
+#include "cluster/node/node_profile.h"
 #include "cluster/node/node_rounds.h"
+#include "cluster/node/node_setup.h"
 #include "cluster/node/node_signal.h"
 #include "cluster/node/ownership.h"
+#include "cluster/node/peer_epochs.h"
 #include "cluster/node/surveyor.h"
 #include "cluster/peers/grpc_peer_link.h"
 #include "cluster/peers/owner_watch.h"
-#include "services/store_copy.h"
-#include "storage/kv/metadata_store.h"
 #include "storage/log.h"
 #include "storage/posix_file_system.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
-#include "txn/format/layout.h"
 #include "wal/replicated/replica_rows.h"
 
 namespace repotxn::cluster {
 namespace {
 
 constexpr absl::string_view kBarrierMethod = "node.read_barrier";
-// For a call that may have to connect first.
-constexpr absl::Duration kLongAnswerTimeout = absl::Seconds(5);
 constexpr absl::Duration kBarrierPause = absl::Milliseconds(100);
-// How long a node with a damaged store waits for another one, which may be starting at the same time.
-constexpr absl::Duration kSourcePatience = absl::Seconds(15);
+// Without a source that keeps its log, the trim may overtake every copy.
 constexpr int kOvertakenCopiesMax = 10;
-
-absl::StatusOr<std::unique_ptr<EtcdSequencer>> MakeSequencer(const NodeOptions& options) {
-  EtcdOptions etcd = EtcdOptionsOf(options);
-  for (std::string* const pem : {&etcd.ca_certificates, &etcd.certificate, &etcd.private_key}) {
-    if (pem->empty()) continue;
-    REPOTXN_ASSIGN_OR_RETURN(*pem, LoadPem(*pem));
-  }
-  return EtcdSequencer::Create(etcd);
-}
-
-absl::StatusOr<std::unique_ptr<GrpcPeerLink>> MakeLink(const NodeOptions& options, const wal::NodeName& self) {
-  GrpcPeerLink::Options link;
-  link.name = self;
-  link.calls_max += Node::kEmbedderCallsMax;
-  link.listen_address = options.nodes.at(options.self).peer;
-  for (const auto& [name, addresses] : options.nodes) link.peers[name] = addresses.peer;
-  link.certificates = {options.certificates.ca, options.certificates.certificate, options.certificates.key};
-  link.lease = options.lease;
-  if (options.etcd_prefix != kDefaultEtcdPrefix) link.etcd_prefix = options.etcd_prefix;
-  return GrpcPeerLink::Create(std::move(link));
-}
 
 }  // namespace
 
 class Node::Impl {
  public:
   explicit Impl(const NodeOptions& options) : options_(options), keys_(options.store) {}
+  ~Impl() { epochs_.Attach(nullptr); }
 
   absl::Status Open(const std::string& root, const txn::StoreOptions& store_options, const std::function<void()>& restart) {
+    REPOTXN_ASSIGN_OR_RETURN(LoadedCertificates certificates, LoadNodeCertificates(options_));
+    profile_.SetCertificateExpiry(certificates.expiry);
     REPOTXN_ASSIGN_OR_RETURN(sequencer_, MakeSequencer(options_));
     if (!options_.etcd_user.empty()) {
       // A node starts without etcd, but waiting does not correct a password.
@@ -79,16 +59,11 @@ class Node::Impl {
     REPOTXN_RETURN_IF_ERROR(BindDiskToEtcdPrefix(file_system_.get(), options_.etcd_prefix));
     REPOTXN_ASSIGN_OR_RETURN(
         self_, NameOfDisk(file_system_.get(), sequencer_.get(), keys_, options_.self, storage::SystemRandom()));
-    REPOTXN_ASSIGN_OR_RETURN(link_, MakeLink(options_, self_));
+    sequencer_->identity()->Bind(ReadEtcdBinding(*file_system_));
+    REPOTXN_ASSIGN_OR_RETURN(link_, GrpcPeerLink::Create(LinkOptions(std::move(certificates.pem))));
     members_ = std::make_unique<Members>(options_, self_, sequencer_.get(), link_.get());
     replication_ = {options_.store, self_, sequencer_.get(), link_.get()};
-    REPOTXN_ASSIGN_OR_RETURN(wal::Lsn complete_at, CopyWhenNeeded());
-    auto opened = txn::Store::Open(root, store_options, &replication_);
-    if (absl::IsDataLoss(opened.status())) {
-      REPOTXN_ASSIGN_OR_RETURN(complete_at, ReplaceDamagedStore(opened.status()));
-      opened = txn::Store::Open(root, store_options, &replication_);
-    }
-    REPOTXN_ASSIGN_OR_RETURN(store_, std::move(opened));
+    REPOTXN_RETURN_IF_ERROR(OpenStore(root, store_options));
     if (const absl::Status saved = SaveDiskName(file_system_.get(), self_); !saved.ok()) {
       storage::LogWarning(absl::StrCat("cannot save the disk's name; the next start tries again: ", saved.message()));
     }
@@ -96,24 +71,19 @@ class Node::Impl {
     members_->Attach(store_->replica());
     condition_ = std::make_unique<LocalCondition>(store_.get(), file_system_.get(), storage::Clock::System(), options_.lease);
     faults_ = std::make_unique<FaultWatch>(condition_.get(), store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease);
-    // What was copied is of several moments until then.
-    while (store_->committed_lsn() < complete_at) {
-      const absl::Status followed = store_->replica()->Follow().status();
-      if (absl::IsOutOfRange(followed)) REPOTXN_RETURN_IF_ERROR(txn::AskForCopy(file_system_.get()));
-      REPOTXN_RETURN_IF_ERROR(followed);
-    }
+    binding_ = std::make_unique<EtcdBinding>(file_system_.get(), sequencer_.get(), store_->replica()->log(), link_.get());
     recovery_ = std::make_unique<Recovery>(store_->replica(), members_.get(), link_.get(), file_system_.get(), options_.names(),
-                                           [this] { signal_.BeginAgain(); });
+                                           [this] { signal_.BeginAgain(); }, binding_.get());
     ownership_ = std::make_unique<Ownership>(options_, self_, store_.get(), sequencer_.get(), link_.get(), members_.get(),
                                              faults_.get(), recovery_.get(), &signal_);
+    upkeep_ = std::make_unique<EtcdUpkeep>(store_.get(), sequencer_.get(), link_.get(), options_.etcd_space, options_.lease);
     link_->Serve(kTakeOverMethod, [this](const wal::PeerRequest&, const wal::ByteSource&,
                                          const wal::ByteSink&) -> absl::StatusOr<std::string> {
       REPOTXN_RETURN_IF_ERROR(ownership_->TakeOver());
       return std::string();
     });
-    link_->Serve(kPingMethod, [this](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
-      const bool is_lost = sequencer_->contact().IsLost(storage::Clock::System()->Monotonic());
-      return absl::StatusOr<std::string>(std::string(is_lost ? kPingWithoutEtcd : absl::string_view()));
+    link_->Serve(kPingMethod, [this](const wal::PeerRequest& request, const wal::ByteSource&, const wal::ByteSink&) {
+      return AnswerPing(request);
     });
     link_->Serve(kBarrierMethod, [this](const wal::PeerRequest&, const wal::ByteSource&,
                                         const wal::ByteSink&) -> absl::StatusOr<std::string> {
@@ -121,19 +91,25 @@ class Node::Impl {
       return absl::StrCat(newest.value());
     });
     surveyor_ = std::make_unique<Surveyor>(store_->replica(), members_.get(), recovery_.get(), faults_.get(), sequencer_.get(),
-                                           link_.get(), options_.lease);
-    upkeep_ = std::make_unique<EtcdUpkeep>(store_.get(), sequencer_.get(), link_.get(), options_.etcd_space, options_.lease);
+                                           link_.get(), options_.lease, [this](NodeReport* report) { profile_.Describe(report); });
     reads_ = std::make_unique<ReadIndex>(store_.get(), sequencer_.get(), link_.get(), options_.names(), options_.lease);
     hearsay_ = std::make_unique<PeerHearsay>(store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease,
                                              options_.names(), [this] { signal_.Notify(); });
-    rounds_ = std::make_unique<NodeRounds>(options_, store_.get(), file_system_.get(), sequencer_.get(), members_.get(), damage_.get(),
-                                           condition_.get(), faults_.get(), hearsay_.get(), ownership_.get(), &signal_, restart);
+    rounds_ = std::make_unique<NodeRounds>(options_, store_.get(), file_system_.get(), subscription_.get(), members_.get(), damage_.get(),
+                                           condition_.get(), faults_.get(), hearsay_.get(), ownership_.get(), recovery_.get(),
+                                           binding_.get(), &signal_, restart);
     failover_ = std::make_unique<FailoverWatch>(store_.get(), sequencer_.get(), link_.get(), condition_.get(), ownership_.get(), &signal_);
     signal_.Attach(Workers());
     rounds_->Start();
     // The other two threads block while etcd is unreachable.
     hearsay_->Start(RoundTime(options_));
     failover_->Start();
+    DeclareRetention(store_options);
+    expiry_watch_.Start([this] {
+      do {
+        profile_.WarnOfExpiry(storage::Clock::System()->Now());
+      } while (expiry_watch_.Wait(absl::Hours(1)));
+    });
     return absl::OkStatus();
   }
 
@@ -156,6 +132,7 @@ class Node::Impl {
     link_->Serve(kPingMethod, nullptr);
     reads_->Stop();
     recovery_.reset();
+    binding_.reset();
     IgnoreBecause(members_->Withdraw(), "it lapses by itself");
     const absl::Status closed = store_->Close();
     link_->Stop();
@@ -172,6 +149,7 @@ class Node::Impl {
   Members* members() { return members_.get(); }
   const EtcdUpkeep* upkeep() const { return upkeep_.get(); }
   ReadIndex* reads() { return reads_.get(); }
+  NodeProfile* profile() { return &profile_; }
   GrpcPeerLink* link() { return link_.get(); }
   std::vector<NodeDamage> CollectDamage(DamageReports::Depth depth) {
     const auto record = store_->replica()->log()->record();
@@ -218,6 +196,22 @@ class Node::Impl {
                : absl::FailedPreconditionError("node is not currently a member of the cluster");
   }
 
+  absl::Status CheckWritable() const {
+    if (ownership_->is_owner()) {
+      return CommitsAsOwner() ? absl::OkStatus() : absl::UnavailableError("this node owns the log, but lacks etcd or a majority");
+    }
+    return failover_->is_owner_writable() ? absl::OkStatus() : absl::UnavailableError("this node reaches no owner that takes writes");
+  }
+
+  absl::Status ReloadCertificates() {
+    if (options_.certificates.ca.empty()) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const LoadedCertificates certificates, LoadNodeCertificates(options_));
+    REPOTXN_RETURN_IF_ERROR(link_->ReplaceCertificates(certificates.pem));
+    profile_.SetCertificateExpiry(certificates.expiry);
+    expiry_watch_.Wake();
+    return absl::OkStatus();
+  }
+
   absl::StatusOr<wal::Lsn> ReadBarrier(absl::Duration timeout) {
     storage::Clock* const clock = storage::Clock::System();
     const absl::Duration until = clock->Monotonic() + timeout;
@@ -245,79 +239,64 @@ class Node::Impl {
     return wal::Lsn(newest);
   }
 
-  // From where on a copy that was made shows one moment; zero: none was needed.
-  absl::StatusOr<wal::Lsn> CopyWhenNeeded() {
-    REPOTXN_ASSIGN_OR_RETURN(bool is_needed, txn::WantsCopy(file_system_.get()));
-    REPOTXN_ASSIGN_OR_RETURN(const bool has_store, storage::Exists(*file_system_, txn::layout::StoreFile()));
-    if (!is_needed && has_store) return wal::Lsn::Zero();
-    if (!is_needed) {
-      // A new directory: is the log still there from its first entry on?
-      REPOTXN_ASSIGN_OR_RETURN(const auto trim, sequencer_->Read({keys_.trim(), "", 0}, kLongAnswerTimeout));
-      if (trim.empty()) return wal::Lsn::Zero();
-      REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, wal::DecodeReplicaPosition(trim.front().value));
-      is_needed = position.lsn > wal::Lsn::Zero();
-    }
-    if (!is_needed) return wal::Lsn::Zero();
-    return CopyFromAnyNode();
+  GrpcPeerLink::Options LinkOptions(GrpcPeerLink::Certificates pem) {
+    GrpcPeerLink::Options link = LinkOptionsOf(options_, self_, std::move(pem));
+    link.calls_max += Node::kEmbedderCallsMax;
+    link.identity = [this] {
+      const EtcdIdentity& etcd = *sequencer_->identity();
+      return GrpcPeerLink::Identity{etcd.bound() != 0 ? etcd.bound() : etcd.seen(), epochs_.own()};
+    };
+    link.on_identity = [this](const wal::NodeName& node, const GrpcPeerLink::Identity& identity) { epochs_.Hear(node, identity.epoch); };
+    link.methods_across_etcds = RecoveryMethods();
+    link.methods_across_etcds.emplace(kProbeMethod);
+    return link;
   }
 
-  absl::StatusOr<wal::Lsn> ReplaceDamagedStore(const absl::Status& damage) {
-    // Until the log has had an owner, this may be the founder's disk, and the others may be empty.
-    const auto rows = sequencer_->Read({keys_.record(), "", 0}, kSourcePatience);
-    if (!rows.ok() || rows->empty()) return damage;
-    REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, wal::DecodeRecord(rows->front().value));
-    if (record.epoch == 0 || record.replicas == std::vector{self_}) return damage;
-    storage::LogError(absl::StrCat("the store is damaged and will be copied from another node: ", damage.message()));
-    const absl::Duration until = storage::Clock::System()->Monotonic() + kSourcePatience;
-    while (true) {
-      absl::StatusOr<wal::Lsn> complete_at = CopyFromAnyNode();
-      if (complete_at.ok()) return complete_at;
-      if (storage::Clock::System()->Monotonic() >= until) {
-        return absl::DataLossError(absl::StrCat(damage.message(), "; copying another node failed: ", complete_at.status().message()));
-      }
-      signal_.Wait(RoundTime(options_));
+  absl::Status OpenStore(const std::string& root, const txn::StoreOptions& store_options) {
+    CatchUp catch_up(options_, root, file_system_.get(), sequencer_.get(), link_.get(), members_.get());
+    REPOTXN_RETURN_IF_ERROR(catch_up.CopyIfNeeded());
+    auto opened = txn::Store::Open(root, store_options, &replication_);
+    if (absl::IsDataLoss(opened.status())) {
+      REPOTXN_RETURN_IF_ERROR(catch_up.ReplaceDamagedStore(opened.status()));
+      opened = txn::Store::Open(root, store_options, &replication_);
     }
+    REPOTXN_ASSIGN_OR_RETURN(store_, std::move(opened));
+    epochs_.Attach(store_->replica()->log());
+    subscription_ = std::make_unique<LogSubscription>(store_->replica(), storage::Clock::System(), [this](const wal::KeyRange& range) {
+      return sequencer_->Watch(range, kAnswerTimeout);
+    });
+    return catch_up.Follow(store_.get(), subscription_.get());
   }
 
-  absl::StatusOr<wal::Lsn> CopyFromAnyNode() {
-    REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read({keys_.record(), "", 0}, kLongAnswerTimeout));
-    REPOTXN_RETURN_IF_ERROR(members_->Learn());
-    absl::Status last = absl::UnavailableError("there is no other node to copy the store from");
-    // A sequencer that has lost its rows is given them again by nodes that run.
-    std::vector<wal::NodeName> others = options_.names();
-    bool is_named_owner = false;
-    if (!rows.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(wal::ReplicaRecord record, wal::DecodeRecord(rows.front().value));
-      others = std::move(record.replicas);
-      is_named_owner = record.owner == self_;
+  // The owner's values decide what is kept, so the effect of a difference would change with the owner.
+  void DeclareRetention(const txn::StoreOptions& store) {
+    profile_.SetSetting("undelete-retention", absl::FormatDuration(store.undelete_retention));
+    profile_.SetSetting("outcome-retention", absl::FormatDuration(store.outcome_retention));
+    profile_.SetSetting("unreachable-grace", absl::FormatDuration(store.unreachable_grace));
+    profile_.SetSetting("ref-history-retention", absl::FormatDuration(store.ref_history_retention));
+    profile_.SetSetting("ref-history-objects", absl::FormatDuration(store.ref_history_objects_kept.value_or(store.unreachable_grace)));
+    profile_.SetSetting("lease", absl::FormatDuration(options_.lease));
+    profile_.SetSetting("etcd.retention", absl::StrCat(options_.etcd_space.retention_bytes >> 10, "KiB"));
+  }
+
+  bool CommitsAsOwner() const {
+    return ownership_->is_owner() && ownership_->has_majority() && !sequencer_->contact().IsLost(storage::MonotonicNow()) &&
+           !condition_->IsDiskHung() && store_->Health().ok() && !upkeep_->LastUsage().is_full;
+  }
+
+  absl::StatusOr<std::string> AnswerPing(const wal::PeerRequest& request) {
+    if (request.header == kPingBothWays && !link_->CanReach(request.from, kPingTimeout)) {
+      return absl::UnavailableError("the node cannot call back");
     }
-    // The log is kept for who is seen to come. An owner stays unannounced, so that it is replaced while it copies.
-    const absl::Status announced = is_named_owner ? absl::OkStatus() : members_->Announce();
-    // A full etcd refuses it. It is tried again in the background.
-    if (!absl::IsUnavailable(announced)) REPOTXN_RETURN_IF_ERROR(announced);
-    std::erase(others, self_);
-    REPOTXN_ASSIGN_OR_RETURN(others, CopySources(file_system_.get(), link_.get(), others));
-    for (const wal::NodeName& name : others) {
-      std::vector<wal::NodeName> witnesses = others;
-      std::erase_if(witnesses, [&](const wal::NodeName& other) { return other == name || !AskForView(link_.get(), other); });
-      const auto copied =
-          txn::CopyStoreWithWitnesses(file_system_.get(), storage::SystemRandom(), replication_, name, witnesses);
-      last = copied.status();
-      if (!copied.ok()) continue;
-      storage::LogInfo(absl::StrCat("copied the store of node ", name.text(), " at LSN ",
-                                    copied->position.lsn.value(), ": ", copied->files_sent,
-                                    " files transferred, ", copied->files_kept, " reused"));
-      if (copied->files_damaged > 0) {
-        storage::LogError(absl::StrCat("no node had a good copy of ", copied->files_damaged, " files; see `repotxn scrub status`"));
-      }
-      return copied->complete_at;
-    }
-    return last;
+    if (sequencer_->contact().IsLost(storage::MonotonicNow())) return std::string(kPingWithoutEtcd);
+    return std::string(CommitsAsOwner() ? absl::string_view() : kPingNotWritable);
   }
 
   const NodeOptions options_;
   const wal::ReplicaKeys keys_;
   NodeSignal signal_;
+  NodeProfile profile_;
+  PeerEpochs epochs_;
   std::unique_ptr<storage::FileSystem> file_system_;  // for what is done while the store is not open
   std::unique_ptr<EtcdSequencer> sequencer_;
   std::unique_ptr<GrpcPeerLink> link_;
@@ -325,7 +304,9 @@ class Node::Impl {
   std::unique_ptr<Members> members_;
   txn::Replication replication_;
   std::unique_ptr<txn::Store> store_;
+  std::unique_ptr<LogSubscription> subscription_;
   std::unique_ptr<ReadIndex> reads_;
+  std::unique_ptr<EtcdBinding> binding_;
   std::unique_ptr<Recovery> recovery_;
   std::unique_ptr<DamageReports> damage_;
   std::unique_ptr<LocalCondition> condition_;
@@ -337,6 +318,7 @@ class Node::Impl {
   std::unique_ptr<PeerHearsay> hearsay_;
   std::unique_ptr<NodeRounds> rounds_;
   std::unique_ptr<FailoverWatch> failover_;
+  storage::Worker expiry_watch_;
 };
 
 Node::Node(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -354,9 +336,8 @@ absl::StatusOr<std::unique_ptr<Node>> Node::Open(const std::string& root, const 
     auto impl = std::make_unique<Impl>(options);
     const absl::Status opened = impl->Open(root, store_options, restart);
     if (opened.ok()) return std::unique_ptr<Node>(new Node(std::move(impl)));
-    if (!absl::IsOutOfRange(opened) || copies == kOvertakenCopiesMax) return opened;
-    // The next copy reuses the files of this one, so it is faster.
-    storage::LogWarning("the log was trimmed while the store was copied; copying again (a larger etcd.retention avoids this)");
+    if (!absl::IsOutOfRange(opened) || (copies >= kOvertakenCopiesMax && !options.cancellation.stop_possible())) return opened;
+    storage::LogWarning("the source of the copy has not kept the entries since; copying what has changed");
   }
 }
 
@@ -372,6 +353,10 @@ wal::NodeName Node::AwaitOwner(absl::Duration timeout) { return impl_->AwaitOwne
 absl::Duration Node::FailOverTime() const { return impl_->FailOverTime(); }
 void Node::AwaitOtherOwner(const wal::NodeName& known, absl::Duration timeout) { impl_->AwaitOtherOwner(known, timeout); }
 absl::Status Node::Health() const { return impl_->Health(); }
+absl::Status Node::CheckWritable() const { return impl_->CheckWritable(); }
+absl::Status Node::ReloadCertificates() { return impl_->ReloadCertificates(); }
+absl::Time Node::certificate_expiry() const { return impl_->profile()->certificate_expiry(); }
+void Node::DeclareSetting(const std::string& name, const std::string& value) { impl_->profile()->SetSetting(name, value); }
 absl::StatusOr<wal::Lsn> Node::ReadBarrier(absl::Duration timeout) { return impl_->ReadBarrier(timeout); }
 absl::StatusOr<ClusterStatus> Node::Status() { return impl_->surveyor()->ReadStatus(); }
 Survey Node::TakeSurvey() { return impl_->surveyor()->Run(); }

@@ -209,13 +209,18 @@ absl::Status ReadLease(const JsonFileValue& file, NodeOptions* options) {
 
 absl::StatusOr<NodeOptions> ReadNodeFile(absl::string_view text) {
   REPOTXN_ASSIGN_OR_RETURN(const JsonFileValue file, ParseJsonFile(text));
-  REPOTXN_RETURN_IF_ERROR(CheckFields(file, "the file", {"store", "node", "nodes", "etcd", "certificates", "lease"}));
+  REPOTXN_RETURN_IF_ERROR(CheckFields(file, "the file", {"store", "node", "nodes", "listen", "etcd", "certificates", "lease"}));
   NodeOptions options;
   REPOTXN_ASSIGN_OR_RETURN(const std::string store, TextOf(file, "store"));
   const auto id = StoreId::FromHex(store);
   if (!id.ok()) return FieldError(file, "store", "expected 32 hex digits, the same on every node");
   options.store = *id;
   REPOTXN_RETURN_IF_ERROR(ReadNodes(file, &options));
+  REPOTXN_ASSIGN_OR_RETURN(options.listen_address, TextOf(file, "listen"));
+  if (!options.listen_address.empty() &&
+      (!IsOneWord(options.listen_address) || IsHttpUrl(options.listen_address) || !absl::StrContains(options.listen_address, ':'))) {
+    return FieldError(file, "listen", "expected HOST:PORT");
+  }
   REPOTXN_RETURN_IF_ERROR(ReadEtcd(file, &options));
   if (const JsonFileValue* const certificates = file.Find("certificates")) {
     REPOTXN_RETURN_IF_ERROR(CheckFields(*certificates, "certificates", {"ca", "certificate", "key"}));
@@ -269,7 +274,13 @@ absl::Status CheckNodeOptions(const NodeOptions& options) {
 
 absl::StatusOr<NodeOptions> ParseNodeOptionsFile(absl::string_view name, absl::string_view text) {
   absl::StatusOr<NodeOptions> options = ReadNodeFile(text);
-  if (options.ok()) return options;
+  if (options.ok()) {
+    CertificateFiles &own = options->certificates, &etcd = options->etcd_certificates;
+    for (std::string* path : {&own.ca, &own.certificate, &own.key, &etcd.ca, &etcd.certificate, &etcd.key, &options->etcd_password_file}) {
+      *path = storage::FindBesideFile(*path, name);
+    }
+    return options;
+  }
   return absl::InvalidArgumentError(storage::CleanLine(absl::StrCat(
       "node configuration", name.empty() ? "" : " ", name, ", ", options.status().message())));
 }

@@ -22,9 +22,10 @@ constexpr absl::Duration kLastingFailure = absl::Seconds(10);
 }  // namespace
 
 NodeRounds::NodeRounds(const NodeOptions& options, txn::Store* store,
-                       storage::FileSystem* file_system, EtcdSequencer* sequencer, Members* members,
-                       DamageReports* damage, LocalCondition* condition, FaultWatch* faults,
-                       PeerHearsay* hearsay, Ownership* ownership, const NodeSignal* signal,
+                       storage::FileSystem* file_system, LogSubscription* subscription,
+                       Members* members, DamageReports* damage, LocalCondition* condition,
+                       FaultWatch* faults, PeerHearsay* hearsay, Ownership* ownership,
+                       Recovery* recovery, EtcdBinding* binding, const NodeSignal* signal,
                        std::function<void()> restart)
     : options_(options),
       store_(store),
@@ -35,12 +36,11 @@ NodeRounds::NodeRounds(const NodeOptions& options, txn::Store* store,
       faults_(faults),
       hearsay_(hearsay),
       ownership_(ownership),
+      recovery_(recovery),
+      binding_(binding),
       signal_(signal),
       restart_(std::move(restart)),
-      subscription_(store->replica(), storage::Clock::System(),
-                    [sequencer](const wal::KeyRange& range) {
-                      return sequencer->Watch(range, kAnswerTimeout);
-                    }) {}
+      subscription_(subscription) {}
 
 absl::Status NodeRounds::health() const {
   const storage::MutexLock lock(&mutex_);
@@ -59,15 +59,19 @@ void NodeRounds::Work() {
       restart_();
       return FollowUntilStopped();
     }
-    const absl::Status done = WorkOnce(round);
+    absl::Status done = WorkOnce(round);
+    binding_->BindIfUnbound();
+    if (absl::IsOutOfRange(done)) {
+      done = recovery_->AskToCatchUp();
+      if (done.ok()) {
+        storage::LogWarning(
+            "node is behind the retained log; restarting with a copy of another node's store");
+        return restart_();
+      }
+    }
     condition_->NoteRound(done);
     // kFailedPrecondition: etcd has answered, with rows from a backup.
     if (done.ok() || absl::IsFailedPrecondition(done)) hearsay_->NoteContact();
-    if (absl::IsOutOfRange(done) && txn::AskForCopy(file_system_).ok()) {
-      storage::LogWarning(
-          "node is behind the retained log; restarting with a copy of another node's store");
-      return restart_();
-    }
     // Whoever follows has waited for news; the others look now and then.
     const bool has_waited = done.ok() && !store_->replica()->log()->is_owner();
     worker_.DiscardWake();
@@ -153,7 +157,7 @@ absl::Status NodeRounds::WorkOnce(int round) {
   if (round % kPayloadRounds == kPayloadRounds - 1) {
     REPOTXN_RETURN_IF_ERROR(replica->RemoveDeadPayload());
   }
-  return subscription_.FollowFor(RoundTime(options_));
+  return subscription_->FollowFor(RoundTime(options_));
 }
 
 absl::Status NodeRounds::FollowAndCheckOwner() {
@@ -164,7 +168,7 @@ absl::Status NodeRounds::FollowAndCheckOwner() {
     if (has_followed_) return absl::OkStatus();
   }
   while (true) {
-    const absl::StatusOr<int> applied = replica->Follow();
+    const absl::StatusOr<int> applied = subscription_->Follow(nullptr);
     condition_->NoteApplied(applied.status());
     REPOTXN_RETURN_IF_ERROR(applied.status());
     if (*applied == 0) break;

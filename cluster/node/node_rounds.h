@@ -12,6 +12,7 @@
 #include "absl/time/time.h"
 #include "cluster/etcd/log_subscription.h"
 #include "cluster/health/damage_reports.h"
+#include "cluster/health/etcd_binding.h"
 #include "cluster/health/local_condition.h"
 #include "cluster/health/peer_hearsay.h"
 #include "cluster/node/node_signal.h"
@@ -26,9 +27,10 @@ class NodeRounds {
  public:
   // `restart` is called at most once, on the thread. No round follows it.
   NodeRounds(const NodeOptions& options, txn::Store* store, storage::FileSystem* file_system,
-             EtcdSequencer* sequencer, Members* members, DamageReports* damage,
+             LogSubscription* subscription, Members* members, DamageReports* damage,
              LocalCondition* condition, FaultWatch* faults, PeerHearsay* hearsay,
-             Ownership* ownership, const NodeSignal* signal, std::function<void()> restart);
+             Ownership* ownership, Recovery* recovery, EtcdBinding* binding,
+             const NodeSignal* signal, std::function<void()> restart);
 
   void Start() {
     worker_.Start([this] { Work(); });
@@ -57,11 +59,13 @@ class NodeRounds {
   FaultWatch* const faults_;
   PeerHearsay* const hearsay_;
   Ownership* const ownership_;
+  Recovery* const recovery_;
+  EtcdBinding* const binding_;
   const NodeSignal* const signal_;
   const std::function<void()> restart_;
 
   // Only the thread uses these.
-  LogSubscription subscription_;
+  LogSubscription* const subscription_;
   absl::Duration next_metadata_look_;
   bool has_followed_ = false;       // Whether the last round succeeded.
   bool has_stood_aside_ = true;     // Whether StandAside() succeeded last time.

@@ -54,6 +54,11 @@ bool Ownership::is_owner() const {
   return status.is_owner && status.refusal.ok();
 }
 
+bool Ownership::has_majority() const {
+  const storage::MutexLock lock(&mutex_);
+  return reached_at_ >= missed_at_;
+}
+
 absl::Status Ownership::Transfer(const wal::NodeName& to) {
   if (to == self_ && is_owner()) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(store_->replica()->HandOver(to));
@@ -125,7 +130,8 @@ absl::Status Ownership::Replace(const wal::ReplicaRecord& record) {
   if (has_stranger) REPOTXN_RETURN_IF_ERROR(members_->Learn());
   const auto reached = ReachMajority(record, Timeouts(options_.lease).round_trip());
   if (!reached) {
-    return absl::UnavailableError("node cannot reach a majority of the cluster");
+    return absl::UnavailableError(
+        "node cannot reach a majority of the cluster, or be reached by one");
   }
   REPOTXN_RETURN_IF_ERROR(faults_->CheckMayClaim(record));
   REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayOwn(record, *reached));
@@ -169,7 +175,8 @@ absl::Status Ownership::KeepOnlyWithMajority() {
     reached_at_ = clock->Monotonic();
     return absl::OkStatus();
   }
-  storage::LogWarning("node cannot reach a majority of the cluster; releasing log ownership");
+  storage::LogWarning(
+      "node cannot reach a majority of the cluster, or be reached by one; releasing log ownership");
   return store_->replica()->HandOver(wal::NodeName());
 }
 

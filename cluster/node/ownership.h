@@ -47,6 +47,8 @@ class Ownership {
 
   const wal::NodeName& self() const { return self_; }
   bool is_owner() const;
+  // Whether the last look for a majority has found one, or the log was taken over since.
+  bool has_majority() const ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Duration TakeOverTime() const;
 
   // Show or remove this node's row in etcd, unless the previous call of the two did the same. The
@@ -67,7 +69,8 @@ class Ownership {
   absl::Status Replace(const wal::ReplicaRecord& record);
   // Founds the store if etcd has no record of it, or takes the log if no announced node owns it.
   absl::Status ClaimWhatNobodyHas();
-  // Releases the log after a lease without a majority. Only one thread may call it.
+  // Releases the log after a lease without a majority that it can call and be called by. Only one
+  // thread may call it.
   absl::Status KeepOnlyWithMajority();
 
  private:
@@ -90,7 +93,7 @@ class Ownership {
   std::atomic<bool> is_announced_{false};
   absl::Duration next_look_;  // When KeepOnlyWithMajority() looks for a majority again.
 
-  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   absl::Duration reached_at_ ABSL_GUARDED_BY(mutex_);  // When a majority was last reached.
   absl::Duration missed_at_ ABSL_GUARDED_BY(mutex_);   // When it was last not reached.
 };

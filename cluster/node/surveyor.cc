@@ -15,7 +15,6 @@
 namespace repotxn::cluster {
 namespace {
 
-constexpr absl::string_view kProbeMethod = "node.probe";
 // Of one call. Both are extended for a long lease (cluster/base/timeouts.h).
 constexpr absl::Duration kSurveyTimeout = absl::Milliseconds(1500);
 // A node that is asked to probe waits for its own calls first.
@@ -59,14 +58,15 @@ wal::DecidingRows RememberedRows(const wal::ReplicaViews& views) {
 
 Surveyor::Surveyor(txn::Replica* replica, Members* members, const Recovery* recovery,
                    FaultWatch* faults, wal::Sequencer* sequencer, wal::PeerLink* link,
-                   absl::Duration lease)
+                   absl::Duration lease, std::function<void(NodeReport*)> describe)
     : replica_(replica),
       members_(members),
       recovery_(recovery),
       faults_(faults),
       sequencer_(sequencer),
       link_(link),
-      lease_(lease) {
+      lease_(lease),
+      describe_(std::move(describe)) {
   link_->Serve(kProbeMethod,
                [this](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
                  return absl::StatusOr<std::string>(EncodeNodeReport(Probe()));
@@ -98,8 +98,8 @@ absl::StatusOr<std::vector<PayloadRow>> Surveyor::ReadNewestPayload() {
   const wal::ReplicaKeys& keys = replica_->log()->keys();
   const uint64_t newest = replica_->View().committed.lsn.value();
   const wal::Lsn first(newest - std::min(newest, kSurveyedEntries) + 1);
-  // Bounded, since a node that lags would otherwise read the whole log.
-  const wal::KeyRange range{keys.log(first), keys.log(wal::Lsn::Max()), 10 * kSurveyedEntries};
+  // A node that lags must not take the link to etcd from its own catching up.
+  const wal::KeyRange range{keys.log(first), keys.log(wal::Lsn::Max()), 2 * kSurveyedEntries};
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, sequencer_->Read(range, kSurveyTimeout));
   std::vector<PayloadRow> payload;
   for (const wal::SequencerRow& row : rows) {
@@ -124,6 +124,7 @@ NodeReport Surveyor::Probe() {
   const absl::Duration latency = clock->Monotonic() - begun;
 
   NodeReport report = faults_->ReportOf(log.self(), kSurveyTimeout).value_or(NodeReport());
+  describe_(&report);
   if (read.ok()) {
     report.etcd_latency_ms = absl::ToInt64Milliseconds(latency);
   } else {

@@ -5,6 +5,7 @@
 #ifndef REPOTXN_CLUSTER_SURVEYOR_H_
 #define REPOTXN_CLUSTER_SURVEYOR_H_
 
+#include <functional>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -21,12 +22,16 @@
 
 namespace repotxn::cluster {
 
+// The answer is a NodeReport, with the results of probes.
+inline constexpr absl::string_view kProbeMethod = "node.probe";
+
 class Surveyor {
  public:
   // Answers other nodes until StopServing(). After that `recovery` is not used, unless Run() is
   // called.
   Surveyor(txn::Replica* replica, Members* members, const Recovery* recovery, FaultWatch* faults,
-           wal::Sequencer* sequencer, wal::PeerLink* link, absl::Duration lease);
+           wal::Sequencer* sequencer, wal::PeerLink* link, absl::Duration lease,
+           std::function<void(NodeReport*)> describe);
   ~Surveyor() { StopServing(); }
   void StopServing();
 
@@ -49,6 +54,7 @@ class Surveyor {
   wal::Sequencer* const sequencer_;
   wal::PeerLink* const link_;
   const absl::Duration lease_;
+  const std::function<void(NodeReport*)> describe_;  // Adds to this node's report.
 };
 
 }  // namespace repotxn::cluster

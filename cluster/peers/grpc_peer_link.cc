@@ -12,8 +12,10 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "cluster/base/pem.h"
 #include "cluster/peer.grpc.pb.h"
+#include "cluster/peers/server_certificates.h"
 #include "storage/base/sync.h"
 #include "storage/os/address_probe.h"
 #include "storage/os/port_probe.h"
@@ -39,6 +41,52 @@ constexpr int kReconnectMsMax = 250;
 bool IsLoopback(absl::string_view address) {
   return absl::StartsWith(address, "127.0.0.1:") || absl::StartsWith(address, "[::1]:");
 }
+
+absl::StatusOr<GrpcPeerLink::Certificates> LoadCertificates(const GrpcPeerLink::Certificates& given) {
+  GrpcPeerLink::Certificates pem;
+  REPOTXN_ASSIGN_OR_RETURN(pem.authority, LoadPem(given.authority));
+  REPOTXN_ASSIGN_OR_RETURN(pem.certificate, LoadPem(given.certificate));
+  REPOTXN_ASSIGN_OR_RETURN(pem.key, LoadPem(given.key));
+  return pem;
+}
+
+// Tells other nodes what this one belongs to, and compares what they tell.
+class Belonging {
+ public:
+  explicit Belonging(GrpcPeerLink::Options options) : options_(std::move(options)) {}
+
+  void Describe(pb::CallHead* head) const {
+    const GrpcPeerLink::Identity own = Own();
+    head->set_store(options_.store);
+    head->set_etcd(own.etcd);
+    head->set_epoch(own.epoch);
+  }
+
+  void Hear(const NodeName& node, const pb::CallHead& head) const {
+    if (options_.on_identity && head.store() == options_.store) options_.on_identity(node, {head.etcd(), head.epoch()});
+  }
+
+  absl::Status CheckCaller(const pb::CallHead& head) const {
+    if (!head.store().empty() && !options_.store.empty() && head.store() != options_.store) {
+      return absl::UnavailableError("the two nodes have different store ids in their cluster files");
+    }
+    if (head.etcd_prefix() != options_.etcd_prefix) {
+      return absl::UnavailableError("the two nodes have different etcd prefixes in their cluster files");
+    }
+    const uint64_t etcd = Own().etcd;
+    if (etcd == 0 || head.etcd() == 0 || head.etcd() == etcd || options_.methods_across_etcds.contains(head.method())) {
+      return absl::OkStatus();
+    }
+    return absl::UnavailableError(absl::StrFormat("the two nodes belong to different etcd clusters, %x and %x", head.etcd(), etcd));
+  }
+
+  const std::string& etcd_prefix() const { return options_.etcd_prefix; }
+
+ private:
+  GrpcPeerLink::Identity Own() const { return options_.identity ? options_.identity() : GrpcPeerLink::Identity(); }
+
+  const GrpcPeerLink::Options options_;
+};
 
 // --- A call to another node, driven by its caller's thread ---
 
@@ -66,6 +114,7 @@ class OutgoingCall {
 
   // After Run().
   bool was_answered() const { return answer_.has_value(); }
+  const pb::CallHead& answer() const { return *answer_; }
   // How long it had waited in vain when it gave up; zero if it did not time out.
   absl::Duration silence() const { return has_timed_out_ ? timeout_ : absl::ZeroDuration(); }
 
@@ -154,10 +203,8 @@ class OutgoingCall {
 class Answering final : public pb::Peer::Service {
  public:
   // `is_proved`: callers have certificates.
-  Answering(NodeName name, bool is_proved, std::string etcd_prefix)
-      : name_(std::move(name)), is_proved_(is_proved), etcd_prefix_(std::move(etcd_prefix)) {}
-
-  const std::string& etcd_prefix() const { return etcd_prefix_; }
+  Answering(NodeName name, bool is_proved, const Belonging* belonging)
+      : name_(std::move(name)), is_proved_(is_proved), belonging_(belonging) {}
 
   wal::PeerHandlers& handlers() { return handlers_; }
 
@@ -168,6 +215,7 @@ class Answering final : public pb::Peer::Service {
     const absl::StatusOr<std::string> answer = Answer(context, stream, &part);
     pb::CallPart last;
     pb::CallHead& head = *last.mutable_head();
+    belonging_->Describe(&head);
     head.set_code(static_cast<int>(answer.status().code()));
     if (answer.ok()) {
       head.set_header(*answer);
@@ -184,12 +232,11 @@ class Answering final : public pb::Peer::Service {
                                      pb::CallPart* part) {
     wal::PeerRequest request;
     REPOTXN_ASSIGN_OR_RETURN(request.from, CallerOf(*context, part->head().from()));
-    if (part->head().to() != name_.text()) {
+    if (part->head().to() != name_.text() && part->head().method() != kLinkHelloMethod) {
       return absl::UnavailableError("the node's disk has been replaced");
     }
-    if (part->head().etcd_prefix() != etcd_prefix_) {
-      return absl::UnavailableError("the two nodes have different etcd prefixes in their cluster files");
-    }
+    belonging_->Hear(request.from, part->head());
+    REPOTXN_RETURN_IF_ERROR(belonging_->CheckCaller(part->head()));
     request.method = std::move(*part->mutable_head()->mutable_method());
     request.header = std::move(*part->mutable_head()->mutable_header());
     bool is_unread = true;
@@ -225,7 +272,7 @@ class Answering final : public pb::Peer::Service {
 
   const NodeName name_;
   const bool is_proved_;
-  const std::string etcd_prefix_;
+  const Belonging* const belonging_;
   wal::PeerHandlers handlers_;
 };
 
@@ -237,16 +284,18 @@ class GrpcPeerLink::Impl {
       : name_(options.name),
         is_proved_(!options.certificates.is_empty()),
         timeouts_(options.lease),
-        answering_(name_, is_proved_, options.etcd_prefix) {}
+        belonging_(options),
+        answering_(name_, is_proved_, &belonging_) {}
 
-  absl::Status Listen(const Options& options, const Certificates& pem) {
+  absl::Status Listen(const Options& options) {
     if (storage::ProbePort(options.listen_address) == storage::PortState::kInUse) {
       return absl::UnavailableError(
           absl::StrCat("cannot listen on ", options.listen_address, ": the address is already in use"));
     }
     const int silence_ms = static_cast<int>(absl::ToInt64Milliseconds(std::max(options.silence_max, options.lease)));
     grpc::ServerBuilder builder;
-    builder.AddListeningPort(options.listen_address, ServerCredentials(pem), &port_);
+    builder.AddListeningPort(options.listen_address,
+                             is_proved_ ? server_certificates_.MakeCredentials() : grpc::InsecureServerCredentials(), &port_);
     builder.RegisterService(&answering_);
     builder.SetMaxReceiveMessageSize(kPartBytesMax);
     // One thread waits for calls, the others answer.
@@ -265,14 +314,27 @@ class GrpcPeerLink::Impl {
         "cannot listen: the address is in use, or the certificate does not match the key");
   }
 
-  void SetCertificates(const Certificates& pem) {
-    if (!is_proved_) {
-      credentials_ = grpc::InsecureChannelCredentials();
-      return;
-    }
-    credentials_ = grpc::SslCredentials({pem.authority, pem.key, pem.certificate});
+  void SetCertificates(const Certificates& pem) ABSL_LOCKS_EXCLUDED(mutex_) {
+    server_certificates_.Set(pem);
+    const storage::MutexLock lock(&mutex_);
+    credentials_ = is_proved_ ? grpc::SslCredentials({pem.authority, pem.key, pem.certificate}) : grpc::InsecureChannelCredentials();
+    // Calls under way keep their connection.
+    for (auto& [name, node] : nodes_) node = Connect(name, node->address);
   }
 
+  // Whether the last call to the node went unanswered. If so, the next one gets a new connection, which need not wait for a pause
+  // between two attempts of the old one.
+  bool RenewIfUnanswered(const NodeName& name) ABSL_LOCKS_EXCLUDED(mutex_) {
+    const storage::MutexLock lock(&mutex_);
+    const auto known = nodes_.find(name.plain());
+    if (known == nodes_.end() || !unanswered_.contains(known->first)) return false;
+    if (known->second->channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
+      known->second = Connect(known->first, known->second->address);
+    }
+    return true;
+  }
+
+  bool is_proved() const { return is_proved_; }
   int port() const { return port_; }
   wal::PeerHandlers& handlers() { return answering_.handlers(); }
 
@@ -306,14 +368,23 @@ class GrpcPeerLink::Impl {
     }
     head.set_from(name_.text());
     head.set_to(to.text());
-    head.set_etcd_prefix(answering_.etcd_prefix());
+    head.set_etcd_prefix(belonging_.etcd_prefix());
+    belonging_.Describe(&head);
     const bool was_connected = node->channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY;
     const uint64_t answers_before = node->answers;
     absl::StatusOr<std::string> answer = call->Run(node->stub.get(), std::move(head), timeouts_);
-    if (call->was_answered()) ++node->answers;
+    if (call->was_answered()) {
+      ++node->answers;
+      belonging_.Hear(to, call->answer());
+    }
     const bool is_silent = was_connected && node->answers == answers_before && call->silence() >= timeouts_.round_trip();
     const storage::MutexLock lock(&mutex_);
     calls_.erase(call);
+    if (node->answers == answers_before) {
+      unanswered_.insert(to.plain());
+    } else {
+      unanswered_.erase(to.plain());
+    }
     if (const auto known = nodes_.find(to.plain()); is_silent && known != nodes_.end() && known->second == node) {
       known->second = Connect(known->first, node->address);
     }
@@ -357,16 +428,8 @@ class GrpcPeerLink::Impl {
             {GRPC_ARG_HTTP2_MAX_PING_STRIKES, 0}};
   }
 
-  std::shared_ptr<grpc::ServerCredentials> ServerCredentials(const Certificates& pem) const {
-    if (!is_proved_) return grpc::InsecureServerCredentials();
-    grpc::SslServerCredentialsOptions options(GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY);
-    options.pem_root_certs = pem.authority;
-    options.pem_key_cert_pairs.push_back({pem.key, pem.certificate});
-    return grpc::SslServerCredentials(options);
-  }
-
   // Nothing is sent before the first call.
-  std::shared_ptr<Node> Connect(const NodeName& name, const std::string& address) const {
+  std::shared_ptr<Node> Connect(const NodeName& name, const std::string& address) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     grpc::ChannelArguments arguments;
     for (const auto& [argument, value] : StreamLimits()) arguments.SetInt(argument, value);
     arguments.SetMaxReceiveMessageSize(kPartBytesMax);
@@ -392,7 +455,8 @@ class GrpcPeerLink::Impl {
   const NodeName name_;
   const bool is_proved_;
   const Timeouts timeouts_;
-  std::shared_ptr<grpc::ChannelCredentials> credentials_;
+  const Belonging belonging_;
+  ServerCertificates server_certificates_;
   Answering answering_;
   int port_ = 0;
   std::unique_ptr<grpc::Server> server_;
@@ -400,6 +464,8 @@ class GrpcPeerLink::Impl {
   storage::Mutex mutex_{storage::MutexRank::kLeaf};
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::map<NodeName, std::shared_ptr<Node>> nodes_ ABSL_GUARDED_BY(mutex_);
+  std::shared_ptr<grpc::ChannelCredentials> credentials_ ABSL_GUARDED_BY(mutex_);
+  std::set<NodeName> unanswered_ ABSL_GUARDED_BY(mutex_);
   std::set<OutgoingCall*> calls_ ABSL_GUARDED_BY(mutex_);
 };
 
@@ -409,9 +475,7 @@ absl::StatusOr<std::unique_ptr<GrpcPeerLink>> GrpcPeerLink::Create(Options optio
   if (!is_in_range) return absl::InvalidArgumentError("a peer link option is out of range");
   Certificates pem;
   if (!options.certificates.is_empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(pem.authority, LoadPem(options.certificates.authority));
-    REPOTXN_ASSIGN_OR_RETURN(pem.certificate, LoadPem(options.certificates.certificate));
-    REPOTXN_ASSIGN_OR_RETURN(pem.key, LoadPem(options.certificates.key));
+    REPOTXN_ASSIGN_OR_RETURN(pem, LoadCertificates(options.certificates));
   } else if (!IsLoopback(options.listen_address)) {
     return absl::InvalidArgumentError(
         "peer addresses other than loopback require TLS certificates");
@@ -420,8 +484,8 @@ absl::StatusOr<std::unique_ptr<GrpcPeerLink>> GrpcPeerLink::Create(Options optio
   impl->SetCertificates(pem);
   REPOTXN_RETURN_IF_ERROR(impl->SetPeers(options.peers));
   impl->handlers().Set(kLinkHelloMethod,
-                       [](const wal::PeerRequest&, const ByteSource&, const ByteSink&) { return std::string(); });
-  REPOTXN_RETURN_IF_ERROR(impl->Listen(options, pem));
+                       [name = options.name](const wal::PeerRequest&, const ByteSource&, const ByteSink&) { return name.text(); });
+  REPOTXN_RETURN_IF_ERROR(impl->Listen(options));
   return std::unique_ptr<GrpcPeerLink>(new GrpcPeerLink(std::move(impl)));
 }
 
@@ -431,6 +495,20 @@ GrpcPeerLink::~GrpcPeerLink() { impl_->Stop(); }
 int GrpcPeerLink::port() const { return impl_->port(); }
 absl::Status GrpcPeerLink::SetPeers(const Addresses& peers) { return impl_->SetPeers(peers); }
 void GrpcPeerLink::Stop() { impl_->Stop(); }
+
+absl::Status GrpcPeerLink::ReplaceCertificates(const Certificates& certificates) {
+  if (!impl_->is_proved() || certificates.is_empty()) {
+    return absl::InvalidArgumentError("a link cannot begin or cease to use certificates while it listens");
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const Certificates pem, LoadCertificates(certificates));
+  impl_->SetCertificates(pem);
+  return absl::OkStatus();
+}
+
+bool GrpcPeerLink::CanReach(const NodeName& node, absl::Duration timeout) {
+  if (!impl_->RenewIfUnanswered(node)) return true;
+  return !absl::IsUnavailable(Call(node, kLinkHelloMethod, "", {}, {}, timeout).status());
+}
 
 absl::StatusOr<std::string> GrpcPeerLink::Call(const NodeName& node, absl::string_view method, absl::string_view header,
                                                const ByteSource& body, const ByteSink& reply,

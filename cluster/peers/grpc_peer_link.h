@@ -4,6 +4,8 @@
 // the node: a caller is refused unless the name that it gives stands there, and it talks only to a server that has the
 // name it means. The CA must sign nothing but nodes: whoever has a certificate of it may read and stage payload.
 //
+// Both ends of each call also say which store, etcd cluster and epoch they belong to. A node of another store or etcd is refused.
+//
 // Without certificates anybody on the machine may say that he is a node. The link then listens on and talks to loopback
 // only, 127.0.0.1 and [::1]. For trials.
 //
@@ -17,8 +19,11 @@
 #ifndef REPOTXN_CLUSTER_GRPC_PEER_LINK_H_
 #define REPOTXN_CLUSTER_GRPC_PEER_LINK_H_
 
+#include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "absl/status/status.h"
@@ -33,7 +38,8 @@
 namespace repotxn::cluster {
 
 // Succeeds for as long as a link listens. Release 0.1.0 lacks it, which tells such a node from one that does not serve
-// another method because it is starting or stopping.
+// another method because it is starting or stopping. The answer is the node's name with its disk, whatever disk the caller meant;
+// release 0.2.0 answers with nothing.
 inline constexpr absl::string_view kLinkHelloMethod = "link.hello";
 
 class GrpcPeerLink final : public wal::PeerLink {
@@ -41,13 +47,19 @@ class GrpcPeerLink final : public wal::PeerLink {
   // "host:port" of each node.
   using Addresses = std::map<wal::NodeName, std::string>;
 
-  // Each a PEM text or the path of a file with one. Read once: new ones need a new link.
+  // Each a PEM text or the path of a file with one. Read once; see ReplaceCertificates().
   struct Certificates {
     std::string authority;    // that signed the certificates of all nodes
     std::string certificate;  // this node's, with intermediate ones behind it
     std::string key;
 
     bool is_empty() const { return authority.empty() && certificate.empty() && key.empty(); }
+  };
+
+  // What a node belongs to. 0 is unknown.
+  struct Identity {
+    uint64_t etcd = 0;   // cluster id
+    uint64_t epoch = 0;  // the newest that it knows of
   };
 
   struct Options {
@@ -64,6 +76,13 @@ class GrpcPeerLink final : public wal::PeerLink {
     absl::Duration lease = kDefaultLease;
     // Empty for the default. A caller with another one does not share this node's log, and gets kUnavailable.
     std::string etcd_prefix = {};
+    // The id of the store, or empty.
+    std::string store = {};
+    // Both are called in every exchange, on any thread, and must not block.
+    std::function<Identity()> identity = nullptr;
+    std::function<void(const wal::NodeName&, const Identity&)> on_identity = nullptr;
+    // These are answered for a node of another etcd too, since they serve to find that out and to end it.
+    std::set<std::string> methods_across_etcds = {};
   };
 
   // Listens. kInvalidArgument: an option is out of range, or needs certificates; kNotFound: a certificate's file cannot
@@ -76,6 +95,13 @@ class GrpcPeerLink final : public wal::PeerLink {
   // Replaces the addresses. Calls under way go on; those to nodes that are left out are the last. kInvalidArgument: not
   // loopback, and there are no certificates; nothing was changed.
   absl::Status SetPeers(const Addresses& peers);
+
+  // Uses these certificates for new connections in both directions. Errors: kNotFound as above, kInvalidArgument if the link has
+  // none or they are empty. Nothing is changed then.
+  absl::Status ReplaceCertificates(const Certificates& certificates);
+
+  // Whether calls to `node` get through. It calls the node only if the last call was not answered.
+  bool CanReach(const wal::NodeName& node, absl::Duration timeout);
 
   // Ends all calls in both directions and waits for the handlers, whose streams fail at once. Every later call gives
   // kUnavailable.

@@ -20,6 +20,7 @@ OwnerWatch::Finding OwnerWatch::Look(const wal::ReplicaRecord& record) {
   }
   const auto answer = link_->Call(record.owner, kPingMethod, "", {}, {}, kPingTimeout);
   if (answer.ok()) has_answered_ = true;
+  is_owner_writable_ = answer.ok() && answer->empty();
   const bool lacks_etcd = answer.ok() && *answer == kPingWithoutEtcd;
   if (!lacks_etcd && (answer.ok() || !has_answered_ || !IsGone(record.owner, answer.status()))) {
     refusals_ = 0;

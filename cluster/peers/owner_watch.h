@@ -23,9 +23,13 @@
 
 namespace repotxn::cluster {
 
-// Answered by every node whose store is open: with nothing, or with kPingWithoutEtcd (cluster/etcd/etcd_contact.h).
+// Answered by every node whose store is open: with nothing if it takes writes as the owner, or else with kPingWithoutEtcd
+// (cluster/etcd/etcd_contact.h) or kPingNotWritable. An earlier release lacks the latter.
 inline constexpr absl::string_view kPingMethod = "node.ping";
 inline constexpr absl::string_view kPingWithoutEtcd = "no etcd";
+inline constexpr absl::string_view kPingNotWritable = "not writable";
+// With this header, a node that cannot call its caller answers kUnavailable. An earlier release ignores it.
+inline constexpr absl::string_view kPingBothWays = "both ways";
 inline constexpr absl::Duration kPingTimeout = kRoundTripTimeout;
 
 class OwnerWatch {
@@ -45,6 +49,8 @@ class OwnerWatch {
   // One look at the owner that `record` names, another node than this one. Several times a second; each takes up to twice
   // kPingTimeout when the owner is silent.
   Finding Look(const wal::ReplicaRecord& record);
+  // Whether the owner said at the last look that it takes writes.
+  bool is_owner_writable() const { return is_owner_writable_; }
 
  private:
   // Whether the process that owned the log is no more.
@@ -58,6 +64,7 @@ class OwnerWatch {
   // Of the owner that was looked at last.
   uint64_t epoch_ = 0;
   bool has_answered_ = false;
+  bool is_owner_writable_ = false;
   int refusals_ = 0;          // one after the other
   absl::Duration gone_since_;  // when there were enough
 };

@@ -56,7 +56,8 @@ void PeerProbe::StartPing(const wal::NodeName& node) {
   peer.is_pinging = true;
   ++peer.pings;
   peer.thread = std::thread([this, node] {
-    const bool has_answered = link_->Call(node, kPingMethod, "", {}, {}, kRoundTripTimeout).ok();
+    const bool has_answered =
+        link_->Call(node, kPingMethod, kPingBothWays, {}, {}, kRoundTripTimeout).ok();
     const storage::MutexLock lock(&mutex_);
     Peer& pinged = peers_[node];
     pinged.is_pinging = false;

@@ -1,5 +1,5 @@
-// Finds out which nodes answer a ping. It pings them all at once, so that a silent node does not
-// delay the result.
+// Finds out which nodes answer a ping and can call this node in turn. It pings them all at once, so
+// that a silent node does not delay the result.
 //
 // Thread-safe. The link must outlive it.
 #ifndef REPOTXN_CLUSTER_PEER_PROBE_H_

@@ -1,6 +1,7 @@
 #include "daemon/base/access.h"
 
 #include <fstream>
+#include <set>
 #include <sstream>
 
 #include "absl/strings/escaping.h"
@@ -11,6 +12,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "admin/base/token_file.h"
+#include "storage/base/checksum.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
@@ -61,6 +63,15 @@ std::string AccessList::Warning() const {
   return absl::StrCat(lines.size() == 1 ? "line " : "lines ", absl::StrJoin(lines, ", "),
                       ": rw, or no right, means admin, which can install hooks and so run code on "
                       "the server; write push or admin instead");
+}
+
+std::string AccessList::Digest() const {
+  std::set<std::string> entries;
+  for (const admin::TokenEntry& entry : tokens_) {
+    entries.insert(absl::StrCat(entry.token, " ", entry.name, " ", static_cast<int>(entry.right),
+                                " ", entry.prefix.path()));
+  }
+  return absl::BytesToHexString(storage::Sha256(absl::StrJoin(entries, "\n")));
 }
 
 Caller AccessList::Judge(absl::string_view authorization) const {

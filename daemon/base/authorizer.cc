@@ -111,12 +111,15 @@ absl::Status Authorizer::Reload() {
   return absl::OkStatus();
 }
 
+std::shared_ptr<const AccessList> Authorizer::CurrentTokens() const {
+  const storage::MutexLock lock(&mutex_);
+  return tokens_;
+}
+
+std::string Authorizer::TokenDigest() const { return CurrentTokens()->Digest(); }
+
 Authorization Authorizer::Authorize(const HttpRequest& request, const Route& route) const {
-  std::shared_ptr<const AccessList> tokens;
-  {
-    const storage::MutexLock lock(&mutex_);
-    tokens = tokens_;
-  }
+  const std::shared_ptr<const AccessList> tokens = CurrentTokens();
   Authorization result;
   result.caller = tokens->Judge(request.Header("authorization"));
   result.status =

@@ -33,12 +33,16 @@ class Authorizer {
   // already authorized are not affected.
   absl::Status Reload();
 
+  // AccessList::Digest() of the tokens in force.
+  std::string TokenDigest() const;
+
   // Checks the right, and the path prefix of Git and store-wide routes. Does no I/O. For other REST
   // routes the prefix also applies to the body and the reply, so pass the caller on to RestApi.
   Authorization Authorize(const HttpRequest& request, const Route& route) const;
 
  private:
   Authorizer() = default;
+  std::shared_ptr<const AccessList> CurrentTokens() const ABSL_LOCKS_EXCLUDED(mutex_);
 
   std::string token_file_;
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};

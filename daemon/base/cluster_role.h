@@ -13,13 +13,26 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "admin/base/json_fields.h"
+#include "daemon/base/authorizer.h"
 #include "daemon/base/read_demand.h"
 #include "daemon/base/routing.h"
 #include "daemon/http/http_message.h"
 #include "daemon/http/http_server.h"
+#include "storage/wait_limit.h"
 #include "txn/store.h"
 
 namespace repotxn::daemon {
+
+// What a server gives its role. The authorizer outlives the role.
+struct ClusterHost {
+  const Authorizer* authorizer = nullptr;
+  http::TlsContext::Shared server_tls;  // Null for plain HTTP.
+  // The authorities to trust when a node has an https URL, or null for the system's.
+  http::TlsContext::Shared client_tls;
+  // These two are those of cluster::Node::Open().
+  std::function<void()> restart;
+  storage::CancellationToken cancellation;
+};
 
 class ClusterRole {
  public:
@@ -65,6 +78,10 @@ class ClusterRole {
   // Adds the nodes and the cluster's risks to the store's status, without asking anybody.
   virtual void AddToStatus(admin::Json& status) = 0;
   virtual void AppendMetrics(std::string* out) const = 0;
+
+  // Reads the node's certificates again, and tells the other nodes which tokens are in force.
+  // After an error the previous certificates stay.
+  virtual absl::Status Reload() = 0;
 
   // Between these two calls, `server` also gets the requests that other nodes forward.
   virtual void OpenTunnel(HttpServer* server) = 0;

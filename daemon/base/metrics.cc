@@ -374,6 +374,11 @@ void AppendClusterMetrics(const ClusterMetrics& metrics, std::string* out) {
        number(replica.payload_bytes_fetched)},
       {"cluster_copies_served_total", "counter",
        "Full store copies that other nodes started from this node.", number(replica.copies_served)},
+      {"cluster_certificate_expiry_seconds", "gauge",
+       "When the node's certificate expires, in seconds since 1970; 0 without one.",
+       metrics.certificate_expiry == absl::InfiniteFuture()
+           ? 0.0
+           : number(absl::ToUnixSeconds(metrics.certificate_expiry))},
       {"forwarded_writes_total", "counter", "Writes that this node forwarded to the owner.",
        number(metrics.forwarded_writes)},
   };

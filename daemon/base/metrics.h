@@ -73,6 +73,7 @@ struct ClusterMetrics {
   uint64_t epoch = 0;
   int64_t forwarded_writes = 0;
   txn::ReplicaMetrics replica;
+  absl::Time certificate_expiry = absl::InfiniteFuture();
 };
 void AppendClusterMetrics(const ClusterMetrics& metrics, std::string* out);
 

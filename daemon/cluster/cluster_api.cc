@@ -125,6 +125,7 @@ void ClusterApi::AppendMetrics(std::string* out) const {
   metrics.epoch = status.record ? status.record->epoch : 0;
   metrics.forwarded_writes = forwarded_.load(std::memory_order_relaxed);
   metrics.replica = node_->store()->replica()->Metrics();
+  metrics.certificate_expiry = node_->certificate_expiry();
   AppendClusterMetrics(metrics, out);
   const cluster::EtcdUsage etcd = node_->LastEtcdUsage();
   AppendEtcdMetrics({.file_bytes = etcd.file_bytes, .used_bytes = etcd.used_bytes, .quota_bytes = etcd.quota_bytes,

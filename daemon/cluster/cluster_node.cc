@@ -1,12 +1,16 @@
 #include "daemon/cluster/cluster_node.h"
 
 #include <utility>
+#include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "cluster/node.h"
+#include "cluster/node/setup_check.h"
 #include "daemon/cluster/cluster_api.h"
 #include "daemon/cluster/cluster_status.h"
 #include "daemon/cluster/etcd_space.h"
 #include "daemon/cluster/read_router.h"
+#include "daemon/cluster/starting_server.h"
 #include "daemon/cluster/tunnel.h"
 #include "storage/status_macros.h"
 
@@ -16,13 +20,16 @@ namespace {
 class ClusterNode final : public ClusterRole {
  public:
   ClusterNode(std::unique_ptr<cluster::Node> node, const ServerOptions& options,
-              http::TlsContext::Shared tls)
+              const ClusterHost& host)
       : node_(std::move(node)),
+        authorizer_(host.authorizer),
         // The owner may not read a forwarded body while it is queued there.
-        api_(node_.get(), options.http.idle_timeout + options.http.queue_timeout, std::move(tls)),
+        api_(node_.get(), options.http.idle_timeout + options.http.queue_timeout, host.client_tls),
         tunnel_(node_->link(), cluster::Node::kEmbedderCallsMax,
                 ForwardProbeTimeout(node_->options().lease)),
-        reads_(node_.get(), api_.forwarder(), options.local_reads) {}
+        reads_(node_.get(), api_.forwarder(), options.local_reads) {
+    DeclareTokens();
+  }
 
   txn::Store* store() override { return node_->store(); }
   std::string name() const override { return node_->options().self.text(); }
@@ -56,15 +63,17 @@ class ClusterNode final : public ClusterRole {
   }
 
   bool ReplyIfUnready(ResponseWriter& out) override {
-    const auto reply = [&out](const char* text, const char* retry_after) {
+    const auto reply = [&out](absl::string_view text, const char* retry_after) {
       out.Reply(503, "text/plain", text, {{"Retry-After", retry_after}});
       return true;
     };
     if (!node_->is_member()) return reply("the node is not a member of the cluster\n", "5");
     // A node that does not follow would show old refs as new ones, and forward to nobody.
     if (!node_->Health().ok()) return reply("the node is not following the log\n", "1");
-    return !node_->CheckFit().ok() &&
-           reply("the node has a local fault or too little disk space\n", "5");
+    if (!node_->CheckFit().ok())
+      return reply("the node has a local fault or too little disk space\n", "5");
+    const absl::Status writable = node_->CheckWritable();
+    return !writable.ok() && reply(absl::StrCat(writable.message(), "\n"), "1");
   }
   absl::Status ReadReadiness() override { return reads_.Readiness(); }
   void AddToStatus(admin::Json& status) override {
@@ -80,11 +89,20 @@ class ClusterNode final : public ClusterRole {
     for (const admin::Json& risk : cluster.at("risks")) add("cluster_risk", risk);
     if (!errors.empty()) status["healthy"] = false;
     status["reasons"].insert(status["reasons"].begin(), errors.begin(), errors.end());
+    for (const admin::Json& warning : cluster.at("warnings")) {
+      status["reasons"].push_back(
+          {{"severity", "warning"}, {"code", "cluster_warning"}, {"message", warning}});
+    }
     status["cluster"] = std::move(cluster);
   }
   void AppendMetrics(std::string* out) const override {
     reads_.AppendMetrics(out);
     api_.AppendMetrics(out);
+  }
+
+  absl::Status Reload() override {
+    DeclareTokens();
+    return node_->ReloadCertificates();
   }
 
   void OpenTunnel(HttpServer* server) override { tunnel_.Open(server); }
@@ -96,27 +114,59 @@ class ClusterNode final : public ClusterRole {
   }
 
  private:
+  void DeclareTokens() {
+    node_->DeclareSetting("tokens",
+                          absl::StrCat(cluster::kHiddenSetting, authorizer_->TokenDigest()));
+  }
+
   const std::unique_ptr<cluster::Node> node_;
+  const Authorizer* const authorizer_;
   ClusterApi api_;
   TunnelServer tunnel_;
   ReadRouter reads_;
 };
+
+absl::StatusOr<cluster::NodeOptions> ReadClusterFile(const std::string& path) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(path));
+  return cluster::ParseNodeOptionsFile(path, text);
+}
 
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const ServerOptions& options,
                                                              const std::string& root,
                                                              const txn::StoreOptions& store_options,
-                                                             http::TlsContext::Shared tls,
-                                                             std::function<void()> restart) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string text, ReadTextFile(options.cluster_file));
-  REPOTXN_ASSIGN_OR_RETURN(const cluster::NodeOptions node_options,
-                           cluster::ParseNodeOptionsFile(options.cluster_file, text));
+                                                             const ClusterHost& host) {
+  REPOTXN_ASSIGN_OR_RETURN(cluster::NodeOptions node_options,
+                           ReadClusterFile(options.cluster_file));
+  // The node keeps its options, but calls this only while it is being opened.
+  StartingServer starting(options.http, host, node_options.self.text());
+  node_options.on_progress = [&starting](const std::string& progress) { starting.Show(progress); };
+  node_options.cancellation = host.cancellation;
   REPOTXN_ASSIGN_OR_RETURN(
       std::unique_ptr<cluster::Node> node,
-      cluster::Node::Open(root, store_options, WithEtcdQuotaReader(node_options),
-                          std::move(restart)));
-  return std::make_unique<ClusterNode>(std::move(node), options, std::move(tls));
+      cluster::Node::Open(root, store_options, WithEtcdQuotaReader(node_options), host.restart));
+  return std::make_unique<ClusterNode>(std::move(node), options, host);
+}
+
+admin::Json CheckClusterFile(const std::string& path) {
+  using Result = cluster::SetupFinding::Result;
+  const absl::StatusOr<cluster::NodeOptions> options = ReadClusterFile(path);
+  std::vector<cluster::SetupFinding> findings;
+  if (options.ok()) {
+    findings = cluster::CheckSetup(*options);
+  } else {
+    findings.push_back({"file", Result::kError, std::string(options.status().message())});
+  }
+  admin::Json json = {{"ok", true}, {"findings", admin::Json::array()}};
+  for (const auto& [subject, result, detail] : findings) {
+    if (result == Result::kError) json["ok"] = false;
+    const char* const word = result == Result::kOk        ? "ok"
+                             : result == Result::kWarning ? "warning"
+                                                          : "error";
+    json["findings"].push_back({{"subject", subject}, {"result", word}, {"detail", detail}});
+  }
+  return json;
 }
 
 }  // namespace repotxn::daemon

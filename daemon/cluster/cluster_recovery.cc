@@ -42,6 +42,7 @@ absl::StatusOr<std::vector<wal::NodeName>> ReadNodes(const cluster::Recovery& re
 absl::StatusOr<Json> Restore(cluster::Node* node, JsonFields fields) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::NodeName> without, ReadNodes(*node->recovery(), "without", &fields));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
+  IgnoreBecause(node->members()->Learn(), "it only adds the addresses of nodes that the cluster file lacks");
   REPOTXN_ASSIGN_OR_RETURN(const txn::RestoredLog restored, node->recovery()->Restore(without));
   return Json{{"backup_lsn", restored.before.value()},
               {"head_lsn", restored.head.value()},
@@ -124,9 +125,10 @@ absl::StatusOr<Json> Verify(cluster::Node* node, JsonFields fields) {
 absl::StatusOr<Json> Repair(cluster::Node* node, JsonFields fields) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName repaired, ReadNode(*node->recovery(), "node", &fields));
   REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName from, ReadNode(*node->recovery(), "from", &fields));
+  REPOTXN_ASSIGN_OR_RETURN(const bool accepts_loss, fields.BoolOr("accept_loss", false));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   if (repaired.IsNone()) return admin::FieldError("missing node name", "node");
-  REPOTXN_RETURN_IF_ERROR(node->recovery()->Repair(repaired, from));
+  REPOTXN_RETURN_IF_ERROR(accepts_loss ? node->recovery()->RepairAcceptingLoss(repaired, from) : node->recovery()->Repair(repaired, from));
   return Json{{"node", repaired.text()}, {"begins", "with a copy of another node's store"}};
 }
 

@@ -8,6 +8,7 @@
 
 #include "cluster/health/risks.h"
 #include "daemon/cluster/etcd_space.h"
+#include "storage/clock.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
@@ -87,6 +88,12 @@ void AddNodeAnswers(const cluster::Survey& survey, const wal::NodeName& name, Js
   if (report.format_level) member["format_level"] = *report.format_level;
   if (report.free_bytes) member["free_bytes"] = *report.free_bytes;
   if (report.etcd_latency_ms) member["etcd_latency_ms"] = *report.etcd_latency_ms;
+  if (!report.copying.empty()) member["copy"] = report.copying;
+  if (report.certificate_expiry) {
+    member["certificate_expires"] =
+        absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::FromUnixSeconds(*report.certificate_expiry),
+                         absl::UTCTimeZone());
+  }
 }
 
 }  // namespace
@@ -114,6 +121,7 @@ Json ClusterStatusJson(cluster::Node* node) {
   json["writable"] = cluster::IsWritable(survey);
   json["at_risk"] = !risks.empty();
   json["risks"] = risks;
+  json["warnings"] = cluster::WarningsOf(survey, storage::Clock::System()->Now());
   if (survey.payload_copies_min) json["payload_copies_min"] = *survey.payload_copies_min;
   AddEtcdUsage(usage.get(), json);
   AddOwnState(node, json);

@@ -30,32 +30,30 @@ absl::StatusOr<int64_t> WholeLines(storage::FileSystem& fs, const storage::Store
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<EventFile>> EventFile::Open(storage::FileSystem* fs, const storage::StorePath& name,
-                                                           const StoreId& incarnation) {
+absl::StatusOr<std::unique_ptr<EventFile>> EventFile::Open(storage::FileSystem* fs, const storage::StorePath& name) {
   REPOTXN_ASSIGN_OR_RETURN(auto file, fs->OpenForWrite(name, storage::OpenMode::kCreateOrKeep));
   REPOTXN_ASSIGN_OR_RETURN(const int64_t found, file->Size());
   REPOTXN_ASSIGN_OR_RETURN(const int64_t size, WholeLines(*fs, name, found));
   if (size != found) REPOTXN_RETURN_IF_ERROR(file->Truncate(size));
   REPOTXN_RETURN_IF_ERROR(file->Sync());
   REPOTXN_RETURN_IF_ERROR(fs->SyncDirectory(name.Parent()));
-  return std::unique_ptr<EventFile>(new EventFile(std::move(file), size, incarnation));
+  return std::unique_ptr<EventFile>(new EventFile(std::move(file), size));
 }
 
-absl::StatusOr<std::unique_ptr<EventFile>> EventFile::OpenPath(const std::string& path,
-                                                               const StoreId& incarnation) {
+absl::StatusOr<std::unique_ptr<EventFile>> EventFile::OpenPath(const std::string& path) {
   const size_t slash = path.rfind('/');
   const std::string directory = slash == std::string::npos ? "." : slash == 0 ? "/" : path.substr(0, slash);
   REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath name,
                            storage::StorePath::Parse(slash == std::string::npos ? path : path.substr(slash + 1)));
   REPOTXN_ASSIGN_OR_RETURN(auto fs, storage::OpenPosixFileSystem(directory));
-  REPOTXN_ASSIGN_OR_RETURN(auto file, Open(fs.get(), name, incarnation));
+  REPOTXN_ASSIGN_OR_RETURN(auto file, Open(fs.get(), name));
   file->owned_fs_ = std::move(fs);
   return file;
 }
 
 absl::Status EventFile::Deliver(const txn::ConsumedEntry& entry) {
   REPOTXN_RETURN_IF_ERROR(poison_);
-  const std::string line = EventJson(incarnation_, entry) + "\n";
+  const std::string line = EventJson(entry) + "\n";
   if (absl::Status written = file_->WriteAt(size_, line); !written.ok()) {
     // What stands there now is half a line; without the cut nothing may follow it.
     if (absl::Status cut = file_->Truncate(size_); !cut.ok()) poison_ = cut;

@@ -28,18 +28,16 @@ namespace repotxn::daemon {
 class EventFile final : public EventSink {
  public:
   // Opens or makes the file at `name` below `fs`, which must outlive the result. Errors: those of the file system.
-  static absl::StatusOr<std::unique_ptr<EventFile>> Open(storage::FileSystem* fs, const storage::StorePath& name,
-                                                         const StoreId& incarnation);
+  static absl::StatusOr<std::unique_ptr<EventFile>> Open(storage::FileSystem* fs, const storage::StorePath& name);
   // The same for a path of the machine, absolute or relative to the working directory.
-  static absl::StatusOr<std::unique_ptr<EventFile>> OpenPath(const std::string& path, const StoreId& incarnation);
+  static absl::StatusOr<std::unique_ptr<EventFile>> OpenPath(const std::string& path);
 
   absl::Status Deliver(const txn::ConsumedEntry& entry) override;
 
  private:
-  EventFile(std::unique_ptr<storage::WritableFile> file, int64_t size, const StoreId& incarnation)
-      : incarnation_(incarnation), file_(std::move(file)), size_(size) {}
+  EventFile(std::unique_ptr<storage::WritableFile> file, int64_t size)
+      : file_(std::move(file)), size_(size) {}
 
-  const StoreId incarnation_;
   std::unique_ptr<storage::FileSystem> owned_fs_;  // before file_, which lives shorter
   std::unique_ptr<storage::WritableFile> file_;
   int64_t size_;  // whole lines

@@ -19,9 +19,9 @@ void SetValue(Json& object, const std::string& field, const refs::RefValue& valu
 
 }  // namespace
 
-std::string EventJson(const StoreId& incarnation, const txn::ConsumedEntry& entry) {
+std::string EventJson(const txn::ConsumedEntry& entry) {
   Json event;
-  event["incarnation"] = incarnation.ToHex();
+  event["incarnation"] = entry.incarnation.ToHex();
   event["lsn"] = entry.lsn.value();
   event["transaction_id"] = entry.transaction_id.ToHex();
   event["time"] = absl::FormatTime("%Y-%m-%d%ET%H:%M:%E9SZ", entry.created_at, absl::UTCTimeZone());

@@ -30,7 +30,7 @@ class EventSink {
   virtual void Cancel() {}
 };
 
-std::string EventJson(const StoreId& incarnation, const txn::ConsumedEntry& entry);
+std::string EventJson(const txn::ConsumedEntry& entry);
 
 }  // namespace repotxn::daemon
 

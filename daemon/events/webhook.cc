@@ -14,9 +14,8 @@ constexpr size_t kWebhookResponseBytesMax = 64 << 10;
 
 class Webhook final : public EventSink {
  public:
-  Webhook(const http::Url& url, const WebhookOptions& options, const StoreId& incarnation)
+  Webhook(const http::Url& url, const WebhookOptions& options)
       : target_(url.target),
-        incarnation_(incarnation),
         client_(url,
                 {.connect_timeout = options.connect_timeout,
                  .write_timeout = options.idle_timeout,
@@ -29,10 +28,10 @@ class Webhook final : public EventSink {
     const auto response = client_.Send({.method = "POST",
                                         .target = target_,
                                         .headers = {{"Content-Type", "application/json"},
-                                                    {"Repotxn-Incarnation", incarnation_.ToHex()},
+                                                    {"Repotxn-Incarnation", entry.incarnation.ToHex()},
                                                     {"Repotxn-Lsn", absl::StrCat(entry.lsn.value())},
                                                     {"Repotxn-Transaction", entry.transaction_id.ToHex()}},
-                                        .body = EventJson(incarnation_, entry)});
+                                        .body = EventJson(entry)});
     if (absl::IsCancelled(response.status())) return absl::CancelledError("webhook is stopping");
     if (!response.ok()) return absl::UnavailableError(absl::StrCat("webhook: ", response.status().message()));
     if (response->status / 100 == 2) return absl::OkStatus();
@@ -43,7 +42,6 @@ class Webhook final : public EventSink {
 
  private:
   const std::string target_;
-  const StoreId incarnation_;
   http::Client client_;
 };
 
@@ -63,9 +61,8 @@ std::string WebhookDigest(const http::Url& url) {
   return absl::BytesToHexString(storage::Sha256(text).substr(0, 8));
 }
 
-std::unique_ptr<EventSink> MakeWebhook(const http::Url& url, const WebhookOptions& options,
-                                       const StoreId& incarnation) {
-  return std::make_unique<Webhook>(url, options, incarnation);
+std::unique_ptr<EventSink> MakeWebhook(const http::Url& url, const WebhookOptions& options) {
+  return std::make_unique<Webhook>(url, options);
 }
 
 }  // namespace repotxn::daemon

@@ -36,8 +36,7 @@ struct WebhookOptions {
   http::TlsContext::Shared tls = nullptr;
 };
 
-std::unique_ptr<EventSink> MakeWebhook(const http::Url& url, const WebhookOptions& options,
-                                       const StoreId& incarnation);
+std::unique_ptr<EventSink> MakeWebhook(const http::Url& url, const WebhookOptions& options);
 
 }  // namespace repotxn::daemon
 

@@ -60,16 +60,24 @@ absl::StatusOr<std::string> ReadPathSetting(const Setting& setting) {
   return setting.value;
 }
 
-absl::Status ApplySetting(const ServeOption& option, const Setting& setting) {
+// These must exist, so looking for them in a second place changes no configuration that worked.
+bool NamesInputFile(absl::string_view key) {
+  return key == "cluster" || key == "token-file" || absl::StartsWith(key, "tls-");
+}
+
+absl::Status ApplySetting(const ServeOption& option, const Setting& setting,
+                          absl::string_view file) {
   absl::StatusOr<std::string> value = ConfigValue(setting.value);
   const bool is_path = option.value.kind == OptionValue::Kind::kLogDestination
                            ? value.ok() && !IsLogKeyword(*value)
                            : option.value.kind == OptionValue::Kind::kPath;
   if (is_path) value = ReadPathSetting(setting);
+  if (value.ok() && NamesInputFile(setting.key)) value = storage::FindBesideFile(*value, file);
   return value.ok() ? option.value.set(*value) : value.status();
 }
 
-absl::Status ApplyConfig(absl::string_view text, const std::vector<ServeOption>& options) {
+absl::Status ApplyConfig(absl::string_view text, absl::string_view file,
+                         const std::vector<ServeOption>& options) {
   std::vector<std::string> switches;
   for (const ServeOption& option : options) {
     if (option.value.name.empty()) switches.push_back(option.name);
@@ -86,7 +94,7 @@ absl::Status ApplyConfig(absl::string_view text, const std::vector<ServeOption>&
                                           ? ": a file cannot include another; repeat --config"
                                           : ": expected an option listed by --help"));
     }
-    if (const absl::Status status = ApplySetting(*option, setting); !status.ok()) {
+    if (const absl::Status status = ApplySetting(*option, setting, file); !status.ok()) {
       return ConfigError(setting.line, BadValue(setting.key, status.message()).message());
     }
   }
@@ -96,7 +104,7 @@ absl::Status ApplyConfig(absl::string_view text, const std::vector<ServeOption>&
 absl::Status ApplyConfigFile(const std::string& path, const FileReader& read_file,
                              const std::vector<ServeOption>& options) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string text, read_file(path));
-  const absl::Status status = ApplyConfig(text, options);
+  const absl::Status status = ApplyConfig(text, path, options);
   if (status.ok()) return status;
   return absl::InvalidArgumentError(
       storage::CleanLine(absl::StrCat("configuration file ", path, ", ", status.message())));
@@ -174,6 +182,12 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& wor
     if (word == "--version") line.action = CommandLine::Action::kVersion;
     if (line.action != CommandLine::Action::kServe) return line;
   }
+  if (!words.empty() && words[0] == "check-cluster") {
+    if (words.size() != 2) return BadCommandLine("check-cluster needs one cluster file");
+    line.action = CommandLine::Action::kCheckCluster;
+    line.options.cluster_file = words[1];
+    return line;
+  }
   if (words.empty() || words[0] != "serve") {
     return BadCommandLine("missing or unknown command: expected serve");
   }
@@ -215,6 +229,7 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& wor
 std::string HelpText() {
   admin::HelpPage page;
   page.usages = {"repotxnd serve --store DIR --listen HOST:PORT [options]",
+                 "repotxnd check-cluster FILE    (what `repotxn cluster check` runs; prints JSON)",
                  "repotxnd --help | --version"};
   page.description =
       "A Git server in which every push is a transaction. Defaults are in parentheses.";

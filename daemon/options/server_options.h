@@ -56,7 +56,7 @@ struct ServerOptions {
 };
 
 struct CommandLine {
-  enum class Action : uint8_t { kServe, kHelp, kVersion };
+  enum class Action : uint8_t { kServe, kHelp, kVersion, kCheckCluster };
   Action action = Action::kServe;
   ServerOptions options;
 };

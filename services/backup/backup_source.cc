@@ -14,6 +14,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
+#include "wal/replicated/log_history.h"
 
 namespace repotxn::txn::backup {
 namespace {
@@ -26,8 +27,9 @@ absl::StatusOr<BackupSource::Identity> BackupSource::ReadIdentity() const {
   REPOTXN_ASSIGN_OR_RETURN(const std::string content,
                            storage::ReadFile(*root_->file_system(), layout::StoreFile()));
   REPOTXN_ASSIGN_OR_RETURN(const auto ids, ParseStoreFile(content));
-  // A cluster's incarnation is its store id, also when a node's directory is opened alone.
+  // A cluster's first incarnation is its store id, also when a node's directory is opened alone.
   Identity identity{ids.first, role_->is_only_copy() ? ids.second : ids.first};
+  if (root_->era() > 0) identity.incarnation = root_->incarnation();
   const auto family = state_->metadata()->Get(kFamilyKey);
   if (absl::IsNotFound(family.status())) return identity;
   REPOTXN_RETURN_IF_ERROR(family.status());
@@ -58,11 +60,19 @@ absl::StatusOr<std::optional<StoreId>> BackupSource::ClaimHistory(storage::FileS
   REPOTXN_RETURN_IF_ERROR(RecoverFamily(directory));
   REPOTXN_ASSIGN_OR_RETURN(const Identity identity, ReadIdentity());
   REPOTXN_ASSIGN_OR_RETURN(HistoryClaims claims, HistoryClaims::Load(directory));
-  if (!claims.current() && !identity.is_restored) return std::nullopt;
+  const auto era_of = [this](const StoreId& incarnation) {
+    return wal::EraOfIncarnation(root_->store_id(), incarnation);
+  };
+  const std::optional<uint32_t> era = era_of(identity.incarnation);
+  const bool has_predecessor = identity.is_restored || era > 0U;
+  if (!claims.current() && !has_predecessor) return std::nullopt;
+  // Among the histories of one cluster the later wins, whichever a lagging node still has.
+  const auto claimed_era = claims.current() && era ? era_of(*claims.current()) : std::nullopt;
+  if (claimed_era > era) return claims.current();
   if (claims.current() != identity.incarnation) {
     REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, identity.family));
-    REPOTXN_RETURN_IF_ERROR(
-        claims.Renew(directory, {identity.incarnation, identity.is_restored, insists}));
+    REPOTXN_RETURN_IF_ERROR(claims.Renew(
+        directory, {identity.incarnation, has_predecessor, insists || claimed_era.has_value()}));
   }
   return claims.current() == identity.incarnation ? std::nullopt : claims.current();
 }

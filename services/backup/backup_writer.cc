@@ -320,17 +320,6 @@ absl::StatusOr<Descriptor> RunPasses(BackupSource* source, DirectorySession* ses
   }
 }
 
-absl::Status HoldLog(BackupSource* source, const std::string& name) {
-  while (true) {
-    const wal::LogPosition position = source->checkpointer()->AppliedPosition();
-    absl::Status held = source->positions()->Create(name, position, /*large_files=*/false);
-    // Otherwise a checkpoint has just passed the position.
-    if (!absl::IsOutOfRange(held) || source->checkpointer()->AppliedPosition() == position) {
-      return held;
-    }
-  }
-}
-
 absl::Status WriteDescriptor(DirectorySession* session, const Descriptor& descriptor) {
   const std::string content = EncodeDescriptor(descriptor);
   const FileId id = NewFileId();
@@ -358,12 +347,16 @@ absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, storage::FileSystem
                            DirectoryIndex::Load(directory, DirectoryIndex::Scope::kBackups));
 
   const std::string hold = absl::StrCat(kBackupHoldPrefix, FileIdText(NewFileId()));
-  REPOTXN_RETURN_IF_ERROR(HoldLog(source, hold));
+  REPOTXN_RETURN_IF_ERROR(source->checkpointer()->HoldLog(hold));
   const auto release = absl::MakeCleanup([&] {
     WarnOnFailure("the log is kept until the next backup or restart",
                   source->positions()->Remove(hold));
   });
   REPOTXN_ASSIGN_OR_RETURN(Descriptor descriptor, RunPasses(source, session.get(), index, options));
+  REPOTXN_ASSIGN_OR_RETURN(const BackupSource::Identity after, source->ReadIdentity());
+  if (after.incarnation != identity.incarnation) {
+    return absl::UnavailableError("the cluster accepted a loss during the backup; take it again");
+  }
 
   descriptor.family = identity.family;
   descriptor.sequence = index.backups().empty() ? 1 : index.backups().back().sequence + 1;

@@ -35,7 +35,9 @@ struct LogArchiver::Round {
 };
 
 LogArchiver::LogArchiver(BackupSource* source)
-    : source_(source), opened_at_(source->root()->clock()->Monotonic()) {}
+    : source_(source),
+      opened_at_(source->root()->clock()->Monotonic()),
+      era_(source->root()->era()) {}
 
 absl::StatusOr<wal::LogPosition> LogArchiver::EnsureHold() {
   ConsumerTable* const positions = source_->positions();
@@ -55,6 +57,9 @@ absl::Status LogArchiver::Archive(storage::FileSystem* directory) {
   Round round;
   round.directory = directory;
   round.end = source_->state()->publisher()->committed_position();
+  // A new incarnation needs a backup of its own to continue from.
+  const uint32_t era = source_->root()->era();
+  if (std::exchange(era_, era) != era) is_interrupted_.store(true);
   REPOTXN_ASSIGN_OR_RETURN(wal::LogPosition held, EnsureHold());
   REPOTXN_RETURN_IF_ERROR(CheckNewestFile(directory, held.lsn < round.end.lsn));
   const std::optional<ArchiveGap> gap = source_->status().archive_gap;

@@ -66,6 +66,7 @@ class LogArchiver {
   std::atomic<bool> is_interrupted_{true};
 
   // Used by Archive() only.
+  uint32_t era_;
   std::unique_ptr<wal::EntryCursor> cursor_;
   wal::Lsn cursor_at_;
   wal::LogPosition archived_;

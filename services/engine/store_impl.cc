@@ -116,10 +116,15 @@ absl::Status Store::Impl::OpenState(const Environment& environment) {
 absl::Status Store::Impl::Recover(const Environment& environment) {
   REPOTXN_ASSIGN_OR_RETURN(LocalLog local,
                            OpenLocalLog(root_, state_->metadata(), role_->is_only_copy()));
+  // A directory that is opened outside its cluster keeps the cluster's incarnation.
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaMemory memory,
+                           MemoryRows(state_->metadata(), root_.store_id()).LoadMemory());
+  root_.EnterEra(memory.era);
   std::unique_ptr<wal::Replicator> log;
   if (role_->is_replica()) {
-    log = replica_role()->Replicate(root_, *environment.replication, payloads_.get(),
-                                    std::move(local.log));
+    REPOTXN_ASSIGN_OR_RETURN(
+        log, replica_role()->Replicate(root_, *environment.replication, state_->metadata(),
+                                       payloads_.get(), std::move(local.log)));
   } else {
     log = std::move(local.log);
   }
@@ -223,12 +228,18 @@ void Store::Impl::Start(const Replication* replication) {
   root_.space()->Update();
   root_.MarkOpen();
   backups_->Start();
+  if (const absl::Status removed = RemoveCopyHolds(feed_->table()); !removed.ok()) {
+    storage::LogWarning(
+        absl::StrCat("cannot release the log of an interrupted copy: ", removed.message()));
+  }
   if (replication != nullptr) {
     shared_->Start();
     claims_ =
         std::make_unique<ConsumerClaims>(shared_.get(), state_.get(), root_.clock(), *replication);
     backlog_ = std::make_unique<BacklogSource>(shared_->table(), replica_->log(),
                                                payloads_->store(), replication->link);
+    log_holder_ = std::make_unique<LogHolder>(&root_, feed_->table(), checkpointer_.get(),
+                                              replica_->log(), replication->link);
   }
   ScrubWorker::Options scrub;
   scrub.bytes_per_second = root_.options().scrub_bytes_per_second;
@@ -284,7 +295,11 @@ absl::Status Store::Impl::RunBackgroundWork() {
   pipeline_->committer()->AdvanceDetached(pipeline_->committer()->newest_detached());
   note(&failure, pipeline_->FlushLog());
   note(&failure, checkpointer_->ResumeMetadata());
-  if (replica_ != nullptr) replica_->EndSilentSessions();
+  if (replica_ != nullptr) {
+    replica_->EndSilentSessions();
+    note(&cleanup_failure, log_holder_->EndStaleHolds());
+    note(&cleanup_failure, replica_role()->SaveMemory());
+  }
   if (shared_ != nullptr && !root_.options().background_thread) shared_->TrySync();
   absl::Status deferred;
   note(&deferred, applier_->deferred()->Retry(Materializer::Try::kWhatIsWorthIt));
@@ -437,6 +452,7 @@ absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
   REPOTXN_RETURN_IF_ERROR(pipeline_->queue()->WriteEmptyGroup(wal::LogQueue::WhenBusy::kWait));
   REPOTXN_RETURN_IF_ERROR(pipeline_->log()->Release());
   REPOTXN_RETURN_IF_ERROR(checkpointer_->ResumeMetadata());
+  if (role_->is_replica()) REPOTXN_RETURN_IF_ERROR(replica_role()->SaveMemory());
   REPOTXN_RETURN_IF_ERROR(state_->metadata()->Flush());
   REPOTXN_RETURN_IF_ERROR(state_->metadata()->Close());
   return state_->publisher()->committed_position();

@@ -20,6 +20,7 @@
 #include "services/repair/inventory_keeper.h"
 #include "services/repair/scrub_worker.h"
 #include "services/replica.h"
+#include "services/replica/held_log.h"
 #include "services/replica/replica_role.h"
 #include "services/shared/consumer_backlog.h"
 #include "services/shared/consumer_claims.h"
@@ -147,6 +148,7 @@ class Store::Impl {
   std::unique_ptr<SharedState> shared_;
   std::unique_ptr<ConsumerClaims> claims_;
   std::unique_ptr<BacklogSource> backlog_;
+  std::unique_ptr<LogHolder> log_holder_;
   std::unique_ptr<ScrubWorker> scrub_;
   std::unique_ptr<ExpungeService> expunger_;
 };

@@ -202,6 +202,9 @@ void NodeSweeper::NameLogHolders(wal::Lsn last, const std::string& archive_error
     if (!IsLogHold(consumer)) {
       answer->holders.push_back({Kind::kConsumer, consumer.name,
                                  "it keeps old log entries; let it catch up, or drop it"});
+    } else if (absl::StartsWith(consumer.name, kCopyHoldPrefix)) {
+      answer->holders.push_back({Kind::kNode, consumer.name.substr(kCopyHoldPrefix.size()),
+                                 "it copies the store, and needs old log entries for that"});
     } else if (consumer.name != kArchiveHold) {
       answer->holders.push_back(
           {Kind::kArchive, "backup", "a running backup keeps old log entries"});

@@ -62,17 +62,13 @@ bool HasObjectsOf(storage::FileSystem& fs, const RepositoryFile& file,
 
 }  // namespace
 
-absl::StatusOr<FileCopier::Result> FileCopier::Run(const std::vector<Witness>& witnesses) {
-  REPOTXN_ASSIGN_OR_RETURN(std::vector<CopiedItem> items, voters_.front()->List());
+absl::StatusOr<FileCopier::Result> FileCopier::Run(const std::vector<Witness>& witnesses,
+                                                   std::set<RepositoryId> disputes) {
+  old_disputes_ = std::move(disputes);
+  REPOTXN_ASSIGN_OR_RETURN(std::vector<CopiedItem> items, voters_.front()->List(*options_.done));
   refs_.AddListing(voters_.front(), /*is_voter=*/true, items);
   for (const CopiedItem& item : std::exchange(items, {})) wanted_.emplace(item.path, item);
-  REPOTXN_ASSIGN_OR_RETURN(old_disputes_, Disputes(fs_).List());
-  REPOTXN_RETURN_IF_ERROR(LoadDisputes(voters_.front()));
-  std::vector<Witness> answering;
   for (const Witness& witness : witnesses) {
-    if (LoadDisputes(witness.session).ok()) answering.push_back(witness);
-  }
-  for (const Witness& witness : answering) {
     if (!witness.is_current || !AddVoter(witness.session).ok()) others_.push_back(witness.session);
   }
   for (CopySession* const node : others_) REPOTXN_RETURN_IF_ERROR(DisputeFilesOnlyOn(node));
@@ -104,14 +100,6 @@ absl::StatusOr<FileCopier::Result> FileCopier::Run(const std::vector<Witness>& w
   return std::move(result_);
 }
 
-absl::Status FileCopier::LoadDisputes(CopySession* node) {
-  return node->VisitRows(kDisputeRowPrefix, [&](absl::string_view key, absl::string_view) {
-    const auto id = RepositoryId::FromBytes(key.substr(kDisputeRowPrefix.size()));
-    if (id.ok()) old_disputes_.insert(*id);
-    return id.status();
-  });
-}
-
 bool FileCopier::SourceDecides(const RepositoryId& id) const {
   return options_.is_source_chosen && old_disputes_.contains(id);
 }
@@ -122,7 +110,8 @@ absl::Status FileCopier::Dispute(const RepositoryId& id) {
 
 absl::Status FileCopier::DisputeFilesOnlyOn(CopySession* node) {
   if (options_.is_source_chosen) return absl::OkStatus();
-  const std::vector<CopiedItem> items = node->List().value_or(std::vector<CopiedItem>());
+  const std::vector<CopiedItem> items =
+      node->List(*options_.done).value_or(std::vector<CopiedItem>());
   refs_.AddListing(node, /*is_voter=*/false, items);
   for (const CopiedItem& item : items) {
     if (item.kind != storage::FileKind::kRegular || wanted_.contains(item.path)) continue;
@@ -172,7 +161,7 @@ absl::Status FileCopier::AddVoter(CopySession* witness) {
         removed.emplace(key);
         return absl::OkStatus();
       }));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<CopiedItem> items, witness->List());
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<CopiedItem> items, witness->List(*options_.done));
   refs_.AddListing(witness, /*is_voter=*/true, items);
   // The node that packs a repository's loose objects drops all of its own, without a log entry.
   std::set<RepositoryId> packed;
@@ -228,7 +217,8 @@ absl::Status FileCopier::RemoveOthers(const storage::StorePath& directory) {
   storage::TreeWalk walk(*fs_, directory, {.revisits_directories = true});
   while (walk.Next()) {
     const storage::StorePath& path = walk.path();
-    if (refs_.Covers(path)) {
+    const std::optional<RepositoryId> repository = RepositoryOfDirectory(path);
+    if (refs_.Covers(path) || (repository && options_.done->contains(*repository))) {
       walk.Prune();
       continue;
     }
@@ -248,6 +238,7 @@ absl::Status FileCopier::RemoveOthers(const storage::StorePath& directory) {
 }
 
 absl::Status FileCopier::Bring(const CopiedItem& item) {
+  REPOTXN_RETURN_IF_ERROR(options_.before_file(SplitRepositoryFile(item.path).id));
   REPOTXN_ASSIGN_OR_RETURN(const bool exists, storage::Exists(*fs_, item.path));
   if (item.kind == storage::FileKind::kRegular) return BringFile(item, exists);
   if (item.kind == storage::FileKind::kDirectory)
@@ -261,6 +252,7 @@ absl::Status FileCopier::Bring(const CopiedItem& item) {
 }
 
 absl::Status FileCopier::BringRefs(const RepositoryId& id) {
+  REPOTXN_RETURN_IF_ERROR(options_.before_file(id));
   REPOTXN_ASSIGN_OR_RETURN(const RefCopier::Choice choice, refs_.Choose(id, SourceDecides(id)));
   if (choice.node != nullptr) result_.used.insert(choice.node);
   result_.files_sent += choice.files_sent;

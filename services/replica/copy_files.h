@@ -19,6 +19,7 @@
 #ifndef REPOTXN_TXN_COPY_FILES_H_
 #define REPOTXN_TXN_COPY_FILES_H_
 
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -37,14 +38,18 @@ class FileCopier {
   struct Options {
     bool is_source_chosen = false;
     bool keeps_history = false;  // This node may have commits that no other node has.
+    // These repositories are complete already, and are left alone.
+    const std::set<RepositoryId>* done = nullptr;
+    // Called before each file, with the repository that it is in or zero. An error ends the copy.
+    std::function<absl::Status(const RepositoryId&)> before_file;
   };
   // `catalogue` holds the source's rows.
   FileCopier(storage::FileSystem* fs, storage::MetadataStore* catalogue, CopySession* source,
-             storage::StorePath backup, const Options& options)
+             storage::StorePath backup, Options options)
       : fs_(fs),
         catalogue_(catalogue),
         backup_(std::move(backup)),
-        options_(options),
+        options_(std::move(options)),
         voters_{source},
         refs_(fs, catalogue) {}
 
@@ -61,11 +66,12 @@ class FileCopier {
     // node may have spoiled the copy.
     bool has_unheld_refs = false;
   };
-  // Call once. Durable on success. Errors: those of the disk and of the source.
-  absl::StatusOr<Result> Run(const std::vector<Witness>& witnesses);
+  // Call once. `disputes` are those of any node. Durable on success. Errors: those of the disk and
+  // of the source.
+  absl::StatusOr<Result> Run(const std::vector<Witness>& witnesses,
+                             std::set<RepositoryId> disputes);
 
  private:
-  absl::Status LoadDisputes(CopySession* node);
   // Whether the source alone decides on the repository's plain files.
   bool SourceDecides(const RepositoryId& id) const;
   absl::Status Dispute(const RepositoryId& id);

@@ -2,6 +2,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "services/scan/copy_walk.h"
 #include "storage/base/checksum.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -29,6 +30,7 @@ absl::StatusOr<wal::LogPosition> CopySession::Begin() {
                                     {}, {}, kCopyCallTimeout);
   health_ = position.status();
   REPOTXN_RETURN_IF_ERROR(health_);
+  was_begun_ = true;
   return wal::DecodeReplicaPosition(*position);
 }
 
@@ -36,6 +38,7 @@ absl::StatusOr<wal::Lsn> CopySession::End() {
   REPOTXN_ASSIGN_OR_RETURN(const std::string end,
                            Call(kCopyEndMethod, absl::StrCat(wal::kNewestFormatLevel)));
   health_ = absl::FailedPreconditionError("the copy has ended");
+  was_begun_ = false;
   // The level follows the LSN unless it is the base level.
   if (end.size() == 12) format_level_ = wal::Load32(end, 8);
   if ((end.size() != 8 && end.size() != 12) || format_level_ > wal::kNewestFormatLevel) {
@@ -45,36 +48,50 @@ absl::StatusOr<wal::Lsn> CopySession::End() {
 }
 
 absl::StatusOr<std::string> CopySession::Call(absl::string_view method, absl::string_view header,
-                                              const wal::ByteSink& reply) {
+                                              const wal::ByteSink& reply, absl::string_view body) {
   REPOTXN_RETURN_IF_ERROR(health_);
-  auto answer = link_->Call(node_, method, header, {}, reply, kCopyCallTimeout);
+  auto answer = link_->Call(node_, method, header, StreamOfBytes(body), reply, kCopyCallTimeout);
   if (!absl::IsUnavailable(answer.status()) && !absl::IsFailedPrecondition(answer.status()))
     return answer;
-  // An unreadable file has the same codes as a lost session. A live session rejects the empty path.
-  const absl::Status probe =
-      link_->Call(node_, kCopyDigestMethod, "", {}, {}, kCopyProbeTimeout).status();
-  if (absl::IsInvalidArgument(probe)) return answer;
+  // An unreadable file has the same codes as a lost session.
+  if (absl::IsInvalidArgument(Probe())) return answer;
   health_ = answer.status();
   if (role_ == Role::kSource || !absl::IsFailedPrecondition(health_) || !Begin().ok())
     return answer;
   was_renewed_ = true;
-  return link_->Call(node_, method, header, {}, reply, kCopyCallTimeout);
+  return link_->Call(node_, method, header, StreamOfBytes(body), reply, kCopyCallTimeout);
 }
 
 absl::Status CopySession::ReadStream(absl::string_view method, absl::string_view header,
-                                     CopyStreamReader reader) {
+                                     absl::string_view body, CopyStreamReader reader) {
   const wal::ByteSink feed = [&reader](absl::string_view bytes) { return reader.Feed(bytes); };
-  REPOTXN_RETURN_IF_ERROR(Call(method, header, feed).status());
+  REPOTXN_RETURN_IF_ERROR(Call(method, header, feed, body).status());
   return reader.Finish();
 }
 
-absl::StatusOr<std::vector<CopiedItem>> CopySession::List() {
+absl::Status CopySession::ReadTrees(absl::string_view request, const RowVisitor& visit) const {
+  return CallForStream(link_, node_, kCopyTreesMethod, "", request, CopyStreamReader::OfRows(visit),
+                       kCopyCallTimeout);
+}
+
+absl::Status CopySession::Probe() const {
+  return link_->Call(node_, kCopyDigestMethod, "", {}, {}, kCopyProbeTimeout).status();
+}
+
+absl::StatusOr<std::vector<CopiedItem>> CopySession::List(const std::set<RepositoryId>& skipped) {
+  std::string ids;
+  for (const RepositoryId& id : skipped) absl::StrAppend(&ids, id.bytes());
   std::vector<CopiedItem> items;
-  const auto add = [&items](CopiedItem item) {
-    items.push_back(std::move(item));
+  std::optional<storage::StorePath> skipped_directory;
+  const auto add = [&](CopiedItem item) {
+    // An earlier release lists everything.
+    const std::optional<RepositoryId> id = RepositoryOfDirectory(item.path);
+    if (id && skipped.contains(*id)) skipped_directory = item.path;
+    if (!skipped_directory || !item.path.IsWithin(*skipped_directory))
+      items.push_back(std::move(item));
     return absl::OkStatus();
   };
-  REPOTXN_RETURN_IF_ERROR(ReadStream(kCopyListMethod, "", CopyStreamReader::OfItems(add)));
+  REPOTXN_RETURN_IF_ERROR(ReadStream(kCopyListMethod, "", ids, CopyStreamReader::OfItems(add)));
   was_renewed_ = false;
   return items;
 }
@@ -84,7 +101,7 @@ absl::Status CopySession::VisitRows(absl::string_view prefix, const RowVisitor& 
   const auto filter = [&](absl::string_view key, absl::string_view value) {
     return absl::StartsWith(key, prefix) ? visit(key, value) : absl::OkStatus();
   };
-  return ReadStream(kCopyRowsMethod, prefix, CopyStreamReader::OfRows(filter));
+  return ReadStream(kCopyRowsMethod, prefix, "", CopyStreamReader::OfRows(filter));
 }
 
 absl::StatusOr<std::string> CopySession::Sha256Of(const storage::StorePath& path) {
@@ -98,6 +115,7 @@ absl::Status CopySession::Download(const CopiedItem& item, storage::FileSystem& 
   storage::Sha256Stream digest;
   const wal::ByteSink append = [&](absl::string_view bytes) {
     digest.Update(bytes);
+    bytes_downloaded_ += std::ssize(bytes);
     return file->Append(bytes);
   };
   REPOTXN_ASSIGN_OR_RETURN(const std::string sent, Call(kCopyReadMethod, item.path.text(), append));

@@ -6,12 +6,16 @@
 #ifndef REPOTXN_TXN_COPY_SESSION_H_
 #define REPOTXN_TXN_COPY_SESSION_H_
 
+#include <atomic>
 #include <functional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "services/scan/copy_stream.h"
+#include "storage/base/check.h"
+#include "storage/id128.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/format_level.h"
 #include "wal/peer_link.h"
@@ -36,7 +40,8 @@ class CopySession {
   // After End(): nothing that was read from the node has a higher level.
   wal::FormatLevel format_level() const { return format_level_; }
 
-  absl::StatusOr<std::vector<CopiedItem>> List();
+  // Everything but the directories of `skipped`.
+  absl::StatusOr<std::vector<CopiedItem>> List(const std::set<RepositoryId>& skipped);
   using RowVisitor = std::function<absl::Status(absl::string_view key, absl::string_view value)>;
   absl::Status VisitRows(absl::string_view prefix, const RowVisitor& visit);
   absl::StatusOr<std::string> Sha256Of(const storage::StorePath& path);
@@ -44,21 +49,34 @@ class CopySession {
   absl::Status Download(const CopiedItem& item, storage::FileSystem& fs,
                         const storage::StorePath& to);
 
+  // These three may be called from any thread, beside all other calls. They do not affect health().
+  absl::Status ReadTrees(absl::string_view request, const RowVisitor& visit) const;
+  // Keeps the session from expiring during a long transfer or local work.
+  void KeepAlive() const { IgnoreBecause(Probe(), "the next call shows it"); }
+  // Whether the session was begun, and the node has forgotten it.
+  bool IsSessionLost() const { return was_begun_ && absl::IsFailedPrecondition(Probe()); }
+
+  // Of the files that Download() has written.
+  int64_t bytes_downloaded() const { return bytes_downloaded_; }
   // Not OK once the node has gone away. All calls then fail at once.
   const absl::Status& health() const { return health_; }
   // Whether the session has expired since List(). The node then no longer holds the listed refs.
   bool was_renewed() const { return was_renewed_; }
 
  private:
+  // kInvalidArgument if the session is alive, since that rejects the empty path.
+  absl::Status Probe() const;
   absl::StatusOr<std::string> Call(absl::string_view method, absl::string_view header,
-                                   const wal::ByteSink& reply = {});
+                                   const wal::ByteSink& reply = {}, absl::string_view body = "");
   absl::Status ReadStream(absl::string_view method, absl::string_view header,
-                          CopyStreamReader reader);
+                          absl::string_view body, CopyStreamReader reader);
 
   wal::PeerLink* const link_;
   const wal::NodeName node_;
   const Role role_;
+  std::atomic<bool> was_begun_ = false;  // And not ended.
   bool was_renewed_ = false;
+  int64_t bytes_downloaded_ = 0;
   wal::FormatLevel format_level_ = wal::kBaseFormatLevel;
   absl::Status health_ = absl::FailedPreconditionError("the copy has not begun");
 };

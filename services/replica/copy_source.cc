@@ -1,8 +1,12 @@
 // The sending side of services/replica/store_copy.h.
+#include <algorithm>
 #include <memory>
+#include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "services/replica.h"
@@ -10,6 +14,7 @@
 #include "services/scan/copy_stream.h"
 #include "services/scan/copy_walk.h"
 #include "services/scan/disputes.h"
+#include "storage/base/errno_status.h"
 #include "storage/fs/file_digest.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -23,10 +28,10 @@
 namespace repotxn::txn {
 namespace {
 
-constexpr absl::Duration kSilenceMax = absl::Minutes(2);
 constexpr size_t kPieceBytes = 256 << 10;
 constexpr absl::string_view kCopyMethods[] = {kCopyBeginMethod,  kCopyRowsMethod, kCopyListMethod,
-                                              kCopyDigestMethod, kCopyReadMethod, kCopyEndMethod};
+                                              kCopyDigestMethod, kCopyReadMethod, kCopyEndMethod,
+                                              kCopyTreesMethod};
 
 absl::Status NoCopySession() {
   return absl::FailedPreconditionError("no copy session is open for this node");
@@ -49,6 +54,51 @@ class Gatherer {
   std::string piece_;
 };
 
+absl::StatusOr<std::string> ReadRequestBody(const wal::ByteSource& body) {
+  std::string bytes;
+  while (body) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string piece, body());
+    if (piece.empty()) break;
+    bytes += piece;
+  }
+  return bytes;
+}
+
+// Sends the items of one repository, and the content of its files. Errors of the disk go to `unread`, since they concern only
+// this repository.
+absl::Status SendTree(CopyView& view, const RepositoryId& id, const std::set<std::string>& skipped, Gatherer* out,
+                      absl::Status* unread) {
+  absl::Status unsent;
+  const auto send = [&](absl::string_view key, absl::string_view value) {
+    AppendCopiedRow(key, value, out->out());
+    unsent = out->Pass();
+    return unsent;
+  };
+  std::string buffer;
+  const auto visit = [&](const CopiedItem& item, absl::Time) -> absl::Status {
+    std::string encoded;
+    AppendCopiedItem(item, &encoded);
+    REPOTXN_RETURN_IF_ERROR(send(kTreeItemKey, encoded));
+    if (item.kind != storage::FileKind::kRegular) return absl::OkStatus();
+    const auto file = view.OpenForRead(item.path);
+    if (storage::HasVanished(file.status())) return send(kTreeGoneKey, "");
+    REPOTXN_RETURN_IF_ERROR(file.status());
+    // One more byte shows the end of a small file without a second read.
+    buffer.resize(static_cast<size_t>(std::min<int64_t>(item.size + 1, kPieceBytes / 2)));
+    for (int64_t offset = 0;;) {
+      REPOTXN_ASSIGN_OR_RETURN(const size_t got, (*file)->ReadAt(offset, absl::MakeSpan(buffer)));
+      if (got > 0) REPOTXN_RETURN_IF_ERROR(send(kTreeDataKey, absl::string_view(buffer).substr(0, got)));
+      if (got < buffer.size()) return absl::OkStatus();
+      offset += static_cast<int64_t>(got);
+    }
+  };
+  const auto skips = [&skipped](const storage::StorePath& path) {
+    return !skipped.empty() && skipped.contains(SplitRepositoryFile(path).name);
+  };
+  *unread = VisitCopiedItems(view, layout::RepositoryDirectory(id), skips, visit);
+  return unsent;
+}
+
 // The request's header is the newest level that the receiver reads. Release 0.1.0 sends none.
 absl::Status CheckReceiverReads(const wal::PeerRequest& request, wal::FormatLevel level) {
   wal::FormatLevel newest = 0;
@@ -64,8 +114,8 @@ CopySource::CopySource(StoreRoot* root, CommittedState* state, CopyViews* views,
                        Replica* replica, wal::PeerLink* link)
     : root_(root), state_(state), views_(views), checkpointer_(checkpointer), replica_(replica), link_(link) {
   for (const absl::string_view method : kCopyMethods) {
-    link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource&,
-                                const wal::ByteSink& reply) { return Answer(request, reply); });
+    link_->Serve(method, [this](const wal::PeerRequest& request, const wal::ByteSource& body,
+                                const wal::ByteSink& reply) { return Answer(request, body, reply); });
   }
 }
 
@@ -75,15 +125,16 @@ CopySource::~CopySource() {
   for (const auto& [node, copy] : copies_) state_->registry()->LeaveDirectory(copy.pinned);
 }
 
-absl::StatusOr<std::string> CopySource::Answer(const wal::PeerRequest& request,
+absl::StatusOr<std::string> CopySource::Answer(const wal::PeerRequest& request, const wal::ByteSource& body,
                                                const wal::ByteSink& reply) {
   if (request.method == kCopyBeginMethod) return Begin(request);
   if (request.method == kCopyEndMethod) return End(request);
   REPOTXN_RETURN_IF_ERROR(Hear(request));
   if (request.method == kCopyDigestMethod) return ReadThrough(request, {});
   if (request.method == kCopyReadMethod) return ReadThrough(request, reply);
-  REPOTXN_RETURN_IF_ERROR(request.method == kCopyRowsMethod ? SendRows(request.header, reply)
-                                                            : SendList(request, reply));
+  REPOTXN_RETURN_IF_ERROR(request.method == kCopyRowsMethod   ? SendRows(request.header, reply)
+                          : request.method == kCopyListMethod ? SendList(request, body, reply)
+                                                              : SendTrees(request, body, reply));
   return std::string();
 }
 
@@ -148,7 +199,7 @@ void CopySource::EndSilent() {
   const storage::MutexLock lock(&mutex_);
   const absl::Duration now = root_->clock()->Monotonic();
   for (auto copy = copies_.begin(); copy != copies_.end();) {
-    if (now - copy->second.heard_at < kSilenceMax) {
+    if (now - copy->second.heard_at < kCopySilenceMax) {
       ++copy;
       continue;
     }
@@ -173,21 +224,75 @@ absl::Status CopySource::SendRows(absl::string_view prefix, const wal::ByteSink&
   return gatherer.Pass(1);
 }
 
-absl::Status CopySource::SendList(const wal::PeerRequest& request, const wal::ByteSink& reply) {
-  const std::shared_ptr<CopyView> view = views_->Open();
-  std::shared_ptr<CopyView> closed;  // removes its files outside the mutex
-  {
-    const storage::MutexLock lock(&mutex_);
-    const auto found = copies_.find(request.from);
-    if (found == copies_.end()) return NoCopySession();
-    closed = std::exchange(found->second.view, view);
+absl::StatusOr<std::shared_ptr<CopyView>> CopySource::ViewOf(const wal::NodeName& node, bool anew) {
+  std::shared_ptr<CopyView> opened;  // Whichever view it ends with removes its files outside the mutex.
+  while (true) {
+    {
+      const storage::MutexLock lock(&mutex_);
+      const auto found = copies_.find(node);
+      if (found == copies_.end()) return NoCopySession();
+      std::shared_ptr<CopyView>& view = found->second.view;
+      if (view != nullptr && !anew) return view;
+      if (opened != nullptr) {
+        view.swap(opened);
+        return view;
+      }
+    }
+    opened = views_->Open();
   }
+}
+
+absl::Status CopySource::SendList(const wal::PeerRequest& request, const wal::ByteSource& body, const wal::ByteSink& reply) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::string ids, ReadRequestBody(body));
+  absl::flat_hash_set<RepositoryId> skipped;
+  for (size_t at = 0; at < ids.size(); at += RepositoryId::kBytes) {
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(absl::string_view(ids).substr(at, RepositoryId::kBytes)));
+    skipped.insert(id);
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<CopyView> view, ViewOf(request.from, /*anew=*/true));
   Gatherer gatherer(reply);
+  const auto skips = [&skipped](const storage::StorePath& path) {
+    const std::optional<RepositoryId> id = RepositoryOfDirectory(path);
+    return id && skipped.contains(*id);
+  };
   const auto send = [&gatherer](const CopiedItem& item, absl::Time) {
     AppendCopiedItem(item, gatherer.out());
     return gatherer.Pass();
   };
-  REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*view, layout::Repositories(), send));
+  REPOTXN_RETURN_IF_ERROR(VisitCopiedItems(*view, layout::Repositories(), skips, send));
+  return gatherer.Pass(1);
+}
+
+absl::StatusOr<wal::Lsn> CopySource::InventoryLsnOf(const RepositoryId& id) {
+  // The row of a repository that is not open is up to date.
+  const auto open = state_->repositories()->Find(id);
+  REPOTXN_ASSIGN_OR_RETURN(const auto inventory, open != nullptr ? open->Inventory() : state_->inventories()->Load(id));
+  if (!inventory) return absl::NotFoundError("the repository has no inventory");
+  return inventory->lsn;
+}
+
+absl::Status CopySource::SendTrees(const wal::PeerRequest& request, const wal::ByteSource& body, const wal::ByteSink& reply) {
+  std::vector<std::pair<RepositoryId, std::set<std::string>>> wanted;
+  auto reader = CopyStreamReader::OfRows([&wanted](absl::string_view key, absl::string_view name) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromBytes(key));
+    if (wanted.empty() || wanted.back().first != id) wanted.push_back({id, {}});
+    if (!name.empty()) wanted.back().second.emplace(name);
+    return absl::OkStatus();
+  });
+  REPOTXN_ASSIGN_OR_RETURN(const std::string rows, ReadRequestBody(body));
+  REPOTXN_RETURN_IF_ERROR(reader.Feed(rows));
+  REPOTXN_RETURN_IF_ERROR(reader.Finish());
+  REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<CopyView> view, ViewOf(request.from, /*anew=*/false));
+  Gatherer gatherer(reply);
+  for (const auto& [id, skipped] : wanted) {
+    absl::Status unread;
+    REPOTXN_RETURN_IF_ERROR(SendTree(*view, id, skipped, &gatherer, &unread));
+    // Asked last, so that no file is newer than the answer.
+    const absl::StatusOr<wal::Lsn> newest = InventoryLsnOf(id);
+    std::string end;
+    if (unread.ok() && newest.ok()) wal::Append64(newest->value(), &end);
+    AppendCopiedRow(kTreeEndKey, end, gatherer.out());
+  }
   return gatherer.Pass(1);
 }
 

@@ -15,10 +15,13 @@ namespace repotxn::txn {
 namespace {
 
 constexpr absl::string_view kChainMethod = "log.chain";
+constexpr absl::string_view kHistoryMethod = "log.history";
 constexpr absl::string_view kRestoreMethod = "log.restore";
 
 // A node that is held waits for what it has at the sequencer, and for payload on its way.
 constexpr absl::Duration kAnswerTimeout = absl::Seconds(30);
+// For a node that may be left out.
+constexpr absl::Duration kOptionalAnswerTimeout = absl::Seconds(2);
 constexpr absl::Duration kRestoreTimeout = absl::Minutes(10);
 
 std::string EncodeNodes(const std::vector<wal::NodeName>& nodes) {
@@ -43,6 +46,7 @@ LogRestore::LogRestore(Replica* replica, wal::PeerLink* link) : replica_(replica
   };
   serve(kLogViewMethod, [this](const std::string&) { return wal::EncodeReplicaView(replica_->View()); });
   serve(kLogHoldMethod, [this](const std::string&) { return wal::EncodeReplicaView(replica_->Hold()); });
+  serve(kHistoryMethod, [this](const std::string&) { return replica_->log()->history().Encode(); });
   serve(kChainMethod, [this](const std::string& header) -> absl::StatusOr<std::string> {
     if (header.size() != 8) return absl::InvalidArgumentError("invalid request: expected an LSN");
     REPOTXN_ASSIGN_OR_RETURN(const wal::ChainChecksum chain, replica_->log()->ChainAt(wal::Lsn(wal::Load64(header, 0))));
@@ -60,9 +64,15 @@ LogRestore::LogRestore(Replica* replica, wal::PeerLink* link) : replica_(replica
 }
 
 LogRestore::~LogRestore() {
-  for (const absl::string_view method : {kLogViewMethod, kLogHoldMethod, kChainMethod, kRestoreMethod}) {
-    link_->Serve(method, nullptr);
+  for (const std::string& method : Methods()) link_->Serve(method, nullptr);
+}
+
+std::set<std::string> LogRestore::Methods() {
+  std::set<std::string> methods;
+  for (const absl::string_view method : {kLogViewMethod, kLogHoldMethod, kChainMethod, kHistoryMethod, kRestoreMethod}) {
+    methods.emplace(method);
   }
+  return methods;
 }
 
 absl::StatusOr<wal::ReplicaViews> LogRestore::Ask(absl::string_view method, const std::vector<wal::NodeName>& nodes) {
@@ -91,19 +101,71 @@ absl::StatusOr<wal::ChainChecksum> LogRestore::ChainAt(const wal::NodeName& node
   return wal::ChainChecksum::FromBytes(chain);
 }
 
+absl::StatusOr<wal::ComparedLog> LogRestore::LogOf(const wal::NodeName& node, const wal::ReplicaView& view) {
+  wal::ComparedLog log{absl::StrCat("node ", node.text()), view.behind, view.committed,
+                       [this, node](wal::Lsn lsn) { return ChainAt(node, lsn); }};
+  if (node == replica_->log()->self()) {
+    log.history = replica_->log()->history();
+    return log;
+  }
+  const absl::StatusOr<std::string> told = link_->Call(node, kHistoryMethod, "", {}, {}, kAnswerTimeout);
+  // An earlier release keeps none.
+  if (absl::IsUnimplemented(told.status())) return log;
+  REPOTXN_RETURN_IF_ERROR(told.status());
+  REPOTXN_ASSIGN_OR_RETURN(log.history, wal::LogHistory::Decode(*told));
+  return log;
+}
+
 absl::Status LogRestore::Compare(const wal::DecidingRows& rows, const wal::ReplicaViews& views) {
-  std::vector<wal::ComparedLog> logs = {replica_->log()->RowsAsLog(rows)};
+  const wal::ComparedLog sequencer = replica_->log()->RowsAsLog(rows);
+  std::vector<wal::ComparedLog> logs;
   for (const auto& [node, view] : views) {
-    logs.push_back({absl::StrCat("node ", node.text()), view.behind, view.committed,
-                    [this, name = node](wal::Lsn lsn) { return ChainAt(name, lsn); }});
+    REPOTXN_ASSIGN_OR_RETURN(logs.emplace_back(), LogOf(node, view));
+    // The sequencer has no history, so an old backup of it cannot always be compared. That is no reason to stop: it never had an
+    // acknowledged entry that the owner of the time lacks, and the nodes are compared with each other.
+    REPOTXN_ASSIGN_OR_RETURN(const wal::LogRelation relation, wal::RelateLogs(sequencer, logs.back()));
+    if (relation.kind == wal::LogRelation::Kind::kDiverged) return absl::DataLossError(relation.reason);
   }
   return wal::CompareLogs(logs);
+}
+
+absl::StatusOr<wal::LogRelation> LogRestore::RelateOwnLog(const std::vector<wal::NodeName>& nodes, wal::Lsn end_min) {
+  using Kind = wal::LogRelation::Kind;
+  const wal::NodeName& self = replica_->log()->self();
+  REPOTXN_ASSIGN_OR_RETURN(const wal::ComparedLog own, LogOf(self, replica_->View()));
+  // The entries of a node that follows are all in the sequencer, which need not answer otherwise.
+  if (const auto rows = replica_->log()->ReadRows(); rows.ok() && rows->head && rows->head->position.lsn >= own.end.lsn) {
+    const auto relation = wal::RelateLogs(own, replica_->log()->RowsAsLog(*rows));
+    if (relation.ok() && relation->kind == Kind::kPrefix) return relation;
+  }
+  std::optional<wal::LogRelation> worst;
+  for (const wal::NodeName& node : nodes) {
+    if (node == self) continue;
+    const auto told = link_->Call(node, kLogViewMethod, "", {}, {}, kOptionalAnswerTimeout);
+    const auto view = told.ok() ? wal::DecodeReplicaView(*told) : told.status();
+    if (!view.ok() || view->committed.lsn < end_min) continue;
+    const auto other = LogOf(node, *view);
+    auto relation = other.ok() ? wal::RelateLogs(own, *other) : other.status();
+    if (!relation.ok()) continue;
+    if (view->committed.lsn < own.end.lsn && relation->kind != Kind::kDiverged) {
+      relation = wal::LogRelation{Kind::kDiverged, absl::StrCat(own.name, " has entries up to LSN ", own.end.lsn.value(), ", and ",
+                                                                other->name, " only up to ", view->committed.lsn.value())};
+    }
+    if (relation->kind == Kind::kPrefix) return relation;
+    if (!worst || relation->kind == Kind::kDiverged) worst = *std::move(relation);
+  }
+  if (worst) return *worst;
+  return absl::UnavailableError("no reachable node can provide a copy of the store");
 }
 
 absl::StatusOr<RestoredLog> LogRestore::Run(const std::vector<wal::NodeName>& nodes,
                                             const std::vector<wal::NodeName>& without) {
   std::vector<wal::NodeName> asked = nodes;
-  std::erase_if(asked, [&](const wal::NodeName& node) { return std::find(without.begin(), without.end(), node) != without.end(); });
+  // One that answers is not left out, because that would discard what only it has.
+  std::erase_if(asked, [&](const wal::NodeName& node) {
+    return std::find(without.begin(), without.end(), node) != without.end() && node != replica_->log()->self() &&
+           !link_->Call(node, kLogViewMethod, "", {}, {}, kOptionalAnswerTimeout).ok();
+  });
   // Nobody is held for nothing.
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaViews views, Ask(kLogViewMethod, asked));
   REPOTXN_ASSIGN_OR_RETURN(const wal::DecidingRows rows, replica_->log()->ReadRows());

@@ -5,9 +5,11 @@
 // does not own the log, and nobody takes it while he sees such a node (wal::IsAheadOf). So the store stands still until Run().
 //
 //   1  Every node is held: what it has under way has its outcome, and it commits nothing more. Each says what it knows.
-//        A node that does not answer stops it, unless the operator goes on without it: it may know what nobody else does.
+//        A node that does not answer stops it, unless the operator goes on without it: it may know what nobody else does. The store
+//        then gets a new incarnation.
 //        Die here: nothing has changed; nodes try to own the log again, and find that they must not.
 //   2  The logs are compared, all with all, the sequencer's among them. A difference stops it: no rule says who is right.
+//      So do two logs of nodes that cannot be compared.
 //   3  The replica with the newest entry replaces the rows, and puts those that are missing out of its own log
 //      (wal/replicated/restore_plan.h, wal/replicated/sequenced_restore.cc). It does so itself; whoever was asked passes the call on.
 //        Die here: the rows are a beginning of the log; Run() again goes on.
@@ -20,6 +22,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -32,6 +35,7 @@
 #include "wal/node_name.h"
 #include "wal/operation.h"
 #include "wal/peer_link.h"
+#include "wal/replicated/log_comparison.h"
 #include "wal/replicated/restore_plan.h"
 
 namespace repotxn::txn {
@@ -66,8 +70,10 @@ class LogRestore {
   // Answers other nodes from now on.
   LogRestore(Replica* replica, wal::PeerLink* link);
   ~LogRestore();
+  // Those that it answers.
+  static std::set<std::string> Methods();
 
-  // `nodes`: all that the store has, this one among them; `without`: those of them that are gone for good.
+  // `nodes`: all that the store has, this one among them; `without`: those of them to go on without if they do not answer.
   //
   // Errors
   //   kFailedPrecondition  the sequencer lacks nothing; nothing was done.
@@ -87,7 +93,14 @@ class LogRestore {
   absl::StatusOr<AcceptedLoss> AcceptLoss(const std::vector<wal::NodeName>& nodes, const std::vector<wal::NodeName>& gone,
                                           absl::string_view confirmed);
 
+  // Whether the sequencer or one of `nodes` has every entry of this node, so that a copy can replace its store without a loss.
+  // Nodes whose log ends before `end_min` do not count. The result is kDiverged also if all logs are shorter than this node's.
+  //
+  // Errors: kUnavailable if it is not contained in the sequencer's log, and no node that counts answers.
+  absl::StatusOr<wal::LogRelation> RelateOwnLog(const std::vector<wal::NodeName>& nodes, wal::Lsn end_min);
+
  private:
+  absl::StatusOr<wal::ComparedLog> LogOf(const wal::NodeName& node, const wal::ReplicaView& view);
   // What each node says in answer to `method`.
   absl::StatusOr<wal::ReplicaViews> Ask(absl::string_view method, const std::vector<wal::NodeName>& nodes);
   // What would be lost, at an end of the log that `rows` show.

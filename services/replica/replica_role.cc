@@ -5,12 +5,13 @@
 
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/status_macros.h"
 
 namespace repotxn::txn {
 
-std::unique_ptr<wal::Replicator> ReplicaRole::Replicate(
-    StoreRoot& root, const Replication& replication, PayloadManager* payloads,
-    std::unique_ptr<wal::LocalReplicator> local) {
+absl::StatusOr<std::unique_ptr<wal::Replicator>> ReplicaRole::Replicate(
+    StoreRoot& root, const Replication& replication, storage::MetadataStore* metadata,
+    PayloadManager* payloads, std::unique_ptr<wal::LocalReplicator> local) {
   REPOTXN_DCHECK(log_ == nullptr);
   wal::PayloadCopies::Options copies;
   copies.is_needed = [payloads](const TransactionId& id) { return payloads->IsNeeded(id); };
@@ -21,6 +22,10 @@ std::unique_ptr<wal::Replicator> ReplicaRole::Replicate(
   wal::SequencedReplicator::Options options;
   options.store = replication.store;
   options.self = replication.self;
+  memory_ = std::make_unique<MemoryRows>(metadata, replication.store);
+  REPOTXN_ASSIGN_OR_RETURN(options.memory, memory_->LoadMemory());
+  REPOTXN_ASSIGN_OR_RETURN(options.history, memory_->LoadHistory());
+  options.on_era = [&root](uint32_t era) { root.EnterEra(era); };
   // The owner raises only members, and other nodes follow the log too.
   options.before_taking = [&root](const wal::Manifest& manifest) {
     const absl::Status raised = root.RaiseFormatLevel(wal::FormatLevelOf(manifest));

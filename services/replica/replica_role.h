@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "services/replica/level_agreement.h"
+#include "services/replica/memory_rows.h"
 #include "txn/apply/payload_manager.h"
 #include "txn/state/node_role.h"
 #include "txn/state/store_root.h"
@@ -19,9 +20,10 @@ class ReplicaRole final : public NodeRole {
  public:
   // Returns the replicated log over `local`, and starts to serve payload files to other nodes. Call
   // it once, first. The arguments must outlive this object, and the result must outlive all calls.
-  std::unique_ptr<wal::Replicator> Replicate(StoreRoot& root, const Replication& replication,
-                                             PayloadManager* payloads,
-                                             std::unique_ptr<wal::LocalReplicator> local);
+  // Errors are those of the metadata store.
+  absl::StatusOr<std::unique_ptr<wal::Replicator>> Replicate(
+      StoreRoot& root, const Replication& replication, storage::MetadataStore* metadata,
+      PayloadManager* payloads, std::unique_ptr<wal::LocalReplicator> local);
 
   bool is_replica() const override { return true; }
   absl::Status CheckNotOutsideCluster() const override { return absl::OkStatus(); }
@@ -33,6 +35,14 @@ class ReplicaRole final : public NodeRole {
     return log_->BringPayload(entry);
   }
   absl::Status AgreeOnFormatLevel(wal::FormatLevel level) override { return levels_->Agree(level); }
+  void AddCheckpointRows(storage::MetadataBatch* rows) override {
+    memory_->AddHistory(log_->history(), rows);
+  }
+
+  // Makes what the node knows of its cluster durable. Does no I/O unless that has changed.
+  absl::Status SaveMemory() {
+    return memory_->SaveMemory([this] { return log_->memory(); });
+  }
 
   // The newest entry known to be gone from the sequencer.
   wal::Lsn trimmed_lsn() const { return wal::Lsn(trimmed_lsn_.load()); }
@@ -45,6 +55,7 @@ class ReplicaRole final : public NodeRole {
   std::unique_ptr<wal::PayloadCopies> payload_copies_;
   wal::SequencedReplicator* log_ = nullptr;
   std::unique_ptr<LevelAgreement> levels_;
+  std::unique_ptr<MemoryRows> memory_;
   std::atomic<uint64_t> trimmed_lsn_{0};
 };
 

@@ -2,7 +2,9 @@
 #include "services/replica/store_copy.h"
 
 #include <algorithm>
+#include <functional>
 #include <list>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -11,7 +13,10 @@
 #include "absl/strings/strip.h"
 #include "services/replica/copy_files.h"
 #include "services/replica/copy_history.h"
+#include "services/replica/copy_repositories.h"
+#include "services/scan/disputes.h"
 #include "services/shared/consumer_backlog.h"
+#include "storage/base/worker.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
 #include "txn/format/catalogue.h"
@@ -27,42 +32,85 @@ namespace {
 // A witness that lags a moment behind the source is asked for another checkpoint.
 constexpr int kWitnessCheckpointsMax = 3;
 constexpr size_t kCopiedRowsAtOnce = 10'000;
-// Content of COPY. It is not a node name, so any source will do.
-constexpr absl::string_view kCopyAfterDamage = "(damaged)\n";
+constexpr absl::Duration kKeepAlivePeriod = absl::Seconds(15);  // Far below kCopySilenceMax.
 
-absl::StatusOr<bool> ReplacesDamagedStore(storage::FileSystem& fs) {
+// COPY holds the name of the wanted source, which may be empty, one of these reasons and a newline.
+// An earlier release takes any source if there is a reason.
+constexpr absl::string_view kCopyToRepair = "";
+constexpr absl::string_view kCopyAfterDamage = "(damaged)";
+constexpr absl::string_view kCopyToCatchUp = "(behind)";
+
+struct CopyRequest {
+  wal::NodeName source;
+  absl::string_view reason;
+};
+
+absl::StatusOr<CopyRequest> ReadCopyRequest(storage::FileSystem& fs) {
   const auto text = storage::ReadFile(fs, layout::CopyMarker());
-  if (absl::IsNotFound(text.status())) return storage::Exists(fs, layout::Repositories());
+  if (absl::IsNotFound(text.status())) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool has_store, storage::Exists(fs, layout::Repositories()));
+    return CopyRequest{{}, has_store ? kCopyAfterDamage : kCopyToCatchUp};
+  }
   REPOTXN_RETURN_IF_ERROR(text.status());
+  absl::string_view rest = *text;
   // A crash may have cut the text short.
-  return *text == kCopyAfterDamage || !absl::EndsWith(*text, "\n");
+  const bool is_whole = absl::ConsumeSuffix(&rest, "\n");
+  const absl::string_view reason = absl::ConsumeSuffix(&rest, kCopyAfterDamage) || !is_whole ? kCopyAfterDamage
+                                   : rest == kCopyToCatchUp                                  ? kCopyToCatchUp
+                                                                                             : kCopyToRepair;
+  // Whatever else stands there: a copy is wanted.
+  return CopyRequest{wal::NodeName::Parse(rest).value_or(wal::NodeName()), reason};
+}
+
+absl::Status WriteCopyRequest(storage::FileSystem& fs, const CopyRequest& request) {
+  REPOTXN_RETURN_IF_ERROR(
+      storage::WriteFileSynced(fs, layout::CopyMarker(), absl::StrCat(request.source.text(), request.reason, "\n")));
+  return fs.SyncDirectory(storage::StorePath());
+}
+
+absl::Status AddDisputesOf(CopySession* node, std::set<RepositoryId>* disputes) {
+  return node->VisitRows(kDisputeRowPrefix, [&](absl::string_view key, absl::string_view) {
+    const auto id = RepositoryId::FromBytes(key.substr(kDisputeRowPrefix.size()));
+    if (id.ok()) disputes->insert(*id);
+    return id.status();
+  });
 }
 
 class Receiver {
  public:
-  Receiver(storage::FileSystem* fs, storage::Random* random, const Replication& replication, const wal::NodeName& from)
-      : fs_(fs), random_(random), replication_(replication), from_(from),
+  Receiver(storage::FileSystem* fs, storage::Random* random, const Replication& replication, const wal::NodeName& from,
+           const CopyOptions& options)
+      : fs_(fs), random_(random), replication_(replication), from_(from), options_(options),
         source_(replication.link, from, CopySession::Role::kSource) {}
 
-  absl::StatusOr<CopiedStore> Run(const std::vector<wal::NodeName>& witnesses, bool is_source_chosen) {
+  absl::StatusOr<CopiedStore> Run() {
     REPOTXN_ASSIGN_OR_RETURN(const auto lock, fs_->Lock(layout::LockFile(), "copies the store\n"));
+    REPOTXN_ASSIGN_OR_RETURN(const CopyRequest request, ReadCopyRequest(*fs_));
+    const bool is_source_chosen = request.source == from_;
+    const std::vector<wal::NodeName>& witnesses = options_.witnesses;
     // The level of a member never falls. If its files cannot be read, the source's level applies.
     format_level_ = ReadStoredLevel(*fs_).value_or(wal::kBaseFormatLevel);
     REPOTXN_ASSIGN_OR_RETURN(copied_.position, source_.Begin());
     const std::vector<FileCopier::Witness> present = BeginWitnesses(witnesses, is_source_chosen);
+    storage::Worker keep_alive;
+    keep_alive.Start([&] {
+      while (keep_alive.Sleep(kKeepAlivePeriod)) {
+        source_.KeepAlive();
+        for (const FileCopier::Witness& witness : present) witness.session->KeepAlive();
+      }
+    });
     const storage::StorePath rows = layout::Staging() / "copied-meta";  // 1
     REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, rows));
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, rows));
     REPOTXN_ASSIGN_OR_RETURN(const auto metadata, storage::MetadataStore::Open(fs_, rows));
     REPOTXN_RETURN_IF_ERROR(BringRows(metadata.get()));
-    REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName wanted, WantedSource(fs_));  // 2
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_damaged, ReplacesDamagedStore(*fs_));
-    REPOTXN_RETURN_IF_ERROR(is_damaged ? AskForCopyAfterDamage(fs_) : AskForCopy(fs_, wanted));
-    const FileCopier::Options options{.is_source_chosen = is_source_chosen,
-                                      .keeps_history = is_damaged && !LogEndsAt(*fs_, copied_.position)};
+    REPOTXN_RETURN_IF_ERROR(WriteCopyRequest(*fs_, request));  // 2
+    FileCopier::Options options;
+    options.is_source_chosen = is_source_chosen;
+    options.keeps_history = request.reason == kCopyAfterDamage && !LogEndsAt(*fs_, copied_.position);
     const storage::StorePath backup =
         layout::LostFound() / absl::StrCat("repair-copy-", absl::Hex(storage::NextUint64(*random_), absl::kZeroPad16));
-    REPOTXN_RETURN_IF_ERROR(BringFiles(metadata.get(), present, backup, options));
+    REPOTXN_RETURN_IF_ERROR(BringFiles(metadata.get(), present, backup, options, /*replaces=*/request.reason == kCopyToCatchUp));
     const storage::StorePath log = layout::Staging() / "copied-log";
     REPOTXN_RETURN_IF_ERROR(BringConsumers(metadata.get(), witnesses, log));
     REPOTXN_RETURN_IF_ERROR(metadata->Close());
@@ -73,6 +121,8 @@ class Receiver {
     REPOTXN_RETURN_IF_ERROR(fs_->Rename(log, layout::Log()));
     return Finish();  // 4
   }
+
+  bool has_lost_session() const { return source_.IsSessionLost(); }
 
  private:
   std::vector<FileCopier::Witness> BeginWitnesses(const std::vector<wal::NodeName>& nodes, bool is_source_chosen) {
@@ -93,23 +143,55 @@ class Receiver {
 
   absl::Status BringRows(storage::MetadataStore* metadata) {
     storage::MetadataBatch batch;
+    int64_t repositories = 0;
     const auto visit = [&](absl::string_view key, absl::string_view value) -> absl::Status {
       if (!absl::StartsWith(key, kScrubRowPrefix) && !absl::StartsWith(key, kSharedPrefix)) batch.Put(key, value);
+      if (absl::StartsWith(key, "r/")) ++repositories;
       if (batch.edits().size() < kCopiedRowsAtOnce) return absl::OkStatus();
       REPOTXN_RETURN_IF_ERROR(metadata->Write(batch, storage::MetadataSync::kUnsynced));
       batch.Clear();
       return absl::OkStatus();
     };
     REPOTXN_RETURN_IF_ERROR(source_.VisitRows("", visit));
+    {
+      const storage::MutexLock lock(&progress_mutex_);
+      progress_.repositories = repositories;
+    }
     ConsumerTable positions(metadata, wal::Positions());
     return positions.AdvanceApplied(copied_.position, std::move(batch)).status();
   }
 
-  absl::Status BringFiles(storage::MetadataStore* metadata, const std::vector<FileCopier::Witness>& witnesses,
-                          const storage::StorePath& backup, const FileCopier::Options& options) {
-    REPOTXN_ASSIGN_OR_RETURN(FileCopier::Result files, FileCopier(fs_, metadata, &source_, backup, options).Run(witnesses));
-    copied_.files_sent = files.files_sent;
-    copied_.files_kept = files.files_kept;
+  absl::Status Advance(int64_t repositories, int64_t bytes) {
+    if (options_.cancellation.stop_requested()) return absl::CancelledError("the copy of the store was cancelled");
+    const storage::MutexLock lock(&progress_mutex_);
+    progress_.repositories_done += repositories;
+    progress_.bytes += bytes;
+    // The files may include repositories that are newer than the rows.
+    progress_.repositories = std::max(progress_.repositories, progress_.repositories_done);
+    if (options_.progress) options_.progress(progress_);
+    return absl::OkStatus();
+  }
+
+  absl::Status BringFiles(storage::MetadataStore* metadata, std::vector<FileCopier::Witness> witnesses,
+                          const storage::StorePath& backup, FileCopier::Options options, bool replaces) {
+    RepositoryCopyOptions first{.replaces = replaces, .streams = options_.streams, .advance = std::bind_front(&Receiver::Advance, this)};
+    REPOTXN_ASSIGN_OR_RETURN(first.disputed, Disputes(fs_).List());
+    REPOTXN_RETURN_IF_ERROR(AddDisputesOf(&source_, &first.disputed));
+    std::erase_if(witnesses, [&](const auto& witness) { return !AddDisputesOf(witness.session, &first.disputed).ok(); });
+    REPOTXN_ASSIGN_OR_RETURN(const CopiedRepositories whole, CopyRepositories(fs_, metadata, &source_, first));
+
+    options.done = &whole.done;
+    std::set<RepositoryId> begun = {RepositoryId()};
+    int64_t counted_bytes = 0;
+    options.before_file = [&](const RepositoryId& id) {
+      const int64_t bytes = source_.bytes_downloaded() - counted_bytes;
+      counted_bytes += bytes;
+      return Advance(begun.insert(id).second ? 1 : 0, bytes);
+    };
+    REPOTXN_ASSIGN_OR_RETURN(FileCopier::Result files,
+                             FileCopier(fs_, metadata, &source_, backup, std::move(options)).Run(witnesses, first.disputed));
+    copied_.files_sent = whole.files_sent + files.files_sent;
+    copied_.files_kept = whole.files_kept + files.files_kept;
     for (const auto& [id, damage] : files.damage) {
       copied_.files_damaged += std::ssize(damage);
       REPOTXN_RETURN_IF_ERROR(ScrubRecords(metadata).SetDamage(id, damage));
@@ -153,24 +235,36 @@ class Receiver {
   storage::Random* const random_;
   const Replication& replication_;
   const wal::NodeName from_;
+  const CopyOptions& options_;
   CopySession source_;
   std::list<CopySession> witnesses_;
   CopiedStore copied_;
   wal::FormatLevel format_level_ = wal::kBaseFormatLevel;
+  storage::Mutex progress_mutex_{storage::MutexRank::kLifecycle};
+  CopyProgress progress_ ABSL_GUARDED_BY(progress_mutex_);
 };
 
 }  // namespace
 
 absl::StatusOr<CopiedStore> CopyStore(storage::FileSystem* file_system, storage::Random* random,
                                       const Replication& replication, const wal::NodeName& from) {
-  return CopyStoreWithWitnesses(file_system, random, replication, from, {});
+  return CopyStoreWithOptions(file_system, random, replication, from, {});
+}
+
+absl::StatusOr<CopiedStore> CopyStoreWithOptions(storage::FileSystem* file_system, storage::Random* random,
+                                                 const Replication& replication, const wal::NodeName& from,
+                                                 const CopyOptions& options) {
+  Receiver receiver(file_system, random, replication, from, options);
+  absl::StatusOr<CopiedStore> copied = receiver.Run();
+  // The source has restarted, or has not heard of this node for too long.
+  if (absl::IsFailedPrecondition(copied.status()) && receiver.has_lost_session()) return absl::UnavailableError(copied.status().message());
+  return copied;
 }
 
 absl::StatusOr<CopiedStore> CopyStoreWithWitnesses(storage::FileSystem* file_system, storage::Random* random,
                                                    const Replication& replication, const wal::NodeName& from,
                                                    const std::vector<wal::NodeName>& witnesses) {
-  REPOTXN_ASSIGN_OR_RETURN(const wal::NodeName wanted, WantedSource(file_system));
-  return Receiver(file_system, random, replication, from).Run(witnesses, /*is_source_chosen=*/wanted == from);
+  return CopyStoreWithOptions(file_system, random, replication, from, {.witnesses = witnesses});
 }
 
 absl::StatusOr<bool> WantsCopy(storage::FileSystem* file_system) {
@@ -178,21 +272,20 @@ absl::StatusOr<bool> WantsCopy(storage::FileSystem* file_system) {
 }
 
 absl::StatusOr<wal::NodeName> WantedSource(storage::FileSystem* file_system) {
-  const auto text = storage::ReadFile(*file_system, layout::CopyMarker());
-  if (absl::IsNotFound(text.status())) return wal::NodeName();
-  REPOTXN_RETURN_IF_ERROR(text.status());
-  // Whatever else stands there: a copy is wanted.
-  return wal::NodeName::Parse(absl::StripSuffix(*text, "\n")).value_or(wal::NodeName());
+  REPOTXN_ASSIGN_OR_RETURN(const CopyRequest request, ReadCopyRequest(*file_system));
+  return request.source;
 }
 
 absl::Status AskForCopy(storage::FileSystem* file_system, const wal::NodeName& from) {
-  REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*file_system, layout::CopyMarker(), from.text() + "\n"));
-  return file_system->SyncDirectory(storage::StorePath());
+  return WriteCopyRequest(*file_system, {from, kCopyToRepair});
 }
 
-absl::Status AskForCopyAfterDamage(storage::FileSystem* file_system) {
-  REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*file_system, layout::CopyMarker(), kCopyAfterDamage));
-  return file_system->SyncDirectory(storage::StorePath());
+absl::Status AskForCopyAfterDamage(storage::FileSystem* file_system) { return AskForCopyKeepingLog(file_system, {}); }
+
+absl::Status AskForCopyKeepingLog(storage::FileSystem* file_system, const wal::NodeName& from) {
+  return WriteCopyRequest(*file_system, {from, kCopyAfterDamage});
 }
+
+absl::Status AskToCatchUp(storage::FileSystem* file_system) { return WriteCopyRequest(*file_system, {{}, kCopyToCatchUp}); }
 
 }  // namespace repotxn::txn

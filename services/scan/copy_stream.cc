@@ -127,4 +127,20 @@ absl::Status CopyStreamReader::Finish() const {
                           : absl::DataLossError("copy of the store is truncated");
 }
 
+wal::ByteSource StreamOfBytes(absl::string_view bytes) {
+  if (bytes.empty()) return {};
+  return [bytes]() mutable -> absl::StatusOr<std::string> {
+    std::string piece(bytes.substr(0, wal::kPeerChunkBytesMax));
+    bytes.remove_prefix(piece.size());
+    return piece;
+  };
+}
+
+absl::Status CallForStream(wal::PeerLink* link, const wal::NodeName& node, absl::string_view method, absl::string_view header,
+                           absl::string_view body, CopyStreamReader reader, absl::Duration timeout) {
+  const wal::ByteSink feed = [&reader](absl::string_view bytes) { return reader.Feed(bytes); };
+  REPOTXN_RETURN_IF_ERROR(link->Call(node, method, header, StreamOfBytes(body), feed, timeout).status());
+  return reader.Finish();
+}
+
 }  // namespace repotxn::txn

@@ -7,12 +7,19 @@
 //          5      8  bytes of a file
 //         13      -  path below the store's root, a sized field
 //          -      -  target of a link, a sized field
+//               The body of the request has the ids of repositories to leave out, in 16 bytes each. An earlier release lists them too.
 //   copy.rows   rows of the metadata store: key and value, two sized fields
+//   copy.trees  whole repositories. The body has a row for each with its id as the key and an empty value, and one more with the
+//               same key for each file that the caller has, with the file's name. The answer has rows with these keys:
+//                 item     one item as in copy.list, of the next repository or of the current one
+//                 data     the next bytes of that item
+//                 gone     that item has vanished
+//                 end      the repository is complete; 8 bytes with the LSN of its inventory now, or none if it could not be read
 //
 // Integers are little-endian. A sized field is its length in 4 bytes, at most kCopiedFieldBytesMax, and its bytes. Items follow one
 // another without gaps, and are cut into pieces anywhere. A stream that ends within one was cut off.
 //
-// Pure. Thread-compatible.
+// Thread-compatible.
 #ifndef REPOTXN_TXN_COPY_STREAM_H_
 #define REPOTXN_TXN_COPY_STREAM_H_
 
@@ -24,8 +31,10 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "absl/time/time.h"
 #include "storage/base/store_path.h"
 #include "storage/file_system.h"
+#include "wal/peer_link.h"
 
 namespace repotxn::txn {
 
@@ -35,6 +44,11 @@ inline constexpr absl::string_view kCopyRowsMethod = "copy.rows";
 inline constexpr absl::string_view kCopyDigestMethod = "copy.digest";
 inline constexpr absl::string_view kCopyReadMethod = "copy.read";
 inline constexpr absl::string_view kCopyEndMethod = "copy.end";
+inline constexpr absl::string_view kCopyTreesMethod = "copy.trees";
+inline constexpr absl::string_view kTreeItemKey = "item", kTreeDataKey = "data", kTreeGoneKey = "gone", kTreeEndKey = "end";
+
+// A source gives up what it keeps for a node that it has not heard from for so long.
+inline constexpr absl::Duration kCopySilenceMax = absl::Minutes(2);
 
 // Longer names and values are not ours.
 inline constexpr uint32_t kCopiedFieldBytesMax = 64 << 20;
@@ -73,6 +87,12 @@ class CopyStreamReader {
   TakeOne take_one_;
   std::string waiting_;
 };
+
+// A stream of `bytes`, which must outlive it.
+wal::ByteSource StreamOfBytes(absl::string_view bytes);
+// Calls a node, and passes its answer to `reader`. Errors: those of both.
+absl::Status CallForStream(wal::PeerLink* link, const wal::NodeName& node, absl::string_view method, absl::string_view header,
+                           absl::string_view body, CopyStreamReader reader, absl::Duration timeout);
 
 }  // namespace repotxn::txn
 

@@ -5,12 +5,14 @@
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/strip.h"
 #include "services/scan/scrub_records.h"
 #include "storage/base/errno_status.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/file_checksums.h"
 #include "txn/format/catalogue.h"
+#include "txn/format/layout.h"
 
 namespace repotxn::txn {
 namespace {
@@ -40,11 +42,28 @@ absl::Status VisitCopiedRows(
 absl::Status VisitCopiedItems(
     CopyView& view, const storage::StorePath& directory,
     absl::FunctionRef<absl::Status(const CopiedItem& item, absl::Time modified)> visit) {
+  return VisitCopiedItems(
+      view, directory, [](const storage::StorePath&) { return false; }, visit);
+}
+
+std::optional<RepositoryId> RepositoryOfDirectory(const storage::StorePath& path) {
+  absl::string_view name = path.Name();
+  if (!absl::ConsumeSuffix(&name, ".git") || name.size() != 2 * RepositoryId::kBytes)
+    return std::nullopt;
+  const auto id = RepositoryId::FromHex(name);
+  return id.ok() && layout::RepositoryDirectory(*id) == path ? std::optional(*id) : std::nullopt;
+}
+
+absl::Status VisitCopiedItems(
+    CopyView& view, const storage::StorePath& directory,
+    absl::FunctionRef<bool(const storage::StorePath& path)> skips,
+    absl::FunctionRef<absl::Status(const CopiedItem& item, absl::Time modified)> visit) {
   storage::TreeWalk walk(
       [&view](const storage::StorePath& path) { return view.List(path); }, directory,
       {.vanished = storage::Vanished::kMissingOrReplaced, .skips_long_paths = true});
   while (walk.Next()) {
     walk.Prune();  // The kind may have changed since the listing, so Stat() decides.
+    if (skips(walk.path())) continue;
     const auto info = view.Stat(walk.path());
     if (storage::HasVanished(info.status())) continue;
     REPOTXN_RETURN_IF_ERROR(info.status());

@@ -149,13 +149,6 @@ class BacklogWriter {
   absl::Status local_error_;
 };
 
-absl::Status CallForRows(wal::PeerLink* link, const wal::NodeName& node, absl::string_view method,
-                         absl::string_view header, CopyStreamReader reader) {
-  const wal::ByteSink feed = [&reader](absl::string_view bytes) { return reader.Feed(bytes); };
-  REPOTXN_RETURN_IF_ERROR(link->Call(node, method, header, {}, feed, kBacklogTimeout).status());
-  return reader.Finish();
-}
-
 // The newest version of each row, from whoever answers.
 SharedRows CollectSharedRows(const Replication& replication,
                              const std::vector<wal::NodeName>& nodes) {
@@ -169,8 +162,8 @@ SharedRows CollectSharedRows(const Replication& replication,
     return absl::OkStatus();
   };
   for (const wal::NodeName& node : nodes) {
-    const absl::Status called =
-        CallForRows(replication.link, node, kSharedRowsMethod, "", CopyStreamReader::OfRows(add));
+    const absl::Status called = CallForStream(replication.link, node, kSharedRowsMethod, "", "",
+                                              CopyStreamReader::OfRows(add), kBacklogTimeout);
     // An older version has no rows. The store reads them again when it opens.
     if (called.ok() || absl::IsUnimplemented(called)) continue;
     storage::LogInfo(
@@ -293,8 +286,8 @@ absl::StatusOr<ConsumerBacklog> CopyConsumerBacklog(storage::FileSystem* fs,
       };
       const absl::Status read =
           source < nodes.size()
-              ? CallForRows(replication.link, nodes[source], kBacklogMethod, request,
-                            CopyStreamReader::OfRows(take))
+              ? CallForStream(replication.link, nodes[source], kBacklogMethod, request, "",
+                              CopyStreamReader::OfRows(take), kBacklogTimeout)
               : ReadBacklogFromSequencer(replication, end.lsn, files_after, &writer);
       if (read.ok() && writer.Finish(end).ok()) {
         backlog.log_start = lsn;

@@ -35,6 +35,12 @@ std::string ProcessSearchPath() {
   return absl::StrJoin(entries, ":");
 }
 
+std::vector<std::string> ProcessEnvironment() {
+  std::vector<std::string> all;
+  for (char** entry = environ; *entry != nullptr; ++entry) all.emplace_back(*entry);
+  return all;
+}
+
 std::optional<std::string> FindExecutable(const std::string& name, absl::string_view search_path) {
   if (!absl::StrContains(name, '/')) {
     for (absl::string_view directory : absl::StrSplit(search_path, ':', absl::SkipEmpty())) {

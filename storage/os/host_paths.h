@@ -5,6 +5,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -14,6 +15,9 @@ namespace repotxn::storage {
 
 // The absolute entries of this process's PATH, separated by colons.
 std::string ProcessSearchPath();
+
+// This process's environment as "NAME=value". No other thread may change it meanwhile.
+std::vector<std::string> ProcessEnvironment();
 
 // The absolute path of an executable file. A `name` with a slash is relative to the working
 // directory; any other is looked up in the directories of `search_path`.

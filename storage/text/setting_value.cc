@@ -207,6 +207,15 @@ std::string ExpandHomeUnlessPresent(const std::string& path) {
   return ExpandHome(path).value_or(path);
 }
 
+std::string FindBesideFile(const std::string& path, absl::string_view configuration) {
+  const size_t slash = configuration.rfind('/');
+  if (path.empty() || path[0] == '/' || slash == absl::string_view::npos || IsPathPresent(path)) {
+    return path;
+  }
+  const std::string beside = absl::StrCat(configuration.substr(0, slash + 1), path);
+  return IsPathPresent(beside) ? beside : path;
+}
+
 bool IsPathPresent(const std::string& path) { return access(path.c_str(), F_OK) == 0; }
 
 }  // namespace repotxn::storage

@@ -39,6 +39,10 @@ absl::StatusOr<std::string> ExpandHome(absl::string_view path);
 // Like ExpandHome(), but returns `path` unchanged if it exists as written or cannot be expanded.
 std::string ExpandHomeUnlessPresent(const std::string& path);
 
+// For a file that `configuration`, the path of another file, names for reading. Returns `path`
+// unless it is relative, is not in the working directory, and exists beside `configuration`.
+std::string FindBesideFile(const std::string& path, absl::string_view configuration);
+
 // True if `path`, which is absolute or relative to the working directory, exists.
 bool IsPathPresent(const std::string& path);
 

@@ -21,6 +21,7 @@
 //   m/large-files/<consumer>  empty value: this consumer of this node has ConsumerStart::large_files
 //   m/shared/...              this node's copy of replicated consumers and settings (services/shared/shared_table.cc)
 //   m/owed/...                empty value: work on a path that this node has yet to do (txn/apply/materializer.h)
+//   m/history, m/cluster      what a node remembers of its cluster (services/replica/memory_rows.h)
 //   m/forgotten               how far outcomes have been forgotten
 //
 // Thread-compatible.

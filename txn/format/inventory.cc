@@ -59,6 +59,9 @@ void AddItemChanges(const wal::Operation& operation, std::vector<InventoryChange
     set(make->id, make->path, std::nullopt);
   } else if (const auto* rmdir = std::get_if<wal::RemoveDirectory>(&operation)) {
     set(rmdir->id, rmdir->path, std::nullopt);
+  } else if (const auto* derived = std::get_if<wal::ReplaceDerived>(&operation)) {
+    // It is no item, but a copy of the store skips a repository whose inventory has the same LSN.
+    InventoryChangeOf(derived->id, changes);
   }
 }
 

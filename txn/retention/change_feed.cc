@@ -207,6 +207,7 @@ absl::StatusOr<ConsumedEntry> ChangeFeed::Consume(const wal::DecodedEntry& entry
   const wal::Manifest& manifest = entry.manifest;
   ConsumedEntry consumed;
   consumed.lsn = entry.lsn;
+  consumed.incarnation = root_->IncarnationOfEntry(entry.epoch);
   consumed.transaction_id = entry.transaction_id;
   consumed.created_at = manifest.created_at;
   consumed.actor = manifest.note.actor;

@@ -113,6 +113,7 @@ absl::Status Checkpointer::TryCheckpoint() {
   REPOTXN_RETURN_IF_ERROR(applier_->checksums_or_hints()->AddRows(position.lsn, &local_rows));
   REPOTXN_RETURN_IF_ERROR(state_->StoreInventories());
   state_->inventories()->AddApplied(position.lsn, &local_rows);
+  role_->AddCheckpointRows(&local_rows);
   REPOTXN_RETURN_IF_ERROR(
       outcomes_->empty_commits()->Flush(*state_->metadata(), 1, root_->clock()->Now()));
   REPOTXN_RETURN_IF_ERROR(outcomes_->expiry()->Expire(position.lsn));
@@ -199,6 +200,16 @@ absl::Status Checkpointer::Trim(wal::Lsn applied, wal::Lsn low_water_mark) {
   REPOTXN_RETURN_IF_ERROR(pipeline_->log()->Applied(low_water_mark));
   const wal::Lsn mark = LimitToHolds(role_->PayloadMark(applied), feed_->table()->positions());
   return payloads_->RemoveUpTo(mark, low_water_mark, feed_->table()->DurableFilesMark());
+}
+
+absl::Status Checkpointer::HoldLog(const std::string& name) {
+  REPOTXN_DCHECK(IsLogHoldName(name));
+  while (true) {
+    const wal::LogPosition position = AppliedPosition();
+    absl::Status held = feed_->table()->Create(name, position, /*large_files=*/false);
+    // Otherwise a checkpoint has just passed the position.
+    if (!absl::IsOutOfRange(held) || AppliedPosition() == position) return held;
+  }
 }
 
 absl::Status Checkpointer::EnsureSpareSegment() {

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <memory>
 #include <set>
+#include <string>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -50,6 +51,10 @@ class Checkpointer {
   absl::Status EnsureSpareSegment();
   // Lets the metadata store take writes again after an error that has cleared.
   absl::Status ResumeMetadata();
+
+  // Keeps the log after the applied position until the hold (txn/retention/log_holds.h) is moved
+  // or removed. Errors: those of ConsumerTable::Create().
+  absl::Status HoldLog(const std::string& name);
 
   // The newest entry that is durable outside the log.
   wal::LogPosition AppliedPosition() const { return feed_->table()->positions().applied; }

@@ -16,6 +16,8 @@ namespace repotxn::txn {
 
 inline constexpr absl::string_view kArchiveHold = "@archive";
 inline constexpr absl::string_view kBackupHoldPrefix = "@backup-";
+// The name of the node that copies the store follows.
+inline constexpr absl::string_view kCopyHoldPrefix = "@copy-";
 
 inline bool IsLogHoldName(absl::string_view name) { return absl::StartsWith(name, "@"); }
 

@@ -42,7 +42,11 @@ absl::StatusOr<std::optional<RepositoryInventory>> InventoryTable::Load(const Re
   const absl::StatusOr<std::string> row = metadata_->Get(InventoryKey(id));
   if (absl::IsNotFound(row.status())) return std::nullopt;
   REPOTXN_RETURN_IF_ERROR(row.status());
-  REPOTXN_ASSIGN_OR_RETURN(const auto versioned, SplitVersion(*row));
+  return DecodeInventoryRow(*row);
+}
+
+absl::StatusOr<RepositoryInventory> DecodeInventoryRow(absl::string_view row) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto versioned, SplitVersion(row));
   REPOTXN_ASSIGN_OR_RETURN(RepositoryInventory inventory,
                            RepositoryInventory::Decode(versioned.second));
   inventory.lsn = versioned.first;

@@ -37,6 +37,8 @@ class RepositoryState;
 
 inline constexpr absl::string_view kInventoryPrefix = "i/";
 std::string InventoryKey(const RepositoryId& id);
+// kDataLoss if it is malformed.
+absl::StatusOr<RepositoryInventory> DecodeInventoryRow(absl::string_view row);
 
 class InventoryTable {
  public:

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
+#include "storage/kv/metadata_store.h"
 #include "wal/format/entry_codec.h"
 #include "wal/format/format_level.h"
 
@@ -31,6 +32,8 @@ class NodeRole {
   virtual absl::Status FetchPayload(const wal::DecodedEntry& entry) = 0;
   // OK if every other member reads entries of `level`. May wait for them.
   virtual absl::Status AgreeOnFormatLevel(wal::FormatLevel level) = 0;
+  // Adds what the node has to remember of the entries that a checkpoint lets go.
+  virtual void AddCheckpointRows(storage::MetadataBatch* /*rows*/) {}
 };
 
 class SingleNodeRole final : public NodeRole {

@@ -14,6 +14,7 @@
 #include "txn/format/store_file.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/stored_level.h"
+#include "wal/replicated/log_history.h"
 
 namespace repotxn::txn {
 namespace {
@@ -143,8 +144,22 @@ absl::StatusOr<bool> StoreRoot::Open(const Replication* replication) {
         "store, set \"store\" in every node's cluster file to the id line of its file STORE");
   }
   // Of a store that one node had before: all nodes tell the same.
-  if (replication != nullptr) incarnation_ = store_id_;
+  is_replica_ = replication != nullptr;
+  if (is_replica_) incarnation_ = store_id_;
   return has_data;
+}
+
+StoreId StoreRoot::IncarnationOfEntry(uint64_t epoch) const {
+  if (!is_replica_) return incarnation();
+  return wal::IncarnationOfEra(store_id_, std::min(wal::EraOfEpoch(epoch), era()));
+}
+
+void StoreRoot::EnterEra(uint32_t era) {
+  const storage::MutexLock lock(&era_mutex_);
+  if (era <= era_.load()) return;
+  newest_incarnation_.store(
+      &later_incarnations_.emplace_back(wal::IncarnationOfEra(store_id_, era)));
+  era_.store(era);
 }
 
 absl::Status StoreRoot::PrepareDirectories(absl::FunctionRef<absl::Status()> restore_empty) {

@@ -4,6 +4,7 @@
 #define REPOTXN_TXN_STATE_STORE_ROOT_H_
 
 #include <atomic>
+#include <list>
 #include <memory>
 #include <utility>
 
@@ -57,7 +58,14 @@ class StoreRoot {
   const StoreOptions& options() const { return options_; }
   DiskSpace* space() { return &space_; }
   Leftovers* leftovers() const { return &leftovers_; }
-  const StoreId& incarnation() const { return incarnation_; }
+  const StoreId& store_id() const { return store_id_; }
+  // The result stays valid and unchanged, also if a later call gives another.
+  const StoreId& incarnation() const { return *newest_incarnation_.load(); }
+  // The incarnation under which an entry of `epoch` was committed.
+  StoreId IncarnationOfEntry(uint64_t epoch) const;
+  // The era (wal/replicated/log_history.h) of a store that is or was in a cluster. It only rises.
+  uint32_t era() const { return era_.load(); }
+  void EnterEra(uint32_t era) ABSL_LOCKS_EXCLUDED(era_mutex_);
   int lock_descriptor() const { return lock_descriptor_.load(); }
 
  private:
@@ -75,6 +83,11 @@ class StoreRoot {
   DiskSpace space_;
   mutable Leftovers leftovers_;
   StoreId store_id_, incarnation_;
+  bool is_replica_ = false;
+  storage::Mutex era_mutex_{storage::MutexRank::kInnermost};
+  std::list<StoreId> later_incarnations_ ABSL_GUARDED_BY(era_mutex_);
+  std::atomic<const StoreId*> newest_incarnation_{&incarnation_};
+  std::atomic<uint32_t> era_{0};
   std::unique_ptr<storage::FileLock> lock_;
   std::atomic<int> lock_descriptor_{-1};
   std::atomic<bool> is_closed_{true};

@@ -1,6 +1,7 @@
 #include "wal/replicated/log_comparison.h"
 
 #include <algorithm>
+#include <optional>
 
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
@@ -20,12 +21,44 @@ absl::StatusOr<bool> AreEqualAt(const ComparedLog& a, const ComparedLog& b, Lsn 
   return one == other;
 }
 
-absl::Status ComparePair(const ComparedLog& a, const ComparedLog& b) {
+LogRelation DivergedAt(const ComparedLog& a, const ComparedLog& b, Lsn lsn, bool may_be_earlier) {
+  return {LogRelation::Kind::kDiverged, absl::StrCat(a.name, " and ", b.name, " hold different entries at LSN ", lsn.value(),
+                                                     may_be_earlier ? " or before it" : "")};
+}
+
+// The log `old` ends before `recent` begins.
+absl::StatusOr<LogRelation> RelateByHistory(const ComparedLog& old, const ComparedLog& recent) {
+  const Lsn end = old.end.lsn;
+  if (end == Lsn::Zero()) return LogRelation();
+  const LogRelation unknown{LogRelation::Kind::kUnknown, absl::StrCat("the log of ", old.name, " ends at LSN ", end.value(),
+                                                                      " and cannot be compared with that of ", recent.name)};
+  const EpochStart* const own = old.history.StartOf(end);
+  const EpochStart* const other = recent.history.StartOf(end);
+  if (other == nullptr) return unknown;
+  const Lsn first = other->first.lsn;
+  std::optional<ChainChecksum> chain;
+  if (own != nullptr && own->first.lsn == first) {
+    chain = own->first.chain;
+  } else if (first >= old.behind.lsn) {
+    REPOTXN_ASSIGN_OR_RETURN(chain, ChainAt(old, first));
+  }
+  if (chain && *chain != other->first.chain) return DivergedAt(old, recent, first, /*may_be_earlier=*/true);
+  if (chain && (first == end || (own != nullptr && own->first.lsn <= first))) return LogRelation();
+  if (own == nullptr) return unknown;
+  // One of them changes its epoch at a place where the other does not.
+  const bool changes_alone = own->first.lsn > first ? old.history.IsExact(own) : recent.history.IsExact(other);
+  const bool has_other_epoch = own->epoch != 0 && other->epoch != 0 && own->epoch != other->epoch;
+  return changes_alone || has_other_epoch ? DivergedAt(old, recent, end, /*may_be_earlier=*/true) : unknown;
+}
+
+}  // namespace
+
+absl::StatusOr<LogRelation> RelateLogs(const ComparedLog& a, const ComparedLog& b) {
   const Lsn oldest = std::max(a.behind.lsn, b.behind.lsn);
   const Lsn newest = std::min(a.end.lsn, b.end.lsn);
-  if (newest < oldest) return absl::OkStatus();
+  if (newest < oldest) return a.end.lsn < b.end.lsn ? RelateByHistory(a, b) : RelateByHistory(b, a);
   REPOTXN_ASSIGN_OR_RETURN(const bool are_equal, AreEqualAt(a, b, newest));
-  if (are_equal) return absl::OkStatus();
+  if (are_equal) return LogRelation();
   // Equal up to somewhere before `low`, different from `high` on.
   uint64_t low = oldest.value();
   uint64_t high = newest.value();
@@ -38,15 +71,24 @@ absl::Status ComparePair(const ComparedLog& a, const ComparedLog& b) {
       high = middle;
     }
   }
-  return absl::DataLossError(absl::StrCat(a.name, " and ", b.name, " hold different entries at LSN ", high,
-                                          high == oldest.value() ? " or before it" : ""));
+  return DivergedAt(a, b, Lsn(high), /*may_be_earlier=*/high == oldest.value());
 }
 
-}  // namespace
-
 absl::Status CompareLogs(const std::vector<ComparedLog>& logs) {
+  // Each log but the longest needs a longer one that contains it. Of two equal ones, the later counts as longer.
+  std::vector<bool> is_contained(logs.size());
+  std::vector<std::string> doubts(logs.size());
   for (size_t i = 0; i < logs.size(); ++i) {
-    for (size_t j = i + 1; j < logs.size(); ++j) REPOTXN_RETURN_IF_ERROR(ComparePair(logs[i], logs[j]));
+    for (size_t j = i + 1; j < logs.size(); ++j) {
+      REPOTXN_ASSIGN_OR_RETURN(const LogRelation relation, RelateLogs(logs[i], logs[j]));
+      if (relation.kind == LogRelation::Kind::kDiverged) return absl::DataLossError(relation.reason);
+      const size_t shorter = logs[j].end.lsn < logs[i].end.lsn ? j : i;
+      if (relation.kind == LogRelation::Kind::kPrefix) is_contained[shorter] = true;
+      if (relation.kind == LogRelation::Kind::kUnknown) doubts[shorter] = relation.reason;
+    }
+  }
+  for (size_t i = 0; i < logs.size(); ++i) {
+    if (!is_contained[i] && !doubts[i].empty()) return absl::DataLossError(doubts[i]);
   }
   return absl::OkStatus();
 }

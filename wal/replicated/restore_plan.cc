@@ -8,6 +8,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "wal/replicated/log_history.h"
 
 namespace repotxn::wal {
 namespace {
@@ -63,7 +64,8 @@ absl::Status CheckMayOwn(const DecidingRows& rows, const ReplicaViews& views) {
     if (!IsAheadOf(rows, view)) continue;
     return absl::FailedPreconditionError(
         absl::StrCat("sequencer was restored from a backup: it ends at LSN ", rows.head ? rows.head->position.lsn.value() : 0,
-                     ", node ", node.text(), " has entries up to ", view.committed.lsn.value(), "; run `cluster restore`"));
+                     " in epoch ", rows.record ? rows.record->epoch : 0, ", node ", node.text(), " has entries up to ",
+                     view.committed.lsn.value(), " and knows epoch ", view.epoch, "; run `cluster restore`"));
   }
   const Lsn trim = rows.trim ? rows.trim->lsn : Lsn::Zero();
   const auto has_state = [&](const auto& view) { return rows.record->HasReplica(view.first) && view.second.committed.lsn >= trim; };
@@ -117,6 +119,8 @@ absl::StatusOr<RestorePlan> PlanRestore(const DecidingRows& rows, const ReplicaV
   plan.trim = rows.trim.value_or(LogPosition());
   const auto is_known = [&](const NodeName& node) { return views.contains(node); };
   const auto known = std::count_if(plan.record.replicas.begin(), plan.record.replicas.end(), is_known);
+  // A replica that was left out may have later entries, whose LSNs will be used again.
+  if (known < std::ssize(plan.record.replicas)) plan.record.epoch = EpochOfNextEra(plan.record.epoch, own.committed);
   // Too few are left to tell what a majority has: this node keeps the payload of what it has not checkpointed.
   const bool has_majority = static_cast<size_t>(known) >= plan.record.majority();
   MoveUpTo(has_majority ? TrimTarget(plan.record, plan.positions, /*force=*/true) : own.applied, &plan.trim);
@@ -132,6 +136,7 @@ RestorePlan PlanLoss(const DecidingRows& rows, const ReplicaViews& views, const 
   plan.record = NextRecord(rows, views, *rows.record, self);
   std::erase_if(plan.record.replicas, [&](const NodeName& node) { return std::find(gone.begin(), gone.end(), node) != gone.end(); });
   ++plan.record.configuration;
+  plan.record.epoch = EpochOfNextEra(plan.record.epoch, views.at(self).committed);
   plan.head = LogHead{views.at(self).committed, 0};
   plan.trim = rows.trim.value_or(LogPosition());
   if (plan.trim.lsn > plan.head.position.lsn) plan.trim = plan.head.position;

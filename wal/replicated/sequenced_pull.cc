@@ -72,11 +72,23 @@ absl::Status SequencedReplicator::CheckNotTrimmed(const LogPosition& behind) {
   return absl::OkStatus();
 }
 
+int SequencedReplicator::RowsToRead(int wanted) const {
+  const MutexLock lock(&mutex_);
+  return read_sizer_.RowsToRead(wanted);
+}
+
+absl::StatusOr<std::vector<SequencerRow>> SequencedReplicator::ReadLog(Lsn from, Lsn end, int rows_max) {
+  auto rows = sequencer_->Read({keys_.log(from), keys_.log(end), rows_max}, options_.answer_timeout);
+  int64_t bytes = 0;
+  for (size_t i = 0; rows.ok() && i < rows->size(); ++i) bytes += std::ssize((*rows)[i].value);
+  const MutexLock lock(&mutex_);
+  rows.ok() ? read_sizer_.NoteAnswer(std::ssize(*rows), bytes) : read_sizer_.NoteFailure();
+  return rows;
+}
+
 absl::StatusOr<std::vector<DecodedEntry>> SequencedReplicator::BringBehind(LogPosition behind, int entries_max,
                                                                             const Take& take) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto rows,
-                           sequencer_->Read({keys_.log(behind.lsn.Next()), keys_.log(Lsn::Max()), entries_max},
-                                            options_.answer_timeout));
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, ReadLog(behind.lsn.Next(), Lsn::Max(), RowsToRead(entries_max)));
   const bool has_next = !rows.empty() && rows.front().key == keys_.log(behind.lsn.Next());
   if (!has_next) {
     REPOTXN_RETURN_IF_ERROR(CheckNotTrimmed(behind));
@@ -140,7 +152,10 @@ absl::StatusOr<bool> SequencedReplicator::IsIdleFollower() {
   REPOTXN_ASSIGN_OR_RETURN(const auto reads, sequencer_->ReadMany(ranges, options_.answer_timeout));
   if (std::any_of(reads.begin(), reads.end(), [](const auto& rows) { return rows.empty(); })) return false;
   const auto shown = DecodeHead(reads[1].front().value);
-  return reads[0].front().value == EncodeRecord(*known) && shown.ok() && shown->position == head().position;
+  const MutexLock lock(&mutex_);
+  if (reads[0].front().value != EncodeRecord(*known) || !shown.ok() || shown->position != head_.position) return false;
+  EnterEra(known->epoch);
+  return true;
 }
 
 void SequencedReplicator::AwaitNews(absl::Duration timeout) {

@@ -37,7 +37,8 @@ SequencedReplicator::SequencedReplicator(Sequencer* sequencer, PayloadTransport*
       payloads_(payloads),
       local_(std::move(local)),
       options_(std::move(options)),
-      keys_(options_.store) {}
+      keys_(options_.store),
+      memory_(options_.memory) {}
 
 SequencedReplicator::~SequencedReplicator() = default;
 
@@ -45,10 +46,63 @@ absl::StatusOr<LogTail> SequencedReplicator::Acquire() {
   REPOTXN_ASSIGN_OR_RETURN(LogTail tail, local_->Acquire());
   tail.epoch = 0;
   sizes_.Reset(tail.last);
+  LogHistory history = RecoverHistory({tail.last, tail.chain});
   const MutexLock lock(&mutex_);
+  history_ = std::move(history);
+  if (const EpochStart* const newest = history_.StartOf(tail.last)) EnterEra(newest->epoch);
   head_ = LogHead{{tail.last, tail.chain}, 0};
   lost_ = absl::UnavailableError("this node does not own the store");
   return tail;
+}
+
+LogHistory SequencedReplicator::RecoverHistory(const LogPosition& end) {
+  LogHistory history = options_.history;
+  history.ForgetAfter(end.lsn);
+  // Without a start to go on from, the entries may be from before the store had a cluster, which counts epochs anew.
+  if (history.StartOf(history.end()) == nullptr && !options_.memory.record) return LogHistory::UnknownUpTo(end);
+  const auto complete = [&]() -> absl::Status {
+    if (history.end() == end.lsn) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto cursor, local_->FollowBytes(history.end().Next()));
+    while (history.end() < end.lsn) {
+      LogRow row;
+      REPOTXN_ASSIGN_OR_RETURN(row.entry, cursor->Next());
+      REPOTXN_ASSIGN_OR_RETURN(const EntryHeader header, HeaderOfRow(row));
+      history.Append({header.lsn, header.chain}, header.epoch);
+    }
+    return absl::OkStatus();
+  };
+  // The log does not reach back that far if a release without histories has used it meanwhile.
+  return complete().ok() ? history : LogHistory::UnknownUpTo(end);
+}
+
+void SequencedReplicator::EnterEra(uint64_t epoch) {
+  if (EraOfEpoch(epoch) <= memory_.era) return;
+  memory_.era = EraOfEpoch(epoch);
+  memory_.epoch = std::max(memory_.epoch, epoch);
+  if (options_.on_era) options_.on_era(memory_.era);
+}
+
+ReplicaMemory SequencedReplicator::memory() const {
+  const MutexLock lock(&mutex_);
+  return memory_;
+}
+
+uint64_t SequencedReplicator::newest_epoch() const {
+  const MutexLock lock(&mutex_);
+  return memory_.epoch;
+}
+
+LogHistory SequencedReplicator::history() const {
+  const MutexLock lock(&mutex_);
+  return history_;
+}
+
+void SequencedReplicator::NoteEpoch(uint64_t epoch) {
+  const MutexLock lock(&mutex_);
+  memory_.epoch = std::max(memory_.epoch, epoch);
+  if (!is_owner_ || epoch <= record_->epoch) return;
+  is_owner_ = false;
+  lost_ = absl::UnavailableError("this node no longer owns the store");
 }
 
 absl::StatusOr<Decision> SequencedReplicator::Ask(const Proposal& proposal) {
@@ -78,7 +132,8 @@ absl::StatusOr<std::optional<ReplicaRecord>> SequencedReplicator::NoteRecord(con
 
 void SequencedReplicator::Remember(const ReplicaRecord& record) {
   const auto age = [](const ReplicaRecord& one) { return std::make_pair(one.configuration, one.epoch); };
-  if (!newest_record_ || age(*newest_record_) < age(record)) newest_record_ = record;
+  if (!memory_.record || age(*memory_.record) < age(record)) memory_.record = record;
+  memory_.epoch = std::max(memory_.epoch, record.epoch);
 }
 
 absl::Status SequencedReplicator::Found(std::vector<NodeName> replicas, const LogPosition& start) {
@@ -132,12 +187,13 @@ absl::StatusOr<LogTail> SequencedReplicator::Own() {
     return absl::DataLossError("this node's log has diverged from the sequencer");
   }
   const ShownRows claimed = *std::exchange(claimed_, std::nullopt);
-  if (record_ && record_->epoch > claimed.record->epoch) {
+  if (memory_.epoch > claimed.record->epoch) {
     return absl::AbortedError("log ownership changed concurrently");
   }
   // Our own claim, not what was read last: that may be older.
   record_ = claimed.record;
   head_ = *claimed.head;
+  EnterEra(record_->epoch);
   unknown_.clear();  // they are among what was pulled, or never will be
   is_owner_ = true;
   lost_ = absl::OkStatus();
@@ -259,6 +315,8 @@ void SequencedReplicator::TakeCommitted(std::vector<SealedEntry> entries, uint64
   for (SealedEntry& entry : entries) {
     REPOTXN_DCHECK(entry.lsn == head_.position.lsn.Next());  // S1
     head_ = LogHead{{entry.lsn, entry.chain}, epoch};
+    history_.Append(head_.position, entry.epoch);
+    EnterEra(entry.epoch);
     waiting_bytes_ += entry.size();
     waiting_.push_back(std::move(entry));
   }

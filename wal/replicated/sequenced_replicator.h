@@ -45,7 +45,10 @@
 #include "wal/log/payload_store.h"
 #include "wal/log/replicator.h"
 #include "wal/replicated/log_comparison.h"
+#include "wal/replicated/log_history.h"
 #include "wal/replicated/log_sizes.h"
+#include "wal/replicated/read_sizer.h"
+#include "wal/replicated/replica_memory.h"
 #include "wal/replicated/replica_proposals.h"
 #include "wal/replicated/replica_rows.h"
 #include "wal/replicated/replica_view.h"
@@ -71,6 +74,11 @@ class SequencedReplicator : public Replicator {
     int64_t waiting_bytes_max = 8 << 20;
     // Called before a pulled entry can reach this node's log. After an error the entry is not taken.
     std::function<absl::Status(const Manifest&)> before_taking = nullptr;
+    // What memory() and history() returned when they were last stored.
+    ReplicaMemory memory = {};
+    LogHistory history = {};
+    // Called when the era of memory() rises, before an entry of that era is returned. It must not block.
+    std::function<void(uint32_t era)> on_era = nullptr;
   };
 
   // `payloads`: where the node's payload files are, the transport's too.
@@ -90,7 +98,7 @@ class SequencedReplicator : public Replicator {
   absl::Status Found(std::vector<NodeName> replicas, const LogPosition& start);
 
   // The next committed entries behind what was pulled or appended here, at most `entries_max`, their payload in payload/.
-  // Empty: there are none now.
+  // Empty: there are none now. Fewer are read at once if they are large, or the link is slow.
   //
   // Errors
   //   kOutOfRange   the log is trimmed beyond the next one: this node needs a copy of the store.
@@ -160,6 +168,14 @@ class SequencedReplicator : public Replicator {
   std::optional<ReplicaRecord> record() const ABSL_LOCKS_EXCLUDED(mutex_);
   LogHead head() const ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // --- What outlasts the sequencer. The caller stores it, and passes it to the next constructor.
+
+  ReplicaMemory memory() const ABSL_LOCKS_EXCLUDED(mutex_);
+  uint64_t newest_epoch() const ABSL_LOCKS_EXCLUDED(mutex_);  // that of memory()
+  LogHistory history() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Another replica knows of `epoch`. An ownership of an earlier one ends, and none begins before the sequencer shows it too.
+  void NoteEpoch(uint64_t epoch) ABSL_LOCKS_EXCLUDED(mutex_);
+
   // --- Trimming by size, on any replica (wal/replicated/sequenced_trim.cc). All calls can return kUnavailable.
 
   // The size of the rows that this node has committed, pulled or measured, and does not know to be trimmed.
@@ -189,7 +205,7 @@ class SequencedReplicator : public Replicator {
   absl::StatusOr<std::unique_ptr<EntryBytesCursor>> FollowBytes(Lsn from);
   // A hint. kUnavailable.
   absl::StatusOr<DecidingRows> ReadRows();
-  // At most `limit` rows of entries, from `from` on. A hint. kUnavailable.
+  // At most `limit` rows of entries from `from` on, and fewer if they are large. 0 reads all. A hint. kUnavailable.
   absl::StatusOr<std::vector<LogRow>> ReadEntries(Lsn from, int limit);
   // The rows as a log to be compared with others. Must not outlive this object.
   ComparedLog RowsAsLog(const DecidingRows& rows);
@@ -229,6 +245,13 @@ class SequencedReplicator : public Replicator {
   };
 
   // Pulling (wal/replicated/sequenced_pull.cc).
+  // Reads rows of the log in [from, end), and learns from that how many the link carries in time.
+  absl::StatusOr<std::vector<SequencerRow>> ReadLog(Lsn from, Lsn end, int rows_max) ABSL_LOCKS_EXCLUDED(mutex_);
+  int RowsToRead(int wanted) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Completes the stored history from this node's log, which ends at `end`.
+  LogHistory RecoverHistory(const LogPosition& end);
+  // Call it once this node's log is known to be a prefix of the log of `epoch`.
+  void EnterEra(uint64_t epoch) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   absl::StatusOr<DecodedEntry> Bring(const LogRow& row, const SealedEntry& entry);
   using Take = std::function<void(SealedEntry)>;
   // The entries behind `behind` with their payload; each goes to `take` as well.
@@ -272,8 +295,9 @@ class SequencedReplicator : public Replicator {
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::optional<ReplicaRecord> record_ ABSL_GUARDED_BY(mutex_);
-  // Of all that were seen: a sequencer that was restored from a backup shows an older one.
-  std::optional<ReplicaRecord> newest_record_ ABSL_GUARDED_BY(mutex_);
+  ReplicaMemory memory_ ABSL_GUARDED_BY(mutex_);
+  LogHistory history_ ABSL_GUARDED_BY(mutex_);                 // ends at head_
+  ReadSizer read_sizer_ ABSL_GUARDED_BY(mutex_);
   LogHead head_ ABSL_GUARDED_BY(mutex_);                       // newest committed entry that is here
   std::optional<ShownRows> claimed_ ABSL_GUARDED_BY(mutex_);   // what Claim() made, until Own()
   bool is_owner_ ABSL_GUARDED_BY(mutex_) = false;              // S2

@@ -71,8 +71,7 @@ absl::StatusOr<DecidingRows> SequencedReplicator::ReadRows() {
 }
 
 absl::StatusOr<std::vector<LogRow>> SequencedReplicator::ReadEntries(Lsn from, int limit) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto found,
-                           sequencer_->Read({keys_.log(from), keys_.log(Lsn::Max()), limit}, options_.answer_timeout));
+  REPOTXN_ASSIGN_OR_RETURN(const auto found, ReadLog(from, Lsn::Max(), limit > 0 ? RowsToRead(limit) : 0));
   std::vector<LogRow> rows;
   for (const SequencerRow& row : found) {
     REPOTXN_ASSIGN_OR_RETURN(rows.emplace_back(), DecodeLogRow(row.value));
@@ -97,8 +96,8 @@ ReplicaView SequencedReplicator::View() const {
   view.behind = local_->retained_behind();
   const storage::MutexLock lock(&mutex_);
   view.committed = head_.position;
-  view.record = newest_record_;
-  view.epoch = std::max(head_.epoch, newest_record_ ? newest_record_->epoch : 0);
+  view.record = memory_.record;
+  view.epoch = std::max(head_.epoch, memory_.epoch);
   return view;
 }
 

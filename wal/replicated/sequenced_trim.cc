@@ -11,6 +11,7 @@
 // nothing, because entries must be consecutive. A release that knows only `trim` waits until step 2
 // tells it to copy the store.
 #include <algorithm>
+#include <climits>
 #include <utility>
 #include <vector>
 
@@ -91,10 +92,9 @@ absl::StatusOr<LogPosition> SequencedReplicator::FinishTrim() {
 absl::StatusOr<bool> SequencedReplicator::MeasureRowsAbove(Lsn trimmed, uint64_t rows_max) {
   const Lsn last = sizes_.measured_above();
   if (last <= trimmed) return true;
-  const Lsn first(last.value() - std::min(last.value() - trimmed.value(), rows_max) + 1);
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto rows,
-      sequencer_->Read({keys_.log(first), keys_.log(last.Next()), 0}, options_.answer_timeout));
+  const uint64_t wanted = std::min({last.value() - trimmed.value(), rows_max, uint64_t{INT_MAX}});
+  const Lsn first(last.value() - static_cast<uint64_t>(RowsToRead(static_cast<int>(wanted))) + 1);
+  REPOTXN_ASSIGN_OR_RETURN(const auto rows, ReadLog(first, last.Next(), 0));
   for (auto found = rows.rbegin(); found != rows.rend(); ++found) {
     REPOTXN_ASSIGN_OR_RETURN(const LogRow row, DecodeLogRow(found->value));
     REPOTXN_ASSIGN_OR_RETURN(const LogPosition position, PositionOfRow(row));

@@ -77,7 +77,7 @@ txn::ConsumedEntry Entry(uint64_t lsn) {
 
 TEST(EventJsonTest, SaysEverythingInOneLine) {
   const std::string zeros(32, '0');
-  EXPECT_EQ(EventJson(StoreId(), Entry(7)),
+  EXPECT_EQ(EventJson(Entry(7)),
             absl::StrCat("{\"incarnation\":\"", zeros, "\",\"lsn\":7,\"transaction_id\":\"", zeros,
                          "\",\"time\":\"2023-11-14T22:13:20.000000007Z\",\"pusher\":\"alice\","
                          "\"origin\":\"192.0.2.7\",\"push_options\":[],\"changes\":[{\"repository_id\":\"", zeros,
@@ -91,7 +91,7 @@ class EventFileTest : public ::testing::Test {
  protected:
   static storage::StorePath Name() { return storage::StorePath::Literal("events"); }
   std::unique_ptr<EventFile> Open() {
-    auto file = EventFile::Open(&fs_, Name(), StoreId());
+    auto file = EventFile::Open(&fs_, Name());
     EXPECT_THAT(file, IsOk());
     return *std::move(file);
   }
@@ -114,7 +114,7 @@ class EventFileTest : public ::testing::Test {
 TEST_F(EventFileTest, TornLastLineIsCutWhenItIsOpened) {
   ASSERT_THAT(Open()->Deliver(Entry(1)), IsOk());
   const std::string whole = *storage::ReadFile(memory_, Name());
-  const std::string next = EventJson(StoreId(), Entry(2)) + "\n";
+  const std::string next = EventJson(Entry(2)) + "\n";
   for (size_t bytes = 0; bytes < next.size(); ++bytes) {
     ASSERT_THAT(storage::WriteFile(memory_, Name(), whole + next.substr(0, bytes)), IsOk());
     const auto file = Open();
@@ -130,7 +130,7 @@ TEST_F(EventFileTest, LineIsDurableWhenItIsDelivered) {
 
   const auto crashed = memory_.CrashClone({repotxn::testing::CrashSurvival::kNothing, 0, 0});
 
-  EXPECT_EQ(*storage::ReadFile(*crashed, Name()), EventJson(StoreId(), Entry(1)) + "\n");
+  EXPECT_EQ(*storage::ReadFile(*crashed, Name()), EventJson(Entry(1)) + "\n");
 }
 
 TEST_F(EventFileTest, FailedSyncIsNeverTakenForADelivery) {
@@ -337,7 +337,7 @@ class WebhookTest : public EventDeliveryTest {
   std::unique_ptr<EventDelivery> StartFor(int port) {
     const auto url = ParseWebhookUrl(absl::StrCat("http://127.0.0.1:", port, "/hook"));
     EXPECT_THAT(url, IsOk());
-    return Start(MakeWebhook(*url, WebhookOptions(), world_.store().incarnation()));
+    return Start(MakeWebhook(*url, WebhookOptions()));
   }
 };
 

@@ -696,7 +696,7 @@ TEST_F(ReftableCopyTest, HoldsGoWithASilentCopyAndWithARestart) {
   Modelled model(&nodes_.world(0), "app", RefFormat::kReftable);
   txn::CopySession session(nodes_.link(2), Node(0), txn::CopySession::Role::kSource);
   ASSERT_OK(session.Begin());
-  ASSERT_OK(session.List());
+  ASSERT_OK(session.List({}));
   model.Run("c.");
   ASSERT_EQ(HeldIn(disk(0)).size(), 1U);
   nodes_.UseDisk(1, disk(0).CrashClone({CrashSurvival::kEverything}));
