@@ -219,6 +219,7 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(BackupsRestoreTheRecordedState backup_restore --only node --pushes 30 --restores 2 --kills 1)
   repotxn_e2e(ClusterIsFoundedFromAFollowersBackup backup_restore --only cluster)
   repotxn_e2e(AcceptedLossIsWhatWasTold cluster_loss)
+  repotxn_e2e(ClusterIsSetUpMovedAndRejoined identity/edges)
   repotxn_e2e(SlowOrSecuredEtcdWorks cluster_etcd --only secure,etcd-1s)
   repotxn_e2e(EtcdStaysWithinItsQuota cluster_space)
   repotxn_e2e(DamagedNodeRepairsItself cluster_damage --sweep bytes
@@ -236,7 +237,7 @@ if(TARGET repotxnd AND TARGET repotxn)
   # These mostly wait for timeouts, so two of them can run at once.
   set_tests_properties(EndToEnd.ClusterRecoversWithoutAnOperator EndToEnd.ReadsOnOtherNodesAreAsNewAsAsked
     EndToEnd.AcceptedLossIsWhatWasTold EndToEnd.DamagedNodeRepairsItself EndToEnd.WellFormedDamageLosesNoPush
-    EndToEnd.UnattendedStoreComesToRest PROPERTIES PROCESSORS 1)
+    EndToEnd.UnattendedStoreComesToRest EndToEnd.ClusterIsSetUpMovedAndRejoined PROPERTIES PROCESSORS 1)
   # These run one command at a time.
   set_tests_properties(EndToEnd.RandomHistoriesAgreeWithGit EndToEnd.OddObjectsAreJudgedAsByGit
     EndToEnd.GitIsToldWhyAPushIsRefused PROPERTIES PROCESSORS 1)

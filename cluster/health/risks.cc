@@ -24,13 +24,18 @@ const NodeReport* FindReport(const Survey& survey, const wal::NodeName& node) {
   return found == survey.reports.end() ? nullptr : &found->second;
 }
 
-bool IsCopying(const Survey& survey, const wal::NodeName& node) {
-  const NodeReport* const report = FindReport(survey, node);
-  return report != nullptr && !report->copying.empty();
+// The progress of the node's copy, or nothing. A node with a new disk copies under a name that is no member's yet.
+std::string CopyOf(const Survey& survey, const wal::NodeName& node) {
+  for (const auto& [name, report] : survey.reports) {
+    if (name.plain() == node.plain() && !report.copying.empty()) {
+      return absl::StrCat("node ", name.plain().text(), " ", absl::CHexEscape(report.copying));
+    }
+  }
+  return "";
 }
 
 bool Answers(const Survey& survey, const wal::NodeName& node) {
-  return survey.views.contains(node) || (survey.reports.contains(node) && !IsCopying(survey, node));
+  return survey.views.contains(node) || (survey.reports.contains(node) && CopyOf(survey, node).empty());
 }
 
 // Nodes of earlier releases make no probes, and do not tell whether they own the log.
@@ -139,8 +144,8 @@ std::vector<std::string> RisksOf(const Survey& survey) {
   const wal::Lsn trim = survey.rows.trim ? survey.rows.trim->lsn : wal::Lsn::Zero();
   for (const wal::NodeName& node : record.replicas) {
     const auto view = survey.views.find(node);
-    if (IsCopying(survey, node)) {
-      risks.push_back(absl::StrCat("node ", node.text(), " ", absl::CHexEscape(survey.reports.at(node).copying)));
+    if (std::string copy = CopyOf(survey, node); !copy.empty()) {
+      risks.push_back(std::move(copy));
     } else if (view == survey.views.end()) {
       risks.push_back(absl::StrCat("node ", node.text(), " does not answer"));
     } else if (view->second.committed.lsn < trim) {
@@ -158,6 +163,9 @@ std::vector<std::string> WarningsOf(const Survey& survey, absl::Time now) {
   std::map<std::string, std::map<std::string, std::vector<wal::NodeName>>> settings;
   for (const auto& [node, report] : survey.reports) {
     for (const auto& [name, value] : report.settings) settings[name][value].push_back(node);
+    const auto is_it = [plain = node.plain()](const wal::NodeName& replica) { return replica.plain() == plain; };
+    const bool is_member = survey.rows.record && std::ranges::any_of(survey.rows.record->replicas, is_it);
+    if (!is_member && !report.copying.empty()) warnings.push_back(CopyOf(survey, node));
     if (!report.certificate_expiry) continue;
     const std::string expiry = ExpiryWarning(absl::FromUnixSeconds(*report.certificate_expiry), now);
     if (!expiry.empty()) warnings.push_back(absl::StrCat("node ", node.plain().text(), " ", expiry));

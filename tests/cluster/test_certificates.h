@@ -18,9 +18,9 @@ class TestAuthority {
   TestAuthority() { Request("authority", "CA:TRUE", {}); }
 
   // The certificate of a node, and what it needs beside it: texts.
-  cluster::GrpcPeerLink::Certificates Issue(const std::string& node) const {
-    Request(node, "CA:FALSE",
-            {"-CA", Path("authority.pem"), "-CAkey", Path("authority.key"), "-addext", "subjectAltName=DNS:" + node});
+  cluster::GrpcPeerLink::Certificates Issue(const std::string& node, std::vector<std::string> more = {}) const {
+    more.insert(more.end(), {"-CA", Path("authority.pem"), "-CAkey", Path("authority.key"), "-addext", "subjectAltName=DNS:" + node});
+    Request(node, "CA:FALSE", more);
     return {BytesOfFile(Path("authority.pem")), BytesOfFile(Path(node + ".pem")), BytesOfFile(Path(node + ".key"))};
   }
   std::string Path(const std::string& file) const { return directory_.path() + "/" + file; }

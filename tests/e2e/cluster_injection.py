@@ -8,7 +8,9 @@ import shutil
 import signal
 import subprocess
 import threading
+import time
 
+import cluster_recovery_faults
 import e2e
 from cluster_workload import MAIN
 
@@ -130,6 +132,9 @@ class Faults:
         pairs = [(node.name, other) if is_outward else (other, node.name) for other in others]
         return self.links_changed(self.links.cut, pairs, Effect(" ".join(map(">".join, pairs))))
 
+    def block_inbound(self, node):
+        return self.links_changed(self.links.block, [(other, node.name) for other in self.peers(node)], Effect())
+
     def slow_links(self, pairs, round_trip):
         return self.links_changed(self.links.delay, [(*pair, round_trip) for pair in pairs],
                                   Effect(f"{round_trip * 1000:.0f} ms round trip"))
@@ -156,6 +161,30 @@ class Faults:
         stopped = self.random.choice((self.killed, self.paused))
         with stopped(self.cluster.etcd):
             yield Effect(stopped.__name__, cause="etcd", allows_local_reads=True)
+
+    @contextlib.contextmanager
+    def etcd_restored(self, node):
+        """etcd goes back to a snapshot, perhaps as another cluster. The fault ends with the command of the manual."""
+        backup = cluster_recovery_faults.save_etcd(self.cluster, self.workload.env)
+        saved_at, deadline = self.workload.now(), time.monotonic() + 60
+        while not any(not push.error and push.began > saved_at for push in self.workload.pushes[-50:]):
+            assert time.monotonic() < deadline, "no push followed the snapshot"
+            time.sleep(0.05)
+        token = f"moved-{self.random.getrandbits(32)}" if self.random.random() < 0.5 else None
+        cluster_recovery_faults.put_back(self.cluster, self.workload.env, backup, token)
+        yield Effect("as another cluster" if token else "", cause="cluster restore", allows_local_reads=True)
+        # A node may not have reconnected to etcd yet.
+        deadline = time.monotonic() + 30
+        while (answer := e2e.request(node.url, "POST", "cluster/restore", {}))[0] == 503 and time.monotonic() < deadline:
+            time.sleep(0.2)
+        assert answer[0] == 200, f"cluster restore got {answer}"
+
+    @contextlib.contextmanager
+    def wiped_disk(self, node):
+        with self.killed([node]):
+            for path in pathlib.Path(node.store).iterdir():
+                shutil.rmtree(path) if path.is_dir() else path.unlink()
+            yield Effect()
 
     @contextlib.contextmanager
     def kill_majority(self, node):
@@ -215,6 +244,48 @@ class Faults:
             with contextlib.suppress(FileNotFoundError):
                 flip_bit(path, only_if=damaged)
             self.workload.may_housekeep = True
+
+    @contextlib.contextmanager
+    def lost_files(self, node):
+        """Well-formed damage to the busiest repository. A scrub ends it, as the scheduled one would, before another
+        node is damaged."""
+        directory = pathlib.Path(node.store, "repositories", f"{MAIN}.git")
+        damages = self.random.sample((lose_pack, lose_loose_ref, lose_packed_ref), 3)
+        while True:
+            with contextlib.suppress(FileNotFoundError, ValueError):
+                damages.append(damages.pop(0))
+                detail = damages[-1](directory)
+                break
+        yield Effect(detail)
+        deadline = time.monotonic() + 30
+        while (answer := e2e.request(node.url, "POST", f"scrub?repository={MAIN}", {}))[0] != 200 \
+                or not answer[1]["ok"]:
+            assert time.monotonic() < deadline, f"the scrub does not end the damage: {answer}"
+            time.sleep(0.2)
+
+
+# These raise FileNotFoundError or ValueError if there is nothing of the kind to lose.
+
+
+def lose_pack(directory):
+    pack = max(directory.glob("objects/pack/pack-*.pack"), key=lambda path: path.stat().st_size)
+    for suffix in (".pack", ".idx", ".rev"):
+        pack.with_suffix(suffix).unlink(missing_ok=True)
+    return pack.name[:13]
+
+
+def lose_loose_ref(directory):
+    ref = max(path for path in directory.glob("refs/heads/*") if path.is_file())
+    ref.unlink()
+    return str(ref.relative_to(directory))
+
+
+def lose_packed_ref(directory):
+    header, _, *rest = (directory / "packed-refs").read_bytes().splitlines(keepends=True)
+    replacement = directory.resolve().parents[3] / "staging" / "packed-refs"
+    replacement.write_bytes(b"".join([header, *rest]))
+    replacement.rename(directory / "packed-refs")
+    return "a line of packed-refs"
 
 
 def flip_bit(path, only_if=None):

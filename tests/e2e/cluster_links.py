@@ -3,6 +3,7 @@
     links = Links()
     LocalCluster(..., route=links.route)
     links.cut("a", "b")        # nothing that a sends reaches b
+    links.block("a", "b")      # a cannot call b, as behind a firewall, but b can call a
     links.delay("a", "etcd", 0.3)   # seconds added to each round trip
     links.heal()
 
@@ -32,7 +33,7 @@ class Way:
 
 class Links:
     def __init__(self):
-        self.ways, self.doors = {}, []
+        self.ways, self.calls, self.doors = {}, collections.defaultdict(Way), []
 
     def way(self, sender, receiver):
         return self.ways.setdefault((sender, receiver), Way())
@@ -40,12 +41,17 @@ class Links:
     def route(self, caller, callee, address):
         """The address at which `caller` finds `callee`, which listens at `address`."""
         host, port = address.rsplit(":", 1)
-        door = Door((host, int(port)), self.way(caller, callee), self.way(callee, caller))
+        door = Door((host, int(port)), self.way(caller, callee), self.way(callee, caller), self.calls[caller, callee])
         self.doors.append(door)
         return f"{host}:{door.port}"
 
     def cut(self, sender, receiver):
         self.way(sender, receiver).is_open.clear()
+        for door in self.doors:
+            door.look()
+
+    def block(self, caller, callee):
+        self.calls[caller, callee].is_open.clear()
         for door in self.doors:
             door.look()
 
@@ -57,7 +63,7 @@ class Links:
         self.way(one, other).delay = self.way(other, one).delay = round_trip / 2
 
     def heal(self):
-        for way in self.ways.values():
+        for way in [*self.ways.values(), *self.calls.values()]:
             way.delay = 0.0
             way.is_open.set()
         for door in self.doors:
@@ -67,8 +73,8 @@ class Links:
 class Door:
     """Where one process reaches another."""
 
-    def __init__(self, target, there, back):
-        self.target, self.there, self.back = target, there, back
+    def __init__(self, target, there, back, calls):
+        self.target, self.there, self.back, self.calls = target, there, back, calls
         self.lock, self.stuffing = threading.Lock(), None
         self.listener = socket.create_server(("127.0.0.1", 0), backlog=QUEUE)
         self.listener.setblocking(False)
@@ -78,7 +84,7 @@ class Door:
     def look(self):
         """While a way is cut the queue of new connections is full: the system leaves further ones without an answer."""
         with self.lock:
-            is_open = self.there.is_open.is_set() and self.back.is_open.is_set()
+            is_open = all(way.is_open.is_set() for way in (self.there, self.back, self.calls))
             if is_open and self.stuffing:
                 self.stuffing.close()
                 self.stuffing = None
@@ -101,8 +107,8 @@ class Door:
                     except BlockingIOError:
                         continue
             if caller is None:
-                self.there.is_open.wait(LOOK_SECONDS)
-                self.back.is_open.wait(LOOK_SECONDS)
+                for way in (self.there, self.back, self.calls):
+                    way.is_open.wait(LOOK_SECONDS)
                 continue
             threading.Thread(target=self.connect, args=(caller,), daemon=True).start()
 
@@ -116,8 +122,8 @@ class Door:
             return
         for one in (caller, callee):
             one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        threading.Thread(target=pump, args=(caller, callee, self.there), daemon=True).start()
-        pump(callee, caller, self.back)
+        threading.Thread(target=pump, args=(caller, callee, self.there, self.calls), daemon=True).start()
+        pump(callee, caller, self.back, self.calls)
 
 
 def pieces(source, way):
@@ -137,13 +143,15 @@ def pieces(source, way):
         yield piece
 
 
-def pump(source, sink, way):
+def pump(source, sink, way, calls):
     """Passes on what comes until an end closes, which is passed on too."""
     with contextlib.suppress(OSError):
         for piece in pieces(source, way):
             way.is_open.wait()
+            calls.is_open.wait()
             sink.sendall(piece)
     way.is_open.wait()
+    calls.is_open.wait()
     for one in (source, sink):
         with contextlib.suppress(OSError):
             one.shutdown(socket.SHUT_WR if one is sink else socket.SHUT_RD)

@@ -24,32 +24,41 @@ def command(scene, node, *words, codes=(0,)):
     return out.decode()
 
 
-def put_back(scene, member, endpoint, backup):
-    """Etcd's member begins with a backup."""
+def save_etcd(cluster, env):
+    """Returns the path of a new snapshot."""
+    backup = os.path.join(cluster.directory, "backup")
+    e2e.run(["etcdctl", "--endpoints", cluster.endpoints[0], "snapshot", "save", backup], {**env, "ETCDCTL_API": "3"})
+    return backup
+
+
+def put_back(cluster, env, backup, token=None):
+    """Etcd's member begins with a backup. A new `token` gives it another cluster id."""
+    member = cluster.etcd[0]
     member.kill()
 
     def argument(name):
         return member.command[member.command.index(name) + 1]
 
+    if token:
+        member.command[member.command.index("--initial-cluster-token") + 1] = token
     directory = argument("--data-dir")
     shutil.rmtree(directory)
     e2e.run(["etcdctl", "snapshot", "restore", backup, "--data-dir", directory, "--name", argument("--name"),
              "--initial-cluster", argument("--initial-cluster"), "--initial-cluster-token", argument("--initial-cluster-token"),
              "--initial-advertise-peer-urls", argument("--initial-advertise-peer-urls")],
-            {**scene.shared.env, "ETCDCTL_API": "3"})
+            {**env, "ETCDCTL_API": "3"})
+    os.remove(backup)
     member.start()
-    wait_for("etcd", lambda: ask(f"http://{endpoint}", "/health")[0] == 200, PATIENCE_SECONDS)
+    wait_for("etcd", lambda: ask(f"http://{cluster.endpoints[0]}", "/health")[0] == 200, PATIENCE_SECONDS)
 
 
 def restore_etcd(scene):
     """Etcd is put back to a backup: no node writes until `cluster restore`, and then everything acknowledged is there."""
-    member, endpoint = scene.cluster.etcd[0], scene.cluster.endpoints[0]
-    backup = os.path.join(scene.cluster.directory, "backup")
-    e2e.run(["etcdctl", "--endpoints", endpoint, "snapshot", "save", backup], {**scene.shared.env, "ETCDCTL_API": "3"})
+    backup = save_etcd(scene.cluster, scene.shared.env)
     for _ in range(3):
         scene.until_pushed(scene.nodes, time.monotonic())
     known = max(node.status()["committed_lsn"] for node in scene.nodes)
-    put_back(scene, member, endpoint, backup)
+    put_back(scene.cluster, scene.shared.env, backup)
 
     def nobody_writes():
         return not any(node.status().get("writes_here") for node in scene.nodes)
@@ -67,7 +76,6 @@ def restore_etcd(scene):
     if (head := scene.nodes[0].status()["head_lsn"]) < known:
         e2e.fail(f"the log ends at {head}, and a node had {known}")
     gap = scene.until_pushed(scene.nodes, began)
-    os.remove(backup)
     return f"{known - status['head_lsn']} entries put back in {took:.2f} s, pushes through every node after {gap:.2f} s"
 
 

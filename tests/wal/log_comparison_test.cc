@@ -32,8 +32,11 @@ class LogComparisonTest : public ::testing::Test {
 TEST_F(LogComparisonTest, TakesLogsForEqualThatAreWhereTheyOverlap) {
   EXPECT_THAT(CompareLogs({Log("a", 0, 100), Log("b", 40, 90), Log("c", 100, 120)}), testing::IsOk());
   EXPECT_LE(reads_, 3);
-  // They have nothing in common that could be compared.
-  EXPECT_THAT(CompareLogs({Log("a", 0, 10), Log("b", 11, 20, 1)}), testing::IsOk());
+}
+
+TEST_F(LogComparisonTest, TakesLogsThatCannotBeComparedForDivergedUnlessAThirdLinksThem) {
+  EXPECT_THAT(CompareLogs({Log("a", 0, 10), Log("b", 11, 20)}), StatusIs(absl::StatusCode::kDataLoss));
+  EXPECT_THAT(CompareLogs({Log("a", 0, 10), Log("b", 11, 20), Log("c", 5, 15)}), testing::IsOk());
 }
 
 TEST_F(LogComparisonTest, NamesTheFirstEntryThatDiffers) {

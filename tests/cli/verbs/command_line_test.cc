@@ -111,6 +111,7 @@ TEST(CommandLineTest, TakesEveryVerbOfTheAdministrationOnStoreAndServer) {
     if (verb.name() == "objects expunge") arguments.back() = std::string(40, 'a');
     if (verb.name() == "refs restore") arguments.emplace_back("--before=1");
     if (verb.name() == "repo migrate") arguments.emplace_back("--ref-format=files");
+    if (verb.name() == "cluster init") arguments = {"cluster", "init", "d", "a=h", "--etcd=h:1"};
     for (const char* where : {"--store=d", "--server=http://localhost:1"}) {
       std::vector<std::string> all = arguments;
       all.emplace_back(where);

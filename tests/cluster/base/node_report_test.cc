@@ -19,7 +19,10 @@ TEST(NodeReportTest, SurvivesEncodingAndIgnoresLaterFields) {
                           .is_owner = true,
                           .free_bytes = 0,
                           .etcd_latency_ms = 12,
-                          .unreachable = {*wal::NodeName::Parse("b")}};
+                          .unreachable = {*wal::NodeName::Parse("b")},
+                          .copying = "is copying",
+                          .certificate_expiry = 5,
+                          .settings = {{"lease", "3s"}}};
   std::string bytes = EncodeNodeReport(report);
   txn::AppendCopiedRow("later", "field", &bytes);
   ASSERT_OK_AND_ASSIGN(const NodeReport decoded, DecodeNodeReport(bytes));

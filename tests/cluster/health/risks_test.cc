@@ -38,6 +38,28 @@ TEST_F(RisksTest, NothingIsOneThatIsTheWorkOfAMoment) {
   EXPECT_THAT(RisksOf(survey_), IsEmpty());
 }
 
+TEST_F(RisksTest, ShowsTheCopyOfAMemberWithANewDiskAndOfAJoiningNode) {
+  survey_.views.erase(c_);
+  survey_.reports[c_.WithDisk(7)].copying = "is copying\n";
+  survey_.reports[*wal::NodeName::Parse("d")].copying = "is copying";
+  EXPECT_THAT(RisksOf(survey_), ElementsAre("node c is copying\\n"));
+  EXPECT_THAT(WarningsOf(survey_, absl::UnixEpoch()), ElementsAre("node d is copying"));
+}
+
+TEST_F(RisksTest, WarnsOfExpiryAndOfSettingsThatDifferWithoutShowingHiddenOnes) {
+  const absl::Time now = absl::UnixEpoch();
+  constexpr int64_t kDay = 86400;
+  for (const wal::NodeName& node : {a_, b_, c_}) {
+    survey_.reports[node] = {.certificate_expiry = 31 * kDay, .settings = {{"lease", "3s"}, {"tokens", "hidden:1"}}};
+  }
+  EXPECT_THAT(WarningsOf(survey_, now), IsEmpty());
+  survey_.reports[b_] = {.certificate_expiry = 29 * kDay, .settings = {{"lease", "5s"}, {"tokens", "hidden:2"}}};
+  survey_.reports[c_] = {};  // An earlier release.
+  EXPECT_THAT(WarningsOf(survey_, now),
+              ElementsAre(HasSubstr("node b has a certificate that expires at 1970-01-30"), "the nodes differ in lease: 3s on a; 5s on b",
+                          "the nodes differ in tokens: version 1 on a; version 2 on b"));
+}
+
 TEST_F(RisksTest, NodesAreNamedThatAreAwayOrWereForTooLong) {
   survey_.views.erase(b_);
   EXPECT_THAT(RisksOf(survey_), ElementsAre("node b does not answer"));

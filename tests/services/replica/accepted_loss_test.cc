@@ -80,6 +80,25 @@ TEST_F(AcceptedLossTest, TellsWhatIsLostAndGoesOnOnceThatIsConfirmed) {
   EXPECT_THAT(nodes_.Follow(0), StatusIs(absl::StatusCode::kDataLoss));
 }
 
+TEST_F(AcceptedLossTest, GivesReusedLsnsANewIncarnationThatSurvivesACrash) {
+  const StoreId before = nodes_.world(2).store().incarnation();
+  CommitWithoutNode2();
+  LoseOthers();
+  ASSERT_OK_AND_ASSIGN(const AcceptedLoss told, Accept());
+  EXPECT_EQ(nodes_.world(2).store().incarnation(), before);
+
+  ASSERT_THAT(Accept(told.digest), IsOk());
+  Set(2, "main", 4);
+
+  const StoreId after = nodes_.world(2).store().incarnation();
+  EXPECT_NE(after, before);
+  restore_.reset();
+  nodes_.Crash(2, {CrashSurvival::kEverything});
+  ASSERT_THAT(nodes_.Open(2), IsOk());
+  ASSERT_THAT(nodes_.Follow(2), IsOk());
+  EXPECT_EQ(nodes_.world(2).store().incarnation(), after);
+}
+
 // It has everything, but is no majority: only the nodes are given up.
 TEST_F(AcceptedLossTest, KeepsEveryEntryThatCanBeHad) {
   Set(0, "late", 2);

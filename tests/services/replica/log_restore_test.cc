@@ -165,6 +165,16 @@ TEST_F(LogRestoreTest, StopsWhereTwoLogsDiffer) {
   EXPECT_THAT(MayOwn(0), StatusIs(absl::StatusCode::kFailedPrecondition));
 }
 
+// `without` is no way to discard what a running node has acknowledged.
+TEST_F(LogRestoreTest, LeavesNoNodeOutThatAnswers) {
+  Set(0, "new", 2);
+  GoBack();
+
+  ASSERT_THAT(Run(1, {nodes_.names()[0]}), IsOk());
+
+  ExpectEverywhere("refs/heads/new c2\nrefs/heads/old c1\n");
+}
+
 // Whichever proposal is the last that arrives: what is there then is a beginning of the log, and the next try goes on.
 TEST_F(LogRestoreTest, CanBeCalledAgainWhereverItEnded) {
   for (int i = 0; i < 120; ++i) Set(0, "many", i % 10);

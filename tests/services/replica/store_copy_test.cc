@@ -91,6 +91,23 @@ TEST_F(StoreCopyTest, SendsOnlyWhatDiffers) {
   EXPECT_LT(nodes_.network().BytesPassed(nodes_.names()[0], nodes_.names()[2]) - before, 64 << 10);
 }
 
+TEST_F(StoreCopyTest, ReadsNoUnchangedRepositoryToCatchUp) {
+  nodes_.Crash(2);
+  nodes_.world(0).Create("new");
+  ASSERT_THAT(nodes_.Follow(1), IsOk());
+  ASSERT_THAT(txn::AskToCatchUp(&nodes_.world(2).fs()), IsOk());
+  // Only a copy that looks into the repository would notice this file.
+  const storage::StorePath mark = txn::layout::RepositoryDirectory(id_) / "mark";
+  ASSERT_THAT(storage::WriteFile(nodes_.world(2).fs(), mark, "x"), IsOk());
+
+  ASSERT_THAT(nodes_.Copy(2, 1), IsOk());
+
+  EXPECT_THAT(nodes_.world(2).fs().Remove(mark), IsOk());
+  ASSERT_THAT(nodes_.Open(2), IsOk());
+  EXPECT_EQ(Refs(2), Refs(0));
+  EXPECT_THAT(nodes_.world(2).Begin()->OpenRepository(Path("new")), IsOk());
+}
+
 // Wherever the copy ends: nothing opens, and the next one makes it whole.
 TEST_F(StoreCopyTest, OpensNoHalfCopyAndBeginsAgain) {
   int64_t steps = 0;

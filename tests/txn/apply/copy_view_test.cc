@@ -13,6 +13,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "objects/format/git_path.h"
 #include "refs/ref_backend.h"
 #include "services/backup.h"
 #include "services/replica/copy_session.h"
@@ -38,12 +39,18 @@ class ReadHookFileSystem final : public storage::FileSystem {
   explicit ReadHookFileSystem(storage::FileSystem* base) : base_(base) {}
   std::function<void(const StorePath&)> hook;
 
+  // A copy takes a repository without them in one stream, and any other file by file.
+  bool hides_loose_objects = false;
+
   using Path = const StorePath&;
   using Readable = absl::StatusOr<std::unique_ptr<storage::ReadableFile>>;
   Readable OpenForRead(Path path) override { return Before(path)->OpenForRead(path); }
   absl::StatusOr<storage::FileInfo> Stat(Path path) override { return Before(path)->Stat(path); }
   absl::StatusOr<std::vector<storage::DirectoryEntry>> List(Path path) override {
-    return Before(path)->List(path);
+    auto entries = Before(path)->List(path);
+    if (entries.ok() && hides_loose_objects && path.Name() == "objects")
+      std::erase_if(*entries, [](const auto& entry) { return objects::IsFanOutName(entry.name); });
+    return entries;
   }
   Readable OpenPastCache(Path path) override { return base_->OpenPastCache(path); }
   absl::StatusOr<std::unique_ptr<storage::WritableFile>> OpenForWrite(Path path,
@@ -235,6 +242,10 @@ class Sweep {
       each.model.Run(each.steps);
       ++runs_;
     }
+  }
+
+  void PutLooseObjects(World* world) const {
+    for (const auto& [hex, each] : cases_) world->PutObject(each.model.id(), MakeCommit(0));
   }
 
   std::vector<std::string> Differences(storage::FileSystem& fs) const {
@@ -539,12 +550,18 @@ class ReftableCopyTest : public NeedsCurrentGit {
   void CatchUp() {
     ASSERT_OK(nodes_.Open(2));
     // Batches end at LSNs that are older than the copied files.
-    while (nodes_.replica(2).Follow().value() > 0) ASSERT_OK(nodes_.world(2).store().Materialize());
+    while (nodes_.replica(2).Follow().value() > 0) {
+      // A repository that was purged during the copy has no directory for the entries before that.
+      const absl::Status written = nodes_.world(2).store().Materialize();
+      ASSERT_TRUE(written.ok() || absl::IsNotFound(written)) << written;
+    }
     ASSERT_OK(nodes_.world(2).store().Checkpoint());
   }
-  void ExpectSweepLosesNothing(size_t from, const std::vector<wal::NodeName>& witnesses) {
-    Sweep sweep(&nodes_.world(0), 30);
+  void ExpectSweepLosesNothing(size_t from, const std::vector<wal::NodeName>& witnesses,
+                               int reads_max) {
+    Sweep sweep(&nodes_.world(0), reads_max);
     ASSERT_OK(nodes_.Follow(1));
+    sweep.PutLooseObjects(&nodes_.world(1));
     nodes_.LoseDisk(2);
     hooked_.hook = [&sweep](const StorePath& path) { sweep.BeforeRead(path); };
     EXPECT_EQ(Copy(from, witnesses).files_damaged, 0);
@@ -570,10 +587,17 @@ class ReftableCopyTest : public NeedsCurrentGit {
   ReadHookFileSystem hooked_{&nodes_.world(0).fs()};
 };
 
-TEST_F(ReftableCopyTest, ChangesAtAnyReadOfTheSourceLoseNoRef) { ExpectSweepLosesNothing(0, {}); }
+TEST_F(ReftableCopyTest, ChangesAtAnyReadOfTheSourceLoseNoRef) {
+  ExpectSweepLosesNothing(0, {}, 60);
+}
+
+TEST_F(ReftableCopyTest, ChangesAtAnyReadOfAWholeRepositoryLoseNoRef) {
+  hooked_.hides_loose_objects = true;
+  ExpectSweepLosesNothing(0, {}, 30);
+}
 
 TEST_F(ReftableCopyTest, ChangesAtAnyReadOfAWitnessLoseNoRef) {
-  ExpectSweepLosesNothing(1, {Node(0)});
+  ExpectSweepLosesNothing(1, {Node(0)}, 30);
 }
 
 TEST_F(ReftableCopyTest, PlantedLackOfHoldsLosesRefs) {
@@ -583,7 +607,7 @@ TEST_F(ReftableCopyTest, PlantedLackOfHoldsLosesRefs) {
   nodes_.LoseDisk(2);
   int reads = 0;
   hooked_.hook = [&](const StorePath& path) {
-    if (path == model.directory() / "HEAD" && ++reads == 2) model.Run("c.");
+    if (path == model.directory() / "HEAD" && ++reads == 4) model.Run("c.");
   };
   Copy(0, {});
   EXPECT_THAT(model.Found(disk(2)), HasSubstr("file is missing"));

@@ -1,0 +1,54 @@
+#include "cli/verbs/cluster_files.h"
+
+#include <string>
+
+#include "cluster/node_options.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "tests/refs/run_program.h"
+#include "tests/support/status_matchers.h"
+#include "tests/support/temp_directory.h"
+
+namespace repotxn::cli {
+namespace {
+
+TEST(ClusterFilesTest, ReadsANodeOrSaysWhatItExpected) {
+  EXPECT_EQ(ParsePlannedNode("a=Git.Example.org").value().url(), "https://git.example.org:8470");
+  EXPECT_EQ(ParsePlannedNode("a=[fd00::1]:1:2").value().url(), "https://[fd00::1]:2");
+  EXPECT_EQ(ParsePlannedNode("a=10.0.0.1:1").value().peer_port, 1);
+  for (const char* bad :
+       {"a", "a=", "=h", "A=h", "../a=h", "a=h:0", "a=h:65536", "a=h:1:2:3", "a=fd00::1", "a=[h]",
+        "a=10.0.0.256", "a=0.0.0.0", "a=h,DNS:b", "a=h\n"}) {
+    EXPECT_THAT(std::string(ParsePlannedNode(bad).status().message()),
+                ::testing::HasSubstr("expected"))
+        << bad;
+  }
+}
+
+TEST(ClusterFilesTest, AddsANodeToTheSameStoreAndOverwritesNothing) {
+  const testing::TempDirectory scratch;
+  ClusterPlan plan;
+  plan.directory = scratch.path() + "/files";
+  plan.nodes = {{"a", "a.example.org"}};
+  plan.endpoints = {"etcd.example.org:2379"};
+  const absl::Time now = absl::FromUnixSeconds(1'800'000'000);
+  const auto read = [&](const char* name) { return testing::BytesOfFile(plan.directory + name); };
+  ASSERT_OK(WriteClusterFiles(plan, now));
+  const std::string key = read("/a/node-a.key");
+  EXPECT_TRUE(absl::IsAlreadyExists(WriteClusterFiles(plan, now).status()));
+
+  plan.nodes.push_back({"b", "10.0.0.2"});
+  EXPECT_THAT(WriteClusterFiles(plan, now).value(), ::testing::ElementsAre("b"));
+
+  EXPECT_EQ(read("/a/node-a.key"), key);
+  ASSERT_OK_AND_ASSIGN(const auto a, cluster::ParseNodeOptions(read("/a/a.json")));
+  ASSERT_OK_AND_ASSIGN(const auto b, cluster::ParseNodeOptions(read("/b/b.json")));
+  EXPECT_EQ(a.store, b.store);
+  EXPECT_EQ(a.listen_address, "0.0.0.0:7400");
+  EXPECT_EQ(b.nodes.at(a.self).peer, "a.example.org:7400");
+  plan.directory = scratch.path();
+  EXPECT_TRUE(absl::IsAlreadyExists(WriteClusterFiles(plan, now).status()));
+}
+
+}  // namespace
+}  // namespace repotxn::cli
