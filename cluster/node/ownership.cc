@@ -40,7 +40,7 @@ absl::Duration Ownership::TakeOverTime() const {
 }
 
 void Ownership::Announce() {
-  if (is_announced_.exchange(true)) return;
+  if (stands_back_.load() || is_announced_.exchange(true)) return;
   IgnoreBecause(members_->Announce(), "it is tried again in the background");
 }
 
@@ -115,6 +115,7 @@ absl::StatusOr<wal::NodeName> Ownership::AwaitCaughtUp(const wal::NodeName& want
 absl::Status Ownership::TakeOver(const std::optional<wal::ReplicaRecord>& judged) {
   absl::Status taken = store_->replica()->TakeOver(judged);
   if (taken.ok()) {
+    stands_back_.store(false);
     // It has a lease of its own to find a majority.
     const storage::MutexLock lock(&mutex_);
     reached_at_ = storage::Clock::System()->Monotonic();
@@ -130,13 +131,26 @@ absl::Status Ownership::Replace(const wal::ReplicaRecord& record) {
   if (has_stranger) REPOTXN_RETURN_IF_ERROR(members_->Learn());
   const auto reached = ReachMajority(record, Timeouts(options_.lease).round_trip());
   if (!reached) {
+    if (record.owner == self_) REPOTXN_RETURN_IF_ERROR(StandBackForOthers(record));
     return absl::UnavailableError(
         "node cannot reach a majority of the cluster, or be reached by one");
   }
+  if (stands_back_.exchange(false)) Announce();
   REPOTXN_RETURN_IF_ERROR(faults_->CheckMayClaim(record));
   REPOTXN_RETURN_IF_ERROR(recovery_->CheckMayOwn(record, *reached));
   const absl::Status taken = TakeOver(record);
   return absl::IsAborted(taken) ? absl::OkStatus() : taken;
+}
+
+// The others wait for an announced node that the record names, as it does after a restart.
+absl::Status Ownership::StandBackForOthers(const wal::ReplicaRecord& record) {
+  REPOTXN_RETURN_IF_ERROR(members_->Learn());
+  const auto runs = [this](const wal::NodeName& node) {
+    return node != self_ && members_->IsAlive(node);
+  };
+  const auto others = static_cast<size_t>(std::ranges::count_if(record.replicas, runs));
+  stands_back_.store(others >= record.majority());
+  return stands_back_.load() ? Withdraw() : absl::OkStatus();
 }
 
 // Other replicas that answer and make a majority with this one; nothing if there are too few.
@@ -211,6 +225,7 @@ absl::Status Ownership::CheckMayBegin() {
 absl::Status Ownership::ClaimWhatNobodyHas() {
   txn::Replica* const replica = store_->replica();
   REPOTXN_ASSIGN_OR_RETURN(const auto record, replica->log()->ReadRecord());
+  if (!record || record->owner != self_) stands_back_.store(false);
   if (!record) return FoundWithAll();
   if (!record->HasReplica(self_) || record->IsDrained(self_)) return absl::OkStatus();
   if (record->epoch == 0) REPOTXN_RETURN_IF_ERROR(CheckMayBegin());

@@ -74,6 +74,7 @@ class Ownership {
   absl::Status KeepOnlyWithMajority();
 
  private:
+  absl::Status StandBackForOthers(const wal::ReplicaRecord& record);
   std::optional<std::vector<wal::NodeName>> ReachMajority(const wal::ReplicaRecord& record,
                                                           absl::Duration timeout);
   absl::Status FoundWithAll();
@@ -91,7 +92,8 @@ class Ownership {
   NodeSignal* const signal_;
   PeerProbe probe_;
   std::atomic<bool> is_announced_{false};
-  absl::Duration next_look_;  // When KeepOnlyWithMajority() looks for a majority again.
+  std::atomic<bool> stands_back_{false};  // While it does, Announce() does nothing.
+  absl::Duration next_look_;              // When KeepOnlyWithMajority() looks for a majority again.
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   absl::Duration reached_at_ ABSL_GUARDED_BY(mutex_);  // When a majority was last reached.

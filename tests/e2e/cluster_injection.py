@@ -258,8 +258,8 @@ class Faults:
                 break
         yield Effect(detail)
         deadline = time.monotonic() + 30
-        while (answer := e2e.request(node.url, "POST", f"scrub?repository={MAIN}", {}))[0] != 200 \
-                or not answer[1]["ok"]:
+        while (answer := e2e.request(node.url, "POST", f"scrub?repository={MAIN}", None))[0] != 200 \
+                or answer[1]["damaged"]:
             assert time.monotonic() < deadline, f"the scrub does not end the damage: {answer}"
             time.sleep(0.2)
 

@@ -48,7 +48,7 @@ class ReadHookFileSystem final : public storage::FileSystem {
   absl::StatusOr<storage::FileInfo> Stat(Path path) override { return Before(path)->Stat(path); }
   absl::StatusOr<std::vector<storage::DirectoryEntry>> List(Path path) override {
     auto entries = Before(path)->List(path);
-    if (entries.ok() && hides_loose_objects && path.Name() == "objects")
+    if (entries.ok() && hides_loose_objects && !is_inside_ && path.Name() == "objects")
       std::erase_if(*entries, [](const auto& entry) { return objects::IsFanOutName(entry.name); });
     return entries;
   }
