@@ -60,6 +60,10 @@ class Benchmark:
             path.write_text(json.dumps(config))
         self._cluster.start()
         self._tool("cluster", "transfer", self._owner.name)
+        # Inventories need a format level that the cluster takes on only while every member is up.
+        self._tool("repo", "create", "first")
+        header = Path(self._node.store, "STORE")
+        wait_for("inventories", lambda: not header.read_text().splitlines()[0].endswith(" 1"), 60)
         self._node.stop()
 
     def add_repositories(self, count: int) -> None:
@@ -132,7 +136,7 @@ class Benchmark:
 
     def _tool(self, *words: str) -> None:
         subprocess.run([Path(self._cluster.binary).with_name("repotxn"), "--server", self._owner.url, *words],
-                       check=True)
+                       check=True, stdout=sys.stderr)
 
 
 def table_of(values: dict[str, list[float]]) -> list[dict[str, object]]:

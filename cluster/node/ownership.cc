@@ -145,10 +145,10 @@ absl::Status Ownership::Replace(const wal::ReplicaRecord& record) {
 // The others wait for an announced node that the record names, as it does after a restart.
 absl::Status Ownership::StandBackForOthers(const wal::ReplicaRecord& record) {
   REPOTXN_RETURN_IF_ERROR(members_->Learn());
-  const auto runs = [this](const wal::NodeName& node) {
-    return node != self_ && members_->IsAlive(node);
+  const auto is_other = [&](const wal::NodeName& node) {
+    return node != self_ && record.HasReplica(node);
   };
-  const auto others = static_cast<size_t>(std::ranges::count_if(record.replicas, runs));
+  const auto others = static_cast<size_t>(std::ranges::count_if(members_->Announced(), is_other));
   stands_back_.store(others >= record.majority());
   return stands_back_.load() ? Withdraw() : absl::OkStatus();
 }

@@ -11,6 +11,7 @@ from local_cluster import ask, wait_for
 CATCH_UP_SECONDS = 60
 # Made by each node for itself from the objects that are there.
 DERIVED = re.compile(r"/objects/(info/commit-graph|pack/multi-pack-index|pack/pack-\w+\.bitmap)")
+REF_FILE = re.compile(r"\.git/(HEAD$|packed-refs$|refs/)")
 
 
 def tail(path, size=3000):
@@ -158,17 +159,31 @@ def files_of(store):
     return found
 
 
-def stop_and_compare(cluster, binary_dir, env):
-    """A clean end; then every file of every repository is the same on all nodes, and sound."""
+def with_refs_as_read(store, env):
+    """As files_of(), but what Git reads in the ref files stands in for them."""
+    found = {path: what for path, what in files_of(store).items() if not REF_FILE.search(path)}
+    for path in [path for path, what in found.items() if what == "directory" and re.fullmatch(r"/@id/../\w+\.git", path)]:
+        directory = f"{store}/repositories{path}"
+        with open(f"{directory}/HEAD", encoding="ascii") as head:
+            found[path] = head.read(), e2e.local_refs(directory, env)
+    return found
+
+
+def stop_and_compare(cluster, binary_dir, env, refs_were_repaired=False):
+    """A clean end; then every file of every repository is the same on all nodes, and sound. A repair of refs packs them
+    on one node alone."""
+    def files_on(node):
+        return with_refs_as_read(node.store, env) if refs_were_repaired else files_of(node.store)
+
     await_equal(cluster)
     for node in cluster.nodes:
         code = node.stop(120)
         if code != 0:
             e2e.fail(f"node {node.name} ended with {code} after SIGTERM:\n{tail(node.log)}")
     first, *others = cluster.nodes
-    files = files_of(first.store)
+    files = files_on(first)
     for node in others:
-        there = files_of(node.store)
+        there = files_on(node)
         different = [path for path in sorted({*files, *there}) if files.get(path) != there.get(path)]
         if different:
             e2e.fail(f"nodes {first.name} and {node.name} differ in {len(different)} files:\n" + "\n".join(
