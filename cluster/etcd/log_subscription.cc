@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::cluster {
@@ -35,12 +37,15 @@ int LogSubscription::FollowWithoutEtcd(const ReadMissed& missed) {
     if (!absl::SimpleHexAtoi(key.substr(key.rfind('/') + 1), &next_ahead)) ahead_.clear();
   }
   // The payload of a trimmed entry may be gone, and then only a copy helps.
+  absl::Status followed;
   if (wal::Lsn(next_ahead) == before.Next()) {
-    IgnoreBecause(replica_->FollowRows(ahead_).status(), "the count shows it");
+    followed = replica_->FollowRows(ahead_).status();
   } else if (missed) {
     const auto rows = missed(before.Next(), wal::Lsn(next_ahead).Previous());
-    if (rows.ok()) IgnoreBecause(replica_->FollowRows(*rows).status(), "the count shows it");
+    followed = rows.ok() ? replica_->FollowRows(*rows).status() : rows.status();
   }
+  if (!followed.ok())
+    storage::LogInfo(absl::StrCat("cannot apply entries that etcd lacks: ", followed.message()));
   return static_cast<int>(log.head().position.lsn.value() - before.value());
 }
 

@@ -57,7 +57,10 @@ void EtcdBinding::BindIfUnbound() {
   EtcdIdentity* const identity = sequencer_->identity();
   // It holds for this process even while the disk refuses the file.
   if (identity->bound() == 0) identity->Bind(identity->seen());
-  if (identity->bound() != 0) IgnoreBecause(Bind(identity->bound()), "the next round tries again");
+  if (identity->bound() == 0) return;
+  if (const absl::Status saved = Bind(identity->bound());
+      !saved.ok() && !has_warned_.exchange(true))
+    storage::LogWarning(absl::StrCat("cannot save etcd's id; trying again: ", saved.message()));
 }
 
 absl::StatusOr<std::string> EtcdBinding::Answer(absl::string_view header) {

@@ -59,6 +59,7 @@ class EtcdBinding {
   wal::PeerLink* const link_;
   storage::Mutex mutex_{storage::MutexRank::kSnapshot};
   std::atomic<uint64_t> saved_;
+  std::atomic<bool> has_warned_{false};
 };
 
 }  // namespace repotxn::cluster

@@ -11,7 +11,7 @@
 #include "cluster/health/etcd_binding.h"
 #include "services/store_copy.h"
 #include "storage/status_macros.h"
-#include "wal/replicated/log_history.h"
+#include "wal/format/era.h"
 #include "wal/replicated/replica_view.h"
 
 namespace repotxn::cluster {

@@ -168,7 +168,8 @@ absl::Status CatchUp::CopyFromAnyNode() {
 void CatchUp::HoldLogOn(const wal::NodeName& source) {
   renewal_.reset();
   // The stoppable link would refuse this when the node is told to stop.
-  if (held_) IgnoreBecause(txn::HeldLog(whole_link_, held_->source()).Release(), "it expires");
+  if (held_ && !txn::HeldLog(whole_link_, held_->source()).Release().ok())
+    storage::LogInfo("cannot release the log that the source keeps for the copy; that will expire");
   held_.reset();
   if (source.IsNone()) return;
   // An earlier release holds nothing, and the copy is repeated if the trim overtakes it.
@@ -180,7 +181,8 @@ void CatchUp::HoldLogOn(const wal::NodeName& source) {
         const storage::MutexLock lock(&mutex_);
         return applied_;
       }();
-      IgnoreBecause(held_->Renew(applied), "a hold that has ended shows when it is read");
+      if (absl::IsFailedPrecondition(held_->Renew(applied)))
+        return storage::LogWarning("the source no longer keeps its log for the copy");
     }
   });
 }

@@ -11,6 +11,7 @@
 #include "admin/base/json_fields.h"
 #include "daemon/cluster/cluster_api.h"
 #include "daemon/cluster/cluster_status.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::daemon {
@@ -42,7 +43,10 @@ absl::StatusOr<std::vector<wal::NodeName>> ReadNodes(const cluster::Recovery& re
 absl::StatusOr<Json> Restore(cluster::Node* node, JsonFields fields) {
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<wal::NodeName> without, ReadNodes(*node->recovery(), "without", &fields));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  IgnoreBecause(node->members()->Learn(), "it only adds the addresses of nodes that the cluster file lacks");
+  // This fails on a node that still belongs to another etcd, and only adds addresses that the cluster file lacks.
+  if (const absl::Status learned = node->members()->Learn(); !learned.ok()) {
+    storage::LogInfo(absl::StrCat("restoring with the addresses of the cluster file: ", learned.message()));
+  }
   REPOTXN_ASSIGN_OR_RETURN(const txn::RestoredLog restored, node->recovery()->Restore(without));
   return Json{{"backup_lsn", restored.before.value()},
               {"head_lsn", restored.head.value()},

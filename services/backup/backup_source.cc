@@ -14,7 +14,7 @@
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/format/store_file.h"
-#include "wal/replicated/log_history.h"
+#include "wal/format/era.h"
 
 namespace repotxn::txn::backup {
 namespace {

@@ -10,7 +10,7 @@
 //      left for its replicas.
 //        Die before it: nothing has changed. Die after it: it is done; a node that is left owns the log soon.
 //
-// LSNs of lost entries are given again, under a new incarnation (wal/replicated/log_history.h). A node that comes back after all is no replica any more; when it has lost entries its log is
+// LSNs of lost entries are given again, under a new incarnation (wal/format/era.h). A node that comes back after all is no replica any more; when it has lost entries its log is
 // another one, it says so, and begins with a copy once it is told to.
 #include <algorithm>
 #include <utility>

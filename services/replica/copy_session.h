@@ -49,11 +49,9 @@ class CopySession {
   absl::Status Download(const CopiedItem& item, storage::FileSystem& fs,
                         const storage::StorePath& to);
 
-  // These three may be called from any thread, beside all other calls. They do not affect health().
+  // These two may be called from any thread, beside all other calls. They do not affect health().
   absl::Status ReadTrees(absl::string_view request, const RowVisitor& visit) const;
-  // Keeps the session from expiring during a long transfer or local work.
-  void KeepAlive() const { IgnoreBecause(Probe(), "the next call shows it"); }
-  // Whether the session was begun, and the node has forgotten it.
+  // Whether the session was begun, and the node has forgotten it. Asking keeps it from expiring.
   bool IsSessionLost() const { return was_begun_ && absl::IsFailedPrecondition(Probe()); }
 
   // Of the files that Download() has written.

@@ -94,9 +94,9 @@ class Receiver {
     const std::vector<FileCopier::Witness> present = BeginWitnesses(witnesses, is_source_chosen);
     storage::Worker keep_alive;
     keep_alive.Start([&] {
-      while (keep_alive.Sleep(kKeepAlivePeriod)) {
-        source_.KeepAlive();
-        for (const FileCopier::Witness& witness : present) witness.session->KeepAlive();
+      while (keep_alive.Sleep(kKeepAlivePeriod) && !source_.IsSessionLost()) {
+        // A witness that has forgotten the session is asked for a new one when it is needed.
+        for (const FileCopier::Witness& witness : present) static_cast<void>(witness.session->IsSessionLost());
       }
     });
     const storage::StorePath rows = layout::Staging() / "copied-meta";  // 1

@@ -14,7 +14,7 @@
 #include "txn/format/store_file.h"
 #include "txn/state/open_checks.h"
 #include "txn/state/stored_level.h"
-#include "wal/replicated/log_history.h"
+#include "wal/format/era.h"
 
 namespace repotxn::txn {
 namespace {

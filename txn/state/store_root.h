@@ -63,7 +63,7 @@ class StoreRoot {
   const StoreId& incarnation() const { return *newest_incarnation_.load(); }
   // The incarnation under which an entry of `epoch` was committed.
   StoreId IncarnationOfEntry(uint64_t epoch) const;
-  // The era (wal/replicated/log_history.h) of a store that is or was in a cluster. It only rises.
+  // The era (wal/format/era.h) of a store that is or was in a cluster. It only rises.
   uint32_t era() const { return era_.load(); }
   void EnterEra(uint32_t era) ABSL_LOCKS_EXCLUDED(era_mutex_);
   int lock_descriptor() const { return lock_descriptor_.load(); }

@@ -1,7 +1,6 @@
 #include "wal/replicated/log_history.h"
 
 #include <algorithm>
-#include <array>
 
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -13,7 +12,6 @@ namespace {
 
 constexpr size_t kHistoryEndBytes = 8;
 constexpr size_t kEpochStartBytes = 8 + kReplicaPositionBytes;
-constexpr size_t kEraBytes = 4;
 
 }  // namespace
 
@@ -73,25 +71,6 @@ bool LogHistory::IsExact(const EpochStart* start) const {
   REPOTXN_DCHECK(start >= starts_.data() && start < starts_.data() + starts_.size());
   if (start->epoch == 0) return false;
   return start == starts_.data() ? start->first.lsn == Lsn(1) : (start - 1)->epoch != 0;
-}
-
-uint64_t EpochOfNextEra(uint64_t epoch, const LogPosition& last) {
-  // Nodes that never heard of an earlier cut must not arrive at its era, so the step varies.
-  const uint64_t era = uint64_t{EraOfEpoch(epoch)} + 1 + last.chain.bytes[0];
-  return (era << 32) + 1;
-}
-
-StoreId IncarnationOfEra(const StoreId& store, uint32_t era) {
-  std::array<uint8_t, StoreId::kBytes> bytes{};
-  std::copy(store.bytes().begin(), store.bytes().end(), bytes.begin());
-  // The first digits differ, since those are what people compare.
-  for (size_t i = 0; i < kEraBytes; ++i) bytes[i] ^= static_cast<uint8_t>(era >> (8 * i));
-  return StoreId(bytes);
-}
-
-std::optional<uint32_t> EraOfIncarnation(const StoreId& store, const StoreId& incarnation) {
-  if (store.bytes().substr(kEraBytes) != incarnation.bytes().substr(kEraBytes)) return std::nullopt;
-  return Load32(store.bytes(), 0) ^ Load32(incarnation.bytes(), 0);
 }
 
 }  // namespace repotxn::wal

@@ -4,22 +4,17 @@
 // first entry of an epoch agree on as much of that epoch as both have. The first entry of each
 // epoch is therefore enough to compare logs that no longer overlap.
 //
-// The upper half of an epoch is its era. It rises when committed entries are given up, so that
-// their LSNs are used again, and each era of a store has an incarnation of its own.
-//
 // Values and pure functions. Thread-compatible.
 #ifndef REPOTXN_WAL_REPLICATED_LOG_HISTORY_H_
 #define REPOTXN_WAL_REPLICATED_LOG_HISTORY_H_
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "storage/id128.h"
 #include "wal/format/entry_codec.h"
 #include "wal/lsn.h"
 
@@ -62,15 +57,6 @@ class LogHistory {
   Lsn end_;
   std::vector<EpochStart> starts_;  // Ordered by LSN.
 };
-
-inline uint32_t EraOfEpoch(uint64_t epoch) { return static_cast<uint32_t>(epoch >> 32); }
-// The first epoch of a later era than that of `epoch`, for a log that is cut after `last`.
-uint64_t EpochOfNextEra(uint64_t epoch, const LogPosition& last);
-
-// The incarnation of era 0 is the id of the store.
-StoreId IncarnationOfEra(const StoreId& store, uint32_t era);
-// Nothing if it is no incarnation of that store.
-std::optional<uint32_t> EraOfIncarnation(const StoreId& store, const StoreId& incarnation);
 
 }  // namespace repotxn::wal
 

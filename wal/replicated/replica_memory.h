@@ -23,7 +23,7 @@ struct ReplicaMemory {
   std::optional<ReplicaRecord> record = {};
   // The newest that a record, an entry or another replica has shown.
   uint64_t epoch = 0;
-  // The newest era (wal/replicated/log_history.h) of which this node's log is known to be a part.
+  // The newest era (wal/format/era.h) of which this node's log is known to be a part.
   uint32_t era = 0;
 
   friend bool operator==(const ReplicaMemory&, const ReplicaMemory&) = default;

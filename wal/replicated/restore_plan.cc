@@ -8,7 +8,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
-#include "wal/replicated/log_history.h"
+#include "wal/format/era.h"
 
 namespace repotxn::wal {
 namespace {

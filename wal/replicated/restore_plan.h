@@ -3,7 +3,7 @@
 // Replicas learn only of what is committed [A19]. So what any of them knows counts, whoever it is, and the sequencer follows:
 //
 //   record   the newest replicas that anybody knows; an epoch beyond all that were heard of, so that nothing which is still on its
-//            way from an older ownership is ever applied. It begins a new era (wal/replicated/log_history.h) if entries may be lost
+//            way from an older ownership is ever applied. It begins a new era (wal/format/era.h) if entries may be lost
 //   trim     what a majority holds durably outside the log. Below it payload may be gone everywhere: rows that a backup brings
 //            back would name files that nobody has
 //   head     that of the backup, or `trim` when it is newer. From there on the node with the newest entry puts the rows again, out

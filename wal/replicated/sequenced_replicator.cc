@@ -9,6 +9,7 @@
 #include "storage/base/check.h"
 #include "storage/random.h"
 #include "storage/status_macros.h"
+#include "wal/format/era.h"
 #include "wal/format/segment.h"
 #include "wal/replicated/sequenced_turn.h"
 
