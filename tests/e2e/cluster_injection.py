@@ -175,7 +175,8 @@ class Faults:
         yield Effect("as another cluster" if token else "", cause="cluster restore", allows_local_reads=True)
         # A node may not have reconnected to etcd yet.
         deadline = time.monotonic() + 30
-        while (answer := e2e.request(node.url, "POST", "cluster/restore", {}))[0] == 503 and time.monotonic() < deadline:
+        while (answer := e2e.request(node.url, "POST", "cluster/restore", {}))[0] == 503:
+            assert time.monotonic() < deadline, f"cluster restore got {answer}"
             time.sleep(0.2)
         assert answer[0] == 200, f"cluster restore got {answer}"
 
