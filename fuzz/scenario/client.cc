@@ -292,11 +292,14 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
                                      .no_deref = true}));
     case kReadFile:
       return Shown(txn.ReadFile(id, a[1]), word);
-    case kPutFile:
+    case kPutFile: {
       if (a[1] != "config") return Done(txn.PutFile(id, a[1], FileOf(a[2])));
-      // If the format cannot be read, the write fails too, and its error is the result.
-      return Done(
-          txn.PutFile(id, a[1], ConfigOf(a[2], txn.ReadRefFormat(id).value_or(RefFormat::kFiles))));
+      const absl::StatusOr<RefFormat> format = txn.ReadRefFormat(id);
+      // Unless a fault was the cause, the write fails too, and its error is the result.
+      if (!format.ok() && faults_.is_disturbed() && !absl::IsNotFound(format.status()))
+        return format.status();
+      return Done(txn.PutFile(id, a[1], ConfigOf(a[2], format.value_or(RefFormat::kFiles))));
+    }
     case kRemoveFile:
       return Done(txn.RemoveFile(id, a[1]));
     case kMakeDirectory:

@@ -450,6 +450,8 @@ std::string ModelTransaction::Maintain(const Context& c) {
   UseObjects(c[0]);
   view_.Read(c[0] + ":rewritten");
   view_.Read(c[0] + ":indexed");
+  // A renewal rewrites a cruft pack if its own pack has the same objects.
+  view_.Read(c[0] + ":renewed");
   // Whether two tasks exclude each other depends on the layout of the packs, which is not modelled.
   if (has_maintained_ && c.call.verb != Verb::kWriteIndexes && c.call.result == "refused")
     return "refused";

@@ -72,6 +72,24 @@ class Surveyor {
 
   absl::StatusOr<NetworkSurvey> Run(const RepositoryId& id) {
     REPOTXN_ASSIGN_OR_RETURN(survey_.members, ListForkNetwork(*parts_.state, id));
+    const absl::Status searched = Search();
+    if (searched.ok()) return std::move(survey_);
+    // A purge on request does not wait for readers, to whom the missing files look like damage.
+    for (const NetworkMember& member : survey_.members) {
+      if (parts_.state->WasPurgedAfter(member.id, wal::Lsn::Zero()).value_or(false))
+        return absl::AbortedError("a repository of the fork network was purged meanwhile");
+    }
+    return searched;
+  }
+
+ private:
+  struct OwnObjects {
+    std::shared_ptr<const wal::Lsn> files;
+    std::shared_ptr<RepositoryState> state;
+    std::unique_ptr<objects::ObjectSet> set;
+  };
+
+  absl::Status Search() {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<NetworkMember> users, MembersThatSeeAny());
     // A member without an entry has all of its objects read.
     std::map<RepositoryId, std::string> to_read;
@@ -81,15 +99,8 @@ class Surveyor {
     }
     for (const NetworkMember& user : users) REPOTXN_RETURN_IF_ERROR(Judge(user));
     survey_.not_blobs.assign(not_blobs_.begin(), not_blobs_.end());
-    return std::move(survey_);
+    return absl::OkStatus();
   }
-
- private:
-  struct OwnObjects {
-    std::shared_ptr<const wal::Lsn> files;
-    std::shared_ptr<RepositoryState> state;
-    std::unique_ptr<objects::ObjectSet> set;
-  };
 
   absl::StatusOr<OwnObjects> Open(const NetworkMember& member) {
     REPOTXN_RETURN_IF_ERROR(limit_.Check());
