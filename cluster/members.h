@@ -1,7 +1,7 @@
 // The nodes of a store as its operator sees them: by the names that he gave them, how they are reached, how they come and go.
 //
 // Addresses. Those in this node's configuration hold for the names that stand there. Any other node is where it says it is, in the row
-// that it announces as long as it lives: so nobody has to be started again for a new one.
+// that it announces as long as it lives: so nobody has to be started again for a new one. Without that row it is where it was last.
 //
 // A node that has been started with an empty disk copies the store and follows; it counts for nothing until it is added. One that comes
 // back under its old name with another disk is put in the place of the old one by the owner, when it has everything.
@@ -60,6 +60,9 @@ class Members {
   // Looks who lives, and where. kUnavailable.
   absl::Status Learn() ABSL_LOCKS_EXCLUDED(mutex_);
   absl::Status Learn(absl::Duration timeout) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Sets where the members were last, by their names without a disk. Calls to them go there unless the configuration or an
+  // announcement has another address.
+  void Remember(std::map<wal::NodeName, NodeAddresses> addresses) ABSL_LOCKS_EXCLUDED(mutex_);
   std::optional<NodeAddresses> AddressesOf(const wal::NodeName& node) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Nodes that have announced themselves, members or not, as far as was learned.
@@ -95,6 +98,8 @@ class Members {
   absl::Status TidyUp();
 
  private:
+  // Gives the link the address of each node that is known.
+  absl::Status UpdateLink() ABSL_LOCKS_EXCLUDED(mutex_);
   // The node of this name that lives and is no member.
   std::optional<wal::NodeName> FindJoining(const wal::ReplicaRecord& record, const wal::NodeName& node) const
       ABSL_LOCKS_EXCLUDED(mutex_);
@@ -117,6 +122,7 @@ class Members {
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::map<wal::NodeName, NodeAddresses> announced_ ABSL_GUARDED_BY(mutex_);
+  std::map<wal::NodeName, NodeAddresses> remembered_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::cluster

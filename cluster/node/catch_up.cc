@@ -28,6 +28,8 @@ constexpr absl::Duration kCopyRetryPause = absl::Milliseconds(500);
 constexpr absl::Duration kProgressPeriod = absl::Milliseconds(200);
 // Enough to keep the disks and the link busy while a stream waits for one of them.
 constexpr int kCopyStreams = 4;
+// A replay fetches and syncs the payload of each entry in turn, so a longer log is copied instead.
+constexpr uint64_t kReplayedEntriesMax = 200;
 constexpr int64_t kSpoolBytesMax = int64_t{1} << 30;
 
 }  // namespace
@@ -86,6 +88,7 @@ absl::Status CatchUp::CopyIfNeeded() {
   REPOTXN_ASSIGN_OR_RETURN(const bool has_store,
                            storage::Exists(*file_system_, txn::layout::StoreFile()));
   if (!is_wanted && has_store) return absl::OkStatus();
+  bool may_replay = false;
   if (!is_wanted) {
     // A new directory: is the log still there from its first entry on?
     REPOTXN_ASSIGN_OR_RETURN(const auto trim,
@@ -93,13 +96,21 @@ absl::Status CatchUp::CopyIfNeeded() {
     if (trim.empty()) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position,
                              wal::DecodeReplicaPosition(trim.front().value));
-    if (position.lsn == wal::Lsn::Zero()) return absl::OkStatus();
+    may_replay = position.lsn == wal::Lsn::Zero();
+  }
+  if (may_replay) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto late_entry,
+                             sequencer_->Read({keys_.log(wal::Lsn(kReplayedEntriesMax + 1)), "", 0},
+                                              kFirstAnswerTimeout));
+    if (late_entry.empty()) return absl::OkStatus();
   }
   while (true) {
     absl::Status copied = CopyFromAnyNode();
     REPOTXN_RETURN_IF_ERROR(CheckNotCancelled());
     // A node that has never reached a source is more likely to have a wrong configuration.
-    if (!IsWorthWaitingFor(copied) || !txn::WantsCopy(file_system_).value_or(false)) return copied;
+    if (!txn::WantsCopy(file_system_).value_or(false))
+      return may_replay ? absl::OkStatus() : copied;
+    if (!IsWorthWaitingFor(copied)) return copied;
     REPOTXN_RETURN_IF_ERROR(PauseAfter(copied));
   }
 }

@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "storage/base/check.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -61,20 +62,37 @@ absl::Status Members::Learn() { return Learn(kMemberTimeout); }
 absl::Status Members::Learn(absl::Duration timeout) {
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, RowsBelow(keys_.nodes(), timeout));
   std::map<wal::NodeName, NodeAddresses> announced;
-  GrpcPeerLink::Addresses peers;
   for (const auto& [text, value] : rows) {
     const auto name = wal::NodeName::Parse(text);
     const std::pair<std::string, std::string> addresses = absl::StrSplit(value, absl::MaxSplits(' ', 1));
-    if (!name.ok()) continue;
-    announced[*name] = {addresses.first, addresses.second};
-    peers[name->plain()] = addresses.first;
+    if (name.ok()) announced[*name] = {addresses.first, addresses.second};
   }
-  GrpcPeerLink::Addresses configured;
-  for (const auto& [name, addresses] : options_.nodes) configured[name] = peers[name] = addresses.peer;
   {
     const storage::MutexLock lock(&mutex_);
     announced_ = std::move(announced);
   }
+  return UpdateLink();
+}
+
+void Members::Remember(std::map<wal::NodeName, NodeAddresses> addresses) {
+  {
+    const storage::MutexLock lock(&mutex_);
+    remembered_ = std::move(addresses);
+  }
+  // The link was created with the configured addresses, so it accepts at least those.
+  const absl::Status updated = UpdateLink();
+  REPOTXN_DCHECK(updated.ok());
+}
+
+absl::Status Members::UpdateLink() {
+  GrpcPeerLink::Addresses peers;
+  {
+    const storage::MutexLock lock(&mutex_);
+    for (const auto& [name, addresses] : remembered_) peers[name] = addresses.peer;
+    for (const auto& [name, addresses] : announced_) peers[name.plain()] = addresses.peer;
+  }
+  GrpcPeerLink::Addresses configured;
+  for (const auto& [name, addresses] : options_.nodes) configured[name] = peers[name] = addresses.peer;
   // One that says nonsense of itself is not to cut off the others.
   return link_->SetPeers(peers).ok() ? absl::OkStatus() : link_->SetPeers(configured);
 }
@@ -82,8 +100,9 @@ absl::Status Members::Learn(absl::Duration timeout) {
 std::optional<NodeAddresses> Members::AddressesOf(const wal::NodeName& node) const {
   if (const auto known = options_.nodes.find(node.plain()); known != options_.nodes.end()) return known->second;
   const storage::MutexLock lock(&mutex_);
-  const auto told = announced_.find(node);
-  return told == announced_.end() ? std::nullopt : std::make_optional(told->second);
+  if (const auto told = announced_.find(node); told != announced_.end()) return told->second;
+  const auto last = remembered_.find(node.plain());
+  return last == remembered_.end() ? std::nullopt : std::make_optional(last->second);
 }
 
 std::vector<wal::NodeName> Members::Announced() const {

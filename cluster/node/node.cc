@@ -14,6 +14,7 @@
 #include "cluster/health/peer_hearsay.h"
 #include "cluster/node/catch_up.h"
 #include "cluster/node/failover_watch.h"
+#include "cluster/node/member_upkeep.h"
 #include "cluster/node/node_profile.h"
 #include "cluster/node/node_rounds.h"
 #include "cluster/node/node_setup.h"
@@ -62,6 +63,7 @@ class Node::Impl {
     sequencer_->identity()->Bind(ReadEtcdBinding(*file_system_));
     REPOTXN_ASSIGN_OR_RETURN(link_, GrpcPeerLink::Create(LinkOptions(std::move(certificates.pem))));
     members_ = std::make_unique<Members>(options_, self_, sequencer_.get(), link_.get());
+    members_->Remember(ReadAddressBook(*file_system_));
     replication_ = {options_.store, self_, sequencer_.get(), link_.get()};
     REPOTXN_RETURN_IF_ERROR(OpenStore(root, store_options));
     if (const absl::Status saved = SaveDiskName(file_system_.get(), self_); !saved.ok()) {
@@ -99,7 +101,9 @@ class Node::Impl {
                                            condition_.get(), faults_.get(), hearsay_.get(), ownership_.get(), recovery_.get(),
                                            binding_.get(), &signal_, restart);
     failover_ = std::make_unique<FailoverWatch>(store_.get(), sequencer_.get(), link_.get(), condition_.get(), ownership_.get(), &signal_);
+    member_upkeep_ = std::make_unique<MemberUpkeep>(store_.get(), file_system_.get(), members_.get());
     signal_.Attach(Workers());
+    member_upkeep_->Start(RoundTime(options_));
     rounds_->Start();
     // The other two threads block while etcd is unreachable.
     hearsay_->Start(RoundTime(options_));
@@ -116,6 +120,7 @@ class Node::Impl {
   absl::Status Stop() {
     if (!signal_.Stop()) return absl::OkStatus();
     upkeep_->RequestStop();
+    member_upkeep_->worker()->RequestStop();
     for (storage::Worker* const worker : Workers()) worker->Stop();
     for (const absl::string_view method : {kTakeOverMethod, kBarrierMethod}) link_->Serve(method, nullptr);
     if (ownership_->is_owner()) {
@@ -127,6 +132,7 @@ class Node::Impl {
     }
     // After the transfer, which must not wait for a round of upkeep.
     upkeep_->Stop();
+    member_upkeep_->worker()->Stop();
     surveyor_->StopServing();
     // Not before: who does not answer is replaced.
     link_->Serve(kPingMethod, nullptr);
@@ -318,6 +324,7 @@ class Node::Impl {
   std::unique_ptr<PeerHearsay> hearsay_;
   std::unique_ptr<NodeRounds> rounds_;
   std::unique_ptr<FailoverWatch> failover_;
+  std::unique_ptr<MemberUpkeep> member_upkeep_;
   storage::Worker expiry_watch_;
 };
 

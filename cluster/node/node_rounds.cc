@@ -13,9 +13,8 @@
 namespace repotxn::cluster {
 namespace {
 
-// Rounds between two looks at payload that nobody may want any more, and at the other members.
+// Rounds between two looks at payload that nobody may want any more.
 constexpr int kPayloadRounds = 200;
-constexpr int kMemberRounds = 20;
 constexpr absl::Duration kMetadataLookPeriod = absl::Seconds(1);
 constexpr absl::Duration kLastingFailure = absl::Seconds(10);
 
@@ -151,9 +150,6 @@ absl::Status NodeRounds::WorkOnce(int round) {
   if (!is_stuck && !condition_->IsDiskHung()) ownership_->Announce();
   REPOTXN_RETURN_IF_ERROR(HandOverIfFaulty());
   REPOTXN_RETURN_IF_ERROR(FollowAndCheckOwner());
-  if (round % kMemberRounds == 0) {
-    REPOTXN_RETURN_IF_ERROR(replica->log()->is_owner() ? members_->TidyUp() : members_->Learn());
-  }
   if (round % kPayloadRounds == kPayloadRounds - 1) {
     REPOTXN_RETURN_IF_ERROR(replica->RemoveDeadPayload());
   }

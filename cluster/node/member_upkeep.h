@@ -1,0 +1,47 @@
+// The thread that keeps the members' addresses on disk and, on the owner, admits a member that has
+// come back with a new disk. It may wait many seconds for such a node, which NodeRounds must not.
+//
+// Thread-safe. The arguments of the constructor must outlive it.
+#ifndef REPOTXN_CLUSTER_NODE_MEMBER_UPKEEP_H_
+#define REPOTXN_CLUSTER_NODE_MEMBER_UPKEEP_H_
+
+#include <cstdint>
+
+#include "absl/time/time.h"
+#include "cluster/members.h"
+#include "cluster/node/address_book.h"
+#include "storage/base/worker.h"
+#include "storage/file_system.h"
+#include "txn/store.h"
+
+namespace repotxn::cluster {
+
+class MemberUpkeep {
+ public:
+  MemberUpkeep(txn::Store* store, storage::FileSystem* file_system, Members* members)
+      : store_(store),
+        file_system_(file_system),
+        members_(members),
+        saved_(ReadAddressBook(*file_system)) {}
+
+  void Start(absl::Duration round_time);
+  // Wakes and stops the thread.
+  storage::Worker* worker() { return &worker_; }
+
+ private:
+  absl::Status SaveAddresses();
+  void Report(const absl::Status& done);
+
+  txn::Store* const store_;
+  storage::FileSystem* const file_system_;
+  Members* const members_;
+  // Only the thread uses these three.
+  AddressBook saved_;
+  uint64_t configuration_ = 0;
+  absl::Status reported_;
+  storage::Worker worker_;
+};
+
+}  // namespace repotxn::cluster
+
+#endif  // REPOTXN_CLUSTER_NODE_MEMBER_UPKEEP_H_
