@@ -1,5 +1,6 @@
 #include "daemon/server.h"
 
+#include <algorithm>
 #include <atomic>
 #include <csignal>
 #include <cstdio>
@@ -31,6 +32,7 @@
 #include "storage/os/host_paths.h"
 #include "storage/os/host_programs.h"
 #include "storage/os/lock_holders.h"
+#include "storage/os/port_probe.h"
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "txn/store.h"
@@ -46,6 +48,13 @@ namespace {
 // To itself: a node of a cluster begins anew.
 constexpr int kRestartSignal = SIGUSR1;
 
+admin::Json FindingOf(absl::string_view subject, const absl::Status& status,
+                      absl::string_view if_ok) {
+  return {{"subject", std::string(subject)},
+          {"result", status.ok() ? "ok" : "error"},
+          {"detail", std::string(status.ok() ? if_ok : status.message())}};
+}
+
 #if REPOTXN_CLUSTER
 bool IsFaultOfThisMachine(const absl::Status& failure) { return cluster::LocalErrnoOf(failure) != 0; }
 #else
@@ -58,8 +67,8 @@ constexpr const char* kNoClusterSupport =
 absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const auto&...) { return absl::UnimplementedError(kNoClusterSupport); }
 
 admin::Json CheckClusterFile(const std::string&) {
-  const admin::Json finding = {{"subject", "repotxnd"}, {"result", "error"}, {"detail", kNoClusterSupport}};
-  return {{"ok", false}, {"findings", admin::Json::array({finding})}};
+  return admin::Json::array(
+      {FindingOf("repotxnd", absl::UnimplementedError(kNoClusterSupport), "")});
 }
 #endif
 
@@ -90,6 +99,12 @@ absl::StatusOr<http::TlsContext::Shared> LoadServerTls(const ServerOptions& opti
   return http::TlsContext::ForServer(options.tls_cert, options.tls_key);
 }
 
+absl::Status CheckHasTokens(const ServerOptions& options) {
+  if (!options.token_file.empty() || IsLoopback(options.http.host)) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      "listening on an address other than loopback requires --token-file");
+}
+
 // What is loaded before the store is opened, so that a bad file creates no store.
 struct Prerequisites {
   std::unique_ptr<Authorizer> authorizer;
@@ -111,6 +126,45 @@ absl::StatusOr<Prerequisites> LoadPrerequisites(const ServerOptions& options) {
     REPOTXN_ASSIGN_OR_RETURN(loaded.access_log, AccessLog::Open(options.access_log));
   }
   return loaded;
+}
+
+// The findings for a server's configuration and the cluster file that it names.
+admin::Json CheckConfiguration(const std::string& path) {
+  absl::StatusOr<ServerOptions> options = ReadServerConfig(path);
+  if (options.ok() && options->cluster_file.empty())
+    options =
+        absl::InvalidArgumentError(path + " names no cluster file: expected `cluster = FILE`");
+  if (!options.ok()) return admin::Json::array({FindingOf("file", options.status(), "")});
+  options->access_log.clear();  // Opening it would create it.
+  absl::Status usable = LoadPrerequisites(*options).status();
+  admin::Json findings = admin::Json::array();
+  if (!options->http.host.empty()) {
+    usable.Update(CheckHasTokens(*options));
+    const std::string address =
+        absl::StrCat(HostForUrl(options->http.host), ":", options->http.port);
+    // The node may be running.
+    findings.push_back(
+        storage::ProbePort(address) == storage::PortState::kInUse
+            ? admin::Json{{"subject", "listen"},
+                          {"result", "warning"},
+                          {"detail",
+                           address + " is in use, which is right only while the node runs"}}
+            : FindingOf("listen", storage::CheckCanListen(address), "can listen on " + address));
+  }
+  findings.push_back(FindingOf("configuration", usable, "the files that it names can be loaded"));
+  for (const admin::Json& finding : CheckClusterFile(options->cluster_file))
+    findings.push_back(finding);
+  return findings;
+}
+
+// The answer of `repotxn cluster check`.
+admin::Json CheckSetupFile(const std::string& path) {
+  const bool is_configuration =
+      path.ends_with(".conf") ||
+      !(path.ends_with(".json") || absl::StrContains(ReadTextFile(path).value_or("{"), '{'));
+  const admin::Json findings = is_configuration ? CheckConfiguration(path) : CheckClusterFile(path);
+  const auto is_error = [](const admin::Json& finding) { return finding.at("result") == "error"; };
+  return {{"ok", std::none_of(findings.begin(), findings.end(), is_error)}, {"findings", findings}};
 }
 
 // Starts a server, and turns SIGTERM or SIGINT, which must be blocked, into a request to `stop` meanwhile.
@@ -276,10 +330,7 @@ Server::~Server() {
 
 absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& options, std::function<void()> restart,
                                                       storage::CancellationToken cancellation) {
-  if (options.token_file.empty() && !IsLoopback(options.http.host)) {
-    return absl::FailedPreconditionError(
-        "listening on an address other than loopback requires --token-file");
-  }
+  REPOTXN_RETURN_IF_ERROR(CheckHasTokens(options));
   REPOTXN_ASSIGN_OR_RETURN(Prerequisites prerequisites, LoadPrerequisites(options));
   ServerOptions resolved = options;
   if (!options.push.hooks_directory.empty()) {
@@ -329,7 +380,7 @@ int RunDaemon(int argc, char** argv) {
     return 2;
   }
   if (line->action == CommandLine::Action::kCheckCluster) {
-    const admin::Json checked = CheckClusterFile(line->options.cluster_file);
+    const admin::Json checked = CheckSetupFile(line->options.cluster_file);
     std::fputs(admin::JsonText(checked).c_str(), stdout);
     return checked.value("ok", false) ? 0 : 1;
   }

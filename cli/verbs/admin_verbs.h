@@ -88,6 +88,7 @@ enum class VerbTarget : uint8_t {
   kStoreOrServer,
   kServer,    // A store has no such route, and refuses the call.
   kOptional,  // It also runs with neither.
+  kLocal,     // It takes neither.
 };
 
 struct AdminVerb : VerbSyntax {

@@ -175,6 +175,22 @@ absl::StatusOr<FileTexts> ReadOrMakeAuthority(storage::FileSystem& root, std::st
   return files;
 }
 
+// A node whose file lacks the others would found a second cluster if etcd lost the store's record.
+absl::Status CheckNamesOldNodes(storage::FileSystem& root, const ClusterPlan& plan) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, root.List(storage::StorePath()));
+  for (const auto& entry : entries) {
+    const auto is_it = [&entry](const PlannedNode& node) { return node.name == entry.name; };
+    if (!wal::NodeName::Parse(entry.name).ok() || absl::c_any_of(plan.nodes, is_it)) continue;
+    const storage::StorePath file = storage::StorePath() / entry.name / (entry.name + ".json");
+    if (!root.Stat(file).ok()) continue;
+    return absl::AlreadyExistsError(absl::StrCat(
+        "it has the files of node ", entry.name,
+        ", which is not in the list: name all nodes, old and new, or remove the directory of one "
+        "that has left the cluster"));
+  }
+  return absl::OkStatus();
+}
+
 // `cluster` has the fields that are equal for all nodes. Names in the working directory come before
 // those beside a configuration, so the files that differ between nodes have the node's name.
 absl::StatusOr<FileTexts> PlanNode(const PlannedNode& node, admin::Json cluster, FileTexts files,
@@ -276,6 +292,7 @@ absl::StatusOr<std::vector<std::string>> WriteClusterFiles(const ClusterPlan& pl
   const std::string store(absl::StripAsciiWhitespace(authority["store-id"]));
   if (!plan.store_id.empty() && !absl::EqualsIgnoreCase(store, plan.store_id))
     return absl::AlreadyExistsError(absl::StrCat("the directory is for the store ", store));
+  REPOTXN_RETURN_IF_ERROR(CheckNamesOldNodes(*root, plan));
   cluster["store"] = store;
   shared["ca.pem"] = authority["ca.pem"];
   shared["tokens"] = authority["tokens"];

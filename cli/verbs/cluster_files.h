@@ -48,7 +48,8 @@ absl::StatusOr<ClusterPlan> ReadClusterPlan(const AdminArguments& arguments);
 // a directory appears whole or not at all.
 //
 // Errors: kInvalidArgument if an input file cannot be used; kAlreadyExists if the directory holds
-// something else, or every node has its directory; those of the file system.
+// something else or a node that is not in the plan, or if every node has its directory; those of
+// the file system.
 absl::StatusOr<std::vector<std::string>> WriteClusterFiles(const ClusterPlan& plan, absl::Time now);
 
 }  // namespace repotxn::cli

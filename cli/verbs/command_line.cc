@@ -61,7 +61,12 @@ absl::Status ReadAdminVerb(const AdminVerb& verb, const std::vector<std::string>
                            GivenOptions options, CommandLine& command) {
   command.verb = Verb::kAdmin;
   command.admin = &verb;
-  if (command.store.empty() && command.server.empty() && verb.target != VerbTarget::kOptional) {
+  const bool has_target = !command.store.empty() || !command.server.empty();
+  // It would look as if the verb had acted on that store or server.
+  if (has_target && verb.target == VerbTarget::kLocal) {
+    return Usage(absl::StrCat(verb.name(), " takes neither --store nor --server"));
+  }
+  if (!has_target && verb.target != VerbTarget::kOptional && verb.target != VerbTarget::kLocal) {
     return Usage("--store is missing (or --server)");
   }
   for (const char* const name : {"token-file", "tls-ca"}) {

@@ -22,7 +22,8 @@ struct HelpTopic {
 std::vector<HelpTopic> HelpTopics() {
   std::vector<HelpTopic> topics;
   for (const AdminVerb& verb : AdminVerbs()) {
-    topics.push_back({&verb, verb.target != VerbTarget::kServer, true, &verb});
+    const bool has_target = verb.target != VerbTarget::kLocal;
+    topics.push_back({&verb, has_target && verb.target != VerbTarget::kServer, has_target, &verb});
   }
   for (const bool works_on_server : {true, false}) {
     for (const StoreVerb& verb : StoreVerbs()) {
@@ -33,9 +34,11 @@ std::vector<HelpTopic> HelpTopics() {
   return topics;
 }
 
+bool IsLocal(const HelpTopic& topic) { return !topic.works_on_store && !topic.works_on_server; }
+
 std::vector<std::string> UsagesOf(const HelpTopic& topic, const std::string& command) {
   std::vector<std::string> usages;
-  if (topic.admin != nullptr && topic.admin->target == VerbTarget::kOptional) {
+  if (IsLocal(topic) || (topic.admin != nullptr && topic.admin->target == VerbTarget::kOptional)) {
     usages.push_back("repotxn " + command + " [options]");
   }
   if (topic.works_on_store) usages.push_back("repotxn --store DIR " + command + " [options]");
@@ -45,7 +48,8 @@ std::vector<std::string> UsagesOf(const HelpTopic& topic, const std::string& com
 
 admin::CommandHelp CommandHelpOf(const HelpTopic& topic) {
   return {topic.verb->Synopsis(), topic.verb->summary,
-          !topic.works_on_store   ? "commands for --server only"
+          IsLocal(topic)          ? "commands that need neither"
+          : !topic.works_on_store ? "commands for --server only"
           : topic.works_on_server ? "commands for --store or --server"
                                   : "commands for --store only"};
 }

@@ -29,15 +29,7 @@ absl::StatusOr<admin::Call> CheckInitArguments(const AdminArguments& arguments) 
   return admin::Call();
 }
 
-// It would look as if the verb had acted on that store or server.
-absl::Status CheckIsLocal(const CommandLine& command) {
-  if (command.store.empty() && command.server.empty()) return absl::OkStatus();
-  return absl::InvalidArgumentError(
-      absl::StrCat(command.admin->name(), " takes neither --store nor --server"));
-}
-
 Outcome RunClusterInit(VerbContext& context) {
-  if (absl::Status local = CheckIsLocal(context.command()); !local.ok()) return context.Show(local);
   const absl::StatusOr<ClusterPlan> plan = ReadClusterPlan(context.arguments());
   if (!plan.ok()) return context.Show(plan.status());
   const auto written = WriteClusterFiles(*plan, storage::Clock::System()->Now());
@@ -70,7 +62,7 @@ void WriteInitReport(const admin::Json& body, std::ostream& out) {
   const std::string name = example->value("name", "");
   const std::string files = absl::StrCat(directory, "/", name, "/");
   out << "\nCopy each directory to its node, and start the node there. For node " << name << ":\n"
-      << "  repotxn cluster check " << files << name << ".json\n"
+      << "  repotxn cluster check " << files << name << ".conf\n"
       << "  repotxnd serve --config " << files << name << ".conf --store DIR\n"
       << "When all nodes run:\n"
       << "  repotxn --server " << example->value("url", "") << " --tls-ca " << files
@@ -101,7 +93,6 @@ absl::StatusOr<admin::Reply> CheckWithServerProgram(const std::string& file) {
 }
 
 Outcome RunClusterCheck(VerbContext& context) {
-  if (absl::Status local = CheckIsLocal(context.command()); !local.ok()) return context.Show(local);
   return context.Show(CheckWithServerProgram(context.arguments().Operand(0)));
 }
 
@@ -129,16 +120,17 @@ VerbGroup SetupVerbs() {
          "etcd-prefix", "store-id"}},
        CheckInitArguments,
        {.write = WriteInitReport},
-       VerbTarget::kOptional,
+       VerbTarget::kLocal,
        RunClusterInit},
       {{{"cluster", "check"},
-        "test a node's cluster file against etcd and the other nodes, on that node's machine",
+        "test a node's configuration or cluster file against etcd and the other nodes, on that "
+        "node's machine",
         {"FILE"},
         1,
         {}},
        no_call,
        {.write = WriteCheckReport},
-       VerbTarget::kOptional,
+       VerbTarget::kLocal,
        RunClusterCheck}};
   return {std::move(verbs),
           {{"etcd", "ENDPOINTS", "a comma-separated list of etcd's client addresses; required"},

@@ -6,6 +6,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
 #include "cli/base/answer.h"
 #include "storage/os/standard_streams.h"
@@ -58,12 +59,17 @@ void WriteText(const AdminVerb& verb, const Json& body, std::ostream& out) {
       out << PrintableValue(value) << "\n";
       continue;
     }
-    out << value.size() << "\n";
+    const std::vector<std::string> columns =
+        name == "refs" ? std::vector<std::string>{"value", "name"} : verb.output.columns;
+    out << value.size();
+    // Only on a terminal, because scripts read these lines.
+    if (!value.empty() && value.front().is_object() && !columns.empty() &&
+        storage::IsOutputTerminal())
+      out << "  (" << absl::StrJoin(columns, ", ") << ")";
+    out << "\n";
     for (const Json& item : value) {
       out << "  ";
-      WriteLine(item,
-                name == "refs" ? std::vector<std::string>{"value", "name"} : verb.output.columns,
-                out);
+      WriteLine(item, columns, out);
     }
   }
 }

@@ -172,11 +172,10 @@ std::vector<std::string> WarningsOf(const Survey& survey, absl::Time now) {
   }
   for (const auto& [name, values] : settings) {
     if (values.size() == 1) continue;
-    int number = 0;
-    const auto describe = [&number](std::string* out, const auto& value) {
-      ++number;
-      absl::StrAppend(out, absl::StartsWith(value.first, kHiddenSetting) ? absl::StrCat("version ", number) : absl::CHexEscape(value.first),
-                      " on ", PlainNames(value.second));
+    const auto describe = [](std::string* out, const auto& value) {
+      const char* const hidden = out->empty() ? "one set" : "another";
+      absl::StrAppend(out, absl::StartsWith(value.first, kHiddenSetting) ? hidden : absl::CHexEscape(value.first), " on ",
+                      PlainNames(value.second));
     };
     warnings.push_back(absl::StrCat("the nodes differ in ", absl::CHexEscape(name), ": ", absl::StrJoin(values, "; ", describe)));
   }

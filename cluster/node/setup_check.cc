@@ -22,6 +22,8 @@ namespace repotxn::cluster {
 namespace {
 
 constexpr absl::Duration kSetupTimeout = absl::Seconds(3);
+// etcd derives it from the token "etcd-cluster" and the peer URL http://localhost:2380.
+constexpr uint64_t kDefaultEtcdId = 0xcdf818194e3a8c32;
 
 class SetupCheck {
  public:
@@ -85,7 +87,12 @@ class SetupCheck {
           absl::StrCat(detail, "; before 3.4.42, 3.5.28 and 3.6.9 a paused member can answer a ",
                        "read with old data"));
     }
-    if (etcd_ == nullptr) etcd_ = *std::move(etcd);
+    if (etcd_ != nullptr) return;
+    etcd_ = *std::move(etcd);
+    if (id != kDefaultEtcdId) return;
+    Add("etcd cluster id", kWarning,
+        "every etcd that is started with the default options has this id, so a node cannot tell "
+        "them apart; start a new etcd with its own --initial-cluster-token");
   }
 
   void CheckStoreInEtcd() {
@@ -124,6 +131,8 @@ class SetupCheck {
       const absl::Status answered = Greet(link->get(), name);
       if (answered.ok()) {
         Add(subject, kOk, absl::StrCat("runs at ", addresses.peer));
+      } else if (is_stranger_) {
+        Add(subject, kError, absl::StrCat(addresses.peer, " answers, but ", answered.message()));
       } else if (name == options_.self && !absl::IsFailedPrecondition(answered)) {
         const absl::Status listens = GrpcPeerLink::Create(own).status();
         Add(subject, listens.ok() ? kOk : kError,
@@ -137,14 +146,20 @@ class SetupCheck {
   // kFailedPrecondition if the node answers and belongs to another etcd.
   absl::Status Greet(GrpcPeerLink* link, const wal::NodeName& node) {
     etcd_of_peer_.store(0);
+    is_stranger_ = false;
     REPOTXN_ASSIGN_OR_RETURN(const std::string answer,
                              link->Call(node, kLinkHelloMethod, "", {}, {}, kSetupTimeout));
-    if (const auto named = wal::NodeName::Parse(answer); named.ok() && named->plain() != node)
-      return absl::FailedPreconditionError(absl::StrCat("it is node ", named->plain().text()));
+    const auto named = wal::NodeName::Parse(answer);
+    const bool has_other_name = named.ok() && named->plain() != node;
     const uint64_t theirs = etcd_of_peer_.load();
-    if (etcd_ == nullptr || theirs == 0 || theirs == etcd_id()) return absl::OkStatus();
+    is_stranger_ = has_other_name || (etcd_ != nullptr && theirs != 0 && theirs != etcd_id());
+    if (!is_stranger_) return absl::OkStatus();
+    if (has_other_name)
+      return absl::FailedPreconditionError(absl::StrCat("it is node ", named->plain().text()));
     return absl::FailedPreconditionError(absl::StrFormat(
-        "it belongs to the etcd %x, but the endpoints lead to %x", theirs, etcd_id()));
+        "it belongs to the etcd %x, but the endpoints lead to %x; if etcd is being moved, restart "
+        "all nodes with the new endpoints and run `cluster restore`",
+        theirs, etcd_id()));
   }
 
   void ExplainSilence(const std::string& subject, const std::string& address,
@@ -168,6 +183,7 @@ class SetupCheck {
   const wal::ReplicaKeys keys_;
   std::unique_ptr<EtcdSequencer> etcd_;  // At the first endpoint that has answered.
   std::atomic<uint64_t> etcd_of_peer_{0};
+  bool is_stranger_ = false;  // The node that was greeted last has another name or etcd.
   std::vector<SetupFinding> findings_;
 };
 

@@ -288,10 +288,7 @@ class GrpcPeerLink::Impl {
         answering_(name_, is_proved_, &belonging_) {}
 
   absl::Status Listen(const Options& options) {
-    if (storage::ProbePort(options.listen_address) == storage::PortState::kInUse) {
-      return absl::UnavailableError(
-          absl::StrCat("cannot listen on ", options.listen_address, ": the address is already in use"));
-    }
+    REPOTXN_RETURN_IF_ERROR(storage::CheckCanListen(options.listen_address));
     const int silence_ms = static_cast<int>(absl::ToInt64Milliseconds(std::max(options.silence_max, options.lease)));
     grpc::ServerBuilder builder;
     builder.AddListeningPort(options.listen_address,
@@ -362,7 +359,7 @@ class GrpcPeerLink::Impl {
       const storage::MutexLock lock(&mutex_);
       if (is_stopped_) return absl::UnavailableError("this node's link is stopped");
       const auto known = nodes_.find(to.plain());
-      if (known == nodes_.end()) return absl::NotFoundError("unknown node");
+      if (known == nodes_.end()) return absl::NotFoundError("unknown node: its address is not in this node's cluster file");
       node = known->second;
       calls_.insert(call);
     }

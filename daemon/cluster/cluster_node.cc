@@ -158,13 +158,12 @@ admin::Json CheckClusterFile(const std::string& path) {
   } else {
     findings.push_back({"file", Result::kError, std::string(options.status().message())});
   }
-  admin::Json json = {{"ok", true}, {"findings", admin::Json::array()}};
+  admin::Json json = admin::Json::array();
   for (const auto& [subject, result, detail] : findings) {
-    if (result == Result::kError) json["ok"] = false;
     const char* const word = result == Result::kOk        ? "ok"
                              : result == Result::kWarning ? "warning"
                                                           : "error";
-    json["findings"].push_back({{"subject", subject}, {"result", word}, {"detail", detail}});
+    json.push_back({{"subject", subject}, {"result", word}, {"detail", detail}});
   }
   return json;
 }

@@ -18,7 +18,7 @@ absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const ServerOptions
                                                              const txn::StoreOptions& store_options,
                                                              const ClusterHost& host);
 
-// The answer of `repotxn cluster check`: {"ok", "findings": [{"subject", "result", "detail"}]}.
+// The findings of `repotxn cluster check`: [{"subject", "result", "detail"}].
 admin::Json CheckClusterFile(const std::string& path);
 
 }  // namespace repotxn::daemon

@@ -118,10 +118,8 @@ absl::Status ApplyArgument(const ServeOption& option, const std::string& value) 
   return status.ok() ? status : BadValue(option.name, status.message());
 }
 
-absl::Status CheckDraft(const OptionDraft& draft) {
+absl::Status CheckTlsOptions(const OptionDraft& draft) {
   const ServerOptions& options = draft.options;
-  if (options.store.empty()) return absl::InvalidArgumentError("serve needs --store DIR");
-  if (!draft.has_listen) return absl::InvalidArgumentError("serve needs --listen HOST:PORT");
   if (options.tls_cert.empty() != options.tls_key.empty()) {
     return absl::InvalidArgumentError("--tls-cert and --tls-key must be given together");
   }
@@ -131,10 +129,25 @@ absl::Status CheckDraft(const OptionDraft& draft) {
   if (draft.listen_scheme == "http" && !options.tls_cert.empty()) {
     return BadValue("listen", "with --tls-cert the server speaks only HTTPS; remove http://");
   }
-  return CheckBackupOptions(options);
+  return absl::OkStatus();
+}
+
+absl::Status CheckDraft(const OptionDraft& draft) {
+  if (draft.options.store.empty()) return absl::InvalidArgumentError("serve needs --store DIR");
+  if (!draft.has_listen) return absl::InvalidArgumentError("serve needs --listen HOST:PORT");
+  REPOTXN_RETURN_IF_ERROR(CheckTlsOptions(draft));
+  return CheckBackupOptions(draft.options);
 }
 
 }  // namespace
+
+absl::StatusOr<ServerOptions> ReadServerConfig(const std::string& path) {
+  OptionDraft draft;
+  REPOTXN_RETURN_IF_ERROR(ApplyConfigFile(path, ReadTextFile, ServeOptions(&draft)));
+  REPOTXN_RETURN_IF_ERROR(CheckTlsOptions(draft));
+  if (!draft.has_listen) draft.options.http.host.clear();
+  return draft.options;
+}
 
 absl::Status CheckBackupOptions(const ServerOptions& options) {
   if (options.backup_directory.empty()) {
@@ -183,7 +196,7 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& wor
     if (line.action != CommandLine::Action::kServe) return line;
   }
   if (!words.empty() && words[0] == "check-cluster") {
-    if (words.size() != 2) return BadCommandLine("check-cluster needs one cluster file");
+    if (words.size() != 2) return BadCommandLine("check-cluster needs one file");
     line.action = CommandLine::Action::kCheckCluster;
     line.options.cluster_file = words[1];
     return line;

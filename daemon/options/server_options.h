@@ -70,6 +70,10 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& wor
                                              const FileReader& read_file);
 absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& words);
 
+// The options of one configuration file, which need not be complete. Without `listen` the host is
+// empty. The errors are those of ParseCommandLine().
+absl::StatusOr<ServerOptions> ReadServerConfig(const std::string& path);
+
 // kInvalidArgument if the backup directory is inside the store, or is missing for the archive.
 absl::Status CheckBackupOptions(const ServerOptions& options);
 

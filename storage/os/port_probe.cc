@@ -10,6 +10,8 @@
 #include <string>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/functional/function_ref.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 
 namespace repotxn::storage {
@@ -32,11 +34,17 @@ PortState StateOfAddress(const addrinfo& address) {
   return is_refused ? PortState::kLingering : PortState::kInUse;
 }
 
-}  // namespace
+bool IsForeignAddress(const addrinfo& address) {
+  const int probe = ::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (probe < 0) return false;
+  const auto close_probe = absl::MakeCleanup([probe] { ::close(probe); });
+  return ::bind(probe, address.ai_addr, address.ai_addrlen) != 0 && errno == EADDRNOTAVAIL;
+}
 
-PortState ProbePort(absl::string_view host_and_port) {
+void VisitAddresses(absl::string_view host_and_port,
+                    absl::FunctionRef<void(const addrinfo&)> visit) {
   const size_t colon = host_and_port.rfind(':');
-  if (colon == absl::string_view::npos) return PortState::kFree;
+  if (colon == absl::string_view::npos) return;
   const std::string host(
       absl::StripSuffix(absl::StripPrefix(host_and_port.substr(0, colon), "["), "]"));
   const std::string port(host_and_port.substr(colon + 1));
@@ -44,13 +52,36 @@ PortState ProbePort(absl::string_view host_and_port) {
   hints.ai_socktype = SOCK_STREAM;
   hints.ai_flags = AI_NUMERICSERV;
   addrinfo* addresses = nullptr;
-  if (::getaddrinfo(host.c_str(), port.c_str(), &hints, &addresses) != 0) return PortState::kFree;
-  PortState state = PortState::kFree;
+  if (::getaddrinfo(host.c_str(), port.c_str(), &hints, &addresses) != 0) return;
   for (const addrinfo* address = addresses; address != nullptr; address = address->ai_next) {
-    state = std::max(state, StateOfAddress(*address));
+    visit(*address);
   }
   ::freeaddrinfo(addresses);
+}
+
+}  // namespace
+
+PortState ProbePort(absl::string_view host_and_port) {
+  PortState state = PortState::kFree;
+  VisitAddresses(host_and_port, [&state](const addrinfo& address) {
+    state = std::max(state, StateOfAddress(address));
+  });
   return state;
+}
+
+absl::Status CheckCanListen(absl::string_view host_and_port) {
+  const auto refused = [host_and_port](absl::string_view cause) {
+    return absl::UnavailableError(absl::StrCat("cannot listen on ", host_and_port, ": ", cause));
+  };
+  if (ProbePort(host_and_port) == PortState::kInUse)
+    return refused("the address is already in use");
+  bool has_local = false;
+  bool has_foreign = false;
+  VisitAddresses(host_and_port, [&](const addrinfo& address) {
+    (IsForeignAddress(address) ? has_foreign : has_local) = true;
+  });
+  return has_foreign && !has_local ? refused("this machine does not have that address")
+                                   : absl::OkStatus();
 }
 
 }  // namespace repotxn::storage

@@ -9,6 +9,7 @@
 
 #include <cstdint>
 
+#include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 
 namespace repotxn::storage {
@@ -25,6 +26,10 @@ enum class PortState : uint8_t {
 // Returns the most restrictive state among all addresses of "HOST:PORT". An address that is
 // malformed or not local counts as free; the caller's own bind reports that error.
 PortState ProbePort(absl::string_view host_and_port);
+
+// Returns kUnavailable with the cause if the port is in use, or if the host has addresses and none
+// of them is this machine's.
+absl::Status CheckCanListen(absl::string_view host_and_port);
 
 }  // namespace repotxn::storage
 

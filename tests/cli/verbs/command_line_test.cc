@@ -115,6 +115,10 @@ TEST(CommandLineTest, TakesEveryVerbOfTheAdministrationOnStoreAndServer) {
     for (const char* where : {"--store=d", "--server=http://localhost:1"}) {
       std::vector<std::string> all = arguments;
       all.emplace_back(where);
+      if (verb.target == VerbTarget::kLocal) {
+        EXPECT_THAT(MessageFor(all), HasSubstr("takes neither --store nor --server"));
+        all.pop_back();
+      }
       ASSERT_OK_AND_ASSIGN(const CommandLine command, ParseCommandLine(all));
       EXPECT_EQ(command.verb, Verb::kAdmin);
       EXPECT_EQ(command.admin, &verb);

@@ -97,7 +97,7 @@ TEST(ReferenceTest, ListsEveryRouteWithItsParametersAndRight) {
 
 // Arguments can select the route, so this tries each number of operands with each single option.
 std::string RightsCell(const AdminVerb& verb) {
-  if (verb.name() == "cluster init" || verb.name() == "cluster check") return "local";
+  if (verb.target == VerbTarget::kLocal) return "local";
   std::vector<std::map<std::string, std::string>> choices = {{}};
   for (const std::string& option : verb.options) choices.push_back({{option, "1"}});
   std::set<Right> rights;

@@ -57,7 +57,7 @@ TEST_F(RisksTest, WarnsOfExpiryAndOfSettingsThatDifferWithoutShowingHiddenOnes) 
   survey_.reports[c_] = {};  // An earlier release.
   EXPECT_THAT(WarningsOf(survey_, now),
               ElementsAre(HasSubstr("node b has a certificate that expires at 1970-01-30"), "the nodes differ in lease: 3s on a; 5s on b",
-                          "the nodes differ in tokens: version 1 on a; version 2 on b"));
+                          "the nodes differ in tokens: one set on a; another on b"));
 }
 
 TEST_F(RisksTest, NodesAreNamedThatAreAwayOrWereForTooLong) {
