@@ -19,7 +19,10 @@ OwnerWatch::Finding OwnerWatch::Look(const wal::ReplicaRecord& record) {
     refusals_ = 0;
   }
   const auto answer = link_->Call(record.owner, kPingMethod, "", {}, {}, kPingTimeout);
-  if (answer.ok()) has_answered_ = true;
+  if (answer.ok()) {
+    has_answered_ = true;
+    unrefused_ = 0;
+  }
   is_owner_writable_ = answer.ok() && answer->empty();
   const bool lacks_etcd = answer.ok() && *answer == kPingWithoutEtcd;
   if (!lacks_etcd && (answer.ok() || !has_answered_ || !IsGone(record.owner, answer.status()))) {
@@ -36,7 +39,12 @@ OwnerWatch::Finding OwnerWatch::Look(const wal::ReplicaRecord& record) {
 bool OwnerWatch::IsGone(const wal::NodeName& owner, const absl::Status& answer) {
   // It listens again, and does not know yet what it knew before: a new process, which opens its store.
   if (absl::IsUnimplemented(answer)) return true;
-  return link_->IsGone(owner, kPingTimeout);
+  const absl::Duration now = clock_->Monotonic();
+  if (unrefused_ == kQuickProbesMax && now < probed_at_ + kProbePeriod) return false;
+  probed_at_ = now;
+  const bool is_gone = link_->IsGone(owner, kPingTimeout);
+  unrefused_ = is_gone ? 0 : std::min(unrefused_ + 1, kQuickProbesMax);
+  return is_gone;
 }
 
 absl::Duration OwnerWatch::TurnBehind(const wal::ReplicaRecord& record) const {

@@ -42,6 +42,10 @@ class OwnerWatch {
   };
   // How much longer each further node waits: enough for one to claim the log on a busy day.
   static constexpr absl::Duration kTurn = absl::Milliseconds(200);
+  // After so many connections in a row that were not refused, the owner gets only one per kProbePeriod. One for each look
+  // would crowd out the link's own attempt to connect.
+  static constexpr int kQuickProbesMax = 5;
+  static constexpr absl::Duration kProbePeriod = absl::Milliseconds(500);
 
   OwnerWatch(wal::NodeName self, wal::PeerLink* link, storage::Clock* clock)
       : self_(std::move(self)), link_(link), clock_(clock) {}
@@ -67,6 +71,8 @@ class OwnerWatch {
   bool is_owner_writable_ = false;
   int refusals_ = 0;          // one after the other
   absl::Duration gone_since_;  // when there were enough
+  int unrefused_ = 0;          // Connections in a row that were not refused.
+  absl::Duration probed_at_;
 };
 
 }  // namespace repotxn::cluster

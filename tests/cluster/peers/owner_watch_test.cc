@@ -109,6 +109,21 @@ TEST_F(OwnerWatchTest, SilentOwnerIsLeftToItsLease) {
   }
 }
 
+TEST_F(OwnerWatchTest, OwnerThatListensIsNotProbedAtEveryLook) {
+  EXPECT_EQ(next_.Look(record_), Finding::kAnswers);
+  owner_->Serve(kPingMethod, [](const wal::PeerRequest&, const wal::ByteSource&, const wal::ByteSink&) {
+    return absl::StatusOr<std::string>(absl::UnavailableError("no connection"));
+  });
+  for (int i = 0; i < OwnerWatch::kQuickProbesMax; ++i) EXPECT_EQ(next_.Look(record_), Finding::kSilent);
+
+  network_.SetDown(Name("b"), true);
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(next_.Look(record_), Finding::kSilent);
+
+  clock_.Advance(OwnerWatch::kProbePeriod);
+  EXPECT_EQ(next_.Look(record_), Finding::kSilent);
+  EXPECT_EQ(next_.Look(record_), Finding::kReplace);
+}
+
 TEST_F(OwnerWatchTest, OneRefusalBetweenAnswersSaysNothing) {
   for (int i = 0; i < 3; ++i) {
     EXPECT_EQ(next_.Look(record_), Finding::kAnswers);
