@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -18,11 +19,11 @@ constexpr const char* kAddressBookName = "ADDRESSES";
 // An announced address is another node's text.
 std::string QuotedAddress(absl::string_view address) {
   std::string quoted = "\"";
-  for (const unsigned char c : address) {
-    if (c < ' ' || c == '"' || c == '\\') {
-      absl::StrAppendFormat(&quoted, "\\u%04x", c);
+  for (const char c : address) {
+    if (absl::ascii_iscntrl(static_cast<unsigned char>(c)) || c == '"' || c == '\\') {
+      absl::StrAppendFormat(&quoted, "\\u%04x", static_cast<int>(c));
     } else {
-      quoted += static_cast<char>(c);
+      quoted += c;
     }
   }
   return quoted + "\"";
