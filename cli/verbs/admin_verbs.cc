@@ -391,7 +391,7 @@ VerbGroup BasicVerbs() {
        {"GET", "scrub", {{"repository", "$1"}}}, {.shown = "summary"}},
       {{{"cluster", "status"}, "show current risks and the state of each node and of the log", {}, 0, {}},
        {"GET", "cluster/status"},
-       {.columns = {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries", "format_level", "role"}}, kServer},
+       {.columns = {"name", "answers", "owner", "epoch", "committed_lsn", "missing_entries", "format_level"}}, kServer},
       {{{"cluster", "members"}, "list the nodes, their liveness and progress, and the log owner", {}, 0, {}},
        {"GET", "cluster"}, {.list = "members", .columns = {"name", "role", "alive", "applied_lsn", "lag", "url"}}, kServer},
       {{{"cluster", "transfer"}, "transfer log ownership to NODE without failing pushes", {"NODE"}, 1, {}},

@@ -48,7 +48,7 @@ std::vector<std::string> UsagesOf(const HelpTopic& topic, const std::string& com
 
 admin::CommandHelp CommandHelpOf(const HelpTopic& topic) {
   return {topic.verb->Synopsis(), topic.verb->summary,
-          IsLocal(topic)          ? "commands that need neither"
+          IsLocal(topic)          ? "commands without --store or --server"
           : !topic.works_on_store ? "commands for --server only"
           : topic.works_on_server ? "commands for --store or --server"
                                   : "commands for --store only"};
