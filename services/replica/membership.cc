@@ -26,7 +26,7 @@ constexpr absl::Duration kCatchUpTimeout = absl::Seconds(15);
 // While pushes wait. The node may need three round trips to the sequencer.
 constexpr absl::Duration kFinalTimeout = absl::Seconds(5);
 constexpr int kAttemptsMax = 5;
-constexpr int kMemberRowsAtOnce = 64;
+constexpr int kMemberRowsAtOnce = 16;
 
 }  // namespace
 
@@ -96,25 +96,35 @@ absl::Status Membership::CheckHasState(const Needs& needs) const {
 
 absl::Status Membership::BringPayloadAbove(const wal::LogPosition& trim) {
   if (REPOTXN_PLANT("txn.member_without_payload")) return absl::OkStatus();
-  wal::Lsn until;
-  {
-    const storage::MutexLock lock(&payload_mutex_);
-    until = has_payload_above_;
-  }
-  wal::LogPosition behind = trim;
-  while (behind.lsn < until) {
+  // The owner gives up on an answer and asks again, so a call ends in time and the next one goes on
+  // where any earlier one stopped.
+  const absl::Duration until = root_->clock()->Monotonic() + kCatchUpPatience;
+  while (true) {
+    wal::LogPosition behind;
+    {
+      const storage::MutexLock lock(&payload_mutex_);
+      if (!brought_ || trim.lsn < brought_->above || brought_->through.lsn < trim.lsn)
+        brought_ = {trim.lsn, trim};
+      if (brought_->through.lsn >= has_payload_above_) {
+        has_payload_above_ = std::min(has_payload_above_, brought_->above);
+        return absl::OkStatus();
+      }
+      behind = brought_->through;
+      if (root_->clock()->Monotonic() >= until) {
+        return absl::UnavailableError(absl::StrCat("has the payload only up to LSN ", behind.lsn.value(),
+                                                   " of ", has_payload_above_.value()));
+      }
+    }
     REPOTXN_ASSIGN_OR_RETURN(const auto entries, replica_->log()->BringAgain(behind, kMemberRowsAtOnce));
     if (entries.empty()) {
       return absl::UnavailableError("sequencer has not returned the newest entries yet");
     }
-    for (const wal::DecodedEntry& entry : entries) {
-      payloads_->KeepPayload(entry);
-      behind = {entry.lsn, entry.chain};
-    }
+    for (const wal::DecodedEntry& entry : entries) payloads_->KeepPayload(entry);
+    const storage::MutexLock lock(&payload_mutex_);
+    // Another call may have moved the range meanwhile, which must stay without a gap.
+    if (behind.lsn <= brought_->through.lsn && brought_->through.lsn < entries.back().lsn)
+      brought_->through = {entries.back().lsn, entries.back().chain};
   }
-  const storage::MutexLock lock(&payload_mutex_);
-  has_payload_above_ = std::min(has_payload_above_, trim.lsn);
-  return absl::OkStatus();
 }
 
 absl::Status Membership::CheckCount(std::vector<wal::NodeName> replicas, size_t wanted, const wal::NodeName& joins,

@@ -17,6 +17,7 @@
 #ifndef REPOTXN_TXN_MEMBERSHIP_H_
 #define REPOTXN_TXN_MEMBERSHIP_H_
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -61,7 +62,8 @@ class Membership {
   // OK: so many of the other replicas count that the store goes on with everything while `node` is away, or for ever; none: a
   // majority does. Of the owner, or of a node of which the others are to make a copy. kUnavailable: not now.
   absl::Status CheckCanDoWithout(const wal::NodeName& node);
-  // Point 3, for a node that is joining: ahead of the question.
+  // Point 3, for a node that is joining: ahead of the question. kUnavailable: some is still missing; a
+  // further call continues from there.
   absl::Status BringPayloadAbove(const wal::LogPosition& trim) ABSL_LOCKS_EXCLUDED(payload_mutex_);
 
  private:
@@ -91,6 +93,12 @@ class Membership {
   mutable storage::Mutex payload_mutex_{storage::MutexRank::kLeaf};
   // The payload of every row above it is here.
   wal::Lsn has_payload_above_ ABSL_GUARDED_BY(payload_mutex_);
+  // The older rows whose payload has been fetched so far.
+  struct Rows {
+    wal::Lsn above;
+    wal::LogPosition through;
+  };
+  std::optional<Rows> brought_ ABSL_GUARDED_BY(payload_mutex_);
 };
 
 }  // namespace repotxn::txn

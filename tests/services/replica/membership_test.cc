@@ -143,6 +143,33 @@ TEST_F(MemberWithoutPayloadTest, IsMissedWhenItCounts) {
   EXPECT_FALSE(FollowAfterTheOthersAreGone().ok());
 }
 
+TEST_F(MembershipTest, ASlowNodeGoesOnFetchingPayloadWhereItStopped) {
+  ReportAndTrim({0, 1, 2, 0});
+  nodes_.Crash(2);
+  for (char letter = 'A'; letter <= 'z'; ++letter) PutLargeFile(letter);
+  ASSERT_THAT(nodes_.Follow(1), IsOk());
+  ReportAndTrim({0, 1});
+  ASSERT_THAT(nodes_.Copy(3, 1), IsOk());
+  ASSERT_THAT(nodes_.Open(3), IsOk());
+  nodes_.faulty(3).SetWatcher([&](FileOperation, const storage::StorePath&) {
+    nodes_.world(3).clock().Advance(absl::Seconds(1));
+  });
+
+  std::vector<std::string> refusals;
+  absl::Status added;
+  while (!(added = nodes_.replica(0).ChangeMembers({Node(3), Node(1)})).ok()) {
+    ASSERT_THAT(refusals, ::testing::Not(::testing::Contains(added.message())));
+    refusals.emplace_back(added.message());
+  }
+
+  EXPECT_THAT(refusals, ::testing::Each(::testing::HasSubstr("has the payload only up to LSN")));
+  EXPECT_GE(refusals.size(), 2u);
+  nodes_.Crash(1);
+  nodes_.Crash(0);
+  ASSERT_THAT(nodes_.Open(2), IsOk());
+  EXPECT_THAT(nodes_.Follow(2), IsOk());
+}
+
 // A20: who is joining holds the log back, and never has it trimmed.
 TEST_F(MembershipTest, KeepsTheLogForANodeThatIsJoining) {
   Set("main", 1);
