@@ -229,7 +229,12 @@ absl::Status Replica::ReportAndTrim(uint64_t entries_max) {
     REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim, log_->ReadTrim());
     trimmed = trim.lsn;
     const auto record = log_->record();
-    if (record && !record->HasReplica(log_->self())) REPOTXN_RETURN_IF_ERROR(membership_->BringPayloadAbove(trim));
+    if (record && !record->HasReplica(log_->self())) {
+      const absl::Status brought = membership_->BringPayloadAbove(trim);
+      // The next round goes on, and the owner reports what the node lacks.
+      if (absl::IsUnavailable(brought)) return absl::OkStatus();
+      REPOTXN_RETURN_IF_ERROR(brought);
+    }
   }
   role_->set_trimmed_lsn(trimmed);
   return absl::OkStatus();
