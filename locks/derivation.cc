@@ -133,6 +133,9 @@ class Deriver {
   void EnsureGroup(absl::string_view path);
   void EnsureGroupsAbove(absl::string_view path);
   void ReadAlternatesOfChain(const RepositoryId& id);
+  void AnnounceUse(const RepositoryId& pool) {
+    if (!REPOTXN_PLANT("derive.borrowed_use")) Push(Lock::Announced(LockKey::BorrowedObjects(pool)));
+  }
   void LeavePath(const RepositoryId& id);
 
   const RepositoryFacts& facts_;
@@ -149,6 +152,11 @@ void Deriver::WriteEntry(const RepositoryId& id, absl::string_view path, Effect 
   if (IsRefStorage(path)) return;
   Push(Lock::Exclusive(LockKey::Entry(id, path), effect));
   PassParents(id, path);
+  if (path != "config" || facts_.alternates_of(id).empty()) return;
+  // The settings of a member can forbid pruning. Any other pool reads those of each borrower.
+  for (const RepositoryId& pool : AlternatesChain(id, facts_)) {
+    if (IsNetworkPool(pool, facts_.path_of(pool).value_or(""))) AnnounceUse(pool);
+  }
 }
 
 void Deriver::TakePath(absl::string_view path) {
@@ -175,7 +183,10 @@ void Deriver::ReadAlternatesOfChain(const RepositoryId& id) {
   if (std::find(chains_read_.begin(), chains_read_.end(), id) != chains_read_.end()) return;
   chains_read_.push_back(id);
   if (facts_.alternates_of(id).empty()) return ReadAlternates(id);
-  for (const RepositoryId& each : AlternatesChain(id, facts_)) ReadAlternates(each);
+  for (const RepositoryId& each : AlternatesChain(id, facts_)) {
+    ReadAlternates(each);
+    if (each != id) AnnounceUse(each);
+  }
 }
 
 // The path that a deletion or a move gives up.
@@ -214,6 +225,7 @@ void Deriver::Add(const wal::SetPath& op) {
   // It was removed: the links that went with it come back, to pools that must still be there.
   for (const RepositoryId& pool : op.facts.alternates) {
     ReadAlternatesOfChain(pool);
+    AnnounceUse(pool);
     WriteLink(op.id, pool, Effect::kCreate);
   }
 }
@@ -255,11 +267,14 @@ void Deriver::Add(const wal::AddPack& op) {
 void Deriver::Add(const wal::RemovePack& op) {
   const std::string path = PathOfPack(op.name);
   if (!REPOTXN_PLANT("derive.pack_remove")) WriteEntry(op.id, path, Effect::kDelete);
+  // A borrower that gives up its own copies relies on those of its pools.
+  if (!facts_.alternates_of(op.id).empty()) ReadAlternatesOfChain(op.id);
 }
 
 void Deriver::Add(const wal::LinkAlternate& op) {
   if (!REPOTXN_PLANT("derive.link")) WriteEntry(op.member, kAlternatesPath, Effect::kChange);
   ReadAlternatesOfChain(op.pool);
+  AnnounceUse(op.pool);
   WriteLink(op.member, op.pool, Effect::kCreate);
 }
 
@@ -292,6 +307,10 @@ void Deriver::AddReads(const DeclaredReads& reads) {
   for (const auto& read : reads.files) {
     if (read.name == kAlternatesPath) {
       ReadAlternates(read.id);
+      continue;
+    }
+    if (read.name == kUsesByBorrowers) {
+      Push(Lock::Shared(LockKey::BorrowedObjects(read.id)));
       continue;
     }
     if (read.name.empty() ? REPOTXN_PLANT("derive.repository_read") : REPOTXN_PLANT("derive.file_read")) continue;
@@ -390,6 +409,12 @@ std::vector<RepositoryId> AlternatesChain(const RepositoryId& id, const Reposito
 }
 
 std::string PathOfId(const RepositoryId& id) { return absl::StrCat("@id/", id.ToHex()); }
+
+std::string PathOfNetworkPool(const RepositoryId& id) { return absl::StrCat(kNetworkPathPrefix, id.ToHex()); }
+
+bool IsNetworkPool(const RepositoryId& id, absl::string_view path) {
+  return absl::StartsWith(path, kNetworkPathPrefix) && path == PathOfNetworkPool(id);
+}
 
 bool IsRefStorage(absl::string_view path) {
   return path == "HEAD" || path == "packed-refs" || path == "refs" ||

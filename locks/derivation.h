@@ -9,7 +9,8 @@
 //    changes and never from the files that store them;
 //  * whoever writes below a directory, or a group, passes it: meets its removal and a file in its place, and
 //    commutes with everybody else who makes it;
-//  * whoever adds objects or tips holds S of the alternates file of every repository on its chain.
+//  * whoever adds objects or tips holds S of the alternates file of every repository on its chain, and announces
+//    the use to each of its pools, so that a pool that is pruned watches one key however many borrowers it has.
 //
 // Thread-safe.
 #ifndef REPOTXN_LOCKS_DERIVATION_H_
@@ -85,6 +86,14 @@ std::vector<RepositoryId> AlternatesChain(const RepositoryId& id, const Reposito
 // A name that the creation of repository `id` writes. An id that is not found has no partition, so
 // its absence is declared as a read of this name. No repository path starts with '@'.
 std::string PathOfId(const RepositoryId& id);
+
+// Declared as a file of a pool, it reads LockKey::BorrowedObjects().
+inline constexpr absl::string_view kUsesByBorrowers = "objects/(borrowed)";
+
+// The path of repository `id` if it is the pool of a fork network. No other repository is given such a path.
+inline constexpr absl::string_view kNetworkPathPrefix = "@repotxn-network-";
+std::string PathOfNetworkPool(const RepositoryId& id);
+bool IsNetworkPool(const RepositoryId& id, absl::string_view path);
 
 // Whether a path inside a repository has no path key because refs lock by name.
 bool IsRefStorage(absl::string_view path);

@@ -32,6 +32,7 @@ LockKey LockKey::RefPrefix(const RepositoryId& id, absl::string_view prefix) {
   return Make(KeyKind::kRefPrefix, id, prefix);
 }
 LockKey LockKey::Objects(const RepositoryId& id) { return Make(KeyKind::kObjects, id, ""); }
+LockKey LockKey::BorrowedObjects(const RepositoryId& pool) { return Make(KeyKind::kObjects, pool, "borrowed"); }
 
 LockKey LockKey::Key(wal::PartitionId partition, absl::string_view key) {
   LockKey result = Make(KeyKind::kKey, RepositoryId(), key);
@@ -85,6 +86,7 @@ std::string LockKey::ToString() const {
                           pool.ok() ? pool->ToHex() : escaped(bytes));
     }
     case KeyKind::kObjects:
+      return absl::StrCat(name, " ", id.ToHex(), bytes.empty() ? "" : " ", bytes);
     case KeyKind::kLinksOfMember:
     case KeyKind::kLinksToPool:
       return absl::StrCat(name, " ", id.ToHex());

@@ -9,6 +9,7 @@
 //   kRef            repository  full ref name
 //   kRefPrefix      repository  any string prefix
 //   kObjects        repository                        removal of objects, for the query NewestWrite()
+//   kObjects        repository  "borrowed"            a borrower may have begun to use its objects
 //   kKey            (partition) key
 //   kKeyRange       (partition) first key             first key behind; "" is no bound
 //   kPathEntry, kPathChildren, kPathSubtree           the same as the first three over repository paths
@@ -75,6 +76,8 @@ struct LockKey {
   static LockKey Ref(const RepositoryId& id, absl::string_view name);
   static LockKey RefPrefix(const RepositoryId& id, absl::string_view prefix);
   static LockKey Objects(const RepositoryId& id);
+  // Unlike Objects(), it is not part of the repository's subtree: a push to a fork does not change its source.
+  static LockKey BorrowedObjects(const RepositoryId& pool);
   static LockKey Key(wal::PartitionId partition, absl::string_view key);
   // Keys k with first <= k < end; an empty `end` is no bound.
   static LockKey KeyRange(wal::PartitionId partition, absl::string_view first,

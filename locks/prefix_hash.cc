@@ -89,8 +89,10 @@ void ForEachPrefixHash(const HashedName& name,
       return VisitComponents(Start(NameSpace::kRefs, name.id),
                              name.bytes.substr(0, has_directory ? slash : 0), visit);
     }
-    case KeyKind::kObjects:
-      return visit(Start(NameSpace::kObjects, name.id));
+    case KeyKind::kObjects: {
+      const PrefixHash objects = Start(NameSpace::kObjects, name.id);
+      return visit(name.bytes.empty() ? objects : Extend(objects, name.bytes));
+    }
     case KeyKind::kKey: {
       const PrefixHash all = Start(NameSpace::kKeys, RepositoryId());
       visit(all);

@@ -52,6 +52,7 @@ namespace repotxn::txn {
 
 class CommittedState;
 class EntryApplier;
+class NetworkStaging;
 class ObjectStager;
 class ObjectStaging;
 class OutcomeTable;
@@ -135,6 +136,8 @@ struct ForkOptions {
   std::vector<std::string> ref_prefixes = {"refs/heads/", "refs/tags/"};
   // Unset: that of the source.
   std::optional<RefFormat> ref_format = std::nullopt;
+  // The source joins a fork network first, unless it is in one (txn/fork_network.h).
+  bool network = false;
 };
 
 // One name in a group: a repository, or (no id) a group.
@@ -219,12 +222,28 @@ class Transaction {
   // A new repository in the partition of `source` that borrows its objects and begins with its refs at the snapshot
   // (they are no declared reads: later pushes to the source do not abort the fork). The cost does not depend on the
   // number of objects. Refs that the source hides from fetches are left out, so its `config` is a declared read.
-  // Errors: as CreateRepository() and LinkAlternate(); kFailedPrecondition if that file cannot be understood.
+  //
+  // If the source is in a fork network, the fork joins that instead, and costs a read of the source's own packs. The source
+  // joins one first with `options.network`, or if a chain through it would exceed the limits of LinkAlternate().
+  //
+  // Errors: as CreateRepository(), LinkAlternate() and JoinNetwork(); kFailedPrecondition if `config` cannot be understood.
   absl::StatusOr<RepositoryId> ForkRepository(const RepositoryId& source, const RepositoryPath& path,
                                               const ForkOptions& options);
   // A new repository in the partition of `member` that has all its objects and no refs, and from which `member` borrows from now on.
   // Reads every pack once (digests), copies none: files are linked. Loose objects are packed.
   absl::StatusOr<RepositoryId> CreatePool(const RepositoryId& member, const RepositoryPath& path);
+  // Makes the repository a member of a fork network, if it is none, and returns the id of the network's pool. It joins the
+  // network that it borrows from indirectly, or else founds one whose pool gets all objects that it can see. Afterwards it
+  // borrows from the pool alone, and has hard links to the packs of its former alternates. Reads those packs once. If it
+  // borrowed before, it conflicts with concurrent pushes to it and to its borrowers. It works on a read-only repository.
+  //
+  // kFailedPrecondition: it is a pool, the transaction created it, or it borrows and the transaction has changed it, one of
+  // its alternates or one of its borrowers. Also as LinkAlternate().
+  absl::StatusOr<RepositoryId> JoinNetwork(const RepositoryId& id);
+  // Moves the packs of a sharing member to the pool of its network, and returns how many. Housekeeping does so after each
+  // repack. It moves none of any other repository, nor if the member is shallow, has a `.keep` file or another
+  // alternate, or the transaction has changed its packs or links. It conflicts with no push.
+  absl::StatusOr<int64_t> SharePacks(const RepositoryId& id);
 
   // Merges packs of the repository into one, without loss: every object of theirs is in the new pack, reachable or not, and
   // the old ones are removed; their files go when no older reader is left. Which: those that have to be so that each pack
@@ -250,7 +269,8 @@ class Transaction {
   // Brings commit-graph, multi-pack-index and bitmap up to date with refs and packs, and removes damaged or stale parts. Git
   // children run, and the transaction's snapshot moves forward to the packs that are there; what is pushed after that is
   // covered the next time, and a concurrent removal of a pack aborts it. A repository that borrows has neither
-  // commit-graph nor bitmap, Git reads its pool's; a shallow one has none either. A pool without refs has no bitmap.
+  // commit-graph nor bitmap, Git reads its pool's; a shallow one has none either. A pool without refs has no bitmap,
+  // unless it is that of a fork network.
   // Changes nothing if the transaction has removed packs of the repository: commit a merge or repack first.
   //
   // Errors: kAborted something that was read has changed; kFailedPrecondition the repository is created by the same
@@ -384,7 +404,8 @@ class Transaction {
   absl::Status RunOnceErased(absl::string_view step, absl::FunctionRef<std::any()> action, std::any* result);
   // Does not take the path: the caller does so once nothing can fail any more.
   absl::StatusOr<RepositoryId> CreateIn(const RepositoryPath& path, const CreateOptions& options,
-                                        uint64_t partition);
+                                        uint64_t partition, const std::optional<RepositoryId>& id = std::nullopt);
+  absl::StatusOr<RepositoryId> JoinBy(NetworkStaging* network, const RepositoryId& id);
 
   CommittedState* const state_;
   EntryApplier* const applier_;

@@ -9,6 +9,7 @@
 #include "admin/base/json_fields.h"
 #include "admin/routes/routes.h"
 #include "storage/status_macros.h"
+#include "txn/fork_network.h"
 
 namespace repotxn::admin {
 namespace {
@@ -154,20 +155,22 @@ void WarnOfDeletedForks(const Matched& matched, const txn::HousekeepingRun& run,
                                        absl::StrJoin(reply.body["deleted_forks"].get<std::vector<std::string>>(), ", "));
 }
 
-// Calls `visit` with each repository within the caller's prefix.
+// Calls `visit` with each repository within the caller's prefix. The pools of networks come last, after their members.
 absl::Status ForEachRepository(const Matched& matched,
-                               absl::FunctionRef<absl::Status(const txn::RepositoryPath& path)> visit) {
+                               absl::FunctionRef<absl::Status(const txn::RepositoryPath& path)> visit,
+                               const std::string& begins_with = "") {
   std::string after;
   while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto rows, ListCovered(matched, "", after, kListedAtOnce));
+    REPOTXN_ASSIGN_OR_RETURN(const auto rows, ListCovered(matched, begins_with, after, kListedAtOnce));
     for (const txn::RepositoryInfo& row : rows) {
       REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, txn::RepositoryPath::Parse(row.path));
       const absl::Status status = visit(path);
       if (!absl::IsNotFound(status)) REPOTXN_RETURN_IF_ERROR(status);  // deleted meanwhile
     }
-    if (rows.size() < static_cast<size_t>(kListedAtOnce)) return absl::OkStatus();
+    if (rows.size() < static_cast<size_t>(kListedAtOnce)) break;
     after = rows.back().path;
   }
+  return begins_with.empty() ? ForEachRepository(matched, visit, std::string(txn::kNetworkPoolPrefix)) : absl::OkStatus();
 }
 
 absl::StatusOr<Reply> ShowHousekeeping(const Matched& matched) {

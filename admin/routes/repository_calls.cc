@@ -13,6 +13,7 @@
 #include "admin/routes/commit_reply.h"
 #include "admin/routes/routes.h"
 #include "storage/status_macros.h"
+#include "txn/fork_network.h"
 #include "txn/read_only.h"
 
 namespace repotxn::admin {
@@ -46,7 +47,10 @@ absl::Status WithBorrowers(const absl::Status& refusal, txn::Transaction& transa
 // A deleted repository belongs to the path that it had last.
 absl::StatusOr<std::vector<txn::RepositoryInfo>> ListCoveredDeleted(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(auto rows, matched.store.ListDeletedRepositories());
-  std::erase_if(rows, [&](const txn::RepositoryInfo& row) { return !matched.call.prefix.Covers(row.path); });
+  std::erase_if(rows, [&](const txn::RepositoryInfo& row) {
+    // An unused pool is among them until its last reader has gone.
+    return !matched.call.prefix.Covers(row.path) || row.path == absl::StrCat(txn::kNetworkPoolPrefix, row.id.ToHex());
+  });
   return rows;
 }
 
@@ -136,6 +140,11 @@ absl::StatusOr<Reply> ShowRepository(const Matched& matched) {
   REPOTXN_ASSIGN_OR_RETURN(reply.body["read_only"], txn::IsReadOnly(*transaction, id));
   REPOTXN_ASSIGN_OR_RETURN(const auto pools, transaction->Alternates(id));
   REPOTXN_ASSIGN_OR_RETURN(reply.body["alternates"], Named(*transaction, pools, matched.call.prefix));
+  REPOTXN_ASSIGN_OR_RETURN(const auto network, txn::NetworkOf(*transaction, id));
+  if (network) {
+    reply.body["network"] = absl::StrCat(txn::kNetworkPoolPrefix, network->ToHex());
+    REPOTXN_ASSIGN_OR_RETURN(reply.body["sharing"], txn::IsSharing(*transaction, id));
+  }
   REPOTXN_ASSIGN_OR_RETURN(const auto members, transaction->Members(id));
   REPOTXN_ASSIGN_OR_RETURN(reply.body["members"], Named(*transaction, members, matched.call.prefix));
   const absl::StatusOr<txn::InventorySummary> size = matched.store.Inventory(path);

@@ -87,6 +87,7 @@ const std::vector<admin::OptionSpec>& CommonVerbOptions() {
       {"issued-at", "TIME", "when the request was first sent"},
       {"limit", "N", "list at most N items"},
       {"mode", "MODE", "permissions in octal, such as 0755"},
+      {"network", "", "both borrow from the pool of a fork network, and not from each other"},
       {"object-format", "sha1|sha256", "the hash function of object ids"},
       {"old", "VALUE", "refuse unless the current value is VALUE"},
       {"partition", "N", "use the keys of partition N, not those of the store"},

@@ -8,6 +8,7 @@
 #include "fuzz/scenario/store/settings.h"
 #include "storage/status_macros.h"
 #include "txn/capture.h"
+#include "txn/fork_network.h"
 #include "txn/read_only.h"
 #include "txn/ref_history.h"
 #include "txn/ref_selection.h"
@@ -16,6 +17,8 @@
 
 namespace repotxn::scenario {
 namespace {
+
+constexpr const char* kUnknownNetwork = "net-unknown";
 
 txn::RepositoryPath PathOf(const std::string& word) { return *txn::RepositoryPath::Parse(word); }
 refs::RefName RefOf(const std::string& word) { return *refs::RefName::Parse(word); }
@@ -224,9 +227,24 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
         return NamesResult(members);
       });
     case kFork:
-      return Bind(txn.ForkRepository(id, PathOf(a[2]), {}), &a[1]);
     case kForkAs:
-      return Bind(txn.ForkRepository(id, PathOf(a[2]), {.ref_format = FormatOf(a[3])}), &a[1]);
+    case kForkNetwork: {
+      txn::ForkOptions options{.network = call->verb == kForkNetwork};
+      if (call->verb == kForkAs) options.ref_format = FormatOf(a[3]);
+      const auto fork = txn.ForkRepository(id, PathOf(a[2]), options);
+      const auto pool = fork.ok() ? txn::NetworkOf(txn, *fork) : fork.status();
+      // The model needs a name for a pool that the call may have founded.
+      a.push_back(pool.ok() && *pool ? names_.BindNetwork(**pool) : kUnknownNetwork);
+      return Bind(pool.ok() ? fork : pool.status(), &a[1]);
+    }
+    case kJoinNetwork: {
+      const auto pool = txn.JoinNetwork(id);
+      a.push_back(pool.ok() ? names_.BindNetwork(*pool) : kUnknownNetwork);
+      return Shown(pool, [&](const auto&) { return "ok " + a.back(); });
+    }
+    case kSharePacks:
+      return Shown(txn.SharePacks(id),
+                   [](int64_t packs) { return packs > 0 ? "ok" : "ok unchanged"; });
     case kRefFormat:
       return Shown(txn.ReadRefFormat(id),
                    [](RefFormat format) { return absl::StrCat("ok ", RefFormatName(format)); });

@@ -71,7 +71,7 @@ bool IsValid(Argument argument, const std::string& word) {
       return IsPathOfWords(word);
     case kFile:
     case kDirectory:
-      return IsFileName(word) || word == "reftable/tables.list";
+      return IsFileName(word) || word == "reftable/tables.list" || word == kSharingFile;
     case kContent:
     case kId:
     case kRequest:
@@ -318,6 +318,9 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kCancel, "cancel", kStore, {kSlot}},
       {kClose, "close", kStore, {}},
       {kExpunge, "expunge", kStore, {kRepository, kObject}, kGit},
+      {kForkNetwork, "fork-network", kWrite, {kRepository, kNewRepository, kPath}},
+      {kJoinNetwork, "join-network", kWrite, {kRepository}},
+      {kSharePacks, "share-packs", kWrite, {kRepository}},
   };
   return *all;
 }

@@ -13,6 +13,14 @@ namespace repotxn::scenario {
 
 inline constexpr int kTransactionSlots = 4;
 
+// The letter of the pool of the fork network that was last founded or joined.
+inline constexpr const char* kNetworkLetter = "N";
+// Such pools are named net, net2 and so on.
+inline constexpr const char* kNetworkName = "net";
+inline bool IsNetwork(const std::string& name) { return name.starts_with(kNetworkName); }
+// A repository with this file is sharing.
+inline constexpr const char* kSharingFile = "repotxn-shares-objects";
+
 enum class Verb : uint8_t {
   kOpen,
   kDescribe,
@@ -107,6 +115,9 @@ enum class Verb : uint8_t {
   kCancel,
   kClose,
   kExpunge,
+  kForkNetwork,
+  kJoinNetwork,
+  kSharePacks,
 };
 
 enum class VerbKind : uint8_t {

@@ -10,7 +10,6 @@
 namespace repotxn::scenario {
 namespace {
 
-constexpr int kChainLinksMax = 4;
 constexpr int kSymbolicHopsMax = 4;
 
 bool IsSymbolic(const std::string& value) { return value.starts_with("refs/"); }
@@ -25,8 +24,9 @@ Rows WithPrefixes(Rows rows, const std::vector<std::string>& prefixes) {
 
 bool AffectsObjectLookups(const Call& call) {
   using enum Verb;
-  static constexpr Verb kVerbs[] = {kPush, kAddPack, kRepack, kLink,       kUnlink,
-                                    kPool, kMove,    kDelete, kWriteObject};
+  static constexpr Verb kVerbs[] = {kPush,   kAddPack,     kRepack,      kLink,        kUnlink,
+                                    kPool,   kMove,        kDelete,      kWriteObject, kFork,
+                                    kForkAs, kForkNetwork, kJoinNetwork, kSharePacks};
   return absl::c_linear_search(kVerbs, call.verb);
 }
 
@@ -79,6 +79,12 @@ std::string ModelTransaction::Apply(const Call& call, CallMemo* memo, ObjectChec
   if (!info.arguments.empty() && call.verb != Verb::kUndelete) {
     const std::string& first = call.arguments[0];
     if (NamesRepository(info.arguments[0], first) && !IsLive(first)) return "not-found";
+    if (info.arguments[0] == Argument::kRepository && IsNetwork(first)) {
+      // The store removes a pool by entries of its own.
+      view_.ReadUnder(MemberRow(first, ""));
+      if (call.result == "not-found" && MayBePurged(view_.base(), first, call.ended.clock))
+        return "not-found";
+    }
   }
   std::string result = Dispatch({call, *memo, check});
   if (info.kind == VerbKind::kWrite && result.starts_with("ok")) {
@@ -129,7 +135,14 @@ std::string ModelTransaction::Dispatch(const Context& c) {
       return NamesResult(LiveMembersOf(view_, c[0]));
     case kFork:
     case kForkAs:
+    case kForkNetwork:
       return Fork(c);
+    case kJoinNetwork: {
+      const std::optional<std::string> pool = Join(c, c[0]);
+      return pool ? "ok " + *pool : "refused";
+    }
+    case kSharePacks:
+      return SharePacks(c);
     case kPool:
       return Pool(c);
     case kPush:
@@ -228,7 +241,8 @@ bool ModelTransaction::MustBeDenied() const {
     for (const char* kind : {":ref:", ":file:"}) {
       if (view_.PeekUnder(repository + kind) != base.PeekUnder(repository + kind)) return true;
     }
-    if (view_.Peek(repository + ":pools").size() > base.Peek(repository + ":pools").size())
+    if (!joined_.contains(repository) &&
+        view_.Peek(repository + ":pools").size() > base.Peek(repository + ":pools").size())
       return true;
   }
   return false;
@@ -339,11 +353,16 @@ std::string ModelTransaction::Unlink(const std::string& member, const std::strin
 std::string ModelTransaction::Fork(const Context& c) {
   if (IsCreatedHere(c[0])) return "refused";
   const std::string format = c.call.verb == Verb::kForkAs ? c[3] : ReadFormat(view_, c[0]);
-  if (!IsPathFree(view_, c[2])) return "already-exists";
   UseObjects(c[0]);
-  if (DepthBelow(view_, c[0]) == kChainLinksMax) return "refused";
+  if (!IsPathFree(view_, c[2])) return "already-exists";
+  std::optional<std::string> pool = NetworkPoolOf(c[0]);
+  if (!pool && (c.call.verb == Verb::kForkNetwork || DepthBelow(view_, c[0]) == kChainLinksMax)) {
+    pool = Join(c, c[0]);
+    if (!pool) return "refused";
+  }
   std::string result = Create(c[1], c[2], format);
-  Link(c[1], c[0]);
+  if (pool) HandOn(c, *pool);
+  Link(c[1], pool.value_or(c[0]));
   view_.Read(c[0] + ":file:config");  // for hideRefs, which no scenario sets
   for (const auto& [name, value] : c.Take(WithPrefixes(RowsUnder(view_.base(), c[0] + ":ref:"),
                                                        {"HEAD", "refs/heads/", "refs/tags/"}))) {

@@ -24,6 +24,8 @@ struct CallMemo {
   std::optional<Rows> taken;
   // What the call depends on without returning it. A replay must find the same.
   std::optional<Rows> relied_on;
+  // The objects that it has linked into each repository.
+  std::map<std::string, Rows> linked;
 };
 
 // Object lookups are not isolated: they see packs and links that changed after the snapshot.
@@ -88,6 +90,17 @@ class ModelTransaction {
   std::string Fork(const Context& c);
   std::string Pool(const Context& c);
 
+  // These are in store/model_networks.cc. Join() returns the pool, or nothing if it is refused.
+  std::optional<std::string> NetworkPoolOf(const std::string& repository);
+  std::optional<std::string> Join(const Context& c, const std::string& repository);
+  void Relink(const Context& c, const std::string& member, const std::string& target);
+  // Gives `to` the committed objects of `from`. Only a new pool is sure to keep them.
+  void LinkObjects(const Context& c, const Names& from, const std::string& to);
+  bool FeedsPool(const std::string& member, const std::string& pool);
+  void GiveUpPacks(const Context& c, const std::string& member);
+  void HandOn(const Context& c, const std::string& pool);
+  std::string SharePacks(const Context& c);
+
   // Whether the object is there; `observed` decides where both answers are right.
   bool Sees(const std::string& repository, const std::string& object, bool observed,
             ObjectCheck check);
@@ -117,6 +130,7 @@ class ModelTransaction {
   Names unsettled_;
   Names written_to_;
   Names pushed_to_;
+  Names joined_;
   std::map<std::string, Rows> snapshot_refs_;
   Rows pruned_;  // object rows that the commit erases unless they were written again
   std::string once_;

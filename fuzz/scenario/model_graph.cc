@@ -87,6 +87,11 @@ Names PossibleObjects(const RowView& view, const Names& repositories) {
 }
 
 bool MayBePurged(const Rows& rows, const std::string& repository, absl::Duration clock) {
+  if (IsNetwork(repository)) {
+    return std::ranges::all_of(RowsUnder(rows, MemberRow(repository, "")), [&](const auto& member) {
+      return MayBePurged(rows, member.first, clock);
+    });
+  }
   const auto row = rows.find(repository + ":deleted-at");
   absl::Duration deleted_at;
   return row != rows.end() && absl::ParseDuration(row->second, &deleted_at) &&

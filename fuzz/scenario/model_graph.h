@@ -15,6 +15,7 @@
 namespace repotxn::scenario {
 
 using Names = std::set<std::string>;
+inline constexpr int kChainLinksMax = 4;
 inline constexpr const char* kOptionalObject = "?";
 
 // These record what they read.
@@ -36,7 +37,8 @@ Names PossibleObjects(const RowView& view, const Names& repositories);
 // Adds `object`, if it names one, and all that is reachable from it.
 void AddReachable(const std::string& object, Names* objects);
 
-// Whether the repository is deleted and the store may have purged it by `clock`.
+// Whether the store may have purged it by `clock`: a deleted repository, or the pool of a network
+// whose members may all be gone.
 bool MayBePurged(const Rows& rows, const std::string& repository, absl::Duration clock);
 // All repositories, deleted or not.
 Names RepositoriesIn(const Rows& rows);

@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "storage/status_macros.h"
 #include "txn/activity.h"
+#include "txn/fork_network.h"
 #include "txn/format/layout.h"
 
 namespace repotxn::scenario {
@@ -36,7 +37,16 @@ absl::Status FindWorkLeft(txn::Store& store, storage::FileSystem& fs,
   if (metrics.repositories_set_aside > 0) return absl::UnknownError("a repository is set aside");
   if (const auto purged = fs.List(txn::layout::PendingDelete()); purged.ok() && !purged->empty())
     return absl::UnknownError("the files of a purged repository are still on disk");
-  REPOTXN_ASSIGN_OR_RETURN(const auto live, store.ListRepositories("", "", INT_MAX));
+  REPOTXN_ASSIGN_OR_RETURN(auto live, store.ListRepositories("", "", INT_MAX));
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools,
+                           store.ListRepositories(txn::kNetworkPoolPrefix, "", INT_MAX));
+  for (const txn::RepositoryInfo& pool : pools) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto reader, store.Begin({}));
+    REPOTXN_ASSIGN_OR_RETURN(const auto members, reader->Members(pool.id));
+    if (members.empty() && deleted.empty())
+      return absl::UnknownError("the pool of a network has outlived its members");
+    live.push_back(pool);
+  }
   size_t directories = 0;
   REPOTXN_ASSIGN_OR_RETURN(const auto buckets, fs.List(txn::layout::RepositoryDirectories()));
   for (const storage::DirectoryEntry& bucket : buckets) {

@@ -1,5 +1,6 @@
 #include "fuzz/scenario/session.h"
 
+#include <algorithm>
 #include <climits>
 
 #include "fuzz/scenario/scenario_git.h"
@@ -20,6 +21,12 @@ std::string Session::Perform(const Step& step) {
     const auto name = recorder_.names().Resolve(step.arguments[i]);
     if (!name) {
       recorder_.Explain("no step has created " + step.arguments[i]);
+      return kSkipped;
+    }
+    static constexpr Verb kOfPool[] = {Verb::kMerge, Verb::kRepack, Verb::kWriteIndexes};
+    if (IsNetwork(*name) && std::ranges::count(kOfPool, step.verb) == 0 &&
+        !(step.verb == Verb::kUnlink && i == 1)) {
+      recorder_.Explain("the pool of a network is only housekept or unlinked from");
       return kSkipped;
     }
     call.arguments[i] = *name;

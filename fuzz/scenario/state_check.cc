@@ -15,6 +15,10 @@ Rows Comparable(Rows rows, bool is_of_disk, const Names& hidden) {
   std::erase_if(rows, [&](const auto& row) {
     const std::string& key = row.first;
     if (!IsVisibleRow(key) || hidden.contains(OwnerOf(key))) return true;
+    // The pool of a network shows only in the links and objects of its members.
+    if (IsNetwork(key) || key.starts_with(absl::StrCat("member:", kNetworkName)) ||
+        (is_of_disk && key.starts_with("path:@")))
+      return true;
     if (!is_of_disk) return row.second == kDeletedRow;
     return key.starts_with("member:") || absl::StrContains(key, ":key:") ||
            key.ends_with(":repository");
@@ -82,7 +86,8 @@ std::optional<Finding> CheckObservation(const Rows& model, const Observation& ob
   for (const std::string& repository : RepositoriesIn(model)) {
     const std::string row = repository + ":repository";
     if (model.contains(repository + ":purged")) hidden.insert(repository);
-    if (observation.rows.contains(row) || model.at(row) != kDeletedRow) continue;
+    if (observation.rows.contains(row)) continue;
+    if (model.at(row) != kDeletedRow && !IsNetwork(repository)) continue;
     if (!observation.is_of_disk || MayBePurged(model, repository, observation.at.clock))
       hidden.insert(repository);
   }

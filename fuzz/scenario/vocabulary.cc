@@ -54,6 +54,10 @@ std::string RepositoryNames::Bind(const std::string& letter, const RepositoryId&
   return by_letter_[letter] = names_[id];
 }
 
+std::string RepositoryNames::BindNetwork(const RepositoryId& id) {
+  return by_letter_[kNetworkLetter] = Bind(kNetworkName, id);
+}
+
 std::optional<std::string> RepositoryNames::Resolve(const std::string& letter) const {
   const auto name = by_letter_.find(letter);
   return name == by_letter_.end() ? std::nullopt : std::optional(name->second);

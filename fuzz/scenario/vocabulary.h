@@ -17,6 +17,8 @@ class RepositoryNames {
  public:
   // Makes `letter` stand for `id`, and returns the repository's name.
   std::string Bind(const std::string& letter, const RepositoryId& id);
+  // The same for kNetworkLetter and the pool of a network.
+  std::string BindNetwork(const RepositoryId& id);
   // The name of the repository that `letter` stands for now.
   std::optional<std::string> Resolve(const std::string& letter) const;
   const RepositoryId& IdOf(const std::string& name) const { return ids_.at(name); }

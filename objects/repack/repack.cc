@@ -16,10 +16,13 @@
 #include "objects/error_detail.h"
 #include "objects/format/cruft_times.h"
 #include "objects/format/git_path.h"
+#include "objects/format/object_hash.h"
 #include "objects/format/pack_index.h"
 #include "objects/read/file_check.h"
 #include "objects/read/object_links.h"
+#include "objects/read/object_lookup.h"
 #include "objects/read/object_set.h"
+#include "objects/read/pack_links.h"
 #include "objects/read/pack_table.h"
 #include "objects/read/reachability.h"
 #include "objects/repack/fresh_deltas.h"
@@ -40,6 +43,8 @@ constexpr int64_t kTimesBytesMax = int64_t{4} << 30;
 constexpr int64_t kKeptPackBytesMin = 4 << 20;
 constexpr int64_t kKeptPackGrowth = 2;
 constexpr int64_t kKeptGarbageDivisor = 8;
+// Up to so many objects are cheaper to hash one by one than the packs that hold them.
+constexpr size_t kHashedCopiesMax = 10'000;
 // pack-objects uses only the end of a path.
 constexpr size_t kPathSuffixBytes = 32;
 
@@ -145,6 +150,7 @@ class Repacking {
     }
     REPOTXN_ASSIGN_OR_RETURN(own_, CollectOwn(packs_));
     REPOTXN_RETURN_IF_ERROR(MarkBorrowed());
+    REPOTXN_ASSIGN_OR_RETURN(exclusions_, ExcludeBorrowedHistory());
     REPOTXN_RETURN_IF_ERROR(MarkReachable());
     KeepYoungBorrowed();
     REPOTXN_RETURN_IF_ERROR(MarkExpired());
@@ -171,11 +177,48 @@ class Repacking {
     for (const std::string& name : result.kept_packs) {
       REPOTXN_RETURN_IF_ERROR(VerifyPackFile(fs_, request_.objects / "pack", name, PathKind::kPack, cancel));
     }
-    if (result.borrowed.empty()) return absl::OkStatus();
+    if (result.borrowed.empty() || AreIntactInAlternates(result.borrowed)) return absl::OkStatus();
     for (const StorePath& pool : request_.alternates) {
       REPOTXN_RETURN_IF_ERROR(VerifyFilesHolding(fs_, pool, result.borrowed, cancel));
     }
     return absl::OkStatus();
+  }
+
+  // False also if it cannot tell.
+  bool AreIntactInAlternates(const std::vector<ObjectId>& ids) const {
+    if (!request_.stays_out_of_alternates || ids.size() > kHashedCopiesMax) return false;
+    std::shared_ptr<ObjectLookup> lookup;
+    for (const StorePath& pool : request_.alternates) {
+      lookup = ObjectLookup::WithQuarantine(std::move(lookup), &fs_, pool,
+                                            {.format = options_.format, .is_condemned = options_.is_condemned});
+    }
+    return std::all_of(ids.begin(), ids.end(), [&](const ObjectId& oid) {
+      const auto object = lookup->Read(oid);
+      return object.ok() && HashObject(options_.format, object->type, object->content).value_or(ObjectId()) == oid;
+    });
+  }
+
+  // Revisions that exclude the borrowed parents of own commits. An alternate has all that they reach, so no object that is
+  // only here can be hidden by them.
+  absl::StatusOr<std::string> ExcludeBorrowedHistory() const {
+    std::string lines;
+    if (!request_.stays_out_of_alternates || request_.is_chain_shallow || borrowed_ == nullptr) return lines;
+    absl::flat_hash_set<ObjectId> boundary;
+    const auto visit = [&](const ObjectId&, ObjectType type, absl::Span<const ObjectId> links) -> absl::Status {
+      if (type == ObjectType::kTree) return absl::OkStatus();
+      // The first link of a commit is its tree.
+      for (const ObjectId& link : links.subspan(type == ObjectType::kCommit && !links.empty() ? 1 : 0)) {
+        REPOTXN_ASSIGN_OR_RETURN(const bool is_borrowed, borrowed_->Holds(link));
+        if (is_borrowed && !own_.Find(link) && boundary.insert(link).second) AddRevision(link, /*is_excluded=*/true, &lines);
+      }
+      return storage::WaitLimit{.cancellation = options_.cancellation}.Check();
+    };
+    for (const std::string& name : request_.packs) {
+      const absl::Status read = VisitPackLinks(fs_, request_.objects / "pack", name, options_.format, ShallowCommits(), visit);
+      // With fewer exclusions the walk only takes longer, and it gives the verdict on any damage.
+      if (absl::IsCancelled(read)) return read;
+    }
+    return lines;
   }
 
   absl::Status MarkBorrowed() {
@@ -222,6 +265,7 @@ class Repacking {
       }
       if (!is_own && !is_borrowed && tip == EmptyTree(options_.format)) continue;  // needs nothing to be there
       if (is_borrowed && !walks_all) continue;
+      if (is_borrowed && !is_own && request_.stays_out_of_alternates && !request_.is_chain_shallow) continue;
       if (!is_own && !is_borrowed) return WithDetail(absl::DataLossError("a referenced object is missing"), "oid", tip.ToHex());
       AddRevision(tip, /*is_excluded=*/false, &lines);
       roots_.push_back(tip);
@@ -232,6 +276,7 @@ class Repacking {
       if (walked.ok() || absl::IsCancelled(walked)) return walked;
       // What was marked so far is reachable, so Git only adds to it.
     }
+    lines += exclusions_;
     return WalkObjects(snapshot_, TextSource(std::move(lines)), options_, [&](const ObjectId& oid, absl::string_view path) {
       if (const auto at = own_.Find(oid)) Meet(*at, path);
       return absl::OkStatus();
@@ -359,6 +404,7 @@ class Repacking {
     }
     if (!has_old || young.empty()) return absl::OkStatus();
     for (const ObjectId& root : roots_) AddRevision(root, /*is_excluded=*/true, &young);
+    young += exclusions_;
     const absl::Status walked =
         WalkObjects(snapshot_, TextSource(std::move(young)), options_, [&](const ObjectId& oid, absl::string_view) {
           const auto at = own_.Find(oid);
@@ -533,6 +579,7 @@ class Repacking {
   OwnObjects own_;
   std::unique_ptr<ObjectSet> borrowed_;  // null: nothing is
   bool has_young_borrowed_ = false;
+  std::string exclusions_;               // for every walk
   std::vector<ObjectId> roots_;          // tips that were walked from
   std::vector<size_t> reachable_;        // places in own_, in the order of the walk
   std::string paths_;                    // one line for each of them

@@ -68,6 +68,9 @@ struct RepackRequest {
   std::vector<ObjectId> unexpiring = {};
   // Unreachable objects that expire whatever their time, unless they are `unexpiring`. Sorted. They need not exist.
   std::vector<ObjectId> expiring = {};
+  // Does no work that grows with the alternates: walks end where their history begins, and only those of their objects are
+  // checked that are given up. An own copy of an object that is reached only through them then counts as unreachable.
+  bool stays_out_of_alternates = false;
 };
 
 struct RepackedObjects {

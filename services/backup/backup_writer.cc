@@ -8,6 +8,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/cleanup/cleanup.h"
+#include "absl/container/flat_hash_map.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/git_path.h"
@@ -29,6 +30,8 @@ namespace repotxn::txn::backup {
 namespace {
 
 constexpr int kPassesMax = 8;
+// Bounds the table of copied files to about 60 MiB.
+constexpr size_t kTwinsMax = 500'000;
 // Other files of this size are recognized by size and time, like packs.
 constexpr int64_t kBulkFileBytesMin = 16 << 20;
 // A data file of which less than this share is still needed is replaced, so that it can be freed.
@@ -180,7 +183,7 @@ class BackupPass {
     if (is_bulk || absl::StrContains(found.path.text(), ".git/objects/")) {
       item.modified_ns = absl::ToUnixNanos(modified);
     }
-    if (is_bulk && ShareBulkFile(&item)) {
+    if (is_bulk && (ShareBulkFile(&item) || ShareWithTwin(&item))) {
       check_.NoteShared(found.size);
       ++result_.info.files;
       REPOTXN_RETURN_IF_ERROR(bulk_.AppendRecord(EncodeItem(item)));
@@ -212,6 +215,21 @@ class BackupPass {
     return check_.NoteCopied(size, digest ? digest->Finish() : "");
   }
 
+  // The forks of a network have hard links to the same packs, which their inventories show.
+  bool ShareWithTwin(Item* item) const {
+    const InventoryItem* const expected = check_.expected();
+    if (expected == nullptr || expected->size != item->file.size) return false;
+    const auto twin = twins_.find(expected->sha256());
+    if (twin != twins_.end()) item->extent = twin->second;
+    return twin != twins_.end();
+  }
+
+  // Only a copy whose digest this pass has compared may stand for another file.
+  void NoteTwin(const Item& item) {
+    if (check_.expected() != nullptr && !item.is_damaged && twins_.size() < kTwinsMax)
+      twins_.emplace(check_.expected()->sha256(), item.extent);
+  }
+
   bool ShareBulkFile(Item* item) {
     const Item* const old = previous_.Find(item->file.path);
     if (old == nullptr || old->is_damaged || old->file.size != item->file.size ||
@@ -230,6 +248,7 @@ class BackupPass {
       return absl::OkStatus();
     };
     REPOTXN_ASSIGN_OR_RETURN(item.extent, data_.AddExtent(item.file.size, fill));
+    NoteTwin(item);
     return bulk_.AppendRecord(EncodeItem(item));
   }
 
@@ -284,6 +303,7 @@ class BackupPass {
   StreamWriter files_, bulk_;
   CopyCheck check_;
   PreviousBulkFiles previous_;
+  absl::flat_hash_map<std::string, Extent> twins_;  // By SHA-256.
   int64_t expected_bytes_ = 0;
   Descriptor result_;
   absl::Status obstacle_;

@@ -35,6 +35,8 @@ class CopyCheck {
   absl::Status Visit(CopyView& view, const RepositoryFile& file, storage::FileKind kind);
   // Whether NoteCopied() needs the digest of the current file.
   bool wants_digest() const { return expected_ != nullptr; }
+  // The inventory's item for the current file, or null.
+  const InventoryItem* expected() const { return expected_; }
   // Returns whether the copy of the current file is intact.
   absl::StatusOr<bool> NoteCopied(int64_t size, absl::string_view sha256);
   // The previous backup has found the content intact, so only the size is compared.

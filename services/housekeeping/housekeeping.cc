@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "locks/derivation.h"
 #include "objects/repack/index_coverage.h"
 #include "services/housekeeping/loose_objects.h"
 #include "services/housekeeping/ref_packer.h"
@@ -86,7 +87,16 @@ Housekeeper::Housekeeper(StoreRoot* root, CommittedState* state, CommitPipeline*
       transactions_(transactions),
       ref_packer_(ref_packer),
       history_(history),
-      rules_(RulesOf(root->options())) {}
+      rules_(RulesOf(root->options())) {
+  // The founder has lost its bitmap, so the pool needs one soon. The delay lets the entry become visible.
+  state_->set_on_network_founded([this](const RepositoryId& pool) {
+    const absl::Duration due = root_->clock()->Monotonic() + absl::Seconds(1);
+    const storage::MutexLock lock(&mutex_);
+    if (workers_.empty()) return;
+    postponed_[pool] = due;
+    wake_.Signal();
+  });
+}
 
 void Housekeeper::Start() {
   const StoreOptions& options = root_->options();
@@ -229,12 +239,14 @@ void Housekeeper::WorkerLoop() {
 
 absl::StatusOr<std::vector<RepositoryId>> Housekeeper::AllRepositories() {
   std::vector<RepositoryId> all;
-  std::string after;
-  while (true) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->ListRepositories("", after, kListedAtOnce));
-    for (const RepositoryInfo& row : rows) all.push_back(row.id);
-    if (rows.size() < static_cast<size_t>(kListedAtOnce)) break;
-    after = rows.back().path;
+  // Pools come last, after their members have fed them.
+  for (const absl::string_view prefix : {absl::string_view(), locks::kNetworkPathPrefix}) {
+    for (std::string after;;) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto rows, state_->ListRepositories(prefix, after, kListedAtOnce));
+      for (const RepositoryInfo& row : rows) all.push_back(row.id);
+      if (rows.size() < static_cast<size_t>(kListedAtOnce)) break;
+      after = rows.back().path;
+    }
   }
   // And those that are remembered and gone: who looks at them forgets them.
   const absl::flat_hash_set<RepositoryId> listed(all.begin(), all.end());
@@ -343,6 +355,8 @@ absl::StatusOr<RepositorySizes> Housekeeper::Measure(const RepositoryId& id) {
   sizes.refs_changed_since_repack = changed > record.repacked_lsn;
   sizes.packs_rewritten_since_indexes = record.packs_rewritten_since_indexes;
   sizes.indexed_at = std::max(sizes.indexed_at, record.indexed_at);
+  // A new pool has packs that were indexed while its founder had them.
+  if (sizes.indexed_at == absl::InfinitePast() && locks::IsNetworkPool(id, row->path)) sizes.packs_rewritten_since_indexes = true;
   return sizes;
 }
 
@@ -525,6 +539,16 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
     result->status.Update(DropPackedLooseObjects(*state_, *repository));
   }
   if (!committed.committed() || result->task != HousekeepingTask::kRepack) return;
+  const auto pools = state_->AlternatesOf(repository, ScopedSnapshot(state_->registry()).lsn());
+  if (!pools.ok() || !pools->empty()) {
+    const CommitResult shared = transactions_->Run(options, [&](Transaction& transaction) {
+      TransactionManager::ChangesOf(transaction)->record->SetActor("repotxn", "housekeeping");
+      return transaction.SharePacks(id).status();
+    });
+    // A repository that was deleted since its repack has nothing left to do.
+    if (!absl::IsNotFound(shared.status)) result->status = shared.status;
+    result->did_work |= shared.committed() && shared.lsn != wal::Lsn::Zero();
+  }
   // This conflicts with any push, so it must not be part of the long transaction above.
   const CommitResult trimmed = transactions_->Run(options, [&](Transaction& transaction) -> absl::Status {
     StagedChanges* const changes = TransactionManager::ChangesOf(transaction);

@@ -18,6 +18,7 @@
 #include "refs/foreign_refs.h"
 #include "refs/ref_name.h"
 #include "storage/status_macros.h"
+#include "txn/fork_network.h"
 #include "txn/read_only.h"
 
 namespace repotxn::txn {
@@ -161,6 +162,7 @@ class Planner {
       plan_.notes.push_back({path, std::move(fault)});
     }
     if (path == kReadOnlyMarker) return SetAside(entry, "read-only switch of another store");
+    if (path == kSharingMarker) return SetAside(entry, "sharing mark of another store");
     if (path == "gitlab-worktree") return SetAside(entry, "temporary work trees of GitLab");
     if (path == "info/grafts" && entry.size > 0) return Refuse(path, "grafts");
     if (path == "commondir" || path == ".git") {

@@ -15,6 +15,7 @@
 #include "services/intake/import_blockers.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/fork_network.h"
 #include "txn/read_only.h"
 #include "txn/transaction.h"
 
@@ -156,7 +157,7 @@ absl::Status ImportCheck::ReadFiles() {
     const std::string& name = walk.relative();
     const objects::PathArea area = objects::AreaOfPath(name);
     if (area == objects::PathArea::kRefs || area == objects::PathArea::kObjects ||
-        name == kReadOnlyMarker)
+        name == kReadOnlyMarker || name == kSharingMarker)
       continue;
     const auto aside = absl::c_find_if(survey_.set_aside, [&name](const AdoptionFinding& finding) {
       return finding.path == name;

@@ -15,6 +15,7 @@
 #include "services/intake/import_blockers.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
+#include "txn/fork_network.h"
 #include "txn/read_only.h"
 
 namespace repotxn::txn {
@@ -254,7 +255,7 @@ absl::Status SourceDirectory::LeaveOut(const std::string& name, absl::Status fau
 }
 
 bool SourceDirectory::IsLeftOut(const std::string& name) {
-  if (name == "objects" || name == kReadOnlyMarker) return true;
+  if (name == "objects" || name == kReadOnlyMarker || name == kSharingMarker) return true;
   // An earlier release let a transaction write these two, which no stream may have.
   if (options_.is_snapshot) return name == "commondir" || name == ".git";
   constexpr std::pair<absl::string_view, absl::string_view> kNoted[] = {

@@ -144,6 +144,24 @@ absl::StatusOr<std::vector<FileDamage>> CheckWithGit(const std::string& director
   return damage;
 }
 
+absl::StatusOr<bool> AreOwnObjectsAndRefsIntact(const std::string& directory,
+                                                const std::vector<std::string>& packs,
+                                                const RefListing& expected,
+                                                const objects::ReadPacer& pacer) {
+  for (const std::string& pack : packs) {
+    REPOTXN_ASSIGN_OR_RETURN(
+        const objects::GitResult result,
+        RunGitForScan(directory,
+                      {"index-pack", "--verify", "--strict", absl::StrCat(directory, "/", pack)},
+                      pacer));
+    if (result.exit_code != 0 || !result.errors.empty()) return false;
+  }
+  const absl::StatusOr<RefListing> listing = ListingOfGit(directory, pacer);
+  if (absl::IsDataLoss(listing.status())) return false;
+  REPOTXN_RETURN_IF_ERROR(listing.status());
+  return *listing == expected;
+}
+
 std::vector<FileDamage> CompareRefListings(const RefListing& of_git, const RefListing& of_store) {
   std::vector<FileDamage> damage;
   const auto tell = [&](const auto&... text) {

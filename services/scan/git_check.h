@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -11,6 +12,7 @@
 #include "objects/git_child.h"
 #include "objects/read/file_check.h"
 #include "refs/ref_value.h"
+#include "storage/id128.h"
 #include "txn/scrub.h"
 
 namespace repotxn::txn {
@@ -24,6 +26,9 @@ struct GitCheck {
   bool has_run = false;
   int64_t refs_compared = 0;
   std::vector<FileDamage> notes{};
+  // Set by the caller: repositories that this run has found intact, so that their borrowers need
+  // not read them again.
+  const std::set<RepositoryId>* intact = nullptr;
 };
 
 // The values of HEAD and the refs by name, as Git prints them.
@@ -43,6 +48,14 @@ absl::StatusOr<std::vector<FileDamage>> CheckWithGit(const std::string& director
                                                      const RefListing* expected,
                                                      const objects::ReadPacer& pacer,
                                                      GitCheck* check);
+
+// A check that reads only `packs`, which are files in `directory`: Git finds no fault in their
+// objects, finds all that they refer to, and lists the `expected` refs. If not, CheckWithGit() has
+// to say what is wrong. Errors: as above.
+absl::StatusOr<bool> AreOwnObjectsAndRefsIntact(const std::string& directory,
+                                                const std::vector<std::string>& packs,
+                                                const RefListing& expected,
+                                                const objects::ReadPacer& pacer);
 
 // Names at most 20 refs that are on one side only or have different values.
 std::vector<FileDamage> CompareRefListings(const RefListing& of_git, const RefListing& of_store);

@@ -9,6 +9,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/read/alternates.h"
+#include "objects/write/closure_check.h"
 #include "services/scan/scoped_snapshot.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
@@ -40,6 +41,21 @@ absl::StatusOr<RefListing> ListingAt(RepositoryState& state, wal::Lsn at) {
   for (refs::NamedRef& ref : named)
     all.emplace_hint(all.end(), ref.name.text(), std::move(ref.value));
   return ListLikeGit(all);
+}
+
+// Whether `git fsck` would have nothing to say about the refs of a copy with intact objects.
+bool AreTipsUnremarkable(storage::FileSystem* fs, const storage::StorePath& copy,
+                         ObjectFormat format, const RefListing& listing) {
+  std::vector<objects::Tip> tips;
+  for (const auto& [name, value] : listing) {
+    if (name == "HEAD" && value.starts_with("ref: refs/heads/")) continue;
+    const auto oid = ObjectId::FromHex(value, format);
+    if (name == "HEAD" || !oid.ok()) return false;
+    tips.push_back({name, *oid});
+  }
+  const auto lookup = objects::ObjectLookup::Open(fs, copy / "objects", {.format = format});
+  const auto faults = lookup.ok() ? objects::CheckTips(**lookup, tips) : lookup.status();
+  return faults.ok() && faults->empty();
 }
 
 }  // namespace
@@ -292,8 +308,16 @@ absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
     settled = MaterializeIfDirty(state, snapshot->lsn());
     copied = copy.LinkPlainFiles(state->id());
   }
-  for (const RepositoryId& id : state_->ChainOf(state->id(), snapshot->lsn(), &copied)) {
+  const std::vector<RepositoryId> chain = state_->ChainOf(state->id(), snapshot->lsn(), &copied);
+  std::vector<std::string> own_files;
+  bool are_pools_intact = git->intact != nullptr && chain.size() > 1;
+  for (const RepositoryId& id : chain) {
     copied.Update(copy.LinkObjects(id, state->format(), snapshot->lsn(), pacer));
+    if (id == state->id()) {
+      own_files = copy.object_files();
+    } else {
+      are_pools_intact = are_pools_intact && git->intact->contains(id);
+    }
   }
   const absl::StatusOr<RefListing> listing =
       settled.ok() ? ListingAt(*state, snapshot->lsn()) : settled;
@@ -315,6 +339,15 @@ absl::Status RepositoryInspector::AddDamageByGit(RepositoryState* state,
     if (!is_damaged) return able;
     git->notes.push_back({kWholeDirectory, absl::StrCat("not checked by Git: ", able.message())});
     return absl::OkStatus();
+  }
+  // `git fsck` would read the pools again. It still decides whenever anything is unusual.
+  const auto is_pack = [](const std::string& file) { return !objects::PackOfFile(file).empty(); };
+  if (are_pools_intact && !is_damaged && absl::c_all_of(own_files, is_pack) &&
+      AreTipsUnremarkable(fs_, copy.directory(), state->format(), *listing)) {
+    REPOTXN_ASSIGN_OR_RETURN(git->has_run,
+                             AreOwnObjectsAndRefsIntact(directory, own_files, *listing, pacer));
+    git->refs_compared = std::ssize(*listing);
+    if (git->has_run) return absl::OkStatus();
   }
   REPOTXN_ASSIGN_OR_RETURN(const Damage found,
                            CheckWithGit(directory, listing.ok() ? &*listing : nullptr, pacer, git));

@@ -54,7 +54,8 @@ absl::Status ScanCopy::LinkObjects(const RepositoryId& id, ObjectFormat format, 
   REPOTXN_ASSIGN_OR_RETURN(const auto loose, objects::ListLooseObjects(*fs_, source, format));
   for (const ObjectId& oid : loose) {
     REPOTXN_RETURN_IF_ERROR(pacer(0));
-    REPOTXN_RETURN_IF_ERROR(Link(id, absl::StrCat("objects/", objects::LooseObjectName(oid))));
+    object_files_.push_back(absl::StrCat("objects/", objects::LooseObjectName(oid)));
+    REPOTXN_RETURN_IF_ERROR(Link(id, object_files_.back()));
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, source / "pack"));
   for (const storage::DirectoryEntry& entry : entries) {
@@ -63,6 +64,7 @@ absl::Status ScanCopy::LinkObjects(const RepositoryId& id, ObjectFormat format, 
     // A removed pack would hide an object that is missing from its replacement.
     const wal::Lsn removal = state_->condemned().RemovalOf(id, file.pack);
     if (removal != wal::Lsn::Zero() && removal <= at) continue;
+    object_files_.push_back(objects::PackFilePath(file.pack, objects::PathKind::kPack));
     for (const objects::PathKind kind : objects::kPackFiles) {
       REPOTXN_RETURN_IF_ERROR(pacer(0));
       REPOTXN_RETURN_IF_ERROR(Link(id, objects::PackFilePath(file.pack, kind)));

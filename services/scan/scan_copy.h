@@ -7,7 +7,9 @@
 #ifndef REPOTXN_SERVICES_SCAN_SCAN_COPY_H_
 #define REPOTXN_SERVICES_SCAN_SCAN_COPY_H_
 
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "objects/read/file_check.h"
 #include "txn/state/committed_state.h"
@@ -30,6 +32,8 @@ class ScanCopy {
   // Adds the objects that a repository has at `at`, a snapshot in use, and maybe newer ones.
   absl::Status LinkObjects(const RepositoryId& id, ObjectFormat format, wal::Lsn at,
                            const objects::ReadPacer& pacer);
+  // The paths in the copy of the loose objects and packs that were added so far.
+  const std::vector<std::string>& object_files() const { return object_files_; }
 
  private:
   absl::Status Link(const RepositoryId& id, absl::string_view name);
@@ -37,6 +41,7 @@ class ScanCopy {
   CommittedState* const state_;
   storage::FileSystem* const fs_;
   const storage::StorePath directory_;
+  std::vector<std::string> object_files_;
 };
 
 }  // namespace repotxn::txn

@@ -45,7 +45,7 @@ absl::StatusOr<VerifyReport> OpenStoreVerifier::Run(const std::optional<Reposito
     if (rows.empty()) break;
     after = rows.front().key;
     REPOTXN_ASSIGN_OR_RETURN(const auto id, RepositoryId::FromBytes(after.substr(2)));
-    REPOTXN_RETURN_IF_ERROR(VerifyRepository(id));
+    REPOTXN_RETURN_IF_ERROR(VerifyWithPools(id));
     // New repositories come on top of the first count.
     progress.total = std::max(progress.total, ++progress.done);
     storage::ReportProgress(options_.progress, progress);
@@ -104,6 +104,14 @@ absl::StatusOr<int64_t> OpenStoreVerifier::VerifyCatalogue() {
   return std::ssize(list.live) + std::ssize(list.deleted);
 }
 
+absl::Status OpenStoreVerifier::VerifyWithPools(const RepositoryId& id) {
+  // The links of deleted repositories may form a circle, which this also ends.
+  if (!verified_.insert(id).second) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, inspector_.AlternatesOf(id));
+  for (const RepositoryId& pool : pools) REPOTXN_RETURN_IF_ERROR(VerifyWithPools(pool));
+  return VerifyRepository(id);
+}
+
 absl::Status OpenStoreVerifier::VerifyRepository(const RepositoryId& id) {
   REPOTXN_RETURN_IF_ERROR(CheckRunning());
   const absl::StatusOr<RepositoryRow> row = inspector_.RowOf(id);
@@ -115,7 +123,7 @@ absl::Status OpenStoreVerifier::VerifyRepository(const RepositoryId& id) {
   Findings found;
   found.Looked(check);
   REPOTXN_RETURN_IF_ERROR(ReportFailure(Accept(id, name, found), "checksums", name, found));
-  GitCheck git;
+  GitCheck git{.intact = &intact_};
   const auto damage = inspector_.Scan(id, ScanDepth::kFsck, pacer_, &git);
   for (const FileDamage& one : damage.value_or(std::vector<FileDamage>())) {
     const Finding finding = FindingOf(one, id, name, check);
@@ -126,6 +134,7 @@ absl::Status OpenStoreVerifier::VerifyRepository(const RepositoryId& id) {
     found.AddNote(note.check, note.subject, note.text);
   }
   if (git.has_run) found.Looked("fsck");
+  if (git.has_run && damage.ok() && damage->empty()) intact_.insert(id);
   found.Looked("refs", git.refs_compared);
   absl::Status status = damage.status();
   if (const auto repository = inspector_.Open(id); repository.ok()) {

@@ -10,6 +10,7 @@
 #define REPOTXN_TXN_VERIFY_OPEN_STORE_VERIFIER_H_
 
 #include <optional>
+#include <set>
 #include <string>
 
 #include "services/scan/repository_inspector.h"
@@ -41,6 +42,8 @@ class OpenStoreVerifier {
   absl::Status VerifyEntries(absl::FunctionRef<wal::Lsn()> low_water_mark);
   // Returns the number of repositories, deleted ones included.
   absl::StatusOr<int64_t> VerifyCatalogue();
+  // Verifies the repository after its pools, unless it has had its turn as a pool.
+  absl::Status VerifyWithPools(const RepositoryId& id);
   absl::Status VerifyRepository(const RepositoryId& id);
   // Accepts what the options name, and tells of it in notes.
   absl::Status Accept(const RepositoryId& id, const std::string& name, Findings& findings);
@@ -54,6 +57,8 @@ class OpenStoreVerifier {
   RepositoryInspector inspector_;
   const objects::ReadPacer pacer_ = [this](int64_t) { return CheckRunning(); };
   Findings findings_;
+  std::set<RepositoryId> verified_;
+  std::set<RepositoryId> intact_;  // Those of them in which Git found nothing.
 };
 
 }  // namespace repotxn::txn::verify

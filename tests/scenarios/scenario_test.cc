@@ -140,6 +140,13 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithGit) {
     ExpectPasses(Generate(seed, true));
 }
 
+TEST_F(ConflictScenarioTest, SeededScenariosPassWithForkNetworks) {
+  for (uint64_t seed = 0; seed < Seeds(200) && !HasFailure(); ++seed) {
+    const bool with_git = seed % 5 == 0;
+    ExpectPasses(WithNetworks(Generate(seed, with_git), seed, with_git));
+  }
+}
+
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithReadersAndReruns) {
   for (uint64_t seed = 0; seed < Seeds(200) && !HasFailure(); ++seed)
     ExpectPasses(WithReadersAndReruns(Generate(seed, /*with_git=*/seed % 10 == 0), seed));

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "locks/derivation.h"
 #include "storage/status_macros.h"
 #include "txn/calls/transaction_manager.h"
 #include "txn/staging/read_only_check.h"
@@ -18,7 +19,9 @@ bool StagesReadOnlySwitch(const StagedRepository& repository) {
 // Housekeeping and unlinking stage only `packs` and other operations, which keep the content.
 bool StagesNewContent(const StagedRepository& repository) {
   return repository.refs.has_changes() || !repository.files.empty() ||
-         repository.has_new_objects() || repository.has_operation<wal::LinkAlternate>();
+         repository.has_new_objects() ||
+         (repository.has_operation<wal::LinkAlternate>() &&
+          !(repository.joins_network && repository.alternates->size() == 1));
 }
 
 }  // namespace
@@ -57,7 +60,9 @@ absl::StatusOr<bool> IsReadOnly(Transaction& transaction, const RepositoryId& id
 
 absl::Status SetReadOnly(Transaction& transaction, const RepositoryId& id, bool read_only) {
   // Describe() fails once the transaction has ended.
-  REPOTXN_RETURN_IF_ERROR(transaction.Describe(id).status());
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, transaction.Describe(id));
+  if (!read_only && locks::IsNetworkPool(id, info.path))
+    return absl::FailedPreconditionError("the pool of a fork network is always read-only");
   StagedChanges& changes = *TransactionManager::ChangesOf(transaction);
   if (changes.access == Access::kReadOnly) {
     return absl::PermissionDeniedError("cannot write in a read-only transaction");

@@ -10,6 +10,7 @@
 #include "storage/status_macros.h"
 #include "txn/repository_settings.h"
 #include "txn/staging/link_graph.h"
+#include "txn/staging/network_staging.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
@@ -100,7 +101,19 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const StagedRepository* original, Touch(*state_, changes_.get(), source));
   if (original->live == nullptr) return CreatedInSameTransaction();
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, source));
   const std::shared_ptr<RepositoryState> live = original->live;
+  NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+  REPOTXN_ASSIGN_OR_RETURN(std::optional<RepositoryId> pool, network.PoolOf(source));
+  if (!pool) {
+    const absl::Status plain = LinkGraph(*state_, changes_.get()).CheckNewBorrower(source);
+    if (!absl::IsFailedPrecondition(plain)) REPOTXN_RETURN_IF_ERROR(plain);
+    if (options.network || !plain.ok()) {
+      // Joining reads every pack, so the cheap refusal comes first.
+      REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
+      REPOTXN_ASSIGN_OR_RETURN(pool, JoinBy(&network, source));
+    }
+  }
   // Read, and not declared: the fork is what the source was at the snapshot, and nobody can have seen it since.
   const absl::StatusOr<refs::RefValue> head = live->ReadRef(refs::RefName::Head(), changes_->snapshot_lsn);
   REPOTXN_RETURN_IF_ERROR(head.status());
@@ -111,8 +124,9 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
   auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
   changes_->repositories[id].is_fork = true;
+  if (pool) REPOTXN_RETURN_IF_ERROR(network.HandOn(source, *pool, id));
   REPOTXN_RETURN_IF_ERROR(CopyShallow(*this, source, id));
-  REPOTXN_RETURN_IF_ERROR(LinkAlternate(id, source));
+  REPOTXN_RETURN_IF_ERROR(LinkAlternate(id, pool.value_or(source)));
   // The fork has a configuration of its own, so it would show the refs that its source hides.
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, ReadSettings(*this, source));
   REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
@@ -128,8 +142,36 @@ absl::StatusOr<RepositoryId> Transaction::ForkRepository(const RepositoryId& sou
     }
   }
   std::move(undo).Cancel();
+  network.Keep();
   StagePath(path, id, changes_.get());
   return id;
+}
+
+absl::StatusOr<RepositoryId> Transaction::JoinBy(NetworkStaging* network, const RepositoryId& id) {
+  return network->Join(id, [&](const RepositoryId& pool, const RepositoryPath& path) {
+    const RepositoryState& founder = *changes_->Find(id)->live;
+    CreateOptions create;
+    create.format = founder.format();
+    return CreateIn(path, create, founder.partition(), pool).status();
+  });
+}
+
+absl::StatusOr<RepositoryId> Transaction::JoinNetwork(const RepositoryId& id) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+  REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, JoinBy(&network, id));
+  network.Keep();
+  return pool;
+}
+
+absl::StatusOr<int64_t> Transaction::SharePacks(const RepositoryId& id) {
+  const ActiveCall call(outcomes_, changes_.get());
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  NetworkStaging network(this, state_, validator_, stager_, changes_.get());
+  REPOTXN_ASSIGN_OR_RETURN(const int64_t moved, network.Share(id));
+  network.Keep();
+  return moved;
 }
 
 }  // namespace repotxn::txn

@@ -21,6 +21,7 @@
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
+#include "txn/staging/network_staging.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
@@ -49,6 +50,25 @@ absl::StatusOr<DerivedIndexes> IndexesAfter(storage::FileSystem& fs, const Stage
   return indexes;
 }
 
+// The pool of a network has no refs, so its bitmap is made for those of its members. Any choice of them is correct.
+absl::StatusOr<std::vector<ObjectId>> TipsOfMembers(CommittedState& committed, const StagedChanges& changes,
+                                                    const RepositoryState& pool, const std::vector<std::string>& packs) {
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<LinkRow> links, committed.LinksTo(pool.id(), changes.snapshot_lsn));
+  std::set<ObjectId> all;
+  for (const LinkRow& link : links) {
+    const auto member = committed.StateOf(link.member, changes.snapshot_lsn);
+    const auto tips = member.ok() ? AllTips(member->get(), changes.snapshot_lsn) : member.status();
+    if (tips.ok()) all.insert(tips->begin(), tips->end());
+  }
+  PacksOf pooled(committed.file_system(), pool, packs);
+  std::vector<ObjectId> tips;
+  for (const ObjectId& tip : all) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_pooled, pooled.Contains(tip));
+    if (is_pooled) tips.push_back(tip);
+  }
+  return tips;
+}
+
 absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
                                             Transaction& transaction, StagedChanges* changes, StagedRepository* repository) {
   const RepositoryId& id = repository->id;
@@ -69,7 +89,9 @@ absl::StatusOr<DerivedIndexes> StageIndexes(CommittedState& committed, Transacti
   request.live = live->directory();
   request.lock_fd = committed.root().lock_descriptor();
   request.cancellation = changes->limit.cancellation;
-  REPOTXN_ASSIGN_OR_RETURN(request.tips, AllTips(live.get(), changes->snapshot_lsn));
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(committed, *changes, id));
+  REPOTXN_ASSIGN_OR_RETURN(request.tips, is_network ? TipsOfMembers(committed, *changes, *live, request.packs)
+                                                    : AllTips(live.get(), changes->snapshot_lsn));
   // A graph must not tell of commits that are removed meanwhile; with its tips all the rest is there.
   repository->needed_objects.insert(repository->needed_objects.end(), request.tips.begin(), request.tips.end());
   // The indexes describe the committed packs, which depend on the committed links whatever is staged.

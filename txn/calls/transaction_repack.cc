@@ -25,6 +25,7 @@
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
+#include "txn/staging/network_staging.h"
 #include "txn/staging/object_looks.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/shallow_rules.h"
@@ -96,6 +97,21 @@ absl::StatusOr<bool> IsChainShallow(CommittedState& committed, StagedChanges* ch
   return is_shallow;
 }
 
+// The longest grace period that the settings of `users` ask for. A network has too many members to declare each `config` as
+// read, so the commit looks at those that have changed.
+absl::StatusOr<absl::Duration> GraceOfUsers(CommittedState& committed, StagedChanges* changes,
+                                            const std::set<RepositoryId>& users, ObjectRemoval* removal) {
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_network, IsPoolOfNetwork(committed, *changes, removal->id));
+  if (!is_network) return LongestConfiguredGrace(committed, changes, users);
+  absl::Duration longest = absl::ZeroDuration();
+  for (const auto& [id, watched] : removal->watched) {
+    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, ConfiguredGraceAt(*watched.live, changes->snapshot_lsn));
+    longest = std::max(longest, grace);
+  }
+  removal->grace = longest;
+  return longest;
+}
+
 absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
                                    EntryApplier& applier, StagedChanges* changes, StagedRepository* repository,
                                    const RepackOptions& options) {
@@ -127,6 +143,10 @@ absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidat
   REPOTXN_ASSIGN_OR_RETURN(request.alternates, CommittedPoolDirectories(committed, *changes, id));
   request.objects = objects;
   request.is_incremental = changes->is_incremental;
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> pools, committed.AlternatesOf(id, changes->snapshot_lsn));
+  if (changes->is_incremental && pools.size() == 1) {
+    REPOTXN_ASSIGN_OR_RETURN(request.stays_out_of_alternates, IsPoolOfNetwork(committed, *changes, pools.front()));
+  }
   request.collects_all_garbage = changes->collects_all_garbage;
   REPOTXN_ASSIGN_OR_RETURN(auto staged, stager.StageObjectsToWalk(changes->id, live, changes->snapshot_lsn));
   request.snapshot = staged->directory();
@@ -152,7 +172,7 @@ absl::StatusOr<Repack> StageRepack(CommittedState& committed, TransactionValidat
     std::sort(request.unexpiring.begin(), request.unexpiring.end());
   }
   if (options.honors_prune_expire) {
-    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, LongestConfiguredGrace(committed, changes, users));
+    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, GraceOfUsers(committed, changes, users, removal.get()));
     if (grace > absl::ZeroDuration()) request.expire_before = std::min(request.expire_before, *request.now - grace);
   }
 

@@ -4,9 +4,11 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "locks/derivation.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/status_macros.h"
 #include "txn/staging/link_graph.h"
+#include "txn/staging/network_staging.h"
 #include "txn/staging/staged_changes.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
@@ -20,6 +22,12 @@ namespace {
 constexpr int kListedRows = 64;
 
 bool IsOwnCreation(const StagedRepository& repository) { return repository.created.has_value(); }
+
+absl::Status CheckPathIsNotReserved(const RepositoryPath& path) {
+  if (!absl::StartsWith(path.text(), locks::kNetworkPathPrefix)) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat("paths that begin with ", locks::kNetworkPathPrefix, " are reserved for fork networks"));
+}
 
 // The operation that brings the repository back in this transaction, or nullptr.
 wal::SetPath* Undeletion(StagedRepository* repository) {
@@ -74,13 +82,17 @@ absl::StatusOr<std::vector<GroupEntry>> EntriesBelow(CommittedState& committed, 
         break;
       }
       REPOTXN_ASSIGN_OR_RETURN(const PathRow decoded, DecodePathRow(row.value));
+      if (decoded.repository && locks::IsNetworkPool(*decoded.repository, path)) {
+        after = absl::StrCat(PathKey(locks::kNetworkPathPrefix), "\xff");
+        break;
+      }
       found.emplace(path, decoded);
     }
   }
   for (const auto& [path, row] : changes.paths) {
     if (!absl::StartsWith(path, prefix) || path.find('/', prefix.size()) != std::string::npos) continue;
     found.erase(path);
-    if (row) found.emplace(path, *row);
+    if (row && !(row->repository && locks::IsNetworkPool(*row->repository, path))) found.emplace(path, *row);
   }
   std::vector<GroupEntry> entries;
   for (const auto& [path, row] : found) {
@@ -113,6 +125,7 @@ absl::Status Transaction::EnsureGroup(absl::string_view text) {
   const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryPath path, RepositoryPath::Parse(text));
+  REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(path));
   std::vector<std::string> groups = path.Ancestors();
   groups.push_back(path.text());
   for (const std::string& group : groups) {
@@ -181,7 +194,8 @@ absl::StatusOr<RepositoryId> Transaction::CreateRepository(const RepositoryPath&
 }
 
 absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, const CreateOptions& options,
-                                                   uint64_t partition) {
+                                                   uint64_t partition, const std::optional<RepositoryId>& id) {
+  if (!id) REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(path));
   const auto head = refs::RefName::Parse(options.head_target);
   if (!head.ok() || head->IsHead()) {
     return absl::InvalidArgumentError("invalid HEAD target: expected a ref name under refs/");
@@ -189,7 +203,7 @@ absl::StatusOr<RepositoryId> Transaction::CreateIn(const RepositoryPath& path, c
   REPOTXN_RETURN_IF_ERROR(CheckIsRefFormat(options.ref_format));
   REPOTXN_RETURN_IF_ERROR(CheckPathIsFree(*state_, changes_.get(), path));
   wal::CreateRepository created;
-  created.id = storage::NewId<RepositoryId>(*state_->root().random());
+  created.id = id ? *id : storage::NewId<RepositoryId>(*state_->root().random());
   created.path = path.text();
   created.partition = partition;
   created.format = options.format;
@@ -220,6 +234,7 @@ absl::Status Transaction::DeleteRepository(const RepositoryId& id) {
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   if (IsOwnCreation(*repository)) return CreatedInSameTransaction();
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
   if (Undeletion(repository) != nullptr) {
     return absl::FailedPreconditionError(
         "operation is not supported on a repository undeleted in the same transaction");
@@ -248,6 +263,8 @@ absl::Status Transaction::MoveRepository(const RepositoryId& id, const Repositor
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   if (IsOwnCreation(*repository)) return CreatedInSameTransaction();
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
+  REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(to));
   REPOTXN_ASSIGN_OR_RETURN(const std::string from, PathOf(*state_, *changes_, *repository));
   if (from == to.text()) {
     changes_->reads.repository_paths.push_back(from);
@@ -284,6 +301,8 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
                            state_->RowOf(id, changes_->snapshot_lsn));
   DeclareRepositoryRead(changes_.get(), id, row.has_value());
   if (!row || !row->is_removed()) return absl::NotFoundError("no deleted repository has this id");
+  REPOTXN_RETURN_IF_ERROR(CheckIsNotNetworkPool(*state_, *changes_, id));
+  REPOTXN_RETURN_IF_ERROR(CheckPathIsNotReserved(path));
   if (changes_->repositories.count(id) > 0) {
     return absl::FailedPreconditionError("repository was already used in the same transaction");
   }

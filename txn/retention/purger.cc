@@ -9,6 +9,7 @@
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
+#include "locks/derivation.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
@@ -23,6 +24,7 @@ constexpr int kDeletedKeysMax = 4096;  // in one entry
 constexpr int kKeysAtOnce = 64;
 // Key spaces that one round looks at, to find those of purged repositories.
 constexpr int kKeySpacesMax = 1000;
+constexpr int kPoolsAtOnce = 256;
 constexpr absl::string_view kKeyRows = "k/";
 
 }  // namespace
@@ -45,6 +47,7 @@ absl::StatusOr<bool> Purger::PurgeRepository(const RemovedRow& due, wal::Lsn sna
   purge.facts.format = row.format;
   purge.facts.removed_at_ns = row.removed_at_ns;
   REPOTXN_ASSIGN_OR_RETURN(purge.facts.alternates, state_->AlternatesOf(due.id, snapshot));
+  const std::vector<RepositoryId> pools = purge.facts.alternates;
   manifest.operations.push_back(std::move(purge));
   LeftKeys keys{row.partition, KeyPrefixOfRepository(due.id)};
   REPOTXN_ASSIGN_OR_RETURN(const bool has_all_keys, AddDeletions(snapshot, &keys, &manifest));
@@ -53,6 +56,8 @@ absl::StatusOr<bool> Purger::PurgeRepository(const RemovedRow& due, wal::Lsn sna
   const CommitResult result = pipeline_->CommitOwn(manifest, std::move(commit));
   if (result.committed()) {
     if (!has_all_keys) NoteLeft(std::move(keys));
+    const storage::MutexLock lock(&mutex_);
+    doubtful_pools_.insert(pools.begin(), pools.end());
     return true;
   }
   // Aborted: brought back meanwhile.
@@ -130,11 +135,71 @@ absl::Status Purger::SearchForLeftKeys() {
   return absl::OkStatus();
 }
 
+absl::StatusOr<bool> Purger::RemovePoolIfUnused(const RepositoryId& id, bool waits_for_readers) {
+  wal::Manifest manifest = pipeline_->NewOwnManifest();
+  {
+    const wal::Lsn snapshot = state_->registry()->Enter();
+    const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<RepositoryRow> row, state_->RowOf(id, snapshot));
+    if (!row || !locks::IsNetworkPool(id, row->path)) return true;
+    // Deleted members count, since they may come back.
+    REPOTXN_ASSIGN_OR_RETURN(const auto links, state_->rows()->Scan(LinksToPoolPrefix(id), "", snapshot, 1));
+    if (!links.empty()) return true;
+    const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
+    if (row->is_removed()) return PurgeRepository({row->removed_at_ns, id}, snapshot, "", waits_for_readers);
+    // The deletion conflicts with a repository that links to it meanwhile.
+    manifest.operations.push_back(wal::RemoveRepository{id, row->path, {row->partition, row->format}});
+    auto commit = std::make_unique<PendingCommit>();
+    commit->snapshot_lsn = snapshot;
+    const absl::Status deleted = pipeline_->CommitOwn(manifest, std::move(commit)).status;
+    if (absl::IsAborted(deleted)) return false;
+    REPOTXN_RETURN_IF_ERROR(deleted);
+  }
+  return RemovePoolIfUnused(id, waits_for_readers);
+}
+
+absl::Status Purger::SearchForPools() {
+  std::string after;
+  {
+    const storage::MutexLock lock(&mutex_);
+    // An unlink is counted before it is published, so the pass waits for all that is durable.
+    const uint64_t unlinks = state_->unlinks();
+    if (!pools_after_ && unlinks != unlinks_seen_ && applier_->deferred()->newest_started() <= state_->committed_lsn()) {
+      unlinks_seen_ = unlinks;
+      pools_after_ = "";
+    }
+    if (!pools_after_) return absl::OkStatus();
+    after = *pools_after_;
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto pools, state_->ListRepositories(locks::kNetworkPathPrefix, after, kPoolsAtOnce));
+  const storage::MutexLock lock(&mutex_);
+  for (const RepositoryInfo& pool : pools) doubtful_pools_.insert(pool.id);
+  pools_after_ = std::ssize(pools) < kPoolsAtOnce ? std::nullopt : std::optional(pools.back().path);
+  return absl::OkStatus();
+}
+
+absl::Status Purger::RemoveUnusedPools() {
+  absl::Status status = SearchForPools();
+  std::set<RepositoryId> pools;
+  {
+    const storage::MutexLock lock(&mutex_);
+    pools.swap(doubtful_pools_);
+  }
+  for (const RepositoryId& pool : pools) {
+    const absl::StatusOr<bool> is_settled = RemovePoolIfUnused(pool, /*waits_for_readers=*/true);
+    status.Update(is_settled.status());
+    const storage::MutexLock lock(&mutex_);
+    if (!is_settled.value_or(false)) doubtful_pools_.insert(pool);
+  }
+  return status;
+}
+
 absl::Status Purger::PurgeRemoved() {
   if (!pipeline_->poison().ok() || pipeline_->committer()->is_draining()) return absl::OkStatus();
   absl::Status status;
   if (pipeline_->refusal().ok()) {
     status = PurgeDue();
+    status.Update(RemoveUnusedPools());
     status.Update(SearchForLeftKeys());
     status.Update(DeleteLeftKeys().status());
   } else {
@@ -142,6 +207,7 @@ absl::Status Purger::PurgeRemoved() {
     const storage::MutexLock lock(&mutex_);
     left_.clear();
     search_after_ = "";
+    pools_after_ = "";
   }
   status.Update(applier_->RemovePurgedDirectories());
   return status;
@@ -150,6 +216,7 @@ absl::Status Purger::PurgeRemoved() {
 absl::Status Purger::PurgeNow(const RepositoryId& id) {
   REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
   root_->space()->Update();
+  std::vector<RepositoryId> pools;
   {
     const wal::Lsn snapshot = state_->registry()->Enter();
     const auto leave = absl::MakeCleanup([&] { state_->registry()->Leave(snapshot); });
@@ -161,6 +228,7 @@ absl::Status Purger::PurgeNow(const RepositoryId& id) {
       return absl::FailedPreconditionError(
           absl::StrCat("deleted repository ", links.front().member.ToHex(), " borrows objects from it: purge that one first"));
     }
+    REPOTXN_ASSIGN_OR_RETURN(pools, state_->AlternatesOf(id, snapshot));
     // Open, so that readers learn of the purge before the directory moves.
     const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
     RemovedRow removed;
@@ -172,6 +240,7 @@ absl::Status Purger::PurgeNow(const RepositoryId& id) {
     }
   }
   absl::Status removed = applier_->materializer()->CondemnDirectory(id, nullptr);
+  for (const RepositoryId& pool : pools) removed.Update(RemovePoolIfUnused(pool, /*waits_for_readers=*/false).status());
   removed.Update(applier_->materializer()->EmptyPendingDelete());
   absl::StatusOr<bool> had_keys = true;
   while (had_keys.value_or(false)) had_keys = DeleteLeftKeys();

@@ -1,11 +1,13 @@
-// Removes deleted repositories for good.
+// Removes deleted repositories for good, and the pools of fork networks that have no members left.
 // Thread-safe. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_TXN_RETENTION_PURGER_H_
 #define REPOTXN_TXN_RETENTION_PURGER_H_
 
 #include <deque>
 #include <optional>
+#include <set>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "storage/base/sync.h"
@@ -46,6 +48,11 @@ class Purger {
   };
 
   absl::Status PurgeDue();
+  // Returns false if the repository has to be looked at again.
+  absl::StatusOr<bool> RemovePoolIfUnused(const RepositoryId& id, bool waits_for_readers);
+  absl::Status RemoveUnusedPools() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Takes a step of the pass over all pools, which an unlink or a change of owner starts again.
+  absl::Status SearchForPools() ABSL_LOCKS_EXCLUDED(mutex_);
   // Adds as many deletions as fit into one entry, and returns whether those are all.
   absl::StatusOr<bool> AddDeletions(wal::Lsn snapshot, LeftKeys* keys, wal::Manifest* manifest);
   void NoteLeft(LeftKeys keys) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -64,6 +71,10 @@ class Purger {
   std::deque<LeftKeys> left_ ABSL_GUARDED_BY(mutex_);
   std::optional<std::string> search_after_ ABSL_GUARDED_BY(mutex_) = "";  // unset after the pass
   std::string purge_after_ ABSL_GUARDED_BY(mutex_);
+  // Repositories that have lost a borrower, or that the search has found.
+  std::set<RepositoryId> doubtful_pools_ ABSL_GUARDED_BY(mutex_);
+  std::optional<std::string> pools_after_ ABSL_GUARDED_BY(mutex_) = "";  // unset after the pass
+  uint64_t unlinks_seen_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 
 }  // namespace repotxn::txn

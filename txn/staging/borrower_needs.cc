@@ -83,11 +83,13 @@ absl::Status CollectNeedsOfBorrowers(CommittedState& committed, TransactionValid
   for (const RepositoryId& borrower : borrowers) {
     REPOTXN_ASSIGN_OR_RETURN(const auto row, committed.RowOf(borrower, changes->snapshot_lsn));
     if (!row) continue;  // purged, or created by this transaction
-    // The snapshot does not keep a deleted borrower's directory from being purged.
-    if (row->is_removed()) changes->reads.files.push_back({borrower, ""});
     const absl::Status collected = NeedsOfBorrower(&committed, &validator, &stager, changes, *own)
                                        .Collect(committed.OpenState(borrower, *row), &(*watched)[borrower], tips);
-    if (!collected.ok() && row->is_removed()) REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
+    if (!collected.ok() && row->is_removed()) {
+      // The snapshot does not keep a deleted borrower's directory from being purged.
+      changes->reads.files.push_back({borrower, ""});
+      REPOTXN_RETURN_IF_ERROR(validator.Validate(*changes));
+    }
     REPOTXN_RETURN_IF_ERROR(collected);
   }
   std::sort(tips->begin(), tips->end());

@@ -124,4 +124,9 @@ absl::StatusOr<absl::Duration> LongestConfiguredGrace(CommittedState& committed,
   return longest;
 }
 
+absl::StatusOr<absl::Duration> ConfiguredGraceAt(RepositoryState& repository, wal::Lsn at) {
+  REPOTXN_ASSIGN_OR_RETURN(const FileState config, repository.ReadFile("config", at));
+  return objects::ConfiguredGrace(config.content != nullptr ? *config.content : std::string());
+}
+
 }  // namespace repotxn::txn

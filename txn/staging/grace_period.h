@@ -30,6 +30,8 @@ absl::Status RenewDroppedTips(CommittedState& committed, TransactionValidator& v
 absl::StatusOr<absl::Duration> LongestConfiguredGrace(CommittedState& committed,
                                                       StagedChanges* changes,
                                                       const std::set<RepositoryId>& ids);
+// The same for one repository at a snapshot in use, without declaring a read.
+absl::StatusOr<absl::Duration> ConfiguredGraceAt(RepositoryState& repository, wal::Lsn at);
 
 }  // namespace repotxn::txn
 

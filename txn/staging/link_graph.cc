@@ -89,6 +89,13 @@ absl::Status LinkGraph::CheckLimits(const RepositoryId& id,
   return absl::OkStatus();
 }
 
+absl::Status LinkGraph::CheckNewBorrower(const RepositoryId& pool) {
+  const RepositoryId unborn;
+  const std::vector<RepositoryId> pools = {pool};
+  Walk walk{unborn, pools};
+  return Descend(unborn, &walk);
+}
+
 absl::Status LinkGraph::Descend(const RepositoryId& id, Walk* walk) {
   if (absl::c_linear_search(walk->path, id))
     return absl::FailedPreconditionError("repository would borrow from itself");

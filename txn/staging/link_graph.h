@@ -36,6 +36,8 @@ class LinkGraph {
   // Checks that `id` and its live borrowers can still be opened if `id` borrows from `pools`.
   // kFailedPrecondition: a cycle, or a limit of objects/read/alternates.h is exceeded.
   absl::Status CheckLimits(const RepositoryId& id, const std::vector<RepositoryId>& pools);
+  // The same for a new repository that borrows from `pool`.
+  absl::Status CheckNewBorrower(const RepositoryId& pool);
 
  private:
   struct Walk;

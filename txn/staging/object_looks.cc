@@ -14,6 +14,7 @@
 #include "objects/read/pack_list.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/staging/grace_period.h"
 #include "txn/staging/link_graph.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/transaction_internal.h"
@@ -35,7 +36,7 @@ bool IsAdoptedBorrower(const StagedRepository& repository) {
 
 bool UsesObjects(const StagedRepository& repository, const std::vector<StagedObjects*>& stagings, bool has_tips) {
   return IsAdoptedBorrower(repository) || !stagings.empty() || has_tips || !repository.needed_objects.empty() ||
-         !repository.given_up_objects.empty();
+         !repository.given_up_objects.empty() || repository.has_unproved_links;
 }
 
 // What goes is judged at the snapshot: what the transaction changes itself would not be looked at.
@@ -208,6 +209,15 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
   if (!UsesObjects(*repository, stagings, !tips.empty())) return absl::OkStatus();
   // Too much to prove again here; who adopts looks again.
   if (IsAdoptedBorrower(*repository)) return absl::AbortedError("borrowed objects were removed concurrently");
+  if (repository->has_unproved_links) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, ChainOf(*repository));
+    for (const PendingCommit::ObjectUse& use : commit_->object_uses) {
+      if (use.repository->objects_removed() > changes_->first_snapshot_lsn &&
+          std::binary_search(chain.begin(), chain.end(), use.repository->id())) {
+        return absl::AbortedError("objects of the fork network were removed concurrently");
+      }
+    }
+  }
   REPOTXN_PROBE("txn.objects_proved_again");
   REPOTXN_ASSIGN_OR_RETURN(const auto objects, ObjectsOf(*state_, changes_, *repository));
   const auto exists = [&](const ObjectId& oid) {
@@ -244,61 +254,91 @@ absl::Status ObjectLooks::ProveUsesOf(StagedRepository* repository) {
 
 absl::Status ObjectLooks::LookForUses(ObjectRemoval* removal, wal::Lsn at) {
   if (REPOTXN_PLANT("txn.remove_without_looking")) return absl::OkStatus();
-  storage::FileSystem* const fs = state_->file_system();
-  REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> ids, state_->BorrowersOf(removal->id, at));
-  ids.insert(removal->id);
-  for (const RepositoryId& id : ids) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
-    if (!row) continue;  // purged
-    WatchedUser& watched = removal->watched[id];
-    const bool is_new = watched.live == nullptr;
-    if (is_new) watched.live = state_->OpenState(id, *row);
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, ListPacks(*state_, id));
-    const std::set<std::string> packs(listed.begin(), listed.end());
-    std::set<std::string> to_read = Without(packs, watched.packs);
-    // A borrower that has packed anew may have given up what it had of its own.
-    const bool has_packed_anew = id != removal->id && !Without(watched.packs, packs).empty();
-    if (has_packed_anew) to_read = packs;
-    const std::set<std::string> left = id == removal->id ? Without(packs, removal->removed_packs) : packs;
-    PacksOf own(fs, *watched.live, std::vector<std::string>(left.begin(), left.end()));
-    const auto check = [&](const ObjectId& oid) -> absl::Status {
-      if (!removal->objects.contains(oid)) return absl::OkStatus();
-      REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own.Contains(oid));
-      if (is_own) return absl::OkStatus();
-      REPOTXN_PROBE("txn.removal_met_a_use");
-      return objects::WithDetail(
-          absl::AbortedError("an object that would be removed is referenced again"), "oid",
-          oid.ToHex());
-    };
-    // Only one that was adopted has any, and it gets no more.
-    if (is_new) REPOTXN_RETURN_IF_ERROR(CheckLooseLinks(fs, *watched.live, check));
-    for (const std::string& name : to_read) {
-      // Where a history is cut may change; with parents taken for links all the same nothing is lost by it.
-      REPOTXN_RETURN_IF_ERROR(objects::VisitPackLinks(
-          *fs, watched.live->directory() / objects::kPackDirectory, name, removal->format, objects::ShallowCommits(),
-          [&](const ObjectId&, objects::ObjectType, absl::Span<const ObjectId> links) {
-            absl::Status status;
-            for (auto link = links.begin(); link != links.end() && status.ok(); ++link) status = check(*link);
-            return status;
-          }));
+  // The last round may hold up every push of a large network, so it costs little for what has not changed.
+  std::set<RepositoryId> new_ids;
+  if (removal->borrowers_seen == wal::Lsn::Zero() || state_->rows()->repositories_changed() > removal->borrowers_seen) {
+    REPOTXN_ASSIGN_OR_RETURN(std::set<RepositoryId> ids, state_->BorrowersOf(removal->id, at));
+    ids.insert(removal->id);
+    std::erase_if(removal->watched, [&ids](const auto& entry) { return !ids.contains(entry.first); });
+    for (const RepositoryId& id : ids) {
+      WatchedUser& watched = removal->watched[id];
+      if (watched.live != nullptr) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
+      if (row) watched.live = state_->OpenState(id, *row);
+      new_ids.insert(id);
     }
-    watched.packs = packs;
-    // Of a new one nobody has looked at the refs; they may be older than the opening, and no change then.
-    if (is_new || has_packed_anew || watched.live->changed_lsn() > watched.refs_seen) {
-      REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, AllTips(watched.live.get(), at));
-      for (const ObjectId& tip : tips) REPOTXN_RETURN_IF_ERROR(check(tip));
-    }
-    watched.refs_seen = at;
+    removal->borrowers_seen = at;
   }
+  for (const auto& [id, watched] : removal->watched) {
+    if (watched.live == nullptr) continue;  // purged
+    const bool is_new = new_ids.contains(id);
+    if (!is_new && id != removal->id &&
+        std::max(watched.live->changed_lsn(), watched.live->packs_changed()) <= watched.refs_seen) {
+      continue;
+    }
+    const absl::Status looked = LookAtUser(id, is_new, removal, at);
+    // A purge takes the directory away before it is published.
+    if (!looked.ok() && !watched.live->CheckNotPurged().ok()) {
+      return absl::AbortedError("a repository of the fork network was purged concurrently");
+    }
+    REPOTXN_RETURN_IF_ERROR(looked);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ObjectLooks::LookAtUser(const RepositoryId& id, bool is_new, ObjectRemoval* removal, wal::Lsn at) {
+  storage::FileSystem* const fs = state_->file_system();
+  WatchedUser& watched = removal->watched.at(id);
+  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> listed, ListPacks(*state_, id));
+  const std::set<std::string> packs(listed.begin(), listed.end());
+  std::set<std::string> to_read = Without(packs, watched.packs);
+  // A borrower that has packed anew may have given up what it had of its own.
+  const bool has_packed_anew = id != removal->id && !Without(watched.packs, packs).empty();
+  if (has_packed_anew) to_read = packs;
+  const std::set<std::string> left = id == removal->id ? Without(packs, removal->removed_packs) : packs;
+  PacksOf own(fs, *watched.live, std::vector<std::string>(left.begin(), left.end()));
+  const auto check = [&](const ObjectId& oid) -> absl::Status {
+    if (!removal->objects.contains(oid)) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_own, own.Contains(oid));
+    if (is_own) return absl::OkStatus();
+    REPOTXN_PROBE("txn.removal_met_a_use");
+    return objects::WithDetail(
+        absl::AbortedError("an object that would be removed is referenced again"), "oid",
+        oid.ToHex());
+  };
+  // Only one that was adopted has any, and it gets no more.
+  if (is_new) REPOTXN_RETURN_IF_ERROR(CheckLooseLinks(fs, *watched.live, check));
+  for (const std::string& name : to_read) {
+    // Where a history is cut may change; with parents taken for links all the same nothing is lost by it.
+    REPOTXN_RETURN_IF_ERROR(objects::VisitPackLinks(
+        *fs, watched.live->directory() / objects::kPackDirectory, name, removal->format, objects::ShallowCommits(),
+        [&](const ObjectId&, objects::ObjectType, absl::Span<const ObjectId> links) {
+          absl::Status status;
+          for (auto link = links.begin(); link != links.end() && status.ok(); ++link) status = check(*link);
+          return status;
+        }));
+  }
+  watched.packs = packs;
+  // Of a new one nobody has looked at the refs; they may be older than the opening, and no change then.
+  if (is_new || has_packed_anew || watched.live->changed_lsn() > watched.refs_seen) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> tips, AllTips(watched.live.get(), at));
+    for (const ObjectId& tip : tips) REPOTXN_RETURN_IF_ERROR(check(tip));
+  }
+  if (removal->grace) {
+    REPOTXN_ASSIGN_OR_RETURN(const absl::Duration grace, ConfiguredGraceAt(*watched.live, at));
+    if (grace > *removal->grace) return absl::AbortedError("a borrower has asked for a longer grace period concurrently");
+  }
+  watched.refs_seen = at;
   return absl::OkStatus();
 }
 
 absl::Status ObjectLooks::Watch(const ObjectRemoval& removal, wal::Lsn at) {
   locks::DeclaredReads reads;
-  for (const auto& [id, watched] : removal.watched) {
-    // One that has been purged since it was looked at uses nothing, and has no partition to watch.
-    REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(id, at));
-    if (row) AddReadsOfUses(id, &reads);
+  // One that has been purged since it was looked at uses nothing, and has no partition to watch.
+  REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->RowOf(removal.id, at));
+  if (row) {
+    AddReadsOfUses(removal.id, &reads);
+    reads.files.push_back({removal.id, std::string(locks::kUsesByBorrowers)});
   }
   PendingCommit watch;
   watch.snapshot_lsn = at;
@@ -311,9 +351,7 @@ absl::Status ObjectLooks::Watch(const ObjectRemoval& removal, wal::Lsn at) {
 
 void ObjectLooks::TakeTurn(const ObjectRemoval& removal) {
   if (!state_->root().options().intent_queue) return;
-  std::vector<locks::IntentQueue::Claim> claims;
-  for (const auto& [id, watched] : removal.watched) claims.push_back({locks::LockKey::Root(id), false});
-  turn_ = intents_->LineUp(std::move(claims), changes_->limit, kTurnPatience);
+  turn_ = intents_->LineUp({{locks::LockKey::Root(removal.id), false}}, changes_->limit, kTurnPatience);
 }
 
 }  // namespace repotxn::txn

@@ -7,9 +7,10 @@
 //            at while staging; a stale look (objects of a repository on the chain were removed since) is taken again natively:
 //            every link of the new packs, every new tip. Packs cost nothing more while nothing is removed.
 //   removal  whoever may use the removed objects is watched: the repository and all that borrow from it. A round looks at what
-//            came since the last one (packs, which may be new in a borrower by a repack, and refs), always moving forward. While
+//            came since the last one (packs, which may be new in a borrower by a repack, and refs), always moving forward. The
+//            critical section checks the repository itself and one key that all its borrowers write. While
 //            pushes come all the time no round is the last; then the removal takes a turn before the whole of the
-//            repositories (locks/intent_queue.h), and they wait for that one round [hard case B10].
+//            repository, which its borrowers pass (locks/intent_queue.h), and they wait for that one round [hard case B10].
 //
 // Errors
 //   kFailedPrecondition  an object that a staged pack names is gone (detail "oid"): the pack has to be sent again, with it. Replaying
@@ -22,6 +23,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -52,6 +54,10 @@ struct ObjectRemoval {
   absl::flat_hash_set<ObjectId> objects;
   std::set<std::string> removed_packs;
   std::map<RepositoryId, WatchedUser> watched;
+  // `watched` has every borrower of this state. Zero: no round has listed them yet.
+  wal::Lsn borrowers_seen;
+  // If set, a borrower whose settings come to ask for a longer grace period aborts the removal.
+  std::optional<absl::Duration> grace;
 };
 
 class ObjectLooks {
@@ -75,6 +81,7 @@ class ObjectLooks {
   absl::StatusOr<std::vector<RepositoryId>> ChainOf(const StagedRepository& repository);
   // One round of a removal, up to `at`.
   absl::Status LookForUses(ObjectRemoval* removal, wal::Lsn at);
+  absl::Status LookAtUser(const RepositoryId& id, bool is_new, ObjectRemoval* removal, wal::Lsn at);
   absl::Status Watch(const ObjectRemoval& removal, wal::Lsn at);
   void TakeTurn(const ObjectRemoval& removal);
 

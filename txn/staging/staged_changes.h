@@ -57,8 +57,12 @@ struct StagedRepository {
   std::shared_ptr<RepositoryObjects> objects_handle;
   std::shared_ptr<objects::PendingObjects> pending_objects;  // null if there are none
   std::vector<std::shared_ptr<StagedObjects>> written_packs;
-  // Of a pool that this transaction creates: a directory with links to the packs that it takes over.
+  // A directory with links to the packs that it takes over from other repositories.
   std::shared_ptr<StagedObjects> pooled_packs;
+  // Its packs rely on more of its pools than the commit can look up again, so any removal there aborts it.
+  bool has_unproved_links = false;
+  // Its links change by JoinNetwork(), which leaves its content as it is.
+  bool joins_network = false;
   // Objects that are nowhere once its packs are removed.
   std::vector<ObjectId> removed_objects;
   // Objects that must be there still when it commits: those asked for; and, in what it borrows, those that it gives up.

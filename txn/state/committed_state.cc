@@ -11,6 +11,8 @@
 #include <vector>
 
 #include "absl/cleanup/cleanup.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "locks/derivation.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
@@ -208,13 +210,18 @@ absl::StatusOr<std::vector<RepositoryInfo>> CommittedState::ListRepositories(
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<Row> rows,
                              rows_->Scan(PathKey(prefix), next, at, limit));
     if (rows.empty()) break;
+    next = rows.back().key;
     for (const Row& row : rows) {
       REPOTXN_ASSIGN_OR_RETURN(const PathRow path, DecodePathRow(row.value));
       if (!path.repository || static_cast<int>(listed.size()) >= limit) continue;
       REPOTXN_ASSIGN_OR_RETURN(RepositoryInfo info, Describe(*path.repository, at));
+      if (locks::IsNetworkPool(info.id, info.path) &&
+          !absl::StartsWith(prefix, locks::kNetworkPathPrefix)) {
+        next = absl::StrCat(PathKey(locks::kNetworkPathPrefix), "\xff");
+        break;
+      }
       listed.push_back(std::move(info));
     }
-    next = rows.back().key;
   }
   return listed;
 }
@@ -260,6 +267,8 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
   if (effects.has_undeletion) inventories_.NoteMissing();
   for (const wal::CreateRepository& created : effects.created) {
     repositories_->Get(created.id, RepositoryRow{created.path, created.partition, created.format});
+    if (on_network_founded_ && locks::IsNetworkPool(created.id, created.path))
+      on_network_founded_(created.id);
   }
   // Both lists are sorted by id. An inventory changes in the same step as the refs that it covers.
   auto inventory = effects.inventories.cbegin();
@@ -303,8 +312,10 @@ void CommittedState::PublishEntry(EntryEffects& effects, wal::Lsn lsn) {
     state->NoteObjectsRemoved(lsn);
   }
   // After NoteObjectsRemoved(): a lookup that misses an object can then tell why.
-  for (const wal::RemovePack& pack : effects.removed_packs)
+  for (const wal::RemovePack& pack : effects.removed_packs) {
     condemned_.Condemn({pack.id, pack.name, lsn});
+    if (const auto state = repositories_->Find(pack.id)) state->NotePacksChanged(lsn);
+  }
   for (const RepositoryId& id : effects.purged) {
     repositories_->Remove(id);
     inventories_.NotePurged(id);

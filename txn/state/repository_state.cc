@@ -623,7 +623,14 @@ absl::Status RepositoryState::CheckNotPurged() const {
                            : absl::OkStatus();
 }
 
+void RepositoryState::NotePacksChanged(wal::Lsn lsn) {
+  // Entries do their directory work in any order.
+  uint64_t known = packs_changed_.load();
+  while (known < lsn.value() && !packs_changed_.compare_exchange_weak(known, lsn.value())) continue;
+}
+
 void RepositoryState::NotePackAdded(absl::string_view name, wal::Lsn lsn, PackBefore before) {
+  NotePacksChanged(lsn);
   CountAddedPack();
   std::shared_ptr<objects::ObjectLookup> objects;
   {

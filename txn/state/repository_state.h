@@ -178,6 +178,9 @@ class RepositoryState : public PackCounts {
 
   // Newest published entry that removed objects, since the store was opened; zero: none.
   wal::Lsn objects_removed() const { return wal::Lsn(objects_removed_.load(std::memory_order_relaxed)); }
+  // The newest entry that added or removed a pack while this object existed. It may not be published yet.
+  wal::Lsn packs_changed() const { return wal::Lsn(packs_changed_.load()); }
+  void NotePacksChanged(wal::Lsn lsn);
   void NoteObjectsRemoved(wal::Lsn lsn) { objects_removed_.store(lsn.value(), std::memory_order_relaxed); }
 
   // Adds the versions of an entry. In LSN order, by the publisher. Returns the bytes that they take.
@@ -289,6 +292,7 @@ class RepositoryState : public PackCounts {
   std::atomic<uint64_t> recoveries_ = 0;
   std::atomic<bool> is_purged_{false};
   std::atomic<uint64_t> objects_removed_{0};
+  std::atomic<uint64_t> packs_changed_{0};
   std::atomic<uint64_t> live_at_{0};
   std::atomic<uint64_t> without_alternates_at_{0};
   std::atomic<uint64_t> switched_at_{0};      // newest published entry that set the read-only switch

@@ -93,6 +93,42 @@ class StepInserter {
     }
   }
 
+  // Turns forks into those of a network, and has its pool fed, merged and pruned in between.
+  void AddNetwork(bool with_git) {
+    using enum Verb;
+    for (Step& step : steps_) {
+      if ((step.verb == kFork || step.verb == kPool) && !OneIn(3)) step.verb = kForkNetwork;
+    }
+    const size_t at = Below(steps_.size() / 2 + 1) + 1;
+    const std::string letter = LetterNear(std::min(at, steps_.size()));
+    for (size_t n = 1 + Below(6); n > 0; --n) {
+      const size_t later = After(at);
+      const std::string member = OneIn(2) ? letter : Pick<std::string>({"A", "B", "C", "F"});
+      const std::string path = Pick<std::string>({"n", "o", "p"});
+      const std::string object = Sample(Argument::kObject);
+      Step step = Pick<Step>({{0, kSharePacks, {member}},
+                              {0, kJoinNetwork, {member}},
+                              {0, kFork, {member, "F", path}},
+                              {0, kFork, {member, "B", path}},
+                              {0, kPush, {member, object, Sample(Argument::kPackKind)}},
+                              {0, kHasObject, {member, object}},
+                              {0, kSetRef, {member, "refs/tags/v", OneIn(2) ? object : "-"}},
+                              {0, kDelete, {member}},
+                              {0, kMerge, {kNetworkLetter, "all"}},
+                              {0, kRepack, {kNetworkLetter, "prune"}},
+                              {0, kRepack, {kNetworkLetter, "prune"}},
+                              {0, kRepack, {member, "prune"}},
+                              {0, kWriteIndexes, {kNetworkLetter}},
+                              {0, kUnlink, {member, kNetworkLetter}}});
+      if (InfoOf(step.verb).needs_git && !with_git) continue;
+      step.slot = SlotAt(later);
+      Insert(later, Paused(std::move(step)));
+    }
+    if (OneIn(2)) Insert(OneIn(2) ? at : After(at), {0, kPutFile, {letter, kSharingFile, "x"}});
+    Insert(at, OneIn(2) ? Step{SlotAt(at), kJoinNetwork, {letter}}
+                        : Step{SlotAt(at), kForkNetwork, {letter, OneIn(2) ? "B" : "F", "m"}});
+  }
+
   Scenario Finish() {
     int line = 0;
     for (Step& step : steps_) step.line = ++line;
@@ -237,6 +273,12 @@ Scenario WithStoreCalls(Scenario scenario, uint64_t seed, bool with_git) {
   StepInserter inserter(std::move(scenario), seed ^ 0x53544f5245);
   inserter.AddStoreCalls(with_git);
   if (inserter.OneIn(3)) inserter.AddStoreCalls(with_git);
+  return inserter.Finish();
+}
+
+Scenario WithNetworks(Scenario scenario, uint64_t seed, bool with_git) {
+  StepInserter inserter(std::move(scenario), seed ^ 0x4e4554);
+  inserter.AddNetwork(with_git);
   return inserter.Finish();
 }
 

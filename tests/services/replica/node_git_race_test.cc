@@ -197,6 +197,10 @@ std::vector<GitOperation> GitOperations() {
       {"CreatePool", [](TwoStores&, size_t, const GitCast& cast, Transaction& txn) {
          return txn.CreatePool(cast.repository, Path(cast.group + "/pool")).status();
        }},
+      {"JoinNetwork", [](TwoStores&, size_t, const GitCast& cast, Transaction& txn) {
+         REPOTXN_RETURN_IF_ERROR(txn.JoinNetwork(cast.repository).status());
+         return txn.SharePacks(cast.repository).status();
+       }},
       {"Capture", [](TwoStores& two, size_t, const GitCast& cast, Transaction& txn) -> absl::Status {
          REPOTXN_ASSIGN_OR_RETURN(txn::WriteSnapshot * snapshot, txn.OpenWriteSnapshot({cast.repository}, {}));
          REPOTXN_ASSIGN_OR_RETURN(

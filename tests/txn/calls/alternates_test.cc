@@ -258,7 +258,8 @@ TEST_F(AlternatesTest, ForksOfForksReachTheObjectsOfAllAboveThem) {
   }
   EXPECT_THAT(world_.Set(at, Branch("a"), World::At(9)).status, IsOk());
   EXPECT_THAT(world_.Set(at, Branch("b"), refs::RefValue::Object(MakeCommit(102).oid)).status, IsOk());
-  EXPECT_THAT(Fork(at, "r5").status(), StatusIs(StatusCode::kFailedPrecondition));
+  const RepositoryId fifth = world_.Create("r5");
+  EXPECT_THAT(world_.Begin()->LinkAlternate(fifth, at), StatusIs(StatusCode::kFailedPrecondition));
 }
 
 // A11: a push that relies on a pool's object meets the change of the chain, at any level. [C067]

@@ -1,0 +1,124 @@
+// The model's rules for fork networks, after txn/fork_network.h.
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "fuzz/scenario/model.h"
+#include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/store/settings.h"
+
+namespace repotxn::scenario {
+
+std::optional<std::string> ModelTransaction::NetworkPoolOf(const std::string& repository) {
+  const std::vector<std::string> pools = PoolsOf(view_, repository);
+  const auto pool = absl::c_find_if(pools, IsNetwork);
+  return pool == pools.end() ? std::nullopt : std::optional(*pool);
+}
+
+std::optional<std::string> ModelTransaction::Join(const Context& c, const std::string& repository) {
+  if (auto pool = NetworkPoolOf(repository)) return pool;
+  if (IsCreatedHere(repository) || HasWritten(repository + ":pools")) return std::nullopt;
+  const Names chain = UseObjects(repository);
+  const bool is_root = chain.size() == 1;
+  const bool relinks = DepthAbove(view_, repository) == kChainLinksMax || !is_root;
+  if (relinks) ReadUses(repository);
+  // Which earlier calls stand in the way is not modelled.
+  if (c.call.result == "refused" && relinks && &c.call != &record_->calls.front())
+    return std::nullopt;
+
+  // If the chain has several pools, the call has said which one it took.
+  std::string pool = c.call.arguments.back();
+  if (const auto known = absl::c_find_if(chain, IsNetwork); known != chain.end()) {
+    if (!chain.contains(pool)) pool = *known;
+    Relink(c, repository, pool);
+    return pool;
+  }
+  if (is_root) {
+    for (const std::string& user : UsersOf(view_, repository)) {
+      if (view_.Peek(user + ":repository") != kDeletedRow &&
+          DepthBelow(view_, user) == kChainLinksMax)
+        Relink(c, user, repository);
+    }
+  }
+  view_.Put(pool + ":repository", "@network");
+  view_.Put(pool + ":ref:HEAD", "refs/heads/main");
+  LinkObjects(c, chain, pool);
+  GiveUpPacks(c, repository);
+  Relink(c, repository, pool);
+  return pool;
+}
+
+void ModelTransaction::Relink(const Context& c, const std::string& member,
+                              const std::string& target) {
+  Names former = UseObjects(member);
+  former.erase(member);
+  for (const std::string& kept : UseObjects(target)) former.erase(kept);
+  if (!IsCreatedHere(target) && !former.empty()) {
+    LinkObjects(c, former, member);
+    view_.Put(member + ":rewritten", c.Stamp());
+  }
+  for (const std::string& pool : PoolsOf(view_, member)) view_.Erase(MemberRow(pool, member));
+  view_.Put(member + ":pools", target);
+  view_.Put(MemberRow(target, member), "live");
+  joined_.insert(member);
+}
+
+void ModelTransaction::LinkObjects(const Context& c, const Names& from, const std::string& to) {
+  const auto [linked, is_first] = c.memo.linked.try_emplace(to);
+  const bool keeps = IsNetwork(to) && IsCreatedHere(to);
+  for (const std::string& each : is_first ? from : Names()) {
+    for (const auto& [object, state] : RowsUnder(view_.base(), each + ":object:")) {
+      std::string& row = linked->second.try_emplace(object, kOptionalObject).first->second;
+      if (keeps && state != kOptionalObject) row = state;
+    }
+    for (const SampleObject& sample : SampleObjects()) {
+      if (c.check != ObjectCheck::kExact || !IsSettled(each, sample.name))
+        linked->second.emplace(sample.name, kOptionalObject);
+    }
+  }
+  for (const auto& [object, state] : linked->second) {
+    const std::string key = absl::StrCat(to, ":object:", object);
+    if (view_.Peek(key).empty()) view_.Put(key, state);
+  }
+}
+
+bool ModelTransaction::FeedsPool(const std::string& member, const std::string& pool) {
+  const std::string mark = view_.Read(absl::StrCat(member, ":file:", kSharingFile));
+  return !mark.empty() && mark != kDirectoryRow && view_.PeekBase(member + ":pools") == pool &&
+         !CurrentSettings().is_shallow;
+}
+
+void ModelTransaction::GiveUpPacks(const Context& c, const std::string& member) {
+  for (const char* row : {":rewritten", ":indexed", ":renewed"}) view_.Read(member + row);
+  for (const auto& object : RowsUnder(view_.base(), member + ":object:")) {
+    const std::string key = absl::StrCat(member, ":object:", object.first);
+    if (!view_.writes().contains(key)) view_.Put(key, kOptionalObject);
+  }
+  view_.Put(member + ":rewritten", c.Stamp());
+  has_maintained_ = true;
+}
+
+void ModelTransaction::HandOn(const Context& c, const std::string& pool) {
+  RowView committed(&view_.base());
+  Names from = ChainOf(committed, c[0]);
+  from.erase(pool);
+  view_.AddReadsOf(committed);
+  for (const std::string& each : from) view_.Read(each + ":pruned");
+  const bool feeds = FeedsPool(c[0], pool);
+  LinkObjects(c, from, feeds ? pool : c[1]);
+  if (feeds) view_.Put(pool + ":pushed", c.Stamp());
+}
+
+std::string ModelTransaction::SharePacks(const Context& c) {
+  const std::optional<std::string> pool = NetworkPoolOf(c[0]);
+  if (!pool || IsCreatedHere(c[0]) || !FeedsPool(c[0], *pool)) return "ok unchanged";
+  UseObjects(c[0]);
+  for (const char* row : {":rewritten", ":indexed", ":renewed"}) view_.Read(c[0] + row);
+  // Whether it has packs is not modelled.
+  if (c.call.result == "ok unchanged") return c.call.result;
+  LinkObjects(c, {c[0]}, *pool);
+  GiveUpPacks(c, c[0]);
+  // The pool may get a pack again that it has, which a merge must not remove unseen.
+  for (const char* row : {":pushed", ":rewritten"}) view_.Put(*pool + row, c.Stamp());
+  return "ok";
+}
+
+}  // namespace repotxn::scenario

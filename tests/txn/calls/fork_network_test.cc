@@ -1,0 +1,300 @@
+// Fork networks on a real disk, judged by stock Git.
+#include "txn/fork_network.h"
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "gmock/gmock.h"
+#include "gtest/gtest.h"
+#include "tests/txn/repack_world.h"
+#include "txn/read_only.h"
+#include "txn/verify.h"
+
+namespace repotxn::testing {
+namespace fork_network_test {
+
+using absl::StatusCode;
+using ::testing::IsEmpty;
+using ::testing::SizeIs;
+
+class NetworkTest : public RepackWorld {
+ protected:
+  RepositoryId NetworkFork(const RepositoryId& source, const std::string& path) {
+    return Made([&](txn::Transaction& txn) {
+      return txn.ForkRepository(source, GitStore::Path(path), {.network = true});
+    });
+  }
+  std::optional<RepositoryId> PoolOf(const RepositoryId& id) {
+    return txn::NetworkOf(**store().Begin({}), id).value();
+  }
+  std::vector<txn::RepositoryInfo> Pools() {
+    return store().ListRepositories(txn::kNetworkPoolPrefix, "", 100).value();
+  }
+  void Delete(const RepositoryId& id) {
+    ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.DeleteRepository(id); }));
+  }
+  void Share(const RepositoryId& id) {
+    ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn::SetSharing(txn, id, true); }));
+  }
+  void Housekeep(const std::string& path, const txn::HousekeepingRun& run = {.all = true}) {
+    ASSERT_OK_AND_ASSIGN(const auto results, store().RunHousekeeping(GitStore::Path(path), run));
+    for (const txn::TaskResult& result : results) EXPECT_OK(result.status);
+  }
+  void ExpectSound(const std::vector<RepositoryId>& ids) {
+    ASSERT_OK_AND_ASSIGN(const txn::VerifyReport report, store().Verify({}));
+    EXPECT_THAT(report.findings, IsEmpty());
+    world_.Close();
+    for (const RepositoryId& id : ids) EXPECT_EQ(world_.Fsck(id), "");
+    world_.Open();
+  }
+};
+
+TEST_P(NetworkTest, AnyMemberCanBeForkedAndDeleted) {
+  std::vector<RepositoryId> forks = {NetworkFork(id_, "f0")};
+  for (int n = 1; n <= 5; ++n) {
+    Push(2 + n, "refs/heads/main", 1 + n, absl::StrCat("f", n - 1));
+    forks.push_back(Fork(forks.back(), absl::StrCat("f", n)));
+  }
+  EXPECT_THAT(Pools(), SizeIs(1));
+  EXPECT_EQ(PoolOf(forks.back()), PoolOf(id_));
+
+  Delete(id_);
+  for (size_t n = 0; n + 1 < forks.size(); ++n) {
+    Delete(forks[n]);
+    ASSERT_OK(store().PurgeRepository(forks[n]));
+  }
+  ASSERT_OK(world_.Do(
+      [&](txn::Transaction& txn) { return txn.UndeleteRepository(id_, GitStore::Path("r")); }));
+
+  EXPECT_TRUE(Exists(7, "f5"));
+  ExpectSound({id_, forks.back()});
+}
+
+TEST_P(NetworkTest, SiblingsSeeNothingOfAMemberThatDoesNotShare) {
+  const RepositoryId secretive = NetworkFork(id_, "private");
+  Push(3, "refs/heads/main", 2, "private");
+  Fork(secretive, "child");
+  Push(4, "refs/heads/main", 3, "private");
+  Housekeep("private");
+
+  EXPECT_TRUE(Exists(3, "child"));
+  EXPECT_FALSE(Exists(4, "child"));
+  EXPECT_FALSE(Exists(3, "r"));
+}
+
+TEST_P(NetworkTest, HousekeepingMovesTheObjectsOfASharingMemberOnly) {
+  const RepositoryId fork = NetworkFork(id_, "fork");
+  Push(3, "refs/heads/main", 2);
+  Housekeep("r");
+  EXPECT_FALSE(Exists(3, "fork"));
+
+  Share(id_);
+  Housekeep("r");
+  EXPECT_TRUE(Exists(3, "fork"));
+  EXPECT_EQ(store().Inventory(GitStore::Path("r"))->packs, 0);
+
+  Push(4, "refs/heads/main", 3);
+  const RepositoryId second = Fork(id_, "second");
+  EXPECT_EQ(store().Inventory(GitStore::Path("second"))->packs, 0);
+  Housekeep(Pools().at(0).path);
+  EXPECT_EQ(Files("multi-pack-index-*.bitmap", *PoolOf(id_)), "1\n");
+  ExpectSound({id_, fork, second});
+}
+
+TEST_P(NetworkTest, ThePoolKeepsWhatAnyMemberUsesAndPrunesTheRest) {
+  Push(4, "refs/heads/topic", 2);
+  const RepositoryId fork = NetworkFork(id_, "fork");
+  const RepositoryId pool = *PoolOf(id_);
+  DeleteRef("refs/heads/topic");
+  Delete(fork);
+  EXPECT_EQ(TryRepack(pool)->removed, 0);
+
+  ASSERT_OK(store().PurgeRepository(fork));
+  EXPECT_GT(TryRepack(pool)->removed, 0);
+
+  EXPECT_FALSE(Exists(3));
+  ExpectSound({id_});
+}
+
+TEST_P(NetworkTest, APruneOfThePoolHasTheSameLocksHoweverManyMembersThereAre) {
+  LeaveBehind();
+  const RepositoryId fork = NetworkFork(id_, "f");
+  const RepositoryId pool = *PoolOf(id_);
+  const auto stage = [&] {
+    auto txn = store().Begin({}).value();
+    EXPECT_OK(txn->RepackObjects(
+        pool, {.expire_before = absl::InfiniteFuture(), .honors_prune_expire = true}));
+    return txn;
+  };
+  const size_t locks = stage()->DescribeLocks()->size();
+  for (int n = 0; n < 5; ++n) Delete(Fork(id_, absl::StrCat("f", n)));
+  const auto prune = stage();
+  EXPECT_THAT(*prune->DescribeLocks(), SizeIs(locks));
+
+  // The settings of the members count although they are not locked.
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) {
+    const std::string config = txn.ReadFile(fork, "config")->content;
+    return txn.PutFile(fork, "config", {config + "[gc]\n\tpruneExpire = never\n"});
+  }));
+  EXPECT_THAT(prune->Commit().status, StatusIs(StatusCode::kAborted));
+  EXPECT_TRUE(Exists(4));
+}
+
+TEST_P(NetworkTest, ThePoolGoesWithItsLastMember) {
+  const RepositoryId fork = NetworkFork(id_, "fork");
+  const RepositoryId pool = *PoolOf(id_);
+  Delete(id_);
+  Delete(fork);
+  ASSERT_OK(store().PurgeRepository(id_));
+  ASSERT_OK(store().RunBackgroundWork());
+  EXPECT_THAT(Pools(), SizeIs(1));
+
+  ASSERT_OK(store().PurgeRepository(fork));
+
+  EXPECT_THAT(Pools(), IsEmpty());
+  EXPECT_THAT(*store().ListDeletedRepositories(), IsEmpty());
+  EXPECT_EQ(git().Run("test -e " + GitStore::Directory(pool) + " || echo gone"), "gone\n");
+}
+
+TEST_P(NetworkTest, ThePoolGoesWhenItsLastMemberIsUnlinked) {
+  const RepositoryId pool = Made([&](txn::Transaction& txn) { return txn.JoinNetwork(id_); });
+  ASSERT_OK(store().RunBackgroundWork());
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return txn.UnlinkAlternate(id_, pool); }));
+
+  ASSERT_OK(store().RunBackgroundWork());
+
+  EXPECT_THAT(Pools(), IsEmpty());
+  ExpectSound({id_});
+}
+
+TEST_P(NetworkTest, ThePoolIsHiddenAndCannotBeChanged) {
+  NetworkFork(id_, "fork");
+  const txn::RepositoryInfo pool = Pools().at(0);
+  const auto elsewhere = GitStore::Path("elsewhere");
+  const auto txn = store().Begin({}).value();
+
+  EXPECT_THAT(*store().ListRepositories("", "", 2), SizeIs(2));
+  EXPECT_EQ(store().ListRepositories("", "", 1)->at(0).path, "fork");
+  EXPECT_THAT(*txn->ListGroup(""), SizeIs(2));
+  EXPECT_THAT(txn->OpenRepository(GitStore::Path(pool.path)), StatusIs(StatusCode::kNotFound));
+  for (const absl::Status& refused :
+       {txn->DeleteRepository(pool.id), txn->MoveRepository(pool.id, elsewhere),
+        txn->ForkRepository(pool.id, elsewhere, {}).status(), txn->JoinNetwork(pool.id).status(),
+        txn::SetReadOnly(*txn, pool.id, false)}) {
+    EXPECT_THAT(refused, StatusIs(StatusCode::kFailedPrecondition));
+  }
+  EXPECT_THAT(txn->MoveRepository(id_, GitStore::Path(pool.path + "0")),
+              StatusIs(StatusCode::kInvalidArgument));
+  EXPECT_THAT(SetRef(pool.id, "refs/heads/x", refs::RefValue::Object(Oid(1))),
+              StatusIs(StatusCode::kPermissionDenied));
+}
+
+TEST_P(NetworkTest, APlainForkJoinsANetworkOnlyWhereItsChainWouldBeTooLong) {
+  std::vector<RepositoryId> forks = {id_};
+  for (int n = 1; n <= 4; ++n) {
+    forks.push_back(Fork(forks.back(), absl::StrCat("f", n)));
+    Push(2 + n, "refs/heads/main", 1 + n, absl::StrCat("f", n));
+  }
+  EXPECT_THAT(Pools(), IsEmpty());
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) { return SetReadOnly(txn, forks[4], true); }));
+
+  forks.push_back(Fork(forks[4], "f5"));
+
+  EXPECT_EQ(PoolOf(forks[3]), std::nullopt);
+  EXPECT_EQ(PoolOf(forks[4]), Pools().at(0).id);
+  Delete(forks[3]);
+  ASSERT_OK(store().PurgeRepository(forks[3]));
+  ExpectSound({forks[4], forks[5]});
+}
+
+TEST_P(NetworkTest, ConvertsATreeOfForksOfFullDepth) {
+  std::vector<RepositoryId> forks = {id_};
+  for (int n = 1; n <= 4; ++n) {
+    forks.push_back(Fork(forks.back(), absl::StrCat("f", n)));
+    Push(2 + n, "refs/heads/main", 1 + n, absl::StrCat("f", n));
+  }
+  const RepositoryId sibling = Fork(id_, "sibling");
+
+  ASSERT_OK_AND_ASSIGN(const auto converted, ConvertForksToNetwork(store(), GitStore::Path("f2")));
+
+  EXPECT_EQ(converted.joined, 6);
+  EXPECT_EQ(ConvertForksToNetwork(store(), GitStore::Path("r"))->joined, 0);
+  EXPECT_THAT(*store().Begin({}).value()->Members(converted.pool), SizeIs(6));
+  EXPECT_FALSE(Exists(3, "sibling"));
+  for (size_t n = 0; n < 4; ++n) {
+    Delete(forks[n]);
+    ASSERT_OK(store().PurgeRepository(forks[n]));
+  }
+  ASSERT_OK(TryRepack(converted.pool));
+  ExpectSound({forks[4], sibling});
+}
+
+TEST_P(NetworkTest, AJoinAndAPushThatNamesAFormerAlternateMeet) {
+  const RepositoryId fork = Fork(id_, "fork");
+  const auto join = store().Begin({}).value();
+  ASSERT_OK(join->JoinNetwork(fork));
+  Push(3, "refs/heads/main", 2);
+  Push(4, "refs/heads/main", 3, "fork");
+
+  EXPECT_THAT(join->Commit().status, StatusIs(StatusCode::kAborted));
+
+  EXPECT_THAT(Pools(), IsEmpty());
+}
+
+TEST_P(NetworkTest, OneTransactionFoundsANetworkAndForksTwice) {
+  ASSERT_OK(world_.Do([&](txn::Transaction& txn) -> absl::Status {
+    EXPECT_THAT(txn.ForkRepository(id_, GitStore::Path("r"), {.network = true}),
+                StatusIs(StatusCode::kAlreadyExists));
+    REPOTXN_RETURN_IF_ERROR(
+        txn.ForkRepository(id_, GitStore::Path("a"), {.network = true}).status());
+    return txn.ForkRepository(id_, GitStore::Path("b"), {}).status();
+  }));
+
+  EXPECT_THAT(Pools(), SizeIs(1));
+  EXPECT_EQ(store().Inventory(GitStore::Path("b"))->packs, 0);
+  EXPECT_TRUE(Exists(2, "b"));
+  ExpectSound({id_});
+}
+
+TEST_P(NetworkTest, ARoutineRepackOfAMemberKeepsItsOwnHistoryAndGivesUpTheShared) {
+  const RepositoryId fork = NetworkFork(id_, "fork");
+  Push(5, "refs/heads/main", 1, "fork");
+  Push(6, "refs/heads/topic", 5, "fork");
+  ASSERT_OK(SetRef(fork, "refs/heads/topic", refs::RefValue::Absent()));
+
+  ASSERT_OK_AND_ASSIGN(
+      const auto results,
+      store().RunHousekeeping(GitStore::Path("fork"), {.tasks = {txn::HousekeepingTask::kRepack}}));
+
+  // Each commit brings two trees and a blob.
+  EXPECT_EQ(results.at(0).repack.reachable, 3 * 4);
+  EXPECT_EQ(results.at(0).repack.borrowed, 4);
+  EXPECT_EQ(results.at(0).repack.cruft, 4);
+  ExpectSound({fork});
+}
+
+TEST_P(NetworkTest, VerificationFindsAHoleInAMemberWhosePoolIsIntact) {
+  const RepositoryId fork = NetworkFork(id_, "fork");
+  Push(3, "refs/heads/main", 2, "fork");
+  const std::string directory = GitStore::Directory(fork) + "/objects/pack";
+  const std::string first = git().Run("ls " + directory + " | head -1 | cut -d. -f1 | tr -d '\\n'");
+  Push(4, "refs/heads/main", 3, "fork");
+  world_.Close();
+  git().Run(absl::StrCat("rm -f ", directory, "/", first, ".*"));
+  world_.Open();
+  // From here on only Git can tell, by the link from c4 to c3.
+  ASSERT_OK(store().AcceptDamage(fork, txn::Accepted::kEverything));
+
+  ASSERT_OK_AND_ASSIGN(const txn::VerifyReport report, store().Verify({}));
+
+  ASSERT_THAT(report.findings, ::testing::Not(IsEmpty()));
+  for (const txn::VerifyFinding& finding : report.findings) EXPECT_EQ(finding.subject, "fork");
+}
+
+INSTANTIATE_TEST_SUITE_P(Formats, NetworkTest,
+                         ::testing::Values(ObjectFormat::kSha1, ObjectFormat::kSha256));
+
+}  // namespace fork_network_test
+}  // namespace repotxn::testing

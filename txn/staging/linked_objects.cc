@@ -1,0 +1,190 @@
+#include "txn/staging/linked_objects.h"
+
+#include <map>
+#include <memory>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/functional/function_ref.h"
+#include "objects/format/git_path.h"
+#include "objects/format/pack_index.h"
+#include "objects/read/file_check.h"
+#include "objects/read/object_set.h"
+#include "objects/read/pack_list.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+#include "txn/format/layout.h"
+#include "txn/staging/live_objects.h"
+#include "txn/staging/visible_objects.h"
+
+namespace repotxn::txn {
+namespace {
+
+class ObjectLinker {
+ public:
+  ObjectLinker(CommittedState& committed, TransactionValidator& validator, ObjectStager& stager,
+               StagedChanges* changes, const LinkedObjects& request, StagedRepository* to)
+      : committed_(committed),
+        validator_(validator),
+        stager_(stager),
+        fs_(*committed.file_system()),
+        changes_(changes),
+        request_(request),
+        to_(to),
+        is_removed_(RemovedAtSnapshot(committed, *changes)),
+        excepted_(ObjectDirectories(*changes, request.except)) {}
+
+  absl::Status Run() {
+    std::map<RepositoryId, std::vector<ObjectId>> loose;
+    for (const RepositoryId& id : request_.from) {
+      // Loose objects come first: a merge may pack them meanwhile, and then they are in both lists.
+      const storage::StorePath own = layout::RepositoryDirectory(id) / "objects";
+      REPOTXN_ASSIGN_OR_RETURN(loose[id], objects::ListLooseObjects(fs_, own, to_->format()));
+      for (const storage::StorePath& directory :
+           request_.with_staged ? ObjectDirectories(*changes_, {id}) : std::vector{own}) {
+        REPOTXN_RETURN_IF_ERROR(ChoosePacks(directory / "pack"));
+      }
+    }
+    if (!chosen_.empty()) {
+      REPOTXN_RETURN_IF_ERROR(ReplaceDirectory());
+      REPOTXN_RETURN_IF_ERROR(Step([this] { return LinkPacks(); }));
+    }
+    for (const auto& [id, objects] : loose) REPOTXN_RETURN_IF_ERROR(PackLoose(id, objects));
+    return absl::OkStatus();
+  }
+
+ private:
+  absl::Status Step(absl::FunctionRef<absl::Status()> step) {
+    return request_.is_long_step ? validator_.RunLongStep(changes_, step) : step();
+  }
+
+  bool IsStaged(absl::string_view name) const {
+    return absl::c_any_of(to_->packs, [&](const wal::AddPack& pack) { return pack.name == name; });
+  }
+
+  absl::StatusOr<std::vector<std::string>> ListPacksIn(const storage::StorePath& packs) const {
+    return objects::ListPackNames(fs_, packs, [&](absl::string_view name) {
+      return is_removed_(packs / objects::PackFileName(name, objects::PathKind::kPack));
+    });
+  }
+
+  absl::StatusOr<bool> IsHeld(const ObjectId& oid) {
+    if (held_ == nullptr) {
+      REPOTXN_ASSIGN_OR_RETURN(
+          held_, objects::ObjectSet::Open(fs_, excepted_, to_->format(), is_removed_));
+    }
+    return held_->Holds(oid);
+  }
+
+  absl::StatusOr<bool> IsPackHeld(const storage::StorePath& packs, const std::string& name) {
+    if (excepted_.empty()) return false;
+    // A pack is named after its content, which spares most lookups.
+    for (const storage::StorePath& directory : excepted_) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPacksIn(directory / "pack"));
+      if (absl::c_linear_search(names, name)) return true;
+    }
+    const storage::StorePath file =
+        packs / objects::PackFileName(name, objects::PathKind::kPackIndex);
+    REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs_, file, to_->format()));
+    bool is_held = true;
+    const absl::Status walked = index->ForEach([&](const ObjectId& oid, int64_t) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(is_held, IsHeld(oid));
+      return is_held ? absl::OkStatus() : absl::CancelledError();  // The error ends the walk.
+    });
+    if (is_held) REPOTXN_RETURN_IF_ERROR(walked);
+    return is_held;
+  }
+
+  absl::Status ChoosePacks(const storage::StorePath& packs) {
+    REPOTXN_ASSIGN_OR_RETURN(const auto names, ListPacksIn(packs));
+    for (const std::string& name : names) {
+      if (IsStaged(name)) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_held, IsPackHeld(packs, name));
+      if (!is_held) chosen_.emplace(name, packs);
+    }
+    return absl::OkStatus();
+  }
+
+  // An earlier call's directory is left as it is, so that the caller can go back to it.
+  absl::Status ReplaceDirectory() {
+    changes_->payload = stager_.PayloadOf(changes_->id);
+    REPOTXN_ASSIGN_OR_RETURN(auto fresh,
+                             stager_.StageObjectsOf(changes_->id, nullptr, to_->format()));
+    if (to_->pooled_packs != nullptr) {
+      const storage::StorePath old = to_->pooled_packs->directory() / objects::kPackDirectory;
+      REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs_.List(old));
+      for (const storage::DirectoryEntry& entry : entries) {
+        REPOTXN_RETURN_IF_ERROR(
+            fs_.Link(old / entry.name, fresh->directory() / objects::kPackDirectory / entry.name));
+      }
+    }
+    to_->pooled_packs = std::move(fresh);
+    return absl::OkStatus();
+  }
+
+  absl::Status LinkPacks() {
+    const storage::StorePath target = to_->pooled_packs->directory() / objects::kPackDirectory;
+    for (const auto& [name, packs] : chosen_) {
+      REPOTXN_DCHECK(!IsStaged(name));
+      wal::AddPack& pack = to_->packs.emplace_back();
+      pack.id = to_->id;
+      pack.name = name;
+      for (const objects::PathKind kind : objects::kPackFiles) {
+        REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
+        const std::string file = objects::PackFileName(name, kind);
+        // The entry would give a damaged file a valid digest and carry it to every node.
+        REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(fs_, packs, name, kind));
+        REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(pack, kind),
+                                 changes_->payload->AddLinked(packs / file));
+        REPOTXN_RETURN_IF_ERROR(fs_.Link(packs / file, target / file));
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status PackLoose(const RepositoryId& id, const std::vector<ObjectId>& loose) {
+    std::vector<ObjectId> wanted;
+    for (const ObjectId& oid : loose) {
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_held, IsHeld(oid));
+      if (!is_held) wanted.push_back(oid);
+    }
+    if (wanted.empty()) return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const auto row, committed_.RowOf(id, changes_->snapshot_lsn));
+    if (!row) return absl::AbortedError("an alternate was purged concurrently");
+    REPOTXN_ASSIGN_OR_RETURN(
+        auto staged,
+        stager_.StageObjectsOf(changes_->id, committed_.OpenState(id, *row), row->format));
+    objects::PackedObjects packed;
+    REPOTXN_RETURN_IF_ERROR(Step([&]() -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(
+          packed, objects::PackObjects(fs_, staged->directory(), wanted,
+                                       PackingOptions(committed_, row->format, changes_->limit)));
+      return absl::OkStatus();
+    }));
+    // One entry may name a pack only once.
+    if (IsStaged(packed.pack_name)) return absl::OkStatus();
+    return StagePacked(packed, std::move(staged), to_);
+  }
+
+  CommittedState& committed_;
+  TransactionValidator& validator_;
+  ObjectStager& stager_;
+  storage::FileSystem& fs_;
+  StagedChanges* const changes_;
+  const LinkedObjects& request_;
+  StagedRepository* const to_;
+  const objects::ObjectLookup::CondemnedPredicate is_removed_;
+  const std::vector<storage::StorePath> excepted_;
+  std::unique_ptr<objects::ObjectSet> held_;          // Those of `excepted_`, opened on demand.
+  std::map<std::string, storage::StorePath> chosen_;  // Packs to link, with their directories.
+};
+
+}  // namespace
+
+absl::Status StageLinkedObjects(CommittedState& committed, TransactionValidator& validator,
+                                ObjectStager& stager, StagedChanges* changes,
+                                const LinkedObjects& request, StagedRepository* to) {
+  return ObjectLinker(committed, validator, stager, changes, request, to).Run();
+}
+
+}  // namespace repotxn::txn

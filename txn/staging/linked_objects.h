@@ -1,0 +1,37 @@
+// Gives a repository the packs of others as hard links. Private to txn/. Not thread-safe.
+#ifndef REPOTXN_TXN_STAGING_LINKED_OBJECTS_H_
+#define REPOTXN_TXN_STAGING_LINKED_OBJECTS_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "txn/staging/object_stager.h"
+#include "txn/staging/staged_changes.h"
+#include "txn/staging/transaction_validator.h"
+#include "txn/state/committed_state.h"
+
+namespace repotxn::txn {
+
+struct LinkedObjects {
+  // The repositories whose objects are wanted, each before those that it borrows from. Objects that
+  // were committed after the snapshot may come along.
+  std::vector<RepositoryId> from;
+  // A pack is left out if these repositories hold all of its objects.
+  std::vector<RepositoryId> except = {};
+  // Whether the objects that the transaction has staged for `from` are wanted too.
+  bool with_staged = false;
+  // Whether the snapshot may advance meanwhile (txn/staging/long_step.h).
+  bool is_long_step = false;
+};
+
+// Stages the packs for `to`, and one more with the loose objects. Reads each pack once, and refuses
+// a damaged one with kDataLoss. After an error the caller must restore `*to`.
+absl::Status StageLinkedObjects(CommittedState& committed, TransactionValidator& validator,
+                                ObjectStager& stager, StagedChanges* changes,
+                                const LinkedObjects& request, StagedRepository* to);
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_LINKED_OBJECTS_H_

@@ -1,0 +1,100 @@
+// Stages the links and packs of fork networks (txn/fork_network.h). Private to txn/.
+//
+// Invariant: a pool has all that its objects refer to, and a member has, with the pool, all that
+// its objects refer to. So packs are only ever handed on as a complete set.
+//
+// One object serves one call of a transaction, which must outlive it. Unless Keep() is called, the
+// destructor takes back all that it has staged. Not thread-safe.
+#ifndef REPOTXN_TXN_STAGING_NETWORK_STAGING_H_
+#define REPOTXN_TXN_STAGING_NETWORK_STAGING_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "txn/staging/linked_objects.h"
+#include "txn/staging/staged_changes.h"
+
+namespace repotxn::txn {
+
+// Whether the repository is the pool of a network, as the transaction sees it. Declares no read:
+// that never changes.
+absl::StatusOr<bool> IsPoolOfNetwork(CommittedState& committed, const StagedChanges& changes,
+                                     const RepositoryId& id);
+// kFailedPrecondition if it is one.
+absl::Status CheckIsNotNetworkPool(CommittedState& committed, const StagedChanges& changes,
+                                   const RepositoryId& id);
+
+class NetworkStaging {
+ public:
+  // Stages a repository with this id and path like `founder`, without taking the path.
+  using PoolCreator = absl::FunctionRef<absl::Status(const RepositoryId&, const RepositoryPath&)>;
+
+  NetworkStaging(Transaction* transaction, CommittedState* committed,
+                 TransactionValidator* validator, ObjectStager* stager, StagedChanges* changes)
+      : transaction_(*transaction),
+        committed_(*committed),
+        validator_(*validator),
+        stager_(*stager),
+        changes_(changes) {}
+  ~NetworkStaging();
+  NetworkStaging(const NetworkStaging&) = delete;
+  NetworkStaging& operator=(const NetworkStaging&) = delete;
+
+  // The pool that `id` borrows from directly. A declared read.
+  absl::StatusOr<std::optional<RepositoryId>> PoolOf(const RepositoryId& id);
+  // See Transaction::JoinNetwork(). The snapshot may advance.
+  absl::StatusOr<RepositoryId> Join(const RepositoryId& id, PoolCreator create_pool);
+  // Lets `fork`, once it is linked to `pool`, see all committed objects of `source`.
+  absl::Status HandOn(const RepositoryId& source, const RepositoryId& pool,
+                      const RepositoryId& fork);
+  // See Transaction::SharePacks(). The snapshot may advance.
+  absl::StatusOr<int64_t> Share(const RepositoryId& id);
+
+  void Keep();
+
+ private:
+  // What the calls change of a staged repository.
+  struct Saved {
+    std::optional<std::vector<RepositoryId>> alternates;
+    std::shared_ptr<StagedObjects> pooled_packs;
+    std::vector<wal::Operation> operations;
+    size_t packs = 0, more_objects = 0, needed_objects = 0;
+    bool has_unproved_links = false, joins_network = false;
+  };
+
+  absl::StatusOr<StagedRepository*> Change(const RepositoryId& id);
+  absl::StatusOr<std::optional<RepositoryId>> FindPool(const std::vector<RepositoryId>& ids);
+  absl::StatusOr<std::vector<RepositoryId>> CommittedChain(const RepositoryId& id);
+  absl::Status Link(const RepositoryId& user, const LinkedObjects& request, StagedRepository* to);
+  absl::StatusOr<RepositoryId> Found(const RepositoryId& founder, PoolCreator create_pool);
+  // Declares that `id` and its borrowers may use no more of its alternates than at the snapshot.
+  absl::Status FreezeUses(const RepositoryId& id);
+  // Makes `target` the only alternate of `member`, and gives it the packs of the others.
+  absl::Status Relink(const RepositoryId& member, const RepositoryId& target);
+  absl::Status ReplaceLinks(StagedRepository* member, const RepositoryId& target);
+  // Links those borrowers of `root` to it directly whose chains could not take one more link.
+  absl::Status ShortenChainsTo(const RepositoryId& root);
+  absl::StatusOr<bool> IsShallow(const RepositoryId& id);
+  absl::StatusOr<bool> FeedsPool(const RepositoryId& member, const RepositoryId& pool);
+  // All packs of the snapshot, guarded against removal, or none if any of them has to stay.
+  absl::StatusOr<std::vector<std::string>> MovablePacks(const StagedRepository& member);
+  absl::Status RemovePacks(const std::vector<std::string>& packs, StagedRepository* member);
+
+  Transaction& transaction_;
+  CommittedState& committed_;
+  TransactionValidator& validator_;
+  ObjectStager& stager_;
+  StagedChanges* const changes_;
+  std::map<RepositoryId, Saved> saved_;
+  std::optional<RepositoryId> founded_;
+};
+
+}  // namespace repotxn::txn
+
+#endif  // REPOTXN_TXN_STAGING_NETWORK_STAGING_H_
