@@ -164,8 +164,10 @@ class ScratchRefDirectory final : public RefDirectory {
   const storage::StorePath& path() const override { return path_; }
 
   absl::Status Put(absl::string_view name, absl::string_view content) override {
-    const storage::StorePath file = path_ / name;
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, path_.Child(name));
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs_, file.Parent()));
+    // A file there may be a hard link to a live one, and a directory is left by deleted refs.
+    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, file));
     return storage::WriteFile(fs_, file, content);
   }
   absl::Status PutSynced(absl::string_view name, absl::string_view content) override {
@@ -362,14 +364,28 @@ bool IsMigrationDirectory(absl::string_view name) {
          name.size() == kMigrationPrefix.size() + kMigrationSuffixBytes;
 }
 
+absl::StatusOr<std::shared_ptr<const RefImage>> WriteCopiedRefs(
+    storage::FileSystem& fs, const storage::StorePath& directory,
+    std::shared_ptr<const RefImage> image, const std::map<std::string, RefState>& changes,
+    RefFormat to, TagPeeler peel) {
+  std::vector<RefWrite> writes;
+  for (const auto& [name, state] : changes) {
+    if (!image->Find(name).SameAs(state.value) || image->faults().contains(name))
+      writes.push_back({&name, &state});
+  }
+  ScratchRefDirectory scratch(fs, directory);
+  if (image->backend().format() != to)
+    return ConvertRefs(*image, writes, peel, RefBackend::Of(to), scratch);
+  if (writes.empty()) return image;
+  return image->Write(scratch, writes, /*is_retry=*/false);
+}
+
 absl::Status ConvertSkeleton(storage::FileSystem& fs, const storage::StorePath& directory,
                              ObjectFormat format, RefFormat to) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto image, LoadRefImage(fs, directory, format));
-  if (image->backend().format() == to) return absl::OkStatus();
-  ScratchRefDirectory scratch(fs, directory);
+  REPOTXN_ASSIGN_OR_RETURN(auto image, LoadRefImage(fs, directory, format));
   // HEAD is the only ref, and it is symbolic.
   const auto peel = [](const ObjectId&) -> absl::StatusOr<ObjectId> { return ObjectId(); };
-  return ConvertRefs(*image, {}, peel, RefBackend::Of(to), scratch).status();
+  return WriteCopiedRefs(fs, directory, std::move(image), {}, to, peel).status();
 }
 
 }  // namespace repotxn::refs

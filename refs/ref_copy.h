@@ -7,6 +7,7 @@
 #ifndef REPOTXN_REFS_REF_COPY_H_
 #define REPOTXN_REFS_REF_COPY_H_
 
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -14,15 +15,15 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "refs/ref_backend.h"
 #include "refs/ref_name.h"
+#include "refs/ref_state.h"
 #include "refs/ref_value.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
 #include "storage/ref_format.h"
 
 namespace repotxn::refs {
-
-class RefImage;
 
 class RefCopy {
  public:
@@ -78,6 +79,14 @@ struct RefCopy::Comparison {
 
 // Whether `git refs migrate` may give this name to the directory where it builds the new format.
 bool IsMigrationDirectory(absl::string_view name);
+
+// Applies `changes` to the refs of `directory`, which `image` shows, and converts them to `to`.
+// Returns the new image. Files are replaced and never written in place, so they may be hard links.
+// `config` is left to the caller, and nothing is synced. Errors: those of ConvertRefs().
+absl::StatusOr<std::shared_ptr<const RefImage>> WriteCopiedRefs(
+    storage::FileSystem& fs, const storage::StorePath& directory,
+    std::shared_ptr<const RefImage> image, const std::map<std::string, RefState>& changes,
+    RefFormat to, TagPeeler peel);
 
 // Converts the refs of a repository skeleton to `to`. `config` is left to the caller, and nothing
 // is synced. Errors: those of the file system.

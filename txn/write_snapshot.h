@@ -6,17 +6,22 @@
 //   if (result.exit_code != 0) return absl::FailedPreconditionError("git refused");
 //   return txn.Capture(snapshot).status();
 //
-// The directory looks like the repository at lsn(): every file is a private copy and may be written in place. objects/
-// is new and borrows the live objects through its alternates file, so what a child writes there is the quarantine.
+// For a single command, RunGit() in txn/git_operations.h does all of this in one call.
+//
+// The directory looks like the repository at lsn(), with what the transaction had staged when it was opened. Every file is a
+// private copy and may be written in place. objects/ is new and borrows the live and the staged objects through its
+// alternates file, so what a child writes there is the quarantine.
 // Hooks do not run unless Command()'s hooks_path says so.
 //
 // Reads. What a child reads is not seen. ReadTracking::kCommand: the caller declares what the command is known to
 // depend on, by reading it through the transaction (ReadRef, ListRefs, ReadFile). Refs and files that the child changed
 // are declared by the capture. kWholeRepository: everything in the repository counts as read.
 //
-// Durability: none before the transaction commits. If we die: snapshots/ is wiped at open, a child dies with us.
+// Durability: none before the transaction commits. A commit leaves out changes that were not captured, and logs a warning.
+// If we die: snapshots/ is wiped at open, a child dies with us.
 //
-// Single-threaded, like its transaction. Children have ended before Capture() and before the transaction ends.
+// Single-threaded, like its transaction. Children have ended before Capture() and before the transaction ends. The
+// directories go when it ends, and the object is valid until the transaction is destroyed.
 #ifndef REPOTXN_TXN_WRITE_SNAPSHOT_H_
 #define REPOTXN_TXN_WRITE_SNAPSHOT_H_
 
@@ -43,14 +48,15 @@ struct WriteSnapshotOptions {
 // Errors of Transaction::OpenWriteSnapshot
 //   kAborted             something that the transaction has read was written since its snapshot (detail as at commit);
 //                        the transaction stays as it was. Also in a read-only transaction: the one case in which it fails.
-//   kFailedPrecondition  one of the repositories has staged changes, or a configuration that includes other files.
+//   kFailedPrecondition  one of the repositories has a configuration that includes other files.
 //   kInvalidArgument     no repository is named.
 //   kUnimplemented       the store is on no disk.
 //
 // Errors of Transaction::Capture
 //   kFailedPrecondition  a child left what cannot be part of a transaction: the list is in ForeignChangesOf()
 //                        (txn/capture.h); an object that something names is nowhere; a new ref value that UpdateRef would
-//                        refuse; captured already. The directories stay: they may be put in order and captured again.
+//                        refuse; the transaction has changed the same ref since it opened the snapshot; captured already.
+//                        The directories stay: they may be put in order and captured again.
 //   kInvalidArgument     a file that PutFile would refuse. The directories stay as well.
 //   kAborted             the snapshot was extended since, and what the child changed was written meanwhile.
 //   kPermissionDenied    a read-only transaction.
@@ -63,17 +69,19 @@ class WriteSnapshot {
   // In the order of ids, each once.
   virtual const std::vector<RepositoryId>& repositories() const = 0;
 
-  // A bare repository, for GIT_DIR. Requires one of repositories().
+  // A bare repository, for GIT_DIR. Empty unless `id` is one of repositories().
   virtual const std::string& absolute_path(const RepositoryId& id) const = 0;
   virtual const storage::StorePath& path(const RepositoryId& id) const = 0;
 
   // A Git command in that directory: closed environment, the store's LOCK inherited. The caller may add to it, and may
   // start it by itself; then the transaction can be ended for lying idle meanwhile, which only Run() prevents.
   virtual objects::GitCommand Command(const RepositoryId& id, std::vector<std::string> arguments) const = 0;
-  // Runs such a command to its end; `input` is its standard input. Several may run, one after the other.
+  // Runs such a command to its end; `input` is its standard input. Several may run, one after the other. The deadline and
+  // the cancellation of the transaction end it.
   //
   // Errors: those of objects::RunGit; kFailedPrecondition when the directory's configuration includes other files (a
-  // child before may have written it); kInvalidArgument for a command in another directory.
+  // child before may have written it) or the transaction has ended; kUnavailable when the store is closed;
+  // kInvalidArgument for a command in another directory.
   virtual absl::StatusOr<objects::GitResult> Run(const objects::GitCommand& command, std::string input = "",
                                                  const objects::RunLimits& limits = {}) = 0;
 };

@@ -170,6 +170,9 @@ absl::StatusOr<GitCommand> PackIndexer::Command(const std::string& object_snapsh
   if (options_.input_bytes_max > 0) {
     command.arguments.push_back(absl::StrCat("--max-input-size=", options_.input_bytes_max));
   }
+  if (options_.streamed_bytes_min > 0) {
+    command.settings.push_back(absl::StrCat("core.bigFileThreshold=", options_.streamed_bytes_min));
+  }
   command.is_check = true;
   command.lock_fd = options_.lock_fd;
   command.cancellation = options_.cancellation;

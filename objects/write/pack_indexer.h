@@ -57,6 +57,8 @@ class PackIndexer {
     bool refuses_malformed_trees = false;
     // Off, only hashes and deltas are checked: objects are not parsed, and may be in the pack twice.
     bool checks_links = true;
+    // Git hashes larger blobs without holding them in memory. 0: its own threshold of 512 MiB.
+    int64_t streamed_bytes_min = 0;
   };
 
   struct Result {

@@ -44,9 +44,16 @@ absl::Status MakeObjectSnapshot(storage::FileSystem& fs, const StorePath& direct
   }
   REPOTXN_RETURN_IF_ERROR(WriteShallow(fs, directory, options));
   if (!options.live_repository) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const std::string live,
-                           fs.AbsolutePath(*options.live_repository / "objects"));
-  return storage::WriteFile(fs, directory / "objects/info/alternates", AbsoluteAlternateLine(live));
+  return BorrowFrom(fs, directory, {*options.live_repository / "objects"});
+}
+
+absl::Status BorrowFrom(storage::FileSystem& fs, const StorePath& directory, const std::vector<StorePath>& borrowed) {
+  std::string lines;
+  for (const StorePath& objects : borrowed) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string absolute, fs.AbsolutePath(objects));
+    lines += AbsoluteAlternateLine(absolute);
+  }
+  return storage::WriteFile(fs, directory / "objects/info/alternates", lines);
 }
 
 absl::StatusOr<std::vector<StagedPack>> ListStagedPacks(storage::FileSystem& fs,

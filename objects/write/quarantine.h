@@ -42,6 +42,12 @@ struct ObjectSnapshotOptions {
 absl::Status MakeObjectSnapshot(storage::FileSystem& fs, const storage::StorePath& directory,
                                 const ObjectSnapshotOptions& options);
 
+// Makes the repository `directory` borrow from exactly the object directories `borrowed`.
+//
+// Errors: kUnimplemented when the tree is on no disk; else those of the file system.
+absl::Status BorrowFrom(storage::FileSystem& fs, const storage::StorePath& directory,
+                        const std::vector<storage::StorePath>& borrowed);
+
 // One finished pack of a quarantine.
 struct StagedPack {
   std::string name;  // stem: "pack-<hex>"

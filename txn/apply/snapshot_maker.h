@@ -60,6 +60,10 @@ class SnapshotMaker {
   storage::StorePath NewPath();
   // Makes `directory` with objects/ and its alternates line in it, and nothing else yet. An error may leave parts.
   absl::Status MakeObjectsOnly(const RepositoryState& repository, const storage::StorePath& directory);
+  // What SnapshotDirectory::GitSettings() says, for any child that reads the live object directory `objects`.
+  std::vector<std::string> GitSettingsFor(const storage::StorePath& objects, ObjectFormat format) {
+    return derived_.SettingsFor(objects, format);
+  }
   // Gives up the shared ones that nobody has used for `idle_rounds_max` calls: a kept one has links to the files that were
   // overwritten since.
   void DropUnused(int idle_rounds_max) ABSL_LOCKS_EXCLUDED(mutex_);

@@ -7,8 +7,7 @@
 //   3  read files; anything foreign in one of the directories ends it here
 //   4  stage: objects, then refs (deletions first, so that a name may make room for another), then files and
 //      directories, as the calls of the API would; the first error puts back what was staged before
-// Payload is sealed last. If we die at any step: nothing was promised; staging/ and snapshots/ are wiped at open, payload
-// without an entry is removed.
+// If we die at any step: nothing was promised; staging/ and snapshots/ are wiped at open.
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -17,23 +16,23 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "objects/config/ref_format_config.h"
-#include "objects/write/repository_skeleton.h"
 #include "refs/ref_backend.h"
 #include "refs/ref_reader.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/calls/capture_copy.h"
+#include "txn/calls/transaction_parts.h"
 #include "txn/capture.h"
 #include "txn/staging/captured_objects.h"
 #include "txn/staging/file_rules.h"
 #include "txn/staging/object_stager.h"
-#include "txn/staging/shallow_rules.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/staging/staged_view.h"
 #include "txn/staging/transaction_internal.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/staging/write_directories.h"
+#include "txn/staging/written_packs.h"
 #include "txn/state/committed_state.h"
 #include "txn/transaction.h"
 
@@ -48,25 +47,6 @@ struct FoundChanges {
   std::map<std::string, FileValue> put;  // replaced files, perhaps by the same content
   CapturedChanges changes;
 };
-
-// Whether the only staged file is the `config` that a new repository gets for its ref format.
-bool HasOnlyInitialConfig(const StagedRepository& repository) {
-  const auto config = repository.files.find("config");
-  if (repository.live != nullptr || !repository.ref_format || repository.files.size() != 1 ||
-      config == repository.files.end() || config->second.kind != FileState::Kind::kFile) {
-    return false;
-  }
-  const auto initial =
-      objects::ConfigWithRefFormat(objects::SkeletonConfig(repository.format()), *repository.ref_format);
-  return initial.ok() && FileValue{*config->second.content, config->second.mode} == FileValue{*initial};
-}
-
-// Its creation is none: the directory then looks as the repository will.
-bool HasStagedChanges(const StagedRepository& repository) {
-  return !repository.refs.empty() || (!repository.files.empty() && !HasOnlyInitialConfig(repository)) ||
-         repository.has_new_objects() || !repository.operations.empty() || !repository.packs.empty() || repository.is_fork ||
-         repository.alternates.has_value();
-}
 
 bool IsConfiguration(absl::string_view path) { return path == "config" || path == "config.worktree"; }
 
@@ -99,6 +79,7 @@ class RefComparison {
 
  private:
   absl::StatusOr<refs::RefValue> Before(const refs::RefName& name) {
+    if (const auto staged = part_.staged_refs.find(name.text()); staged != part_.staged_refs.end()) return staged->second;
     if (part_.live == nullptr) {
       if (!name.IsHead()) return refs::RefValue::Absent();
       REPOTXN_ASSIGN_OR_RETURN(refs::RefName target, refs::RefName::Parse(part_.created_head));
@@ -123,6 +104,9 @@ class RefComparison {
       }
     }
     for (refs::NamedRef& ref : listing->refs) after->emplace(ref.name.text(), std::move(ref.value));
+    // These come first, so that they hide the committed values.
+    *before = part_.staged_refs;
+    before->erase("HEAD");
     if (part_.live == nullptr) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(auto old, part_.live->ListRefs("", at_));
     for (refs::NamedRef& ref : old) before->emplace(ref.name.text(), std::move(ref.value));
@@ -229,12 +213,11 @@ class Stager {
         id_(found->part->id) {}
 
   absl::Status Stage() {
-    REPOTXN_RETURN_IF_ERROR(StageObjects());
+    REPOTXN_ASSIGN_OR_RETURN(const StagedObjects* const pack, StageObjects());
     REPOTXN_RETURN_IF_ERROR(StageRefs(true));
     REPOTXN_RETURN_IF_ERROR(StageRefs(false));
     REPOTXN_RETURN_IF_ERROR(StageFiles());
-    StagedRepository& repository = staged_->repositories.at(id_);
-    return repository.objects == nullptr ? absl::OkStatus() : CheckShallowPack(*state_, staged_, &repository);
+    return pack == nullptr ? absl::OkStatus() : CheckWrittenPackIsWhole(*state_, staged_, &staged_->repositories.at(id_), *pack);
   }
 
  private:
@@ -244,22 +227,16 @@ class Stager {
     return storage::ReadOrEmpty(fs(), found_->part->path / "shallow");
   }
 
-  absl::Status StageObjects() {
+  // Null if there are none.
+  absl::StatusOr<StagedObjects*> StageObjects() {
     NewObjects objects{found_->difference.loose_objects, found_->difference.packs};
-    if (objects.empty()) return absl::OkStatus();
+    if (objects.empty()) return nullptr;
     StagedRepository& repository = staged_->repositories.at(id_);
-    if (repository.objects != nullptr) {
-      return absl::FailedPreconditionError("repository already has a staged pack");
-    }
     REPOTXN_ASSIGN_OR_RETURN(std::string shallow, Shallow());
-    REPOTXN_ASSIGN_OR_RETURN(auto staging, stager_->StageObjectsOf(staged_->id, repository.live, repository.format(),
-                                                                   {.shallow = std::move(shallow)}));
-    REPOTXN_ASSIGN_OR_RETURN(
-        found_->changes.new_objects,
-        StageNewObjects(&fs(), found_->part->path, repository.format(), objects,
-                        directories_.Command(id_, {}), staging.get()));
-    if (staging->has_pack()) repository.objects = std::move(staging);
-    return absl::OkStatus();
+    REPOTXN_ASSIGN_OR_RETURN(const PackedNewObjects packed, PackNewObjects(&fs(), found_->part->path, repository.format(), objects,
+                                                                           directories_.Command(id_, {}), staged_->limit));
+    found_->changes.new_objects = packed.count;
+    return AddWrittenPack(*state_, *stager_, staged_, &repository, packed.pack, std::move(shallow));
   }
 
   absl::Status StageRefs(bool deletions) {
@@ -301,6 +278,50 @@ class Stager {
   const RepositoryId id_;
 };
 
+// What the embedder holds. The directories go when the transaction ends, and this stays until the transaction is destroyed.
+class WriteSnapshotHandle final : public WriteSnapshot {
+ public:
+  WriteSnapshotHandle(const StagedChanges* changes, WriteDirectories* directories)
+      : changes_(changes), directories_(directories), lsn_(directories->lsn()), ids_(directories->repositories()) {
+    for (const WriteDirectories::Part& part : directories->parts()) paths_[part.id] = {part.path, part.absolute_path};
+  }
+
+  wal::Lsn lsn() const override { return lsn_; }
+  const std::vector<RepositoryId>& repositories() const override { return ids_; }
+  const std::string& absolute_path(const RepositoryId& id) const override { return PathsOf(id).second; }
+  const storage::StorePath& path(const RepositoryId& id) const override { return PathsOf(id).first; }
+
+  objects::GitCommand Command(const RepositoryId& id, std::vector<std::string> arguments) const override {
+    if (!changes_->has_ended && paths_.contains(id)) return directories_->Command(id, std::move(arguments));
+    // Nothing can run this, since the directory does not exist.
+    objects::GitCommand command;
+    command.repository = absolute_path(id);
+    command.arguments = std::move(arguments);
+    return command;
+  }
+
+  absl::StatusOr<objects::GitResult> Run(const objects::GitCommand& command, std::string input,
+                                         const objects::RunLimits& limits) override {
+    if (changes_->has_ended) return absl::FailedPreconditionError("transaction has ended");
+    return directories_->Run(command, std::move(input), limits);
+  }
+
+ private:
+  using Paths = std::pair<storage::StorePath, std::string>;
+
+  const Paths& PathsOf(const RepositoryId& id) const {
+    const auto found = paths_.find(id);
+    return found != paths_.end() ? found->second : no_paths_;
+  }
+
+  const StagedChanges* const changes_;
+  WriteDirectories* const directories_;  // valid until the transaction has ended
+  const wal::Lsn lsn_;
+  const std::vector<RepositoryId> ids_;
+  std::map<RepositoryId, Paths> paths_;
+  const Paths no_paths_;
+};
+
 }  // namespace
 
 absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<RepositoryId> ids,
@@ -315,14 +336,7 @@ absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<Reposi
   std::vector<StagedRepository*> repositories;
   for (const RepositoryId& id : ids) {
     REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
-    if (repository->live != nullptr && repository->ref_format) {
-      return absl::FailedPreconditionError(
-          "repository has a staged change of its ref format: commit it before opening a write snapshot");
-    }
-    if (HasStagedChanges(*repository)) {
-      return absl::FailedPreconditionError(
-          "repository has staged changes, which a write snapshot would not include");
-    }
+    if (HasStagedObjects(*changes_)) REPOTXN_RETURN_IF_ERROR(PackForGit(*state_, *stager_, changes_.get(), id).status());
     repositories.push_back(repository);
   }
   REPOTXN_ASSIGN_OR_RETURN(
@@ -332,50 +346,53 @@ absl::StatusOr<WriteSnapshot*> Transaction::OpenWriteSnapshot(std::vector<Reposi
       if (repository->live != nullptr) REPOTXN_RETURN_IF_ERROR(ReadWholeRepository(repository->id));
     }
   }
+  REPOTXN_ASSIGN_OR_RETURN(WriteSnapshot* const handle,
+                           KeepWithTransaction(*this, ids.front(), std::make_unique<WriteSnapshotHandle>(changes_.get(), made.get())));
+  made->set_handle(handle);
   changes_->write_snapshots.push_back(std::move(made));
-  return changes_->write_snapshots.back().get();
+  return handle;
 }
 
 absl::StatusOr<std::vector<CapturedChanges>> Transaction::Capture(WriteSnapshot* snapshot) {
   const ActiveCall call(outcomes_, changes_.get());
   REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
   const auto own = std::find_if(changes_->write_snapshots.begin(), changes_->write_snapshots.end(),
-                                [snapshot](const auto& each) { return each.get() == snapshot; });
+                                [snapshot](const auto& each) { return each->handle() == snapshot; });
   if (own == changes_->write_snapshots.end()) {
     return absl::InvalidArgumentError("write snapshot belongs to another transaction");
   }
   WriteDirectories& directories = **own;
   if (directories.is_captured()) return absl::FailedPreconditionError("write snapshot was already captured");
+  const TransactionParts parts{this, state_, outcomes_, validator_, stager_, applier_->snapshots(), changes_.get()};
+  return CaptureDirectories(parts, &directories);
+}
 
-  storage::FileSystem& fs = *state_->file_system();
+absl::StatusOr<std::vector<CapturedChanges>> CaptureDirectories(const TransactionParts& parts, WriteDirectories* directories) {
+  StagedChanges* const changes = parts.changes;
+  storage::FileSystem& fs = *parts.state->file_system();
   std::vector<FoundChanges> all;
-  for (const WriteDirectories::Part& part : directories.parts()) {
-    REPOTXN_ASSIGN_OR_RETURN(FoundChanges found, Look(fs, part, directories.lsn()));
+  for (const WriteDirectories::Part& part : directories->parts()) {
+    REPOTXN_ASSIGN_OR_RETURN(FoundChanges found, Look(fs, part, directories->lsn()));
     all.push_back(std::move(found));
   }
-  if (changes_->snapshot_lsn != directories.lsn()) {
-    REPOTXN_RETURN_IF_ERROR(validator_->CheckReadsSince(Touched(all), directories.lsn()));
+  if (changes->snapshot_lsn != directories->lsn()) {
+    REPOTXN_RETURN_IF_ERROR(parts.validator->CheckReadsSince(Touched(all), directories->lsn()));
   }
   std::vector<ForeignChange> foreign;
   for (FoundChanges& found : all) {
-    REPOTXN_RETURN_IF_ERROR(CompareValues(fs, changes_->snapshot_lsn, &found, &foreign));
+    REPOTXN_RETURN_IF_ERROR(CompareValues(fs, changes->snapshot_lsn, &found, &foreign));
   }
   if (!foreign.empty()) return ForeignChangesError(foreign);
 
-  const std::map<RepositoryId, StagedRepository> staged_before = changes_->repositories;
-  absl::Status staged;
+  std::vector<StagedRepository> staged_before;
+  for (const FoundChanges& found : all) staged_before.push_back(changes->repositories.at(found.part->id));
   for (FoundChanges& found : all) {
-    if (staged.ok()) staged = Stager(state_, stager_, this, changes_.get(), directories, &found).Stage();
-  }
-  for (FoundChanges& found : all) {
-    const auto& objects = changes_->repositories.at(found.part->id).objects;
-    if (staged.ok() && objects != nullptr) staged = objects->Seal();
-  }
-  if (!staged.ok()) {
-    changes_->repositories = staged_before;
+    const absl::Status staged = Stager(parts.state, parts.stager, parts.transaction, changes, *directories, &found).Stage();
+    if (staged.ok()) continue;
+    for (const StagedRepository& before : staged_before) changes->repositories.at(before.id) = before;
     return staged;
   }
-  directories.set_captured();
+  directories->set_captured();
   std::vector<CapturedChanges> captured;
   for (FoundChanges& found : all) captured.push_back(std::move(found.changes));
   return captured;

@@ -44,10 +44,17 @@ void NoteForeign(const ForeignChange& change, HookWrites* writes) {
   NoteDropped(change.path, change.reason.empty() ? ForeignKindText(kind) : change.reason, writes);
 }
 
+// The copy and the stagings that it makes may be destroyed after the store.
+StagedObjects::Context ContextThatHolds(const std::shared_ptr<StagedObjects>& pushed) {
+  StagedObjects::Context context = pushed->context();
+  context.store_handle = pushed;
+  return context;
+}
+
 class HookCopy final : public HookDirectory {
  public:
   explicit HookCopy(std::shared_ptr<StagedObjects> pushed)
-      : context_(pushed->context()),
+      : context_(ContextThatHolds(pushed)),
         fs_(*context_.fs),
         live_(pushed->live()),
         format_(pushed->format()),
@@ -90,12 +97,15 @@ class HookCopy final : public HookDirectory {
   }
 
   absl::StatusOr<bool> HasObject(const ObjectId& oid) override {
-    REPOTXN_DCHECK(pushed_ != nullptr);
+    REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
+    if (pushed_ == nullptr)
+      return absl::FailedPreconditionError("HasObject() cannot be called after Collect()");
     REPOTXN_ASSIGN_OR_RETURN(const auto lookup, pushed_->AllObjects());
     return lookup->Exists(oid);
   }
 
   absl::StatusOr<HookWrites> Collect(const TransactionId& id) override {
+    REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
     if (is_damaged_) return HookWrites();
     absl::StatusOr<HookWrites> writes = CollectOnce(id);
     for (int i = 1; i < kCollectAttemptsMax && absl::IsNotFound(writes.status()); ++i) {
@@ -105,6 +115,10 @@ class HookCopy final : public HookDirectory {
   }
 
  private:
+  absl::Status CheckStoreIsOpen() const {
+    return context_.check_open ? context_.check_open() : absl::OkStatus();
+  }
+
   absl::StatusOr<HookWrites> CollectOnce(const TransactionId& id) {
     REPOTXN_ASSIGN_OR_RETURN(DirectoryState state, ReadDirectoryState(fs_, copy_));
     REPOTXN_ASSIGN_OR_RETURN(CopyDifference copy,
@@ -345,6 +359,7 @@ absl::StatusOr<std::unique_ptr<HookDirectory>> HookDirectory::Make(
   auto staged = std::dynamic_pointer_cast<StagedObjects>(staging);
   if (staged == nullptr)
     return absl::InvalidArgumentError("staged objects belong to another store");
+  REPOTXN_RETURN_IF_ERROR(staged->CheckStoreIsOpen());
   auto copy = std::make_unique<HookCopy>(std::move(staged));
   REPOTXN_RETURN_IF_ERROR(copy->Fill(shallow));
   return std::unique_ptr<HookDirectory>(std::move(copy));

@@ -14,10 +14,10 @@
 #include "objects/write/tree_editor.h"
 #include "refs/ref_reader.h"
 #include "storage/status_macros.h"
+#include "txn/apply/entry_applier.h"
+#include "txn/calls/transaction_parts.h"
 #include "txn/staging/object_view.h"
 #include "txn/staging/transaction_internal.h"
-#include "txn/staging/visible_objects.h"
-#include "txn/staging/written_packs.h"
 #include "txn/stored_objects.h"
 #include "txn/transaction.h"
 
@@ -25,9 +25,6 @@ namespace repotxn::txn {
 namespace {
 
 using objects::ObjectType;
-
-// Beyond this, the next write to a repository first moves its pending objects to disk.
-constexpr int64_t kPendingObjectBytesMax = 32 << 20;
 
 absl::StatusOr<ObjectId> ResolveShortName(Transaction& txn, const RepositoryId& id,
                                           const std::string& name) {
@@ -48,24 +45,15 @@ absl::StatusOr<ObjectId> ResolveShortName(Transaction& txn, const RepositoryId& 
                                           ": expected an existing ref or a full object id"));
 }
 
-absl::StatusOr<ObjectId> RequirePeeled(ObjectView& view, const ObjectId& oid, ObjectType type) {
-  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, view.Require(oid));
-  return info.type == type ? oid : objects::PeelTo(view, oid, type);
-}
-
 class TransactionObjects final : public StoredObjects {
  public:
-  TransactionObjects(Transaction* txn, CommittedState* state, OutcomeTable* outcomes,
-                     TransactionValidator* validator, ObjectStager* stager, StagedChanges* changes,
-                     const StagedRepository& repository)
-      : txn_(txn),
-        state_(state),
-        outcomes_(outcomes),
-        validator_(validator),
-        stager_(stager),
-        changes_(changes),
-        id_(repository.id),
-        format_(repository.format()) {}
+  TransactionObjects(const TransactionParts& parts, const StagedRepository& repository)
+      : parts_(parts), id_(repository.id), format_(repository.format()) {}
+
+  const TransactionParts& parts() const { return parts_; }
+  WriteSnapshot* Own(std::unique_ptr<WriteSnapshot> handle) {
+    return write_snapshots_.emplace_back(std::move(handle)).get();
+  }
 
   ObjectFormat format() const override { return format_; }
 
@@ -77,7 +65,8 @@ class TransactionObjects final : public StoredObjects {
         REPOTXN_RETURN_IF_ERROR(view.Require(*oid).status());
         return objects::FollowRevision(view, *oid, revision);
       }
-      REPOTXN_ASSIGN_OR_RETURN(const ObjectId tip, ResolveShortName(*txn_, id_, revision.name));
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId tip,
+                               ResolveShortName(*parts_.transaction, id_, revision.name));
       REPOTXN_RETURN_IF_ERROR(objects::MustExist(view.Require(tip)).status());
       return objects::FollowRevision(view, tip, revision);
     });
@@ -183,23 +172,26 @@ class TransactionObjects final : public StoredObjects {
   }
 
   absl::StatusOr<std::shared_ptr<objects::ObjectLookup>> Lookup() override {
-    const ActiveCall call(outcomes_, changes_);
+    const ActiveCall call(parts_.outcomes, parts_.changes);
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(id_, changes_->snapshot_lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const auto live,
+                             parts_.state->StateOf(id_, parts_.changes->snapshot_lsn));
     REPOTXN_RETURN_IF_ERROR(live->CheckReadable());
     return live->Objects();
   }
 
   absl::StatusOr<std::string> Version() override {
-    const ActiveCall call(outcomes_, changes_);
+    const ActiveCall call(parts_.outcomes, parts_.changes);
     REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, txn_->Describe(id_));
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryInfo info, parts_.transaction->Describe(id_));
     std::string version = absl::StrCat(info.version.value());
     absl::Status failure;
-    for (const RepositoryId& id : state_->ChainOf(id_, changes_->snapshot_lsn, &failure)) {
-      REPOTXN_ASSIGN_OR_RETURN(const auto live, state_->StateOf(id, changes_->snapshot_lsn));
+    for (const RepositoryId& id :
+         parts_.state->ChainOf(id_, parts_.changes->snapshot_lsn, &failure)) {
+      REPOTXN_ASSIGN_OR_RETURN(const auto live,
+                               parts_.state->StateOf(id, parts_.changes->snapshot_lsn));
       const wal::Lsn changed = std::max(live->changed_lsn(), live->objects_removed());
-      if (changed > changes_->snapshot_lsn)
+      if (changed > parts_.changes->snapshot_lsn)
         return absl::AbortedError("the repository has changed since the snapshot");
       absl::StrAppend(&version, " ", id.ToHex(), "@", changed.value());
     }
@@ -210,51 +202,31 @@ class TransactionObjects final : public StoredObjects {
  private:
   template <typename Body>
   std::invoke_result_t<Body, ObjectView&> WithView(Body body) {
-    const ActiveCall call(outcomes_, changes_);
-    REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_, id_));
-    ObjectView view(state_, changes_, repository);
-    REPOTXN_RETURN_IF_ERROR(view.Open());
-    auto result = body(view);
-    if (!absl::IsDataLoss(result.status())) return result;
-    // A staged object may name one that was pruned before the snapshot was extended.
-    if (view.HasPruneSinceBegin())
-      return absl::AbortedError("objects were removed during the transaction");
-    return ConflictOr(*state_, *validator_, changes_, id_, result.status());
+    return parts_.WithView(id_, body);
   }
 
   absl::StatusOr<ObjectId> WithBatch(
       absl::FunctionRef<absl::StatusOr<ObjectId>(objects::ObjectBatch&)> body) {
-    const ActiveCall call(outcomes_, changes_);
-    REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
-    REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_, id_));
-    std::shared_ptr<objects::PendingObjects>& pending = repository->pending_objects;
-    if (pending != nullptr && pending->memory_bytes() > kPendingObjectBytesMax)
-      REPOTXN_RETURN_IF_ERROR(PackPendingObjects(*stager_, changes_->id, repository));
+    REPOTXN_RETURN_IF_ERROR(parts_.PrepareToWrite(id_));
     return WithView([&](ObjectView& view) -> absl::StatusOr<ObjectId> {
       objects::ObjectBatch batch(&view);
       REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, body(batch));
-      if (pending == nullptr) pending = std::make_shared<objects::PendingObjects>();
-      pending->Merge(std::move(batch).Release());
+      parts_.Keep(id_, std::move(batch));
       return oid;
     });
   }
 
   absl::StatusOr<std::string> ReadPeeled(const ObjectId& oid, ObjectType type) {
     return WithView([&](ObjectView& view) -> absl::StatusOr<std::string> {
-      REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, RequirePeeled(view, oid, type));
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId peeled, view.RequirePeeled(oid, type));
       return objects::MustExist(objects::LoadContent(view, peeled, type));
     });
   }
 
-  Transaction* const txn_;
-  CommittedState* const state_;
-  OutcomeTable* const outcomes_;
-  TransactionValidator* const validator_;
-  ObjectStager* const stager_;
-  StagedChanges* const changes_;
+  const TransactionParts parts_;
   const RepositoryId id_;
   const ObjectFormat format_;
+  std::vector<std::unique_ptr<WriteSnapshot>> write_snapshots_;
 };
 
 }  // namespace
@@ -264,8 +236,9 @@ absl::StatusOr<RepositoryObjects*> Transaction::Objects(const RepositoryId& id) 
   REPOTXN_RETURN_IF_ERROR(call.CheckOpen());
   REPOTXN_ASSIGN_OR_RETURN(StagedRepository * repository, Touch(*state_, changes_.get(), id));
   if (repository->objects_handle == nullptr) {
-    repository->objects_handle = std::make_shared<TransactionObjects>(
-        this, state_, outcomes_, validator_, stager_, changes_.get(), *repository);
+    const TransactionParts parts{
+        this, state_, outcomes_, validator_, stager_, applier_->snapshots(), changes_.get()};
+    repository->objects_handle = std::make_shared<TransactionObjects>(parts, *repository);
   }
   return repository->objects_handle.get();
 }
@@ -273,6 +246,18 @@ absl::StatusOr<RepositoryObjects*> Transaction::Objects(const RepositoryId& id) 
 absl::StatusOr<StoredObjects*> StoredObjects::Of(Transaction& transaction, const RepositoryId& id) {
   REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects * handle, transaction.Objects(id));
   return static_cast<TransactionObjects*>(handle);
+}
+
+absl::StatusOr<TransactionParts> TransactionParts::Of(Transaction& transaction,
+                                                      const RepositoryId& id) {
+  REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects * handle, transaction.Objects(id));
+  return static_cast<TransactionObjects*>(handle)->parts();
+}
+
+absl::StatusOr<WriteSnapshot*> KeepWithTransaction(Transaction& transaction, const RepositoryId& id,
+                                                   std::unique_ptr<WriteSnapshot> handle) {
+  REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects * owner, transaction.Objects(id));
+  return static_cast<TransactionObjects*>(owner)->Own(std::move(handle));
 }
 
 }  // namespace repotxn::txn

@@ -16,6 +16,8 @@ namespace {
 
 // Longest silence of pack-objects between two pieces of its output; it compresses large packs for minutes.
 constexpr absl::Duration kPackingSilenceMax = absl::Hours(1);
+// How often the limit of the transaction is looked at meanwhile.
+constexpr absl::Duration kPackingPoll = absl::Milliseconds(50);
 constexpr size_t kLinesBytesAtOnce = 64 << 10;
 
 using PackIndexes = std::vector<std::unique_ptr<objects::PackIndex>>;
@@ -53,7 +55,7 @@ absl::Status FeedIds(int fd, const std::vector<std::string>& loose, const PackIn
 
 // The pack that pack-objects makes of them; its end is only given when the child ended well.
 absl::StatusOr<ByteSource> PackedSource(objects::GitCommand command, const std::vector<std::string>& loose,
-                                        const PackIndexes& indexes) {
+                                        const PackIndexes& indexes, const storage::WaitLimit& limit) {
   command.arguments = {"pack-objects", "-q", "--stdout", "--delta-base-offset"};
   command.is_check = true;
   storage::ChildOptions options;
@@ -69,10 +71,13 @@ absl::StatusOr<ByteSource> PackedSource(objects::GitCommand command, const std::
   // A child that is gone says why by its exit code, below.
   if (!fed.ok() && !absl::IsUnavailable(fed)) return fed;
   child->CloseStdin();
-  return ByteSource([child](absl::Span<char> out) -> absl::StatusOr<size_t> {
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_readable,
-                             storage::WaitReadable(child->stdout_descriptor(), kPackingSilenceMax));
-    if (!is_readable) return absl::DeadlineExceededError("timed out while packing new objects");
+  return ByteSource([child, limit](absl::Span<char> out) -> absl::StatusOr<size_t> {
+    for (absl::Duration silence;; silence += kPackingPoll) {
+      REPOTXN_RETURN_IF_ERROR(limit.Check());
+      if (silence >= kPackingSilenceMax) return absl::DeadlineExceededError("timed out while packing new objects");
+      REPOTXN_ASSIGN_OR_RETURN(const bool is_readable, storage::WaitReadable(child->stdout_descriptor(), kPackingPoll));
+      if (is_readable) break;
+    }
     REPOTXN_ASSIGN_OR_RETURN(const size_t size, storage::ReadDescriptor(child->stdout_descriptor(), out));
     if (size > 0) return size;
     REPOTXN_ASSIGN_OR_RETURN(const storage::ExitStatus exit, child->Wait(kPackingSilenceMax));
@@ -83,9 +88,9 @@ absl::StatusOr<ByteSource> PackedSource(objects::GitCommand command, const std::
 
 }  // namespace
 
-absl::StatusOr<int64_t> StageNewObjects(storage::FileSystem* fs, const storage::StorePath& directory,
-                                        ObjectFormat format, const NewObjects& found,
-                                        const objects::GitCommand& command, StagedObjects* staging) {
+absl::StatusOr<PackedNewObjects> PackNewObjects(storage::FileSystem* fs, const storage::StorePath& directory,
+                                                ObjectFormat format, const NewObjects& found,
+                                                const objects::GitCommand& command, const storage::WaitLimit& limit) {
   const storage::StorePath packs = directory / "objects/pack";
   REPOTXN_ASSIGN_OR_RETURN(const PackIndexes indexes, OpenIndexes(*fs, packs, format, found.packs));
   int64_t count = static_cast<int64_t>(found.loose.size());
@@ -95,12 +100,19 @@ absl::StatusOr<int64_t> StageNewObjects(storage::FileSystem* fs, const storage::
     REPOTXN_ASSIGN_OR_RETURN(source,
                              objects::FileSource(*fs, packs / objects::PackFileName(found.packs[0], objects::PathKind::kPack)));
   } else {
-    REPOTXN_ASSIGN_OR_RETURN(source, PackedSource(command, found.loose, indexes));
+    REPOTXN_ASSIGN_OR_RETURN(source, PackedSource(command, found.loose, indexes, limit));
   }
+  return PackedNewObjects{std::move(source), count};
+}
+
+absl::StatusOr<int64_t> StageNewObjects(storage::FileSystem* fs, const storage::StorePath& directory,
+                                        ObjectFormat format, const NewObjects& found,
+                                        const objects::GitCommand& command, StagedObjects* staging) {
+  REPOTXN_ASSIGN_OR_RETURN(const PackedNewObjects packed, PackNewObjects(fs, directory, format, found, command, {}));
   IndexPackOptions options;
   options.pack_bytes_max = 0;  // it is on our disk already
-  REPOTXN_RETURN_IF_ERROR(staging->IndexPack(source, options));
-  return count;
+  REPOTXN_RETURN_IF_ERROR(staging->IndexPack(packed.pack, options));
+  return packed.count;
 }
 
 }  // namespace repotxn::txn

@@ -28,6 +28,16 @@ struct NewObjects {
   bool empty() const { return loose.empty() && packs.empty(); }
 };
 
+struct PackedNewObjects {
+  ByteSource pack;
+  int64_t count = 0;
+};
+
+// One pack of the objects of `directory`. Arguments and errors are those of StageNewObjects(), and `limit` ends the child.
+absl::StatusOr<PackedNewObjects> PackNewObjects(storage::FileSystem* fs, const storage::StorePath& directory,
+                                                ObjectFormat format, const NewObjects& found,
+                                                const objects::GitCommand& command, const storage::WaitLimit& limit);
+
 // Stages the objects of `directory`, a write snapshot. `command` is a command in that directory whose arguments are
 // replaced. Returns their number.
 //

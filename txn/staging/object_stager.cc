@@ -67,6 +67,7 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::Create(
     REPOTXN_RETURN_IF_ERROR(root_->CheckNotClosed());
     return root_->space()->CheckNotFull();
   };
+  context.check_open = [root = root_] { return root->CheckNotClosed(); };
   context.unlinks_seen = state_->unlinks();
   if (live != nullptr) {
     absl::Status failure;

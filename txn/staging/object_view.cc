@@ -69,6 +69,11 @@ absl::StatusOr<objects::ObjectInfo> ObjectView::Require(const ObjectId& oid) {
   return info;
 }
 
+absl::StatusOr<ObjectId> ObjectView::RequirePeeled(const ObjectId& oid, objects::ObjectType type) {
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, Require(oid));
+  return info.type == type ? oid : objects::PeelTo(*this, oid, type);
+}
+
 bool ObjectView::HasPruneSinceBegin() const {
   return absl::c_any_of(chain_, [this](const RepositoryId& id) {
     const auto live = state_->repositories()->Find(id);

@@ -29,6 +29,8 @@ class ObjectView final : public objects::ObjectSource {
   absl::Status Open();
   // Checks that the object exists, and makes the commit check that it still does.
   absl::StatusOr<objects::ObjectInfo> Require(const ObjectId& oid);
+  // The same, and returns `<oid>^{type}`.
+  absl::StatusOr<ObjectId> RequirePeeled(const ObjectId& oid, objects::ObjectType type);
   // Whether the repository or a pool has lost objects since the transaction began.
   bool HasPruneSinceBegin() const;
 

@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <string>
 
+#include "absl/algorithm/container.h"
+#include "refs/packed_refs.h"
+#include "refs/reftable/stack.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
@@ -36,6 +39,17 @@ absl::Status CopyToNewInode(storage::FileSystem& fs, const storage::StorePath& f
   return fs.SetModified(to, info.modified - kCopyBackdating);
 }
 
+absl::Status BreakLinksExcept(storage::FileSystem& fs, const storage::StorePath& snapshot,
+                              absl::Span<const absl::string_view> kept) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(snapshot));
+  for (const storage::DirectoryEntry& entry : entries) {
+    if (absl::c_linear_search(kept, entry.name)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, snapshot.Child(entry.name));
+    REPOTXN_RETURN_IF_ERROR(CopyTree(fs, path, path));
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::Status CopyTree(storage::FileSystem& fs, const storage::StorePath& from,
@@ -58,13 +72,16 @@ absl::Status CopyTree(storage::FileSystem& fs, const storage::StorePath& from,
 }
 
 absl::Status BreakHardLinks(storage::FileSystem& fs, const storage::StorePath& snapshot) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, fs.List(snapshot));
-  for (const storage::DirectoryEntry& entry : entries) {
-    if (entry.name == "objects") continue;
-    REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath path, snapshot.Child(entry.name));
-    REPOTXN_RETURN_IF_ERROR(CopyTree(fs, path, path));
-  }
-  return absl::OkStatus();
+  return BreakLinksExcept(fs, snapshot, {"objects"});
+}
+
+absl::Status BreakHardLinksForGit(storage::FileSystem& fs, const storage::StorePath& snapshot,
+                                  RefFormat format) {
+  if (format == RefFormat::kFiles)
+    return BreakLinksExcept(fs, snapshot, {"objects", refs::kPackedRefsPath});
+  const storage::StorePath list = snapshot / refs::reftable::kListPath;
+  REPOTXN_RETURN_IF_ERROR(CopyTree(fs, list, list));
+  return BreakLinksExcept(fs, snapshot, {"objects", refs::reftable::kDirectory});
 }
 
 }  // namespace repotxn::txn

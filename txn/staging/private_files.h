@@ -7,6 +7,7 @@
 
 #include "absl/status/status.h"
 #include "storage/file_system.h"
+#include "storage/ref_format.h"
 
 namespace repotxn::txn {
 
@@ -18,6 +19,11 @@ absl::Status CopyTree(storage::FileSystem& fs, const storage::StorePath& from,
 // changing a mode affects no other directory. Needs no latch: the store replaces live files by
 // rename, so the content behind a hard link does not change.
 absl::Status BreakHardLinks(storage::FileSystem& fs, const storage::StorePath& snapshot);
+
+// The same, except for packed-refs and the tables of a repository in `format`. They grow with the
+// refs, and Git never writes them in place.
+absl::Status BreakHardLinksForGit(storage::FileSystem& fs, const storage::StorePath& snapshot,
+                                  RefFormat format);
 
 }  // namespace repotxn::txn
 

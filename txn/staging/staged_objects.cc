@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <exception>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -18,6 +19,7 @@
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
+#include "txn/staging/child_limits.h"
 #include "txn/staging/private_files.h"
 
 namespace repotxn::txn {
@@ -74,6 +76,7 @@ absl::Status StagedObjects::UnlessPurged(absl::Status status) const {
 }
 
 absl::Status StagedObjects::MakeDirectory() {
+  REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
   if (is_directory_made_) return absl::OkStatus();
   objects::ObjectSnapshotOptions options;
   options.format = format_;
@@ -81,6 +84,9 @@ absl::Status StagedObjects::MakeDirectory() {
   if (live_ != nullptr) options.live_repository = live_->directory();
   options.has_packs = has_pack();
   REPOTXN_RETURN_IF_ERROR(UnlessPurged(objects::MakeObjectSnapshot(*context_.fs, directory_, options)));
+  if (!context_.options.borrowed.empty()) {
+    REPOTXN_RETURN_IF_ERROR(objects::BorrowFrom(*context_.fs, directory_, context_.options.borrowed));
+  }
   is_directory_made_ = true;
   return absl::OkStatus();
 }
@@ -92,10 +98,29 @@ StagedObjects::~StagedObjects() {
 }
 
 absl::Status StagedObjects::IndexPack(const ByteSource& source, const IndexPackOptions& options) {
-  return UnlessPurged(Index(source, options));
+  return IndexPackOn(nullptr, source, options);
 }
 
-absl::Status StagedObjects::Index(const ByteSource& source, const IndexPackOptions& options) {
+absl::Status StagedObjects::IndexPackOn(const std::shared_ptr<objects::ObjectLookup>& known, const ByteSource& source,
+                                        const IndexPackOptions& options) {
+  // The source is called while a child and a thread run. An error stops them in order, and then the exception goes on.
+  std::exception_ptr thrown;
+  const ByteSource guarded = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
+    try {
+      return ReadFromSource(source, out);
+    } catch (...) {
+      thrown = std::current_exception();
+      if (thrown == nullptr) throw;  // The thread is being cancelled, which must not be stopped.
+    }
+    return absl::CancelledError("the source of the pack threw an exception");
+  };
+  const absl::Status indexed = Index(known, guarded, options);
+  if (thrown != nullptr) std::rethrow_exception(thrown);
+  return UnlessPurged(indexed);
+}
+
+absl::Status StagedObjects::Index(const std::shared_ptr<objects::ObjectLookup>& known, const ByteSource& source,
+                                  const IndexPackOptions& options) {
   if (context_.check_space) REPOTXN_RETURN_IF_ERROR(context_.check_space());
   // A transaction is not idle while its objects come, however long a client takes to send them.
   if (context_.registry != nullptr) context_.registry->EnterChild(id_);
@@ -105,13 +130,15 @@ absl::Status StagedObjects::Index(const ByteSource& source, const IndexPackOptio
   std::string head;
   if (context_.small_pack_bytes_max > 0) {
     REPOTXN_ASSIGN_OR_RETURN(head, ReadUpTo(source, context_.small_pack_bytes_max + 1));
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_indexed, IndexHere(head, options));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_indexed, IndexHere(known, head, options));
     if (is_indexed) return CopyPackForHooks();
   }
   REPOTXN_RETURN_IF_ERROR(MakeDirectory());
   objects::PackIndexer::Options indexer;
   indexer.input_bytes_max = options.pack_bytes_max;
-  indexer.timeout = options.timeout;
+  indexer.timeout = TimeLeft(context_.options.limit, options.timeout);
+  indexer.cancellation = context_.options.limit.cancellation;
+  if (context_.options.streams_blobs) indexer.streamed_bytes_min = kStreamedBlobBytesMin;
   indexer.fsck = options.fsck_objects;
   indexer.refuses_malformed_trees = true;
   indexer.fsck_severities = options.fsck_severities;
@@ -134,17 +161,17 @@ absl::Status StagedObjects::Index(const ByteSource& source, const IndexPackOptio
                            objects::IndexWithoutDuplicates(*context_.fs, directory_, format_, whole, indexer));
   if (name.empty()) return absl::OkStatus();
   pack_name_ = name;
-  if (absl::Status checked = CheckLimits(); !checked.ok()) {
+  if (absl::Status checked = CheckLimits(known); !checked.ok()) {
     pack_name_.clear();
     return checked;
   }
   return CopyPackForHooks();
 }
 
-absl::Status StagedObjects::CheckLimits() {
+absl::Status StagedObjects::CheckLimits(const std::shared_ptr<objects::ObjectLookup>& known) {
   REPOTXN_ASSIGN_OR_RETURN(const auto table,
                            objects::PackTable::Open(*context_.fs, directory_ / objects::kPackDirectory, {pack_name_}, format_, {}));
-  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, AllObjects());
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, known != nullptr ? Lookup(known) : AllObjects());
   return objects::CheckPackLimits(*table, *lookup);
 }
 
@@ -153,16 +180,18 @@ absl::Status StagedObjects::CopyPackForHooks() {
   return CopyTree(*context_.fs, directory_ / "objects/pack", *hook_directory_ / "objects/pack");
 }
 
-absl::StatusOr<bool> StagedObjects::IndexHere(absl::string_view pack, const IndexPackOptions& options) {
+absl::StatusOr<bool> StagedObjects::IndexHere(std::shared_ptr<objects::ObjectLookup> known, absl::string_view pack,
+                                              const IndexPackOptions& options) {
   const int64_t bytes_max = std::min(context_.small_pack_bytes_max, options.pack_bytes_max);
   if (options.fsck_objects || static_cast<int64_t>(pack.size()) > bytes_max) return false;
   if (context_.options.shallow && !context_.options.shallow->empty()) return false;
-  std::shared_ptr<objects::ObjectLookup> known;
   if (live_ != nullptr) {
     REPOTXN_ASSIGN_OR_RETURN(const objects::ShallowCommits shallow,
                              objects::ReadShallow(*context_.fs, live_->directory(), format_));
     if (!shallow.empty()) return false;
-    REPOTXN_ASSIGN_OR_RETURN(known, live_->Objects());
+    if (known == nullptr) {
+      REPOTXN_ASSIGN_OR_RETURN(known, live_->Objects());
+    }
   }
   objects::SmallPackLimits limits;
   limits.pack_bytes_max = bytes_max;
@@ -209,6 +238,7 @@ absl::Status StagedObjects::CompleteWithRefs() {
 
 absl::Status StagedObjects::Seal() {
   if (!has_pack() || is_sealed_) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
   payload_ = context_.payloads->Of(id_);
   operation_.name = pack_name_;
   for (const objects::PathKind kind : objects::kCruftPackFiles) {

@@ -15,6 +15,7 @@
 #include "objects/read/object_lookup.h"
 #include "storage/clock.h"
 #include "storage/file_system.h"
+#include "storage/wait_limit.h"
 #include "txn/apply/snapshot_maker.h"
 #include "txn/apply/transaction_payload.h"
 #include "txn/object_staging.h"
@@ -30,6 +31,12 @@ struct StagingOptions {
   std::optional<std::string> shallow{};
   // The object snapshot is made only when a child needs it.
   bool waits_with_directory = false;
+  // The object directories that Git sees in place of the live repository's, unless there are none.
+  std::vector<storage::StorePath> borrowed = {};
+  // Ends the child that indexes a pack.
+  storage::WaitLimit limit = {};
+  // That child holds no large blob in memory.
+  bool streams_blobs = false;
 };
 
 class StagedObjects final : public ObjectStaging {
@@ -54,6 +61,10 @@ class StagedObjects final : public ObjectStaging {
     // CommittedState::unlinks() before any object was looked up.
     uint64_t unlinks_seen = 0;
     Leftovers* leftovers = nullptr;
+    // Fails once the store is closed, when its files may belong to another process.
+    std::function<absl::Status()> check_open = nullptr;
+    // A handle that the store has given out, which keeps what these fields point to in memory; may be null.
+    std::shared_ptr<const void> store_handle = nullptr;
   };
 
   // `live` is the repository, or nullptr for one that the transaction creates.
@@ -69,6 +80,12 @@ class StagedObjects final : public ObjectStaging {
   absl::Status CompleteWithRefs() override;
   const std::string& absolute_path() const override { return absolute_path_; }
   absl::Status Seal() override;
+
+  // IndexPack() for a pack that builds on `known`, the objects of StagingOptions::borrowed. Null: the live repository's.
+  absl::Status IndexPackOn(const std::shared_ptr<objects::ObjectLookup>& known, const ByteSource& source,
+                           const IndexPackOptions& options);
+  // kUnavailable once the store is closed.
+  absl::Status CheckStoreIsOpen() const { return context_.check_open ? context_.check_open() : absl::OkStatus(); }
 
   // Stages a pack that is indexed and known to be sound. Without a Git child: for stores that are on no disk.
   absl::Status StageIndexedPack(absl::string_view name, absl::string_view pack, absl::string_view index,
@@ -111,11 +128,13 @@ class StagedObjects final : public ObjectStaging {
   absl::Status UnlessPurged(absl::Status status) const;
 
  private:
-  absl::Status Index(const ByteSource& source, const IndexPackOptions& options);
+  absl::Status Index(const std::shared_ptr<objects::ObjectLookup>& known, const ByteSource& source,
+                     const IndexPackOptions& options);
   absl::Status CopyPackForHooks();
-  absl::Status CheckLimits();
+  absl::Status CheckLimits(const std::shared_ptr<objects::ObjectLookup>& known);
   // Indexes `pack` here, without a child; false: it is for the child to judge.
-  absl::StatusOr<bool> IndexHere(absl::string_view pack, const IndexPackOptions& options);
+  absl::StatusOr<bool> IndexHere(std::shared_ptr<objects::ObjectLookup> known, absl::string_view pack,
+                                 const IndexPackOptions& options);
 
   StagedObjects(const Context& context, const TransactionId& id, std::shared_ptr<RepositoryState> live,
                 ObjectFormat format);

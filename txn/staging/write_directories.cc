@@ -1,15 +1,19 @@
 #include "txn/staging/write_directories.h"
 
 #include <algorithm>
+#include <stop_token>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/str_cat.h"
 #include "objects/write/repository_skeleton.h"
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
+#include "txn/staging/child_limits.h"
 #include "txn/staging/private_files.h"
 #include "txn/staging/staged_changes.h"
+#include "txn/staging/staged_view.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"
 #include "txn/state/leftovers.h"
@@ -38,6 +42,12 @@ class Latches {
   const std::vector<WriteDirectories::Part>& parts_;
 };
 
+bool HasDifferences(const DirectoryDifference& difference) {
+  return !difference.put_files.empty() || !difference.removed_files.empty() || !difference.made_directories.empty() ||
+         !difference.removed_directories.empty() || !difference.touched_refs.empty() || difference.packed_refs_touched ||
+         !difference.loose_objects.empty() || !difference.packs.empty() || !difference.foreign.empty();
+}
+
 }  // namespace
 
 absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath& directory) {
@@ -53,12 +63,14 @@ absl::Status CheckConfigFiles(storage::FileSystem& fs, const storage::StorePath&
 absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
     CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots, StagedChanges* changes,
     const std::vector<StagedRepository*>& repositories, const WriteSnapshotOptions& options) {
-  std::unique_ptr<WriteDirectories> made(new WriteDirectories(state, validator, snapshots, changes->id));
+  std::unique_ptr<WriteDirectories> made(new WriteDirectories(state, validator, snapshots, changes));
   for (const StagedRepository* repository : repositories) {
     REPOTXN_RETURN_IF_ERROR(made->AddPart(*repository));
   }
   REPOTXN_RETURN_IF_ERROR(made->LinkAtOneLsn(changes));
   for (Part& part : made->parts_) {
+    REPOTXN_RETURN_IF_ERROR(made->ShowStaged(changes, &part));
+    if (HasStagedObjects(*changes)) REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
     REPOTXN_RETURN_IF_ERROR(BreakHardLinks(*state->file_system(), part.path));
     REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
     if (options.with_copied_logs && part.live != nullptr) {
@@ -67,25 +79,80 @@ absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::Make(
             CopyTree(*state->file_system(), part.live->directory() / name, part.path / name));
       }
     }
-    REPOTXN_ASSIGN_OR_RETURN(part.before, ReadDirectoryState(*state->file_system(), part.path));
-    const auto live_refs = part.live != nullptr ? part.live->disk_refs() : nullptr;
-    REPOTXN_ASSIGN_OR_RETURN(part.refs,
-                             refs::RefCopy::Open(*state->file_system(), part.path, part.format, live_refs.get()));
+    REPOTXN_RETURN_IF_ERROR(made->TakeFirstLook(&part));
   }
   return made;
 }
 
+absl::StatusOr<std::unique_ptr<WriteDirectories>> WriteDirectories::MakeView(CommittedState* state, SnapshotMaker* snapshots,
+                                                                             StagedChanges* changes,
+                                                                             const StagedRepository& repository,
+                                                                             bool is_for_capture) {
+  std::unique_ptr<WriteDirectories> made(new WriteDirectories(state, nullptr, snapshots, changes));
+  REPOTXN_RETURN_IF_ERROR(made->AddPart(repository));
+  Part& part = made->parts_.front();
+  if (RepositoryState* const live = part.live.get()) {
+    const storage::MutexLock latch(live->latch());
+    REPOTXN_RETURN_IF_ERROR(snapshots->LinkAt(live, state->committed_lsn(), part.path));
+    part.image = live->disk_refs();
+  }
+  made->lsn_ = changes->snapshot_lsn;
+  REPOTXN_RETURN_IF_ERROR(made->ShowStaged(changes, &part));
+  REPOTXN_RETURN_IF_ERROR(ShowObjects(*state, changes, part.id, part.path));
+  REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state->file_system(), part.path));
+  if (!is_for_capture) return made;
+  REPOTXN_RETURN_IF_ERROR(BreakHardLinksForGit(*state->file_system(), part.path, part.image->backend().format()));
+  REPOTXN_RETURN_IF_ERROR(made->TakeFirstLook(&part));
+  return made;
+}
+
+absl::Status WriteDirectories::ShowStaged(StagedChanges* changes, Part* part) {
+  const StagedRepository& repository = changes->repositories.at(part->id);
+  if (part->live == nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(part->image, refs::LoadRefImage(*state_->file_system(), part->path, part->format));
+  }
+  for (const refs::RefName& name : repository.refs.StagedNames()) {
+    part->staged_refs.emplace(name.text(), *repository.refs.Staged(name));
+  }
+  // A write snapshot has moved the transaction to what it linked. A view may have linked newer entries.
+  const bool is_ahead = validator_ == nullptr && part->live != nullptr && part->live->changed_lsn() > lsn_;
+  REPOTXN_ASSIGN_OR_RETURN(part->image, ShowRefsAndFiles(*state_, changes, repository,
+                                                         {part->path, part->image, is_ahead}, part->staged_refs));
+  return absl::OkStatus();
+}
+
+absl::Status WriteDirectories::TakeFirstLook(Part* part) {
+  storage::FileSystem& fs = *state_->file_system();
+  REPOTXN_ASSIGN_OR_RETURN(part->before, ReadDirectoryState(fs, part->path));
+  REPOTXN_ASSIGN_OR_RETURN(part->refs, refs::RefCopy::Open(fs, part->path, part->format, part->image.get()));
+  part->image = nullptr;
+  return absl::OkStatus();
+}
+
 WriteDirectories::WriteDirectories(CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots,
-                                   const TransactionId& id)
+                                   const StagedChanges* changes)
     : state_(state),
       validator_(validator),
       snapshots_(snapshots),
-      transaction_id_(id),
+      changes_(changes),
       kept_(state->registry()->EnterDirectory()) {}
 
 WriteDirectories::~WriteDirectories() {
+  // Only a commit that passed its conflict check leaves the record admitted.
+  if (handle_ != nullptr && !is_captured_ && changes_->record->phase() == TransactionRecord::Phase::kAdmitted) {
+    WarnOfLostChanges();
+  }
   for (const Part& part : parts_) RemoveTemporary(*state_->file_system(), part.path, state_->root().leftovers());
   state_->registry()->LeaveDirectory(kept_);
+}
+
+void WriteDirectories::WarnOfLostChanges() const {
+  for (const Part& part : parts_) {
+    const absl::StatusOr<DirectoryState> after = ReadDirectoryState(*state_->file_system(), part.path);
+    if (!after.ok() || !HasDifferences(DiffDirectories(part.before, *after, part.format))) continue;
+    storage::LogWarning(absl::StrCat("transaction ", changes_->id.ToHex(), " commits without the changes in its write snapshot of ",
+                                     "repository ", part.id.ToHex(), ", because Capture() did not stage them"));
+  }
 }
 
 absl::Status WriteDirectories::AddPart(const StagedRepository& repository) {
@@ -99,11 +166,7 @@ absl::Status WriteDirectories::AddPart(const StagedRepository& repository) {
   ids_.push_back(part.id);
   parts_.push_back(part);  // from here on the destructor removes it
   if (part.live != nullptr) return snapshots_->MakeObjectsOnly(*part.live, part.path);
-  storage::FileSystem& fs = *state_->file_system();
-  REPOTXN_RETURN_IF_ERROR(objects::WriteSkeleton(fs, part.path, part.format, part.created_head));
-  if (!repository.ref_format) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(refs::ConvertSkeleton(fs, part.path, part.format, *repository.ref_format));
-  return storage::WriteFile(fs, part.path / "config", *repository.files.at("config").content);
+  return objects::WriteSkeleton(*state_->file_system(), part.path, part.format, part.created_head);
 }
 
 absl::Status WriteDirectories::LinkAtOneLsn(StagedChanges* changes) {
@@ -122,10 +185,11 @@ absl::Status WriteDirectories::LinkAtOneLsn(StagedChanges* changes) {
 // The latches are held, which the analysis cannot see of a list.
 absl::Status WriteDirectories::LinkAll(StagedChanges* changes, wal::Lsn target) ABSL_NO_THREAD_SAFETY_ANALYSIS {
   REPOTXN_RETURN_IF_ERROR(validator_->Validate(*changes));
-  for (const Part& part : parts_) {
+  for (Part& part : parts_) {
     if (part.live == nullptr) continue;
     REPOTXN_RETURN_IF_ERROR(snapshots_->LinkAt(part.live.get(), target, part.path));
     REPOTXN_DCHECK(part.live->materialized_lsn() == target);
+    part.image = part.live->disk_refs();
   }
   return absl::OkStatus();
 }
@@ -143,12 +207,16 @@ objects::GitCommand WriteDirectories::Command(const RepositoryId& id,
   command.repository = PartOf(id).absolute_path;
   command.arguments = std::move(arguments);
   command.lock_fd = state_->root().lock_descriptor();
+  command.cancellation = changes_->limit.cancellation;
   return command;
 }
 
 absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitCommand& command,
                                                          std::string input,
                                                          const objects::RunLimits& limits) {
+  REPOTXN_RETURN_IF_ERROR(state_->root().CheckNotClosed());
+  REPOTXN_RETURN_IF_ERROR(changes_->record->CheckNotAborted());
+  REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
   const auto part = std::find_if(parts_.begin(), parts_.end(), [&command](const Part& each) {
     return each.absolute_path == command.repository;
   });
@@ -157,11 +225,19 @@ absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitComma
   }
   REPOTXN_RETURN_IF_ERROR(CheckConfigFiles(*state_->file_system(), part->path));
   // A transaction is not idle while its child works.
-  state_->registry()->EnterChild(transaction_id_);
+  state_->registry()->EnterChild(changes_->id);
   const auto leave = absl::MakeCleanup([this] {
-    state_->registry()->LeaveChild(transaction_id_, state_->root().clock()->Monotonic());
+    state_->registry()->LeaveChild(changes_->id, state_->root().clock()->Monotonic());
   });
-  return objects::RunGit(command, objects::TextSource(std::move(input)), limits);
+  // The caller may have given the command a token of its own, and either one ends it.
+  storage::CancellationSource either;
+  const auto stop = [&either] { either.request_stop(); };
+  const std::stop_callback by_command(command.cancellation, stop), by_transaction(changes_->limit.cancellation, stop);
+  objects::GitCommand limited = command;
+  limited.cancellation = either.get_token();
+  objects::RunLimits within = limits;
+  within.timeout = TimeLeft(changes_->limit, limits.timeout);
+  return objects::RunGit(limited, objects::TextSource(std::move(input)), within);
 }
 
 }  // namespace repotxn::txn

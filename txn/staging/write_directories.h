@@ -6,7 +6,9 @@
 //   3  everything the transaction has declared to have read is checked against (S, F]. A conflict: S stays.
 //   4  each repository is materialized to F and linked: the directories show exactly F, all of them.
 //   5  S = F for the whole transaction, then the latches are released.
-//   6  the links are replaced with copies; then the look that Capture() compares with.
+//   6  what the transaction has staged is written over them (txn/staging/staged_view.h).
+//   7  the links are replaced with copies; then the look that Capture() compares with.
+// The view of a single command skips 3 and 5. Its step 6 first takes the directory back to S.
 // If we die at any step: snapshots/ is wiped at open; materializing ahead of time is what the materializer does anyway.
 #ifndef REPOTXN_TXN_WRITE_DIRECTORIES_H_
 #define REPOTXN_TXN_WRITE_DIRECTORIES_H_
@@ -19,6 +21,7 @@
 #include "absl/status/statusor.h"
 #include "refs/ref_copy.h"
 #include "storage/file_system.h"
+#include "txn/capture.h"
 #include "txn/directory_state.h"
 #include "txn/state/repository_state.h"
 #include "txn/write_snapshot.h"
@@ -44,13 +47,21 @@ class WriteDirectories final : public WriteSnapshot {
     std::string absolute_path;
     DirectoryState before;
     refs::RefCopy refs = {};  // at the same moment
+    RefValues staged_refs = {};  // what the transaction had staged by then
+    std::shared_ptr<const refs::RefImage> image = nullptr;  // the refs in the directory, while it is made
   };
 
-  // Moves the transaction's snapshot. `repositories` are its own, sorted by id.
+  // Moves the transaction's snapshot. `repositories` are its own, sorted by id. Objects that are still pending are not shown.
   static absl::StatusOr<std::unique_ptr<WriteDirectories>> Make(CommittedState* state, TransactionValidator* validator,
                                                                 SnapshotMaker* snapshots, StagedChanges* changes,
                                                                 const std::vector<StagedRepository*>& repositories,
                                                                 const WriteSnapshotOptions& options);
+  // One repository at the transaction's snapshot, which stays where it is, for Git alone: the files that hold most refs remain
+  // hard links. Unless `is_for_capture`, all files do.
+  static absl::StatusOr<std::unique_ptr<WriteDirectories>> MakeView(CommittedState* state, SnapshotMaker* snapshots,
+                                                                    StagedChanges* changes, const StagedRepository& repository,
+                                                                    bool is_for_capture);
+  // Logs a warning if the transaction has committed without changes that children left behind a handle.
   ~WriteDirectories() override;
 
   wal::Lsn lsn() const override { return lsn_; }
@@ -64,25 +75,35 @@ class WriteDirectories final : public WriteSnapshot {
   const std::vector<Part>& parts() const { return parts_; }
   bool is_captured() const { return is_captured_; }
   void set_captured() { is_captured_ = true; }
+  // What Transaction::OpenWriteSnapshot() has returned for these directories; null for a view.
+  const WriteSnapshot* handle() const { return handle_; }
+  void set_handle(const WriteSnapshot* handle) { handle_ = handle; }
 
  private:
-  WriteDirectories(CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots, const TransactionId& id);
+  WriteDirectories(CommittedState* state, TransactionValidator* validator, SnapshotMaker* snapshots,
+                   const StagedChanges* changes);
 
   const Part& PartOf(const RepositoryId& id) const;
   absl::Status AddPart(const StagedRepository& repository);
   // Steps 1 to 5.
   absl::Status LinkAtOneLsn(StagedChanges* changes);
   absl::Status LinkAll(StagedChanges* changes, wal::Lsn target);
+  // Step 6.
+  absl::Status ShowStaged(StagedChanges* changes, Part* part);
+  // The end of step 7.
+  absl::Status TakeFirstLook(Part* part);
+  void WarnOfLostChanges() const;
 
   CommittedState* const state_;
-  TransactionValidator* const validator_;
+  TransactionValidator* const validator_;  // null for a view
   SnapshotMaker* const snapshots_;
-  const TransactionId transaction_id_;
+  const StagedChanges* const changes_;
   const wal::Lsn kept_;      // registered: object files that were there then stay on disk
   std::vector<Part> parts_;  // sorted by id
   std::vector<RepositoryId> ids_;
   wal::Lsn lsn_;
   bool is_captured_ = false;
+  const WriteSnapshot* handle_ = nullptr;
 };
 
 // Whether the configuration files in a directory may be used by our children; errors of objects::CheckRepositoryConfig.

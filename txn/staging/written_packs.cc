@@ -1,13 +1,22 @@
 #include "txn/staging/written_packs.h"
 
+#include <limits>
+#include <optional>
 #include <string>
 #include <utility>
 #include <variant>
 #include <vector>
 
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "objects/error_detail.h"
 #include "objects/read/pending_objects.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/staging/link_graph.h"
+#include "txn/staging/object_view.h"
+#include "txn/staging/transaction_internal.h"
+#include "txn/staging/visible_objects.h"
 
 namespace repotxn::txn {
 namespace {
@@ -28,6 +37,23 @@ absl::Status SealWrittenPack(StagedObjects& pack, StagedRepository* repository) 
   return absl::OkStatus();
 }
 
+// Checks in this process that the transaction sees every object that `pack` names.
+absl::Status CheckWrittenLinks(CommittedState& committed, StagedChanges* changes,
+                               StagedRepository* repository, const StagedObjects& pack) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, ObjectsOf(committed, changes, *repository));
+  REPOTXN_DCHECK(lookup != nullptr);
+  REPOTXN_ASSIGN_OR_RETURN(const std::optional<ObjectId> missing,
+                           FindMissingLink(*committed.file_system(), pack, *lookup));
+  if (!missing) return absl::OkStatus();
+  ObjectView view(&committed, changes, repository);
+  REPOTXN_RETURN_IF_ERROR(view.Open());
+  if (view.HasPruneSinceBegin())
+    return absl::AbortedError("objects were removed during the transaction");
+  return objects::WithDetail(absl::FailedPreconditionError(absl::StrCat(
+                                 "a new object names ", missing->ToHex(), ", which is missing")),
+                             "oid", missing->ToHex());
+}
+
 }  // namespace
 
 absl::Status PackPendingObjects(ObjectStager& stager, const TransactionId& id,
@@ -46,6 +72,67 @@ absl::Status PackAllPendingObjects(ObjectStager& stager, StagedChanges* changes)
   for (auto& [id, repository] : changes->repositories)
     REPOTXN_RETURN_IF_ERROR(PackPendingObjects(stager, changes->id, &repository));
   return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<storage::StorePath>> PackForGit(CommittedState& committed,
+                                                           ObjectStager& stager,
+                                                           StagedChanges* changes,
+                                                           const RepositoryId& id,
+                                                           int64_t pending_bytes_max) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed, changes).Chain(id));
+  for (auto& [each, repository] : changes->repositories) {
+    const auto& pending = repository.pending_objects;
+    if (pending != nullptr && pending->memory_bytes() > pending_bytes_max &&
+        absl::c_linear_search(chain, each)) {
+      REPOTXN_RETURN_IF_ERROR(PackPendingObjects(stager, changes->id, &repository));
+    }
+  }
+  return ObjectDirectories(*changes, chain);
+}
+
+absl::StatusOr<StagedObjects*> AddWrittenPack(CommittedState& committed, ObjectStager& stager,
+                                              StagedChanges* changes, StagedRepository* repository,
+                                              const ByteSource& pack, std::string shallow) {
+  REPOTXN_ASSIGN_OR_RETURN(auto borrowed, PackForGit(committed, stager, changes, repository->id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto known, ObjectsOf(committed, changes, *repository));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto staged, stager.StageObjectsOf(changes->id, repository->live, repository->format(),
+                                               {.shallow = std::move(shallow),
+                                                .waits_with_directory = true,
+                                                .borrowed = std::move(borrowed),
+                                                .limit = changes->limit,
+                                                .streams_blobs = true}));
+  // The pack comes from this machine, so only the disk limits its size.
+  const IndexPackOptions options{.pack_bytes_max = std::numeric_limits<int64_t>::max()};
+  REPOTXN_RETURN_IF_ERROR(staged->IndexPackOn(known, pack, options));
+  if (!staged->has_pack()) return nullptr;
+  repository->written_packs.push_back(staged);
+
+  // Git follows the alternates files on disk, which lack the staged changes of links. So it may
+  // have found objects in a pool that is given up, or in a removed pack of a new pool.
+  const bool changes_links = absl::c_any_of(
+      changes->repositories, [](const auto& entry) { return entry.second.alternates.has_value(); });
+  if (changes_links && staged->is_directory_made()) {
+    if (absl::Status checked = CheckWrittenLinks(committed, changes, repository, *staged);
+        !checked.ok()) {
+      repository->written_packs.pop_back();
+      return checked;
+    }
+  }
+  return staged.get();
+}
+
+absl::Status CheckWrittenPackIsWhole(CommittedState& committed, StagedChanges* changes,
+                                     StagedRepository* repository, const StagedObjects& pack) {
+  const std::string& assumed = *pack.context().options.shallow;
+  if (assumed.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const std::string shallow,
+                           ReadContentOrEmpty(committed, changes, repository->id, "shallow"));
+  if (shallow == assumed) return absl::OkStatus();
+  // This check and those of the commit take the boundary from the pack's directory.
+  REPOTXN_RETURN_IF_ERROR(
+      storage::WriteFile(*committed.file_system(), pack.directory() / "shallow", shallow));
+  return CheckWrittenLinks(committed, changes, repository, pack);
 }
 
 absl::Status SealWrittenPacks(ObjectStager& stager, StagedChanges* changes) {

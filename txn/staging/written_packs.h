@@ -6,7 +6,11 @@
 #ifndef REPOTXN_TXN_STAGING_WRITTEN_PACKS_H_
 #define REPOTXN_TXN_STAGING_WRITTEN_PACKS_H_
 
-#include "absl/status/status.h"
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/staged_changes.h"
 
@@ -17,6 +21,27 @@ namespace repotxn::txn {
 absl::Status PackPendingObjects(ObjectStager& stager, const TransactionId& id,
                                 StagedRepository* repository);
 absl::Status PackAllPendingObjects(ObjectStager& stager, StagedChanges* changes);
+
+// Returns the object directories, live and staged, that hold what the transaction sees in a
+// repository, and declares its links as read. Pending objects are packed first where they take more
+// than `pending_bytes_max`; the others are in none of the directories.
+absl::StatusOr<std::vector<storage::StorePath>> PackForGit(CommittedState& committed,
+                                                           ObjectStager& stager,
+                                                           StagedChanges* changes,
+                                                           const RepositoryId& id,
+                                                           int64_t pending_bytes_max = 0);
+
+// Adds a pack that may build on everything that the transaction sees in `repository`, and checks it
+// like a pushed one. The commits that `shallow` lists may lack their parents. Returns its staging,
+// or null for a pack without objects. Errors: those of ObjectStaging::IndexPack().
+absl::StatusOr<StagedObjects*> AddWrittenPack(CommittedState& committed, ObjectStager& stager,
+                                              StagedChanges* changes, StagedRepository* repository,
+                                              const ByteSource& pack, std::string shallow);
+
+// For a pack that was added under another `shallow` file than the transaction has now.
+// kFailedPrecondition if one of its commits lacks a parent and is not listed.
+absl::Status CheckWrittenPackIsWhole(CommittedState& committed, StagedChanges* changes,
+                                     StagedRepository* repository, const StagedObjects& pack);
 
 // At commit: packs the rest, and adds the packs to the payload and the staged operations.
 absl::Status SealWrittenPacks(ObjectStager& stager, StagedChanges* changes);

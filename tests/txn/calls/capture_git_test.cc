@@ -496,10 +496,15 @@ TEST_F(CaptureFormatsTest, AMigrationMeanwhileConflictsOnlyWithConfigAndItsOwnDi
   EXPECT_EQ(world_.store().Begin({}).value()->ReadFile(files_, "reftable/x").value().content, "ordinary");
 }
 
-TEST_F(CaptureFormatsTest, FillsANewReftableRepositoryButNotOneThatIsBeingMigrated) {
+TEST_F(CaptureFormatsTest, FillsANewReftableRepositoryAndOneThatIsBeingMigrated) {
   txn_ = world_.store().Begin({}).value();
   ASSERT_OK(txn_->SetRefFormat(files_, RefFormat::kReftable));
-  EXPECT_THAT(txn_->OpenWriteSnapshot({files_}, {}).status().message(), ::testing::HasSubstr("its ref format"));
+  ASSERT_OK_AND_ASSIGN(WriteSnapshot* const migrated, txn_->OpenWriteSnapshot({files_}, {}));
+  EXPECT_EQ(GitWorld::Git(migrated->absolute_path(files_), {"rev-parse", "--show-ref-format"}), "reftable");
+  EXPECT_EQ(ShownRefs(migrated->absolute_path(files_)), ShownRefs(world_.DirectoryOf(files_)));
+  GitWorld::RunIn(*migrated, files_, {Step("branch added main")});
+  ASSERT_OK(CaptureAndCommit(migrated));
+  EXPECT_TRUE(world_.Read(files_, "refs/heads/added").SameAs(world_.Read(files_, "refs/heads/main")));
 
   txn_ = world_.store().Begin({}).value();
   txn::CreateOptions options;

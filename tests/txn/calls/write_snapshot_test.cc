@@ -277,7 +277,7 @@ TEST_F(WriteSnapshotTest, RefusesWhatTheCallsDoNotAllow) {
   ASSERT_THAT(txn->Capture(snapshot), IsOk());
   EXPECT_THAT(txn->Capture(snapshot), StatusIs(absl::StatusCode::kFailedPrecondition));
   ASSERT_THAT(txn->UpdateRef(b_, {.name = Branch("x"), .expected = {}, .value = At(1)}), IsOk());
-  EXPECT_THAT(txn->OpenWriteSnapshot({a_, b_}, {}), StatusIs(absl::StatusCode::kFailedPrecondition));
+  EXPECT_THAT(txn->OpenWriteSnapshot({a_, b_}, {}), IsOk());
   txn->Abort();
   EXPECT_THAT(txn->OpenWriteSnapshot({a_}, {}), StatusIs(absl::StatusCode::kFailedPrecondition));
 }
