@@ -35,6 +35,11 @@ class ObjectBatch final : public ObjectSource {
   // tree of the repository.
   absl::StatusOr<ObjectId> AddEditedTree(std::vector<TreeEntry> entries,
                                          absl::Span<const TreeEntry> changed);
+  // Adds an object that Git has made from stored ones, whose irregularities it may have kept.
+  // Nothing is checked: the caller adds whatever it names and the repository lacks.
+  absl::StatusOr<ObjectId> AddUnchecked(ObjectType type, absl::string_view content) {
+    return Insert(type, content);
+  }
   // Whether `link` names an object of that type. Errors: kFailedPrecondition.
   absl::Status CheckLink(const ObjectId& link, ObjectType type);
 

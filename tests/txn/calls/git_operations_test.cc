@@ -1,0 +1,291 @@
+// Merge(), Rebase(), MergeBase(), CopyCommits() and streamed blobs. merge_agreement_test.cc
+// compares the results with those of stock Git.
+#include <algorithm>
+#include <cstring>
+#include <stdexcept>
+#include <string>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "tests/txn/git_calls_world.h"
+
+namespace repotxn::testing {
+namespace {
+
+using ::testing::ElementsAre;
+using txn::MergeMethod;
+using txn::MergeOutcome;
+
+class GitOperationsTest : public GitCallsWorld {
+ protected:
+  txn::MergeResult Merged(const ObjectId& ours, const ObjectId& theirs,
+                          txn::MergeOptions options = {}) {
+    options.message = "merge\n";
+    options.author = me_;
+    const auto result = txn::Merge(*t_, id_, ours, theirs, options);
+    EXPECT_OK(result);
+    return result.value_or(txn::MergeResult{MergeOutcome::kUnrelated});
+  }
+  std::string CountPacks() {
+    return world_.git().Line("ls " + GitStore::Directory(id_) + "/objects/pack/*.pack | wc -l");
+  }
+  // A source of `size` bytes, in which each byte tells the mebibyte that it is in.
+  static txn::ByteSource Numbered(size_t size) {
+    return [size, at = size_t{0}](absl::Span<char> out) mutable -> absl::StatusOr<size_t> {
+      const size_t count = std::min({out.size(), size - at, (1 << 20) - at % (1 << 20)});
+      std::memset(out.data(), static_cast<int>(at >> 20), count);
+      at += count;
+      return count;
+    };
+  }
+  void ExpectNumbered(const ObjectId& blob, size_t size) {
+    const txn::ByteSource expected = Numbered(size);
+    size_t total = 0;
+    EXPECT_OK(txn::ReadBlobStream(*t_, id_, blob, [&](absl::string_view bytes) {
+      std::string piece(bytes.size(), '\0');
+      for (size_t at = 0; at < piece.size() && total + at < size;)
+        at += *expected(absl::MakeSpan(piece).subspan(at));
+      total += bytes.size();
+      return piece == bytes ? absl::OkStatus() : absl::UnknownError("the content differs");
+    }));
+    EXPECT_EQ(total, size);
+  }
+};
+INSTANTIATE_TEST_SUITE_P(Formats, GitOperationsTest, ::testing::ValuesIn(kGitCallFormats),
+                         NameOfGitCallFormats);
+
+TEST_P(GitOperationsTest, MergesFollowEachOtherAndCommitAsOnePack) {
+  const ObjectId ours = Commit(base_, {Edit::Put("a", "one\n2\n3\n4\n5\n")});
+  const ObjectId first = Commit(base_, {Edit::Put("a", "1\n2\nthree\n4\n5\n")});
+  const ObjectId second = Commit(base_, {Edit::Put("a", "1\n2\n3\n4\nfive\n")});
+  const ObjectId third = Commit(base_, {Edit::Put("dir/c", "c\n")});
+  const ObjectId merge = Merged(ours, first).commit;
+  const ObjectId squash = Merged(merge, second, {.method = MergeMethod::kSquash}).commit;
+  ASSERT_OK_AND_ASSIGN(const auto rebased,
+                       txn::Rebase(*t_, id_, squash, third, {.committer = me_}));
+  Point("refs/heads/main", rebased.commit);
+  CommitAndFsck();
+
+  EXPECT_THAT(Objects().ReadCommit(merge)->parents, ElementsAre(ours, first));
+  EXPECT_THAT(Objects().ReadCommit(squash)->parents, ElementsAre(merge));
+  EXPECT_EQ(Objects().Resolve("main^").value(), squash);
+  EXPECT_EQ(Git({"show", "main:a", "main:dir/c"}), "one\n2\nthree\n4\nfive\nc");
+  EXPECT_EQ(CountPacks(), "2");
+}
+
+TEST_P(GitOperationsTest, OutcomesAreValuesAndStageNothing) {
+  const ObjectId ours = Commit(base_, {Edit::Put("b", "ours\n"), Edit::Put("new\nline", "1")});
+  const ObjectId clean = Commit(base_, {Edit::Put("c", "c\n")});
+  const ObjectId theirs = Commit(clean, {Edit::Remove("b"), Edit::Put("new\nline", "2")});
+  const ObjectId unrelated = Commit({}, {Edit::Put("u", "u\n")});
+  CommitAndBegin();
+
+  const txn::MergeResult conflict = Merged(ours, theirs);
+  EXPECT_EQ(conflict.outcome, MergeOutcome::kConflict);
+  EXPECT_THAT(conflict.conflicts, ElementsAre("b", "new\nline"));
+  ASSERT_OK_AND_ASSIGN(const auto stopped, txn::Rebase(*t_, id_, ours, theirs, {.committer = me_}));
+  EXPECT_EQ(stopped.conflicts, conflict.conflicts);
+  EXPECT_EQ(stopped.stopped_at, theirs);
+  EXPECT_TRUE(stopped.commit.empty());
+  const txn::MergeOptions forward{.method = MergeMethod::kFastForwardOnly};
+  EXPECT_EQ(Merged(ours, clean, forward).outcome, MergeOutcome::kNotFastForward);
+  EXPECT_EQ(Merged(base_, theirs, forward).commit, theirs);
+  EXPECT_EQ(Merged(ours, base_).outcome, MergeOutcome::kUpToDate);
+  EXPECT_EQ(Merged(ours, base_).commit, ours);
+  EXPECT_EQ(txn::Rebase(*t_, id_, base_, theirs, {})->commit, theirs);
+  EXPECT_EQ(txn::Rebase(*t_, id_, theirs, clean, {})->outcome, MergeOutcome::kUpToDate);
+  EXPECT_EQ(Merged(ours, unrelated).outcome, MergeOutcome::kUnrelated);
+  EXPECT_THAT(*txn::MergeBase(*t_, id_, ours, unrelated), ElementsAre());
+  EXPECT_THAT(*txn::MergeBase(*t_, id_, ours, theirs), ElementsAre(base_));
+  ASSERT_OK(t_->Commit().status);
+  EXPECT_EQ(CountPacks(), "2");
+
+  BeginReadOnly();
+  EXPECT_TRUE(Merged(ours, unrelated, {.allows_unrelated_histories = true, .only_checks = true})
+                  .succeeded());
+  EXPECT_EQ(txn::Rebase(*t_, id_, ours, theirs, {.only_checks = true})->stopped_at, theirs);
+  EXPECT_EQ(txn::Rebase(*t_, id_, ours, clean, {.only_checks = true})->outcome,
+            MergeOutcome::kMerged);
+  EXPECT_THAT(txn::Merge(*t_, id_, ours, clean, {}), StatusIs(Code::kPermissionDenied));
+}
+
+TEST_P(GitOperationsTest, AConflictBetweenDirectoriesNamesAPath) {
+  const ObjectId start = Commit(base_, {Edit::Put("old/x", "x\n"), Edit::Put("old/y", "y\n")});
+  const ObjectId split =
+      Commit(start, {Edit::Remove("old"), Edit::Put("left/x", "x\n"), Edit::Put("right/y", "y\n")});
+  const txn::MergeResult result = Merged(split, Commit(start, {Edit::Put("old/z", "z\n")}));
+  EXPECT_EQ(result.outcome, MergeOutcome::kConflict);
+  EXPECT_THAT(result.conflicts, ElementsAre("old"));
+}
+
+TEST_P(GitOperationsTest, MergesFollowTheAttributesOfOurSide) {
+  const ObjectId start = Commit(base_, {Edit::Put("objects/.gitattributes", "log merge=union\n"),
+                                        Edit::Put("objects/log", "start\n")});
+  const ObjectId theirs = Commit(
+      start, {Edit::Put("objects/log", "start\ntheirs\n"), Edit::Put("a", "1\n2\n3\n4\nfive\n")});
+  const ObjectId ours = Commit(
+      start, {Edit::Put("objects/log", "start\nours\n"), Edit::Put("a", "one\n2\n3\n4\n5\n")});
+  EXPECT_EQ(Objects().ReadPath(Merged(ours, theirs).commit, "objects/log").value(),
+            "start\nours\ntheirs\n");
+  const ObjectId binary = Commit(ours, {Edit::Put(".gitattributes", "a binary\n")});
+  EXPECT_THAT(Merged(binary, theirs).conflicts, ElementsAre("a"));
+}
+
+TEST_P(GitOperationsTest, RebaseKeepsAuthorsAndLetsTheHostEditCommits) {
+  const ObjectId onto = Commit(base_, {Edit::Put("c", "c\n")});
+  const ObjectId left_out = Commit(base_, {Edit::Put("d", "d\n")});
+  objects::Commit signed_commit = *Objects().ReadCommit(Commit(left_out, {Edit::Put("e", "e\n")}));
+  signed_commit.author.name = "Author";
+  signed_commit.extra_headers = {{"gpgsig", "stale"}};
+  const ObjectId head = *Objects().WriteCommit(signed_commit);
+  txn::RebaseOptions options{.committer = {"Rebaser", "r@example.org", 1800000000},
+                             .upstream = left_out};
+  options.edit_commit = [](objects::Commit& commit) {
+    EXPECT_TRUE(commit.extra_headers.empty());
+    commit.message += "edited\n";
+    return absl::OkStatus();
+  };
+  ASSERT_OK_AND_ASSIGN(const auto result, txn::Rebase(*t_, id_, onto, head, options));
+  EXPECT_EQ(Git({"show", "--name-only", "--format=%an %cn %P %s", result.commit.ToHex()}),
+            absl::StrCat("Author Rebaser ", onto.ToHex(), " m edited\n\ne"));
+  EXPECT_THAT(Objects().ReadPath(result.commit, "d"), StatusIs(Code::kNotFound));
+
+  options.edit_commit = [](objects::Commit& commit) {
+    commit.parents.clear();
+    return absl::OkStatus();
+  };
+  EXPECT_THAT(txn::Rebase(*t_, id_, onto, head, options), StatusIs(Code::kInvalidArgument));
+  options.edit_commit = [](objects::Commit&) -> absl::Status {
+    throw std::runtime_error("thrown");
+  };
+  EXPECT_THROW(txn::Rebase(*t_, id_, onto, head, options).IgnoreError(), std::runtime_error);
+  CommitAndFsck();
+  EXPECT_EQ(Temporaries(), "");
+}
+
+TEST_P(GitOperationsTest, RefusesBadArguments) {
+  const ObjectId other = Commit(base_, {Edit::Put("c", "c\n")});
+  const ObjectId blob = *Objects().Resolve("main:a");
+  const ObjectId missing = *ObjectId::FromHex(std::string(base_.ToHex().size(), '1'));
+  EXPECT_THAT(txn::Merge(*t_, id_, base_, other, {}), StatusIs(Code::kInvalidArgument));
+  EXPECT_THAT(txn::Merge(*t_, id_, base_, {}, {}), StatusIs(Code::kInvalidArgument));
+  EXPECT_THAT(txn::Merge(*t_, id_, base_, missing, {}), StatusIs(Code::kNotFound));
+  EXPECT_THAT(txn::Rebase(*t_, id_, blob, other, {}), StatusIs(Code::kFailedPrecondition));
+  EXPECT_THAT(txn::MergeBase(*t_, id_, base_, missing), StatusIs(Code::kNotFound));
+  const RepositoryId empty = Create("empty");
+  EXPECT_THAT(txn::CopyCommits(*t_, id_, empty, {missing}), StatusIs(Code::kNotFound));
+  EXPECT_THAT(txn::CopyCommits(*t_, id_, empty, {blob}), StatusIs(Code::kFailedPrecondition));
+  const ObjectFormat foreign =
+      GetParam().objects == ObjectFormat::kSha1 ? ObjectFormat::kSha256 : ObjectFormat::kSha1;
+  const RepositoryId different = *t_->CreateRepository(Path("different"), {.format = foreign});
+  EXPECT_THAT(txn::CopyCommits(*t_, id_, different, {base_}), StatusIs(Code::kInvalidArgument));
+  const auto drop = [](absl::string_view) { return absl::OkStatus(); };
+  EXPECT_THAT(txn::ReadBlobStream(*t_, id_, base_, drop), StatusIs(Code::kFailedPrecondition));
+  EXPECT_THAT(txn::ReadBlobStream(*t_, id_, blob, nullptr), StatusIs(Code::kInvalidArgument));
+  EXPECT_THAT(txn::WriteBlobStream(*t_, id_, nullptr), StatusIs(Code::kInvalidArgument));
+}
+
+TEST_P(GitOperationsTest, AMergeStagesObjectsThatOnlyARemovedPackHolds) {
+  const ObjectId ours = Commit(base_, {Edit::Put("a", "one\n2\n3\n4\n5\n")});
+  const ObjectId theirs = Commit(base_, {Edit::Put("a", "1\n2\n3\n4\nfive\n")});
+  Point("refs/heads/main", ours);
+  Point("refs/heads/topic", theirs);
+  const ObjectId merge = Merged(ours, theirs).commit;
+  CommitAndBegin();
+  // This reader keeps the pack with the unreachable merge on disk, where Git finds it.
+  const std::unique_ptr<txn::Transaction> reader = std::move(t_);
+  Meanwhile([&] { ASSERT_OK(t_->RepackObjects(id_, {.expire_before = absl::InfiniteFuture()})); });
+  Begin();
+  ASSERT_FALSE(*t_->ObjectExists(id_, merge));
+
+  EXPECT_EQ(Merged(ours, theirs).commit, merge);
+  Point("refs/heads/main", merge);
+  CommitAndBegin();
+  EXPECT_EQ(Objects().ReadPath("main", "a").value(), "one\n2\n3\n4\nfive\n");
+}
+
+TEST_P(GitOperationsTest, CopiesOnlyWhatTheTargetLacks) {
+  const RepositoryId upstream = id_;
+  ASSERT_OK_AND_ASSIGN(const RepositoryId fork, t_->ForkRepository(upstream, Path("fork"), {}));
+  id_ = fork;
+  const ObjectId committed = Commit(base_, {Edit::Put("c", "c\n")});
+  const ObjectId secret = Commit(base_, {Edit::Put("secret", "s\n")});
+  CommitAndBegin();
+  const ObjectId staged = Commit(committed, {Edit::Put("d", "d\n")});
+  ASSERT_OK_AND_ASSIGN(const ObjectId tag,
+                       Objects().WriteTag({.target = staged, .name = "v1", .tagger = me_}));
+
+  id_ = upstream;
+  EXPECT_EQ(txn::CopyCommits(*t_, fork, upstream, {tag, committed}).value(), 2);
+  EXPECT_EQ(txn::CopyCommits(*t_, fork, upstream, {staged}).value(), 0);
+  EXPECT_EQ(txn::CopyCommits(*t_, upstream, fork, {base_}).value(), 0);
+  Point("refs/tags/v1", tag);
+  Point("refs/heads/main", Merged(Commit(base_, {Edit::Put("e", "e\n")}), tag).commit);
+  const RepositoryId copy = Create("copy");
+  EXPECT_EQ(txn::CopyCommits(*t_, upstream, copy, {Tip("refs/heads/main")}).value(), 5);
+  CommitAndFsck();
+  EXPECT_FALSE(*t_->ObjectExists(upstream, secret));
+  EXPECT_EQ(Git({"ls-tree", "--name-only", "main"}), "a\nb\nc\nd\ne");
+  id_ = copy;
+  CommitAndFsck();
+}
+
+TEST_P(GitOperationsTest, ACopyNeverLeavesAHoleInTheHistory) {
+  const ObjectId tip = Commit(base_, {Edit::Put("c", "c\n")});
+  ASSERT_OK(t_->PutFile(id_, "shallow", {tip.ToHex() + "\n"}));
+  const RepositoryId copy = Create("copy");
+  EXPECT_THAT(txn::CopyCommits(*t_, id_, copy, {tip}), StatusIs(Code::kFailedPrecondition));
+  EXPECT_FALSE(*t_->ObjectExists(copy, tip));
+  ASSERT_OK(t_->PutFile(copy, "shallow", {tip.ToHex() + "\n"}));
+  EXPECT_EQ(txn::CopyCommits(*t_, id_, copy, {tip}).value(), 1);
+  id_ = copy;
+  Point("refs/heads/main", tip);
+  CommitAndFsck();
+}
+
+TEST_P(GitOperationsTest, ACopyLosesToAPruneOfWhatItBuildsOn) {
+  const ObjectId unreachable = Commit(base_, {Edit::Put("c", "c\n")});
+  const RepositoryId target = id_;
+  id_ = Create("source");
+  ASSERT_OK(txn::CopyCommits(*t_, target, id_, {unreachable}));
+  const ObjectId tip = Commit(unreachable, {Edit::Put("d", "d\n")});
+  CommitAndBegin();
+
+  EXPECT_EQ(txn::CopyCommits(*t_, id_, target, {tip}).value(), 1);
+  Meanwhile(
+      [&] { ASSERT_OK(t_->RepackObjects(target, {.expire_before = absl::InfiniteFuture()})); });
+  EXPECT_THAT(t_->Commit().status, StatusIs(Code::kAborted));
+}
+
+TEST_P(GitOperationsTest, StreamsBlobsOfAnySize) {
+  // One run above the limit of whole objects is enough; the other only passes through Git.
+  const size_t large =
+      GetParam().objects == ObjectFormat::kSha1 ? size_t{objects::kObjectBytesMax} + 1 : 5 << 20;
+  for (const size_t size : {size_t{0}, size_t{70'000}}) {
+    ASSERT_OK_AND_ASSIGN(const ObjectId blob, txn::WriteBlobStream(*t_, id_, Numbered(size)));
+    EXPECT_EQ(Objects().WriteBlob(std::string(size, '\0')).value(), blob);
+    ExpectNumbered(blob, size);
+  }
+  ASSERT_OK_AND_ASSIGN(const ObjectId blob, txn::WriteBlobStream(*t_, id_, Numbered(large)));
+  Point("refs/heads/main", Commit(base_, {Edit::Set("large", blob, objects::EntryMode::kFile)}));
+  const auto throws = [](auto) -> absl::Status { throw std::runtime_error("thrown"); };
+  EXPECT_THROW(txn::ReadBlobStream(*t_, id_, blob, throws).IgnoreError(), std::runtime_error);
+  const txn::ByteSource start = Numbered(5 << 20);
+  const auto breaks_off = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
+    const size_t size = *start(out);
+    if (size == 0) throw std::runtime_error("thrown");
+    return size;
+  };
+  EXPECT_THROW(txn::WriteBlobStream(*t_, id_, breaks_off).IgnoreError(), std::runtime_error);
+  ASSERT_OK(t_->Commit().status);
+
+  BeginReadOnly();
+  ExpectNumbered(*Objects().Resolve("main:large"), large);
+  EXPECT_THAT(txn::WriteBlobStream(*t_, id_, Numbered(1)), StatusIs(Code::kPermissionDenied));
+  // The first commit, the small blobs, the large one and its commit. The broken one left nothing.
+  EXPECT_EQ(CountPacks(), "4");
+  EXPECT_EQ(Temporaries(), "");
+}
+
+}  // namespace
+}  // namespace repotxn::testing

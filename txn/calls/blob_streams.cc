@@ -1,0 +1,150 @@
+// ReadBlobStream() and WriteBlobStream(). Small blobs are handled in memory, like any other object.
+// Large ones pass through Git, which also resolves their deltas and detects hash collisions.
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "objects/format/git_path.h"
+#include "objects/format/pack_index.h"
+#include "objects/write/blob_pack.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+#include "txn/calls/git_runner.h"
+#include "txn/calls/transaction_parts.h"
+#include "txn/git_operations.h"
+#include "txn/staging/child_limits.h"
+#include "txn/staging/written_packs.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr size_t kBlobHeadStepBytes = 64 << 10;
+
+struct FoundBlob {
+  ObjectId oid;
+  int64_t size = 0;
+  std::optional<std::string> content = {};  // unless it has to be streamed
+};
+
+absl::StatusOr<FoundBlob> FindBlob(ObjectView& view, const ObjectId& oid) {
+  FoundBlob blob;
+  REPOTXN_ASSIGN_OR_RETURN(blob.oid, view.RequirePeeled(oid, objects::ObjectType::kBlob));
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, view.Info(blob.oid));
+  blob.size = info.size;
+  if (blob.size > kStreamedBlobBytesMin) return blob;
+  absl::StatusOr<objects::ObjectContent> object = view.Read(blob.oid);
+  // A small blob may be stored as a delta of a huge one.
+  if (absl::IsOutOfRange(object.status())) return blob;
+  REPOTXN_RETURN_IF_ERROR(object.status());
+  blob.content = std::move(object->content);
+  return blob;
+}
+
+absl::Status StreamBlobFromGit(const TransactionParts& parts, const RepositoryId& id,
+                               const FoundBlob& blob, const ByteSink& sink) {
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectScratch scratch,
+                           ObjectScratch::Make(parts, id, /*reads_history=*/false));
+  objects::GitCommand command = scratch.Command({"cat-file", "blob", blob.oid.ToHex()});
+  command.settings.push_back(absl::StrCat("core.bigFileThreshold=", kStreamedBlobBytesMin));
+  // Otherwise Git keeps all of a pack mapped that it has read.
+  command.settings.push_back("core.packedGitWindowSize=16m");
+  command.settings.push_back("core.packedGitLimit=64m");
+  int64_t given = 0;
+  const auto count = [&](absl::string_view bytes) {
+    given += std::ssize(bytes);
+    return sink(bytes);
+  };
+  // The sink sets the pace, so only the transaction's deadline applies.
+  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
+                           StreamGit(parts, command, nullptr, absl::InfiniteDuration(), count));
+  if (result.exit_code == 0 && given == blob.size) return absl::OkStatus();
+  return absl::DataLossError(absl::StrCat(
+      "cannot read blob ", blob.oid.ToHex(), ": got ", given, " of ", blob.size, " bytes; ",
+      objects::SanitisedErrors(result.errors, objects::kErrorLinesMax, command.repository)));
+}
+
+// Reads until the source ends or has given too much to keep in memory.
+absl::StatusOr<std::string> ReadBlobHead(const ByteSource& source) {
+  std::string head, piece(kBlobHeadStepBytes, '\0');
+  while (std::ssize(head) <= kStreamedBlobBytesMin) {
+    REPOTXN_ASSIGN_OR_RETURN(const size_t size, source(absl::MakeSpan(piece)));
+    if (size == 0) break;
+    head.append(piece, 0, size);
+  }
+  return head;
+}
+
+absl::StatusOr<ObjectId> OnlyObjectOf(storage::FileSystem& fs, const StagedObjects& pack) {
+  const storage::StorePath file =
+      pack.directory() / objects::PackFilePath(pack.pack_name(), objects::PathKind::kPackIndex);
+  REPOTXN_ASSIGN_OR_RETURN(const auto index, objects::PackIndex::Open(fs, file, pack.format()));
+  REPOTXN_DCHECK(index->count() == 1);
+  ObjectId only;
+  REPOTXN_RETURN_IF_ERROR(index->ForEach([&only](const ObjectId& oid, int64_t) {
+    only = oid;
+    return absl::OkStatus();
+  }));
+  return only;
+}
+
+// Stages `head` and then all of `rest` as one blob in a pack of its own.
+absl::StatusOr<ObjectId> StageLargeBlob(const TransactionParts& parts, const RepositoryId& id,
+                                        absl::string_view head, const ByteSource& rest) {
+  storage::FileSystem& fs = *parts.state->file_system();
+  StagedRepository& repository = parts.changes->repositories.at(id);
+  REPOTXN_ASSIGN_OR_RETURN(const auto spool, parts.stager->StageObjectsOf(
+                                                 parts.changes->id, nullptr, repository.format()));
+  const auto content = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
+    REPOTXN_RETURN_IF_ERROR(spool->context().check_space());
+    if (head.empty()) return rest(out);
+    const size_t size = head.copy(out.data(), out.size());
+    head.remove_prefix(size);
+    return size;
+  };
+  REPOTXN_ASSIGN_OR_RETURN(
+      const objects::InputSource pack,
+      objects::PackOneBlob(fs, spool->directory() / "blob", repository.format(), content));
+  REPOTXN_ASSIGN_OR_RETURN(
+      const StagedObjects* const staged,
+      AddWrittenPack(*parts.state, *parts.stager, parts.changes, &repository, pack, ""));
+  REPOTXN_DCHECK(staged != nullptr);
+  absl::StatusOr<ObjectId> oid = OnlyObjectOf(fs, *staged);
+  if (!oid.ok()) repository.written_packs.pop_back();
+  return oid;
+}
+
+}  // namespace
+
+absl::Status ReadBlobStream(Transaction& transaction, const RepositoryId& id, const ObjectId& blob,
+                            const ByteSink& sink) {
+  if (!sink) return absl::InvalidArgumentError("invalid sink: expected a function");
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
+  const ActiveCall call(parts.outcomes, parts.changes);
+  REPOTXN_ASSIGN_OR_RETURN(const FoundBlob found, parts.WithView(id, [&blob](ObjectView& view) {
+    return FindBlob(view, blob);
+  }));
+  if (!found.content) return StreamBlobFromGit(parts, id, found, sink);
+  return found.content->empty() ? absl::OkStatus() : sink(*found.content);
+}
+
+absl::StatusOr<ObjectId> WriteBlobStream(Transaction& transaction, const RepositoryId& id,
+                                         const ByteSource& source) {
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
+  const ActiveCall call(parts.outcomes, parts.changes);
+  REPOTXN_RETURN_IF_ERROR(call.CheckWritable());
+  const ByteSource limited = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
+    REPOTXN_RETURN_IF_ERROR(parts.changes->limit.Check());
+    absl::StatusOr<size_t> size = ReadFromSource(source, out);
+    if (parts.changes->has_ended)
+      return absl::FailedPreconditionError("a callback has ended the transaction");
+    return size;
+  };
+  REPOTXN_ASSIGN_OR_RETURN(const std::string head, ReadBlobHead(limited));
+  if (std::ssize(head) > kStreamedBlobBytesMin) return StageLargeBlob(parts, id, head, limited);
+  REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const git, transaction.Objects(id));
+  return git->WriteBlob(head);
+}
+
+}  // namespace repotxn::txn

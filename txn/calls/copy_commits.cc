@@ -1,0 +1,125 @@
+// CopyCommits(). An object in a repository has everything that it names, so a walk from the tips
+// can stop at the first commits that the target has. Git then packs what lies between.
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/str_cat.h"
+#include "objects/git_stream.h"
+#include "storage/status_macros.h"
+#include "txn/calls/git_runner.h"
+#include "txn/calls/transaction_parts.h"
+#include "txn/git_operations.h"
+#include "txn/staging/child_limits.h"
+#include "txn/staging/written_packs.h"
+
+namespace repotxn::txn {
+namespace {
+
+struct MissingHistory {
+  std::string revisions;  // for `git pack-objects --revs`; empty if nothing is missing
+  int64_t commits = 0;
+};
+
+// What a tag or a commit leads to in the history.
+absl::StatusOr<std::vector<ObjectId>> PredecessorsOf(ObjectView& source, const ObjectId& oid,
+                                                     objects::ObjectType type) {
+  if (type != objects::ObjectType::kCommit && type != objects::ObjectType::kTag)
+    return std::vector<ObjectId>();
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, source.Read(oid));
+  if (type == objects::ObjectType::kTag)
+    return objects::ParseObjectLinks(type, object.content, source.format());
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_shallow, source.IsShallow(oid));
+  if (is_shallow) return std::vector<ObjectId>();
+  return objects::ParseCommitParents(object.content, source.format());
+}
+
+absl::StatusOr<MissingHistory> FindMissingHistory(ObjectView& source, ObjectView& target,
+                                                  const std::vector<ObjectId>& tips) {
+  const absl::flat_hash_set<ObjectId> is_tip(tips.begin(), tips.end());
+  absl::flat_hash_set<ObjectId> seen;
+  std::vector<ObjectId> open;
+  for (const ObjectId& tip : tips) {
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, source.Require(tip));
+    if (info.type != objects::ObjectType::kTag)
+      REPOTXN_RETURN_IF_ERROR(
+          objects::CheckObjectType(tip, info.type, objects::ObjectType::kCommit));
+    if (seen.insert(tip).second) open.push_back(tip);
+  }
+  MissingHistory missing;
+  std::string boundary;
+  while (!open.empty()) {
+    const ObjectId oid = open.back();
+    open.pop_back();
+    // This makes the commit check that the target still has the object.
+    const absl::Status present = target.Require(oid).status();
+    if (present.ok()) {
+      absl::StrAppend(&boundary, "^", oid.ToHex(), "\n");
+      continue;
+    }
+    if (!absl::IsNotFound(present)) return present;
+    if (is_tip.contains(oid)) absl::StrAppend(&missing.revisions, oid.ToHex(), "\n");
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info, objects::MustExist(source.Info(oid)));
+    if (info.type == objects::ObjectType::kCommit) ++missing.commits;
+    REPOTXN_ASSIGN_OR_RETURN(const auto next, PredecessorsOf(source, oid, info.type));
+    for (const ObjectId& each : next) {
+      if (seen.insert(each).second) open.push_back(each);
+    }
+  }
+  if (!missing.revisions.empty()) missing.revisions += boundary;
+  return missing;
+}
+
+absl::Status CopyAsPack(const TransactionParts& parts, const RepositoryId& from,
+                        const RepositoryId& to, std::string revisions) {
+  StagedChanges* const changes = parts.changes;
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectScratch scratch,
+                           ObjectScratch::Make(parts, from, /*reads_history=*/true));
+  // With a bitmap Git would leave out all that the boundary reaches, which a shallow target lacks.
+  const objects::GitCommand command = scratch.Command(
+      {"pack-objects", "-q", "--revs", "--stdout", "--delta-base-offset", "--no-use-bitmap-index"});
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto stream,
+      objects::GitStream::Start(command, objects::TextSource(std::move(revisions)),
+                                TimeLeft(changes->limit, kOwnCommandTimeout)));
+  bool has_ended = false;
+  const auto pack = [&](absl::Span<char> out) -> absl::StatusOr<size_t> {
+    if (has_ended) return size_t{0};
+    REPOTXN_ASSIGN_OR_RETURN(const size_t size, stream->Read(out));
+    if (size > 0) return size;
+    has_ended = true;
+    REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result, stream->Finish());
+    REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
+    return size_t{0};
+  };
+  REPOTXN_ASSIGN_OR_RETURN(std::string shallow,
+                           ReadContentOrEmpty(*parts.state, changes, to, "shallow"));
+  return AddWrittenPack(*parts.state, *parts.stager, changes, &changes->repositories.at(to), pack,
+                        std::move(shallow))
+      .status();
+}
+
+}  // namespace
+
+absl::StatusOr<int64_t> CopyCommits(Transaction& transaction, const RepositoryId& from,
+                                    const RepositoryId& to, const std::vector<ObjectId>& tips) {
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, to));
+  REPOTXN_RETURN_IF_ERROR(parts.PrepareToWrite(to));
+  return parts.WithView(from, [&](ObjectView& source) {
+    return parts.WithView(to, [&](ObjectView& target) -> absl::StatusOr<int64_t> {
+      if (source.format() != target.format()) {
+        return absl::InvalidArgumentError(absl::StrCat(
+            "cannot copy commits from a ", ObjectFormatName(source.format()), " repository to a ",
+            ObjectFormatName(target.format()), " one: expected the same object format"));
+      }
+      REPOTXN_ASSIGN_OR_RETURN(MissingHistory missing, FindMissingHistory(source, target, tips));
+      if (!missing.revisions.empty())
+        REPOTXN_RETURN_IF_ERROR(CopyAsPack(parts, from, to, std::move(missing.revisions)));
+      return missing.commits;
+    });
+  });
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,169 @@
+// RunGit(): one command in a directory that shows the transaction's view of a repository.
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "objects/child/id_file.h"
+#include "storage/status_macros.h"
+#include "txn/calls/git_runner.h"
+#include "txn/calls/transaction_parts.h"
+#include "txn/git_operations.h"
+#include "txn/staging/child_limits.h"
+#include "txn/staging/written_packs.h"
+#include "txn/state/leftovers.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr size_t kCommandInputPieceBytes = 64 << 10;
+
+// Runs one command. Its input, index and work tree lie in a directory beside the view, where no
+// capture looks.
+class CommandRun {
+ public:
+  CommandRun(const TransactionParts& parts, const RepositoryId& id, const GitOptions& options)
+      : parts_(parts),
+        fs_(*parts.state->file_system()),
+        id_(id),
+        options_(options),
+        aside_(parts.snapshots->NewPath()) {}
+  ~CommandRun() { RemoveTemporary(fs_, aside_, parts_.state->root().leftovers()); }
+  CommandRun(const CommandRun&) = delete;
+  CommandRun& operator=(const CommandRun&) = delete;
+
+  absl::StatusOr<GitRun> Run(std::vector<std::string> arguments) {
+    REPOTXN_ASSIGN_OR_RETURN(absolute_aside_, fs_.AbsolutePath(aside_));
+    REPOTXN_RETURN_IF_ERROR(fs_.MakeDirectory(aside_));
+    REPOTXN_ASSIGN_OR_RETURN(objects::InputSource input, SaveInput());
+    REPOTXN_RETURN_IF_ERROR(MakeView());
+    objects::GitCommand command = Command(std::move(arguments));
+    if (options_.checkout.empty()) {
+      command.environment.emplace_back("GIT_INDEX_FILE", absolute_aside_ + "/index");
+    } else {
+      REPOTXN_RETURN_IF_ERROR(CheckOut());
+      EnterWorkTree(&command);
+    }
+    for (const auto& variable : options_.environment) command.environment.push_back(variable);
+
+    GitRun run;
+    run.changes.id = id_;
+    const ByteSink collect = StringSink(&run.output, options_.output_bytes_max);
+    REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
+                             StreamGit(parts_, command, std::move(input), options_.timeout,
+                                       options_.output ? options_.output : collect));
+    if (!options_.allows_failure) REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
+    run.exit_code = result.exit_code;
+    run.errors = result.errors;
+    if (options_.stages_changes && result.exit_code == 0) {
+      REPOTXN_ASSIGN_OR_RETURN(run.changes, Capture());
+    }
+    return run;
+  }
+
+ private:
+  // The child is fed by another thread, where the embedder's source must not run.
+  absl::StatusOr<objects::InputSource> SaveInput() {
+    if (!options_.input) return objects::InputSource();
+    const storage::StorePath path = aside_ / "input";
+    REPOTXN_ASSIGN_OR_RETURN(const auto file,
+                             fs_.OpenForWrite(path, storage::OpenMode::kCreateNew));
+    std::string piece(kCommandInputPieceBytes, '\0');
+    while (true) {
+      REPOTXN_RETURN_IF_ERROR(parts_.changes->limit.Check());
+      REPOTXN_ASSIGN_OR_RETURN(const size_t size,
+                               ReadFromSource(options_.input, absl::MakeSpan(piece)));
+      if (size == 0) break;
+      REPOTXN_RETURN_IF_ERROR(file->Append(absl::string_view(piece.data(), size)));
+    }
+    REPOTXN_RETURN_IF_ERROR(file->Close());
+    return objects::FileSource(fs_, path);
+  }
+
+  absl::Status MakeView() {
+    StagedChanges* const changes = parts_.changes;
+    REPOTXN_RETURN_IF_ERROR(parts_.transaction->Objects(id_).status());
+    REPOTXN_ASSIGN_OR_RETURN(settings_, SettingsForObjects(parts_, id_));
+    settings_.insert(settings_.end(), options_.settings.begin(), options_.settings.end());
+    REPOTXN_RETURN_IF_ERROR(PackForGit(*parts_.state, *parts_.stager, changes, id_).status());
+    const StagedRepository& repository = changes->repositories.at(id_);
+    if (options_.tracking == ReadTracking::kWholeRepository && repository.live != nullptr)
+      REPOTXN_RETURN_IF_ERROR(parts_.transaction->ReadWholeRepository(id_));
+    REPOTXN_ASSIGN_OR_RETURN(
+        view_, WriteDirectories::MakeView(parts_.state, parts_.snapshots, changes, repository,
+                                          options_.stages_changes));
+    return absl::OkStatus();
+  }
+
+  objects::GitCommand Command(std::vector<std::string> arguments) const {
+    objects::GitCommand command = view_->Command(id_, std::move(arguments));
+    command.settings = settings_;
+    return command;
+  }
+
+  absl::Status Prepare(const objects::GitCommand& command) const {
+    const auto drop = [](absl::string_view) { return absl::OkStatus(); };
+    REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
+                             StreamGit(parts_, command, nullptr, options_.timeout, drop));
+    return CheckGitSucceeded(command, result);
+  }
+
+  // Git keeps all state of a linked work tree, such as HEAD, the index and ORIG_HEAD, in a
+  // directory that it names after the tree. This name is unique in the store.
+  std::string WorkTreeState() const { return absl::StrCat("worktrees/", aside_.Name()); }
+  std::string WorkTree() const { return absl::StrCat(absolute_aside_, "/", aside_.Name()); }
+
+  absl::Status CheckOut() {
+    REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const git, parts_.transaction->Objects(id_));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId named, git->Resolve(options_.checkout));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, git->Resolve(named.ToHex() + "^{commit}"));
+    REPOTXN_RETURN_IF_ERROR(
+        Prepare(Command({"worktree", "add", "--quiet", "--detach", WorkTree(), commit.ToHex()})));
+    const absl::StatusOr<refs::RefName> name = refs::RefName::Parse(options_.checkout);
+    if (!name.ok() || !name->IsBranch()) return absl::OkStatus();
+    objects::GitCommand attach = Command({"symbolic-ref", "HEAD", name->text()});
+    EnterWorkTree(&attach);
+    return Prepare(attach);
+  }
+
+  void EnterWorkTree(objects::GitCommand* command) const {
+    command->environment = {{"GIT_DIR", absl::StrCat(command->repository, "/", WorkTreeState())},
+                            {"GIT_WORK_TREE", WorkTree()}};
+    // It is also the working directory.
+    command->repository = WorkTree();
+  }
+
+  absl::StatusOr<CapturedChanges> Capture() {
+    if (parts_.changes->has_ended || parts_.changes->snapshot_lsn != view_->lsn())
+      return absl::FailedPreconditionError("a callback has ended or extended the transaction");
+    if (!options_.checkout.empty()) {
+      const WriteDirectories::Part& part = view_->parts().front();
+      const std::string made = part.before.contains("worktrees") ? WorkTreeState() : "worktrees";
+      REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(fs_, part.path / made));
+    }
+    REPOTXN_ASSIGN_OR_RETURN(auto captured, CaptureDirectories(parts_, view_.get()));
+    return std::move(captured.front());
+  }
+
+  const TransactionParts& parts_;
+  storage::FileSystem& fs_;
+  const RepositoryId id_;
+  const GitOptions& options_;
+  const storage::StorePath aside_;
+  std::string absolute_aside_;
+  std::vector<std::string> settings_;
+  std::unique_ptr<WriteDirectories> view_;
+};
+
+}  // namespace
+
+absl::StatusOr<GitRun> RunGit(Transaction& transaction, const RepositoryId& id,
+                              std::vector<std::string> arguments, const GitOptions& options) {
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
+  const ActiveCall call(parts.outcomes, parts.changes);
+  REPOTXN_RETURN_IF_ERROR(options.stages_changes ? call.CheckWritable() : call.CheckOpen());
+  return CommandRun(parts, id, options).Run(std::move(arguments));
+}
+
+}  // namespace repotxn::txn

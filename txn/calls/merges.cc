@@ -1,0 +1,219 @@
+// Merge(), Rebase() and MergeBase(). Git walks the history and merges the trees. The commits are
+// written here, into a batch that is staged only if the whole call succeeds.
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/functional/function_ref.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "storage/base/check.h"
+#include "storage/status_macros.h"
+#include "txn/calls/git_runner.h"
+#include "txn/calls/transaction_parts.h"
+#include "txn/calls/tree_merger.h"
+#include "txn/git_operations.h"
+
+namespace repotxn::txn {
+namespace {
+
+absl::StatusOr<std::vector<ObjectId>> FindMergeBases(const ObjectScratch& scratch,
+                                                     const ObjectId& one, const ObjectId& other) {
+  const auto command = scratch.Command({"merge-base", "--all", one.ToHex(), other.ToHex()});
+  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
+                           scratch.Run(command, /*exit_code_max=*/1));
+  // The code 1 means that there is none. Git 2.39 also gives it when it cannot read a commit.
+  if (!result.errors.empty()) REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
+  std::vector<ObjectId> bases;
+  for (const absl::string_view line : absl::StrSplit(result.output, '\n', absl::SkipEmpty())) {
+    REPOTXN_ASSIGN_OR_RETURN(bases.emplace_back(), ObjectId::FromHex(line, one.format()));
+  }
+  return bases;
+}
+
+// The state of one call of Merge() or Rebase().
+class MergeCall {
+ public:
+  MergeCall(storage::FileSystem* fs, ObjectView* view, ObjectScratch scratch)
+      : view_(view), scratch_(std::move(scratch)), batch_(view), trees_(fs, &scratch_, &batch_) {}
+
+  absl::StatusOr<MergeResult> Merge(ObjectId ours, ObjectId theirs, const MergeOptions& options) {
+    REPOTXN_ASSIGN_OR_RETURN(ours, CommitOf(ours));
+    REPOTXN_ASSIGN_OR_RETURN(theirs, CommitOf(theirs));
+    REPOTXN_ASSIGN_OR_RETURN(const auto bases, FindMergeBases(scratch_, ours, theirs));
+    if (absl::c_linear_search(bases, theirs)) return MergeResult{MergeOutcome::kUpToDate, ours};
+    if (bases.empty() && !options.allows_unrelated_histories)
+      return MergeResult{MergeOutcome::kUnrelated};
+    const bool is_fast_forward = absl::c_linear_search(bases, ours);
+    if (options.method == MergeMethod::kFastForwardOnly) {
+      return is_fast_forward ? MergeResult{MergeOutcome::kMerged, theirs}
+                             : MergeResult{MergeOutcome::kNotFastForward};
+    }
+
+    MergedTree merged;
+    if (is_fast_forward) {
+      REPOTXN_ASSIGN_OR_RETURN(merged.tree, TreeOf(theirs));
+    } else {
+      REPOTXN_ASSIGN_OR_RETURN(merged, trees_.MergeCommits(ours, theirs));
+    }
+    if (merged.tree.empty())
+      return MergeResult{MergeOutcome::kConflict, {}, std::move(merged.conflicts)};
+    objects::Commit commit{.tree = merged.tree,
+                           .parents = {ours, theirs},
+                           .author = options.author,
+                           .committer = options.committer.value_or(options.author),
+                           .message = options.message};
+    if (options.method == MergeMethod::kSquash) {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId our_tree, TreeOf(ours));
+      if (merged.tree == our_tree) return MergeResult{MergeOutcome::kUpToDate, ours};
+      commit.parents = {ours};
+    }
+    if (options.only_checks) return MergeResult{MergeOutcome::kMerged};
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId written, Write(commit, options.edit_commit));
+    return MergeResult{MergeOutcome::kMerged, written};
+  }
+
+  absl::StatusOr<MergeResult> Rebase(ObjectId onto, ObjectId head, const RebaseOptions& options) {
+    REPOTXN_ASSIGN_OR_RETURN(onto, CommitOf(onto));
+    REPOTXN_ASSIGN_OR_RETURN(head, CommitOf(head));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId upstream,
+                             options.upstream.empty() ? onto : CommitOf(options.upstream));
+    // These are the commits that `git rebase` picks, in its order. Each line begins with '=' if
+    // the patch is upstream, and otherwise with '+'.
+    REPOTXN_ASSIGN_OR_RETURN(
+        const objects::GitResult listed,
+        scratch_.Run(scratch_.Command({"rev-list", "--reverse", "--topo-order", "--no-merges",
+                                       "--right-only", "--cherry-mark",
+                                       absl::StrCat(upstream.ToHex(), "...", head.ToHex())})));
+    Tip tip{onto};
+    REPOTXN_ASSIGN_OR_RETURN(tip.tree, TreeOf(onto));
+    for (const absl::string_view line : absl::StrSplit(listed.output, '\n', absl::SkipEmpty())) {
+      REPOTXN_ASSIGN_OR_RETURN(const ObjectId pick,
+                               ObjectId::FromHex(line.substr(1), onto.format()));
+      std::vector<std::string> conflicts;
+      REPOTXN_ASSIGN_OR_RETURN(const bool applies,
+                               Replay(pick, line[0] == '=', options, &tip, &conflicts));
+      if (!applies) return MergeResult{MergeOutcome::kConflict, {}, std::move(conflicts), pick};
+    }
+    return MergeResult{tip.commit == onto ? MergeOutcome::kUpToDate : MergeOutcome::kMerged,
+                       tip.commit};
+  }
+
+  objects::ObjectBatch& batch() { return batch_; }
+
+ private:
+  // The result of a rebase so far.
+  struct Tip {
+    ObjectId commit;  // empty once a check has passed a commit that it would have to write
+    ObjectId tree = {};
+  };
+
+  absl::StatusOr<ObjectId> CommitOf(const ObjectId& oid) {
+    return view_->RequirePeeled(oid, objects::ObjectType::kCommit);
+  }
+  absl::StatusOr<ObjectId> TreeOf(const ObjectId& commit) {
+    return objects::MustExist(objects::PeelTo(batch_, commit, objects::ObjectType::kTree));
+  }
+
+  // Puts `pick` on top of `*tip`, or drops it. Returns false after a conflict.
+  absl::StatusOr<bool> Replay(const ObjectId& pick, bool is_upstream, const RebaseOptions& options,
+                              Tip* tip, std::vector<std::string>* conflicts) {
+    REPOTXN_ASSIGN_OR_RETURN(objects::Commit commit,
+                             objects::MustExist(objects::LoadCommitInHistory(batch_, pick)));
+    REPOTXN_DCHECK(commit.parents.size() <= 1);
+    const ObjectId parent = commit.parents.empty() ? ObjectId() : commit.parents.front();
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId base,
+                             parent.empty() ? objects::EmptyTree(pick.format()) : TreeOf(parent));
+    // Git keeps a commit that was empty from the start.
+    const bool was_empty = commit.tree == base;
+    if (is_upstream && !was_empty) return true;
+    if (!parent.empty() && parent == tip->commit) {
+      *tip = {pick, commit.tree};
+      return true;
+    }
+    if (was_empty) {
+      commit.tree = tip->tree;
+    } else if (base != tip->tree) {
+      REPOTXN_ASSIGN_OR_RETURN(MergedTree merged, trees_.Pick(tip->tree, pick, parent));
+      *conflicts = std::move(merged.conflicts);
+      if (merged.tree.empty()) return false;
+      if (merged.tree == tip->tree) return true;
+      commit.tree = merged.tree;
+    }
+    commit.parents = {tip->commit};
+    *tip = {ObjectId(), commit.tree};
+    if (options.only_checks) return true;
+    commit.committer = options.committer;
+    // A signature would no longer match. The encoding stays because the message is not converted.
+    std::erase_if(commit.extra_headers,
+                  [](const objects::ExtraHeader& header) { return header.name != "encoding"; });
+    REPOTXN_ASSIGN_OR_RETURN(tip->commit, Write(commit, options.edit_commit));
+    return true;
+  }
+
+  absl::StatusOr<ObjectId> Write(const objects::Commit& commit, const CommitEditor& edit) {
+    objects::Commit edited = commit;
+    if (edit) REPOTXN_RETURN_IF_ERROR(edit(edited));
+    if (edited.tree != commit.tree || edited.parents != commit.parents)
+      return absl::InvalidArgumentError("edit_commit must not change the tree or the parents");
+    REPOTXN_ASSIGN_OR_RETURN(const std::string text,
+                             objects::FormatCommit(edited, batch_.format()));
+    return batch_.Add(objects::ObjectType::kCommit, text);
+  }
+
+  ObjectView* const view_;
+  const ObjectScratch scratch_;
+  objects::ObjectBatch batch_;
+  TreeMerger trees_;
+};
+
+absl::StatusOr<MergeResult> RunMergeCall(
+    Transaction& transaction, const RepositoryId& id, bool only_checks,
+    absl::FunctionRef<absl::StatusOr<MergeResult>(MergeCall&)> body) {
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
+  if (!only_checks) REPOTXN_RETURN_IF_ERROR(parts.PrepareToWrite(id));
+  return parts.WithView(id, [&](ObjectView& view) -> absl::StatusOr<MergeResult> {
+    REPOTXN_ASSIGN_OR_RETURN(ObjectScratch scratch,
+                             ObjectScratch::Make(parts, id, /*reads_history=*/true));
+    MergeCall call(parts.state->file_system(), &view, std::move(scratch));
+    REPOTXN_ASSIGN_OR_RETURN(MergeResult result, body(call));
+    if (parts.changes->has_ended)
+      return absl::FailedPreconditionError("a callback has ended the transaction");
+    if (result.outcome == MergeOutcome::kMerged && !only_checks)
+      parts.Keep(id, std::move(call.batch()));
+    return result;
+  });
+}
+
+}  // namespace
+
+absl::StatusOr<MergeResult> Merge(Transaction& transaction, const RepositoryId& id,
+                                  const ObjectId& ours, const ObjectId& theirs,
+                                  const MergeOptions& options) {
+  return RunMergeCall(transaction, id, options.only_checks,
+                      [&](MergeCall& call) { return call.Merge(ours, theirs, options); });
+}
+
+absl::StatusOr<MergeResult> Rebase(Transaction& transaction, const RepositoryId& id,
+                                   const ObjectId& onto, const ObjectId& head,
+                                   const RebaseOptions& options) {
+  return RunMergeCall(transaction, id, options.only_checks,
+                      [&](MergeCall& call) { return call.Rebase(onto, head, options); });
+}
+
+absl::StatusOr<std::vector<ObjectId>> MergeBase(Transaction& transaction, const RepositoryId& id,
+                                                const ObjectId& one, const ObjectId& other) {
+  REPOTXN_ASSIGN_OR_RETURN(const TransactionParts parts, TransactionParts::Of(transaction, id));
+  return parts.WithView(id, [&](ObjectView& view) -> absl::StatusOr<std::vector<ObjectId>> {
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId first,
+                             view.RequirePeeled(one, objects::ObjectType::kCommit));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId second,
+                             view.RequirePeeled(other, objects::ObjectType::kCommit));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectScratch scratch,
+                             ObjectScratch::Make(parts, id, /*reads_history=*/true));
+    return FindMergeBases(scratch, first, second);
+  });
+}
+
+}  // namespace repotxn::txn

@@ -1,0 +1,146 @@
+#include "txn/calls/tree_merger.h"
+
+#include <utility>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/str_cat.h"
+#include "objects/read/object_links.h"
+#include "objects/write/merge_output.h"
+#include "storage/status_macros.h"
+
+namespace repotxn::txn {
+namespace {
+
+constexpr absl::string_view kAttributesTree = "attributes";
+// A few trees that name each other repeatedly can stand for billions of directories.
+constexpr int64_t kMergedDirectoriesMax = 1'000'000;
+// Git could not open a deeper file, because it needs room for the directory above it.
+constexpr size_t kAttributesPathBytesMax = 3000;
+
+}  // namespace
+
+absl::StatusOr<MergedTree> TreeMerger::MergeCommits(const ObjectId& ours, const ObjectId& theirs) {
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId tree,
+                           objects::PeelTo(*batch_, ours, objects::ObjectType::kTree));
+  return MergeWithGit(ours, tree, theirs);
+}
+
+absl::StatusOr<MergedTree> TreeMerger::Pick(const ObjectId& tree, const ObjectId& pick,
+                                            const ObjectId& parent) {
+  // Git 2.39 cannot be told the base of a merge. It chooses `parent` by itself if our side is
+  // another child of it, so such a commit is made up. It is never staged.
+  const objects::Identity nobody{"repotxn", "repotxn@localhost", 1};
+  objects::Commit side{.tree = tree, .author = nobody, .committer = nobody};
+  if (!parent.empty()) side.parents.push_back(parent);
+  REPOTXN_ASSIGN_OR_RETURN(const std::string text, objects::FormatCommit(side, tree.format()));
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId ours,
+                           scratch_->Write(objects::ObjectType::kCommit, text));
+  return MergeWithGit(ours, tree, pick);
+}
+
+absl::StatusOr<MergedTree> TreeMerger::MergeWithGit(const ObjectId& ours, const ObjectId& our_tree,
+                                                    const ObjectId& theirs) {
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId their_tree,
+                           objects::PeelTo(*batch_, theirs, objects::ObjectType::kTree));
+  REPOTXN_RETURN_IF_ERROR(
+      CheckOutAttributes(scratch_->directory() / kAttributesTree, our_tree, their_tree));
+  objects::GitCommand command =
+      scratch_->Command({"merge-tree", "--write-tree", "-z", "--name-only",
+                         "--allow-unrelated-histories", ours.ToHex(), theirs.ToHex()});
+  // Git looks for attributes in its working directory, and only if that is a work tree.
+  const std::string work_tree = absl::StrCat(command.repository, "/", kAttributesTree);
+  command.environment = {{"GIT_DIR", command.repository}, {"GIT_WORK_TREE", work_tree}};
+  command.repository = work_tree;
+  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
+                           scratch_->Run(command, /*exit_code_max=*/1));
+  // The code 1 stands for conflicts, and without any output for an error.
+  if (result.output.empty()) REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
+  REPOTXN_ASSIGN_OR_RETURN(objects::MergeOutput output,
+                           objects::ParseMergeOutput(result.output, our_tree.format()));
+  if (result.exit_code != 0) return MergedTree{ObjectId(), std::move(output.conflicts)};
+  REPOTXN_RETURN_IF_ERROR(TakeNewObjects(output.tree));
+  return MergedTree{output.tree};
+}
+
+// `git merge` takes attributes such as `merge=union` from the files that are checked out. Contents
+// are merged only in directories that differ between the sides, so no others are visited.
+absl::Status TreeMerger::CheckOutAttributes(const storage::StorePath& root, const ObjectId& ours,
+                                            const ObjectId& theirs) {
+  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, root));
+  REPOTXN_RETURN_IF_ERROR(fs_->MakeDirectory(root));
+  struct Differing {
+    storage::StorePath path;
+    ObjectId ours, theirs;  // `theirs` is empty if that side has no such directory
+  };
+  std::vector<Differing> open = {{root, ours, theirs}};
+  for (int64_t found = 0; !open.empty();) {
+    const Differing directory = std::move(open.back());
+    open.pop_back();
+    absl::flat_hash_map<std::string, ObjectId> their_trees;
+    if (!directory.theirs.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(auto theirs_here,
+                               objects::MustExist(objects::LoadTree(*batch_, directory.theirs)));
+      for (objects::TreeEntry& entry : theirs_here) {
+        if (entry.mode == objects::EntryMode::kDirectory)
+          their_trees.emplace(std::move(entry.name), entry.oid);
+      }
+    }
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries,
+                             objects::MustExist(objects::LoadTree(*batch_, directory.ours)));
+    for (const objects::TreeEntry& entry : entries) {
+      const bool is_file =
+          entry.mode == objects::EntryMode::kFile || entry.mode == objects::EntryMode::kExecutable;
+      const bool is_attributes = entry.name == ".gitattributes";
+      if (is_attributes ? !is_file : entry.mode != objects::EntryMode::kDirectory) continue;
+      // Git would not check out a name such as "..", either.
+      const absl::StatusOr<storage::StorePath> path = directory.path.Child(entry.name);
+      if (!path.ok() || path->text().size() > kAttributesPathBytesMax) continue;
+      if (is_attributes) {
+        const auto blob = objects::MustExist(batch_->Read(entry.oid));
+        // Git ignores a file of this size too.
+        if (absl::IsOutOfRange(blob.status())) continue;
+        REPOTXN_RETURN_IF_ERROR(blob.status());
+        REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs_, directory.path));
+        REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs_, *path, blob->content));
+      } else if (const ObjectId other = their_trees[entry.name]; other != entry.oid) {
+        if (++found > kMergedDirectoriesMax) {
+          return absl::OutOfRangeError(absl::StrCat("cannot merge: expected at most ",
+                                                    kMergedDirectoriesMax,
+                                                    " directories that differ"));
+        }
+        open.push_back({*path, entry.oid, other});
+      }
+    }
+  }
+  return absl::OkStatus();
+}
+
+// Git does not write an object that it finds, even in a pack that the store has removed. So this
+// asks the transaction what is new, instead of listing what Git wrote.
+absl::Status TreeMerger::TakeNewObjects(const ObjectId& tree) {
+  std::vector<ObjectId> open = {tree};
+  while (!open.empty()) {
+    const ObjectId oid = open.back();
+    open.pop_back();
+    const absl::Status known = batch_->Info(oid).status();
+    if (known.ok()) continue;
+    if (!absl::IsNotFound(known)) return known;
+    const auto object = objects::MustExist(made_->ReadAtMost(oid, objects::kObjectBytesMax));
+    if (absl::IsOutOfRange(object.status())) {
+      return absl::OutOfRangeError(absl::StrCat("a merged file is too large: expected at most ",
+                                                objects::kObjectBytesMax, " bytes"));
+    }
+    REPOTXN_RETURN_IF_ERROR(object.status());
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId added,
+                             batch_->AddUnchecked(object->type, object->content));
+    if (added != oid)
+      return absl::DataLossError(absl::StrCat("merged object ", oid.ToHex(), " is damaged"));
+    REPOTXN_ASSIGN_OR_RETURN(
+        const std::vector<ObjectId> links,
+        objects::ParseObjectLinks(object->type, object->content, oid.format()));
+    open.insert(open.end(), links.begin(), links.end());
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace repotxn::txn
