@@ -1,0 +1,225 @@
+// Repeats the merges of a history with the library and with stock Git in a work tree, in every way
+// that the library offers. The two must make the same commits and report the same conflicts.
+// scripts/check-merges runs this on any repository.
+#include <algorithm>
+#include <cstdlib>
+#include <iostream>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
+#include "gmock/gmock.h"
+#include "tests/txn/git_store.h"
+#include "txn/git_operations.h"
+
+namespace repotxn::testing {
+namespace {
+
+// Writes a stream for `git fast-import` in which main has merges of two random lines of work.
+class MergeHistory {
+ public:
+  explicit MergeHistory(uint64_t seed) : random_(seed) {}
+
+  std::string Generate(int merges) {
+    Files files = {{".gitattributes", {"log merge=union"}}, {"log", {"start"}}};
+    for (const char* name : {"a", "b", "dir/c", "dir/d"}) {
+      for (int line = 0; line < 9; ++line) files[name].push_back(absl::StrCat(name, " ", line));
+    }
+    int tip = Commit(files, 0, 0);
+    for (int i = 0; i < merges; ++i) {
+      Files theirs = files;
+      int our_tip = tip, their_tip = tip;
+      if (random_.Below(2) == 0) {
+        // Both sides have the same patch.
+        Change(&files);
+        theirs = files;
+        our_tip = Commit(files, our_tip, 0);
+        their_tip = Commit(theirs, their_tip, 0);
+      }
+      for (uint64_t n = 1 + random_.Below(2); n-- > 0;) {
+        Change(&files);
+        our_tip = Commit(files, our_tip, 0);
+      }
+      for (uint64_t n = 1 + random_.Below(3); n-- > 0;) {
+        if (random_.Below(6) != 0) Change(&theirs);
+        their_tip = Commit(theirs, their_tip, 0);
+      }
+      if (i % 3 == 2) {
+        // Random changes seldom collide, so these are made to.
+        files["contested"] = {absl::StrCat("ours ", i)};
+        theirs["contested"] = {absl::StrCat("theirs ", i)};
+        our_tip = Commit(files, our_tip, 0);
+        their_tip = Commit(theirs, their_tip, 0);
+        files.erase("contested");
+      }
+      // Only the parents of a merge are used, so it may have any content.
+      tip = Commit(files, our_tip, their_tip);
+    }
+    return stream_;
+  }
+
+ private:
+  using Files = std::map<std::string, std::vector<std::string>>;
+
+  void Change(Files* files) {
+    const std::string fresh = absl::StrCat("text ", random_.Below(1000));
+    auto file = std::next(files->begin(), 1 + static_cast<int>(random_.Below(files->size() - 1)));
+    if (file->first == "log") return file->second.push_back(fresh);
+    if (const uint64_t kind = random_.Below(8); kind == 0) {
+      auto renamed = files->extract(file);
+      renamed.key() = absl::StrCat("dir/renamed ", random_.Below(1000));
+      files->insert(std::move(renamed));
+    } else if (kind == 1 && files->size() > 4) {
+      files->erase(file);
+    } else {
+      file->second[4 * random_.Below(3)] = fresh;
+    }
+  }
+
+  int Commit(const Files& files, int parent, int merged) {
+    const int mark = ++marks_;
+    const std::string message = absl::StrCat("Commit ", mark, "\n\nBody\n");
+    absl::StrAppend(&stream_, "commit refs/heads/main\nmark :", mark, "\ncommitter W <w@x.org> ",
+                    1600000000 + mark, " +0130\ndata ", message.size(), "\n", message);
+    if (parent != 0) absl::StrAppend(&stream_, "from :", parent, "\n");
+    if (merged != 0) absl::StrAppend(&stream_, "merge :", merged, "\n");
+    stream_ += "deleteall\n";
+    for (const auto& [name, lines] : files) {
+      const std::string text = absl::StrJoin(lines, "\n") + "\n";
+      absl::StrAppend(&stream_, "M 644 inline ", name, "\ndata ", text.size(), "\n", text);
+    }
+    return mark;
+  }
+
+  SeededRandom random_;
+  std::string stream_;
+  int marks_ = 0;
+};
+
+// Compares on the history of HEAD in the work tree "work" of the sandbox.
+class MergeComparison {
+ public:
+  explicit MergeComparison(GitStore* world) : world_(*world), id_(world->Create("a")) {
+    EXPECT_OK(world_.Push("work", "HEAD", "a", "refs/heads/main"));
+  }
+
+  // Takes the newest merges that could not have been a fast-forward. Returns how often each call
+  // had each outcome.
+  std::map<std::string, int> Run(int count) {
+    const std::string listed = world_.git().Run(
+        "git -C work rev-list --min-parents=2 --max-parents=2 --format=%P --no-commit-header HEAD");
+    for (const absl::string_view line : absl::StrSplit(listed, '\n', absl::SkipEmpty())) {
+      const std::vector<std::string> parents = absl::StrSplit(line, ' ');
+      std::string ignored;
+      if (world_.git().TryRun(absl::StrCat("git -C work merge-base --is-ancestor ", line),
+                              &ignored) == 0)
+        continue;
+      SCOPED_TRACE(line);
+      Compare(*ObjectId::FromHex(parents[0]), *ObjectId::FromHex(parents[1]));
+      if (++outcomes_["compared"] == count) break;
+    }
+    EXPECT_OK(world_.store().Materialize());
+    EXPECT_EQ(world_.Fsck(id_, "--connectivity-only"), "");
+    return outcomes_;
+  }
+
+ private:
+  void Compare(const ObjectId& ours, const ObjectId& theirs) {
+    const std::string a = ours.ToHex(), b = theirs.ToHex();
+    // The identities of the sandbox.
+    const objects::Identity author{"A", "a@example.org", 1700000000};
+    const objects::Identity committer{"C", "c@example.org", 1700000000};
+    txn::MergeOptions options{.message = "Merge\n", .author = author, .committer = committer};
+    ASSERT_OK_AND_ASSIGN(const auto t, world_.store().Begin({}));
+
+    ASSERT_OK_AND_ASSIGN(const auto bases, txn::MergeBase(*t, id_, ours, theirs));
+    std::string lines;
+    for (const ObjectId& base : bases) absl::StrAppend(&lines, base.ToHex(), "\n");
+    EXPECT_EQ(lines,
+              world_.git().Run(absl::StrCat("git -C work merge-base --all ", a, " ", b, " || :")));
+    options.allows_unrelated_histories = true;
+    const std::string merge = "git merge -q --allow-unrelated-histories ";
+
+    Expect("merge", txn::Merge(*t, id_, ours, theirs, options), a, merge + "--no-ff -m Merge " + b);
+    options.method = txn::MergeMethod::kSquash;
+    Expect(
+        "squash", txn::Merge(*t, id_, ours, theirs, options), a,
+        merge + "--squash " + b + " && { git diff --cached --quiet || git commit -q -m Merge; }");
+    options.method = txn::MergeMethod::kFastForwardOnly;
+    Expect("ff-only", txn::Merge(*t, id_, ours, theirs, options), a, merge + "--ff-only " + b);
+    Expect("rebase", txn::Rebase(*t, id_, ours, theirs, {.committer = committer}), b,
+           "git rebase -q " + a);
+    EXPECT_OK(t->Commit().status);
+  }
+
+  // Runs `command` on a checkout of `start`, and expects the same result.
+  void Expect(const std::string& call, const absl::StatusOr<txn::MergeResult>& result,
+              const std::string& start, const std::string& command) {
+    SCOPED_TRACE(call);
+    ASSERT_OK(result);
+    const std::string stock = world_.git().Run(absl::StrCat(
+        "cd work && git checkout -q -f --detach ", start, "\nif { ", command,
+        "; } >&2; then git rev-parse HEAD; exit; fi\n"
+        "if [ -d .git/rebase-merge ]; then cat .git/REBASE_HEAD; fi\n"
+        "git ls-files -u -z | cut -z -f 2- | uniq -z | tr '\\0' '\\n'\n"
+        "rm -rf .git/rebase-merge .git/REBASE_HEAD && git reset -q --hard && git clean -qfdx"));
+    std::string own;
+    for (const ObjectId& commit : {result->commit, result->stopped_at}) {
+      if (!commit.empty()) absl::StrAppend(&own, commit.ToHex(), "\n");
+    }
+    for (const std::string& path : result->conflicts) absl::StrAppend(&own, path, "\n");
+    EXPECT_EQ(own, stock);
+    const bool is_conflict = result->outcome == txn::MergeOutcome::kConflict;
+    ++outcomes_[call + (result->succeeded() ? " succeeded"
+                        : is_conflict       ? " conflict"
+                                            : " refused")];
+  }
+
+  GitStore& world_;
+  const RepositoryId id_;
+  std::map<std::string, int> outcomes_;
+};
+
+TEST(MergeAgreementTest, GeneratedHistories) {
+  constexpr int kMerges = 4;
+  std::map<std::string, int> outcomes;
+  for (const ObjectFormat format : {ObjectFormat::kSha1, ObjectFormat::kSha256}) {
+    GitStore world(format);
+    world.git().Write("stream",
+                      MergeHistory(format == ObjectFormat::kSha1 ? 1 : 2).Generate(kMerges));
+    world.git().Run(absl::StrCat("git init -q -b main --object-format=", ObjectFormatName(format),
+                                 " work && git -C work fast-import --quiet <stream"));
+    for (const auto& [outcome, count] : MergeComparison(&world).Run(kMerges))
+      outcomes[outcome] += count;
+  }
+  EXPECT_EQ(outcomes["compared"], 2 * kMerges);
+  for (const char* outcome :
+       {"merge succeeded", "merge conflict", "rebase succeeded", "rebase conflict"})
+    EXPECT_GT(outcomes[outcome], 0) << outcome;
+}
+
+// The driver behind scripts/check-merges.
+TEST(MergeAgreementTest, DISABLED_GivenHistory) {
+  const char* const path = std::getenv("REPOTXN_MERGE_HISTORY");
+  const char* const wanted = std::getenv("REPOTXN_MERGE_COUNT");
+  int count = 0;
+  ASSERT_TRUE(path != nullptr && wanted != nullptr && absl::SimpleAtoi(wanted, &count) && count > 0)
+      << "run this test through scripts/check-merges";
+  GitSandbox probe;
+  probe.Write("source", path);
+  const std::string format = probe.Line("git -C \"$(cat source)\" rev-parse --show-object-format");
+  GitStore world(format == "sha256" ? ObjectFormat::kSha256 : ObjectFormat::kSha1);
+  world.git().Write("source", path);
+  world.git().Run(
+      "git clone -q --no-checkout --single-branch --no-local -- \"$(cat source)\" work");
+  auto outcomes = MergeComparison(&world).Run(count);
+  for (const auto& [outcome, times] : outcomes) std::cout << outcome << ": " << times << "\n";
+  EXPECT_EQ(outcomes["compared"], count) << "the history has too few merges";
+}
+
+}  // namespace
+}  // namespace repotxn::testing
