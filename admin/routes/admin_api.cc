@@ -140,7 +140,7 @@ const std::vector<RouteRule>& AdminRoutes() {
     auto* const all = new std::vector<RouteRule>;
     for (const auto rows : {RepositoryRoutes, RefFormatRoutes, LinkRoutes, TransferRoutes, GroupRoutes, RefRoutes,
                             RefHistoryRoutes, FileRoutes, KeyRoutes, HousekeepingRoutes, ExpungeRoutes, ScrubRoutes,
-                            NodeRoutes, ActivityRoutes, BackupRoutes, OutcomeRoutes}) {
+                            NodeRoutes, ActivityRoutes, BackupRoutes, OutcomeRoutes, QuotaRoutes}) {
       for (RouteRule& rule : rows()) all->push_back(std::move(rule));
     }
     return all;

@@ -80,6 +80,7 @@ struct RouteRule {
 // The rows of each *_calls.cc. AdminRoutes() joins them.
 std::vector<RouteRule> RepositoryRoutes();
 std::vector<RouteRule> RefFormatRoutes();
+std::vector<RouteRule> QuotaRoutes();
 std::vector<RouteRule> LinkRoutes();
 std::vector<RouteRule> TransferRoutes();
 std::vector<RouteRule> GroupRoutes();

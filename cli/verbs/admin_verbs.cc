@@ -59,6 +59,17 @@ CallOr RepoReadOnly(const Arguments& a) {
   call.body = JsonText({{"read_only", is_state ? Json(a.Operand(1) == "on") : Json()}});
   return call;
 }
+CallOr RepoQuota(const Arguments& a) {
+  if (a.operands.size() < 2) return Of("GET", Repository(a, "quota"), a);
+  if (absl::EqualsIgnoreCase(a.Operand(1), "none")) return Of("DELETE", Repository(a, "quota"), a);
+  const absl::StatusOr<int64_t> bytes = storage::ParseByteSize(a.Operand(1));
+  if (!bytes.ok()) {
+    return absl::InvalidArgumentError(absl::StrCat("invalid quota: ", bytes.status().message(), "; none removes a quota"));
+  }
+  Call call = Of("PUT", Repository(a, "quota"), a);
+  call.body = JsonText({{"quota_bytes", *bytes}});
+  return call;
+}
 CallOr RepoMigrate(const Arguments& a) {
   if (a.options.count("ref-format") == 0) {
     return absl::InvalidArgumentError("repo migrate needs --ref-format files or --ref-format reftable");
@@ -337,6 +348,8 @@ VerbGroup BasicVerbs() {
        {"POST", "repositories/$1/-/move", {}, {{"to", "$2"}}}},
       {{{"repo", "read-only"}, "show or set whether a repository refuses all changes", {"PATH", "on|off"}, 1, {id}},
        RepoReadOnly},
+      {{{"repo", "quota"}, "show or set the size that pushes may fill a repository to, such as 2G", {"PATH", "SIZE|none"}, 1, {id}},
+       RepoQuota},
       {{{"repo", "fork"}, "create NEW-PATH with the refs of PATH, borrowing its objects",
         {"PATH", "NEW-PATH"}, 2, {"ref-format", id}},
        {"POST", "repositories/$1/-/fork", {}, {{"path", "$2"}, {"ref_format", "--ref-format"}}}},

@@ -193,6 +193,21 @@ TEST_P(AdminCommandTest, ARefFormatMustBeGivenAndKnown) {
   }
 }
 
+TEST_P(AdminCommandTest, AQuotaIsSetShownAndRemoved) {
+  RunJson({"repo", "create", "one"});
+  const json none = {{"quota_bytes", nullptr}, {"used_bytes", 0}, {"reserved_bytes", 0}};
+  EXPECT_EQ(RunJson({"repo", "quota", "one"}), none);
+  EXPECT_EQ(RunJson({"repo", "quota", "one", "1.5 GiB"})["quota_bytes"], 3 << 29);
+  for (const char* size : {"0", "lots", "1.5", ""}) {
+    EXPECT_EQ(Run({"repo", "quota", "one", size}).code, ExitCode::kUsage) << size;
+  }
+  ExpectRefused({{{"repo", "quota", "absent", "1M"}, "not_found"}, {{"repo", "quota", "absent"}, "not_found"}});
+  RunJson({"repo", "move", "one", "two"});
+  EXPECT_EQ(RunJson({"repo", "quota", "two"})["quota_bytes"], 3 << 29);
+  RunJson({"repo", "quota", "two", "none"});
+  EXPECT_EQ(RunJson({"repo", "quota", "two"}), none);
+}
+
 TEST_P(AdminCommandTest, RepositoriesAreForkedLinkedAndUnlinked) {
   RunJson({"repo", "create", "up"});
   RunJson({"repo", "create", "other"});

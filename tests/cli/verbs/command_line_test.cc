@@ -109,6 +109,7 @@ TEST(CommandLineTest, TakesEveryVerbOfTheAdministrationOnStoreAndServer) {
       arguments.push_back(operand == "NAME" || operand == "REF" ? "refs/heads/x" : "operand");
     }
     if (verb.name() == "objects expunge") arguments.back() = std::string(40, 'a');
+    if (verb.name() == "repo quota") arguments.back() = "1G";
     if (verb.name() == "refs restore") arguments.emplace_back("--before=1");
     if (verb.name() == "repo migrate") arguments.emplace_back("--ref-format=files");
     if (verb.name() == "cluster init") arguments = {"cluster", "init", "d", "a=h", "--etcd=h:1"};

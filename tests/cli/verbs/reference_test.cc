@@ -105,6 +105,7 @@ std::string RightsCell(const AdminVerb& verb) {
     for (const auto& options : choices) {
       std::vector<std::string> operands(count, "refs/heads/x");
       if (verb.name() == "objects expunge") operands.back() = std::string(40, 'a');
+      if (verb.name() == "repo quota") operands.back() = "1G";
       const auto call = verb.call({operands, options});
       if (!call.ok()) continue;
       const daemon::Route route =
