@@ -1,7 +1,8 @@
 // The settings and callbacks of a protocol::Server.
 //
 // Callbacks are optional. They run on the thread that called the server, concurrently for
-// concurrent sessions, and must not throw. The client sees the message of an error they return.
+// concurrent sessions. The client sees the message of an error they return. An exception counts as
+// the error kInternal; its text is logged, and the client does not see it.
 #ifndef REPOTXN_PROTOCOL_OPTIONS_H_
 #define REPOTXN_PROTOCOL_OPTIONS_H_
 

@@ -2,11 +2,13 @@
 #ifndef REPOTXN_PROTOCOL_PENDING_PUSH_H_
 #define REPOTXN_PROTOCOL_PENDING_PUSH_H_
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "absl/types/span.h"
 #include "protocol/request.h"
 #include "protocol/result.h"
 #include "txn/transaction.h"
@@ -40,6 +42,23 @@ class PendingPush {
 
   // Shows `text` to the user as "remote:" lines. End it with a newline.
   virtual void Print(absl::string_view text) = 0;
+
+  // The size of the pushed pack as it will be stored, which is what it adds to the repository's
+  // quota. It includes the delta bases that the client left out. Zero if no object was pushed.
+  virtual int64_t pack_bytes() const { return 0; }
+
+  // The commits that the new values of `updates` reach and no ref of the repository does, as with
+  // `git rev-list NEW... --not --all`. Each comes once, after its parents. `updates` are among
+  // refs(): pass all of them, or `{ref}`. Read the commits through transaction().Objects().
+  //
+  // A commit can be new although it is not in the pack, such as one that a fork borrows. Wrong
+  // commit times may add old commits to the list, but never remove a new one. The refs that are
+  // compared with are not declared reads. kFailedPrecondition if a new value is missing;
+  // kOutOfRange beyond 10 million parent links; kDeadlineExceeded after 2 minutes.
+  virtual absl::StatusOr<std::vector<ObjectId>> NewCommits(
+      absl::Span<const PushedRef> /*updates*/) {
+    return absl::UnimplementedError("this push cannot list its commits");
+  }
 };
 
 }  // namespace repotxn::protocol

@@ -5,9 +5,13 @@
 #ifndef REPOTXN_PROTOCOL_REQUEST_H_
 #define REPOTXN_PROTOCOL_REQUEST_H_
 
+#include <any>
 #include <cstdint>
+#include <map>
 #include <memory>
+#include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
@@ -28,6 +32,21 @@ enum class Service : uint8_t {
 
 enum class Version : uint8_t { kV0 = 0, kV1 = 1, kV2 = 2 };
 
+// Settings for one request. As with `git -c`, they come after those in the repository's `config`
+// and override them. A field without a value leaves the repository's setting in force.
+struct RequestSettings {
+  // More values of transfer.hideRefs, for fetches and pushes: a ref such as "refs/heads/next", or a
+  // directory such as "refs/pull". After '!' it is shown again, and the last match decides. At most
+  // 1,000, with 64 KiB in all.
+  std::vector<std::string> hidden_refs = {};
+  // receive.maxInputSize. Positive. It cannot raise ReceivePackOptions::pack_bytes_max.
+  std::optional<int64_t> pack_bytes_max = {};
+  std::optional<bool> deny_deletes = {};            // receive.denyDeletes
+  std::optional<bool> deny_delete_current = {};     // receive.denyDeleteCurrent
+  std::optional<bool> deny_non_fast_forwards = {};  // receive.denyNonFastForwards
+  std::optional<bool> fsck_objects = {};            // receive.fsckObjects
+};
+
 struct Request {
   Service service = Service::kUploadPack;
   txn::RepositoryPath path = {};
@@ -45,6 +64,14 @@ struct Request {
   // Offers both object formats for a repository that the push would create. Git 2.28 and later
   // picks its own, but other clients may refuse an advertisement that repeats a capability.
   bool chooses_object_format = false;
+  // Anything that the host wants to find again in its callbacks, such as a pointer to its session.
+  // The server does not read or copy it.
+  std::any context = {};
+  // More environment variables for the hooks of a push, with at most 64 KiB in all. They cannot
+  // replace those that the server sets (docs/server/hooks.md).
+  std::map<std::string, std::string> hook_variables = {};
+  // Stateless calls share nothing, so give the same settings to each call of one client.
+  RequestSettings settings = {};
 };
 
 // Parses "git-upload-pack" or "git-receive-pack".

@@ -5,13 +5,15 @@
 //
 // Errors in Result::status, besides those of the callbacks, the stream and the commit:
 //   kNotFound            The repository does not exist.
-//   kInvalidArgument     The request or its pack is malformed or cut off, or the pack is too large.
+//   kInvalidArgument     The request or its pack is malformed or cut off, the pack is too large,
+//                        or Request::settings or Request::hook_variables is invalid.
 //   kFailedPrecondition  The pack needs a missing object, the repository was replaced meanwhile,
 //                        or one of its settings has an invalid value.
 //   kPermissionDenied    http.uploadpack or http.receivepack forbids a stateless request.
-//   kResourceExhausted   The request exceeds a limit.
+//   kResourceExhausted   The request exceeds a limit, or the repository's quota (txn/quota.h).
 //   kDeadlineExceeded    Request::deadline passed.
-//   kUnknown, kInternal  `git upload-pack` refused the request or could not read the repository.
+//   kUnknown, kInternal  `git upload-pack` refused the request or could not read the repository,
+//                        or a callback or the stream threw an exception.
 #ifndef REPOTXN_PROTOCOL_SERVER_H_
 #define REPOTXN_PROTOCOL_SERVER_H_
 

@@ -18,7 +18,8 @@ namespace repotxn::protocol {
 //
 // The server makes one call at a time, though not always from the same thread, and none after it
 // has returned. It cannot interrupt a call, so give blocking calls a timeout. To cancel a session,
-// make them fail. Methods must not throw or call the store.
+// make them fail. Methods must not call the store. If one throws, the session fails with
+// kInternal and the stream is not called again.
 class Stream {
  public:
   virtual ~Stream() = default;

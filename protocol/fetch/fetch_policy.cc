@@ -5,14 +5,18 @@
 
 namespace repotxn::protocol {
 
-absl::StatusOr<FetchPolicy> FetchPolicy::Parse(const objects::ParsedConfig& config) {
+absl::StatusOr<FetchPolicy> FetchPolicy::Parse(const objects::ParsedConfig& config,
+                                               const RequestSettings& request) {
   FetchPolicy policy;
   REPOTXN_ASSIGN_OR_RETURN(policy.http_upload_pack_, config.Bool("http.uploadpack", true));
   REPOTXN_ASSIGN_OR_RETURN(policy.request_bytes_max_,
                            config.Number("http.maxrequestbuffer", policy.request_bytes_max_));
   REPOTXN_ASSIGN_OR_RETURN(policy.allows_filter_, config.Bool("uploadpack.allowfilter", true));
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> hidden, config.HiddenRefs("uploadpack"));
-  policy.hides_refs_ = !hidden.empty();
+  REPOTXN_ASSIGN_OR_RETURN(policy.hidden_, config.HiddenRefs("uploadpack"));
+  for (const std::string& pattern : request.hidden_refs) {
+    policy.hidden_.push_back(pattern);
+    policy.overrides_.push_back(absl::StrCat("transfer.hideRefs=", pattern));
+  }
   policy.has_filter_setting_ = config.Has("uploadpack.allowfilter");
   policy.has_want_setting_ = config.Has("uploadpack.allowtipsha1inwant") ||
                              config.Has("uploadpack.allowreachablesha1inwant") ||
@@ -34,7 +38,7 @@ std::vector<std::string> FetchPolicy::DefaultsFor(FetchStep step) const {
   // reachable wants. That setting also admits the tips of hidden refs. A stateless child serves
   // wants that are reachable from visible refs without it, but a session needs it throughout.
   const bool needs_wants = allows_filter_ && !has_want_setting_;
-  if (needs_wants && step == FetchStep::kSession && hides_refs_) return {};
+  if (needs_wants && step == FetchStep::kSession && !hidden_.empty()) return {};
   std::vector<std::string> settings;
   if (!has_filter_setting_) settings.emplace_back("uploadpack.allowFilter=true");
   if (needs_wants && step != FetchStep::kOneRequest) {

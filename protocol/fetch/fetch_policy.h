@@ -15,6 +15,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "objects/config/parsed_config.h"
+#include "protocol/request.h"
 
 namespace repotxn::protocol {
 
@@ -24,7 +25,11 @@ enum class FetchStep : uint8_t { kAdvertise, kOneRequest, kSession };
 class FetchPolicy {
  public:
   // kFailedPrecondition if a setting has an invalid value.
-  static absl::StatusOr<FetchPolicy> Parse(const objects::ParsedConfig& config);
+  static absl::StatusOr<FetchPolicy> Parse(const objects::ParsedConfig& config,
+                                           const RequestSettings& request = {});
+
+  // The patterns of the repository, followed by those of the request.
+  const std::vector<std::string>& hidden() const { return hidden_; }
 
   // Whether a stateless request with a body of `request_bytes` may be served: kPermissionDenied for
   // http.uploadpack, kResourceExhausted for http.maxRequestBuffer.
@@ -32,6 +37,9 @@ class FetchPolicy {
 
   // Settings for the child's command line. None overrides a setting of the repository.
   std::vector<std::string> DefaultsFor(FetchStep step) const;
+  // The request's settings for the child's command line. A response may be reused only for a
+  // request that has the same.
+  const std::vector<std::string>& overrides() const { return overrides_; }
 
  private:
   bool http_upload_pack_ = true;
@@ -39,7 +47,8 @@ class FetchPolicy {
   bool allows_filter_ = true;
   bool has_filter_setting_ = false;
   bool has_want_setting_ = false;  // one of uploadpack.allow*SHA1InWant
-  bool hides_refs_ = false;
+  std::vector<std::string> hidden_;
+  std::vector<std::string> overrides_;
 };
 
 }  // namespace repotxn::protocol

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "protocol/fetch/fetch_policy.h"
 #include "protocol/fetch/fetch_request.h"
 #include "storage/base/checksum.h"
@@ -69,7 +70,7 @@ absl::Status FetchShortcuts::Search(const Request& request, absl::string_view in
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config,
                            txn::ReadSettings(*view.transaction, view.id));
   REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
-  REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Parse(config));
+  REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Parse(config, request.settings));
   if (session_version == nullptr) {
     REPOTXN_RETURN_IF_ERROR(policy.AdmitStateless(input.size()));
   } else if (view.version.empty() || view.version != *session_version) {
@@ -85,9 +86,11 @@ absl::Status FetchShortcuts::Search(const Request& request, absl::string_view in
     shortcut->response = *std::move(response);
     ++answered_;
   } else if (has_cache_ && !view.version.empty()) {
+    // The hidden refs decide which wants Git accepts. A pattern cannot hold a newline.
     shortcut->key = {
         view.id.ToHex(), CacheVersion(view),
-        absl::StrCat(static_cast<int>(request.version), storage::Sha256(fetch->canonical))};
+        absl::StrCat(static_cast<int>(request.version), storage::Sha256(fetch->canonical),
+                     storage::Sha256(absl::StrJoin(policy.overrides(), "\n")))};
     shortcut->wants = std::move(fetch->wants);
     shortcut->cached = cache_.Find(*shortcut->key);
   }

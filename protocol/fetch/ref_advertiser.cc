@@ -46,13 +46,12 @@ absl::StatusOr<std::string> CapabilitiesOfFirstRef(absl::string_view advertiseme
 
 // Git versions differ in what they send without HEAD, and a shallow repository needs more lines.
 absl::Status CheckIsPlainForVersion0(txn::Transaction& txn, const RepositoryId& id,
-                                     const objects::ParsedConfig& config) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> hidden, config.HiddenRefs("uploadpack"));
+                                     const FetchPolicy& policy) {
   RefList::Override head{"HEAD", {}};
   REPOTXN_ASSIGN_OR_RETURN(head.value, txn.ReadRef(id, refs::RefName::Head()));
   REPOTXN_RETURN_IF_ERROR(RefCompleter(txn, id, /*peel=*/false).Complete(&head));
   const bool is_plain = head.value.is_object() && !head.target.empty() &&
-                        !objects::IsRefHidden(hidden, head.name) &&
+                        !objects::IsRefHidden(policy.hidden(), head.name) &&
                         absl::IsNotFound(txn.ReadFile(id, "shallow").status());
   return is_plain ? absl::OkStatus() : LeftToGit();
 }
@@ -65,9 +64,9 @@ class RefsAnswer {
       : request_(std::move(request)), list_(std::move(list)) {}
 
   absl::Status Complete(txn::Transaction& txn, const RepositoryId& id,
-                        const objects::ParsedConfig& config) {
+                        const objects::ParsedConfig& config, const FetchPolicy& policy) {
     if (request_.peel && !list_.IsPackedPeelingKnown()) return LeftToGit();
-    REPOTXN_ASSIGN_OR_RETURN(hidden_, config.HiddenRefs("uploadpack"));
+    hidden_ = policy.hidden();
     request_.unborn = request_.unborn && request_.symrefs && AllowsUnbornHead(config);
     RefCompleter completer(txn, id, request_.peel);
     for (RefList::Override& ref : list_.overrides()) {
@@ -157,6 +156,7 @@ absl::StatusOr<std::string> RefAdvertiser::LearnCapabilities(const Request& requ
   git.arguments = {"upload-pack", "--strict", "--stateless-rpc", "--http-backend-info-refs",
                    git.repository};
   git.environment.emplace_back("GIT_PROTOCOL", is_v2 ? "version=2" : "version=0");
+  // The result is shared, so it must not depend on the request's settings. It keeps no ref.
   git.settings = reading.policy.DefaultsFor(FetchStep::kAdvertise);
   if (!is_v2) git.settings.emplace_back("uploadpack.hideRefs=refs");  // HEAD is enough.
   git.lock_fd = store_->lock_descriptor();
@@ -183,7 +183,7 @@ absl::StatusOr<RefAdvertiser::Reading> RefAdvertiser::BeginReading(
   reading.format = info.format;
   REPOTXN_ASSIGN_OR_RETURN(reading.config, txn::ReadSettings(*reading.txn, reading.id));
   REPOTXN_RETURN_IF_ERROR(reading.config.CheckIsComplete());
-  REPOTXN_ASSIGN_OR_RETURN(reading.policy, FetchPolicy::Parse(reading.config));
+  REPOTXN_ASSIGN_OR_RETURN(reading.policy, FetchPolicy::Parse(reading.config, request.settings));
   if (is_stateless) {
     REPOTXN_RETURN_IF_ERROR(reading.policy.AdmitStateless(command.value_or("").size()));
   }
@@ -192,7 +192,7 @@ absl::StatusOr<RefAdvertiser::Reading> RefAdvertiser::BeginReading(
     return LeftToGit();
   }
   if (request.version != Version::kV2) {
-    REPOTXN_RETURN_IF_ERROR(CheckIsPlainForVersion0(*reading.txn, reading.id, reading.config));
+    REPOTXN_RETURN_IF_ERROR(CheckIsPlainForVersion0(*reading.txn, reading.id, reading.policy));
   }
   REPOTXN_ASSIGN_OR_RETURN(reading.capabilities, LearnCapabilities(request, reading));
   // Without HEAD, Git does not take the directory for a repository.
@@ -230,7 +230,8 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   std::optional<RefsAnswer> answer;
   if (listing) {
     answer.emplace(*std::move(listing), std::move(selection->refs));
-    if (!answer->Complete(txn, reading->id, reading->config).ok()) return std::nullopt;
+    if (!answer->Complete(txn, reading->id, reading->config, reading->policy).ok())
+      return std::nullopt;
   }
   reading->txn.reset();
   if (files != nullptr) pin_(std::move(files), request.path.text());

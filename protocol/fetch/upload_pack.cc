@@ -58,6 +58,7 @@ absl::StatusOr<std::unique_ptr<storage::ChildProcess>> StartChild(
   }
   git.settings = snapshot.GitSettings();
   for (std::string& setting : policy.DefaultsFor(mode)) git.settings.push_back(std::move(setting));
+  git.settings.insert(git.settings.end(), policy.overrides().begin(), policy.overrides().end());
   git.lock_fd = lock_descriptor;
   storage::ChildOptions options;
   REPOTXN_ASSIGN_OR_RETURN(options.argv, objects::ClosedArguments(git));
@@ -167,7 +168,7 @@ absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request
     store_->SuspectDamage(request.path);
     return snapshot.ok() ? config.status() : snapshot.status();
   }
-  REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Parse(*config));
+  REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Parse(*config, request.settings));
   return Source{id.ToHex(), *std::move(snapshot), policy};
 }
 

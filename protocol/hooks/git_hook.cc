@@ -7,7 +7,9 @@
 #include <system_error>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
@@ -110,6 +112,14 @@ std::vector<std::string> HookEnvironment(const HookPlace& place) {
   environment.insert(environment.end(), place.variables.begin(), place.variables.end());
   std::sort(environment.begin(), environment.end());
   return environment;
+}
+
+bool IsServerHookVariable(absl::string_view name) {
+  constexpr absl::string_view kNames[] = {
+      "GIT_ALTERNATE_OBJECT_DIRECTORIES", "GIT_CONFIG_GLOBAL", "GIT_CONFIG_NOSYSTEM", "GIT_DIR", "GIT_OBJECT_DIRECTORY",
+      "GIT_QUARANTINE_PATH", "GIT_TERMINAL_PROMPT", "LC_ALL", "PATH", "REMOTE_ADDR", "REMOTE_USER"};
+  return absl::c_linear_search(kNames, name) || absl::StartsWith(name, "GIT_PUSH_OPTION_") ||
+         absl::StartsWith(name, "REPOTXN_");
 }
 
 absl::StatusOr<bool> CallHook(const HookPlace& place, const HookCall& call, absl::Duration timeout,

@@ -42,6 +42,9 @@ struct HookPlace {
 // The whole environment, each "NAME=value", sorted. docs/server/hooks.md lists the variables.
 std::vector<std::string> HookEnvironment(const HookPlace& place);
 
+// Whether the server sets this variable for some hook, or keeps its name for later use.
+bool IsServerHookVariable(absl::string_view name);
+
 // Takes output of a hook as it comes.
 using HookOutput = std::function<void(absl::string_view text)>;
 

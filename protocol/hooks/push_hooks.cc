@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "objects/git_child.h"
 #include "protocol/hooks/proc_receive.h"
+#include "storage/base/check.h"
 #include "storage/log.h"
 #include "storage/os/host_programs.h"
 #include "storage/status_macros.h"
@@ -60,8 +61,13 @@ absl::Status PushHooks::MakeWorkspace(const std::optional<RepositoryId>& reposit
   if (repository && directory->repository() != repository) {
     return absl::FailedPreconditionError("the repository was deleted or moved during the push");
   }
-  workspace_ =
-      std::make_unique<HookWorkspace>(context_.store, std::move(directory), *context_.client);
+  // The workspace may outlive the session, so it must not keep the host's context.
+  const Request& client = *context_.client;
+  workspace_ = std::make_unique<HookWorkspace>(context_.store, std::move(directory),
+                                               Request{.service = client.service,
+                                                       .path = client.path,
+                                                       .actor = client.actor,
+                                                       .origin = client.origin});
   return absl::OkStatus();
 }
 
@@ -70,7 +76,7 @@ void PushHooks::RunPreReceive(PushReport* report) {
   std::string input;
   for (size_t i = 0; i < report->refs.size(); ++i) {
     // The commits of such a ref were left out, and a hook that failed on them would refuse all.
-    if (report->refs[i].refusal == reason::kShallowNotAllowed) continue;
+    if (report->refs[i].is_left_out) continue;
     const PushCommand& command = context_.request->commands[i];
     const bool is_one_word = std::none_of(command.name.begin(), command.name.end(),
                                           [](unsigned char c) { return c <= ' '; });
@@ -294,6 +300,7 @@ HookPlace PushHooks::PlaceOf(Hook hook) const {
   if (!is_finishing_) place.cancellation = context_.cancellation;
   place.search_path = objects::HookSearchPath();
   const auto set = [&place](absl::string_view name, absl::string_view value) {
+    REPOTXN_DCHECK(IsServerHookVariable(name));
     if (!value.empty()) place.variables.push_back(absl::StrCat(name, "=", value));
   };
   set("REMOTE_USER", context_.client->actor);
@@ -303,6 +310,9 @@ HookPlace PushHooks::PlaceOf(Hook hook) const {
     set("REPOTXN_REPOSITORY_ID", id->ToHex());
   }
   if (lsn_ != wal::Lsn::Zero()) set("REPOTXN_LSN", absl::StrCat(lsn_.value()));
+  for (const auto& [name, value] : context_.client->hook_variables) {
+    place.variables.push_back(absl::StrCat(name, "=", value));
+  }
   return place;
 }
 

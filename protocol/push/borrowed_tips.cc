@@ -30,17 +30,18 @@ absl::StatusOr<std::vector<RepositoryId>> Chain(txn::Transaction& transaction,
 absl::StatusOr<std::vector<ObjectId>> BorrowedTips(txn::Transaction& transaction,
                                                    const RepositoryId& id,
                                                    absl::flat_hash_set<ObjectId> known,
+                                                   absl::Span<const std::string> hidden,
                                                    size_t tips_max) {
   std::vector<ObjectId> tips;
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, Chain(transaction, id));
   for (const RepositoryId& pool : chain) {
-    REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(transaction, pool));
+    REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(transaction, pool, {}));
     // Branches go first, and are known by the time all refs are walked.
     for (const char* prefix : {"refs/heads/", ""}) {
       if (tips.size() == tips_max) return tips;
       REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection listed, transaction.SelectRefs(pool, {prefix}));
       listed.refs.ForEach([&](const refs::RefList::Ref& ref) {
-        if (ref.hex.empty() || policy.IsHidden(ref.name)) return true;
+        if (ref.hex.empty() || policy.IsHidden(ref.name) || objects::IsRefHidden(hidden, ref.name)) return true;
         const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(ref.hex);
         if (oid.ok() && known.insert(*oid).second) tips.push_back(*oid);
         return tips.size() < tips_max;

@@ -8,10 +8,12 @@
 #define REPOTXN_PROTOCOL_BORROWED_TIPS_H_
 
 #include <cstddef>
+#include <string>
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "storage/object_id.h"
 #include "txn/transaction.h"
 
@@ -21,10 +23,11 @@ namespace repotxn::protocol {
 inline constexpr size_t kBorrowedTipsMax = 2000;
 
 // Values of the refs of all repositories on the alternates chain of `id`, each once, without those in
-// `known` and those that the owner of the ref hides (its transfer.hideRefs). At most `tips_max`.
+// `known` and those that the owner of the ref hides (its transfer.hideRefs) or that the patterns `hidden` do. At most `tips_max`.
 absl::StatusOr<std::vector<ObjectId>> BorrowedTips(txn::Transaction& transaction,
                                                    const RepositoryId& id,
                                                    absl::flat_hash_set<ObjectId> known,
+                                                   absl::Span<const std::string> hidden,
                                                    size_t tips_max = kBorrowedTipsMax);
 
 }  // namespace repotxn::protocol

@@ -75,9 +75,11 @@ absl::Status JudgeDeletion(txn::Transaction& txn, const RepositoryId& id, const 
 
 }  // namespace
 
-absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const RepositoryId& id) {
+absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const RepositoryId& id, const RequestSettings& request) {
   REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config, txn::ReadSettings(txn, id));
-  return PushPolicy::Parse(config);
+  REPOTXN_ASSIGN_OR_RETURN(PushPolicy policy, PushPolicy::Parse(config));
+  policy.Override(request);
+  return policy;
 }
 
 absl::Status CheckHttpPushes(const PushPolicy& policy) {

@@ -24,8 +24,8 @@
 
 namespace repotxn::protocol {
 
-// From the repository's own `config`. A file that is malformed is kFailedPrecondition.
-absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const RepositoryId& id);
+// From the repository's own `config`, and then `request`. A file that is malformed is kFailedPrecondition.
+absl::StatusOr<PushPolicy> ReadPushPolicy(txn::Transaction& txn, const RepositoryId& id, const RequestSettings& request);
 // kPermissionDenied if http.receivepack is false.
 absl::Status CheckHttpPushes(const PushPolicy& policy);
 // The value with symbolic refs followed, at most 5 times; absent when the chain ends nowhere.

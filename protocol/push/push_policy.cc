@@ -91,6 +91,16 @@ absl::StatusOr<PushPolicy> PushPolicy::Parse(const objects::ParsedConfig& config
   return policy;
 }
 
+void PushPolicy::Override(const RequestSettings& settings) {
+  hidden.insert(hidden.end(), settings.hidden_refs.begin(), settings.hidden_refs.end());
+  input_bytes_max = settings.pack_bytes_max.value_or(input_bytes_max);
+  deny_deletes = settings.deny_deletes.value_or(deny_deletes);
+  deny_delete_current = settings.deny_delete_current.value_or(deny_delete_current);
+  if (settings.deny_delete_current) warn_delete_current = false;
+  deny_non_fast_forwards = settings.deny_non_fast_forwards.value_or(deny_non_fast_forwards);
+  fsck_objects = settings.fsck_objects.value_or(fsck_objects);
+}
+
 bool PushPolicy::IsHidden(absl::string_view name) const {
   return objects::IsRefHidden(hidden, name);
 }

@@ -14,6 +14,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "objects/config/parsed_config.h"
+#include "protocol/request.h"
 #include "storage/id128.h"
 #include "txn/object_staging.h"
 #include "txn/transaction.h"
@@ -49,6 +50,9 @@ struct PushPolicy {
   // kFailedPrecondition if one of these settings has an invalid value or the configuration includes
   // another file, because the push may be one that it is meant to forbid.
   static absl::StatusOr<PushPolicy> Parse(const objects::ParsedConfig& config);
+
+  // Puts the settings of one request on top of the repository's.
+  void Override(const RequestSettings& settings);
 
   // The last pattern that is the name or a directory of it decides.
   bool IsHidden(absl::string_view name) const;

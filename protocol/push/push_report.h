@@ -66,6 +66,8 @@ struct RefReport {
   std::string target = {};
   // The command for `target`, if the push has one with the same values.
   std::optional<size_t> alias_of = {};
+  // It is refused, and the server has not kept its objects.
+  bool is_left_out = false;
 
   bool ok() const { return refusal.empty(); }
   // Whether the server writes a ref for it.

@@ -10,8 +10,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "objects/error_detail.h"
-#include "objects/git_child.h"
+#include "objects/format/pack_file.h"
 #include "protocol/push/server_info.h"
+#include "protocol/wire/host_calls.h"
 #include "protocol/wire/served_format.h"
 #include "refs/ref_name.h"
 #include "storage/base/check.h"
@@ -19,6 +20,7 @@
 #include "txn/read_only.h"
 #include "txn/ref_selection.h"
 #include "txn/shallow_push.h"
+#include "txn/staged_pack.h"
 
 namespace repotxn::protocol {
 namespace {
@@ -28,6 +30,7 @@ using refs::RefValue;
 
 constexpr absl::string_view kBranches = "refs/heads/";
 constexpr absl::Duration kAncestryTimeout = absl::Minutes(2);
+constexpr size_t kDroppedPieceBytes = 64 << 10;
 
 absl::Status RepositoryReplaced() {
   return absl::FailedPreconditionError("the repository was deleted or moved during the push");
@@ -65,7 +68,21 @@ class PushSession::Pending final : public PendingPush {
     const PushCommand& command = session_.request_.commands[index];
     if (command.is_delete()) return false;
     if (command.is_create()) return true;
-    return session_.IsFastForward(index);
+    return session_.IsFastForward(index, &history_);
+  }
+
+  int64_t pack_bytes() const override { return session_.pack_bytes_; }
+
+  absl::StatusOr<std::vector<ObjectId>> NewCommits(absl::Span<const PushedRef> updates) override {
+    std::vector<ObjectId> tips;
+    for (const PushedRef& ref : updates) {
+      REPOTXN_ASSIGN_OR_RETURN(const size_t index, IndexOf(ref));
+      const PushCommand& command = session_.request_.commands[index];
+      if (!command.is_delete()) tips.push_back(command.new_value);
+    }
+    if (tips.empty()) return tips;
+    REPOTXN_RETURN_IF_ERROR(session_.BeginSearch(&history_));
+    return history_->NewCommits(tips);
   }
 
   void Refuse(const PushedRef& ref, absl::string_view why) override {
@@ -90,6 +107,7 @@ class PushSession::Pending final : public PendingPush {
   BandWriter& out_;
   std::vector<PushedRef> refs_;
   absl::flat_hash_map<std::string, size_t> indexes_;  // Of the commands, by name.
+  std::unique_ptr<PushedHistory> history_;  // Null until the callback needs it.
 };
 
 PushSession::PushSession(Context context, const PushRequest& request)
@@ -122,6 +140,9 @@ absl::Status PushSession::Prepare() {
   index_options_.pack_bytes_max = context_.options->pack_bytes_max;
   if (id.ok()) return PrepareExisting(*txn, *id);
   hooks_ = server_hooks_;
+  policy_.Override(context_.client->settings);
+  REPOTXN_RETURN_IF_ERROR(policy_.ApplyTo(*txn, RepositoryId(), &index_options_));
+  judge_.Route(policy_, &settled_);
   judge_.JudgeWithoutRepository(&settled_);
   if (request_.capabilities.object_format != context_.options->create_format &&
       !context_.client->chooses_object_format) {
@@ -137,7 +158,7 @@ absl::Status PushSession::Prepare() {
 absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const RepositoryId& id) {
   // The push itself may need no Git, but the hooks that follow its commit do.
   REPOTXN_RETURN_IF_ERROR(CheckRefFormatIsServed(txn, id));
-  REPOTXN_ASSIGN_OR_RETURN(policy_, ReadPushPolicy(txn, id));
+  REPOTXN_ASSIGN_OR_RETURN(policy_, ReadPushPolicy(txn, id, context_.client->settings));
   if (context_.is_stateless) REPOTXN_RETURN_IF_ERROR(CheckHttpPushes(policy_));
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, txn.Describe(id));
   if (info.format != request_.capabilities.object_format) {
@@ -155,6 +176,12 @@ absl::Status PushSession::PrepareExisting(txn::Transaction& txn, const Repositor
     return absl::OkStatus();
   }
   REPOTXN_RETURN_IF_ERROR(policy_.ApplyTo(txn, id, &index_options_));
+  if (request_.has_pack()) {
+    // An invalid quota is reported before the commit, and only if the push adds objects.
+    const absl::StatusOr<std::optional<int64_t>> quota = txn::ReadQuota(txn, id);
+    if (!absl::IsFailedPrecondition(quota.status())) REPOTXN_RETURN_IF_ERROR(quota.status());
+    quota_ = quota.value_or(std::nullopt);
+  }
   REPOTXN_ASSIGN_OR_RETURN(hooks_, ReadHookSet(txn, id, policy_, server_hooks_));
   REPOTXN_RETURN_IF_ERROR(HintAtMissingHooksPath(txn, id, policy_, &hooks_));
 
@@ -186,10 +213,79 @@ absl::Status PushSession::FailUnpack(const absl::Status& status, BandWriter& out
   return status;
 }
 
-absl::Status PushSession::IndexPack(const txn::ByteSource& pack) {
+absl::Status PushSession::ReceivePackWithinQuota(const txn::ByteSource& pack) {
+  const size_t empty_pack_bytes =
+      static_cast<size_t>(objects::kPackHeaderBytes) + ObjectIdBytes(request_.capabilities.object_format);
+  const auto reserve = [this](int64_t bytes) {
+    if (!quota_) return absl::OkStatus();
+    absl::Status reserved = reservation_.Reserve(*existing_, *quota_, bytes);
+    if (txn::IsOverQuota(reserved)) over_quota_ = reserved;
+    return reserved;
+  };
+  size_t received = 0;
+  absl::Status status = IndexPack([&](absl::Span<char> buffer) -> absl::StatusOr<size_t> {
+    REPOTXN_RETURN_IF_ERROR(over_quota_);
+    REPOTXN_ASSIGN_OR_RETURN(const size_t size, pack(buffer));
+    received += size;
+    // A pack without objects is not stored, so a full repository can still get a branch.
+    if (received > empty_pack_bytes) REPOTXN_RETURN_IF_ERROR(reserve(static_cast<int64_t>(received)));
+    return size;
+  });
+  if (!over_quota_.ok()) return DropPack(pack);
+  REPOTXN_RETURN_IF_ERROR(status);
+  // Indexing adds the delta bases that the client has left out.
+  REPOTXN_ASSIGN_OR_RETURN(pack_bytes_, txn::StagedPackBytes(*staging_));
+  if (pack_bytes_ > 0) status = reserve(pack_bytes_);
+  if (over_quota_.ok()) return status;
+  return DropPack([](absl::Span<char>) { return size_t{0}; });
+}
+
+absl::Status PushSession::DropPack(const txn::ByteSource& rest) {
+  for (size_t i = 0; i < request_.commands.size(); ++i) {
+    if (request_.commands[i].is_delete()) continue;
+    RefReport& ref = settled_.refs[i];
+    if (ref.ok()) ref.refusal = CleanLine(over_quota_.message());
+    ref.is_left_out = true;
+  }
+  staging_ = nullptr;
+  shallow_roots_.clear();
+  pack_bytes_ = 0;
+  if (!Narrow(&settled_)) {
+    runs_hooks_before_ = false;
+    return absl::OkStatus();
+  }
+  // The deletions must not commit if the client hangs up before the end of its pack.
+  std::vector<char> buffer(kDroppedPieceBytes);
+  for (int64_t left = context_.options->pack_bytes_max; left >= 0;) {
+    REPOTXN_ASSIGN_OR_RETURN(const size_t size, rest(absl::MakeSpan(buffer)));
+    if (size == 0) return runs_hooks_before_ ? MakeStaging() : absl::OkStatus();
+    left -= static_cast<int64_t>(size);
+  }
+  return absl::InvalidArgumentError(
+      absl::StrCat("invalid pack: expected at most ", context_.options->pack_bytes_max, " bytes"));
+}
+
+absl::Status PushSession::ReserveStaged(txn::Transaction& txn) {
+  // The whole pack is stored even if only a deletion is left of the push.
+  bool only_deletes = pack_bytes_ == 0;
+  for (size_t i = 0; i < request_.commands.size(); ++i) {
+    if (attempt_.refs[i].ok() && !request_.commands[i].is_delete()) only_deletes = false;
+  }
+  if (only_deletes) return absl::OkStatus();
+  absl::Status reserved = reservation_.ReserveStaged(txn, repository_);
+  if (!reserved.ok()) attempt_.RefuseAll(CleanLine(reserved.message()));
+  return reserved;
+}
+
+absl::Status PushSession::MakeStaging() {
   REPOTXN_ASSIGN_OR_RETURN(staging_,
                            context_.store->StageObjects(transaction_id_, context_.client->path,
                                                         request_.capabilities.object_format));
+  return absl::OkStatus();
+}
+
+absl::Status PushSession::IndexPack(const txn::ByteSource& pack) {
+  REPOTXN_RETURN_IF_ERROR(MakeStaging());
   if (!request_.has_pack()) return absl::OkStatus();
   index_options_.timeout = context_.client->deadline - absl::Now();
   if (!policy_.shallow_update || request_.shallow.empty()) {
@@ -197,8 +293,9 @@ absl::Status PushSession::IndexPack(const txn::ByteSource& pack) {
         const std::vector<ObjectId> cut,
         txn::IndexWholeHistories(*staging_, pack, index_options_, request_.shallow));
     for (size_t i = 0; i < request_.commands.size(); ++i) {
-      if (std::binary_search(cut.begin(), cut.end(), request_.commands[i].new_value))
-        settled_.refs[i].refusal = std::string(reason::kShallowNotAllowed);
+      if (!std::binary_search(cut.begin(), cut.end(), request_.commands[i].new_value)) continue;
+      settled_.refs[i].refusal = std::string(reason::kShallowNotAllowed);
+      settled_.refs[i].is_left_out = true;
     }
     return absl::OkStatus();
   }
@@ -235,6 +332,8 @@ PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Re
   attempt_ = settled_;
   tracked_->SetStage("waiting");
   if (has_commands) Commit(out, result);
+  reservation_.Release();
+  result->status.Update(over_quota_);
   if (const absl::Status aborted = tracked_->Check(); !aborted.ok()) {
     // A hook that was killed has not declined the push.
     for (RefReport& ref : attempt_.refs) ref.refusal = CleanLine(aborted.message());
@@ -254,7 +353,7 @@ PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Re
 absl::Status PushSession::Receive(const txn::ByteSource& pack, BandWriter& out) {
   if (!runs_hooks_before_ && !Narrow(&settled_)) return absl::OkStatus();
   if (request_.has_pack() || runs_hooks_before_) {
-    if (const absl::Status status = IndexPack(pack); !status.ok()) return FailUnpack(status, out);
+    if (const absl::Status status = ReceivePackWithinQuota(pack); !status.ok()) return FailUnpack(status, out);
   }
   out.StartTicking();
   for (const std::string& hint : hooks_.hints) {
@@ -337,7 +436,7 @@ absl::Status PushSession::RunCallback(const PushCallback& callback, txn::Transac
                                       BandWriter& out) {
   if (!callback) return absl::OkStatus();
   Pending pending(*this, txn, out);
-  absl::Status status = callback(pending);
+  absl::Status status = CallHost("a push callback", [&] { return callback(pending); });
   if (!status.ok()) attempt_.RefuseAll(CleanLine(status.message()));
   return status;
 }
@@ -375,6 +474,7 @@ absl::Status PushSession::Body(txn::Transaction& txn, BandWriter& out) {
     // A staged update cannot be taken back alone.
     if (accepted() != staged) attempt_.RefuseAll(reason::kAtomicFailed);
   }
+  if (Narrow(&attempt_)) REPOTXN_RETURN_IF_ERROR(ReserveStaged(txn));
   if (Narrow(&attempt_) && !push_hooks_->Prepare(attempt_)) {
     attempt_.RefuseAll(reason::kAbortedByHook);
   }
@@ -388,7 +488,7 @@ absl::Status PushSession::Body(txn::Transaction& txn, BandWriter& out) {
 }
 
 absl::StatusOr<PushPolicy> PushSession::ReadCurrentPolicy(txn::Transaction& txn) const {
-  REPOTXN_ASSIGN_OR_RETURN(PushPolicy policy, ReadPushPolicy(txn, repository_));
+  REPOTXN_ASSIGN_OR_RETURN(PushPolicy policy, ReadPushPolicy(txn, repository_, context_.client->settings));
   if (context_.is_stateless) REPOTXN_RETURN_IF_ERROR(CheckHttpPushes(policy));
   REPOTXN_ASSIGN_OR_RETURN(const HookSet hooks,
                            ReadHookSet(txn, repository_, policy, server_hooks_));
@@ -448,6 +548,7 @@ void PushSession::ReportOutcome(const txn::CommitResult& result) {
 // Ancestry.
 
 absl::Status PushSession::CheckFastForwards(PushReport* report) {
+  std::unique_ptr<PushedHistory> history;
   for (size_t i = 0; i < request_.commands.size(); ++i) {
     const PushCommand& command = request_.commands[i];
     const bool is_update = !command.is_create() && !command.is_delete();
@@ -455,7 +556,7 @@ absl::Status PushSession::CheckFastForwards(PushReport* report) {
     const bool is_branch =
         absl::StartsWith(command.name, kBranches) || absl::StartsWith(ref.target, kBranches);
     if (!ref.is_applied() || !is_update || !is_branch) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const bool is_fast_forward, IsFastForward(i));
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_fast_forward, IsFastForward(i, &history));
     if (is_fast_forward) continue;
     ref.refusal = std::string(reason::kNonFastForward);
     ref.detail = absl::StrCat("error: denying non-fast-forward ", command.name,
@@ -464,25 +565,27 @@ absl::Status PushSession::CheckFastForwards(PushReport* report) {
   return absl::OkStatus();
 }
 
-absl::StatusOr<bool> PushSession::IsFastForward(size_t index) {
+absl::StatusOr<bool> PushSession::IsFastForward(size_t index, std::unique_ptr<PushedHistory>* history) {
   if (fast_forwards_[index].has_value()) return *fast_forwards_[index];
   const PushCommand& command = request_.commands[index];
-  REPOTXN_RETURN_IF_ERROR(staging_->MakeDirectory());
-  objects::GitCommand git;
-  git.repository = staging_->absolute_path();
-  git.arguments = {"merge-base", "--is-ancestor", command.old_value.ToHex(),
-                   command.new_value.ToHex()};
-  git.is_check = true;
-  git.lock_fd = context_.store->lock_descriptor();
-  objects::RunLimits limits;
-  limits.timeout = kAncestryTimeout;
-  REPOTXN_ASSIGN_OR_RETURN(const objects::GitResult result,
-                           objects::RunGit(git, objects::TextSource(""), limits));
-  if (result.exit_code != 0 && result.exit_code != 1) {
-    return absl::FailedPreconditionError("the ancestry of a pushed commit cannot be read");
-  }
-  fast_forwards_[index] = result.exit_code == 0;
+  REPOTXN_RETURN_IF_ERROR(BeginSearch(history));
+  REPOTXN_ASSIGN_OR_RETURN(fast_forwards_[index], (*history)->IsAncestor(command.old_value, command.new_value));
   return *fast_forwards_[index];
+}
+
+absl::Status PushSession::BeginSearch(std::unique_ptr<PushedHistory>* history) {
+  // Only deletions are left, and a callback has asked about a refused ref.
+  if (staging_ == nullptr) return absl::InvalidArgumentError("refused ref in a push callback: expected one of refs()");
+  search_deadline_ = std::min(context_.client->deadline, absl::Now() + kAncestryTimeout);
+  if (*history != nullptr) return absl::OkStatus();
+  const auto check = [this] {
+    if (absl::Now() < search_deadline_) return tracked_->Check();
+    return absl::DeadlineExceededError("searching the history of the push took too long");
+  };
+  auto opened = PushedHistory::Open({context_.store, existing_, &request_, staging_.get(), shallow_roots_, check});
+  if (absl::IsNotFound(opened.status())) return RepositoryReplaced();
+  REPOTXN_ASSIGN_OR_RETURN(*history, std::move(opened));
+  return absl::OkStatus();
 }
 
 }  // namespace repotxn::protocol

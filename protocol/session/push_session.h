@@ -19,12 +19,14 @@
 #include "protocol/push/push_judge.h"
 #include "protocol/push/push_report.h"
 #include "protocol/push/push_request.h"
+#include "protocol/push/pushed_history.h"
 #include "protocol/push/recent_changes.h"
 #include "protocol/request.h"
 #include "protocol/result.h"
 #include "txn/activity.h"
 #include "txn/hook_directory.h"
 #include "txn/object_staging.h"
+#include "txn/quota.h"
 #include "txn/repository_path.h"
 #include "txn/store.h"
 
@@ -75,14 +77,23 @@ class PushSession {
   // Reports and returns `status`, an error of the pack.
   absl::Status FailUnpack(const absl::Status& status, BandWriter& out);
 
+  // Step 2. A pack that exceeds the quota is no error, but sets over_quota_.
+  absl::Status ReceivePackWithinQuota(const txn::ByteSource& pack);
+  absl::Status MakeStaging();
   absl::Status IndexPack(const txn::ByteSource& pack);
+  // Refuses the commands that need the pack, and discards it with its unread `rest`.
+  absl::Status DropPack(const txn::ByteSource& rest);
+  // Reserves what the transaction is about to commit, unless the push only deletes refs.
+  absl::Status ReserveStaged(txn::Transaction& txn);
   absl::Status RunHooksBefore();
   // The built-in checks that precede the update hook.
   absl::Status JudgeForUpdateHook();
 
-  // Refuses what does not descend from the old value; asks Git once for each command.
+  // Refuses what does not descend from the old value; searches once for each command.
   absl::Status CheckFastForwards(PushReport* report);
-  absl::StatusOr<bool> IsFastForward(size_t index);
+  absl::StatusOr<bool> IsFastForward(size_t index, std::unique_ptr<PushedHistory>* history);
+  // Opens `*history` if it is null, and starts the time limit of one question to it.
+  absl::Status BeginSearch(std::unique_ptr<PushedHistory>* history);
 
   absl::Status Body(txn::Transaction& txn, BandWriter& out);
   // The policy at the snapshot; an error if the hooks that ran are no longer the repository's.
@@ -109,6 +120,12 @@ class PushSession {
   bool runs_hooks_before_ = false;
   PushPolicy policy_;
   txn::IndexPackOptions index_options_;
+  std::optional<int64_t> quota_;
+
+  txn::QuotaReservation reservation_{context_.store};
+  absl::Status over_quota_;  // why the pack was dropped
+  int64_t pack_bytes_ = 0;   // of the pushed pack, as it is stored
+  absl::Time search_deadline_;
 
   std::shared_ptr<txn::ObjectStaging> staging_;  // null: only deletions, and no hooks
   std::vector<ObjectId> shallow_roots_;

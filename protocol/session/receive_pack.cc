@@ -54,7 +54,7 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const Request& requ
   REPOTXN_RETURN_IF_ERROR(CheckRefFormatIsServed(*txn, *id));
   shown.repository = *id;
   shown.format = info.format;
-  REPOTXN_ASSIGN_OR_RETURN(shown.policy, ReadPushPolicy(*txn, *id));
+  REPOTXN_ASSIGN_OR_RETURN(shown.policy, ReadPushPolicy(*txn, *id, request.settings));
   if (shown.policy.advertise_session_id) shown.session_id = txn->id().ToHex();
   REPOTXN_ASSIGN_OR_RETURN(txn::RefSelection all, txn->SelectRefs(*id, {""}));
   RefCompleter completer(*txn, *id, /*peel=*/false);
@@ -70,7 +70,7 @@ absl::StatusOr<Advertised> ReadAdvertised(txn::Store* store, const Request& requ
     if (oid.ok() && !shown.policy.IsHidden(ref.name)) known.insert(*oid);
     return true;
   });
-  REPOTXN_ASSIGN_OR_RETURN(shown.borrowed, BorrowedTips(*txn, *id, std::move(known)));
+  REPOTXN_ASSIGN_OR_RETURN(shown.borrowed, BorrowedTips(*txn, *id, std::move(known), request.settings.hidden_refs));
   return shown;
 }
 

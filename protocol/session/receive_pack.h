@@ -5,7 +5,8 @@
 //      A refused command gets its reason and the others go on; with `atomic` all are refused. When
 //      none is left, the pack is not even read. With hooks, judging waits until step 3.
 //   2. The pack is taken from the connection as it comes, and the links of what it holds are proved:
-//      here when it is small and plain, else by one `git index-pack` in a staging directory.
+//      here when it is small and plain, else by one `git index-pack` in a staging directory. Under a quota it reserves
+//      its bytes as they come; if they do not fit, the pack is dropped and only deletions go on.
 //   3. Only if there are hooks: `pre-receive`, `proc-receive` and `update` run in a copy of the
 //      repository, once, whatever step 5 has to repeat. What they write commits with the push.
 //   4. The pack becomes payload: a small one travels in the log entry, any other is synced.

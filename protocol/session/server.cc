@@ -2,9 +2,12 @@
 
 #include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "absl/time/clock.h"
 #include "protocol/fetch/upload_pack.h"
 #include "protocol/session/receive_pack.h"
+#include "protocol/session/request_check.h"
+#include "protocol/wire/host_calls.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
@@ -16,37 +19,60 @@ absl::Status CheckDeadline(absl::Time deadline) {
 }
 
 // Wraps the caller's stream: begins the response once, stops reading at the deadline, and writes
-// nothing after a failed write, which may have cut a packet.
+// nothing after a failed write, which may have cut a packet. After an exception it calls nothing.
 class SessionStream final : public Stream {
  public:
   SessionStream(Stream& stream, absl::Time deadline) : stream_(stream), deadline_(deadline) {}
 
   absl::StatusOr<size_t> Read(absl::Span<char> buffer) override {
     REPOTXN_RETURN_IF_ERROR(CheckDeadline(deadline_));
-    return stream_.Read(buffer);
+    absl::StatusOr<size_t> size;
+    REPOTXN_RETURN_IF_ERROR(Call("Stream::Read", [&] { size = stream_.Read(buffer); }));
+    return size;
   }
   absl::Status Write(absl::string_view bytes) override {
     BeginResponse();
-    if (write_status_.ok()) write_status_ = stream_.Write(bytes);
+    REPOTXN_RETURN_IF_ERROR(write_status_);
+    REPOTXN_RETURN_IF_ERROR(Call("Stream::Write", [&] { write_status_ = stream_.Write(bytes); }));
     return write_status_;
   }
   void BeginResponse() override {
-    if (!std::exchange(responded_, true)) stream_.BeginResponse();
+    if (!thrown_.ok() || std::exchange(responded_, true)) return;
+    Notify("Stream::BeginResponse", [&] { stream_.BeginResponse(); });
   }
   bool SetKeepAlive(absl::string_view packet, absl::Duration interval) override {
-    return stream_.SetKeepAlive(packet, interval);
+    bool has_timer = false;
+    Notify("Stream::SetKeepAlive", [&] { has_timer = stream_.SetKeepAlive(packet, interval); });
+    return has_timer;
   }
-  void SetResponseLength(size_t bytes) override { stream_.SetResponseLength(bytes); }
+  void SetResponseLength(size_t bytes) override {
+    Notify("Stream::SetResponseLength", [&] { stream_.SetResponseLength(bytes); });
+  }
 
   Result Finish(Result result) const {
     result.responded = responded_;
+    result.status.Update(thrown_);
     return result;
   }
 
  private:
+  // For a method that has no error to return. The next read or write reports its exception.
+  void Notify(absl::string_view name, absl::FunctionRef<void()> method) {
+    if (!thrown_.ok()) return;
+    thrown_ = CallHost(name, [&] {
+      method();
+      return absl::OkStatus();
+    });
+  }
+  absl::Status Call(absl::string_view name, absl::FunctionRef<void()> method) {
+    Notify(name, method);
+    return thrown_;
+  }
+
   Stream& stream_;
   const absl::Time deadline_;
   absl::Status write_status_;
+  absl::Status thrown_;
   bool responded_ = false;
 };
 
@@ -66,7 +92,9 @@ absl::Status Server::Admit(const Request& request) const {
     return absl::InvalidArgumentError("invalid request: expected a repository path");
   }
   REPOTXN_RETURN_IF_ERROR(CheckDeadline(request.deadline));
-  return authorize_ ? authorize_(request) : absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(CheckHostAdditions(request));
+  if (!authorize_) return absl::OkStatus();
+  return CallHost("the authorize callback", [&] { return authorize_(request); });
 }
 
 Result Server::Serve(const Request& request, Stream& stream) {

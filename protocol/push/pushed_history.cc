@@ -1,0 +1,132 @@
+#include "protocol/push/pushed_history.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
+#include "protocol/push/push_judge.h"
+#include "storage/status_macros.h"
+#include "txn/ref_selection.h"
+#include "txn/staged_pack.h"
+#include "txn/stored_objects.h"
+
+namespace repotxn::protocol {
+namespace {
+
+// The largest commit or tag that a push may bring.
+constexpr int64_t kPushedCommitBytesMax = 256 << 20;
+
+// The caller's argument names an object that does not exist.
+absl::Status MissingFromPush(const absl::Status& status) {
+  if (!absl::IsNotFound(status)) return status;
+  return absl::FailedPreconditionError(
+      "the ancestry of a pushed commit cannot be read: an object is missing");
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<PushedHistory>> PushedHistory::Open(Context context) {
+  std::unique_ptr<PushedHistory> history(new PushedHistory(std::move(context)));
+  const Context& given = history->context_;
+  history->shallow_.insert(given.shallow_roots.begin(), given.shallow_roots.end());
+  if (given.repository) REPOTXN_RETURN_IF_ERROR(history->OpenRepository());
+  REPOTXN_ASSIGN_OR_RETURN(history->objects_, txn::LookupWithStagedPack(*given.staging));
+  return history;
+}
+
+absl::Status PushedHistory::OpenRepository() {
+  txn::BeginOptions begin;
+  begin.access = txn::Access::kReadOnly;
+  REPOTXN_ASSIGN_OR_RETURN(reader_, context_.store->Begin(begin));
+  REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects * stored,
+                           txn::StoredObjects::Of(*reader_, *context_.repository));
+  REPOTXN_ASSIGN_OR_RETURN(stored_, stored->Lookup());
+  const absl::StatusOr<txn::FileValue> file = reader_->ReadFile(*context_.repository, "shallow");
+  if (absl::IsNotFound(file.status())) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(file.status());
+  for (const absl::string_view line : absl::StrSplit(file->content, '\n')) {
+    if (const auto oid = ObjectId::FromHex(line, format()); oid.ok()) shallow_.insert(*oid);
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<objects::ObjectInfo> PushedHistory::Info(const ObjectId& oid) {
+  REPOTXN_RETURN_IF_ERROR(context_.check());
+  return objects_->Info(oid);
+}
+
+absl::StatusOr<objects::ObjectContent> PushedHistory::Read(const ObjectId& oid) {
+  REPOTXN_RETURN_IF_ERROR(context_.check());
+  // A full read of a stored object would first list the directory of the pushed pack again.
+  absl::StatusOr<objects::ObjectContent> object = objects_->ReadListed(oid);
+  return object.ok() ? std::move(object) : objects_->ReadAtMost(oid, kPushedCommitBytesMax);
+}
+
+absl::StatusOr<bool> PushedHistory::Has(const ObjectId& commit) {
+  if (stored_ == nullptr) return false;
+  // Most answers are no, and Exists() lists the packs again before each of those. Once is enough.
+  if (!has_listed_packs_) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, stored_->Exists(commit));
+    has_listed_packs_ = !exists;
+    return exists;
+  }
+  const absl::Status found = stored_->Locate(commit).status();
+  if (absl::IsNotFound(found)) return false;
+  REPOTXN_RETURN_IF_ERROR(found);
+  return true;
+}
+
+absl::StatusOr<std::vector<ObjectId>> PushedHistory::Tips(NewCommitWalk::Refs which) {
+  const RepositoryId& id = *context_.repository;
+  std::vector<ObjectId> values;
+  if (which == NewCommitWalk::Refs::kLikely) {
+    // The old values in the commands are only the client's claim.
+    std::vector<refs::RefName> names = {refs::RefName::Head()};
+    for (const PushCommand& command : context_.request->commands) {
+      auto name = refs::RefName::Parse(command.name);
+      if (name.ok() && !command.is_create()) names.push_back(*std::move(name));
+    }
+    for (const refs::RefName& name : names) {
+      REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value, ReadResolved(*reader_, id, name));
+      if (value.is_object()) values.push_back(value.oid());
+    }
+  } else {
+    REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection all, reader_->SelectRefs(id, {""}));
+    all.refs.ForEach([&](const refs::RefList::Ref& ref) {
+      // A symbolic ref has no value here, and its target is listed too.
+      if (const auto oid = ObjectId::FromHex(ref.hex, format()); oid.ok()) values.push_back(*oid);
+      return true;
+    });
+  }
+  std::sort(values.begin(), values.end());
+  values.erase(std::unique(values.begin(), values.end()), values.end());
+  std::vector<ObjectId> commits;
+  for (const ObjectId& value : values) {
+    REPOTXN_RETURN_IF_ERROR(context_.check());
+    const absl::StatusOr<objects::ObjectLookup::Peeled> peeled = stored_->Peel(value);
+    // The ref was deleted and its objects were pruned after the snapshot.
+    if (absl::IsNotFound(peeled.status())) continue;
+    REPOTXN_RETURN_IF_ERROR(peeled.status());
+    if (peeled->type == objects::ObjectType::kCommit) commits.push_back(peeled->oid);
+  }
+  return commits;
+}
+
+absl::StatusOr<bool> PushedHistory::IsAncestor(const ObjectId& ancestor,
+                                               const ObjectId& descendant) {
+  const absl::StatusOr<bool> is_ancestor = objects::IsAncestorOf(*this, ancestor, descendant);
+  REPOTXN_RETURN_IF_ERROR(MissingFromPush(is_ancestor.status()));
+  return *is_ancestor;
+}
+
+absl::StatusOr<std::vector<ObjectId>> PushedHistory::NewCommits(absl::Span<const ObjectId> tips) {
+  std::vector<ObjectId> commits;
+  for (const ObjectId& tip : tips) {
+    const absl::StatusOr<objects::ObjectLookup::Peeled> peeled = objects_->Peel(tip);
+    REPOTXN_RETURN_IF_ERROR(MissingFromPush(peeled.status()));
+    if (peeled->type == objects::ObjectType::kCommit) commits.push_back(peeled->oid);
+  }
+  return walk_.From(commits);
+}
+
+}  // namespace repotxn::protocol

@@ -1,0 +1,78 @@
+// The commits of a push and of its repository, read in this process. Private to protocol/.
+//
+// It reads the repository in a transaction of its own. Its reads of refs are therefore not
+// declared in the push, which would otherwise conflict with every other push to the repository.
+//
+// Not thread-safe. The arguments of Open() must outlive it.
+#ifndef REPOTXN_PROTOCOL_PUSH_PUSHED_HISTORY_H_
+#define REPOTXN_PROTOCOL_PUSH_PUSHED_HISTORY_H_
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/types/span.h"
+#include "objects/read/object_graph.h"
+#include "objects/read/object_links.h"
+#include "objects/read/object_lookup.h"
+#include "protocol/push/new_commit_walk.h"
+#include "protocol/push/push_request.h"
+#include "txn/object_staging.h"
+#include "txn/store.h"
+
+namespace repotxn::protocol {
+
+class PushedHistory final : private objects::ObjectSource, private NewCommitWalk::Repository {
+ public:
+  struct Context {
+    txn::Store* store = nullptr;
+    std::optional<RepositoryId> repository;  // No value if the push creates it.
+    const PushRequest* request = nullptr;
+    txn::ObjectStaging* staging = nullptr;  // Its pack is indexed.
+    // The commits that the push adds to the repository's shallow file.
+    absl::Span<const ObjectId> shallow_roots;
+    // Asked before each read. An error ends the call with that error.
+    std::function<absl::Status()> check;
+  };
+
+  // kNotFound if the repository was deleted.
+  static absl::StatusOr<std::unique_ptr<PushedHistory>> Open(Context context);
+
+  // These peel tags. kFailedPrecondition if an argument is missing, kDataLoss for damage, and
+  // kOutOfRange beyond 10 million parent links.
+  //
+  // Whether `descendant` is or reaches `ancestor`. kFailedPrecondition if one is no commit.
+  absl::StatusOr<bool> IsAncestor(const ObjectId& ancestor, const ObjectId& descendant);
+  // The commits that `tips` reach and no ref of the repository does, parents first.
+  absl::StatusOr<std::vector<ObjectId>> NewCommits(absl::Span<const ObjectId> tips);
+
+ private:
+  explicit PushedHistory(Context context) : context_(std::move(context)) {}
+  absl::Status OpenRepository();
+
+  ObjectFormat format() const override { return context_.request->capabilities.object_format; }
+  absl::StatusOr<objects::ObjectInfo> Info(const ObjectId& oid) override;
+  absl::StatusOr<objects::ObjectContent> Read(const ObjectId& oid) override;
+  absl::StatusOr<bool> IsShallow(const ObjectId& commit) override {
+    return shallow_.contains(commit);
+  }
+
+  absl::StatusOr<bool> Has(const ObjectId& commit) override;
+  absl::StatusOr<std::vector<ObjectId>> Tips(NewCommitWalk::Refs which) override;
+
+  const Context context_;
+  // Both are null if the push creates the repository.
+  std::unique_ptr<txn::Transaction> reader_;
+  std::shared_ptr<objects::ObjectLookup> stored_;
+  std::shared_ptr<objects::ObjectLookup> objects_;  // The pushed ones, then the stored ones.
+  objects::ShallowCommits shallow_;
+  bool has_listed_packs_ = false;
+  NewCommitWalk walk_{this, this};
+};
+
+}  // namespace repotxn::protocol
+
+#endif  // REPOTXN_PROTOCOL_PUSH_PUSHED_HISTORY_H_
