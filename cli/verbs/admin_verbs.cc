@@ -51,12 +51,23 @@ std::string Repository(const Arguments& arguments, absl::string_view part = "") 
   return absl::StrCat("repositories/", arguments.Operand(0), part.empty() ? "" : "/-/", part);
 }
 
-CallOr RepoReadOnly(const Arguments& a) {
-  if (a.operands.size() < 2) return Of("GET", Repository(a, "read-only"), a);
-  Call call = Of("PUT", Repository(a, "read-only"), a);
+CallOr ShowOrSetSwitch(const Arguments& a, absl::string_view part, const char* field) {
+  if (a.operands.size() < 2) return Of("GET", Repository(a, part), a);
+  Call call = Of("PUT", Repository(a, part), a);
   // The route refuses any other word.
   const bool is_state = a.Operand(1) == "on" || a.Operand(1) == "off";
-  call.body = JsonText({{"read_only", is_state ? Json(a.Operand(1) == "on") : Json()}});
+  call.body = JsonText({{field, is_state ? Json(a.Operand(1) == "on") : Json()}});
+  return call;
+}
+CallOr RepoReadOnly(const Arguments& a) { return ShowOrSetSwitch(a, "read-only", "read_only"); }
+CallOr RepoShare(const Arguments& a) { return ShowOrSetSwitch(a, "sharing", "sharing"); }
+CallOr RepoFork(const Arguments& a) {
+  Call call = Of("POST", Repository(a, "fork"), a);
+  Json body = {{"path", a.Operand(1)}};
+  if (a.options.count("ref-format") > 0) body["ref_format"] = a.Option("ref-format");
+  // An earlier release would refuse the field.
+  if (a.options.count("network") > 0) body["network"] = true;
+  call.body = JsonText(body);
   return call;
 }
 CallOr RepoQuota(const Arguments& a) {
@@ -351,8 +362,12 @@ VerbGroup BasicVerbs() {
       {{{"repo", "quota"}, "show or set the size that pushes may fill a repository to, such as 2G", {"PATH", "SIZE|none"}, 1, {id}},
        RepoQuota},
       {{{"repo", "fork"}, "create NEW-PATH with the refs of PATH, borrowing its objects",
-        {"PATH", "NEW-PATH"}, 2, {"ref-format", id}},
-       {"POST", "repositories/$1/-/fork", {}, {{"path", "$2"}, {"ref_format", "--ref-format"}}}},
+        {"PATH", "NEW-PATH"}, 2, {"network", "ref-format", id}},
+       RepoFork},
+      {{{"repo", "network"}, "turn the tree of forks that PATH is in into a fork network", {"PATH"}, 1, {id}},
+       {"POST", "repositories/$1/-/network"}},
+      {{{"repo", "share"}, "show or set whether a repository gives its objects to its fork network", {"PATH", "on|off"}, 1, {id}},
+       RepoShare},
       {{{"repo", "migrate"}, "convert a repository's refs to --ref-format; pushes and fetches continue",
         {"PATH"}, 1, {"ref-format", id}},
        RepoMigrate, {.heading = MigrateHeading}},

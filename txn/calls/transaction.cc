@@ -219,7 +219,10 @@ absl::StatusOr<RepositoryId> Transaction::OpenRepository(const RepositoryPath& p
     changes_->reads.repository_paths.push_back(path.text());
   }
   REPOTXN_ASSIGN_OR_RETURN(const auto row, LookUp(*state_, *changes_, path.text()));
-  if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
+  // No server may offer the pool of a fork network under a name of its own.
+  if (!row || !row->repository || locks::IsNetworkPool(*row->repository, path.text())) {
+    return absl::NotFoundError("repository does not exist");
+  }
   REPOTXN_RETURN_IF_ERROR(Touch(*state_, changes_.get(), *row->repository).status());
   return *row->repository;
 }
