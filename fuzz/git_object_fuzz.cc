@@ -1,15 +1,18 @@
 // Any bytes as a commit, tree, tag, entry name, .gitmodules or revision. What passes the checks for
 // new objects must be readable, and encoding a parsed object must not change its links. The walks
-// must see every link that a reader of the object sees.
+// must see every link that a reader of the object sees. The same bytes as the output of
+// `git merge-tree` are refused, or give sorted paths that are fields of them.
 #include <cstdint>
 #include <string>
 #include <vector>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "objects/format/raw_commit.h"
 #include "objects/git_objects.h"
 #include "objects/read/object_links.h"
 #include "objects/read/revision.h"
+#include "objects/write/merge_output.h"
 #include "objects/write/object_rules.h"
 #include "objects/write/special_files.h"
 #include "storage/base/check.h"
@@ -43,6 +46,12 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     for (const TreeEntry& entry : ParseTree(bytes, format).value_or(std::vector<TreeEntry>())) {
       REPOTXN_DCHECK(links.ok() && (entry.mode == EntryMode::kSubmodule ||
                                     absl::c_linear_search(*links, entry.oid)));
+    }
+
+    if (const auto merge = ParseMergeOutput(bytes, format); merge.ok()) {
+      REPOTXN_DCHECK(absl::c_is_sorted(merge->conflicts));
+      for (const std::string& path : merge->conflicts)
+        REPOTXN_DCHECK(absl::StrContains(bytes, '\0' + path + '\0'));
     }
   }
   if (IsDotGit(bytes) || IsDotGitmodules(bytes) || IsDotGitattributes(bytes))

@@ -54,7 +54,7 @@ absl::StatusOr<MissingHistory> FindMissingHistory(ObjectView& source, ObjectView
     const ObjectId oid = open.back();
     open.pop_back();
     // This makes the commit check that the target still has the object.
-    const absl::Status present = target.Require(oid).status();
+    absl::Status present = target.Require(oid).status();
     if (present.ok()) {
       absl::StrAppend(&boundary, "^", oid.ToHex(), "\n");
       continue;

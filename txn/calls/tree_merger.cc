@@ -122,7 +122,7 @@ absl::Status TreeMerger::TakeNewObjects(const ObjectId& tree) {
   while (!open.empty()) {
     const ObjectId oid = open.back();
     open.pop_back();
-    const absl::Status known = batch_->Info(oid).status();
+    absl::Status known = batch_->Info(oid).status();
     if (known.ok()) continue;
     if (!absl::IsNotFound(known)) return known;
     const auto object = objects::MustExist(made_->ReadAtMost(oid, objects::kObjectBytesMax));

@@ -56,9 +56,9 @@ TEST_P(GitCommandTest, GitSeesStagedRefsFilesAndObjects) {
   EXPECT_EQ(InSnapshot(*snapshot, {"update-ref", "refs/heads/main", "old"}), "");
   EXPECT_EQ(InSnapshot(*snapshot, {"pack-refs", "--all"}), "");
   ASSERT_OK_AND_ASSIGN(const auto captured, t_->Capture(snapshot));
-  const txn::CapturedChanges expected{
-      .id = id_,
-      .refs = {{Branch("main"), refs::RefValue::Object(next), refs::RefValue::Object(base_)}}};
+  txn::CapturedChanges expected;
+  expected.id = id_;
+  expected.refs = {{Branch("main"), refs::RefValue::Object(next), refs::RefValue::Object(base_)}};
   EXPECT_EQ(captured.front(), expected);
 
   // The views shared files with the live repository, and have left them alone.
