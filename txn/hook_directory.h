@@ -47,7 +47,8 @@ struct HookWrites {
   }
 };
 
-// Must not outlive its store. Keeps the repository's packs on disk while it exists.
+// Keeps its staging and the repository's packs on disk while it exists. Once the store is closed or
+// destroyed, its calls fail with kUnavailable.
 class HookDirectory {
  public:
   // Copies the newest state of the repository that `staging` was made for, or an empty repository

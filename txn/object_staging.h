@@ -20,7 +20,8 @@
 //   kDeadlineExceeded, kResourceExhausted, kUnavailable as everywhere.
 // After an error nothing is staged.
 //
-// Must not outlive its Store. Single-threaded.
+// An exception from the source of a pack reaches the caller. Once the store is closed or destroyed, calls fail with
+// kUnavailable. Single-threaded.
 #ifndef REPOTXN_TXN_OBJECT_STAGING_H_
 #define REPOTXN_TXN_OBJECT_STAGING_H_
 

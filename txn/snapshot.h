@@ -5,7 +5,7 @@
 // the number of objects. Snapshots of one repository at the same state are shared. Stock Git reads them; nobody
 // writes them.
 //
-// Must not outlive its Store. Thread-safe.
+// It may be released after its Store, but the directory is usable only while that is open. Thread-safe.
 #ifndef REPOTXN_TXN_SNAPSHOT_H_
 #define REPOTXN_TXN_SNAPSHOT_H_
 
