@@ -5,6 +5,7 @@ set(REPOTXN_INTERNAL OFF)
 set(CMAKE_UNITY_BUILD OFF)
 
 file(GLOB sources CONFIGURE_DEPENDS *.cc)
+list(APPEND sources forge/forge.cc)
 if(NOT REPOTXN_CLUSTER)
   list(FILTER sources EXCLUDE REGEX "/three_nodes\\.cc$")
 endif()
@@ -12,11 +13,23 @@ endif()
 add_custom_target(repotxn_examples)
 foreach(source ${sources})
   cmake_path(GET source STEM name)
+  if(name STREQUAL "forge" AND CMAKE_CXX_COMPILER_ID MATCHES Clang AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 15)
+    # Its main program needs std::source_location.
+    add_library(example_forge OBJECT ${source} forge/ssh.cc)
+    target_link_libraries(example_forge PRIVATE repotxn::protocol repotxn_flags)
+    continue()
+  endif()
   add_executable(example_${name} ${source})
   target_link_libraries(example_${name} PRIVATE repotxn::protocol repotxn_flags)
   add_dependencies(repotxn_examples example_${name})
   if(name STREQUAL "three_nodes")
     target_link_libraries(example_${name} PRIVATE repotxn::cluster)
+  elseif(name STREQUAL "forge")
+    # The program that tests the released forge tests this one too, with this header instead of its own.
+    set(driver ${PROJECT_SOURCE_DIR}/tests/released/938f79d/forge/main.cc)
+    target_sources(example_forge PRIVATE forge/ssh.cc ${driver})
+    set_source_files_properties(${driver} PROPERTIES COMPILE_DEFINITIONS FORGE_H_
+      COMPILE_OPTIONS "-w;-include;${CMAKE_CURRENT_SOURCE_DIR}/forge/forge.h")
   endif()
 
   if(REPOTXN_QUICK_SANITIZERS)
@@ -26,7 +39,7 @@ foreach(source ${sources})
     target_compile_options(example_${name} PRIVATE -O0)
     add_test(NAME Example.${name}
       COMMAND ${PROJECT_SOURCE_DIR}/tests/examples/${name} $<TARGET_FILE:example_${name}>)
-    set_tests_properties(Example.${name} PROPERTIES LABELS examples TIMEOUT 240
+    set_tests_properties(Example.${name} PROPERTIES LABELS examples TIMEOUT 240 SKIP_RETURN_CODE 77
       ENVIRONMENT "BIN=${PROJECT_BINARY_DIR};PYTHONDONTWRITEBYTECODE=1")
   endif()
 endforeach()
