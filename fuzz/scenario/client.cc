@@ -5,6 +5,7 @@
 
 #include "fuzz/scenario/observer.h"
 #include "fuzz/scenario/sample_objects.h"
+#include "fuzz/scenario/store/host_calls.h"
 #include "fuzz/scenario/store/settings.h"
 #include "storage/status_macros.h"
 #include "txn/capture.h"
@@ -191,6 +192,9 @@ absl::StatusOr<std::string> Client::Dispatch(txn::Transaction& txn, bool is_read
     case kWriteObject:
     case kSetReadOnly:
     case kRestoreRefs:
+    case kGitSetRef:
+    case kCopyCommits:
+    case kSetQuota:
     case kPush:
       if (is_read_only) return Done(txn.AddPack(names_.IdOf(a[0]), nullptr));
       [[fallthrough]];
@@ -340,7 +344,7 @@ absl::StatusOr<std::string> Client::PerformOnRepository(txn::Transaction& txn,
     case kCapture:
       return Capture(txn, id, *call);
     default:
-      return absl::InternalError("the operation is not a call of Transaction");
+      return PerformHostCall(store_, txn, names_, *call);
   }
 }
 

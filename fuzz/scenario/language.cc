@@ -321,6 +321,12 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kForkNetwork, "fork-network", kWrite, {kRepository, kNewRepository, kPath}},
       {kJoinNetwork, "join-network", kWrite, {kRepository}},
       {kSharePacks, "share-packs", kWrite, {kRepository}},
+      {kGitRefs, "git-refs", kRead, {kRepository}, kGit},
+      {kGitSetRef, "git-set-ref", kWrite, {kRepository, kRef, kObject}, kGit},
+      {kCombine, "combine", kRead, {kRepository, kObject, kObject}, kGit},
+      {kCopyCommits, "copy-commits", kWrite, {kRepository, kRepository, kObject}, kGit},
+      {kSetQuota, "set-quota", kWrite, {kRepository, kSwitch}},
+      {kReserve, "reserve", kRead, {kRepository}},
   };
   return *all;
 }

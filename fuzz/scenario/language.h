@@ -118,6 +118,12 @@ enum class Verb : uint8_t {
   kForkNetwork,
   kJoinNetwork,
   kSharePacks,
+  kGitRefs,
+  kGitSetRef,
+  kCombine,
+  kCopyCommits,
+  kSetQuota,
+  kReserve,
 };
 
 enum class VerbKind : uint8_t {

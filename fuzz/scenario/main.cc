@@ -36,7 +36,7 @@ SEED and COUNT are numbers. FILE may be - for standard input.
 --formats adds reftable repositories and migrations to a random scenario.
 --accept adds steps that log an inventory.
 --readers adds readers, and calls of Run with used ids.
---networks adds a fork network.
+--networks adds a fork network, and --host Git commands, merges, copies and quotas.
 --store adds purges, the read-only switch, the ref history, a consumer, limits and an early close.
 --options turns options on.
 --faults makes file-system calls fail.
@@ -103,11 +103,14 @@ struct DrawOptions {
   bool with_faults = false;
   bool is_mixed = false;
   bool with_networks = false;
+  bool with_host_calls = false;
 };
 
 Scenario Draw(uint64_t seed, const DrawOptions& options) {
   Scenario scenario = Generate(seed, options.with_git);
   if (options.with_networks) scenario = WithNetworks(std::move(scenario), seed, options.with_git);
+  if (options.with_host_calls)
+    scenario = WithHostCalls(std::move(scenario), seed, options.with_git);
   if (options.with_formats) scenario = WithRefFormats(std::move(scenario), seed);
   if (options.with_accepts) scenario = WithAccepts(std::move(scenario), seed);
   if (options.with_readers) scenario = WithReadersAndReruns(std::move(scenario), seed);
@@ -149,9 +152,9 @@ int ExploreCommand(uint64_t first, uint64_t count, const DrawOptions& options, b
 int Main(std::vector<std::string> words) {
   InitializeProcess();
   const auto has = [&words](const char* flag) { return std::erase(words, flag) > 0; };
-  const DrawOptions options{has("--git"),     has("--async"),   has("--formats"), has("--accept"),
-                            has("--readers"), has("--store"),   has("--options"), has("--faults"),
-                            has("--mix"),     has("--networks")};
+  const DrawOptions options{has("--git"),     has("--async"),    has("--formats"), has("--accept"),
+                            has("--readers"), has("--store"),    has("--options"), has("--faults"),
+                            has("--mix"),     has("--networks"), has("--host")};
   const auto is = [&](const char* command, size_t arguments) {
     return words.size() == arguments + 1 && words[0] == command;
   };

@@ -24,9 +24,10 @@ Rows WithPrefixes(Rows rows, const std::vector<std::string>& prefixes) {
 
 bool AffectsObjectLookups(const Call& call) {
   using enum Verb;
-  static constexpr Verb kVerbs[] = {kPush,   kAddPack,     kRepack,      kLink,        kUnlink,
-                                    kPool,   kMove,        kDelete,      kWriteObject, kFork,
-                                    kForkAs, kForkNetwork, kJoinNetwork, kSharePacks};
+  static constexpr Verb kVerbs[] = {kPush,        kAddPack,    kRepack,     kLink,
+                                    kUnlink,      kPool,       kMove,       kDelete,
+                                    kWriteObject, kFork,       kForkAs,     kForkNetwork,
+                                    kJoinNetwork, kSharePacks, kCopyCommits};
   return absl::c_linear_search(kVerbs, call.verb);
 }
 
@@ -205,7 +206,7 @@ std::string ModelTransaction::Dispatch(const Context& c) {
       if (once_.empty()) once_ = c[0];
       return "ok " + once_;
     default:
-      return "ok";
+      return ApplyHostCall(c);
   }
 }
 
@@ -602,10 +603,8 @@ std::string ModelTransaction::ReadAll(const Context& c, const std::string& resul
 }
 
 std::string ModelTransaction::Snapshot(const Context& c) {
-  // The call is refused after staged changes.
   const Rows& shown =
       c.Take(WithPrefixes(view_.PeekUnder(c[0] + ":"), {"file:", "format", "ref:"}));
-  if (c.call.result == "refused" && writes_ > 0) return "refused";
   snapshot_refs_[c[0]] = RowsUnder(shown, "ref:");
   return c[1] == "whole" ? ReadAll(c, ListResult(shown)) : ListResult(shown);
 }

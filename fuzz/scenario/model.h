@@ -101,6 +101,12 @@ class ModelTransaction {
   void HandOn(const Context& c, const std::string& pool);
   std::string SharePacks(const Context& c);
 
+  // These are in store/model_host_calls.cc.
+  std::string ApplyHostCall(const Context& c);
+  std::string Combine(const Context& c);
+  std::string CopyCommits(const Context& c);
+  std::string Reserve(const Context& c);
+
   // Whether the object is there; `observed` decides where both answers are right.
   bool Sees(const std::string& repository, const std::string& object, bool observed,
             ObjectCheck check);

@@ -143,7 +143,8 @@ TEST_F(ConflictScenarioTest, SeededScenariosPassWithGit) {
 TEST_F(ConflictScenarioTest, SeededScenariosPassWithForkNetworks) {
   for (uint64_t seed = 0; seed < Seeds(200) && !HasFailure(); ++seed) {
     const bool with_git = seed % 5 == 0;
-    ExpectPasses(WithNetworks(Generate(seed, with_git), seed, with_git));
+    const Scenario scenario = WithNetworks(Generate(seed, with_git), seed, with_git);
+    ExpectPasses(seed % 2 == 0 ? WithHostCalls(scenario, seed, with_git) : scenario);
   }
 }
 

@@ -129,6 +129,29 @@ class StepInserter {
                         : Step{SlotAt(at), kForkNetwork, {letter, OneIn(2) ? "B" : "F", "m"}});
   }
 
+  void AddHostCalls(bool with_git) {
+    using enum Verb;
+    for (size_t n = 1 + Below(4); n > 0; --n) {
+      const size_t at = Anywhere();
+      const std::string letter = LetterNear(at), other = Sample(Argument::kRepository);
+      const std::string object = Sample(Argument::kObject);
+      Step step = Pick<Step>({{0, kGitRefs, {letter}},
+                              {0, kGitSetRef, {letter, Sample(Argument::kRef), object}},
+                              {0, kCombine, {letter, object, Sample(Argument::kObject)}},
+                              {0, kCopyCommits, {letter, other, object}},
+                              {0, kCopyCommits, {other, letter, object}},
+                              {0, kReserve, {letter}}});
+      if (InfoOf(step.verb).needs_git && !with_git) step = {0, kReserve, {letter}};
+      // These calls matter most after what their transaction has staged.
+      step.slot = steps_.at(std::min(at, steps_.size()) - 1).slot;
+      Insert(at, Paused(step));
+      if (step.verb == kReserve) Insert(Below(at) + 1, {0, kSetQuota, {letter, "on"}});
+      if (step.verb == kReserve && OneIn(2)) AddAfter(at, kSetQuota, {letter, "off"});
+      if (step.verb == kCopyCommits)
+        Insert(at + 1, {step.slot, kSetRef, {step.arguments[0], "refs/tags/v", object}});
+    }
+  }
+
   Scenario Finish() {
     int line = 0;
     for (Step& step : steps_) step.line = ++line;
@@ -273,6 +296,13 @@ Scenario WithStoreCalls(Scenario scenario, uint64_t seed, bool with_git) {
   StepInserter inserter(std::move(scenario), seed ^ 0x53544f5245);
   inserter.AddStoreCalls(with_git);
   if (inserter.OneIn(3)) inserter.AddStoreCalls(with_git);
+  return inserter.Finish();
+}
+
+Scenario WithHostCalls(Scenario scenario, uint64_t seed, bool with_git) {
+  if (scenario.empty()) return scenario;
+  StepInserter inserter(std::move(scenario), seed ^ 0x484f5354);
+  inserter.AddHostCalls(with_git);
   return inserter.Finish();
 }
 

@@ -15,6 +15,8 @@ Scenario WithFaults(Scenario scenario, uint64_t seed);
 Scenario WithOptions(Scenario scenario, uint64_t seed, bool with_git);
 // Adds purges, the read-only switch, the ref history, a consumer, limits or an early close.
 Scenario WithStoreCalls(Scenario scenario, uint64_t seed, bool with_git);
+// Adds Git commands, merges, copies between repositories, and quotas.
+Scenario WithHostCalls(Scenario scenario, uint64_t seed, bool with_git);
 // Founds a fork network, and adds calls on its members and its pool.
 Scenario WithNetworks(Scenario scenario, uint64_t seed, bool with_git);
 

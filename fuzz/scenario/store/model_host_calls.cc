@@ -1,0 +1,93 @@
+// The model's rules for the calls of txn/git_operations.h and txn/quota.h.
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "fuzz/scenario/model.h"
+#include "fuzz/scenario/sample_objects.h"
+
+namespace repotxn::scenario {
+namespace {
+
+constexpr const char* kQuotaRow = ":key:repotxn/quota";
+
+std::string CommitOfSample(const std::string& name) {
+  return name == "tag" ? FindSample(name)->parent : name;
+}
+
+}  // namespace
+
+std::string ModelTransaction::ApplyHostCall(const Context& c) {
+  switch (c.call.verb) {
+    case Verb::kGitRefs: {
+      UseObjects(c[0]);
+      view_.Read(c[0] + ":file:config");
+      Rows refs = c.Take(view_.PeekUnder(c[0] + ":ref:"));
+      std::erase_if(refs, [](const auto& ref) {
+        return ref.first == "HEAD" || FindSample(ref.second) == nullptr;
+      });
+      return ListResult(refs);
+    }
+    case Verb::kGitSetRef: {
+      const std::string before = view_.Read(c[0] + ":ref:" + c[1]);
+      view_.Read(c[0] + ":file:config");
+      // A ref that stood in Git's way was not declared as read.
+      if (c.call.result == "refused" && c.check != ObjectCheck::kExact) return "refused";
+      return SetRef(c, c[2], before);
+    }
+    case Verb::kCombine:
+      return Combine(c);
+    case Verb::kCopyCommits:
+      return CopyCommits(c);
+    case Verb::kSetQuota:
+      c[1] == "on" ? view_.Put(c[0] + kQuotaRow, "1") : view_.Erase(c[0] + kQuotaRow);
+      return "ok";
+    case Verb::kReserve:
+      return Reserve(c);
+    default:
+      return "ok";
+  }
+}
+
+std::string ModelTransaction::Combine(const Context& c) {
+  view_.Read(c[0] + ":file:config");
+  if (c.call.result == "not-found" &&
+      !(Sees(c[0], c[1], false, c.check) && Sees(c[0], c[2], false, c.check)))
+    return "not-found";
+  if (!Sees(c[0], c[1], true, c.check) || !Sees(c[0], c[2], true, c.check)) return "not-found";
+  Names ours;
+  AddReachable(c[1], &ours);
+  std::string base = CommitOfSample(c[2]);
+  while (!ours.contains(base)) base = FindSample(base)->parent;
+  const bool is_linear = base == CommitOfSample(c[1]) || base == CommitOfSample(c[2]);
+  return absl::StrCat("ok ", base, is_linear ? "" : " conflict");
+}
+
+std::string ModelTransaction::CopyCommits(const Context& c) {
+  UseObjects(c[0]);
+  if (!IsLive(c[1])) return "not-found";
+  view_.Read(c[1] + ":file:config");
+  if (!Sees(c[1], c[2], c.call.result != "not-found", c.check)) return "not-found";
+  // The target keeps a copy of those that it does not see already.
+  Names objects;
+  AddReachable(c[2], &objects);
+  for (const std::string& object : objects) {
+    const std::string key = absl::StrCat(c[0], ":object:", object);
+    const std::string state = view_.Peek(key);
+    if (state.empty() || pruned_.erase(key) > 0) view_.Put(key, kOptionalObject);
+  }
+  for (const char* row : {":pushed", ":rewritten"}) view_.Put(c[0] + row, c.Stamp());
+  return "ok";
+}
+
+std::string ModelTransaction::Reserve(const Context& c) {
+  // A pack that the repository has already takes no more space.
+  Rows fresh = pushed_to_.contains(c[0]) ? view_.PeekUnder(c[0] + ":object:") : Rows();
+  std::erase_if(fresh, [&](const auto& object) {
+    return object.second == kOptionalObject || !IsSettled(c[0], object.first) ||
+           !view_.PeekBase(c[0] + ":object:" + object.first).empty();
+  });
+  const bool needs_space = !c.Take(fresh).empty();
+  if (view_.Read(c[0] + kQuotaRow).empty() || !written_to_.contains(c[0])) return "ok";
+  return needs_space || c.call.result == "refused" ? "refused" : "ok";
+}
+
+}  // namespace repotxn::scenario
