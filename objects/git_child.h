@@ -63,7 +63,9 @@ struct GitCommand {
   // commit-graph hides holes, and a damaged multi-pack-index ends the child.
   bool is_check = false;
   // Descriptor of the store's LOCK, kept open in the child so that a new daemon waits for it; -1:
-  // none.
+  // none. With it the child is killed when that store closes. If it is started in a call of a
+  // transaction or in the body of Store::Run(), it also ends at that transaction's deadline,
+  // cancellation or abort.
   int lock_fd = -1;
   // Ends the child, and what waits for it, when it is requested.
   storage::CancellationToken cancellation{};
@@ -98,7 +100,7 @@ struct ConfigSetting {
 absl::StatusOr<std::vector<ConfigSetting>> ParseRepositoryConfig(absl::string_view text);
 
 // Gives the child's input piece by piece: fills a prefix of the span and returns its length, 0 at
-// the end. An error ends the child and becomes the result.
+// the end. An error ends the child and becomes the result, as does an exception (kInternal).
 using InputSource = std::function<absl::StatusOr<size_t>(absl::Span<char>)>;
 // The whole of `text`.
 InputSource TextSource(std::string text);
@@ -134,7 +136,9 @@ struct GitResult {
 //   kDeadlineExceeded   the timeout passed; the child and its process group are gone.
 //   kCancelled          it was called off; the same.
 //   kResourceExhausted  more output than allowed, or no process could be made.
-// and those of the source. No child is left behind after an error.
+//   kUnavailable        the store of `lock_fd` is closing; the child and its group are gone.
+// and those of the source, and of a transaction that has ended the child. No child is left behind
+// after an error.
 absl::StatusOr<GitResult> RunGit(const GitCommand& command, InputSource input,
                                  const RunLimits& limits);
 

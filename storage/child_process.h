@@ -3,9 +3,9 @@
 //
 // All children are started by one thread that lives as long as the process: the kernel ties "die
 // with the parent" to the parent *thread*. A child gets exactly the environment and descriptors of
-// its options, default signal handling, umask 022 and a process group of its own. Its leader stays
-// unreaped until the ChildProcess is destroyed, so the group's number cannot be reused while
-// somebody may still signal it.
+// its options, default signal handling, umask 022 and a process group of its own. The whole group
+// dies with this process, and with the work that it belongs to (storage/os/child_group.h). The host
+// gets no SIGCHLD for a child and does not see it in waitpid(-1) (storage/os/child_spawner.h).
 //
 //   ChildOptions options;
 //   options.argv = {"git", "index-pack", "--stdin"};
@@ -19,8 +19,8 @@
 // Start() is Thread-safe. A ChildProcess may be used by several threads at once for different
 // streams; KillGroup() and Wait() are Thread-safe.
 //
-// Limitation: not to be used in a process that was forked without exec from one that had started
-// children.
+// A process that was forked without exec may start children, but must neither use nor destroy a
+// ChildProcess of its parent.
 #ifndef REPOTXN_STORAGE_CHILD_PROCESS_H_
 #define REPOTXN_STORAGE_CHILD_PROCESS_H_
 
@@ -36,6 +36,9 @@
 #include "storage/os/descriptor.h"
 
 namespace repotxn::storage {
+
+class ChildGroup;
+struct Supervisor;
 
 // Where one of a child's three standard streams leads.
 struct ChildStream {
@@ -109,7 +112,7 @@ class ChildProcess {
   //   kInvalidArgument     argv is empty, or a string holds NUL, or a descriptor is out of range.
   //   kNotFound            there is no such program or working directory.
   //   kResourceExhausted   processes, memory or descriptors ran out.
-  //   other                what exec said; in every case no child is left.
+  //   other                why its scope has ended, or what exec said; in every case no child is left.
   static absl::StatusOr<std::unique_ptr<ChildProcess>> Start(const ChildOptions& options);
 
   // Kills the group and reaps its leader.
@@ -127,7 +130,7 @@ class ChildProcess {
   void CloseStdin() { stdin_.Reset(); }
 
   // Waits for the leader's end. kDeadlineExceeded when `timeout` passed first; the child goes on.
-  // May be called again.
+  // May be called again. If the child was killed with its scope, returns why that has ended.
   absl::StatusOr<ExitStatus> Wait(absl::Duration timeout);
 
   // Feeds `input`, closes stdin, and reads stdout and stderr (those that are pipes) until the
@@ -138,6 +141,7 @@ class ChildProcess {
   // Errors
   //   kDeadlineExceeded    `timeout` passed; the group was killed.
   //   kResourceExhausted   stdout passed its limit; the group was killed.
+  //   other                its scope has ended or reached its limit; the group was killed.
   absl::StatusOr<ChildOutput> Communicate(absl::string_view input, const CommunicateLimits& limits,
                                           absl::Duration timeout);
 
@@ -145,19 +149,21 @@ class ChildProcess {
   void KillGroup();
   // Lets the rest of the group outlive this object and this process. Requires that Wait() has seen
   // the leader's end. Not thread-safe.
-  void ReleaseGroup() { is_group_released_ = true; }
+  void ReleaseGroup();
   // Readable once the leader has ended. Owned by the child object.
   int exit_descriptor() const { return pid_descriptor_.get(); }
 
  private:
-  ChildProcess(int pid, OwnedDescriptor pid_descriptor);
+  ChildProcess(int pid, OwnedDescriptor pid_descriptor, std::unique_ptr<Supervisor> supervisor,
+               std::unique_ptr<ChildGroup> group);
 
   const int pid_;
   const OwnedDescriptor pid_descriptor_;  // readable when the leader has ended
+  const std::unique_ptr<Supervisor> supervisor_;
+  const std::unique_ptr<ChildGroup> group_;
   OwnedDescriptor stdin_;
   OwnedDescriptor stdout_;
   OwnedDescriptor stderr_;
-  bool is_group_released_ = false;
 };
 
 }  // namespace repotxn::storage

@@ -25,7 +25,7 @@ void LogError(absl::string_view message);
 void SetLogLevel(LogLevel level);
 
 // Sends lines to `sink` instead of standard error; an empty function restores it. The sink is
-// called under a lock and must not log.
+// called under a lock and must not log. If it throws, that line goes to standard error.
 using LogSink = std::function<void(LogLevel level, absl::string_view message)>;
 void SetLogSink(LogSink sink);
 

@@ -12,6 +12,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "objects/child/git_program.h"
+#include "storage/base/guarded_call.h"
 #include "storage/child_process.h"
 #include "storage/status_macros.h"
 
@@ -143,7 +144,9 @@ InputSource TextSource(std::string text) {
 absl::Status FeedChild(const InputSource& input, storage::OwnedDescriptor pipe) {
   std::string chunk(kChunkBytes, '\0');
   for (;;) {
-    REPOTXN_ASSIGN_OR_RETURN(const size_t got, input(absl::MakeSpan(&chunk[0], chunk.size())));
+    // The caller is a thread of ours, or has one that it must join.
+    const auto read = [&] { return input(absl::MakeSpan(&chunk[0], chunk.size())); };
+    REPOTXN_ASSIGN_OR_RETURN(const size_t got, storage::GuardedCall("the input source", read));
     if (got == 0) return absl::OkStatus();
     const absl::Status written =
         storage::WriteDescriptor(pipe.get(), absl::string_view(chunk.data(), got));

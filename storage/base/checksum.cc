@@ -1,6 +1,5 @@
 #include "storage/base/checksum.h"
 
-#include <openssl/evp.h>
 #include <openssl/sha.h>
 
 #include <cstdlib>
@@ -28,17 +27,18 @@ Xxh128 Xxh3Wide(absl::string_view data) {
   return result;
 }
 
-std::array<uint8_t, kSha256Bytes> Sha256Bytes(absl::string_view data) {
-  // OpenSSL 3 deprecates these calls, but its EVP interface frees and allocates a context for each
-  // digest, which costs about as much as hashing a small log entry.
+// OpenSSL 3 deprecates these calls, but its EVP interface frees and allocates a context for each
+// digest, which costs about as much as hashing a small log entry. That interface also stops working
+// at exit, before a store in a global variable is closed.
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wdeprecated-declarations"
+
+std::array<uint8_t, kSha256Bytes> Sha256Bytes(absl::string_view data) {
   std::array<uint8_t, kSha256Bytes> digest{};
   SHA256_CTX context;
   const bool done = SHA256_Init(&context) == 1 &&
                     SHA256_Update(&context, data.data(), data.size()) == 1 &&
                     SHA256_Final(digest.data(), &context) == 1;
-#pragma GCC diagnostic pop
   if (!done) std::abort();  // A wrong digest must not be stored.
   return digest;
 }
@@ -51,19 +51,20 @@ std::string Sha256(absl::string_view data) {
 std::string Sha1(absl::string_view data) {
   std::string digest(SHA_DIGEST_LENGTH, '\0');
   auto* const out = reinterpret_cast<unsigned char*>(digest.data());
-  if (EVP_Digest(data.data(), data.size(), out, nullptr, EVP_sha1(), nullptr) != 1) std::abort();
+  SHA_CTX context;
+  const bool done = SHA1_Init(&context) == 1 &&
+                    SHA1_Update(&context, data.data(), data.size()) == 1 &&
+                    SHA1_Final(out, &context) == 1;
+  if (!done) std::abort();
   return digest;
 }
 
 struct Sha256Stream::Context {
-  EVP_MD_CTX* context = EVP_MD_CTX_new();
+  SHA256_CTX context;
 
   Context() { Begin(); }
-  ~Context() { EVP_MD_CTX_free(context); }
-  Context(const Context&) = delete;
-  Context& operator=(const Context&) = delete;
   void Begin() {
-    if (EVP_DigestInit_ex(context, EVP_sha256(), nullptr) != 1) std::abort();
+    if (SHA256_Init(&context) != 1) std::abort();
   }
 };
 
@@ -74,16 +75,18 @@ Sha256Stream& Sha256Stream::operator=(Sha256Stream&&) noexcept = default;
 
 void Sha256Stream::Update(absl::string_view data) {
   REPOTXN_DCHECK(context_ != nullptr);
-  if (EVP_DigestUpdate(context_->context, data.data(), data.size()) != 1) std::abort();
+  if (SHA256_Update(&context_->context, data.data(), data.size()) != 1) std::abort();
 }
 
 std::string Sha256Stream::Finish() {
   REPOTXN_DCHECK(context_ != nullptr);
   std::string digest(kSha256Bytes, '\0');
   auto* const out = reinterpret_cast<unsigned char*>(digest.data());
-  if (EVP_DigestFinal_ex(context_->context, out, nullptr) != 1) std::abort();
+  if (SHA256_Final(out, &context_->context) != 1) std::abort();
   context_->Begin();
   return digest;
 }
+
+#pragma GCC diagnostic pop
 
 }  // namespace repotxn::storage

@@ -7,9 +7,11 @@
 
 #include "absl/base/thread_annotations.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/str_cat.h"
 #include "spdlog/sinks/stdout_color_sinks.h"
 #include "spdlog/spdlog.h"
 #include "storage/base/clean_text.h"
+#include "storage/base/guarded_call.h"
 #include "storage/base/sync.h"
 
 namespace repotxn::storage {
@@ -58,12 +60,18 @@ std::string OneLine(absl::string_view message) {
 void Log(LogLevel level, absl::string_view message) {
   Destination& destination = GlobalDestination();
   if (level < destination.level.load(std::memory_order_relaxed)) return;
-  const std::string line = OneLine(EscapeInvalidUtf8(message));
+  std::string line = OneLine(EscapeInvalidUtf8(message));
   {
     const MutexLock lock(&destination.mutex);
     if (destination.sink) {
-      destination.sink(level, line);
-      return;
+      // The caller may be a destructor or a thread of the store, so the line goes to standard error.
+      const absl::Status taken = GuardedCall("the log sink", [&] {
+        destination.mutex.AssertHeld();
+        destination.sink(level, line);
+        return absl::OkStatus();
+      });
+      if (taken.ok()) return;
+      absl::StrAppend(&line, " (", OneLine(EscapeInvalidUtf8(taken.message())), ")");
     }
   }
   destination.logger->log(SpdlogLevel(level), spdlog::string_view_t(line.data(), line.size()));

@@ -6,6 +6,9 @@
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
+#include <utility>
+
+#include "storage/base/fork_count.h"
 
 namespace repotxn::storage {
 namespace {
@@ -21,13 +24,15 @@ void FillFromKernel(void* out, size_t size) {
   }
 }
 
-// One system call for the ids of many transactions. Each byte is given out once. Of a thread, so that nobody waits; the children of
-// this process run other programs, so no copy of it is ever used.
+// One system call for the ids of many transactions. Each byte is given out once. Of a thread, so that nobody waits. A forked
+// process discards its copy, or it would draw the same ids as its parent.
 class KernelRandom final : public Random {
  public:
   void Fill(void* out, size_t size) override {
     thread_local std::array<char, 1024> ahead;
     thread_local size_t left = 0;
+    thread_local uint64_t forks = 0;
+    if (const uint64_t now = ForkCount(); std::exchange(forks, now) != now) left = 0;
     if (size > ahead.size() / 4) return FillFromKernel(out, size);
     if (size > left) {
       FillFromKernel(ahead.data(), ahead.size());

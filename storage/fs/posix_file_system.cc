@@ -27,6 +27,7 @@
 #include "storage/fs/posix_file.h"
 #include "storage/os/descriptor.h"
 #include "storage/os/lock_holders.h"
+#include "storage/os/standard_streams.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::storage {
@@ -450,6 +451,8 @@ absl::StatusOr<std::string> PosixFileSystem::AbsolutePath(const StorePath& path)
 }
 
 absl::StatusOr<std::unique_ptr<FileSystem>> OpenPosixRoot(absl::string_view root, bool is_share) {
+  // A daemon may have closed them, and its messages must not end up in one of our files.
+  if (!OccupyClosedStandardStreams()) return ErrnoStatus(errno, "open null device");
   const std::string given(root);
   const std::unique_ptr<char, void (*)(void*)> resolved(realpath(given.c_str(), nullptr), free);
   if (resolved == nullptr) return ErrnoStatus(errno, absl::StrCat("open store directory ", absl::CEscape(root)));

@@ -22,6 +22,7 @@
 #include "storage/base/status_payload.h"
 #include "storage/base/sync.h"
 #include "storage/kv/manifest_witness.h"
+#include "storage/kv/rocksdb_env.h"
 #include "storage/kv/rocksdb_file_system.h"
 #include "storage/kv/rocksdb_status.h"
 #include "storage/log.h"
@@ -37,6 +38,7 @@ constexpr size_t kEditOverheadBytes = 8;  // in a WriteBatch; an estimate
 constexpr int kBackgroundJobs = 2;
 constexpr int kOpenFilesMax = 256;
 constexpr double kFilterBitsPerKey = 10;
+constexpr uint32_t kTableFormatVersion = 5;
 
 rocksdb::Slice SliceOf(absl::string_view view) { return rocksdb::Slice(view.data(), view.size()); }
 absl::string_view ViewOf(const rocksdb::Slice& slice) {
@@ -91,6 +93,8 @@ class RocksdbLogger final : public rocksdb::Logger {
     if (level < rocksdb::WARN_LEVEL || level > rocksdb::FATAL_LEVEL) return;
     // RocksDB 7.8 says this of every table that VerifyChecksum() opens.
     if (absl::StrContains(format, "without unique ID")) return;
+    // Later versions report their read-ahead for every table as a warning.
+    if (absl::StrContains(format, "Tail prefetch size")) return;
     char text[1024];
     std::vsnprintf(text, sizeof(text), format, arguments);
     (level == rocksdb::WARN_LEVEL ? LogWarning : LogError)(absl::StrCat("rocksdb: ", text));
@@ -115,6 +119,7 @@ rocksdb::Options OptionsFor(rocksdb::Env* env, std::shared_ptr<Poison> poison) {
   options.write_buffer_size = kMemtableBytes;
   options.max_background_jobs = kBackgroundJobs;
   options.max_open_files = kOpenFilesMax;
+  options.level_compaction_dynamic_level_bytes = false;  // Later versions would rearrange the tables.
   options.max_manifest_file_size = kManifestBytesMax;
   options.compression = rocksdb::kNoCompression;  // Mostly ids and digests.
   options.avoid_flush_during_shutdown = true;     // The log has it all.
@@ -122,6 +127,10 @@ rocksdb::Options OptionsFor(rocksdb::Env* env, std::shared_ptr<Poison> poison) {
   options.stats_persist_period_sec = 0;
   options.info_log = std::make_shared<RocksdbLogger>();
   rocksdb::BlockBasedTableOptions table;
+  // These are part of the stored format. The defaults of a later RocksDB would give tables that a
+  // build against 7.8 takes for damaged.
+  table.format_version = kTableFormatVersion;
+  table.checksum = rocksdb::kXXH3;
   table.block_cache = rocksdb::NewLRUCache(kBlockCacheBytes);
   table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(kFilterBitsPerKey));
   options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
@@ -301,23 +310,20 @@ absl::Status RocksdbMetadataStore::OpenInstance(bool is_read_only, bool may_crea
   if (!may_create) REPOTXN_RETURN_IF_ERROR(CheckManifest(*fs_, directory_));
   auto instance = std::make_shared<Instance>();
   instance->is_read_only = is_read_only;
-  instance->env = rocksdb::NewCompositeEnv(
+  const auto file_system =
       NewRocksdbFileSystem(fs_, [poison = instance->poison, permanent = permanent_](const absl::Status& cause) {
         (IsFailedSync(cause) ? permanent : poison)->Set(cause);
-      }));
+      });
+  REPOTXN_ASSIGN_OR_RETURN(instance->env, NewRocksdbEnv(file_system, is_read_only));
   rocksdb::Options options = OptionsFor(instance->env.get(), instance->poison);
   options.create_if_missing = may_create;
   const std::string name = absl::StrCat("/", directory_.text());
-  rocksdb::DB* db = nullptr;
-  rocksdb::Status opened;
   if (is_read_only) {
     options.max_open_files = -1;  // The next instance may delete tables that this one reads.
-    opened = rocksdb::DB::OpenForReadOnly(options, name, &db);
   } else {
     REPOTXN_RETURN_IF_ERROR(RemoveManifestWitness(*fs_, directory_));
-    opened = rocksdb::DB::Open(options, name, &db);
   }
-  instance->db.reset(db);
+  const rocksdb::Status opened = OpenRocksdb(options, name, is_read_only, &instance->db);
   if (!opened.ok()) {
     // RocksDB reports any failure to open a table as corruption, and some damage as other errors.
     // It names a missing table by LevelDB's suffix, which it tries last.
@@ -330,7 +336,7 @@ absl::Status RocksdbMetadataStore::OpenInstance(bool is_read_only, bool may_crea
   // A failed sync that RocksDB passed over, or keeps for the first write, is the caller's now.
   REPOTXN_RETURN_IF_ERROR(permanent_->status());
   REPOTXN_RETURN_IF_ERROR(instance->poison->status());
-  if (db->GetLatestSequenceNumber() < written_) {
+  if (instance->db->GetLatestSequenceNumber() < written_) {
     const absl::Status lost = absl::DataLossError("the log of the metadata store has lost a batch");
     permanent_->Set(lost);
     return lost;

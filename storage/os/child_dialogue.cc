@@ -15,8 +15,6 @@
 namespace repotxn::storage {
 namespace {
 
-// The capacity of a pipe, so that one read takes all that an ended child has left.
-constexpr size_t kDialogueReadBytes = 64 << 10;
 constexpr absl::Duration kDialogueCancelPoll = absl::Milliseconds(100);
 
 class DialogueLoop {
@@ -72,7 +70,8 @@ class DialogueLoop {
 
   ChildProcess& child_;
   ChildDialogue* const dialogue_;
-  std::vector<char> buffer_ = std::vector<char>(kDialogueReadBytes);
+  // The capacity of a pipe, so that one read takes all that an ended child has left.
+  std::vector<char> buffer_ = std::vector<char>(DefaultPipeBytes());
   size_t sent_ = 0;
   bool has_ended_ = false;
 };

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -16,13 +15,15 @@
 #include "storage/base/critical_section.h"
 #include "storage/base/errno_status.h"
 #include "storage/clock.h"
+#include "storage/os/child_group.h"
 #include "storage/os/child_spawner.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::storage {
 namespace {
 
-constexpr size_t kPipeBytes = 64 << 10;
+// How often the deadline and the cancellation of a child's scope are looked at.
+constexpr int kScopePollMs = 20;
 
 bool HasNul(const std::string& text) { return text.find('\0') != std::string::npos; }
 
@@ -126,8 +127,9 @@ int ResourceNumber(ChildLimit::Resource resource) {
 // One pass of Communicate(): the streams, and what has been moved so far.
 class Conversation {
  public:
-  Conversation(int pid_fd, absl::string_view input, const CommunicateLimits& limits)
-      : pid_fd_(pid_fd), input_(input), limits_(limits) {}
+  Conversation(int pid_fd, const ChildGroup* group, absl::string_view input,
+               const CommunicateLimits& limits)
+      : pid_fd_(pid_fd), group_(group), input_(input), limits_(limits) {}
 
   // Moves data until the leader has ended and what it wrote is read. The descriptors of ended
   // streams are closed.
@@ -145,6 +147,7 @@ class Conversation {
   ssize_t ReadSome(int fd, std::string* chunk);
 
   const int pid_fd_;
+  const ChildGroup* const group_;
   absl::string_view input_;
   const CommunicateLimits& limits_;
   ChildOutput output_;
@@ -179,6 +182,10 @@ absl::Status Conversation::Run(OwnedDescriptor* in, OwnedDescriptor* out, OwnedD
       wait_ms = static_cast<int>(
           std::min<int64_t>(absl::ToInt64Milliseconds(left) + 1, int64_t{INT_MAX}));
     }
+    if (group_->has_limit()) {
+      REPOTXN_RETURN_IF_ERROR(group_->Check());
+      if (wait_ms < 0 || wait_ms > kScopePollMs) wait_ms = kScopePollMs;
+    }
     if (poll(items, 4, wait_ms) < 0 && errno != EINTR) return ErrnoStatus(errno, "poll child");
     // Ended before this reading: then all it wrote is in the pipes now, and the rest is other
     // processes'.
@@ -198,7 +205,7 @@ void Conversation::Feed(OwnedDescriptor* in) {
 }
 
 ssize_t Conversation::ReadSome(int fd, std::string* chunk) {
-  chunk->resize(kPipeBytes);
+  chunk->resize(DefaultPipeBytes());
   while (true) {
     const ssize_t got = read(fd, chunk->data(), chunk->size());
     if (got > 0) chunk->resize(static_cast<size_t>(got));
@@ -245,8 +252,13 @@ std::string ExitStatus::ToString() const {
   return absl::StrCat(was_signalled ? "signal " : "exit ", code);
 }
 
-ChildProcess::ChildProcess(int pid, OwnedDescriptor pid_descriptor)
-    : pid_(pid), pid_descriptor_(std::move(pid_descriptor)) {}
+ChildProcess::ChildProcess(int pid, OwnedDescriptor pid_descriptor,
+                           std::unique_ptr<Supervisor> supervisor,
+                           std::unique_ptr<ChildGroup> group)
+    : pid_(pid),
+      pid_descriptor_(std::move(pid_descriptor)),
+      supervisor_(std::move(supervisor)),
+      group_(std::move(group)) {}
 
 absl::StatusOr<std::unique_ptr<ChildProcess>> ChildProcess::Start(const ChildOptions& options) {
   REPOTXN_OUTSIDE_CRITICAL_SECTION();
@@ -276,10 +288,19 @@ absl::StatusOr<std::unique_ptr<ChildProcess>> ChildProcess::Start(const ChildOpt
     request.limits.emplace_back(ResourceNumber(limit.resource), rlimit{limit.value, limit.value});
   }
 
+  REPOTXN_ASSIGN_OR_RETURN(auto group, ChildGroup::Make(request.directory, request.inherited));
+  request.lifeline[0] = group->lifeline().reader.get();
+  request.lifeline[1] = group->lifeline().writer.get();
+  auto supervisor = std::make_unique_for_overwrite<Supervisor>();
+  request.supervisor = supervisor.get();
+
   SpawnOnSpawnerThread(&request);
   if (request.error != 0) return ErrnoStatus(request.error, request.failed_step);
   std::unique_ptr<ChildProcess> child(
-      new ChildProcess(request.pid, OwnedDescriptor(request.pid_fd)));
+      new ChildProcess(request.pid, OwnedDescriptor(request.pid_fd), std::move(supervisor),
+                       std::move(group)));
+  // If its scope ended during the start, there was no group to kill yet.
+  REPOTXN_RETURN_IF_ERROR(child->group_->end());
   child->stdin_ = std::move(our_ends[0]);
   child->stdout_ = std::move(our_ends[1]);
   child->stderr_ = std::move(our_ends[2]);
@@ -287,28 +308,22 @@ absl::StatusOr<std::unique_ptr<ChildProcess>> ChildProcess::Start(const ChildOpt
 }
 
 ChildProcess::~ChildProcess() {
-  if (!is_group_released_) KillGroup();
-  int ignored = 0;
-  while (waitpid(pid_, &ignored, 0) < 0 && errno == EINTR) {
-  }
+  KillGroup();
+  ReapSupervisor(pid_descriptor_.get());
 }
 
 absl::StatusOr<ExitStatus> ChildProcess::Wait(absl::Duration timeout) {
   REPOTXN_ASSIGN_OR_RETURN(const bool has_ended, WaitReadable(pid_descriptor_.get(), timeout));
   if (!has_ended) return absl::DeadlineExceededError("child is still running");
-  // Looks without reaping: the number stays ours until the destructor.
-  siginfo_t info = {};
-  while (waitid(P_PID, static_cast<id_t>(pid_), &info, WEXITED | WNOWAIT) != 0) {
-    // ECHILD: the process ignores SIGCHLD or somebody else reaped; the status is lost.
-    if (errno != EINTR) return ErrnoStatus(errno, "wait for child");
-  }
-  return ExitStatus{info.si_code != CLD_EXITED, info.si_status};
+  const ExitStatus exit{supervisor_->end_kind != CLD_EXITED, supervisor_->end_status};
+  if (exit.was_signalled) REPOTXN_RETURN_IF_ERROR(group_->end());
+  return exit;
 }
 
 absl::StatusOr<ChildOutput> ChildProcess::Communicate(absl::string_view input,
                                                       const CommunicateLimits& limits,
                                                       absl::Duration timeout) {
-  Conversation conversation(pid_descriptor_.get(), input, limits);
+  Conversation conversation(pid_descriptor_.get(), group_.get(), input, limits);
   const absl::Status status = conversation.Run(&stdin_, &stdout_, &stderr_, timeout);
   // Whether it went well or not, nothing of the group is to go on.
   KillGroup();
@@ -317,6 +332,8 @@ absl::StatusOr<ChildOutput> ChildProcess::Communicate(absl::string_view input,
   return std::move(conversation.output());
 }
 
-void ChildProcess::KillGroup() { kill(-pid_, SIGKILL); }
+void ChildProcess::KillGroup() { group_->Kill(); }
+
+void ChildProcess::ReleaseGroup() { group_->Release(); }
 
 }  // namespace repotxn::storage

@@ -1,6 +1,8 @@
 #include "storage/os/child_spawner.h"
 
+#include <dirent.h>
 #include <fcntl.h>
+#include <linux/futex.h>
 #include <sched.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -11,14 +13,16 @@
 
 #include <cerrno>
 #include <climits>
+#include <condition_variable>
 #include <csignal>
-#include <cstdlib>
+#include <cstdint>
 #include <deque>
-#include <memory>
+#include <mutex>
+#include <system_error>
 #include <thread>
 
-#include "absl/base/thread_annotations.h"
 #include "storage/base/check.h"
+#include "storage/base/fork_count.h"
 #include "storage/base/sync.h"
 
 namespace repotxn::storage {
@@ -26,6 +30,9 @@ namespace {
 
 constexpr size_t kStackBytes = 64 << 10;
 constexpr int kExecFailed = 127;
+// Not in the headers of Linux before 5.11, or of glibc before 2.36.
+constexpr int kCloseRangeOnExec = 1 << 2;
+constexpr int kWaitForPidDescriptor = 3;
 
 // --- In the child: system calls only. Each step gives false with errno set. ---
 
@@ -48,6 +55,12 @@ bool DieWithParent(pid_t parent) {
   return getppid() == parent;
 }
 
+// Makes our new group the one that the lifeline kills.
+bool HoldLifeline(const int* ends) {
+  const int group = -getpid();
+  return fcntl(ends[0], F_SETOWN, group) == 0 && fcntl(ends[1], F_SETOWN, group) == 0;
+}
+
 bool PlaceStreams(const int* streams) {
   int moved[3];
   // First out of the way of 0 to 2, where a source may sit that a later stream still needs. The
@@ -63,10 +76,33 @@ bool PlaceStreams(const int* streams) {
   return true;
 }
 
+// Makes every descriptor above 2 close-on-exec.
+bool MarkDescriptors() {
+#ifdef SYS_close_range
+  // It needs Linux 5.11, and a container's system call filter may refuse it.
+  if (syscall(SYS_close_range, 3, UINT_MAX, kCloseRangeOnExec) == 0) return true;
+#endif
+  const long directory =
+      syscall(SYS_openat, AT_FDCWD, "/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (directory < 0) return false;
+  alignas(dirent64) char entries[4096];
+  while (true) {
+    const long size = syscall(SYS_getdents64, directory, entries, sizeof(entries));
+    if (size <= 0) return size == 0;
+    for (long at = 0; at < size;) {
+      const auto* const entry = reinterpret_cast<const dirent64*>(entries + at);
+      int fd = 0;
+      for (const char* c = entry->d_name; *c >= '0' && *c <= '9'; ++c) fd = 10 * fd + (*c - '0');
+      if (fd > STDERR_FILENO && fcntl(fd, F_SETFD, FD_CLOEXEC) != 0) return false;
+      at += entry->d_reclen;
+    }
+  }
+}
+
 // Closes everything but 0 to 2 and the inherited ones. Marks instead of closing: what a
 // shared-memory child closes early it could still need on the way to exec.
 bool KeepOnly(const std::vector<int>& inherited) {
-  if (close_range(3, UINT_MAX, CLOSE_RANGE_CLOEXEC) != 0) return false;
+  if (!MarkDescriptors()) return false;
   for (const int fd : inherited) {
     if (fcntl(fd, F_SETFD, 0) != 0) return false;
   }
@@ -86,10 +122,13 @@ bool SetLimits(const std::vector<std::pair<int, rlimit>>& limits) {
 #else
 #define REPOTXN_IN_CHILD
 #endif
+// Code that runs while another process uses the same thread-local storage, or on a stack in the heap.
+#define REPOTXN_BESIDE_CHILD REPOTXN_IN_CHILD __attribute__((no_sanitize("address", "undefined")))
 
 struct ChildStart {
   SpawnRequest* request;
-  pid_t parent;
+  pid_t parent;  // of the supervisor, and then of the child
+  void* stack_top;
 };
 
 REPOTXN_IN_CHILD int RunChild(void* argument) {
@@ -105,6 +144,7 @@ REPOTXN_IN_CHILD int RunChild(void* argument) {
   umask(022);
   if (!DieWithParent(start.parent)) fail("set parent-death signal");
   if (setpgid(0, 0) != 0) fail("set process group");
+  if (!HoldLifeline(request.lifeline)) fail("tie child to this process");
   if (!ResetSignals()) fail("reset signals");
   if (!PlaceStreams(request.streams)) fail("redirect standard streams");
   if (!KeepOnly(request.inherited)) fail("close descriptors");
@@ -115,25 +155,6 @@ REPOTXN_IN_CHILD int RunChild(void* argument) {
   return kExecFailed;
 }
 
-// --- In the parent ---
-
-// A stack for the child, below a page that cannot be touched. The start waits for the exec, so one
-// is enough.
-class ChildStack {
- public:
-  ChildStack() {
-    base_ = mmap(nullptr, kStackBytes, PROT_READ | PROT_WRITE,
-                 MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
-    if (base_ == MAP_FAILED) std::abort();
-    const auto page = static_cast<size_t>(sysconf(_SC_PAGESIZE));
-    if (mprotect(base_, page, PROT_NONE) != 0) std::abort();
-  }
-  void* top() const { return static_cast<char*>(base_) + kStackBytes; }
-
- private:
-  void* base_;
-};
-
 #ifdef REPOTXN_TSAN
 // ThreadSanitizer takes clone() for a fork, which a child that shares our memory is not: past its interceptor.
 extern "C" int __clone(int (*)(void*), void*, int, void*, ...);
@@ -142,44 +163,90 @@ extern "C" int __clone(int (*)(void*), void*, int, void*, ...);
 #define StartChild clone
 #endif
 
-void Spawn(SpawnRequest* request, const ChildStack& stack) {
-  ChildStart start = {request, getpid()};
-  // Signals are blocked in this thread, so no handler of the process runs in the child, on memory
-  // it shares with us.
-  const int pid = StartChild(RunChild, stack.top(), CLONE_VM | CLONE_VFORK | CLONE_PIDFD | SIGCHLD,
-                        &start, &request->pid_fd);
+// --- In the supervisor: bare system calls only. ---
+
+// Its errno is that of the spawner thread, which sleeps while `is_starting` is set. After that, no
+// call may fail, and `start` and its request are gone.
+REPOTXN_BESIDE_CHILD int Supervise(void* argument) {
+  auto* const start = static_cast<ChildStart*>(argument);
+  SpawnRequest* const request = start->request;
+  Supervisor* const self = request->supervisor;
+  if (syscall(SYS_prctl, PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) != 0) return 0;
+  if (syscall(SYS_getppid) != start->parent) return 0;
+  // Under the host's name, ps would show it as a second instance of the host.
+  syscall(SYS_prctl, PR_SET_NAME, "git-supervisor", 0, 0, 0);
+  // All zeros are SIG_DFL without flags, in the kernel's structure of every architecture.
+  static constexpr uint64_t kDefaultAction[8] = {};
+  syscall(SYS_rt_sigaction, SIGCHLD, kDefaultAction, nullptr, NSIG / 8);
+
+  start->parent = static_cast<pid_t>(syscall(SYS_getpid));
+  const int pid = StartChild(RunChild, start->stack_top, CLONE_VM | CLONE_VFORK | SIGCHLD, start);
   if (pid < 0) {
     request->error = errno;
     request->failed_step = "start child";
-    request->pid_fd = -1;
-    return;
+    return 0;
   }
   request->pid = pid;
-  if (request->error == 0) return;
-  close(request->pid_fd);
-  request->pid_fd = -1;
-  while (waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
-  }
+  __atomic_store_n(&self->is_starting, 0, __ATOMIC_RELEASE);
+  syscall(SYS_futex, &self->is_starting, FUTEX_WAKE, 1, nullptr, nullptr, 0);
+
+  siginfo_t info;
+  if (syscall(SYS_waitid, P_PID, pid, &info, WEXITED, nullptr) != 0) return 0;
+  self->end_kind = info.si_code;
+  self->end_status = info.si_status;
+  return 0;
 }
 
+// --- In this process ---
+
+// Returns false if there is no supervisor, and otherwise once the child has called exec or failed.
+REPOTXN_BESIDE_CHILD bool StartSupervisor(ChildStart* start) {
+  Supervisor* const supervisor = start->request->supervisor;
+  // There is no exit signal among these. With a table of its own the supervisor would keep our
+  // pipes open. Signals are blocked in this thread, so no handler of the process runs in the
+  // supervisor or the child, on memory that they share with us.
+  constexpr int kFlags = CLONE_VM | CLONE_FS | CLONE_FILES | CLONE_PIDFD | CLONE_CHILD_CLEARTID;
+  if (StartChild(Supervise, supervisor->stack + sizeof(supervisor->stack), kFlags, start,
+                 &start->request->pid_fd, nullptr, &supervisor->is_starting) < 0) {
+    return false;
+  }
+  while (__atomic_load_n(&supervisor->is_starting, __ATOMIC_ACQUIRE) != 0) {
+    syscall(SYS_futex, &supervisor->is_starting, FUTEX_WAIT, 1, nullptr, nullptr, 0);
+  }
+  return true;
+}
+
+void FailRequest(SpawnRequest* request, int error, const char* step) {
+  request->error = error;
+  request->failed_step = step;
+  request->pid_fd = -1;
+}
+
+void Spawn(SpawnRequest* request, void* stack_top) {
+  ChildStart start = {request, getpid(), stack_top};
+  if (!StartSupervisor(&start)) return FailRequest(request, errno, "start child");
+  if (request->error == 0 && request->pid > 0) return;
+  ReapSupervisor(request->pid_fd);
+  close(request->pid_fd);
+  request->pid_fd = -1;
+  // The supervisor was killed before it could report.
+  if (request->error == 0) FailRequest(request, EINTR, "start child");
+}
+
+// It uses no storage::Mutex: Abseil has locks for the whole process, and this thread must hold none
+// of them when the host forks.
 class Spawner {
  public:
-  Spawner() {
-    // A new thread has the mask of its maker.
-    sigset_t all;
-    sigset_t old_mask;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &old_mask);
-    std::thread([this] { Run(); }).detach();
-    pthread_sigmask(SIG_SETMASK, &old_mask, nullptr);
-  }
-
   void Handle(SpawnRequest* request) {
+    std::unique_lock lock(mutex_);
+    if (stack_top_ == nullptr) stack_top_ = MapChildStack(static_cast<size_t>(sysconf(_SC_PAGESIZE)));
+    if (stack_top_ == nullptr) return FailRequest(request, ENOMEM, "start child");
+    if (!has_thread_) has_thread_ = StartThread();
+    if (!has_thread_) return FailRequest(request, EAGAIN, "start child");
     Work work = {request, false};
-    const MutexLock lock(&mutex_);
     queue_.push_back(&work);
-    changed_.SignalAll();
-    while (!work.is_done) changed_.Wait(&mutex_);
+    changed_.notify_all();
+    changed_.wait(lock, [&work] { return work.is_done; });
   }
 
  private:
@@ -188,34 +255,68 @@ class Spawner {
     bool is_done;
   };
 
+  bool StartThread() {
+    // A new thread has the mask of its maker.
+    sigset_t all;
+    sigset_t old_mask;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &old_mask);
+    bool is_started = true;
+    try {
+      std::thread([this] { Run(); }).detach();
+    } catch (const std::system_error&) {
+      is_started = false;
+    }
+    pthread_sigmask(SIG_SETMASK, &old_mask, nullptr);
+    return is_started;
+  }
+
   [[noreturn]] void Run() {
-    const ChildStack stack;
+    std::unique_lock lock(mutex_);
     while (true) {
-      Work* work = nullptr;
-      {
-        const MutexLock lock(&mutex_);
-        while (queue_.empty()) changed_.Wait(&mutex_);
-        work = queue_.front();
-        queue_.pop_front();
-      }
-      Spawn(work->request, stack);
-      const MutexLock lock(&mutex_);
+      changed_.wait(lock, [this] { return !queue_.empty(); });
+      Work* const work = queue_.front();
+      queue_.pop_front();
+      lock.unlock();
+      Spawn(work->request, stack_top_);
+      lock.lock();
       work->is_done = true;
-      changed_.SignalAll();
+      changed_.notify_all();
     }
   }
 
-  Mutex mutex_{MutexRank::kInnermost};
-  CondVar changed_;
-  std::deque<Work*> queue_ ABSL_GUARDED_BY(mutex_);
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::deque<Work*> queue_;
+  void* stack_top_ = nullptr;  // A start waits for the exec, so one stack is enough.
+  bool has_thread_ = false;
 };
 
 }  // namespace
 
+void* MapChildStack(size_t page_bytes) {
+  const size_t size = page_bytes + (kStackBytes + page_bytes - 1) / page_bytes * page_bytes;
+  void* const base =
+      mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
+  if (base == MAP_FAILED) return nullptr;
+  if (mprotect(base, page_bytes, PROT_NONE) == 0) return static_cast<char*>(base) + size;
+  munmap(base, size);
+  return nullptr;
+}
+
 void SpawnOnSpawnerThread(SpawnRequest* request) {
+  REPOTXN_DCHECK(request->supervisor != nullptr && request->supervisor->is_starting == 1);
   // Never destroyed: the thread must not end while a child lives, for its end would kill the child.
-  static Spawner* const spawner = new Spawner;
-  spawner->Handle(request);
+  PerProcess<Spawner>().Handle(request);
+}
+
+void ReapSupervisor(int pid_fd) {
+  // ECHILD means that the host has reaped it with __WALL, so it has ended in that case too.
+  siginfo_t info = {};
+  while (waitid(static_cast<idtype_t>(kWaitForPidDescriptor), static_cast<id_t>(pid_fd), &info,
+                WEXITED | __WALL) != 0 &&
+         errno == EINTR) {
+  }
 }
 
 }  // namespace repotxn::storage

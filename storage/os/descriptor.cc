@@ -101,6 +101,11 @@ absl::StatusOr<Pipe> MakePipe() {
   return Pipe{OwnedDescriptor(ends[0]), OwnedDescriptor(ends[1])};
 }
 
+size_t DefaultPipeBytes() {
+  constexpr size_t kPages = 16;  // see pipe(7)
+  return kPages * static_cast<size_t>(sysconf(_SC_PAGESIZE));
+}
+
 absl::StatusOr<OwnedDescriptor> OpenNullDevice() {
   OwnedDescriptor fd(open("/dev/null", O_RDWR | O_CLOEXEC));
   if (!fd.is_open()) return ErrnoStatus(errno, "open null device");

@@ -53,6 +53,8 @@ void RaiseDescriptorsMax();
 
 // Both ends are close-on-exec. kResourceExhausted when descriptors ran out.
 absl::StatusOr<Pipe> MakePipe();
+// The capacity of a new pipe, which grows with the size of a page.
+size_t DefaultPipeBytes();
 // A null device opened for reading and writing.
 absl::StatusOr<OwnedDescriptor> OpenNullDevice();
 

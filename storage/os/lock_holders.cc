@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <string>
 
+#include <boost/filesystem/directory.hpp>
 #include <boost/filesystem/operations.hpp>
 
 namespace repotxn::storage {

@@ -403,5 +403,24 @@ TEST(MetadataStoreRestartTest, SyncsWhileReadOnlyWhatAKilledProcessHadNotSynced)
   EXPECT_THAT(after_power_cut(), IsOkAndHolds(Content{{"k", "v"}}));
 }
 
+// A table ends with a footer of 53 bytes. It begins with the kind of checksum, and has the format
+// version before the magic number of 8 bytes.
+TEST(MetadataStoreFormatTest, TablesHaveTheSameFormatWithEveryRocksdb) {
+  MemoryFileSystem fs;
+  ASSERT_OK_AND_ASSIGN(const auto store, MetadataStore::Open(&fs, Meta()));
+  ASSERT_OK(store->Write(PutOf("key", "value"), MetadataSync::kSynced));
+  ASSERT_OK(store->Flush());
+  ASSERT_OK_AND_ASSIGN(const auto entries, fs.List(Meta()));
+  int tables = 0;
+  for (const DirectoryEntry& entry : entries) {
+    if (!entry.name.ends_with(".sst")) continue;
+    ++tables;
+    ASSERT_OK_AND_ASSIGN(const std::string table, ReadFile(fs, Meta() / entry.name));
+    EXPECT_EQ(table[table.size() - 53], 4);  // XXH3
+    EXPECT_EQ(table.substr(table.size() - 12, 4), std::string("\5\0\0\0", 4));
+  }
+  EXPECT_EQ(tables, 1);
+}
+
 }  // namespace
 }  // namespace repotxn::storage

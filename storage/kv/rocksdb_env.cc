@@ -1,0 +1,143 @@
+#include "storage/kv/rocksdb_env.h"
+
+#include <condition_variable>
+#include <deque>
+#include <functional>
+#include <mutex>
+#include <system_error>
+#include <thread>
+#include <utility>
+
+#include "rocksdb/db.h"
+#include "rocksdb/env.h"
+#include "rocksdb/file_system.h"
+#include "rocksdb/filter_policy.h"
+#include "rocksdb/sst_file_reader.h"
+#include "rocksdb/sst_file_writer.h"
+#include "rocksdb/table.h"
+#include "rocksdb/version.h"
+#include "storage/base/check.h"
+
+namespace repotxn::storage {
+namespace {
+
+// One thread that runs jobs in order. It uses no storage::Mutex, because RocksDB adds jobs under
+// its own mutex, where a test's scheduler must not pause the caller.
+class RocksdbJobs {
+ public:
+  ~RocksdbJobs() {
+    if (!thread_.joinable()) return;
+    Add(nullptr);
+    thread_.join();
+  }
+
+  void Start() { thread_ = std::thread(&RocksdbJobs::Run, this); }
+
+  // An empty job ends the thread.
+  void Add(std::function<void()> job) {
+    REPOTXN_DCHECK(thread_.joinable());
+    const std::lock_guard lock(mutex_);
+    jobs_.push_back(std::move(job));
+    added_.notify_one();
+  }
+
+ private:
+  void Run() {
+    while (const std::function<void()> job = Take()) job();
+  }
+
+  std::function<void()> Take() {
+    std::unique_lock lock(mutex_);
+    added_.wait(lock, [this] { return !jobs_.empty(); });
+    std::function<void()> job = std::move(jobs_.front());
+    jobs_.pop_front();
+    return job;
+  }
+
+  std::mutex mutex_;
+  std::condition_variable added_;
+  std::deque<std::function<void()>> jobs_;
+  std::thread thread_;
+};
+
+class EnvWithOwnThreads final : public rocksdb::EnvWrapper {
+ public:
+  explicit EnvWithOwnThreads(std::unique_ptr<rocksdb::Env> base) : EnvWrapper(std::move(base)) {
+    // Otherwise file calls would pass through an adapter that loses details of their errors.
+    file_system_ = target()->GetFileSystem();
+    system_clock_ = target()->GetSystemClock();
+  }
+
+  void StartThreads() {
+    flushes_.Start();
+    compactions_.Start();
+  }
+
+  const char* Name() const override { return "repotxn"; }
+  void Schedule(void (*function)(void*), void* argument, Priority priority, void* /*tag*/,
+                void (* /*unschedule*/)(void*)) override {
+    (priority == HIGH ? flushes_ : compactions_).Add([function, argument] { function(argument); });
+  }
+  // A closing database waits for the jobs that stay scheduled, and they return at once.
+  int UnSchedule(void* /*tag*/, Priority /*priority*/) override { return 0; }
+  int GetBackgroundThreads(Priority priority) override {
+    return priority == HIGH || priority == LOW ? 1 : 0;
+  }
+  void SetBackgroundThreads(int /*number*/, Priority /*priority*/) override {}
+  void IncBackgroundThreadsIfNeeded(int /*number*/, Priority /*priority*/) override {}
+
+ private:
+  RocksdbJobs flushes_;
+  RocksdbJobs compactions_;
+};
+
+// Opens a missing database, and writes and reads one table, all in memory and without a thread. The
+// priority puts this before the constructors of the host's global variables.
+__attribute__((constructor(101))) void ConstructRocksdbStatics() {
+  EnvWithOwnThreads env(std::unique_ptr<rocksdb::Env>(rocksdb::NewMemEnv(rocksdb::Env::Default())));
+  rocksdb::BlockBasedTableOptions table;
+  table.no_block_cache = true;
+  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(1));
+  rocksdb::Options options;
+  options.env = &env;
+  options.compression = rocksdb::kNoCompression;
+  options.info_log_level = rocksdb::HEADER_LEVEL;
+  options.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  std::unique_ptr<rocksdb::DB> missing;
+  [[maybe_unused]] const bool is_refused =
+      !OpenRocksdb(options, "/db", /*is_read_only=*/false, &missing).ok();
+  rocksdb::SstFileWriter writer(rocksdb::EnvOptions(), options);
+  [[maybe_unused]] const bool is_read = writer.Open("/table").ok() && writer.Put("k", "").ok() &&
+                                        writer.Finish().ok() &&
+                                        rocksdb::SstFileReader(options).Open("/table").ok();
+  REPOTXN_DCHECK(is_refused && is_read);
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<rocksdb::Env>> NewRocksdbEnv(
+    const std::shared_ptr<rocksdb::FileSystem>& file_system, bool is_read_only) {
+  auto env = std::make_unique<EnvWithOwnThreads>(rocksdb::NewCompositeEnv(file_system));
+  try {
+    if (!is_read_only) env->StartThreads();
+  } catch (const std::system_error&) {
+    return absl::ResourceExhaustedError("cannot start a thread for the metadata store");
+  }
+  return std::unique_ptr<rocksdb::Env>(std::move(env));
+}
+
+rocksdb::Status OpenRocksdb(const rocksdb::Options& options, const std::string& name,
+                            bool is_read_only, std::unique_ptr<rocksdb::DB>* db) {
+#if ROCKSDB_MAJOR >= 11
+  return is_read_only ? rocksdb::DB::OpenForReadOnly(options, name, db)
+                      : rocksdb::DB::Open(options, name, db);
+#else
+  rocksdb::DB* opened = nullptr;
+  rocksdb::Status status = is_read_only ? rocksdb::DB::OpenForReadOnly(options, name, &opened)
+                                        : rocksdb::DB::Open(options, name, &opened);
+  db->reset(opened);
+  return status;
+#endif
+}
+
+}  // namespace repotxn::storage
