@@ -155,7 +155,7 @@ struct StoreOptions {
   absl::Duration inventory_interval = absl::Seconds(5);
 };
 
-// What makes a store one of several replicas (services/replica.h). All must outlive it.
+// What makes a store one of several replicas (services/replica.h). All must outlive it and its handles.
 struct Replication {
   StoreId store;  // the same on every node
   wal::NodeName self;
@@ -163,7 +163,7 @@ struct Replication {
   wal::PeerLink* link = nullptr;
 };
 
-// Seams a store stands on; all must outlive it. Defaults are the machine's.
+// Seams a store stands on; all must outlive it and its handles, and none may throw. Defaults are the machine's.
 struct Environment {
   storage::FileSystem* file_system = nullptr;  // rooted at the store
   storage::Clock* clock = nullptr;
@@ -271,7 +271,11 @@ class Store {
                                                      const Replication* replication = nullptr);
   // The same over given seams.
   static absl::StatusOr<std::unique_ptr<Store>> Open(const Environment& environment, const StoreOptions& options);
-  // Closes when Close() was not called; errors are logged.
+  // Closes when Close() was not called; errors are logged. It may run during the destruction of global variables.
+  // Handles (transactions, stagings, snapshot directories and holds on files) may be destroyed later, and behave as
+  // after Close() until then. They keep the store's memory, and its LOCK if closing failed.
+  // In a process that was forked after Open(), the destructor does nothing, and Begin(), Run() and Close() fail with
+  // kFailedPrecondition. Nothing else of the store or its handles may be used there.
   ~Store();
 
   absl::StatusOr<std::unique_ptr<Transaction>> Begin(const BeginOptions& options);
@@ -282,6 +286,7 @@ class Store {
   // and cancellation of `options.begin` hold for the whole call, its pauses included.
   // With a transaction id that was used before, the body does not run and the result is the outcome of that transaction:
   // kPending while it lives, and kUnknown if the outcome has expired or cannot be read.
+  // An exception from `body` aborts the transaction, unless the body has committed it, and reaches the caller.
   CommitResult Run(const RunOptions& options, absl::FunctionRef<absl::Status(Transaction&)> body);
 
   // Asks for the outcome of a transaction or request. kPending while it lives. kNotCommitted only after the id was
@@ -305,7 +310,7 @@ class Store {
   // While the pointer is held, the files of the repository and its pools stay on disk as with KeepFilesOf().
   absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path);
   // Returns the newest committed LSN. Packs and repositories that are removed after it stay on disk while the pointer is
-  // held. Must not outlive the store.
+  // held and the store is open.
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFiles();
   // The same for one repository and its pools. kNotFound when absent.
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path);
@@ -419,7 +424,7 @@ class Store {
   StoreId incarnation() const;
   StoreMetrics Metrics() const;
   const RecoveryReport& recovery_report() const;
-  // Descriptor of LOCK, which Git children inherit; -1 in memory.
+  // Descriptor of LOCK, which Git children inherit; -1 in memory. Close() kills those that the library has started.
   int lock_descriptor() const;
   // Not OK once the store takes no more writes (I3).
   absl::Status Health() const;
@@ -495,17 +500,17 @@ class Store {
   // scrubbing what was fetched last. Does not wait.
   void NoteFetched(const RepositoryPath& path);
 
-  // Admits nothing more, ends open transactions, materializes, checkpoints, writes CLEAN and lets go of LOCK: once it
-  // returned OK another process may open the root. When a step fails there is no CLEAN, LOCK is kept until the store is
-  // destroyed, and the status says what is left. Idempotent. Afterwards every call but Metrics(), Health(),
-  // committed_lsn() and recovery_report() fails with kUnavailable, reads of transactions still open included.
+  // Admits nothing more, ends open transactions and Git children, materializes, checkpoints, writes CLEAN and
+  // lets go of LOCK: once it returned OK another process may open the root. When a step fails there is no CLEAN, LOCK is
+  // kept until the store is destroyed, and the status says what is left. Idempotent. Afterwards every call but Metrics(),
+  // Health(), committed_lsn() and recovery_report() fails with kUnavailable, reads of transactions still open included.
   // Waits for the callbacks of Transaction::CommitAsync().
   absl::Status Close();
 
  private:
   class Impl;
   explicit Store(std::unique_ptr<Impl> impl);
-  std::unique_ptr<Impl> impl_;
+  std::shared_ptr<Impl> impl_;  // shared with the handles that were given out
 };
 
 }  // namespace repotxn::txn

@@ -1,6 +1,8 @@
 #include "services/engine/store_impl.h"
 #include "txn/store.h"
 
+#include <atomic>
+#include <memory>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -12,6 +14,7 @@
 #include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 #include "txn/retention/log_holds.h"
+#include "txn/staging/staged_changes.h"
 
 namespace repotxn::txn {
 namespace {
@@ -42,14 +45,33 @@ absl::Status CheckOptions(const StoreOptions& options) {
   return absl::OkStatus();
 }
 
+// Returns a pointer to the same object that also keeps the parts of the store in memory, because
+// the handle points to them and the host may destroy the store first.
+template <typename Handle>
+std::shared_ptr<Handle> KeepingStore(std::shared_ptr<const void> store, std::shared_ptr<Handle> handle) {
+  struct Both {
+    std::shared_ptr<const void> store;
+    std::shared_ptr<Handle> handle;  // is destroyed first
+  };
+  Handle* const object = handle.get();
+  return {std::make_shared<Both>(Both{std::move(store), std::move(handle)}), object};
+}
+
 }  // namespace
 
 Store::Store(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Store::~Store() {
+  if (!impl_->CheckSameProcess().ok()) {
+    // A forked process that calls exit() has none of the threads, and the files are its parent's.
+    [[maybe_unused]] static std::atomic<const void*> leaked;
+    leaked.store(new std::shared_ptr<Impl>(impl_));
+    return;
+  }
   // While `impl_` is intact, because the last callbacks may use the store.
   if (absl::Status closed = impl_->Close(); !closed.ok()) {
     storage::LogError(absl::StrCat("store was not closed cleanly: ", closed.message()));
   }
+  impl_->pipeline().async()->Abandon();
 }
 
 absl::StatusOr<std::unique_ptr<Store>> Store::Open(const std::string& root, const StoreOptions& options,
@@ -83,11 +105,17 @@ absl::StatusOr<std::unique_ptr<Store>> Store::Open(const Environment& environmen
 }
 
 absl::StatusOr<std::unique_ptr<Transaction>> Store::Begin(const BeginOptions& options) {
-  return impl_->transactions().Begin(options);
+  REPOTXN_RETURN_IF_ERROR(impl_->CheckSameProcess());
+  REPOTXN_ASSIGN_OR_RETURN(auto transaction, impl_->transactions().Begin(options));
+  TransactionManager::ChangesOf(*transaction)->life->Keep(impl_);
+  return transaction;
 }
 
 CommitResult Store::Run(const RunOptions& options,
                         absl::FunctionRef<absl::Status(Transaction&)> body) {
+  if (absl::Status same = impl_->CheckSameProcess(); !same.ok()) {
+    return NotCommitted(options.begin.transaction_id, std::move(same));
+  }
   return impl_->transactions().Run(options, body);
 }
 
@@ -102,23 +130,25 @@ absl::StatusOr<std::shared_ptr<ObjectStaging>> Store::StageObjects(const Transac
                                                                    ObjectFormat format_if_absent) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
   REPOTXN_ASSIGN_OR_RETURN(auto staged, impl_->transactions().stager()->StageObjects(id, path, format_if_absent));
-  return std::shared_ptr<ObjectStaging>(std::move(staged));
+  return KeepingStore<ObjectStaging>(impl_, std::move(staged));
 }
 
 absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::ReadSnapshot(
     const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  return impl_->ReadSnapshot(path);
+  REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path));
+  return KeepingStore(impl_, std::move(snapshot));
 }
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFiles() {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  return impl_->KeepFiles();
+  return KeepingStore(impl_, impl_->KeepFiles());
 }
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesOf(const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  return impl_->KeepFilesOf(path);
+  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->KeepFilesOf(path));
+  return KeepingStore(impl_, std::move(hold));
 }
 
 absl::StatusOr<std::vector<RepositoryInfo>> Store::ListRepositories(absl::string_view prefix,
@@ -240,7 +270,10 @@ absl::Status Store::SetHousekeepingPaused(bool is_paused) {
   PauseHousekeeping(is_paused);
   return absl::OkStatus();
 }
-absl::Status Store::Close() { return impl_->Close(); }
+absl::Status Store::Close() {
+  REPOTXN_RETURN_IF_ERROR(impl_->CheckSameProcess());
+  return impl_->Close();
+}
 
 absl::Status Store::CreateConsumer(absl::string_view name, const ConsumerStart& start) {
   if (impl_->shared() != nullptr) return impl_->shared()->CreateConsumer(name, start);

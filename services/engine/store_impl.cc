@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "objects/format/collision_check.h"
 #include "services/engine/store_open.h"
 #include "services/replica/node_directory.h"
 #include "services/scan/scoped_snapshot.h"
@@ -63,6 +64,7 @@ Store::Impl::~Impl() {
 absl::StatusOr<std::unique_ptr<Store::Impl>> Store::Impl::Open(
     const Environment& environment, const std::shared_ptr<storage::FileSystem>& owned,
     const StoreOptions& options) {
+  objects::WarnUnlessCollisionsAreDetected();
   std::unique_ptr<Impl> store(new Impl(environment, owned, options));
   REPOTXN_RETURN_IF_ERROR(store->OpenState(environment));
   if (absl::Status recovered = store->Recover(environment); !recovered.ok()) {
@@ -435,6 +437,8 @@ StoreMetrics Store::Impl::Metrics() {
 
 absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
   outcomes_->live()->Close();
+  // A Git child would keep LOCK from the next process, and work in a store that is no longer ours.
+  lock_ban_.emplace(root_.lock_descriptor(), absl::UnavailableError("store is closing"));
   backups_->Stop();
   feed_->table()->Close();
   state_->publisher()->WakeWaiters();
@@ -458,13 +462,24 @@ absl::StatusOr<wal::LogPosition> Store::Impl::ShutDown() {
   return state_->publisher()->committed_position();
 }
 
+absl::Status Store::Impl::CheckSameProcess() const {
+  if (storage::ForkCount() == fork_count_) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      "the store belongs to the process that opened it: open it after fork(), not before");
+}
+
 absl::Status Store::Impl::Close() {
   // The scrubber may be waiting for a task that it has asked for.
   if (maintenance_ != nullptr) maintenance_->housekeeper.Stop();
   if (expunger_ != nullptr) expunger_->Stop();
   if (scrub_ != nullptr) scrub_->Stop();
   if (shared_ != nullptr) shared_->Stop();
-  absl::Status closed = root_.Close([this] { return ShutDown(); });
+  bool has_shut_down = false;
+  absl::Status closed = root_.Close([&] {
+    has_shut_down = true;
+    return ShutDown();
+  });
+  if (has_shut_down && closed.ok()) lock_ban_.reset();
   // Outside of the shutdown, so that a callback may call Close() too.
   if (pipeline_ != nullptr) pipeline_->async()->Drain();
   return closed;

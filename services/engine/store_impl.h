@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 
 #include "absl/status/statusor.h"
@@ -26,6 +27,8 @@
 #include "services/shared/consumer_claims.h"
 #include "services/shared/shared_state.h"
 #include "storage/base/check.h"
+#include "storage/base/fork_count.h"
+#include "storage/os/child_group.h"
 #include "txn/apply/entry_applier.h"
 #include "txn/apply/payload_manager.h"
 #include "txn/calls/transaction_manager.h"
@@ -79,6 +82,8 @@ class Store::Impl {
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path);
   StoreMetrics Metrics();
   absl::Status Close();
+  // kFailedPrecondition in a process that was forked from the one that opened the store.
+  absl::Status CheckSameProcess() const;
 
   StoreRoot& root() { return root_; }
   CommittedState& state() { return *state_; }
@@ -126,8 +131,11 @@ class Store::Impl {
     return static_cast<ReplicaRole*>(role_.get());
   }
 
+  const uint64_t fork_count_ = storage::ForkCount();
   // Each may point to those before it. Callbacks that reach a later one first check that it exists.
   StoreRoot root_;
+  // Set while a closing store holds LOCK. Afterwards the number may belong to another store.
+  std::optional<storage::DescriptorBan> lock_ban_;
   BackgroundWorker background_;
   RecoveryReport recovery_report_;
   std::unique_ptr<CommittedState> state_;

@@ -17,6 +17,7 @@
 #include "objects/write/repository_skeleton.h"
 #include "refs/directory_file_rule.h"
 #include "refs/ref_backend.h"
+#include "storage/base/check.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/ref_selection.h"
@@ -595,6 +596,12 @@ void Transaction::CommitAsync(std::function<void(const CommitResult&)> done) {
   AsyncCommits* const async = committer_->async();
   CommitResult result;
   result.transaction_id = changes_->id;
+  if (async->is_abandoned()) {
+    // The store has been destroyed, so nobody else would run the callback or wait for it.
+    result.status = state_->root().CheckNotClosed();
+    REPOTXN_DCHECK(!result.status.ok());
+    return AsyncCommits::Call(done, result);
+  }
   std::unique_ptr<PendingCommit> commit;
   {
     const ActiveCall call(outcomes_, changes_.get());

@@ -9,6 +9,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
+#include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/history/history_table.h"
 #include "txn/staging/grace_period.h"
@@ -186,17 +187,8 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
     return refuse(std::move(intact));
   if (absl::Status writable = CheckNoneIsReadOnly(*state_, *changes); !writable.ok())
     return refuse(std::move(writable));
-  if (!changes->has_turn) {
-    for (const PendingCommit::Part& part : commit->parts) {
-      for (locks::IntentQueue::Claim& claim : intents_->Contended(part.footprint)) {
-        changes->lines_to_stand_in.push_back(std::move(claim));
-      }
-    }
-    if (!changes->lines_to_stand_in.empty()) {
-      changes->was_put_off = true;
-      return refuse(absl::AbortedError("other transactions are queued for a contended key"));
-    }
-  }
+  if (absl::Status first = YieldToLines(*commit, changes); !first.ok())
+    return refuse(std::move(first));
   // The level never falls, so a commit that has already lost a conflict must not raise it. A
   // follower is refused below; its dry run would report a conflict instead.
   if (level > root_->format_level() && pipeline_->refusal().ok()) {
@@ -218,15 +210,71 @@ std::optional<CommitResult> TransactionCommitter::Reserve(StagedChanges* changes
     if (!reserved.ok()) changes->record->Reopen();
   } while (commit->are_looks_outdated());
   if (reserved.ok()) return std::nullopt;
-  if (commit->lost_on) {
-    if (auto line = locks::IntentQueue::LineFor(*commit->lost_on))
-      changes->lines_to_stand_in.push_back(*std::move(line));
-  }
+  if (commit->lost_on) NoteLoss(*commit, *commit->lost_on, changes);
   return refuse(std::move(reserved));
+}
+
+absl::Status TransactionCommitter::YieldToLines(const PendingCommit& commit,
+                                                StagedChanges* changes) {
+  const bool has_slow_writers = !slow_writers_->empty();
+  if (changes->has_turn && (changes->is_attempt || !has_slow_writers)) return absl::OkStatus();
+  Claims lines;
+  const auto look = [&](const locks::Footprint& footprint) {
+    for (locks::IntentQueue::Claim& claim : intents_->Contended(footprint))
+      lines.push_back(std::move(claim));
+  };
+  for (const PendingCommit::Part& part : commit.parts) {
+    look(part.footprint);
+    if (has_slow_writers) look(RangeLinesPassedBy(part.footprint));
+  }
+  if (lines.empty()) return absl::OkStatus();
+  if (changes->is_attempt) {
+    changes->lines_to_stand_in = std::move(lines);
+    changes->was_put_off = true;
+    return absl::AbortedError("other transactions are queued for a contended key");
+  }
+  // Outside Run() there is no body to repeat, so the commit itself waits, but only for slow
+  // writers.
+  const absl::Duration needed = slow_writers_->TimeNeededIn(lines);
+  if (needed == absl::ZeroDuration()) return absl::OkStatus();
+  intents_->LineUp(std::move(lines), changes->limit, needed).GiveUp();
+  return changes->limit.Check();
+}
+
+std::optional<absl::Duration> TransactionCommitter::SlowLengthOf(
+    const StagedChanges& changes) const {
+  const absl::Duration length = root_->clock()->Monotonic() - changes.life->begun_at();
+  // Work on packs can be repeated later, and must not hold up pushes for its whole length.
+  if (!IsSlowAttempt(length) || changes.life->has_had_long_step()) return std::nullopt;
+  return length;
+}
+
+void TransactionCommitter::NoteLoss(const PendingCommit& commit, const locks::LockKey& key,
+                                    StagedChanges* changes) const {
+  if (!changes->is_attempt) return;
+  Claims* const lines = &changes->lines_to_stand_in;
+  if (!SlowLengthOf(*changes)) {
+    if (auto line = locks::IntentQueue::LineFor(key)) lines->push_back(*std::move(line));
+    return;
+  }
+  AddSlowWritersLine(key, lines);
+  // One line was not enough, and there are too few retries to learn the hot keys one by one.
+  if (changes->previous_conflict.ok()) return;
+  for (const PendingCommit::Part& part : commit.parts) {
+    for (const locks::Lock& lock : part.footprint.locks()) AddSlowWritersLine(lock.key, lines);
+  }
 }
 
 void TransactionCommitter::End(StagedChanges* changes, bool outcome_unknown) {
   changes->has_ended = true;
+  // The caller may have started Git by itself, and the directories are about to go.
+  for (const auto& snapshot : changes->write_snapshots) {
+    for (const RepositoryId& id : snapshot->repositories()) {
+      storage::EndChildrenIn(snapshot->absolute_path(id),
+                             absl::FailedPreconditionError("transaction has ended"));
+    }
+  }
+  changes->life->children()->Release();
   changes->write_snapshots.clear();
   if (!state_->registry()->Close(changes->life.get())) return;  // it was ended from outside before
   // The attempts of Run share one id, which Run itself lets go; a detached commit lets go its own.

@@ -14,6 +14,7 @@
 #include "txn/apply/payload_manager.h"
 #include "txn/commit/commit_pipeline.h"
 #include "txn/commit/outcome_table.h"
+#include "txn/commit/slow_writers.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"
@@ -26,7 +27,8 @@ class TransactionCommitter {
   TransactionCommitter(StoreRoot* root, CommittedState* state, EntryApplier* applier,
                        PayloadManager* payloads, CommitPipeline* pipeline, OutcomeTable* outcomes,
                        TransactionValidator* validator, ObjectStager* stager,
-                       locks::IntentQueue* intents, std::function<void()> wake_background)
+                       locks::IntentQueue* intents, const SlowWriters* slow_writers,
+                       std::function<void()> wake_background)
       : root_(root),
         state_(state),
         applier_(applier),
@@ -36,6 +38,7 @@ class TransactionCommitter {
         validator_(validator),
         stager_(stager),
         intents_(intents),
+        slow_writers_(slow_writers),
         wake_background_(std::move(wake_background)) {}
 
   // See Transaction::Commit(). The caller then calls End().
@@ -44,8 +47,14 @@ class TransactionCommitter {
   // otherwise null and `*result`. The caller then calls End().
   std::unique_ptr<PendingCommit> StartCommit(StagedChanges* changes, CommitResult* result);
   AsyncCommits* async() { return pipeline_->async(); }
-  // Releases the snapshot, directories and id of a transaction.
+  // Releases the snapshot, directories and id of a transaction, and ends its Git children.
   void End(StagedChanges* changes, bool outcome_unknown);
+
+  // How long the transaction has taken, if that makes it a slow writer (txn/commit/slow_writers.h).
+  std::optional<absl::Duration> SlowLengthOf(const StagedChanges& changes) const;
+  // Notes the lines to stand in after `commit` has lost on `key`.
+  void NoteLoss(const PendingCommit& commit, const locks::LockKey& key,
+                StagedChanges* changes) const;
 
  private:
   // What remains to be done once the outcome of a commit is known.
@@ -61,6 +70,9 @@ class TransactionCommitter {
   // the final result.
   std::optional<CommitResult> Reserve(StagedChanges* changes, PendingCommit* commit,
                                       Cleanup* cleanup);
+  // Lets the writers that stand in line for the keys of `commit` go first. kAborted if it is put
+  // off.
+  absl::Status YieldToLines(const PendingCommit& commit, StagedChanges* changes);
   void CleanUp(const Cleanup& cleanup, const CommitResult& result);
   // Lets a reserved commit outlive its transaction.
   void PrepareToDetach(StagedChanges* changes, Cleanup cleanup, PendingCommit* commit);
@@ -80,6 +92,7 @@ class TransactionCommitter {
   TransactionValidator* const validator_;
   ObjectStager* const stager_;
   locks::IntentQueue* const intents_;
+  const SlowWriters* const slow_writers_;
   const std::function<void()> wake_background_;
 };
 

@@ -9,6 +9,7 @@
 #include "absl/cleanup/cleanup.h"
 #include "absl/functional/function_ref.h"
 #include "locks/verdict.h"
+#include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/staging/transaction_internal.h"
 
@@ -18,8 +19,11 @@ namespace {
 constexpr size_t kRequestIdBytesMax = 200;
 constexpr absl::Duration kFirstBackoff = absl::Milliseconds(10);
 constexpr absl::Duration kBackoffMax = absl::Milliseconds(320);
-// How long a writer stands in line for a hot key before it tries without a turn.
+// How long a writer stands in line for a hot key before it tries without a turn, in addition to the
+// time that slow writers in that line need.
 constexpr absl::Duration kLinePatience = absl::Seconds(2);
+// A slow writer begins its turn with a pause of this fraction of its last attempt.
+constexpr double kSlowTurnPause = 1.0 / 64;
 
 }  // namespace
 
@@ -35,7 +39,7 @@ TransactionManager::TransactionManager(StoreRoot* root, CommittedState* state,
       validator_(root, state, pipeline),
       stager_(root, state, payloads, applier->snapshots()),
       committer_(root, state, applier, payloads, pipeline, outcomes, &validator_, &stager_,
-                 &intents_, std::move(wake_background)) {}
+                 &intents_, &slow_writers_, std::move(wake_background)) {}
 
 storage::WaitLimit TransactionManager::LimitOf(const BeginOptions& options) const {
   return storage::WaitLimit{root_->clock(), options.deadline, options.cancellation};
@@ -66,7 +70,7 @@ absl::StatusOr<std::unique_ptr<Transaction>> TransactionManager::Open(
   changes->request_id = options.request_id;
   changes->is_attempt = is_attempt;
   const absl::Duration now = root_->clock()->Monotonic();
-  changes->life = std::make_unique<TransactionLife>(changes->id, is_attempt, now);
+  changes->life = std::make_unique<TransactionLife>(changes->id, is_attempt, now, changes->limit);
   changes->record = is_attempt ? run_record : std::make_shared<TransactionRecord>(now);
   if (!is_attempt) {
     REPOTXN_RETURN_IF_ERROR(
@@ -106,10 +110,9 @@ CommitResult TransactionManager::Run(const RunOptions& options,
     return earlier;
   };
   if (!result.status.ok()) return refused(/*holds_id=*/false);
-  bool is_unknown = false;
   const auto leave = absl::MakeCleanup([&] {
     if (!call.is_detached) {
-      outcomes_->live()->Leave(call.begin.transaction_id, is_unknown);
+      outcomes_->live()->Leave(call.begin.transaction_id, call.is_unknown);
     }
   });
   absl::Duration backoff = kFirstBackoff;
@@ -118,7 +121,7 @@ CommitResult TransactionManager::Run(const RunOptions& options,
     call.is_retry = attempt > 1;
     result = RunAttempt(&call, body);
     result.attempts = attempt;
-    is_unknown = result.outcome == CommitOutcome::kUnknown;
+    call.is_unknown = result.outcome == CommitOutcome::kUnknown;
     if (!call.has_run_body && !result.committed() && !absl::IsAborted(result.status))
       return refused(/*holds_id=*/true);
     if (result.outcome != CommitOutcome::kNotCommitted || !absl::IsAborted(result.status))
@@ -150,14 +153,47 @@ void TransactionManager::AwaitRetry(RunCall* call, const CommitResult& lost,
                                     absl::Duration backoff) {
   // One turn at a time: with the lines of all its keys entered at once nobody waits in a circle.
   call->turn.GiveUp();
+  call->notice.reset();
   if (const auto conflict = locks::ConflictDetailOf(lost.status))
     pipeline_->AwaitWinner(conflict->conflicting_lsn, call->limit);
   if (root_->options().intent_queue && !call->is_impatient && !call->lines.empty()) {
-    call->turn = intents_.LineUp(call->lines, call->limit, kLinePatience);
-    if (call->turn.is_held()) return;
+    if (AwaitTurn(call)) return;
     call->is_impatient = true;
   }
   if (!call->was_put_off) Pause(backoff, call->limit);
+}
+
+bool TransactionManager::AwaitTurn(RunCall* call) {
+  const absl::Duration patience = kLinePatience + slow_writers_.TimeNeededIn(call->lines);
+  if (call->slow_length) call->notice.emplace(&slow_writers_, call->lines, *call->slow_length);
+  call->turn = intents_.LineUp(call->lines, call->limit, patience);
+  if (!call->turn.is_held()) {
+    call->notice.reset();
+    return false;
+  }
+  if (call->slow_length) {
+    // A busy writer nearly always has a commit under way that saw no line yet. The pause lets it
+    // get its LSN, and the snapshot must include it, or the whole turn is lost.
+    Pause(*call->slow_length * kSlowTurnPause, call->limit);
+    storage::WaitLimit limit = call->limit;
+    limit.deadline = std::min(limit.deadline, root_->clock()->Now() + *call->slow_length);
+    pipeline_->AwaitWinner(pipeline_->queue()->reserved_lsn(), limit);
+  }
+  return true;
+}
+
+void TransactionManager::NoteLossInBody(const absl::Status& lost, StagedChanges* changes) {
+  const auto conflict = locks::ConflictDetailOf(lost);
+  if (!conflict || !committer_.SlowLengthOf(*changes)) return;
+  const ActiveCall call(outcomes_, changes);
+  PendingCommit check;
+  if (!call.CheckOpen().ok() || !validator_.DeriveFootprint(*changes, &check).ok()) return;
+  for (const PendingCommit::Part& part : check.parts) {
+    for (const locks::Lock& lock : part.footprint.locks()) {
+      if (lock.key.ToString() != conflict->key) continue;
+      return committer_.NoteLoss(check, lock.key, changes);
+    }
+  }
 }
 
 CommitResult TransactionManager::RunAttempt(RunCall* call,
@@ -182,11 +218,24 @@ CommitResult TransactionManager::RunAttempt(RunCall* call,
     result.status.Update(outcomes_->CheckIdIsUnused(changes->id, call->is_retry));
   if (!result.status.ok()) return result;
   call->has_run_body = true;
-  result.status = body(**transaction);
+  {
+    storage::ChildScope* const outer = storage::ChildScope::MakeCurrent(changes->life->children());
+    // The body may throw after its own Commit(), and Run() must still not report that as undone.
+    const auto after_body = absl::MakeCleanup([&] {
+      storage::ChildScope::MakeCurrent(outer);
+      call->is_detached = changes->is_detached;
+      call->is_unknown = changes->result && changes->result->outcome == CommitOutcome::kUnknown;
+    });
+    result.status = body(**transaction);
+  }
   call->memo = changes->memo;
   // If the body called Commit(), that outcome stands whatever the body returned.
-  if (!result.status.ok() && !changes->result) return result;
-  result = changes->result ? *changes->result : (*transaction)->Commit();
+  if (result.status.ok() || changes->result) {
+    result = changes->result ? *changes->result : (*transaction)->Commit();
+  } else {
+    NoteLossInBody(result.status, changes);
+  }
+  if (absl::IsAborted(result.status)) call->slow_length = committer_.SlowLengthOf(*changes);
   call->is_detached = changes->is_detached;
   call->was_put_off = changes->was_put_off;
   call->lines.insert(call->lines.end(), changes->lines_to_stand_in.begin(),

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -15,6 +16,7 @@
 #include "txn/calls/transaction_committer.h"
 #include "txn/commit/commit_pipeline.h"
 #include "txn/commit/outcome_table.h"
+#include "txn/commit/slow_writers.h"
 #include "txn/staging/object_stager.h"
 #include "txn/staging/transaction_validator.h"
 #include "txn/state/committed_state.h"
@@ -51,11 +53,14 @@ class TransactionManager {
     std::shared_ptr<RunMemo> memo;
     absl::Status previous_conflict;
     bool is_detached = false;
+    bool is_unknown = false;  // The outcome of the last commit.
     bool is_id_given = false;
     bool is_retry = false;
     bool has_run_body = false;
     // The contended keys to queue on, and the turn that was granted.
-    std::vector<locks::IntentQueue::Claim> lines;
+    Claims lines;
+    std::optional<absl::Duration> slow_length;  // Of the last attempt, if it was slow.
+    std::optional<SlowWriters::Notice> notice;
     locks::IntentQueue::Turn turn;
     bool was_put_off = false;   // The last attempt yielded to queued writers.
     bool is_impatient = false;  // A wait timed out, so later attempts do not queue.
@@ -65,8 +70,12 @@ class TransactionManager {
   absl::StatusOr<std::unique_ptr<Transaction>> Open(
       const BeginOptions& options, const std::shared_ptr<TransactionRecord>& run_record);
   CommitResult RunAttempt(RunCall* call, absl::FunctionRef<absl::Status(Transaction&)> body);
+  // For a slow body that has returned the conflict `lost` of Extend() or a similar call.
+  void NoteLossInBody(const absl::Status& lost, StagedChanges* changes);
   // Waits for the conflicting commit, then for a turn in the intent queue or for the backoff.
   void AwaitRetry(RunCall* call, const CommitResult& lost, absl::Duration backoff);
+  // Returns whether the call has got a turn.
+  bool AwaitTurn(RunCall* call);
   void Pause(absl::Duration backoff, const storage::WaitLimit& limit)
       ABSL_LOCKS_EXCLUDED(pause_mutex_);
   storage::WaitLimit LimitOf(const BeginOptions& options) const;
@@ -79,6 +88,7 @@ class TransactionManager {
   CommitPipeline* const pipeline_;
   OutcomeTable* const outcomes_;
   locks::IntentQueue intents_;
+  SlowWriters slow_writers_;
   TransactionValidator validator_;
   ObjectStager stager_;
   TransactionCommitter committer_;

@@ -3,6 +3,8 @@
 #include <utility>
 
 #include "storage/base/check.h"
+#include "storage/base/guarded_call.h"
+#include "storage/log.h"
 
 namespace repotxn::txn {
 
@@ -31,6 +33,7 @@ void AsyncCommits::StartThreads() {
 }
 
 void AsyncCommits::Enter(const storage::WaitLimit& limit) {
+  REPOTXN_DCHECK(!is_abandoned());
   outstanding_.fetch_add(1);
   if (!options_.has_threads) return committer_->NoteUnattendedCommits();
   if (!is_started_.load()) StartThreads();
@@ -84,6 +87,15 @@ void AsyncCommits::CallbackLoop() {
   }
 }
 
+void AsyncCommits::Call(const Callback& done, const CommitResult& result) {
+  if (!done) return;
+  const absl::Status called = storage::GuardedCall("the callback of CommitAsync()", [&] {
+    done(result);
+    return absl::OkStatus();
+  });
+  if (!called.ok()) storage::LogError(called.message());
+}
+
 void AsyncCommits::RunBatch() {
   runner_.store(std::this_thread::get_id());
   batch_.swap(due_);
@@ -91,8 +103,7 @@ void AsyncCommits::RunBatch() {
   const auto count = static_cast<int64_t>(batch_.size());
   for (Completion& completion : batch_) {
     // What the callback captured is destroyed before the next one runs.
-    const Callback done = std::exchange(completion.done, nullptr);
-    if (done) done(completion.result);
+    Call(std::exchange(completion.done, nullptr), completion.result);
   }
   batch_.clear();
   mutex_.Lock();

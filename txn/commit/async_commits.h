@@ -55,6 +55,12 @@ class AsyncCommits {
   // Waits until the callback of every announced commit has returned. Call it after
   // Committer::Drain(). Inside a callback it returns at once.
   void Drain() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Says that nobody will call RunCallbacks() or Drain() again, so no commit may be announced.
+  void Abandon() { is_abandoned_.store(true); }
+  bool is_abandoned() const { return is_abandoned_.load(); }
+  // Runs a callback, which may be empty, on this thread. It has no caller that could handle an
+  // exception, so that is logged.
+  static void Call(const Callback& done, const CommitResult& result);
 
  private:
   struct Completion {
@@ -73,6 +79,7 @@ class AsyncCommits {
   const Options options_;
   std::atomic<bool> is_started_{false};
   std::atomic<bool> must_stop_{false};
+  std::atomic<bool> is_abandoned_{false};
   std::vector<std::thread> threads_;
 
   storage::Mutex writer_mutex_{storage::MutexRank::kLeaf};

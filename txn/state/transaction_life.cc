@@ -10,7 +10,9 @@ absl::Status TransactionLife::EnterCall() {
   const storage::MutexLock lock(&mutex_);
   if (!end_.ok()) return end_;  // I1
   if (has_failed_) return asked_;
-  if (calls_++ == 0) is_exempt_ = false;
+  if (calls_++ > 0) return absl::OkStatus();
+  is_exempt_ = false;
+  scope_outside_call_ = storage::ChildScope::MakeCurrent(&children_);
   return absl::OkStatus();
 }
 
@@ -18,9 +20,17 @@ bool TransactionLife::LeaveCall(absl::Duration now) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(calls_ > 0 && end_.ok());
   used_at_ = std::max(used_at_, now);
-  if (--calls_ > 0 || asked_.ok()) return false;
-  end_ = asked_;
+  if (--calls_ > 0) return false;
+  [[maybe_unused]] const storage::ChildScope* const inside = storage::ChildScope::MakeCurrent(scope_outside_call_);
+  REPOTXN_DCHECK(inside == &children_);
+  if (asked_.ok()) return false;
+  EndFor(asked_);
   return true;
+}
+
+void TransactionLife::EndFor(const absl::Status& why) {
+  end_ = asked_.ok() ? why : asked_;  // I2
+  children_.End(end_);
 }
 
 bool TransactionLife::End(const absl::Status& why) {
@@ -31,15 +41,20 @@ bool TransactionLife::End(const absl::Status& why) {
     if (asked_.ok() && !is_exempt_) asked_ = why;  // I2
     return false;
   }
-  end_ = asked_.ok() ? why : asked_;
+  EndFor(why);
   return true;
 }
 
 void TransactionLife::ExemptCall() {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_DCHECK(calls_ > 0);
-  is_exempt_ = true;
+  is_exempt_ = has_had_long_step_ = true;
   if (!has_failed_) asked_ = absl::OkStatus();
+}
+
+bool TransactionLife::has_had_long_step() const {
+  const storage::MutexLock lock(&mutex_);
+  return has_had_long_step_;
 }
 
 void TransactionLife::Fail(const absl::Status& why) {
@@ -55,8 +70,10 @@ bool TransactionLife::Interrupt(const absl::Status& why) {
   if (!end_.ok()) return false;
   asked_.Update(why);  // I2
   has_failed_ = true;
+  // A call that waits for Git would otherwise last until Git ends by itself.
+  children_.End(asked_);
   if (calls_ > 0) return false;
-  end_ = asked_;
+  EndFor(asked_);
   return true;
 }
 
@@ -74,7 +91,7 @@ bool TransactionLife::EndIfIdleSince(absl::Duration since, const absl::Status& w
   REPOTXN_DCHECK(!why.ok());
   const storage::MutexLock lock(&mutex_);
   if (!end_.ok() || calls_ > 0 || used_at_ > since) return false;
-  end_ = asked_.ok() ? why : asked_;
+  EndFor(why);
   return true;
 }
 

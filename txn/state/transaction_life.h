@@ -5,6 +5,8 @@
 // on to its end, over the snapshot that it reads, and the transaction ends with it. So what a call returned is right,
 // and every later call, Commit included, gets the reason.
 //
+// Git children that are started during a call belong to children(), which the end of the transaction kills.
+//
 // Invariants
 //   I1  After End() returned true, or LeaveCall() did, every EnterCall() fails with the reason: nothing is committed.
 //   I2  The first reason stays.
@@ -14,13 +16,16 @@
 #define REPOTXN_TXN_TRANSACTION_LIFE_H_
 
 #include <list>
+#include <memory>
 #include <optional>
+#include <utility>
 
 #include "absl/base/thread_annotations.h"
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "storage/base/sync.h"
 #include "storage/id128.h"
+#include "storage/os/child_group.h"
 #include "wal/lsn.h"
 
 namespace repotxn::txn {
@@ -28,15 +33,19 @@ namespace repotxn::txn {
 class TransactionLife {
  public:
   // `now`: monotonic, as everywhere here. `is_attempt`: the id belongs to a call of Run, not to this transaction.
-  TransactionLife(const TransactionId& id, bool is_attempt, absl::Duration now)
-      : id_(id), is_attempt_(is_attempt), used_at_(now) {}
+  TransactionLife(const TransactionId& id, bool is_attempt, absl::Duration now, storage::WaitLimit limit = {})
+      : id_(id), is_attempt_(is_attempt), begun_at_(now), children_(std::move(limit)), used_at_(now) {}
   TransactionLife(const TransactionLife&) = delete;
   TransactionLife& operator=(const TransactionLife&) = delete;
 
   const TransactionId& id() const { return id_; }
   bool is_attempt() const { return is_attempt_; }
+  absl::Duration begun_at() const { return begun_at_; }
+  storage::ChildScope* children() { return &children_; }
+  // Keeps the parts of the store in memory for a transaction that its owner may destroy after the store. Not thread-safe.
+  void Keep(std::shared_ptr<const void> store) { store_ = std::move(store); }
 
-  // Calls may be nested: a call's own calls see what it saw.
+  // Calls may be nested: a call's own calls see what it saw. A call ends on the thread on which it began.
   absl::Status EnterCall() ABSL_LOCKS_EXCLUDED(mutex_);
   // True when the transaction was ended meanwhile and this was its last call: the owner lets its snapshot go.
   [[nodiscard]] bool LeaveCall(absl::Duration now) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -46,6 +55,8 @@ class TransactionLife {
   [[nodiscard]] bool End(const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
   // End() is ignored for the call under way, also if it came earlier in the call (txn/staging/long_step.h).
   void ExemptCall() ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether any call was exempt, as those that rewrite packs are.
+  bool has_had_long_step() const ABSL_LOCKS_EXCLUDED(mutex_);
   // Ends the transaction with the call under way, exempt or not, and refuses nested calls at once.
   void Fail(const absl::Status& why) ABSL_LOCKS_EXCLUDED(mutex_);
   // End(), but a call under way is treated as by Fail().
@@ -60,15 +71,22 @@ class TransactionLife {
  private:
   friend class SnapshotRegistry;
 
+  void EndFor(const absl::Status& why) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  std::shared_ptr<const void> store_;
   const TransactionId id_;
   const bool is_attempt_;
+  const absl::Duration begun_at_;
+  storage::ChildScope children_;
 
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   absl::Status end_ ABSL_GUARDED_BY(mutex_);     // not OK: has ended (I1)
   absl::Status asked_ ABSL_GUARDED_BY(mutex_);   // not OK: ends with the call under way
   bool is_exempt_ ABSL_GUARDED_BY(mutex_) = false;
+  bool has_had_long_step_ ABSL_GUARDED_BY(mutex_) = false;
   bool has_failed_ ABSL_GUARDED_BY(mutex_) = false;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;        // nested
+  storage::ChildScope* scope_outside_call_ ABSL_GUARDED_BY(mutex_) = nullptr;
   absl::Duration used_at_ ABSL_GUARDED_BY(mutex_);
 
   // Of the registry, guarded by its mutex.
