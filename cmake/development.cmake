@@ -7,6 +7,10 @@ endif()
 
 target_compile_options(repotxn_flags INTERFACE -Wall -Wextra -Wpedantic -Wshadow -Wconversion
   $<$<BOOL:${REPOTXN_WERROR}>:-Werror>)
+if(absl_VERSION VERSION_GREATER 20220623)
+  # Later releases deprecate names whose replacements the oldest supported one lacks.
+  target_compile_options(repotxn_flags INTERFACE -Wno-deprecated-declarations)
+endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # At -O3 GCC 12 takes a literal assigned to a std::string for overlapping memory (its bug 105651).
   target_compile_options(repotxn_flags INTERFACE $<$<CONFIG:Release>:-Wno-restrict>)
