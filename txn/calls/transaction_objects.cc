@@ -16,7 +16,6 @@
 #include "objects/format/git_path.h"
 #include "objects/format/pack_file.h"
 #include "objects/format/pack_index.h"
-#include "objects/read/file_check.h"
 #include "objects/read/object_set.h"
 #include "objects/read/pack_list.h"
 #include "objects/repack/index_coverage.h"
@@ -27,6 +26,7 @@
 #include "txn/format/layout.h"
 #include "txn/staging/derived_staging.h"
 #include "txn/staging/link_graph.h"
+#include "txn/staging/linked_objects.h"
 #include "txn/staging/live_objects.h"
 #include "txn/staging/long_step.h"
 #include "txn/staging/object_stager.h"
@@ -121,46 +121,6 @@ std::optional<objects::IndexedPack> CopySmallPacks(storage::FileSystem& fs, cons
   std::vector<objects::PackSource> sources;
   for (size_t i = 0; i < packs.size(); ++i) sources.push_back({indexes.at(packs[i]).get(), files[i]});
   return objects::CopyPacks(sources, live.format());
-}
-
-absl::StatusOr<objects::PackedObjects> PackInLongStep(CommittedState& committed, TransactionValidator& validator,
-                                                      StagedChanges* changes, const StagedObjects& staged,
-                                                      const std::vector<ObjectId>& ids) {
-  return validator.RunLongStep(changes, [&] {
-    return objects::PackObjects(*committed.file_system(), staged.directory(), ids,
-                                PackingOptions(committed, staged.format(), changes->limit));
-  });
-}
-
-// Gives `pool` the committed and staged packs of `member`, by link. What is pushed meanwhile may be among them, whole, or not;
-// the member keeps its own in any case.
-absl::Status StagePooledPacks(CommittedState& committed, ObjectStager& stager, StagedChanges* changes,
-                              const RepositoryId& member, StagedRepository* pool) {
-  storage::FileSystem& fs = *committed.file_system();
-  changes->payload = stager.PayloadOf(changes->id);
-  REPOTXN_ASSIGN_OR_RETURN(pool->pooled_packs, stager.StageObjectsOf(changes->id, nullptr, pool->format()));
-  const auto is_removed = RemovedAtSnapshot(committed, *changes);
-  std::map<std::string, storage::StorePath> directory_of;
-  for (const storage::StorePath& objects : ObjectDirectories(*changes, {member})) {
-    const storage::StorePath packs = objects / "pack";
-    REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> names, objects::ListPackNames(fs, packs, [&](absl::string_view name) {
-                               return is_removed(packs / objects::PackFileName(name, objects::PathKind::kPack));
-                             }));
-    for (const std::string& name : names) directory_of.emplace(name, packs);
-  }
-  for (const auto& [name, packs] : directory_of) {
-    wal::AddPack& pack = pool->packs.emplace_back();
-    pack.id = pool->id;
-    pack.name = name;
-    for (const objects::PathKind kind : objects::kPackFiles) {
-      const std::string file_name = objects::PackFileName(name, kind);
-      // The entry would give a damaged file a valid digest and carry it to every node.
-      REPOTXN_RETURN_IF_ERROR(objects::VerifyPackFile(fs, packs, name, kind));
-      REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(pack, kind), changes->payload->AddLinked(packs / file_name));
-      REPOTXN_RETURN_IF_ERROR(fs.Link(packs / file_name, pool->pooled_packs->directory() / objects::kPackDirectory / file_name));
-    }
-  }
-  return absl::OkStatus();
 }
 
 // A pushed pack may build on objects that the member has lost since it was indexed. The commit checks it for the member, who can
@@ -270,22 +230,10 @@ absl::StatusOr<RepositoryId> Transaction::CreatePool(const RepositoryId& member,
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, CreateIn(path, create, live->partition()));
   auto undo = absl::MakeCleanup([&] { changes_->repositories.erase(id); });
   StagedRepository& pool = changes_->repositories[id];
-  storage::FileSystem* const fs = state_->file_system();
-  // Loose objects first: a merge may move them into a pack meanwhile, and then they are in both lists.
-  const auto listed = objects::ListLooseObjects(*fs, live->directory() / "objects", live->format());
-  REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), member, listed.status()));
-  const std::vector<ObjectId>& loose_ids = *listed;
   REPOTXN_RETURN_IF_ERROR(GuardPacks(*state_, changes_.get(), member, {}));
-  const absl::Status pooled = validator_->RunLongStep(
-      changes_.get(), [&] { return StagePooledPacks(*state_, *stager_, changes_.get(), member, &pool); });
+  const LinkedObjects wanted{.from = {member}, .with_staged = true, .is_long_step = true};
+  const absl::Status pooled = StageLinkedObjects(*state_, *validator_, *stager_, changes_.get(), wanted, &pool);
   REPOTXN_RETURN_IF_ERROR(ConflictOr(*state_, *validator_, changes_.get(), member, pooled));
-  if (!loose_ids.empty()) {
-    REPOTXN_ASSIGN_OR_RETURN(auto staged,
-                             stager_->StageObjectsOf(changes_->id, live, live->format()));
-    REPOTXN_ASSIGN_OR_RETURN(const objects::PackedObjects loose,
-                             PackInLongStep(*state_, *validator_, changes_.get(), *staged, loose_ids));
-    REPOTXN_RETURN_IF_ERROR(StagePacked(loose, std::move(staged), &pool));
-  }
   if (borrower->objects != nullptr)
     REPOTXN_RETURN_IF_ERROR(CheckPushedPackInPool(*state_, changes_.get(), *borrower->objects, pool));
   for (const auto& written : borrower->written_packs) {
