@@ -118,10 +118,9 @@ TEST_F(ConflictScenarioTest, EachPlantedBugHasAScenario) {
     for (const fs::path& source : FilesIn(directory, ".cc")) {
       for (const absl::string_view rest : absl::StrSplit(TextOf(source), "REPOTXN_PLANT(\"")) {
         const std::string name(rest.substr(0, rest.find('"')));
-        const bool is_of_rest = name.starts_with("rest.");
-        if (!is_of_rest && !name.starts_with("derive.") && !name.starts_with("check.")) continue;
-        const fs::path folder =
-            is_of_rest ? "tests/scenarios/planted/rest" : "tests/scenarios/planted";
+        const std::string kind = name.substr(0, name.find('.'));
+        if (kind != "rest" && kind != "derive" && kind != "check") continue;
+        const fs::path folder = "tests/scenarios/planted/" + (kind == "derive" ? "" : kind);
         EXPECT_NE(TextOf(folder / (name + ".scenario")), "") << name;
         ++bugs;
       }
