@@ -4,6 +4,7 @@
 #include <boost/beast/http/basic_parser.hpp>
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/status.hpp>
+#include <boost/version.hpp>
 #include <limits>
 
 #include "absl/strings/ascii.h"
@@ -108,6 +109,10 @@ class MessageParser::BeastSyntax final : public Syntax,
       Refuse(ParseError{400, absl::StrCat("repeated header field ", field->first)});
     }
   }
+#if BOOST_VERSION >= 109000
+  void on_trailer_field_impl(beast::http::field, beast::string_view, beast::string_view,
+                             beast::error_code&) override {}
+#endif
   void on_header_impl(beast::error_code&) override {
     is_in_body_ = true;
     head_->keeps_alive = this->keep_alive();

@@ -284,8 +284,9 @@ class FilesRefBackend final : public RefBackend {
 }  // namespace
 
 const RefBackend& FilesBackend() {
-  static const FilesRefBackend backend;
-  return backend;
+  // Never destroyed, because a store in a global variable uses it while the process exits.
+  static const auto* const backend = new FilesRefBackend;
+  return *backend;
 }
 
 std::shared_ptr<const RefImage> ImageOfPackedRefs(PackedRefs packed) {

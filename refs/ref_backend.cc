@@ -73,7 +73,7 @@ absl::StatusOr<std::shared_ptr<const RefImage>> ConvertRefs(const RefImage& from
       ++write;
     };
     from.Walk("", "", [&](absl::string_view name, const RefValue& value) {
-      while (write != writes.end() && *write->name < name) add_write();
+      while (write != writes.end() && name.compare(*write->name) > 0) add_write();
       if (write != writes.end() && *write->name == name) return true;
       // Both formats promise that every annotated tag has its peeled id.
       const bool may_be_tag = value.is_object() && value.peeled().empty() &&

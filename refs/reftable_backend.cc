@@ -390,8 +390,9 @@ class ReftableRefBackend final : public RefBackend {
 }  // namespace
 
 const RefBackend& ReftableBackend() {
-  static const ReftableRefBackend backend;
-  return backend;
+  // Never destroyed, because a store in a global variable uses it while the process exits.
+  static const auto* const backend = new ReftableRefBackend;
+  return *backend;
 }
 
 const Stack* StackOfImage(const RefImage& image) {

@@ -19,7 +19,7 @@
 //                        Begin a new one; nothing of this one is or will be committed.
 //
 // Durability: none before Commit() or CommitAsync() reports kCommitted.
-// Single-threaded (one caller at a time). Must not outlive its Store.
+// Single-threaded (one caller at a time). If it outlives its Store, its calls fail with kUnavailable.
 #ifndef REPOTXN_TXN_TRANSACTION_H_
 #define REPOTXN_TXN_TRANSACTION_H_
 
@@ -381,7 +381,8 @@ class Transaction {
   //
   // Thread: callbacks run one at a time, in no fixed order, on a thread of the store that holds no lock, possibly before
   // this call returns. A callback may call any function of the store, including Commit(), CommitAsync() and Close(). It
-  // must not throw, destroy the store or wait for another callback. While it runs, other callbacks wait; commits do not.
+  // must not destroy the store or wait for another callback. While it runs, other callbacks wait; commits do not.
+  // An exception from it is logged. Once the store is destroyed, it runs on the calling thread.
   // Without StoreOptions::background_thread, callbacks run inside Store::RunBackgroundWork(), Close() and ~Store().
   //
   // Back-pressure: the call waits for admission as Commit() does (StoreOptions::commits_in_flight_max; a full queue

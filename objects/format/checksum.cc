@@ -1,44 +1,41 @@
 #include "objects/format/checksum.h"
 
-#include <openssl/evp.h>
+#include <openssl/sha.h>
 
-#include <array>
+// OpenSSL's EVP interface stops working at exit, before a store in a global variable is closed.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
 
 namespace repotxn::objects {
-namespace {
-
-struct FreeContext {
-  void operator()(EVP_MD_CTX* context) const { EVP_MD_CTX_free(context); }
-};
-using Context = std::unique_ptr<EVP_MD_CTX, FreeContext>;
-
-}  // namespace
 
 struct Checksum::State {
-  Context context{EVP_MD_CTX_new()};
+  bool is_sha1 = false;
   bool is_ready = false;
+  SHA_CTX sha1;
+  SHA256_CTX sha256;
 };
 
 Checksum::Checksum(ObjectFormat format) : state_(std::make_unique<State>()) {
-  const EVP_MD* const hash = format == ObjectFormat::kSha1 ? EVP_sha1() : EVP_sha256();
-  state_->is_ready = state_->context != nullptr && EVP_DigestInit_ex(state_->context.get(), hash, nullptr) == 1;
+  state_->is_sha1 = format == ObjectFormat::kSha1;
+  state_->is_ready = (state_->is_sha1 ? SHA1_Init(&state_->sha1) : SHA256_Init(&state_->sha256)) == 1;
 }
 
 Checksum::~Checksum() = default;
 
 void Checksum::Add(absl::string_view bytes) {
-  state_->is_ready = state_->is_ready && EVP_DigestUpdate(state_->context.get(), bytes.data(), bytes.size()) == 1;
+  state_->is_ready &= (state_->is_sha1 ? SHA1_Update(&state_->sha1, bytes.data(), bytes.size())
+                                       : SHA256_Update(&state_->sha256, bytes.data(), bytes.size())) == 1;
 }
 
 absl::StatusOr<std::string> Checksum::Digest() const {
   // Of a copy, so that the stream may go on.
-  const Context copy(EVP_MD_CTX_new());
-  std::array<unsigned char, EVP_MAX_MD_SIZE> digest;
-  unsigned int size = 0;
-  const bool is_done = state_->is_ready && copy != nullptr && EVP_MD_CTX_copy_ex(copy.get(), state_->context.get()) == 1 &&
-                       EVP_DigestFinal_ex(copy.get(), digest.data(), &size) == 1;
-  if (!is_done) return absl::ResourceExhaustedError("out of memory while hashing");
-  return std::string(reinterpret_cast<const char*>(digest.data()), size);
+  State copy = *state_;
+  std::string digest(copy.is_sha1 ? SHA_DIGEST_LENGTH : SHA256_DIGEST_LENGTH, '\0');
+  auto* const out = reinterpret_cast<unsigned char*>(digest.data());
+  if (copy.is_ready && (copy.is_sha1 ? SHA1_Final(out, &copy.sha1) : SHA256_Final(out, &copy.sha256)) == 1) return digest;
+  return absl::InternalError("cannot compute a checksum");
 }
 
 }  // namespace repotxn::objects
+
+#pragma GCC diagnostic pop

@@ -3,6 +3,9 @@
 #include <libdeflate.h>
 
 #include <memory>
+#include <utility>
+
+#include "absl/cleanup/cleanup.h"
 
 namespace repotxn::objects {
 namespace {
@@ -16,12 +19,14 @@ struct FreeCodec {
 
 std::optional<std::string> InflateWhole(absl::string_view input, size_t size, size_t* used) {
   // Reuse keeps the tables of the fixed Huffman code, which most small deltas use.
-  thread_local const std::unique_ptr<libdeflate_decompressor, FreeCodec> codec(
-      libdeflate_alloc_decompressor());
+  // The pointer stays usable after the cleanup, which precedes the destructors of global variables.
+  thread_local libdeflate_decompressor* codec = nullptr;
+  thread_local const absl::Cleanup free_codec = [] { FreeCodec()(std::exchange(codec, nullptr)); };
+  if (codec == nullptr) codec = libdeflate_alloc_decompressor();
   if (codec == nullptr) return std::nullopt;
   std::string out(size, '\0');
-  const libdeflate_result result = libdeflate_zlib_decompress_ex(
-      codec.get(), input.data(), input.size(), out.data(), size, used, nullptr);
+  const libdeflate_result result = libdeflate_zlib_decompress_ex(codec, input.data(), input.size(),
+                                                                 out.data(), size, used, nullptr);
   if (result != LIBDEFLATE_SUCCESS) return std::nullopt;
   return out;
 }

@@ -12,6 +12,7 @@
 #include "services/backup/directory_session.h"
 #include "services/expunge/fork_network.h"
 #include "services/scan/scoped_snapshot.h"
+#include "storage/base/guarded_call.h"
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
@@ -63,8 +64,15 @@ absl::Status NodeSweeper::CallListeners(const RepositoryId& id) {
     info.partition = member.row.partition;
   }
   const storage::MutexLock lock(&listeners_->mutex);
-  for (const Expunger::Listener& listener : listeners_->all) listener(network);
-  return absl::OkStatus();
+  absl::Status status;
+  for (const Expunger::Listener& listener : listeners_->all) {
+    // This may be a thread that answers another node.
+    status.Update(storage::GuardedCall("an expunge listener", [&] {
+      listener(network);
+      return absl::OkStatus();
+    }));
+  }
+  return status;
 }
 
 absl::StatusOr<NodeAnswer> NodeSweeper::Run(const NodeRequest& request,

@@ -16,6 +16,7 @@
 #include "services/replica/copy_repositories.h"
 #include "services/scan/disputes.h"
 #include "services/shared/consumer_backlog.h"
+#include "storage/base/guarded_call.h"
 #include "storage/base/worker.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/status_macros.h"
@@ -168,8 +169,12 @@ class Receiver {
     progress_.bytes += bytes;
     // The files may include repositories that are newer than the rows.
     progress_.repositories = std::max(progress_.repositories, progress_.repositories_done);
-    if (options_.progress) options_.progress(progress_);
-    return absl::OkStatus();
+    // This may be one of the threads that copy files.
+    return storage::GuardedCall("the progress callback", [this] {
+      progress_mutex_.AssertHeld();
+      if (options_.progress) options_.progress(progress_);
+      return absl::OkStatus();
+    });
   }
 
   absl::Status BringFiles(storage::MetadataStore* metadata, std::vector<FileCopier::Witness> witnesses,

@@ -9,6 +9,7 @@
 #include "objects/write/repository_skeleton.h"
 #include "storage/base/check.h"
 #include "storage/log.h"
+#include "storage/os/child_group.h"
 #include "storage/status_macros.h"
 #include "txn/staging/child_limits.h"
 #include "txn/staging/private_files.h"
@@ -229,6 +230,9 @@ absl::StatusOr<objects::GitResult> WriteDirectories::Run(const objects::GitComma
   const auto leave = absl::MakeCleanup([this] {
     state_->registry()->LeaveChild(changes_->id, state_->root().clock()->Monotonic());
   });
+  // This is no call of the transaction, but an abort from outside must end the child all the same.
+  storage::ChildScope* const outer = storage::ChildScope::MakeCurrent(changes_->life->children());
+  const auto restore = absl::MakeCleanup([outer] { storage::ChildScope::MakeCurrent(outer); });
   // The caller may have given the command a token of its own, and either one ends it.
   storage::CancellationSource either;
   const auto stop = [&either] { either.request_stop(); };

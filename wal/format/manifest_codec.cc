@@ -521,7 +521,7 @@ std::string EncodeManifest(const Manifest& manifest) {
 absl::StatusOr<Manifest> DecodeManifest(absl::string_view bytes) {
   if (bytes.empty() || static_cast<int64_t>(bytes.size()) > kManifestBytesMax) return Malformed();
   Arena arena;
-  pb::Manifest* const parsed = Arena::CreateMessage<pb::Manifest>(&arena);
+  pb::Manifest* const parsed = pb::Manifest::default_instance().New(&arena);
   if (!parsed->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return Malformed();
   const FormatLevel level = parsed->format_level();
   if (level > kNewestFormatLevel) return NewerManifest();
@@ -555,7 +555,7 @@ absl::StatusOr<std::vector<DroppedRef>> DecodeDropped(absl::string_view bytes) {
   if (bytes.empty()) return dropped;
   if (static_cast<int64_t>(bytes.size()) > kDroppedBytesMax) return Malformed();
   Arena arena;
-  pb::DroppedList* const parsed = Arena::CreateMessage<pb::DroppedList>(&arena);
+  pb::DroppedList* const parsed = pb::DroppedList::default_instance().New(&arena);
   if (!parsed->ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return Malformed();
   if (parsed->format_level() > kManifestFormatLevel) {
     return absl::UnimplementedError("dropped list has a newer format level: written by a newer version");

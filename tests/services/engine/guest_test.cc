@@ -101,6 +101,16 @@ TEST_F(GuestTest, GitEndsWithAnAbortFromOutside) {
   EXPECT_THAT(RunHanging(begin, abort), StatusIs(absl::StatusCode::kCancelled));
 }
 
+TEST_F(GuestTest, GitEndsWithAnAbortFromOutsideAlsoWithoutRun) {
+  ASSERT_OK_AND_ASSIGN(const auto transaction, store_->Begin({}));
+  ASSERT_OK_AND_ASSIGN(auto* snapshot, transaction->OpenWriteSnapshot({id_}, {}));
+  const std::jthread other([&, id = transaction->id()] {
+    AwaitHanging();
+    EXPECT_OK(store_->activity()->Abort(id, ""));
+  });
+  EXPECT_THAT(snapshot->Run(Hanging(*snapshot)), StatusIs(absl::StatusCode::kCancelled));
+}
+
 TEST_F(GuestTest, GitEndsWithTheStore) {
   EXPECT_THAT(RunHanging({}, [&] { EXPECT_OK(store_->Close()); }),
               StatusIs(absl::StatusCode::kUnavailable));
