@@ -148,7 +148,10 @@ absl::StatusOr<bool> Purger::RemovePoolIfUnused(const RepositoryId& id, bool wai
     const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
     if (row->is_removed()) return PurgeRepository({row->removed_at_ns, id}, snapshot, "", waits_for_readers);
     // The deletion conflicts with a repository that links to it meanwhile.
-    manifest.operations.push_back(wal::RemoveRepository{id, row->path, {row->partition, row->format}});
+    wal::RemoveRepository removal{id, row->path};
+    removal.facts.partition = row->partition;
+    removal.facts.format = row->format;
+    manifest.operations.push_back(std::move(removal));
     auto commit = std::make_unique<PendingCommit>();
     commit->snapshot_lsn = snapshot;
     const absl::Status deleted = pipeline_->CommitOwn(manifest, std::move(commit)).status;
