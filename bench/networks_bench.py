@@ -40,7 +40,8 @@ class Network:
         self._forks = 0
         self._tip: str | None = None
         self.values: dict[str, list[float]] = defaultdict(list)
-        subprocess.run(["git", "-C", source, "push", "-q", f"{server.url}/up.git", "HEAD:refs/heads/history"], check=True)
+        subprocess.run(["git", "-C", source, "push", "-q", f"{server.url}/up.git", "HEAD:refs/heads/history"],
+                       check=True)
         self.push()
         self.call("PUT", "repositories/up/-/sharing", {"sharing": True})
         self.call("POST", "repositories/up/-/network")
@@ -77,7 +78,8 @@ class Network:
         self.values["delete"].append(seconds_of(lambda: self.call("DELETE", f"repositories/{name}")))
 
     def _prune(self) -> None:
-        reply = self.call("POST", f"repositories/{self._pool}/-/housekeeping", {"tasks": ["repack"], "grace_seconds": 0})
+        reply = self.call("POST", f"repositories/{self._pool}/-/housekeeping",
+                          {"tasks": ["repack"], "grace_seconds": 0})
         if reply["tasks"][0]["removed"] == 0:
             raise BenchmarkError("the repack of the pool has pruned nothing")
 
@@ -110,8 +112,8 @@ class Network:
 
 @contextmanager
 def started(binaries: Path, store: Path) -> Iterator[BackupServer]:
-    command = [str(binaries / "repotxnd"), "serve", "--store", str(store), "--listen", "127.0.0.1:0", "--create-on-push",
-               "--access-log", "off"]
+    command = [str(binaries / "repotxnd"), "serve", "--store", str(store), "--listen", "127.0.0.1:0",
+               "--create-on-push", "--access-log", "off"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
         try:
             yield BackupServer(process)
@@ -156,7 +158,8 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     try:
         with ExitStack() as stack:
-            many, few = (Network(stack.enter_context(started(options.binaries, options.dir / name)), options.source, count)
+            many, few = (Network(stack.enter_context(started(options.binaries, options.dir / name)),
+                                 options.source, count)
                          for name, count in (("many", forks), ("few", FEW_FORKS)))
             for _ in range(1 if options.quick else options.rounds):
                 few.run_round()

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <cstring>
 #include <mutex>
 #include <string>
 
@@ -34,6 +33,19 @@ int FindLoadedSegment(dl_phdr_info* library, size_t /*size*/, void* argument) {
   return 0;
 }
 
+// A segment of an instrumented program has poisoned gaps between its variables, which
+// AddressSanitizer would report in memmem().
+__attribute__((no_sanitize("address"))) bool SegmentContains(const LoadedSegment& segment,
+                                                             const char* text, size_t size) {
+  const char* const start = segment.inside - segment.offset;
+  for (size_t at = 0; at + size <= segment.size; ++at) {
+    size_t same = 0;
+    while (same < size && start[at + same] == text[same]) ++same;
+    if (same == size) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 // Hashing a known collision would prove nothing: libgit2 puts an object header in front of the
@@ -45,7 +57,7 @@ bool LibraryDetectsCollisions(const char* literal) {
   // If libgit2 is linked statically, our own copy of the message is in the same segment.
   std::string message = "SHA1_collision_attack_detected";
   std::ranges::replace(message, '_', ' ');
-  return memmem(literal - segment.offset, segment.size, message.data(), message.size()) != nullptr;
+  return SegmentContains(segment, message.data(), message.size());
 }
 
 void WarnUnlessCollisionsAreDetected() {

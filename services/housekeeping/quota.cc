@@ -83,7 +83,7 @@ absl::Status QuotaReservation::ReserveStaged(Transaction& transaction, const Rep
   if (!quota) return absl::OkStatus();
   REPOTXN_RETURN_IF_ERROR(Join(id));
   REPOTXN_ASSIGN_OR_RETURN(PackBytes packs, NewPacksOf(*changes.Find(id)));
-  return account_->Reserve(this, std::move(packs), *quota);
+  return account_->Reserve(this, packs, *quota);
 }
 
 absl::Status QuotaReservation::Reserve(const RepositoryId& id, int64_t quota, int64_t bytes) {

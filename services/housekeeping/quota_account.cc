@@ -124,11 +124,12 @@ absl::Status QuotaAccount::Admit(const PackBytes& share, int64_t quota) {
   return check();
 }
 
-absl::Status QuotaAccount::Reserve(const QuotaReservation* holder, PackBytes share, int64_t quota) {
+absl::Status QuotaAccount::Reserve(const QuotaReservation* holder, const PackBytes& share,
+                                   int64_t quota) {
   const storage::MutexLock lock(&mutex_);
   shares_.erase(holder);
   REPOTXN_RETURN_IF_ERROR(Admit(share, quota));
-  shares_.emplace(holder, std::move(share));
+  shares_.emplace(holder, share);
   return absl::OkStatus();
 }
 

@@ -30,7 +30,7 @@ class QuotaAccount {
   const RepositoryId& id() const { return id_; }
 
   // Replaces the share of `holder`. After an error it has none.
-  absl::Status Reserve(const QuotaReservation* holder, PackBytes share, int64_t quota)
+  absl::Status Reserve(const QuotaReservation* holder, const PackBytes& share, int64_t quota)
       ABSL_LOCKS_EXCLUDED(mutex_);
   void Release(const QuotaReservation* holder) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<QuotaUsage> Usage() ABSL_LOCKS_EXCLUDED(mutex_);

@@ -148,7 +148,9 @@ absl::StatusOr<bool> Purger::RemovePoolIfUnused(const RepositoryId& id, bool wai
     const std::shared_ptr<RepositoryState> state = state_->OpenState(id, *row);
     if (row->is_removed()) return PurgeRepository({row->removed_at_ns, id}, snapshot, "", waits_for_readers);
     // The deletion conflicts with a repository that links to it meanwhile.
-    wal::RemoveRepository removal{id, row->path};
+    wal::RemoveRepository removal;
+    removal.id = id;
+    removal.path = row->path;
     removal.facts.partition = row->partition;
     removal.facts.format = row->format;
     manifest.operations.push_back(std::move(removal));

@@ -28,6 +28,7 @@ inline std::string Packet(absl::string_view payload) {
   return packet;
 }
 
+// NOLINTNEXTLINE(cert-msc32-c,cert-msc51-cpp): the noise must be the same in every run.
 class ProtocolTest : public ::testing::Test {
  protected:
   void SetUp() override {

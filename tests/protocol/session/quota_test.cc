@@ -132,6 +132,7 @@ TEST_F(QuotaTest, ConcurrentPushesShareItWithoutConflicts) {
   Server server(store_.get(), options_);
   std::atomic<int> committed = 0;
   std::vector<std::jthread> clients;
+  clients.reserve(pushes.size());
   for (const std::string& bytes : pushes) {
     clients.emplace_back([&] {
       StringStream client(bytes);

@@ -57,7 +57,7 @@ class GuestTest : public ::testing::Test {
     });
     const auto result = store_->Run({.begin = begin}, [&](Transaction& txn) -> absl::Status {
       REPOTXN_ASSIGN_OR_RETURN(auto* snapshot, txn.OpenWriteSnapshot({id_}, {}));
-      const absl::Status ran = snapshot->Run(Hanging(*snapshot)).status();
+      absl::Status ran = snapshot->Run(Hanging(*snapshot)).status();
       EXPECT_FALSE(ran.ok());
       return ran;
     });

@@ -66,7 +66,7 @@ class HostProcessTest : public ::testing::Test {
 TEST_F(HostProcessTest, ExitStatusesSurviveAnIgnoredSigchld) {
   const auto old_handler = signal(SIGCHLD, SIG_IGN);
   ExpectChildrenWork();
-  signal(SIGCHLD, old_handler);
+  EXPECT_EQ(signal(SIGCHLD, old_handler), SIG_IGN);
 }
 
 TEST_F(HostProcessTest, AHostThatReapsAllItsChildrenFindsNoneOfOurs) {
