@@ -123,6 +123,8 @@ class BackupPass {
   const absl::Status& obstacle() const { return obstacle_; }
 
  private:
+  using TwinKey = std::pair<wal::PartitionId, std::string>;  // The string is a SHA-256.
+
   absl::Status Count(int64_t bytes) {
     result_.info.bytes += bytes;
     return meter_->Add(bytes);
@@ -215,11 +217,12 @@ class BackupPass {
     return check_.NoteCopied(size, digest ? digest->Finish() : "");
   }
 
-  // The forks of a network have hard links to the same packs, which their inventories show.
+  // The forks of a network have hard links to the same packs, which their inventories show. An
+  // equal pack of an unrelated repository is another file, and is read to find its damage.
   bool ShareWithTwin(Item* item) const {
     const InventoryItem* const expected = check_.expected();
     if (expected == nullptr || expected->size != item->file.size) return false;
-    const auto twin = twins_.find(expected->sha256());
+    const auto twin = twins_.find(TwinKey(check_.partition(), expected->sha256()));
     if (twin != twins_.end()) item->extent = twin->second;
     return twin != twins_.end();
   }
@@ -227,7 +230,7 @@ class BackupPass {
   // Only a copy whose digest this pass has compared may stand for another file.
   void NoteTwin(const Item& item) {
     if (check_.expected() != nullptr && !item.is_damaged && twins_.size() < kTwinsMax)
-      twins_.emplace(check_.expected()->sha256(), item.extent);
+      twins_.emplace(TwinKey(check_.partition(), check_.expected()->sha256()), item.extent);
   }
 
   bool ShareBulkFile(Item* item) {
@@ -303,7 +306,7 @@ class BackupPass {
   StreamWriter files_, bulk_;
   CopyCheck check_;
   PreviousBulkFiles previous_;
-  absl::flat_hash_map<std::string, Extent> twins_;  // By SHA-256.
+  absl::flat_hash_map<TwinKey, Extent> twins_;
   int64_t expected_bytes_ = 0;
   Descriptor result_;
   absl::Status obstacle_;

@@ -37,6 +37,8 @@ class CopyCheck {
   bool wants_digest() const { return expected_ != nullptr; }
   // The inventory's item for the current file, or null.
   const InventoryItem* expected() const { return expected_; }
+  // That of the current file's repository. Requires expected().
+  wal::PartitionId partition() const { return repository_->partition(); }
   // Returns whether the copy of the current file is intact.
   absl::StatusOr<bool> NoteCopied(int64_t size, absl::string_view sha256);
   // The previous backup has found the content intact, so only the size is compared.

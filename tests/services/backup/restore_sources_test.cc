@@ -123,10 +123,15 @@ TEST_F(RestoreSourcesTest, APackThatIsGoneOnlyWhileItIsCopiedCounts) {
   testing::FaultFileSystem faulty(disk.get());
   world_.Close();
   world_.OpenOn(&faulty);
-  faulty.AddRule({.operation = testing::FileOperation::kOpenForRead,
-                  .path_prefix = layout::RepositoryDirectory(lib_).text() + "/objects/pack/",
-                  .status = absl::NotFoundError("gone")});
-  EXPECT_THAT(Backup(StatusCode::kDataLoss).damaged_repositories, ElementsAre(lib_));
+  // The two have equal packs, and the one that is copied second must be read too.
+  CreateBackupOptions full;
+  full.full = true;
+  for (const RepositoryId& id : {app_, lib_}) {
+    faulty.AddRule({.operation = testing::FileOperation::kOpenForRead,
+                    .path_prefix = layout::RepositoryDirectory(id).text() + "/objects/pack/",
+                    .status = absl::NotFoundError("gone")});
+    EXPECT_THAT(Backup(StatusCode::kDataLoss, full).damaged_repositories, ElementsAre(id));
+  }
   Backup(StatusCode::kOk);
   world_.Close();
 }
