@@ -58,12 +58,12 @@ struct Result {
 
 // Counts of a server's requests for packs since it was created.
 struct FetchMetrics {
-  // Small fetches, and rounds of their negotiation, that needed no subprocess.
+  // Fetches, and rounds of their negotiation, that needed no subprocess.
   int64_t answered_in_process = 0;
   // Requests that got a cached response or joined one in progress, and the bytes that they read.
   int64_t cache_hits = 0;
   int64_t cache_hit_bytes = 0;
-  // Cacheable requests for which Git ran.
+  // Cacheable requests whose response had to be produced.
   int64_t cache_misses = 0;
   // The current size of the cache.
   int64_t cache_bytes = 0;

@@ -29,11 +29,19 @@ bool AppendChecksum(ObjectFormat format, std::string* file) {
 
 }  // namespace
 
-uint32_t PackedCrc(absl::string_view bytes) {
-  return libdeflate_crc32(0, bytes.data(), bytes.size());
+uint32_t PackedCrc(absl::string_view bytes) { return ExtendPackedCrc(0, bytes); }
+
+uint32_t ExtendPackedCrc(uint32_t crc, absl::string_view bytes) {
+  return libdeflate_crc32(crc, bytes.data(), bytes.size());
 }
 
-std::string StartPack() { return std::string("PACK\0\0\0\2\0\0\0\0", kPackHeaderBytes); }
+std::string StartPack() { return StartPackOf(0); }
+
+std::string StartPackOf(size_t entries) {
+  std::string header("PACK\0\0\0\2", kPackCountAt);
+  AppendBigEndian32(static_cast<uint32_t>(entries), &header);
+  return header;
+}
 
 void AppendPackEntryHeader(PackEntryKind kind, size_t size, std::string* pack) {
   size_t rest = size >> 4;
@@ -47,7 +55,10 @@ void AppendPackEntryHeader(PackEntryKind kind, size_t size, std::string* pack) {
 
 void AppendOffsetDeltaHeader(size_t size, size_t base_offset, std::string* pack) {
   REPOTXN_DCHECK(base_offset < pack->size());
-  size_t distance = pack->size() - base_offset;
+  AppendDistanceDeltaHeader(size, pack->size() - base_offset, pack);
+}
+
+void AppendDistanceDeltaHeader(size_t size, size_t distance, std::string* pack) {
   AppendPackEntryHeader(PackEntryKind::kOffsetDelta, size, pack);
   char bytes[10];
   size_t at = sizeof bytes - 1;

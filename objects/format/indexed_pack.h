@@ -35,12 +35,18 @@ struct PackedEntry {
 };
 
 uint32_t PackedCrc(absl::string_view bytes);
+// The same for an entry that is read in parts. `crc` is that of the earlier parts, or 0.
+uint32_t ExtendPackedCrc(uint32_t crc, absl::string_view bytes);
 // The header of a pack, to which entries are appended. FinishPack() sets their number.
 std::string StartPack();
+// The header of a pack whose number of entries is known.
+std::string StartPackOf(size_t entries);
 // The first bytes of an entry; of a delta the base follows. `size`: of the inflated stream.
 void AppendPackEntryHeader(PackEntryKind kind, size_t size, std::string* pack);
 // The same for a delta whose base is the entry at `base_offset` of `pack`, with the distance to it.
 void AppendOffsetDeltaHeader(size_t size, size_t base_offset, std::string* pack);
+// The same where `pack` is only the latest part of the pack.
+void AppendDistanceDeltaHeader(size_t size, size_t distance, std::string* pack);
 
 // `pack` has its header and its entries; it gets the right number of them and its checksum. False: it is too large, or there is
 // no memory.

@@ -20,6 +20,7 @@ constexpr uint32_t kPackNames = 0x504e414d;      // PNAM
 constexpr uint32_t kFanout = 0x4f494446;         // OIDF
 constexpr uint32_t kIds = 0x4f49444c;            // OIDL
 constexpr uint32_t kOffsets = 0x4f4f4646;        // OOFF
+constexpr uint32_t kBitOrder = 0x52494458;       // RIDX
 // Some 200,000 packs.
 constexpr int64_t kPackNamesBytesMax = 16 << 20;
 
@@ -36,6 +37,16 @@ class Reader {
       if (chunks_.count(wanted) == 0) return Damage("multi-pack-index lacks a chunk", kHeaderBytes);
     }
     return ReadNames();
+  }
+
+  absl::StatusOr<std::vector<uint32_t>> ReadRows(uint32_t objects) {
+    REPOTXN_RETURN_IF_ERROR(Read().status());
+    const Extent extent = chunks_[kBitOrder];
+    if (extent.end - extent.begin != int64_t{4} * objects) return absl::UnimplementedError("multi-pack-index has no bit order");
+    REPOTXN_ASSIGN_OR_RETURN(const std::string bytes, Bytes(extent.begin, extent.end - extent.begin));
+    std::vector<uint32_t> rows(objects);
+    for (size_t i = 0; i < rows.size(); ++i) rows[i] = LoadBigEndian32(bytes.data() + 4 * i);
+    return rows;
   }
 
  private:
@@ -139,6 +150,11 @@ class Reader {
 absl::StatusOr<std::vector<std::string>> ReadPackNames(const storage::ReadableFile& file, absl::string_view name,
                                                        ObjectFormat format) {
   return Reader(file, name, format).Read();
+}
+
+absl::StatusOr<std::vector<uint32_t>> ReadBitOrder(const storage::ReadableFile& file, absl::string_view name,
+                                                   ObjectFormat format, uint32_t objects) {
+  return Reader(file, name, format).ReadRows(objects);
 }
 
 }  // namespace repotxn::objects

@@ -25,6 +25,7 @@
 #ifndef REPOTXN_OBJECTS_MULTI_PACK_INDEX_H_
 #define REPOTXN_OBJECTS_MULTI_PACK_INDEX_H_
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -41,6 +42,11 @@ namespace repotxn::objects {
 // file.
 absl::StatusOr<std::vector<std::string>> ReadPackNames(const storage::ReadableFile& file, absl::string_view name,
                                                        ObjectFormat format);
+
+// For each bit of the index's bitmap, the place of its object among the sorted ids (chunk RIDX). Errors: the same, and
+// kUnimplemented unless the index has such a chunk for exactly `objects` objects.
+absl::StatusOr<std::vector<uint32_t>> ReadBitOrder(const storage::ReadableFile& file, absl::string_view name,
+                                                   ObjectFormat format, uint32_t objects);
 
 }  // namespace repotxn::objects
 

@@ -31,8 +31,9 @@ std::optional<std::string> InflateWhole(absl::string_view input, size_t size, si
   return out;
 }
 
-bool AppendDeflated(absl::string_view bytes, std::string* out) {
-  const std::unique_ptr<libdeflate_compressor, FreeCodec> codec(libdeflate_alloc_compressor(1));
+bool AppendDeflated(absl::string_view bytes, std::string* out, Effort effort) {
+  const std::unique_ptr<libdeflate_compressor, FreeCodec> codec(
+      libdeflate_alloc_compressor(static_cast<int>(effort)));
   if (codec == nullptr) return false;
   const size_t before = out->size();
   const size_t room = libdeflate_zlib_compress_bound(codec.get(), bytes.size());

@@ -21,8 +21,11 @@ namespace repotxn::objects {
 // length of the stream.
 std::optional<std::string> InflateWhole(absl::string_view input, size_t size, size_t* used);
 
-// Appends `bytes` to `out` as one stream, at the fastest level. Returns false if memory runs out.
-bool AppendDeflated(absl::string_view bytes, std::string* out);
+// Compression levels. The usual one is Git's default.
+enum class Effort { kFastest = 1, kUsual = 6 };
+
+// Appends `bytes` to `out` as one stream. Returns false if memory runs out.
+bool AppendDeflated(absl::string_view bytes, std::string* out, Effort effort = Effort::kFastest);
 
 }  // namespace repotxn::objects
 

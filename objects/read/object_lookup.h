@@ -141,6 +141,9 @@ class ObjectLookup {
   absl::Status NoteAlternatesChanged();
 
   ObjectFormat format() const { return options_.format; }
+  // The arguments of Open().
+  storage::FileSystem* file_system() const { return fs_; }
+  const storage::StorePath& directory() const { return objects_; }
   // Borrowed object directories now in use, nearest first.
   std::vector<storage::StorePath> alternates() const;
 

@@ -57,6 +57,8 @@ absl::StatusOr<int64_t> MatchPackWithIndex(const storage::ReadableFile& file,
 
 }  // namespace
 
+PackTable::PackTable() : reader_(this, kTableCacheBytes) {}
+
 absl::StatusOr<std::unique_ptr<PackTable>> PackTable::Open(
     storage::FileSystem& fs, const storage::StorePath& directory,
     const std::vector<std::string>& packs, ObjectFormat format,
@@ -69,8 +71,9 @@ absl::StatusOr<std::unique_ptr<PackTable>> PackTable::Open(
     REPOTXN_ASSIGN_OR_RETURN(
         const auto index,
         PackIndex::Open(fs, directory / PackFileName(pack, PathKind::kPackIndex), format));
-    REPOTXN_ASSIGN_OR_RETURN(table->files_.emplace_back(),
+    REPOTXN_ASSIGN_OR_RETURN(auto file,
                              fs.OpenForRead(directory / PackFileName(pack, PathKind::kPack)));
+    table->reader_.AddFile(std::move(file));
     REPOTXN_RETURN_IF_ERROR(table->AddPack(*index, &ids));
   }
   REPOTXN_RETURN_IF_ERROR(table->ResolveTypes());
@@ -82,7 +85,7 @@ absl::StatusOr<std::unique_ptr<PackTable>> PackTable::FromFile(
     const PackIndex& index, std::unique_ptr<storage::ReadableFile> pack) {
   std::unique_ptr<PackTable> table(new PackTable);
   table->format_ = index.format();
-  table->files_.push_back(std::move(pack));
+  table->reader_.AddFile(std::move(pack));
   std::vector<ObjectId> ids;
   REPOTXN_RETURN_IF_ERROR(table->AddPack(index, &ids));
   REPOTXN_RETURN_IF_ERROR(table->ResolveTypes());
@@ -91,14 +94,15 @@ absl::StatusOr<std::unique_ptr<PackTable>> PackTable::FromFile(
 }
 
 absl::Status PackTable::AddPack(const PackIndex& index, std::vector<ObjectId>* ids) {
-  REPOTXN_ASSIGN_OR_RETURN(int64_t end, MatchPackWithIndex(*files_.back(), index));
+  REPOTXN_ASSIGN_OR_RETURN(int64_t end, MatchPackWithIndex(last_file(), index));
   if (std::ssize(entries_) + index.count() > std::numeric_limits<int32_t>::max()) {
     return absl::OutOfRangeError("packs have too many entries");
   }
   const size_t first = entries_.size();
+  if (first == 0) entries_.reserve(static_cast<size_t>(index.count()));
   for (int64_t row = 0; row < index.count(); ++row) {
     Entry& entry = entries_.emplace_back();
-    entry.pack = static_cast<uint32_t>(files_.size() - 1);
+    entry.pack = reader_.file_count() - 1;
     entry.object = static_cast<uint32_t>(row);
     REPOTXN_ASSIGN_OR_RETURN(entry.offset, index.OffsetAt(row));
     REPOTXN_ASSIGN_OR_RETURN(entry.crc, index.CrcAt(row));
@@ -126,7 +130,7 @@ absl::Status PackTable::ReadHeaders(const PackIndex& index, size_t first) {
       REPOTXN_RETURN_IF_ERROR(limit_.Check());
       window_begin = entry.offset;
       const int64_t end = std::min(window_begin + kTableWindowBytes, entries_.back().end);
-      REPOTXN_RETURN_IF_ERROR(ReadRange(*files_.back(), window_begin, end, &window));
+      REPOTXN_RETURN_IF_ERROR(ReadRange(last_file(), window_begin, end, &window));
     }
     REPOTXN_ASSIGN_OR_RETURN(
         const PackEntryHeader header,
@@ -204,8 +208,9 @@ std::optional<uint32_t> PackTable::Find(absl::string_view id) const {
   return *found;
 }
 
-absl::StatusOr<std::string> PackTable::Inflate(const Entry& entry) const {
-  if (std::max(entry.size, entry.end - entry.offset) > kTableObjectBytesMax) {
+absl::StatusOr<std::string> PackTable::Reader::Inflate(const Entry& entry,
+                                                       int64_t bytes_max) const {
+  if (std::max(entry.size, entry.end - entry.offset) > bytes_max) {
     return absl::OutOfRangeError("object exceeds the size limit");
   }
   std::string packed;
@@ -217,9 +222,9 @@ absl::StatusOr<std::string> PackTable::Inflate(const Entry& entry) const {
   return *std::move(content);
 }
 
-PackTable::Content PackTable::Remember(uint32_t entry, std::string content) {
+PackTable::Content PackTable::Reader::Remember(uint32_t entry, std::string content) {
   cache_bytes_ += content.size() + kTableCacheOverhead;
-  while (cache_bytes_ > kTableCacheBytes && !cache_order_.empty()) {
+  while (cache_bytes_ > cache_bytes_max_ && !cache_order_.empty()) {
     cache_bytes_ -= cache_.extract(cache_order_.front()).mapped()->size() + kTableCacheOverhead;
     cache_order_.pop_front();
   }
@@ -228,21 +233,26 @@ PackTable::Content PackTable::Remember(uint32_t entry, std::string content) {
 }
 
 absl::StatusOr<PackTable::Content> PackTable::Read(uint32_t object) {
+  return reader_.Read(object, kTableObjectBytesMax);
+}
+
+absl::StatusOr<PackTable::Content> PackTable::Reader::Read(uint32_t object, int64_t bytes_max) {
+  const std::vector<Entry>& entries = table_->entries_;
   std::vector<uint32_t> chain;
   Content content;
-  for (uint32_t at = first_copy_[object];; at = entries_[at].base) {
+  for (uint32_t at = table_->first_copy_[object];; at = entries[at].base) {
     if (const auto cached = cache_.find(at); cached != cache_.end()) {
       content = cached->second;
       break;
     }
     chain.push_back(at);
-    if (!entries_[at].is_delta) break;
+    if (!entries[at].is_delta) break;
   }
   for (; !chain.empty(); chain.pop_back()) {
-    REPOTXN_RETURN_IF_ERROR(limit_.Check());
-    REPOTXN_ASSIGN_OR_RETURN(std::string bytes, Inflate(entries_[chain.back()]));
+    REPOTXN_RETURN_IF_ERROR(table_->limit_.Check());
+    REPOTXN_ASSIGN_OR_RETURN(std::string bytes, Inflate(entries[chain.back()], bytes_max));
     if (content != nullptr) {
-      REPOTXN_ASSIGN_OR_RETURN(bytes, ApplyDelta(*content, bytes, kTableObjectBytesMax));
+      REPOTXN_ASSIGN_OR_RETURN(bytes, ApplyDelta(*content, bytes, bytes_max));
     }
     content = Remember(chain.back(), std::move(bytes));
   }

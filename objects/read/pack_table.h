@@ -4,7 +4,7 @@
 // first one counts. This is the bit order of a multi-pack bitmap whose preferred pack is the first.
 //
 // Memory: about 80 bytes per entry, plus a cache of up to 64 MiB. Holds one descriptor per pack.
-// Not thread-safe.
+// Const calls may be concurrent.
 #ifndef REPOTXN_OBJECTS_PACK_TABLE_H_
 #define REPOTXN_OBJECTS_PACK_TABLE_H_
 
@@ -13,6 +13,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/container/flat_hash_map.h"
@@ -45,6 +46,32 @@ class PackTable {
     std::optional<ObjectType> type;  // Always set once the table is open.
   };
 
+  // Reads objects, and remembers the latest as bases for the next. Not thread-safe.
+  class Reader {
+   public:
+    // The table must outlive the reader.
+    Reader(const PackTable* table, size_t cache_bytes_max)
+        : table_(table), cache_bytes_max_(cache_bytes_max) {}
+
+    // Call it with each pack of the table, in order.
+    void AddFile(std::unique_ptr<storage::ReadableFile> file) { files_.push_back(std::move(file)); }
+    uint32_t file_count() const { return static_cast<uint32_t>(files_.size()); }
+    const storage::ReadableFile& file(uint32_t pack) const { return *files_[pack]; }
+    // As PackTable::Read(), with another limit.
+    absl::StatusOr<Content> Read(uint32_t object, int64_t bytes_max);
+
+   private:
+    absl::StatusOr<std::string> Inflate(const Entry& entry, int64_t bytes_max) const;
+    Content Remember(uint32_t entry, std::string content);
+
+    const PackTable* table_;
+    size_t cache_bytes_max_;
+    std::vector<std::unique_ptr<storage::ReadableFile>> files_;
+    absl::flat_hash_map<uint32_t, Content> cache_;  // By entry.
+    std::deque<uint32_t> cache_order_;
+    size_t cache_bytes_ = 0;
+  };
+
   // Reads the indexes and entry headers of `packs` ("pack-<hex>") in `directory`. Checksums are
   // not verified. Errors: kDataLoss for a malformed pack or index, kOutOfRange for 2^31 entries,
   // kCancelled, and those of `fs`.
@@ -59,7 +86,9 @@ class PackTable {
 
   ObjectFormat format() const { return format_; }
   const std::vector<Entry>& entries() const { return entries_; }
-  const storage::ReadableFile& file(uint32_t pack) const { return *files_[pack]; }
+  const storage::ReadableFile& file(uint32_t pack) const { return reader_.file(pack); }
+  // Afterwards only other readers can read the table's objects.
+  void CloseFiles() { reader_ = Reader(this, 0); }
 
   uint32_t count() const { return static_cast<uint32_t>(ids_.size()); }
   const ObjectId& IdOf(uint32_t object) const { return ids_[object]; }
@@ -74,26 +103,21 @@ class PackTable {
   absl::StatusOr<Content> Read(uint32_t object);
 
  private:
-  PackTable() = default;
+  PackTable();
   absl::Status AddPack(const PackIndex& index, std::vector<ObjectId>* ids);
   absl::Status ReadHeaders(const PackIndex& index, size_t first);
   absl::Status ResolveTypes();
   void NumberObjects(const std::vector<ObjectId>& ids);
-  absl::StatusOr<std::string> Inflate(const Entry& entry) const;
-  Content Remember(uint32_t entry, std::string content);
+  const storage::ReadableFile& last_file() const { return file(reader_.file_count() - 1); }
 
   ObjectFormat format_ = ObjectFormat::kSha1;
   storage::WaitLimit limit_;
-  std::vector<std::unique_ptr<storage::ReadableFile>> files_;
+  Reader reader_;
   std::vector<Entry> entries_;
   std::vector<ObjectId> ids_;
   std::vector<uint32_t> first_copy_;
   std::vector<uint32_t> by_id_;
   std::vector<uint32_t> fanout_;  // Where the ids with each two-byte prefix begin in by_id_.
-
-  absl::flat_hash_map<uint32_t, Content> cache_;  // By entry.
-  std::deque<uint32_t> cache_order_;
-  size_t cache_bytes_ = 0;
 };
 
 }  // namespace repotxn::objects

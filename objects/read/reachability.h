@@ -20,19 +20,11 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
+#include "objects/format/bitmap_file.h"
 #include "objects/read/pack_table.h"
 #include "storage/object_id.h"
 
 namespace repotxn::objects {
-
-// A set of the objects of a table.
-struct ObjectBits {
-  explicit ObjectBits(uint32_t count) : words((size_t{count} + 63) / 64) {}
-  bool Has(uint32_t object) const { return (words[object / 64] >> (object % 64) & 1) != 0; }
-  void Add(uint32_t object) { words[object / 64] |= uint64_t{1} << (object % 64); }
-
-  std::vector<uint64_t> words;
-};
 
 class ReachabilityWalk {
  public:

@@ -29,8 +29,7 @@ constexpr size_t kSpacingDivisor = 24;
 // Git decodes a whole run of XORed bitmaps to read its last one.
 constexpr size_t kXorRunMax = 16;
 
-// EWAH: each marker word is followed by literal words. Bit 0 of a marker is the value of a run,
-// the next 32 bits are its length in words, and the rest is the number of literals.
+// A compressed set, as objects/format/bitmap_file.h describes it.
 struct Ewah {
   std::vector<uint64_t> words;
   size_t last_marker = 0;

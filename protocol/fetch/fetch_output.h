@@ -27,7 +27,7 @@ class FetchOutput {
   virtual ~FetchOutput() = default;
 
   // Waits for at least one byte, or returns 0 at the end of a successful response. kUnknown means
-  // that Git failed. Only after kDeadlineExceeded may the call be repeated.
+  // that Git failed or a pack is unreadable. Only after kDeadlineExceeded may the call be repeated.
   virtual absl::StatusOr<size_t> Read(absl::Span<char> buffer, absl::Time deadline) = 0;
   // The length of the whole response, if it is known already.
   virtual std::optional<size_t> Length() { return std::nullopt; }

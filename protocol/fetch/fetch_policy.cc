@@ -1,5 +1,6 @@
 #include "protocol/fetch/fetch_policy.h"
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "storage/status_macros.h"
 
@@ -17,6 +18,8 @@ absl::StatusOr<FetchPolicy> FetchPolicy::Parse(const objects::ParsedConfig& conf
     policy.hidden_.push_back(pattern);
     policy.overrides_.push_back(absl::StrCat("transfer.hideRefs=", pattern));
   }
+  for (const objects::ParsedConfig::Setting& setting : config.settings())
+    policy.restricts_filters_ |= absl::StartsWith(setting.key, "uploadpackfilter.");
   policy.has_filter_setting_ = config.Has("uploadpack.allowfilter");
   policy.has_want_setting_ = config.Has("uploadpack.allowtipsha1inwant") ||
                              config.Has("uploadpack.allowreachablesha1inwant") ||

@@ -35,6 +35,9 @@ class FetchPolicy {
   // http.uploadpack, kResourceExhausted for http.maxRequestBuffer.
   absl::Status AdmitStateless(size_t request_bytes) const;
 
+  // False if Git may refuse some filter.
+  bool allows_all_filters() const { return allows_filter_ && !restricts_filters_; }
+
   // Settings for the child's command line. None overrides a setting of the repository.
   std::vector<std::string> DefaultsFor(FetchStep step) const;
   // The request's settings for the child's command line. A response may be reused only for a
@@ -45,6 +48,7 @@ class FetchPolicy {
   bool http_upload_pack_ = true;
   int64_t request_bytes_max_ = std::numeric_limits<int64_t>::max();
   bool allows_filter_ = true;
+  bool restricts_filters_ = false;
   bool has_filter_setting_ = false;
   bool has_want_setting_ = false;  // one of uploadpack.allow*SHA1InWant
   std::vector<std::string> hidden_;

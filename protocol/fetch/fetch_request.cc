@@ -1,9 +1,12 @@
 #include "protocol/fetch/fetch_request.h"
 
 #include <algorithm>
+#include <cstdint>
+#include <limits>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
@@ -30,7 +33,16 @@ bool AppendRequestedId(absl::string_view hex, ObjectFormat format, std::vector<O
 bool ParseFetchArgument(absl::string_view line, ObjectFormat format, FetchRequest* request) {
   if (absl::ConsumePrefix(&line, "want ")) return AppendRequestedId(line, format, &request->wants);
   if (absl::ConsumePrefix(&line, "have ")) return AppendRequestedId(line, format, &request->haves);
-  if (line == "done") {
+  if (absl::ConsumePrefix(&line, "shallow "))
+    return AppendRequestedId(line, format, &request->shallows);
+  if (absl::ConsumePrefix(&line, "deepen ")) {
+    // Git also reads octal and hexadecimal numbers, and the largest one has a meaning of its own.
+    request->is_plain &= absl::SimpleAtoi(line, &request->depth) && request->depth > 0 &&
+                         request->depth < std::numeric_limits<int32_t>::max() &&
+                         absl::StrCat(request->depth) == line;
+  } else if (line == "filter blob:none" && !request->omits_blobs) {
+    request->omits_blobs = true;
+  } else if (line == "done") {
     request->is_done = true;
   } else if (line == "thin-pack") {
     request->accepts_thin_pack = true;

@@ -26,6 +26,11 @@ struct FetchRequest {
   bool accepts_offset_deltas = false;
   bool includes_tags = false;
   bool shows_progress = true;
+  bool omits_blobs = false;  // The filter is blob:none.
+  int depth = 0;             // 0 if the client asks for none.
+  std::vector<ObjectId> shallows;
+
+  bool is_shallow() const { return depth > 0 || !shallows.empty(); }
 };
 
 // Parses a version 2 `fetch` command, or the body of a stateless request of an earlier version.

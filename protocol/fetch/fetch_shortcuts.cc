@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/hash/hash.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "protocol/fetch/fetch_policy.h"
@@ -24,6 +25,40 @@ PackCache::Limits PackCacheLimits(const UploadPackOptions& options) {
       std::min(limits.entries_max, static_cast<size_t>(storage::DescriptorsMax() / 16));
   return limits;
 }
+
+// The server's own response, or Git's if that fails before its first byte. Nothing happens before
+// the first Read(), so identical requests that meet in the cache do the work once.
+class OwnOrGitOutput final : public FetchOutput {
+ public:
+  OwnOrGitOutput(OwnFetches* fetches, const FetchShortcut& shortcut,
+                 std::unique_ptr<FetchOutput> git, std::atomic<int64_t>* answered)
+      : fetches_(fetches), fetch_(shortcut.resolved), git_(std::move(git)), answered_(answered) {}
+
+  // Does that work now, and returns whether Git is not needed.
+  bool Prepare() {
+    if (const auto fetch = std::exchange(fetch_, nullptr))
+      own_ = fetches_->Stream(*fetch).value_or(nullptr);
+    return own_ != nullptr;
+  }
+
+  absl::StatusOr<size_t> Read(absl::Span<char> buffer, absl::Time deadline) override {
+    if (!Prepare()) return git_->Read(buffer, deadline);
+    absl::StatusOr<size_t> size = own_->Read(buffer, deadline);
+    if (size.ok() && !std::exchange(has_answered_, true)) ++*answered_;
+    if (has_answered_ || absl::IsDeadlineExceeded(size.status())) return size;
+    own_.reset();
+    return git_->Read(buffer, deadline);
+  }
+
+ private:
+  OwnFetches* const fetches_;
+  std::shared_ptr<const ResolvedFetch> fetch_;
+  // It holds a snapshot, which keeps the packs of `own_` too.
+  const std::unique_ptr<FetchOutput> git_;
+  std::unique_ptr<FetchOutput> own_;
+  std::atomic<int64_t>* const answered_;
+  bool has_answered_ = false;
+};
 
 }  // namespace
 
@@ -57,10 +92,10 @@ std::string FetchShortcuts::CurrentVersion(const Request& request) {
   return view.ok() ? view->version : "";
 }
 
-std::string FetchShortcuts::CacheVersion(const View& view) {
+std::string FetchShortcuts::DamageVersion() {
   // Git copies damaged objects unchecked, and a repair is not a commit.
   const txn::ScrubOverview scrub = store_->ScrubStatus();
-  return absl::StrCat(view.version, " ", scrub.repositories_damaged, " ", scrub.files_repaired);
+  return absl::StrCat(" ", scrub.repositories_damaged, " ", scrub.files_repaired);
 }
 
 absl::Status FetchShortcuts::Search(const Request& request, absl::string_view input,
@@ -82,18 +117,33 @@ absl::Status FetchShortcuts::Search(const Request& request, absl::string_view in
   if (!fetch) return absl::OkStatus();
   shortcut->lsn = view.transaction->snapshot_lsn();
 
-  if (auto response = small_fetch_.Answer(*view.transaction, view.id, *fetch); response.ok()) {
-    shortcut->response = *std::move(response);
-    ++answered_;
-  } else if (has_cache_ && !view.version.empty()) {
-    // The hidden refs decide which wants Git accepts. A pattern cannot hold a newline.
-    shortcut->key = {
-        view.id.ToHex(), CacheVersion(view),
-        absl::StrCat(static_cast<int>(request.version), storage::Sha256(fetch->canonical),
-                     storage::Sha256(absl::StrJoin(policy.overrides(), "\n")))};
-    shortcut->wants = std::move(fetch->wants);
-    shortcut->cached = cache_.Find(*shortcut->key);
+  if (fetch->omits_blobs && !policy.allows_all_filters()) fetch->is_plain = false;
+  if (auto resolved = ResolvedFetch::Of(*view.transaction, view.id, *fetch); resolved.ok()) {
+    if (auto response = own_.Answer(*resolved); response.ok()) {
+      shortcut->response = *std::move(response);
+      ++answered_;
+      return absl::OkStatus();
+    }
+    shortcut->resolved = std::make_shared<ResolvedFetch>(*std::move(resolved));
   }
+  if (!has_cache_ || (shortcut->resolved == nullptr && view.version.empty()))
+    return absl::OkStatus();
+  const std::string damage = DamageVersion();
+  shortcut->version = view.version + damage;
+  // The hidden refs decide which wants Git accepts. A pattern cannot hold a newline.
+  PackCache::Key key = {
+      view.id.ToHex(), shortcut->version,
+      absl::StrCat(static_cast<int>(request.version), storage::Sha256(fetch->canonical),
+                   storage::Sha256(absl::StrJoin(policy.overrides(), "\n")))};
+  if (shortcut->resolved != nullptr) {
+    // Under a name of their own, these are not dropped with the responses of an old version.
+    key.repository += " plain";
+    key.version = storage::Sha256(objects::FormatConfig(config.settings())) + damage;
+    key.request += shortcut->resolved->Digest();
+  }
+  shortcut->wants = std::move(fetch->wants);
+  shortcut->cached = cache_.Find(key);
+  shortcut->key = std::move(key);
   return absl::OkStatus();
 }
 
@@ -109,7 +159,7 @@ absl::StatusOr<bool> FetchShortcuts::MayCache(const Request& request,
                                               const FetchShortcut& shortcut) {
   // An unchanged version proves that the snapshot shows it.
   REPOTXN_ASSIGN_OR_RETURN(const View view, OpenView(request));
-  if (CacheVersion(view) != shortcut.key->version) return false;
+  if (view.version.empty() || view.version + DamageVersion() != shortcut.version) return false;
   // Git also finds pruned objects for as long as older readers keep their packs on disk.
   REPOTXN_ASSIGN_OR_RETURN(const auto lookup, view.objects->Lookup());
   for (const ObjectId& want : shortcut.wants) {
@@ -119,11 +169,24 @@ absl::StatusOr<bool> FetchShortcuts::MayCache(const Request& request,
   return true;
 }
 
+bool FetchShortcuts::IsRepeated(const PackCache::Key& key) {
+  const size_t hash = absl::Hash<PackCache::Key>()(key);
+  return recent_keys_[hash % recent_keys_.size()].exchange(hash) == hash;
+}
+
 std::unique_ptr<FetchOutput> FetchShortcuts::Share(const Request& request,
                                                    const FetchShortcut& shortcut,
                                                    const txn::SnapshotDirectory& snapshot,
                                                    std::unique_ptr<FetchOutput> output) {
-  if (!shortcut.key || !MayCache(request, shortcut).value_or(false)) return output;
+  const bool may_cache = shortcut.key && MayCache(request, shortcut).value_or(false);
+  if (shortcut.resolved != nullptr) {
+    auto own = std::make_unique<OwnOrGitOutput>(&own_, shortcut, std::move(output), &answered_);
+    // Storing a copy of stored packs costs as much as making it, which pays only if it is repeated.
+    const bool is_copy = !shortcut.resolved->request.is_shallow();
+    if (may_cache && is_copy && !IsRepeated(*shortcut.key) && own->Prepare()) return own;
+    output = std::move(own);
+  }
+  if (!may_cache) return output;
   return cache_.Add(*shortcut.key, snapshot.absolute_path(), std::move(output));
 }
 

@@ -9,7 +9,6 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_map.h"
-#include "objects/format/raw_commit.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
@@ -18,39 +17,18 @@ namespace {
 using objects::EntryMode;
 using objects::ObjectType;
 
-// Beyond these, Git's bitmaps and delta search are worth the cost of starting it.
-constexpr int64_t kFetchObjectBytesMax = 4 << 20;
-constexpr int64_t kFetchReadBytesMax = 16 << 20;
-constexpr size_t kFetchCommitsWalkedMax = 16384;
+// Beyond these, bitmaps are the better way.
 constexpr size_t kFetchNewCommitsMax = 256;
 constexpr size_t kFetchObjectsMax = 2048;
 constexpr int kFetchTreeDepthMax = 128;
-
-// About 10 MiB.
-constexpr size_t kMemoizedCommitsMax = 56'000;
-constexpr size_t kMemoizedParentsMax = 16;
+constexpr int kNegotiationStepsMax = 65536;
 
 // With skewed clocks a commit that seems new may yet turn out to be common, so the walk goes on for
 // a few commits that are older than all new ones, and for a bounded number in all.
 constexpr int kOlderCommonCommits = 5;
 constexpr int kTrailingCommonCommitsMax = 256;
 
-absl::Status FetchIsLarge() { return absl::OutOfRangeError("the fetch is not small"); }
-
 }  // namespace
-
-absl::Status FetchObjectReader::Charge(int64_t bytes) {
-  if (bytes > kFetchObjectBytesMax) return FetchIsLarge();
-  bytes_ += bytes;
-  return bytes_ > kFetchReadBytesMax ? FetchIsLarge() : absl::OkStatus();
-}
-
-absl::StatusOr<objects::ObjectContent> FetchObjectReader::Read(const ObjectId& oid) {
-  REPOTXN_ASSIGN_OR_RETURN(objects::ObjectContent object,
-                           lookup_->ReadAtMost(oid, kFetchObjectBytesMax));
-  REPOTXN_RETURN_IF_ERROR(Charge(std::ssize(object.content)));
-  return object;
-}
 
 absl::StatusOr<ObjectId> PlanTags(FetchObjectReader& reader, ObjectId oid, PackPlan* plan) {
   for (int depth = 0; depth < objects::kTagChainMax; ++depth) {
@@ -65,37 +43,10 @@ absl::StatusOr<ObjectId> PlanTags(FetchObjectReader& reader, ObjectId oid, PackP
   return FetchIsLarge();
 }
 
-std::optional<CommitMemo::Entry> CommitMemo::Find(const ObjectId& oid) {
-  const storage::MutexLock lock(&mutex_);
-  const auto it = entries_.find(oid);
-  if (it == entries_.end()) return std::nullopt;
-  return it->second;
-}
-
-void CommitMemo::Add(const ObjectId& oid, const Entry& entry) {
-  if (entry.parents.size() > kMemoizedParentsMax) return;
-  const storage::MutexLock lock(&mutex_);
-  if (entries_.size() >= kMemoizedCommitsMax) entries_.clear();
-  entries_.emplace(oid, entry);
-}
-
 absl::StatusOr<FetchWalk::Commit*> FetchWalk::Load(const ObjectId& oid) {
   if (const auto it = commits_.find(oid); it != commits_.end()) return &it->second;
-  if (commits_.size() >= kFetchCommitsWalkedMax) return FetchIsLarge();
-  std::optional<CommitMemo::Entry> entry = memo_->Find(oid);
-  if (!entry) {
-    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, reader_->Read(oid));
-    if (object.type != ObjectType::kCommit) return absl::UnimplementedError("expected a commit");
-    objects::RawCommit raw;
-    entry.emplace();
-    REPOTXN_RETURN_IF_ERROR(
-        objects::ParseRawCommit(object.content, oid.format(), &raw,
-                                [&](const ObjectId& parent) { entry->parents.push_back(parent); }));
-    entry->tree = raw.tree;
-    entry->time = raw.CommitterTime();
-    memo_->Add(oid, *entry);
-  }
-  return &commits_.emplace(oid, Commit{*std::move(entry), oid}).first->second;
+  REPOTXN_ASSIGN_OR_RETURN(CommitMemo::Entry entry, reader_->ReadCommit(oid));
+  return &commits_.emplace(oid, Commit{std::move(entry), oid}).first->second;
 }
 
 absl::Status FetchWalk::AddWant(const ObjectId& oid) {
@@ -106,21 +57,11 @@ absl::Status FetchWalk::AddWant(const ObjectId& oid) {
   return absl::OkStatus();
 }
 
-absl::StatusOr<bool> FetchWalk::AddHave(const ObjectId& oid) {
-  objects::ObjectLookup& lookup = reader_->lookup();
-  const absl::Status located = lookup.Locate(oid).status();
-  if (!absl::IsNotFound(located)) {
-    REPOTXN_RETURN_IF_ERROR(located);
-  } else {
-    // A pool may have packs that the lookup has not seen. Listing them once is enough.
-    if (std::exchange(has_listed_packs_, true)) return false;
-    REPOTXN_ASSIGN_OR_RETURN(const bool exists, lookup.Exists(oid));
-    if (!exists) return false;
-  }
+absl::Status FetchWalk::AddHave(const ObjectId& oid) {
   REPOTXN_ASSIGN_OR_RETURN(Commit * commit, Load(oid));
   commit->is_common = true;
   haves_.push_back(commit);
-  return true;
+  return absl::OkStatus();
 }
 
 absl::StatusOr<bool> FetchWalk::IsReady() {
@@ -133,13 +74,14 @@ absl::StatusOr<bool> FetchWalk::IsReady() {
     oldest = std::min(oldest, have->time);
   }
   const auto is_goal = [&goals](const ObjectId& oid) { return goals.contains(oid); };
+  int steps = 0;
   for (const Commit* want : wants_) {
     // Breadth first, and like Git not beyond the time of the oldest have.
     std::vector<const Commit*> reached = {want};
     absl::flat_hash_set<const Commit*> seen;
     for (size_t i = 0; !is_goal(want->oid); ++i) {
       if (i == reached.size()) return false;
-      if (i > kFetchNewCommitsMax) return FetchIsLarge();
+      if (++steps > kNegotiationStepsMax) return FetchIsLarge();
       const Commit* const commit = reached[i];
       if (absl::c_any_of(commit->parents, is_goal)) goals.insert(want->oid);
       for (const ObjectId& oid : commit->parents) {
@@ -172,7 +114,7 @@ int FetchWalk::MarkCommon(Commit* commit) {
   return queued;
 }
 
-absl::StatusOr<std::vector<FetchWalk::Commit*>> FetchWalk::FindNewCommits() {
+absl::StatusOr<size_t> FetchWalk::FindNewCommits() {
   std::multimap<int64_t, Commit*, std::greater<>> queue;
   int queued_new = 0;
   const auto enqueue = [&](Commit* commit) {
@@ -206,7 +148,8 @@ absl::StatusOr<std::vector<FetchWalk::Commit*>> FetchWalk::FindNewCommits() {
     commit->is_expanded = true;
   }
   std::erase_if(found, [](const Commit* commit) { return commit->is_common; });
-  return found;
+  new_commits_ = std::move(found);
+  return new_commits_.size();
 }
 
 absl::StatusOr<std::vector<PackPlan::Object>> FetchWalk::PlanVersions(const PathVersions& path) {
@@ -276,10 +219,9 @@ absl::Status FetchWalk::CompareTrees(const PathVersions& directory,
 }
 
 absl::StatusOr<PackPlan> FetchWalk::Plan() {
-  REPOTXN_ASSIGN_OR_RETURN(const std::vector<Commit*> commits, FindNewCommits());
-  for (const Commit* commit : commits) plan_.Add({commit->oid});
+  for (const Commit* commit : new_commits_) plan_.Add({commit->oid});
   std::vector<PathVersions> level(1);
-  for (auto it = commits.rbegin(); it != commits.rend(); ++it) {
+  for (auto it = new_commits_.rbegin(); it != new_commits_.rend(); ++it) {
     level[0].wanted.push_back({(*it)->tree});
     if (!(*it)->parents.empty()) {
       level[0].wanted.back().in_parent = commits_.at((*it)->parents.front()).tree;

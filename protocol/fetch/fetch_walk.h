@@ -12,56 +12,17 @@
 #define REPOTXN_PROTOCOL_FETCH_WALK_H_
 
 #include <cstdint>
-#include <optional>
+#include <functional>
 #include <vector>
 
-#include "absl/base/thread_annotations.h"
-#include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
-#include "absl/container/inlined_vector.h"
 #include "absl/container/node_hash_map.h"
 #include "absl/status/statusor.h"
 #include "objects/git_objects.h"
-#include "objects/read/object_lookup.h"
-#include "storage/base/sync.h"
+#include "protocol/fetch/fetch_reader.h"
 #include "storage/object_id.h"
 
 namespace repotxn::protocol {
-
-// Reads objects within the budget of one fetch.
-class FetchObjectReader {
- public:
-  // `lookup` must outlive the reader.
-  explicit FetchObjectReader(objects::ObjectLookup* lookup) : lookup_(lookup) {}
-
-  absl::StatusOr<objects::ObjectContent> Read(const ObjectId& oid);
-  // Accounts for `bytes` of inflated data.
-  absl::Status Charge(int64_t bytes);
-  objects::ObjectLookup& lookup() const { return *lookup_; }
-
- private:
-  objects::ObjectLookup* const lookup_;
-  int64_t bytes_ = 0;
-};
-
-// Remembers the links and times of commits between fetches: a merged branch that began long ago
-// makes every walk pass the same old commits. They depend only on the id, so nothing gets stale,
-// but an entry does not mean that a given repository has the commit. Thread-safe.
-class CommitMemo {
- public:
-  struct Entry {
-    ObjectId tree;
-    absl::InlinedVector<ObjectId, 2> parents;
-    int64_t time = 0;
-  };
-
-  std::optional<Entry> Find(const ObjectId& oid) ABSL_LOCKS_EXCLUDED(mutex_);
-  void Add(const ObjectId& oid, const Entry& entry) ABSL_LOCKS_EXCLUDED(mutex_);
-
- private:
-  storage::Mutex mutex_{storage::MutexRank::kLeaf};
-  absl::flat_hash_map<ObjectId, Entry> entries_ ABSL_GUARDED_BY(mutex_);
-};
 
 struct PackPlan {
   struct Object {
@@ -81,20 +42,23 @@ struct PackPlan {
   absl::flat_hash_set<ObjectId> planned;
   // Some of the trees and blobs that the client has.
   absl::flat_hash_set<ObjectId> known_to_client;
+  // If set, tells further bases that the client has, or gets from another part of the pack.
+  std::function<bool(const ObjectId&)> is_other_base;
 };
 
 class FetchWalk {
  public:
-  // The arguments must outlive the walk.
-  FetchWalk(FetchObjectReader* reader, CommitMemo* memo) : reader_(reader), memo_(memo) {}
+  // The reader must outlive the walk.
+  explicit FetchWalk(FetchObjectReader* reader) : reader_(reader) {}
 
   // A commit, or a tag of one.
   absl::Status AddWant(const ObjectId& oid);
-  // Returns whether the repository has the commit.
-  absl::StatusOr<bool> AddHave(const ObjectId& oid);
+  // A commit that the repository has.
+  absl::Status AddHave(const ObjectId& oid);
   // Whether negotiation can end, because every want reaches a commit that the client has.
   absl::StatusOr<bool> IsReady();
-  // Call it once, last.
+  // Call these two once, last and in this order. The first returns the number of commits.
+  absl::StatusOr<size_t> FindNewCommits();
   absl::StatusOr<PackPlan> Plan();
 
  private:
@@ -113,8 +77,6 @@ class FetchWalk {
   absl::StatusOr<Commit*> Load(const ObjectId& oid);
   // Returns how many queued commits it changed.
   int MarkCommon(Commit* commit);
-  // From new to old.
-  absl::StatusOr<std::vector<Commit*>> FindNewCommits();
   // Returns the versions that it added to the plan.
   absl::StatusOr<std::vector<PackPlan::Object>> PlanVersions(const PathVersions& path);
   absl::StatusOr<std::vector<objects::TreeEntry>> ReadTree(const ObjectId& oid);
@@ -123,11 +85,10 @@ class FetchWalk {
                             std::vector<PathVersions>* files);
 
   FetchObjectReader* const reader_;
-  CommitMemo* const memo_;
   absl::node_hash_map<ObjectId, Commit> commits_;
   std::vector<Commit*> wants_;
   std::vector<Commit*> haves_;
-  bool has_listed_packs_ = false;
+  std::vector<Commit*> new_commits_;  // From new to old.
   PackPlan plan_;
 };
 

@@ -8,8 +8,10 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
 #include "objects/format/indexed_pack.h"
+#include "objects/format/whole_zlib.h"
 #include "objects/format/zlib_stream.h"
 #include "protocol/fetch/delta_encoder.h"
+#include "protocol/wire/pkt_line.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::protocol {
@@ -17,11 +19,11 @@ namespace {
 
 using objects::PackEntryKind;
 
-constexpr size_t kFetchPackBytesMax = 4 << 20;
 // Git's default for pack.depth.
 constexpr int kFetchDeltaDepthMax = 50;
 // A delta cannot make an entry of this size much smaller.
 constexpr size_t kUndeltifiedEntryBytes = 64;
+constexpr int64_t kListedRowsPerObject = 16;
 
 class FetchPackWriter {
  public:
@@ -33,12 +35,8 @@ class FetchPackWriter {
   }
 
   absl::StatusOr<std::string> Run() && {
-    pack_ = objects::StartPack();
     for (const PackPlan::Object& object : plan_.objects) {
       REPOTXN_RETURN_IF_ERROR(Write(object.oid, 0));
-    }
-    if (!objects::FinishPack(plan_.objects.size(), reader_.lookup().format(), &pack_)) {
-      return absl::ResourceExhaustedError("out of memory for a pack");
     }
     return std::move(pack_);
   }
@@ -48,7 +46,8 @@ class FetchPackWriter {
   struct Progress {
     const PackPlan::Object* object = nullptr;
     bool is_begun = false;
-    size_t offset = 0;  // 0 until it is written
+    bool is_written = false;
+    size_t offset = 0;
     int depth = 0;
   };
   struct Entry {
@@ -62,19 +61,26 @@ class FetchPackWriter {
   bool IsUsableBase(const ObjectId& oid) const {
     const auto it = progress_.find(oid);
     if (it != progress_.end()) {
-      return it->second.offset != 0 && it->second.depth < kFetchDeltaDepthMax;
+      return it->second.is_written && it->second.depth < kFetchDeltaDepthMax;
     }
+    if (plan_.is_other_base && plan_.is_other_base(oid)) return true;
     return request_.accepts_thin_pack && plan_.known_to_client.contains(oid);
   }
 
-  // Looks for the base among the planned objects and their previous versions, which avoids reading
-  // a reverse index. Empty if it is another object.
+  // In a pack much larger than the plan, looks for the base only among the planned objects and
+  // their previous versions, which avoids reading a reverse index. Empty if it is another object.
   absl::StatusOr<ObjectId> CandidateAt(const PackPointer& pack, int64_t offset) {
     const auto [it, is_new] = candidates_.try_emplace(pack);
-    for (size_t i = 0; is_new && i < plan_.objects.size(); ++i) {
+    const objects::PackIndex& index = pack->index();
+    const bool is_small = index.count() <= kListedRowsPerObject * std::ssize(plan_.objects);
+    for (int64_t row = 0; is_new && is_small && row < index.count(); ++row) {
+      REPOTXN_ASSIGN_OR_RETURN(const int64_t at, index.OffsetAt(row));
+      REPOTXN_ASSIGN_OR_RETURN(it->second[at], index.IdAt(row));
+    }
+    for (size_t i = 0; is_new && !is_small && i < plan_.objects.size(); ++i) {
       const PackPlan::Object& object = plan_.objects[i];
       for (const ObjectId& oid : {object.oid, object.previous, object.in_parent}) {
-        REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> found, pack->index().Find(oid));
+        REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> found, index.Find(oid));
         if (found) it->second[*found] = oid;
       }
     }
@@ -83,7 +89,7 @@ class FetchPackWriter {
   }
 
   // Inflates the entry to find its end, which also verifies its checksum. No value if the stream is
-  // longer than a sensible compressor makes it.
+  // damaged, or longer than a sensible compressor makes it.
   absl::StatusOr<std::optional<std::string>> ReadCompressed(
       const objects::PackFile& file, int64_t offset, const objects::PackEntryHeader& header) {
     REPOTXN_RETURN_IF_ERROR(reader_.Charge(header.size));
@@ -91,11 +97,8 @@ class FetchPackWriter {
     std::string bytes(size + size / 8 + 64, '\0');
     REPOTXN_ASSIGN_OR_RETURN(const size_t read,
                              file.ReadStored(offset + header.header_bytes, absl::MakeSpan(bytes)));
-    objects::ZlibStream stream;
-    std::string inflated;
     size_t used = 0;
-    REPOTXN_RETURN_IF_ERROR(stream.Feed({bytes.data(), read}, size, &inflated, &used));
-    if (!stream.is_finished() || inflated.size() != size) return std::nullopt;
+    if (!objects::InflateWhole({bytes.data(), read}, size, &used)) return std::nullopt;
     bytes.resize(used);
     return bytes;
   }
@@ -148,24 +151,23 @@ class FetchPackWriter {
       return *std::move(best);
     }
     const ObjectId base = BaseFor(*progress_.at(oid).object);
-    if (best && base.empty()) return *std::move(best);
-    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, reader_.Read(oid));
     if (!base.empty()) {
+      REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent object, reader_.Read(oid));
       REPOTXN_ASSIGN_OR_RETURN(std::optional<Entry> delta, Deltify(object, base));
       if (delta && (!best || delta->compressed.size() < best->compressed.size())) {
         best = std::move(delta);
       }
     }
     if (best) return *std::move(best);
-    REPOTXN_ASSIGN_OR_RETURN(std::string compressed, objects::Deflate(object.content));
-    return Entry{static_cast<PackEntryKind>(object.type), object.content.size(),
-                 std::move(compressed)};
+    REPOTXN_ASSIGN_OR_RETURN(const auto whole, reader_.ReadCompressed(oid));
+    return Entry{static_cast<PackEntryKind>(whole->type), whole->size, whole->compressed};
   }
 
   absl::Status Write(const ObjectId& oid, int nesting) {
     Progress& progress = progress_.at(oid);
     if (std::exchange(progress.is_begun, true)) return absl::OkStatus();
     REPOTXN_ASSIGN_OR_RETURN(const Entry entry, ChooseEntry(oid, nesting));
+    progress.is_written = true;
     progress.offset = pack_.size();
     const auto base = progress_.find(entry.base);
     if (base != progress_.end()) progress.depth = base->second.depth + 1;
@@ -178,8 +180,7 @@ class FetchPackWriter {
       absl::StrAppend(&pack_, entry.base.bytes());
     }
     pack_ += entry.compressed;
-    return pack_.size() > kFetchPackBytesMax ? absl::OutOfRangeError("the pack is not small")
-                                             : absl::OkStatus();
+    return pack_.size() > reader_.budget().pack_bytes ? FetchIsLarge() : absl::OkStatus();
   }
 
   FetchObjectReader& reader_;
@@ -193,9 +194,16 @@ class FetchPackWriter {
 
 }  // namespace
 
-absl::StatusOr<std::string> WriteFetchPack(FetchObjectReader& reader, const PackPlan& plan,
-                                           const FetchRequest& request) {
+absl::StatusOr<std::string> WriteFetchEntries(FetchObjectReader& reader, const PackPlan& plan,
+                                              const FetchRequest& request) {
   return FetchPackWriter(&reader, &plan, &request).Run();
+}
+
+void BeginPackSection(size_t objects, const FetchRequest& request, std::string* response) {
+  AppendPkt("packfile\n", response);
+  if (!request.shows_progress) return;
+  AppendBand(Band::kProgress, absl::StrCat("Enumerating objects: ", objects, ", done.\n"),
+             response);
 }
 
 }  // namespace repotxn::protocol

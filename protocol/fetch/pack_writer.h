@@ -1,4 +1,4 @@
-// Builds the pack of a small fetch in memory. Private to protocol/.
+// Builds the entries of a fetch's pack in memory. Private to protocol/.
 //
 // A stored delta is copied if its base is in the pack or, for a thin pack, known to the client.
 // Any other object becomes a new delta against the previous version at its path if that is smaller;
@@ -14,9 +14,13 @@
 
 namespace repotxn::protocol {
 
-// Errors: kOutOfRange if the pack or the reader's budget gets too large, and those of ObjectLookup.
-absl::StatusOr<std::string> WriteFetchPack(FetchObjectReader& reader, const PackPlan& plan,
-                                           const FetchRequest& request);
+// The entries may stand anywhere in a pack.
+// Errors: kOutOfRange beyond the reader's budget, and those of ObjectLookup.
+absl::StatusOr<std::string> WriteFetchEntries(FetchObjectReader& reader, const PackPlan& plan,
+                                              const FetchRequest& request);
+
+// Appends the part of a response that precedes a pack of so many objects.
+void BeginPackSection(size_t objects, const FetchRequest& request, std::string* response);
 
 }  // namespace repotxn::protocol
 

@@ -1,0 +1,100 @@
+// What the server remembers between the fetches that it answers itself. Each memo has a fixed
+// bound, and none can get stale. Private to protocol/. Thread-safe.
+#ifndef REPOTXN_PROTOCOL_FETCH_FETCH_MEMOS_H_
+#define REPOTXN_PROTOCOL_FETCH_FETCH_MEMOS_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/inlined_vector.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "objects/read/bitmapped_packs.h"
+#include "storage/base/sync.h"
+
+namespace repotxn::protocol {
+
+// Remembers the links and times of commits between fetches: a merged branch that began long ago
+// makes every walk pass the same old commits. They depend only on the id, so nothing gets stale,
+// but an entry does not mean that a given repository has the commit.
+class CommitMemo {
+ public:
+  struct Entry {
+    ObjectId tree;
+    absl::InlinedVector<ObjectId, 2> parents;
+    int64_t time = 0;
+  };
+
+  std::optional<Entry> Find(const ObjectId& oid) ABSL_LOCKS_EXCLUDED(mutex_);
+  void Add(const ObjectId& oid, const Entry& entry) ABSL_LOCKS_EXCLUDED(mutex_);
+
+ private:
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  absl::flat_hash_map<ObjectId, Entry> entries_ ABSL_GUARDED_BY(mutex_);
+};
+
+// Objects that are stored as deltas and had to be sent whole. The next shallow clone needs nearly
+// the same ones. An entry does not mean that a given repository has the object.
+class WholeObjectMemo {
+ public:
+  struct Object {
+    objects::ObjectType type = objects::ObjectType::kBlob;
+    size_t size = 0;
+    std::string compressed;
+  };
+  using Pointer = std::shared_ptr<const Object>;
+
+  // Null if it is not remembered.
+  Pointer Find(const ObjectId& oid) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Calls `read` unless it is. kDataLoss if the content does not have that id.
+  absl::StatusOr<Pointer> Get(const ObjectId& oid,
+                              absl::FunctionRef<absl::StatusOr<objects::ObjectContent>()> read)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+  void Clear() ABSL_LOCKS_EXCLUDED(mutex_);
+
+ private:
+  void Keep(const ObjectId& oid, const Pointer& object) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  // When `recent_` is full it replaces `older_`, from which each use brings an object back.
+  absl::flat_hash_map<ObjectId, Pointer> recent_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<ObjectId, Pointer> older_ ABSL_GUARDED_BY(mutex_);
+  size_t recent_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+};
+
+// The loaded bitmaps of the repositories that were fetched last.
+class BitmapMemo {
+ public:
+  // Loading costs about as much as a clone from Git, or as several fetches.
+  enum class Demand : uint8_t { kFetch = 1, kClone = 8 };
+
+  // Null if the repository has no usable bitmap, or if it is not loaded and not worth loading yet.
+  std::shared_ptr<const objects::BitmappedPacks> Get(const objects::ObjectLookup& lookup,
+                                                     Demand demand) ABSL_LOCKS_EXCLUDED(mutex_);
+
+ private:
+  struct Slot {
+    std::string name;  // Of the bitmap. It contains the checksum of the index.
+    std::shared_ptr<const objects::BitmappedPacks> packs = nullptr;
+    int demand = 0;
+    bool is_unusable = false;
+    uint64_t last_use = 0;
+  };
+
+  Slot& Use(const storage::StorePath& bitmap) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Shrink() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  absl::flat_hash_map<storage::StorePath, Slot> slots_ ABSL_GUARDED_BY(mutex_);  // By directory.
+  uint64_t uses_ ABSL_GUARDED_BY(mutex_) = 0;
+  // One is loaded at a time, which bounds the memory. Other requests go to Git meanwhile.
+  bool is_loading_ ABSL_GUARDED_BY(mutex_) = false;
+};
+
+}  // namespace repotxn::protocol
+
+#endif  // REPOTXN_PROTOCOL_FETCH_FETCH_MEMOS_H_

@@ -1,0 +1,76 @@
+// Selects the objects of a clone or of a long or shallow fetch: all that the wants reach, less all
+// that the haves reach. A bitmap stands in for most of the history, and the rest is walked. Private
+// to protocol/.
+//
+// The repository must not be shallow or have grafts. Every call fails with kOutOfRange once the
+// work exceeds the reader's budget, and with the errors of ObjectLookup. Not thread-safe.
+#ifndef REPOTXN_PROTOCOL_FETCH_OBJECT_SELECTION_H_
+#define REPOTXN_PROTOCOL_FETCH_OBJECT_SELECTION_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/status/statusor.h"
+#include "objects/read/bitmapped_packs.h"
+#include "protocol/fetch/fetch_request.h"
+#include "protocol/fetch/fetch_walk.h"
+
+namespace repotxn::protocol {
+
+class ObjectSelection {
+ public:
+  // `packs` may be null. The arguments must outlive the selection.
+  ObjectSelection(FetchObjectReader* reader, const objects::BitmappedPacks* packs);
+  ObjectSelection(const ObjectSelection&) = delete;
+  ObjectSelection& operator=(const ObjectSelection&) = delete;
+
+  // Call it once. The repository must have the request's haves and shallow commits.
+  absl::Status Select(const FetchRequest& request);
+  // Adds one object without what it refers to, unless it is selected or the client has it.
+  void Add(const ObjectId& oid);
+  bool IsSelected(const ObjectId& oid) const;
+
+  // The selected objects that the bitmapped packs have, and the others.
+  const objects::ObjectBits& stored() const { return reached_; }
+  const PackPlan& rest() const { return rest_; }
+  // The objects of the bitmapped packs that the client has.
+  const objects::ObjectBits& known() const { return known_; }
+  // The commits at which the client's history ends from now on, and no longer ends.
+  const std::vector<ObjectId>& shallow() const { return shallow_; }
+  const std::vector<ObjectId>& unshallow() const { return unshallow_; }
+
+ private:
+  struct LastAtPath {
+    ObjectId oid;
+    std::string tree;  // All its entries have been reached.
+  };
+
+  std::optional<uint32_t> NumberOf(const ObjectId& oid) const;
+  bool IsReached(const ObjectId& oid) const;
+  // False if it was reached before.
+  bool Reach(const PackPlan::Object& object);
+  // Cuts the history at the requested depth, and appends the parents that the client gains.
+  absl::Status Deepen(const FetchRequest& request, std::vector<ObjectId>* wants);
+  absl::Status ReachHistory(const std::vector<ObjectId>& tips);
+  // Reaches the tree or blob at `path_` and all that it contains.
+  absl::Status ReachContents(const ObjectId& oid, bool is_tree, int depth);
+
+  FetchObjectReader& reader_;
+  const objects::BitmappedPacks* const packs_;
+  bool omits_blobs_ = false;
+  absl::flat_hash_set<ObjectId> cut_;  // Commits whose parents are not followed.
+  // While the wants are walked, `reached_` includes `known_`.
+  objects::ObjectBits reached_, known_;
+  PackPlan rest_;
+  std::vector<ObjectId> shallow_, unshallow_;
+  std::string path_;
+  absl::flat_hash_map<std::string, LastAtPath> last_;
+};
+
+}  // namespace repotxn::protocol
+
+#endif  // REPOTXN_PROTOCOL_FETCH_OBJECT_SELECTION_H_

@@ -1,0 +1,199 @@
+#include "protocol/fetch/own_fetches.h"
+
+#include <optional>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "objects/format/indexed_pack.h"
+#include "protocol/fetch/object_selection.h"
+#include "protocol/fetch/pack_writer.h"
+#include "protocol/fetch/stored_pack_output.h"
+#include "protocol/wire/pkt_line.h"
+#include "storage/base/checksum.h"
+#include "storage/status_macros.h"
+#include "txn/stored_objects.h"
+
+namespace repotxn::protocol {
+namespace {
+
+constexpr size_t kOwnFetchHavesMax = 1024;
+constexpr size_t kPeeledTagsKeptMax = 100'000;
+// Later fetches continue where one has reached this limit.
+constexpr int kTagsPeeledAtOnceMax = 4096;
+// For more commits than this, subtracting bitmaps is faster than comparing trees.
+constexpr size_t kComparedCommitsMax = 48;
+
+// Beyond these, Git's delta search is worth the cost of starting it.
+constexpr FetchBudget kSmallFetchBudget = {.read_bytes = 16 << 20, .pack_bytes = 4 << 20};
+constexpr FetchBudget kStreamedFetchBudget = {.read_bytes = 128 << 20, .pack_bytes = 16 << 20};
+
+absl::Status FetchNeedsGit() { return absl::UnimplementedError("the fetch needs Git"); }
+
+absl::Status CheckHistoryIsUnaltered(txn::Transaction& transaction, const RepositoryId& id) {
+  for (const absl::string_view path : {"shallow", "info/grafts"}) {
+    if (!absl::IsNotFound(transaction.ReadFile(id, path).status())) return FetchNeedsGit();
+  }
+  return absl::OkStatus();
+}
+
+absl::Status KeepExisting(objects::ObjectLookup& lookup, std::vector<ObjectId>* ids) {
+  if (ids->size() > kOwnFetchHavesMax) return FetchNeedsGit();
+  bool has_listed_packs = false;
+  for (const ObjectId& oid : std::exchange(*ids, {})) {
+    const absl::Status located = lookup.Locate(oid).status();
+    bool exists = located.ok();
+    if (!exists && !absl::IsNotFound(located)) return FetchNeedsGit();
+    // A pool may have packs that the lookup has not seen. Listing them once is enough.
+    if (!exists && !std::exchange(has_listed_packs, true)) {
+      REPOTXN_ASSIGN_OR_RETURN(exists, lookup.Exists(oid));
+    }
+    if (exists) ids->push_back(oid);
+  }
+  return absl::OkStatus();
+}
+
+// Appends the acknowledgments, if the client expects any, and returns whether a pack follows.
+absl::StatusOr<bool> Acknowledge(const ResolvedFetch& fetch, FetchWalk& walk,
+                                 std::string* response) {
+  if (!fetch.request.haves.empty()) {
+    for (const ObjectId& want : fetch.request.wants) REPOTXN_RETURN_IF_ERROR(walk.AddWant(want));
+    for (const ObjectId& have : fetch.request.haves) REPOTXN_RETURN_IF_ERROR(walk.AddHave(have));
+  }
+  if (!fetch.negotiates) return true;
+  AppendPkt("acknowledgments\n", response);
+  if (fetch.request.haves.empty()) AppendPkt("NAK\n", response);
+  for (const ObjectId& have : fetch.request.haves)
+    AppendPkt(absl::StrCat("ACK ", have.ToHex(), "\n"), response);
+  REPOTXN_ASSIGN_OR_RETURN(const bool is_ready, walk.IsReady());
+  if (is_ready) AppendPkt("ready\n", response);
+  is_ready ? AppendDelimiter(response) : AppendFlush(response);
+  return is_ready;
+}
+
+void AppendShallowSection(const ObjectSelection& selection, std::string* response) {
+  AppendPkt("shallow-info\n", response);
+  for (const ObjectId& oid : selection.shallow())
+    AppendPkt(absl::StrCat("shallow ", oid.ToHex()), response);
+  for (const ObjectId& oid : selection.unshallow())
+    AppendPkt(absl::StrCat("unshallow ", oid.ToHex()), response);
+  AppendDelimiter(response);
+}
+
+}  // namespace
+
+absl::StatusOr<ResolvedFetch> ResolvedFetch::Of(txn::Transaction& transaction,
+                                                const RepositoryId& id,
+                                                const FetchRequest& request) {
+  if (!request.is_plain || request.wants.empty()) return FetchNeedsGit();
+  REPOTXN_RETURN_IF_ERROR(CheckHistoryIsUnaltered(transaction, id));
+  REPOTXN_ASSIGN_OR_RETURN(txn::StoredObjects * stored, txn::StoredObjects::Of(transaction, id));
+  ResolvedFetch fetch = {request, !request.is_done && !request.haves.empty(), {}, nullptr};
+  REPOTXN_ASSIGN_OR_RETURN(fetch.lookup, stored->Lookup());
+  for (const ObjectId& want : request.wants) {
+    if (!fetch.lookup->Exists(want).value_or(false)) return FetchNeedsGit();
+  }
+  REPOTXN_RETURN_IF_ERROR(KeepExisting(*fetch.lookup, &fetch.request.haves));
+  REPOTXN_RETURN_IF_ERROR(KeepExisting(*fetch.lookup, &fetch.request.shallows));
+  for (const ObjectId& oid : fetch.request.shallows) {
+    REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, fetch.lookup->Type(oid));
+    if (type != objects::ObjectType::kCommit) return FetchNeedsGit();
+  }
+  if (!request.includes_tags) return fetch;
+  REPOTXN_ASSIGN_OR_RETURN(const auto tags, transaction.ListRefs(id, "refs/tags/"));
+  for (const auto& tag : tags) {
+    if (!tag.second.is_object()) return FetchNeedsGit();
+    fetch.tags.push_back(tag.second.oid());
+  }
+  return fetch;
+}
+
+std::string ResolvedFetch::Digest() const {
+  storage::Sha256Stream digest;
+  for (const std::vector<ObjectId>* ids : {&request.haves, &request.shallows, &tags}) {
+    digest.Update(absl::StrCat(ids->size(), ":"));
+    for (const ObjectId& oid : *ids) digest.Update(oid.bytes());
+  }
+  return digest.Finish();
+}
+
+absl::Status OwnFetches::IncludeTags(const ResolvedFetch& fetch, FetchObjectReader& reader,
+                                     absl::FunctionRef<bool(const ObjectId&)> is_sent,
+                                     PackPlan* plan) {
+  if (fetch.tags.size() > kPeeledTagsKeptMax) return FetchNeedsGit();
+  int unknown = 0;
+  for (const ObjectId& oid : fetch.tags) {
+    ObjectId target;
+    {
+      const storage::MutexLock lock(&mutex_);
+      if (const auto it = peeled_.find(oid); it != peeled_.end()) target = it->second;
+    }
+    if (target.empty()) {
+      if (++unknown > kTagsPeeledAtOnceMax) return FetchNeedsGit();
+      REPOTXN_ASSIGN_OR_RETURN(const auto peeled, reader.lookup().Peel(oid));
+      target = peeled.oid;
+      const storage::MutexLock lock(&mutex_);
+      if (peeled_.size() >= kPeeledTagsKeptMax) peeled_.clear();
+      peeled_.emplace(oid, target);
+    }
+    if (is_sent(target) && !is_sent(oid))
+      REPOTXN_RETURN_IF_ERROR(PlanTags(reader, oid, plan).status());
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> OwnFetches::Answer(const ResolvedFetch& fetch) {
+  const FetchRequest& request = fetch.request;
+  FetchObjectReader reader(fetch.lookup.get(), &commits_, &whole_objects_, kSmallFetchBudget);
+  FetchWalk walk(&reader);
+  std::string response;
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_pack, Acknowledge(fetch, walk, &response));
+  if (!has_pack) return response;
+  if (request.haves.empty() || request.is_shallow() || request.omits_blobs) return FetchIsLarge();
+
+  REPOTXN_ASSIGN_OR_RETURN(const size_t commits, walk.FindNewCommits());
+  if (commits > kComparedCommitsMax &&
+      bitmaps_.Get(*fetch.lookup, BitmapMemo::Demand::kFetch) != nullptr) {
+    return FetchIsLarge();
+  }
+  REPOTXN_ASSIGN_OR_RETURN(PackPlan plan, walk.Plan());
+  const auto is_sent = [&plan](const ObjectId& oid) { return plan.planned.contains(oid); };
+  REPOTXN_RETURN_IF_ERROR(IncludeTags(fetch, reader, is_sent, &plan));
+  REPOTXN_ASSIGN_OR_RETURN(std::string pack, WriteFetchEntries(reader, plan, request));
+  pack.insert(0, objects::StartPack());
+  if (!objects::FinishPack(plan.objects.size(), fetch.lookup->format(), &pack))
+    return absl::ResourceExhaustedError("out of memory for a pack");
+  BeginPackSection(plan.objects.size(), request, &response);
+  AppendBand(Band::kData, pack, &response);
+  AppendFlush(&response);
+  return response;
+}
+
+absl::StatusOr<std::unique_ptr<FetchOutput>> OwnFetches::Stream(const ResolvedFetch& fetch) {
+  const FetchRequest& request = fetch.request;
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectType type, fetch.lookup->Type(request.wants[0]));
+  // A partial clone asks for its blobs later, without haves.
+  const bool is_clone = request.haves.empty() && type != objects::ObjectType::kBlob;
+  const auto packs = bitmaps_.Get(
+      *fetch.lookup, is_clone ? BitmapMemo::Demand::kClone : BitmapMemo::Demand::kFetch);
+  // Only the history of a shallow client is short enough to be walked whole.
+  if (packs == nullptr && (request.haves.empty() || request.shallows.empty()))
+    return FetchNeedsGit();
+  FetchObjectReader reader(fetch.lookup.get(), &commits_, &whole_objects_,
+                           packs == nullptr ? kSmallFetchBudget : kStreamedFetchBudget);
+  if (packs != nullptr) REPOTXN_RETURN_IF_ERROR(reader.Prefer(packs.get()));
+  FetchWalk walk(&reader);
+  std::string head;
+  REPOTXN_ASSIGN_OR_RETURN(const bool has_pack, Acknowledge(fetch, walk, &head));
+  if (!has_pack) return FetchNeedsGit();
+
+  ObjectSelection selection(&reader, packs.get());
+  REPOTXN_RETURN_IF_ERROR(selection.Select(request));
+  PackPlan tags;
+  const auto is_sent = [&selection](const ObjectId& oid) { return selection.IsSelected(oid); };
+  REPOTXN_RETURN_IF_ERROR(IncludeTags(fetch, reader, is_sent, &tags));
+  for (const PackPlan::Object& tag : tags.objects) selection.Add(tag.oid);
+  if (request.is_shallow()) AppendShallowSection(selection, &head);
+  return StreamSelection(std::move(head), selection, packs, request, reader);
+}
+
+}  // namespace repotxn::protocol

@@ -1,0 +1,68 @@
+// Answers fetches of protocol version 2 without a subprocess. Private to protocol/. Thread-safe.
+//
+// As in Git, a version 2 client may want any object that the repository or its pools have. Any
+// error means that the request is too large, unusual or invalid, and that Git has to answer it.
+#ifndef REPOTXN_PROTOCOL_FETCH_OWN_FETCHES_H_
+#define REPOTXN_PROTOCOL_FETCH_OWN_FETCHES_H_
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/base/thread_annotations.h"
+#include "absl/container/flat_hash_map.h"
+#include "absl/functional/function_ref.h"
+#include "absl/status/statusor.h"
+#include "protocol/fetch/fetch_memos.h"
+#include "protocol/fetch/fetch_output.h"
+#include "protocol/fetch/fetch_request.h"
+#include "protocol/fetch/fetch_walk.h"
+#include "storage/base/sync.h"
+#include "storage/object_id.h"
+#include "txn/transaction.h"
+
+namespace repotxn::protocol {
+
+// A plain request with all that its answer depends on, apart from the configuration. It needs no
+// transaction, but its user must keep the repository's files.
+struct ResolvedFetch {
+  // Fails if the request is not plain, a want is missing, or the history is shallow or has grafts.
+  static absl::StatusOr<ResolvedFetch> Of(txn::Transaction& transaction, const RepositoryId& id,
+                                          const FetchRequest& request);
+  // Equal requests with equal digests have the same answer, because an id names a whole history.
+  std::string Digest() const;
+
+  // Without the haves and shallow commits that the repository lacks.
+  FetchRequest request;
+  bool negotiates = false;
+  // The values of refs/tags/, if the request includes tags.
+  std::vector<ObjectId> tags;
+  std::shared_ptr<objects::ObjectLookup> lookup;
+};
+
+class OwnFetches {
+ public:
+  // Returns the whole response: acknowledgments, a small pack, or both.
+  absl::StatusOr<std::string> Answer(const ResolvedFetch& fetch);
+  // For the others. The output holds its packs open, and depends on nothing else.
+  absl::StatusOr<std::unique_ptr<FetchOutput>> Stream(const ResolvedFetch& fetch);
+  // Forgets the content of all objects.
+  void Clear() { whole_objects_.Clear(); }
+
+ private:
+  // Adds the annotated tags that point to objects that are sent.
+  absl::Status IncludeTags(const ResolvedFetch& fetch, FetchObjectReader& reader,
+                           absl::FunctionRef<bool(const ObjectId&)> is_sent, PackPlan* plan)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+
+  CommitMemo commits_;
+  WholeObjectMemo whole_objects_;
+  BitmapMemo bitmaps_;
+  storage::Mutex mutex_{storage::MutexRank::kLeaf};
+  // What the values of tag refs peel to. That depends only on their ids, so it is never stale.
+  absl::flat_hash_map<ObjectId, ObjectId> peeled_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace repotxn::protocol
+
+#endif  // REPOTXN_PROTOCOL_FETCH_OWN_FETCHES_H_
