@@ -111,7 +111,7 @@ class Repotxnd(Server):
         if address is None:
             self.stop()
             raise BenchmarkError(f"repotxnd did not start: {Path(f'{directory}.log').read_text()}")
-        self._port = int(address[1])
+        self.port = int(address[1])
 
     def create_repository(self, ref_format: str = "files") -> None:
         self._admin("repo", "create", "r", "--object-format", self.object_format, "--ref-format", ref_format)
@@ -144,7 +144,7 @@ class Repotxnd(Server):
 
     def request(self, service: str, body: bytes | None) -> bytes:
         headers = {"Git-Protocol": "version=2"} if service == "upload-pack" else {}
-        connection = http.client.HTTPConnection("127.0.0.1", self._port, timeout=3600)
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=3600)
         try:
             if body is None:
                 connection.request("GET", f"/r.git/info/refs?service=git-{service}", headers=headers)
@@ -178,7 +178,7 @@ class Repotxnd(Server):
         self._admin("file", "put", "r", "hooks/pre-receive", "--content-of", str(script), "--mode", "0755")
 
     def _admin(self, *words: str) -> None:
-        done = subprocess.run([self._cli, "--server", f"http://127.0.0.1:{self._port}", *words],
+        done = subprocess.run([self._cli, "--server", f"http://127.0.0.1:{self.port}", *words],
                               capture_output=True, text=True, check=False)
         if done.returncode != 0:
             raise BenchmarkError(f"repotxn {' '.join(words)} failed: {done.stdout}{done.stderr}")

@@ -36,6 +36,7 @@ class History:
     """The last first-parent commits of a repository, as prepared pushes. Only reads the source."""
 
     def __init__(self, source: Path, revision: str, pushes: int) -> None:
+        self.label = source.name.removesuffix(".git") or source.parent.name
         if (source / ".git").exists():
             source /= ".git"
         self.source = source
@@ -165,8 +166,7 @@ def run_rounds(options: argparse.Namespace) -> list[dict[str, object]]:
                 ours.stop()
             git(directory / "store" / "repositories" / "r.git", "fsck", "--connectivity-only", "--no-dangling")
         rounds.append(replay.rows)
-    label = options.repository.name.removesuffix(".git") or options.repository.parent.name
-    common = {"benchmark": f"History/{label}", "runs": len(rounds)}
+    common = {"benchmark": f"History/{history.label}", "runs": len(rounds)}
     table: list[dict[str, object]] = []
     for row in rounds[0]:
         own, peer, names = zip(*(rows[row] for rows in rounds))
@@ -184,8 +184,8 @@ def positive(text: str) -> int:
     return int(text)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
+def parse_options(description: str) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--repository", type=Path, required=True, help="the repository to replay; it is only read")
     parser.add_argument("--binaries", type=Path, required=True, help="the directory of repotxnd and repotxn")
     parser.add_argument("--dir", type=Path, required=True, help="scratch space on a journaled file system")
@@ -200,6 +200,11 @@ def main() -> int:
         parser.error(f"--dir {options.dir}: expected an existing directory")
     if not (options.binaries / "repotxnd").is_file():
         parser.error(f"--binaries {options.binaries}: expected a directory with repotxnd and repotxn")
+    return options
+
+
+def main() -> int:
+    options = parse_options(__doc__)
     # Unwinds, so that the server is stopped.
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     try:

@@ -1,0 +1,170 @@
+#!/usr/bin/env python3
+"""Loads repotxnd and `git http-backend` as a busy site does, in turn. See bench/README.md."""
+
+import argparse
+import json
+import os
+import random
+import signal
+import statistics
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from backup_bench import Commit
+from git_servers import BenchmarkError, Repotxnd, git, pack_of
+from http_servers import RepotxnSite, Site, http_backend
+from repository_bench import MAIN, History, Step, parse_options
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "scripts"))
+from local_cluster import LocalCluster  # noqa: E402
+
+CLIENTS = 8
+SMALL_CLIENTS = 32
+BRANCHES = 5000
+SMALL_PUSHES = "small pushes, one repository, 32 clients"
+
+
+def small_steps(seed: int, count: int) -> list[Step]:
+    """Commits of 1 to 10 new files of 1 KiB."""
+    generator, steps, parent = random.Random(seed), [], None
+    for _ in range(count):
+        commit = Commit([1024] * generator.randint(1, 10), parent, generator)
+        steps.append(Step(parent or "0" * 40, commit.id, commit.pack()))
+        parent = commit.id
+    return steps
+
+
+def push_steps(site: Site, repository: str, ref: str, steps: Sequence[Step]) -> None:
+    for step in steps:
+        site.push(repository, [(ref, step.old, step.new)], step.pack)
+
+
+def rate_of(operations: int, clients: int, client: Callable[[int], object]) -> float:
+    os.sync()
+    begun = time.perf_counter()
+    with ThreadPoolExecutor(clients) as pool:
+        list(pool.map(client, range(clients)))
+    return operations * clients / (time.perf_counter() - begun)
+
+
+class Workload:
+    """The prepared requests. Each method loads one site and returns its operations per second."""
+
+    def __init__(self, history: History, is_quick: bool) -> None:
+        self._history = history
+        self._small = [small_steps(n, 3 if is_quick else 60) for n in range(SMALL_CLIENTS)]
+        self._late = [step for steps in history.steps.values() for step in steps][:30]
+        self._line = git(history.source, "rev-list", "--first-parent", "--reverse", self._late[15].new).decode().split()
+        self._early = [Step(history.zero, self._line[0], history.pack(self._line[0]))]
+        self._early += [Step(old, new, history.pack(new, f"^{old}")) for old, new in zip(self._line, self._line[1:21])]
+        # The number of objects in each clone, on which the sites must agree.
+        self._counts: dict[str, bytes] = {}
+
+    def small_pushes(self, site: Site, branches: int = 0) -> float:
+        name = f"hot{branches}"
+        site.create(name, "sha1")
+        if branches:
+            first = small_steps(SMALL_CLIENTS, 1)[0]
+            site.push(name, [(f"refs/heads/old/{n}", first.old, first.new) for n in range(branches)], first.pack)
+            site.housekeeping(name)
+        count = len(self._small[0][:10 if branches else None])
+        return rate_of(count, SMALL_CLIENTS,
+                       lambda n: push_steps(site, name, f"refs/heads/b{n}", self._small[n][:count]))
+
+    def own_repositories(self, site: Site) -> float:
+        for n in range(CLIENTS):
+            site.create(f"own{n}", self._history.object_format)
+        return rate_of(len(self._early), CLIENTS, lambda n: push_steps(site, f"own{n}", MAIN, self._early))
+
+    def one_repository(self, site: Site) -> float:
+        """Also creates the repository of clones() and fetches()."""
+        first = self._history.first
+        site.create("big", self._history.object_format)
+        refs = [f"refs/heads/b{n}" for n in range(CLIENTS)]
+        site.push("big", [(ref, first.old, first.new) for ref in (MAIN, *refs)], first.pack)
+        site.housekeeping("big")
+        # This grows the client's buffer, which must not count as a cost of the server.
+        site.reserve(2 * len(first.pack))
+        return rate_of(len(self._late), CLIENTS, lambda n: push_steps(site, "big", refs[n], self._late))
+
+    def clones(self, site: Site, begin: int, end: int, *arguments: str) -> float:
+        os.sync()
+        begun = time.perf_counter()
+        for step in self._late[begin:end]:
+            push_steps(site, "big", MAIN, [step])
+            response = site.fetch("big", step.new, *arguments)
+        rate = (end - begin) / (time.perf_counter() - begun)
+        count = pack_of(bytes(response))[8:12]
+        if self._counts.setdefault(step.new, count) != count:
+            raise BenchmarkError(f"the clones of {step.new} differ in their number of objects")
+        return rate
+
+    def fetches(self, site: Site) -> float:
+        haves = random.Random(1).choices(self._line[-301:-1], k=5 * CLIENTS)
+        return rate_of(5, CLIENTS,
+                       lambda n: [site.fetch("big", self._line[-1], f"have {have}") for have in haves[n::CLIENTS]])
+
+
+def run_round(binaries: Path, directory: Path, work: Workload) -> dict[str, list[float]]:
+    """Returns our rate and Git's for each row."""
+    loads: dict[str, Callable[[Site], float]] = {
+        SMALL_PUSHES: work.small_pushes,
+        "the same beside 5,000 branches": lambda site: work.small_pushes(site, BRANCHES),
+        "real commits, 8 clients, a repository each": work.own_repositories,
+        "real commits, 8 clients, one repository": work.one_repository,
+        "push, then a clone of depth 1": lambda site: work.clones(site, 0, 8, "deepen 1"),
+        "push, then a clone without blobs": lambda site: work.clones(site, 8, 12, "filter blob:none"),
+        "push, then a full clone": lambda site: work.clones(site, 12, 16),
+        "fetches from up to 300 commits behind": work.fetches}
+    rates = {}
+    server = Repotxnd(binaries, directory / "store", "sha1")
+    try:
+        with http_backend(directory / "git") as peer:
+            ours = RepotxnSite("repotxn", server.port)
+            for row, load in loads.items():
+                rates[row] = [load(ours), load(peer)]
+                print(f"{row:44}{rates[row][0]:9.1f}/s{rates[row][1]:9.1f}/s", flush=True)
+    finally:
+        server.stop()
+    with LocalCluster(binaries, directory / "cluster", lease="3s") as cluster:
+        cluster.start()
+        owner = RepotxnSite("the cluster", int(cluster.owner().url.rsplit(":", 1)[1]))
+        rates["small pushes to three nodes, against one Git"] = [work.small_pushes(owner), rates[SMALL_PUSHES][1]]
+    return rates
+
+
+def table_of(options: argparse.Namespace) -> list[dict[str, object]]:
+    history = History(options.repository, options.rev, 1)
+    work = Workload(history, options.quick)
+    rounds = defaultdict(list)
+    for _ in range(options.rounds or (1 if options.quick else 3)):
+        with tempfile.TemporaryDirectory(dir=options.dir) as directory:
+            for row, rates in run_round(options.binaries, Path(directory), work).items():
+                rounds[row].append(rates)
+    table: list[dict[str, object]] = []
+    for row, pairs in rounds.items():
+        value, peer = (statistics.median(side) for side in zip(*pairs))
+        table.append({"benchmark": f"Busy/{history.label}", "question": row, "value": value, "unit": "/s",
+                      "peer": "git http-backend", "peer_value": peer, "ratio": value / peer, "runs": len(pairs)})
+    return table
+
+
+def main() -> int:
+    options = parse_options(__doc__)
+    # Unwinds, so that the servers are stopped.
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    try:
+        options.table.write_text(json.dumps(table_of(options), indent=1) + "\n")
+    except (BenchmarkError, OSError, RuntimeError) as error:
+        print(f"busy_bench: {error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
