@@ -88,6 +88,7 @@ absl::Status PackIndex::LoadFanout() {
       return Damage("pack index fanout is not monotonic",
                     kFanoutStart + static_cast<int64_t>(4 * i));
     }
+    if (fanout_[i] == previous) unused_first_bytes_[i / 64] |= uint64_t{1} << i % 64;
     previous = fanout_[i];
   }
   count_ = fanout_[255];

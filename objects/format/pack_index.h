@@ -69,6 +69,8 @@ class PackIndex {
   ObjectFormat format() const { return format_; }
   // What it holds in memory.
   int64_t resident_bytes() const { return static_cast<int64_t>(resident_.size()); }
+  // Bit b % 64 of word b / 64 is set if no id begins with the byte b.
+  const std::array<uint64_t, 4>& unused_first_bytes() const { return unused_first_bytes_; }
 
   // Offset of `oid` in the pack, in bytes; nothing when the pack does not hold it or the format is
   // another. Cost: one binary search; at most 21 small reads when the index is not in memory.
@@ -105,6 +107,7 @@ class PackIndex {
   int64_t count_ = 0;
   int64_t large_count_ = 0;
   std::array<uint32_t, 256> fanout_{};
+  std::array<uint64_t, 4> unused_first_bytes_{};
   std::string resident_;  // the whole file, or empty
 };
 

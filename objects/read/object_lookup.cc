@@ -81,6 +81,12 @@ std::shared_ptr<ObjectLookup> ObjectLookup::WithPending(std::shared_ptr<ObjectLo
   return lookup;
 }
 
+std::shared_ptr<ObjectLookup> ObjectLookup::WithPack(std::shared_ptr<ObjectLookup> live, std::shared_ptr<const Pack> pack) {
+  auto lookup = WithPending(std::move(live), nullptr, pack->index().format());
+  lookup->held_pack_ = std::move(pack);
+  return lookup;
+}
+
 absl::Status ObjectLookup::CheckFormat(const ObjectId& oid) const {
   if (!oid.empty() && oid.format() == options_.format) return absl::OkStatus();
   return WithDetail(absl::InvalidArgumentError("object id has the wrong object format"), "oid",
@@ -101,7 +107,7 @@ absl::StatusOr<bool> ObjectLookup::IsCruft(const ObjectId& oid) {
   std::string times;
   REPOTXN_RETURN_IF_ERROR(Visit(oid, kLooksMax, [&times](const Found& found) {
     const absl::string_view stem = absl::StripSuffix(found.file.text(), PackSuffix(PathKind::kPack));
-    if (found.pack != nullptr) times = PackFileName(stem, PathKind::kCruftTimes);
+    if (found.pack != nullptr && !found.file.IsRoot()) times = PackFileName(stem, PathKind::kCruftTimes);
     return absl::OkStatus();
   }));
   if (times.empty()) return false;
@@ -215,6 +221,10 @@ absl::Status ObjectLookup::Visit(const ObjectId& oid, int looks_max, const Visit
   if (pending_ != nullptr) {
     if (const ObjectContent* object = pending_->Find(oid)) return visit({nullptr, 0, objects_, object});
   }
+  if (held_pack_ != nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> offset, held_pack_->index().Find(oid));
+    if (offset) return visit({held_pack_, *offset, objects_});
+  }
   absl::Status fault;
   // First with the packs as they were last listed; a miss is believed only after a new look. When a condemned pack has the
   // object, another that was linked since may have it too: then the new look has to say the same twice.
@@ -256,7 +266,9 @@ bool ObjectLookup::AreAlike(const DirectoryList& a, const DirectoryList& b) {
 absl::Status ObjectLookup::VisitDirectory(const Directory& directory, const ObjectId& oid,
                                           const Visitor& visit, bool* is_in_condemned) {
   absl::Status fault;
+  const auto first_byte = static_cast<uint8_t>(oid.bytes()[0]);
   for (const auto& listed : directory.packs) {
+    if ((listed->unused_first_bytes[first_byte / 64].load(std::memory_order_relaxed) >> first_byte % 64 & 1) != 0) continue;
     const absl::Status visited = VisitPack(directory, *listed, oid, visit, is_in_condemned);
     if (IsFinal(visited)) return visited;
     Remember(visited, &fault);
@@ -272,7 +284,12 @@ absl::Status ObjectLookup::VisitPack(const Directory& directory, const ListedPac
                                      bool* is_in_condemned) {
   REPOTXN_ASSIGN_OR_RETURN(const std::shared_ptr<const Pack> pack, UsePack(directory, listed));
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<int64_t> offset, pack->index().Find(oid));
-  if (!offset) return NotHere();
+  if (!offset) {
+    for (size_t i = 0; i < listed.unused_first_bytes.size(); ++i) {
+      listed.unused_first_bytes[i].store(pack->index().unused_first_bytes()[i], std::memory_order_relaxed);
+    }
+    return NotHere();
+  }
   if (IsCondemned(listed.file)) {
     *is_in_condemned = true;
     return NotHere();

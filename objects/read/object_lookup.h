@@ -31,6 +31,8 @@
 #ifndef REPOTXN_OBJECTS_OBJECT_LOOKUP_H_
 #define REPOTXN_OBJECTS_OBJECT_LOOKUP_H_
 
+#include <array>
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -108,6 +110,9 @@ class ObjectLookup {
                                                    std::shared_ptr<const PendingObjects> pending,
                                                    ObjectFormat format);
 
+  // Looks first into `pack`, which has no file, then asks `live`, which may be null.
+  static std::shared_ptr<ObjectLookup> WithPack(std::shared_ptr<ObjectLookup> live, std::shared_ptr<const Pack> pack);
+
   absl::StatusOr<bool> Exists(const ObjectId& oid);
   // Whether the first copy that is found is in a cruft pack.
   absl::StatusOr<bool> IsCruft(const ObjectId& oid);
@@ -160,6 +165,9 @@ class ObjectLookup {
     std::string name;          // no suffix
     storage::StorePath stem;   // …/pack/<name>
     storage::StorePath file;   // …/pack/<name>.pack
+    // Once the pack has been opened, a bit for each first byte that none of its ids has. A busy repository has many
+    // small packs, and this spares most searches in them.
+    mutable std::array<std::atomic<uint64_t>, 4> unused_first_bytes{};
   };
   // An object directory and its packs as last listed; never changed once made.
   struct Directory {
@@ -191,12 +199,13 @@ class ObjectLookup {
   absl::StatusOr<std::shared_ptr<const Directory>> ListPacks(const storage::StorePath& path);
 
   // Constant after construction.
-  storage::FileSystem* const fs_;  // null after WithPending()
+  storage::FileSystem* const fs_;  // null after WithPending() and WithPack()
   const storage::StorePath objects_;
   const Options options_;
   const std::shared_ptr<OpenPacks> open_packs_;
   std::shared_ptr<ObjectLookup> live_;  // behind a quarantine, or null
   std::shared_ptr<const PendingObjects> pending_;
+  std::shared_ptr<const Pack> held_pack_;
   bool follows_alternates_ = true;
 
   // Held for an instant, never over input or output.

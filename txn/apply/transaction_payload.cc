@@ -39,6 +39,12 @@ absl::StatusOr<wal::PayloadFile> TransactionPayload::AddBytes(absl::string_view 
   return staged_->AddBytes(content);
 }
 
+absl::StatusOr<wal::PayloadFile> TransactionPayload::AddSmall(absl::string_view content) {
+  const storage::MutexLock lock(&mutex_);
+  REPOTXN_RETURN_IF_ERROR(EnsureCreated());
+  return staged_->AddSmall(content);
+}
+
 absl::StatusOr<wal::PayloadFile> TransactionPayload::AddLinked(const storage::StorePath& source) {
   const storage::MutexLock lock(&mutex_);
   REPOTXN_RETURN_IF_ERROR(EnsureCreated());

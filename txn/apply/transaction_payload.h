@@ -33,6 +33,7 @@ class TransactionPayload {
   ~TransactionPayload();
 
   absl::StatusOr<wal::PayloadFile> AddBytes(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
+  absl::StatusOr<wal::PayloadFile> AddSmall(absl::string_view content) ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<wal::PayloadFile> AddLinked(const storage::StorePath& source) ABSL_LOCKS_EXCLUDED(mutex_);
   // Makes what was added so far durable.
   absl::Status Seal() ABSL_LOCKS_EXCLUDED(mutex_);

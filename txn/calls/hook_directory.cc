@@ -81,6 +81,7 @@ class HookCopy final : public HookDirectory {
     }
     REPOTXN_RETURN_IF_ERROR(CopyTree(fs_, original_, copy_));
     REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(fs_, copy_ / "objects/pack"));
+    REPOTXN_RETURN_IF_ERROR(pushed_->WritePack());
     // The staged pack becomes a live file by hard link, so hooks must not reach it.
     REPOTXN_RETURN_IF_ERROR(
         CopyTree(fs_, pushed_->directory() / "objects/pack", copy_ / "objects/pack"));
@@ -319,6 +320,7 @@ class HookCopy final : public HookDirectory {
       REPOTXN_RETURN_IF_ERROR(LinkPack(copy_, gathered->directory(), stem));
     }
     if (has_pushed_pack) {
+      REPOTXN_RETURN_IF_ERROR(pushed_->WritePack());
       found.packs.push_back(pushed_->pack_name());
       REPOTXN_RETURN_IF_ERROR(
           LinkPack(pushed_->directory(), gathered->directory(), pushed_->pack_name()));

@@ -31,17 +31,20 @@ class ObjectLinker {
         changes_(changes),
         request_(request),
         to_(to),
-        is_removed_(RemovedAtSnapshot(committed, *changes)),
-        excepted_(ObjectDirectories(*changes, request.except)) {}
+        is_removed_(RemovedAtSnapshot(committed, *changes)) {}
 
   absl::Status Run() {
+    REPOTXN_ASSIGN_OR_RETURN(excepted_, ObjectDirectories(*changes_, request_.except));
     std::map<RepositoryId, std::vector<ObjectId>> loose;
     for (const RepositoryId& id : request_.from) {
       // Loose objects come first: a merge may pack them meanwhile, and then they are in both lists.
       const storage::StorePath own = layout::RepositoryDirectory(id) / "objects";
       REPOTXN_ASSIGN_OR_RETURN(loose[id], objects::ListLooseObjects(fs_, own, to_->format()));
-      for (const storage::StorePath& directory :
-           request_.with_staged ? ObjectDirectories(*changes_, {id}) : std::vector{own}) {
+      std::vector directories = {own};
+      if (request_.with_staged) {
+        REPOTXN_ASSIGN_OR_RETURN(directories, ObjectDirectories(*changes_, {id}));
+      }
+      for (const storage::StorePath& directory : directories) {
         REPOTXN_RETURN_IF_ERROR(ChoosePacks(directory / "pack"));
       }
     }
@@ -174,7 +177,7 @@ class ObjectLinker {
   const LinkedObjects& request_;
   StagedRepository* const to_;
   const objects::ObjectLookup::CondemnedPredicate is_removed_;
-  const std::vector<storage::StorePath> excepted_;
+  std::vector<storage::StorePath> excepted_;
   std::unique_ptr<objects::ObjectSet> held_;          // Those of `excepted_`, opened on demand.
   std::map<std::string, storage::StorePath> chosen_;  // Packs to link, with their directories.
 };

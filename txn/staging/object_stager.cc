@@ -33,7 +33,8 @@ absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjects(
   }
   const ObjectFormat format = live != nullptr ? live->format() : format_if_absent;
   // A push brings its own list of shallow commits, and must not pay for reading ours.
-  return Create(id, std::move(live), format, {.waits_with_directory = true});
+  return Create(id, std::move(live), format,
+                {.waits_with_directory = true, .holds_small_pack = true});
 }
 
 absl::StatusOr<std::shared_ptr<StagedObjects>> ObjectStager::StageObjectsOf(

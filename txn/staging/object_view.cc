@@ -23,15 +23,16 @@ absl::Status ObjectView::Open() {
   return absl::OkStatus();
 }
 
-objects::ObjectLookup& ObjectView::AtSnapshot() {
-  if (at_snapshot_ != nullptr) return *at_snapshot_;
+absl::StatusOr<objects::ObjectLookup*> ObjectView::AtSnapshot() {
+  if (at_snapshot_ != nullptr) return at_snapshot_.get();
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes_, chain_));
   at_snapshot_ = objects::ObjectLookup::WithPending(nullptr, nullptr, format());
-  for (const storage::StorePath& directory : ObjectDirectories(*changes_, chain_)) {
+  for (const storage::StorePath& directory : directories) {
     at_snapshot_ = objects::ObjectLookup::WithQuarantine(
         std::move(at_snapshot_), state_->file_system(), directory,
         {.is_condemned = RemovedAtSnapshot(*state_, *changes_)});
   }
-  return *at_snapshot_;
+  return at_snapshot_.get();
 }
 
 template <typename T, typename Query>
@@ -39,7 +40,10 @@ absl::StatusOr<T> ObjectView::Find(const ObjectId& oid, Query query) {
   REPOTXN_RETURN_IF_ERROR(changes_->limit.Check());
   if (oid.empty() || oid.format() != format()) return objects::CheckInputId("id", oid, format());
   absl::StatusOr<T> found = query(*current_);
-  if (absl::IsNotFound(found.status())) found = query(AtSnapshot());
+  if (absl::IsNotFound(found.status())) {
+    REPOTXN_ASSIGN_OR_RETURN(objects::ObjectLookup* const older, AtSnapshot());
+    found = query(*older);
+  }
   if (!absl::IsNotFound(found.status())) return found;
   return objects::WithDetail(
       absl::NotFoundError(absl::StrCat("object ", oid.ToHex(), " does not exist")), "oid",

@@ -42,7 +42,7 @@ class ObjectView final : public objects::ObjectSource {
  private:
   template <typename T, typename Query>
   absl::StatusOr<T> Find(const ObjectId& oid, Query query);
-  objects::ObjectLookup& AtSnapshot();
+  absl::StatusOr<objects::ObjectLookup*> AtSnapshot();
 
   CommittedState* const state_;
   StagedChanges* const changes_;

@@ -125,10 +125,11 @@ absl::Status RequireParentsHeld(CommittedState& committed, StagedChanges* change
   if (parents.empty()) return absl::OkStatus();
   // A concurrent repack may give the parents up.
   AddReadsOfUses(member.id, &changes->reads);
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, {member.id, pool}));
   REPOTXN_ASSIGN_OR_RETURN(
-      const auto held, objects::ObjectSet::Open(
-                           *committed.file_system(), ObjectDirectories(*changes, {member.id, pool}),
-                           member.format(), RemovedAtSnapshot(committed, *changes)));
+      const auto held,
+      objects::ObjectSet::Open(*committed.file_system(), directories, member.format(),
+                               RemovedAtSnapshot(committed, *changes)));
   for (const ObjectId& parent : parents) {
     REPOTXN_ASSIGN_OR_RETURN(const bool is_held, held->Holds(parent));
     if (is_held) continue;

@@ -17,6 +17,7 @@
 #include "objects/write/repository_skeleton.h"
 #include "objects/write/small_pack.h"
 #include "storage/base/check.h"
+#include "storage/fs/bytes_file.h"
 #include "storage/status_macros.h"
 #include "txn/format/layout.h"
 #include "txn/staging/child_limits.h"
@@ -38,6 +39,11 @@ absl::StatusOr<std::string> ReadUpTo(const ByteSource& source, int64_t bytes_max
     if (got == 0) break;
   }
   return read;
+}
+
+absl::string_view HeldFile(const objects::IndexedPack& pack, objects::PathKind kind) {
+  if (kind == objects::PathKind::kPack) return pack.pack;
+  return kind == objects::PathKind::kPackIndex ? pack.index : pack.reverse_index;
 }
 
 }  // namespace
@@ -78,6 +84,7 @@ absl::Status StagedObjects::UnlessPurged(absl::Status status) const {
 absl::Status StagedObjects::MakeDirectory() {
   REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
   if (is_directory_made_) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(WritePack());
   objects::ObjectSnapshotOptions options;
   options.format = format_;
   options.shallow = context_.options.shallow;
@@ -195,18 +202,64 @@ absl::StatusOr<bool> StagedObjects::IndexHere(std::shared_ptr<objects::ObjectLoo
   }
   objects::SmallPackLimits limits;
   limits.pack_bytes_max = bytes_max;
-  const auto indexed = objects::IndexSmallPack(pack, format_, known.get(), limits);
+  auto indexed = objects::IndexSmallPack(pack, format_, known.get(), limits);
   if (!indexed) return false;
   REPOTXN_PROBE("txn.pack_indexed_here");
-  REPOTXN_RETURN_IF_ERROR(StageIndexedPack(indexed->name, indexed->pack, indexed->index, indexed->reverse_index));
+  // Making and removing the directory would be a quarter of the cost of a small push.
+  if (context_.options.holds_small_pack && !is_directory_made_ && !has_pack() &&
+      std::ssize(indexed->pack) <= context_.small_pack_bytes_max) {
+    REPOTXN_RETURN_IF_ERROR(Hold(*std::move(indexed)));
+  } else {
+    REPOTXN_RETURN_IF_ERROR(StageIndexedPack(indexed->name, indexed->pack, indexed->index, indexed->reverse_index));
+  }
   // Nobody is answered from a removed file: unlike those of a child, these looks are not in doubt.
   links_checked_ = kept_;
   return true;
 }
 
+absl::Status StagedObjects::Hold(objects::IndexedPack pack) {
+  REPOTXN_ASSIGN_OR_RETURN(auto index,
+                           objects::PackIndex::FromFile(std::make_unique<storage::BytesFile>(pack.index), pack.name, format_));
+  REPOTXN_ASSIGN_OR_RETURN(auto file,
+                           objects::PackFile::FromFile(std::make_unique<storage::BytesFile>(pack.pack), pack.name, format_));
+  REPOTXN_ASSIGN_OR_RETURN(auto open, objects::Pack::FromParts(std::move(index), std::move(file)));
+  UsePack(pack.name);
+  held_ = HeldPack{std::move(pack), std::move(open)};
+  return absl::OkStatus();
+}
+
+absl::Status StagedObjects::WritePack() const {
+  if (!held_) return absl::OkStatus();
+  REPOTXN_DCHECK(!is_directory_made_);
+  REPOTXN_RETURN_IF_ERROR(CheckStoreIsOpen());
+  // An earlier attempt may have left read-only files.
+  REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*context_.fs, directory_));
+  const objects::IndexedPack& files = held_->files;
+  REPOTXN_RETURN_IF_ERROR(WritePackFiles(files.name, files.pack, files.index, files.reverse_index));
+  held_.reset();
+  lookup_ = nullptr;
+  return absl::OkStatus();
+}
+
+absl::StatusOr<int64_t> StagedObjects::PackBytes() const {
+  if (!has_pack()) return 0;
+  if (held_) return std::ssize(held_->files.pack);
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info,
+                           context_.fs->Stat(directory_ / objects::PackFilePath(pack_name_, objects::PathKind::kPack)));
+  return info.size;
+}
+
 absl::Status StagedObjects::StageIndexedPack(absl::string_view name, absl::string_view pack,
                                              absl::string_view index,
                                              absl::string_view reverse_index) {
+  REPOTXN_RETURN_IF_ERROR(WritePack());
+  REPOTXN_RETURN_IF_ERROR(WritePackFiles(name, pack, index, reverse_index));
+  pack_name_ = std::string(name.data(), name.size());
+  return absl::OkStatus();
+}
+
+absl::Status StagedObjects::WritePackFiles(absl::string_view name, absl::string_view pack, absl::string_view index,
+                                           absl::string_view reverse_index) const {
   const storage::StorePath packs = directory_ / "objects/pack";
   if (!is_directory_made_) REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*context_.fs, packs));
   const std::pair<objects::PathKind, absl::string_view> files[] = {
@@ -215,7 +268,6 @@ absl::Status StagedObjects::StageIndexedPack(absl::string_view name, absl::strin
     REPOTXN_RETURN_IF_ERROR(
         storage::WriteFile(*context_.fs, packs / objects::PackFileName(name, kind), content, 0444));
   }
-  pack_name_ = std::string(name.data(), name.size());
   return absl::OkStatus();
 }
 
@@ -244,7 +296,8 @@ absl::Status StagedObjects::Seal() {
   for (const objects::PathKind kind : objects::kCruftPackFiles) {
     if (kind == objects::PathKind::kCruftTimes && !is_cruft_) continue;
     REPOTXN_ASSIGN_OR_RETURN(layout::PayloadFileOf(operation_, kind),
-                             payload_->AddLinked(directory_ / objects::PackFilePath(pack_name_, kind)));
+                             held_ ? payload_->AddSmall(HeldFile(held_->files, kind))
+                                   : payload_->AddLinked(directory_ / objects::PackFilePath(pack_name_, kind)));
   }
   REPOTXN_RETURN_IF_ERROR(payload_->Seal());
   is_sealed_ = true;
@@ -257,6 +310,7 @@ std::shared_ptr<objects::ObjectLookup> StagedObjects::Lookup(
   objects::ObjectLookup::Options options;
   options.format = format_;
   lookup_live_ = live;
+  if (held_) return lookup_ = objects::ObjectLookup::WithPack(std::move(live), held_->open);
   lookup_ = objects::ObjectLookup::WithQuarantine(std::move(live), context_.fs,
                                                   directory_ / "objects", options);
   return lookup_;

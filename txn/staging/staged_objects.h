@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "objects/format/indexed_pack.h"
 #include "objects/read/object_lookup.h"
 #include "storage/clock.h"
 #include "storage/file_system.h"
@@ -37,6 +38,8 @@ struct StagingOptions {
   storage::WaitLimit limit = {};
   // That child holds no large blob in memory.
   bool streams_blobs = false;
+  // A small pack that is indexed in process stays in memory until WritePack() or MakeDirectory().
+  bool holds_small_pack = false;
 };
 
 class StagedObjects final : public ObjectStaging {
@@ -94,11 +97,17 @@ class StagedObjects final : public ObjectStaging {
   // The directory, an object snapshot (objects/write/quarantine.h) once it is made.
   const storage::StorePath& directory() const { return directory_; }
   bool is_directory_made() const { return is_directory_made_; }
+  // Puts a pack that is held in memory into objects/pack of the directory. Call it before reading those files.
+  absl::Status WritePack() const;
+  // The size of the pack file; 0 without one.
+  absl::StatusOr<int64_t> PackBytes() const;
   // Stages the pack `name` ("pack-…"), which somebody wrote to objects/pack of the directory and knows to be sound; with its
   // times, when it is a cruft pack.
   void UsePack(std::string name, bool is_cruft = false) {
     pack_name_ = std::move(name);
     is_cruft_ = is_cruft;
+    held_.reset();
+    lookup_ = nullptr;
   }
   // The LSN up to which removals of objects were taken into account when the links of the pack were proved last; zero: in
   // doubt, since a child may have been answered from a removed file.
@@ -131,6 +140,9 @@ class StagedObjects final : public ObjectStaging {
   absl::Status Index(const std::shared_ptr<objects::ObjectLookup>& known, const ByteSource& source,
                      const IndexPackOptions& options);
   absl::Status CopyPackForHooks();
+  absl::Status Hold(objects::IndexedPack pack);
+  absl::Status WritePackFiles(absl::string_view name, absl::string_view pack, absl::string_view index,
+                              absl::string_view reverse_index) const;
   absl::Status CheckLimits(const std::shared_ptr<objects::ObjectLookup>& known);
   // Indexes `pack` here, without a child; false: it is for the child to judge.
   absl::StatusOr<bool> IndexHere(std::shared_ptr<objects::ObjectLookup> known, absl::string_view pack,
@@ -153,7 +165,13 @@ class StagedObjects final : public ObjectStaging {
   bool is_directory_made_ = false;
   std::string pack_name_;
   bool is_cruft_ = false;
-  std::shared_ptr<objects::ObjectLookup> lookup_live_, lookup_;  // what Lookup() gave last, and for what
+  // The pack, until it has files in the directory. Writing them changes nothing that a caller can see.
+  struct HeldPack {
+    objects::IndexedPack files;
+    std::shared_ptr<const objects::Pack> open;
+  };
+  mutable std::optional<HeldPack> held_;
+  mutable std::shared_ptr<objects::ObjectLookup> lookup_live_, lookup_;  // what Lookup() gave last, and for what
   std::shared_ptr<TransactionPayload> payload_;
   wal::AddPack operation_;
   bool is_sealed_ = false;

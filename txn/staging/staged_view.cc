@@ -136,8 +136,8 @@ bool HasStagedObjects(const StagedChanges& changes) {
 absl::Status ShowObjects(CommittedState& committed, StagedChanges* changes, const RepositoryId& id,
                          const storage::StorePath& directory) {
   REPOTXN_ASSIGN_OR_RETURN(const auto chain, LinkGraph(committed, changes).Chain(id));
-  return objects::BorrowFrom(*committed.file_system(), directory,
-                             ObjectDirectories(*changes, chain));
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, chain));
+  return objects::BorrowFrom(*committed.file_system(), directory, directories);
 }
 
 }  // namespace repotxn::txn

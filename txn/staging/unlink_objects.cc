@@ -41,6 +41,7 @@ absl::Status AddStagedUses(storage::FileSystem& fs, const StagedRepository& user
   REPOTXN_RETURN_IF_ERROR(add(tips));
   REPOTXN_RETURN_IF_ERROR(add(user.needed_objects));
   for (const StagedObjects* staging : user.stagings()) {
+    REPOTXN_RETURN_IF_ERROR(staging->WritePack());
     REPOTXN_RETURN_IF_ERROR(
         objects::VisitPackLinks(fs, staging->directory() / objects::kPackDirectory,
                                 staging->pack_name(), user.format(), objects::ShallowCommits(),
@@ -63,7 +64,7 @@ absl::StatusOr<std::vector<ObjectId>> UnlinkRoots(CommittedState& committed,
                            graph.Borrowers(member.id, LinkGraph::Deleted::kInclude));
   users.insert(member.id);
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain, graph.Chain(pool));
-  const std::vector<storage::StorePath> directories = ObjectDirectories(*changes, chain);
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, chain));
   REPOTXN_ASSIGN_OR_RETURN(const auto lost,
                            objects::ObjectSet::Open(fs, directories, member.format(),
                                                     RemovedAtSnapshot(committed, *changes)));
@@ -126,7 +127,7 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
                            UnlinkRoots(committed, validator, stager, changes, *member, pool));
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> kept,
                            KeptChain(committed, changes, member->id, pool));
-  request.kept = ObjectDirectories(*changes, kept);
+  REPOTXN_ASSIGN_OR_RETURN(request.kept, ObjectDirectories(*changes, kept));
   request.objects = member->live->directory() / "objects";
   REPOTXN_ASSIGN_OR_RETURN(
       auto staged, stager.StageObjectsToWalk(changes->id, member->live, changes->snapshot_lsn));
@@ -135,10 +136,10 @@ absl::Status StageBorrowedObjects(CommittedState& committed, TransactionValidato
   // Git has to read staged packs, and pools that no alternates file on disk names yet.
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<RepositoryId> chain,
                            LinkGraph(committed, changes).Chain(member->id));
+  REPOTXN_ASSIGN_OR_RETURN(const auto directories, ObjectDirectories(*changes, chain));
   const storage::StorePath own = request.snapshot / "objects";
   REPOTXN_RETURN_IF_ERROR(
-      storage::WriteFile(fs, own / "info/alternates",
-                         objects::FormatAlternates(own, ObjectDirectories(*changes, chain))));
+      storage::WriteFile(fs, own / "info/alternates", objects::FormatAlternates(own, directories)));
 
   return validator.RunLongStep(changes, [&]() -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(

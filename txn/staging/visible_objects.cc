@@ -81,13 +81,15 @@ absl::StatusOr<Lookup> CommittedObjects(CommittedState& committed, StagedChanges
 
 }  // namespace
 
-std::vector<storage::StorePath> ObjectDirectories(const StagedChanges& changes,
-                                                  const std::vector<RepositoryId>& ids) {
+absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
+    const StagedChanges& changes, const std::vector<RepositoryId>& ids) {
   std::vector<storage::StorePath> directories;
   for (const RepositoryId& id : ids) {
     if (IsOnDisk(changes, id)) directories.push_back(layout::RepositoryDirectory(id) / "objects");
-    for (const StagedObjects* staging : StagingDirectories(changes.Find(id)))
+    for (const StagedObjects* staging : StagingDirectories(changes.Find(id))) {
+      REPOTXN_RETURN_IF_ERROR(staging->WritePack());
       directories.push_back(staging->directory() / "objects");
+    }
   }
   return directories;
 }
@@ -155,6 +157,7 @@ absl::StatusOr<Lookup> ObjectsOf(CommittedState& committed, StagedChanges* chang
 absl::StatusOr<std::optional<ObjectId>> FindMissingLink(storage::FileSystem& fs,
                                                         const StagedObjects& staging,
                                                         objects::ObjectLookup& lookup) {
+  REPOTXN_RETURN_IF_ERROR(staging.WritePack());
   REPOTXN_ASSIGN_OR_RETURN(const objects::ShallowCommits shallow,
                            objects::ReadShallow(fs, staging.directory(), staging.format()));
   objects::RecentIds recent;

@@ -16,9 +16,9 @@
 namespace repotxn::txn {
 
 // The object directories, live and staged, that hold the own objects of `ids`. Written objects are
-// there only once they are packed.
-std::vector<storage::StorePath> ObjectDirectories(const StagedChanges& changes,
-                                                  const std::vector<RepositoryId>& ids);
+// there only once they are packed. Staged packs that were held in memory are written.
+absl::StatusOr<std::vector<storage::StorePath>> ObjectDirectories(
+    const StagedChanges& changes, const std::vector<RepositoryId>& ids);
 
 // The object directories that `id` borrows from at the snapshot, without anything staged.
 absl::StatusOr<std::vector<storage::StorePath>> CommittedPoolDirectories(

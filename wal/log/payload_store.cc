@@ -80,9 +80,24 @@ absl::StatusOr<PayloadFile> StagedPayload::AddBytes(absl::string_view content) {
       const std::unique_ptr<storage::WritableFile> out,
       file_system_->OpenForWrite(path(file), storage::OpenMode::kCreateTruncate,
                                  kPayloadPermissions));
-  REPOTXN_RETURN_IF_ERROR(out->Append(content));
-  REPOTXN_RETURN_IF_ERROR(out->Close());
+  absl::Status written = out->Append(content);
+  written.Update(out->Close());
+  if (!written.ok()) {
+    // The file is read-only, so the next one could not take its name.
+    written.Update(file_system_->Remove(path(file)));
+    return written;
+  }
   files_.push_back(file);
+  return file;
+}
+
+absl::StatusOr<PayloadFile> StagedPayload::AddSmall(absl::string_view content) {
+  REPOTXN_RETURN_IF_ERROR(AddBytes(content).status());
+  PayloadFile& file = files_.back();
+  if (file.size <= inline_bytes_left_) {
+    file.inline_bytes = std::string(content);
+    inline_bytes_left_ -= file.size;
+  }
   return file;
 }
 

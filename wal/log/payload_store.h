@@ -13,7 +13,7 @@
 // Protocol of a StagedPayload
 //   1. Create() makes the directory.
 //        Die here: an unknown transaction's directory, removed at open.
-//   2. AddBytes(), AddLinked().
+//   2. AddBytes(), AddSmall(), AddLinked().
 //        Die here: the same.
 //   3. Seal() syncs files, directory, payload/; those that travel in the entry it leaves alone.
 //        Die here: the same, whatever of it survived.
@@ -59,6 +59,8 @@ class StagedPayload {
   const TransactionId& id() const { return id_; }
   // Writes `content`, too large for the entry, as the next file. Digest and size are those of the argument.
   absl::StatusOr<PayloadFile> AddBytes(absl::string_view content);
+  // The same for content of any size, which also travels in the entry if it fits, as a linked file does.
+  absl::StatusOr<PayloadFile> AddSmall(absl::string_view content);
   // Hard-links a finished file of the store (a pack in a snapshot) as the next file and reads it
   // once for its digest. The source must not be written any more; it may be removed.
   absl::StatusOr<PayloadFile> AddLinked(const storage::StorePath& source);
