@@ -105,6 +105,14 @@ void PinnedSnapshots::Drop(const std::string& repository, const std::string& pat
   dropped_files = file_pins_.extract(path);
 }
 
+std::pair<std::set<std::string>, std::set<std::string>> PinnedSnapshots::Keys() {
+  std::set<std::string> repositories, paths;
+  storage::MutexLock lock(&mutex_);
+  for (const Entry& entry : entries_) repositories.insert(entry.repository);
+  for (const auto& [path, pins] : file_pins_) paths.insert(path);
+  return {std::move(repositories), std::move(paths)};
+}
+
 void PinnedSnapshots::Clear() {
   expiry_.Stop();
   std::deque<Entry> dropped;

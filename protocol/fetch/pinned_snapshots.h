@@ -11,7 +11,9 @@
 #include <cstddef>
 #include <deque>
 #include <memory>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/base/thread_annotations.h"
@@ -48,6 +50,8 @@ class PinnedSnapshots {
   std::shared_ptr<const wal::Lsn> OldestFiles(const std::string& path = "") ABSL_LOCKS_EXCLUDED(mutex_);
   // Lets go of the pins of one repository.
   void Drop(const std::string& repository, const std::string& path) ABSL_LOCKS_EXCLUDED(mutex_);
+  // The repositories and the paths that have pins.
+  std::pair<std::set<std::string>, std::set<std::string>> Keys() ABSL_LOCKS_EXCLUDED(mutex_);
   // Lets go of everything; before the store closes.
   void Clear() ABSL_LOCKS_EXCLUDED(mutex_);
   size_t size() ABSL_LOCKS_EXCLUDED(mutex_);

@@ -144,6 +144,20 @@ void UploadPack::Pin(const std::string& key, PinnedSnapshots::Snapshot snapshot)
 
 void UploadPack::Forget(const std::vector<txn::RepositoryInfo>& network) {
   for (const txn::RepositoryInfo& repository : network) pins_.Drop(repository.id.ToHex(), repository.path);
+  // A fork that was purged or moved is not in the list by that name, but its pins still hold the packs that it borrowed.
+  const auto [repositories, paths] = pins_.Keys();
+  txn::BeginOptions begin;
+  begin.access = txn::Access::kReadOnly;
+  if (const auto reader = store_->Begin(begin); reader.ok()) {
+    for (const std::string& hex : repositories) {
+      const auto id = RepositoryId::FromHex(hex);
+      if (id.ok() && absl::IsNotFound((*reader)->Describe(*id).status())) pins_.Drop(hex, "");
+    }
+    for (const std::string& text : paths) {
+      const auto path = txn::RepositoryPath::Parse(text);
+      if (path.ok() && absl::IsNotFound((*reader)->OpenRepository(*path).status())) pins_.Drop("", text);
+    }
+  }
   // The cache may also have responses of forks that were purged or unlinked.
   shortcuts_.ClearCache();
 }
