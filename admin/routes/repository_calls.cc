@@ -37,7 +37,7 @@ absl::Status WithBorrowers(const absl::Status& refusal, txn::Transaction& transa
   REPOTXN_ASSIGN_OR_RETURN(const auto members, transaction.Members(id));
   REPOTXN_ASSIGN_OR_RETURN(const Json named, Named(transaction, members, prefix));
   if (named.empty()) return refusal;
-  std::string message = absl::StrCat(refusal.message(), " (`repo unlink PATH POOL-PATH`): ");
+  std::string message = absl::StrCat(refusal.message(), " (`repo unlink PATH POOL-PATH`, or `repo network PATH` for all): ");
   for (size_t i = 0; i < std::min(named.size(), kNamedMax); ++i) {
     absl::StrAppend(&message, i == 0 ? "" : ", ", named[i].at("path").get<std::string>());
   }

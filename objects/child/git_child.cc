@@ -34,7 +34,7 @@ absl::Status Validate(const GitCommand& command) {
   }
   if (command.program.empty() || command.arguments.empty() ||
       absl::StartsWith(command.arguments[0], "-")) {
-    return absl::InvalidArgumentError("invalid Git command: expected a program and a subcommand");
+    return absl::InvalidArgumentError("invalid Git command: expected a program, and a subcommand before any option");
   }
   for (const auto& [name, value] : command.environment) {
     if (name.empty() || name.find('=') != std::string::npos ||

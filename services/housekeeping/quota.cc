@@ -29,6 +29,10 @@ absl::StatusOr<PackBytes> NewPacksOf(const StagedRepository& repository) {
                              repository.pending_objects->ToPack(repository.format()));
     packs[pack.name] = std::ssize(pack.pack);
   }
+  // The fork of a network's member may take over the packs of its source.
+  if (repository.is_fork) {
+    for (const wal::AddPack& linked : repository.packs) packs[linked.name] = linked.pack.size;
+  }
   return packs;
 }
 
@@ -71,7 +75,7 @@ absl::Status QuotaReservation::ReserveStaged(Transaction& transaction, const Rep
   const StagedRepository* const repository = changes.Find(id);
   std::optional<int64_t> quota;
   // A transaction without new objects does not depend on the quota, not even on an invalid one.
-  if (repository != nullptr && repository->has_new_objects()) {
+  if (repository != nullptr && (repository->has_new_objects() || repository->is_fork)) {
     REPOTXN_ASSIGN_OR_RETURN(quota, ReadQuota(transaction, id));
   }
   if (account_ != nullptr) {

@@ -118,6 +118,17 @@ class CommandRun {
     REPOTXN_ASSIGN_OR_RETURN(RepositoryObjects* const git, parts_.transaction->Objects(id_));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId named, git->Resolve(options_.checkout));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId commit, git->Resolve(named.ToHex() + "^{commit}"));
+    // With a detached HEAD, a command such as `git commit` would succeed and move nothing.
+    const auto branch = refs::RefName::Parse("refs/heads/" + options_.checkout);
+    if (options_.stages_changes && branch.ok()) {
+      REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value,
+                               parts_.transaction->ReadRef(id_, *branch));
+      if (!value.is_absent()) {
+        return absl::InvalidArgumentError(absl::StrCat("ambiguous checkout: expected ",
+                                                       branch->text(),
+                                                       " to move that branch, or a commit id"));
+      }
+    }
     REPOTXN_RETURN_IF_ERROR(
         Prepare(Command({"worktree", "add", "--quiet", "--detach", WorkTree(), commit.ToHex()})));
     const absl::StatusOr<refs::RefName> name = refs::RefName::Parse(options_.checkout);

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "storage/base/check.h"
+#include "storage/base/status_payload.h"
 #include "storage/status_macros.h"
 #include "txn/calls/git_runner.h"
 #include "txn/calls/transaction_parts.h"
@@ -148,7 +149,15 @@ class MergeCall {
     // A signature would no longer match. The encoding stays because the message is not converted.
     std::erase_if(commit.extra_headers,
                   [](const objects::ExtraHeader& header) { return header.name != "encoding"; });
-    REPOTXN_ASSIGN_OR_RETURN(tip->commit, Write(commit, options.edit_commit));
+    const absl::StatusOr<ObjectId> written = Write(commit, options.edit_commit);
+    // The fault may lie in the original, such as an author without a name.
+    if (absl::IsInvalidArgument(written.status())) {
+      return storage::WithPayloadsOf(
+          absl::InvalidArgumentError(absl::StrCat("cannot rebase commit ", pick.ToHex(), ": ",
+                                                  written.status().message())),
+          written.status());
+    }
+    REPOTXN_ASSIGN_OR_RETURN(tip->commit, written);
     return true;
   }
 

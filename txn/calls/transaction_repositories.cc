@@ -315,8 +315,9 @@ absl::Status Transaction::UndeleteRepository(const RepositoryId& id, const Repos
                            state_->AlternatesOf(id, changes_->snapshot_lsn));
   for (const RepositoryId& pool : facts.alternates) {
     if (absl::Status there = Touch(*state_, changes_.get(), pool).status(); !there.ok()) {
-      return absl::IsNotFound(there) ? absl::FailedPreconditionError(
-                                           "one of the repository's alternates no longer exists")
+      return absl::IsNotFound(there) ? absl::FailedPreconditionError(absl::StrCat(
+                                           "it borrows objects from repository ", pool.ToHex(),
+                                           ", which no longer exists: undelete that one first"))
                                      : there;
     }
   }

@@ -1,9 +1,11 @@
 #include "txn/calls/tree_merger.h"
 
+#include <set>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/strip.h"
 #include "objects/read/object_links.h"
 #include "objects/write/merge_output.h"
 #include "storage/status_macros.h"
@@ -57,7 +59,16 @@ absl::StatusOr<MergedTree> TreeMerger::MergeWithGit(const ObjectId& ours, const 
   if (result.output.empty()) REPOTXN_RETURN_IF_ERROR(CheckGitSucceeded(command, result));
   REPOTXN_ASSIGN_OR_RETURN(objects::MergeOutput output,
                            objects::ParseMergeOutput(result.output, our_tree.format()));
-  if (result.exit_code != 0) return MergedTree{ObjectId(), std::move(output.conflicts)};
+  if (result.exit_code != 0) {
+    // Where the sides have different kinds of entry, Git moves one aside to <path>~<its commit>.
+    std::set<std::string> paths;
+    for (absl::string_view path : output.conflicts) {
+      for (const ObjectId& side : {ours, theirs})
+        path = absl::StripSuffix(path, "~" + side.ToHex());
+      paths.emplace(path);
+    }
+    return MergedTree{ObjectId(), {paths.begin(), paths.end()}};
+  }
   REPOTXN_RETURN_IF_ERROR(TakeNewObjects(output.tree));
   return MergedTree{output.tree};
 }

@@ -9,6 +9,7 @@
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
 #include "tests/txn/repack_world.h"
+#include "txn/quota.h"
 #include "txn/read_only.h"
 #include "txn/verify.h"
 
@@ -82,6 +83,22 @@ TEST_P(NetworkTest, SiblingsSeeNothingOfAMemberThatDoesNotShare) {
   EXPECT_TRUE(Exists(3, "child"));
   EXPECT_FALSE(Exists(4, "child"));
   EXPECT_FALSE(Exists(3, "r"));
+}
+
+TEST_P(NetworkTest, TheLinkedPacksOfAForkAreReservedFromItsQuota) {
+  const RepositoryId source = NetworkFork(id_, "private");
+  const auto fork_with_quota = [&](const std::string& path) {
+    txn::QuotaReservation reservation(&store());
+    return world_.Do([&](txn::Transaction& txn) -> absl::Status {
+      REPOTXN_ASSIGN_OR_RETURN(const RepositoryId fork,
+                               txn.ForkRepository(source, GitStore::Path(path), {.network = true}));
+      REPOTXN_RETURN_IF_ERROR(txn::SetQuota(txn, fork, 1));
+      return reservation.ReserveStaged(txn, fork);
+    });
+  };
+  EXPECT_OK(fork_with_quota("borrows-all"));
+  Push(3, "refs/heads/main", 2, "private");
+  EXPECT_TRUE(txn::IsOverQuota(fork_with_quota("links-a-pack")));
 }
 
 TEST_P(NetworkTest, HousekeepingMovesTheObjectsOfASharingMemberOnly) {

@@ -144,6 +144,8 @@ TEST_P(GitCommandTest, StagesNeitherIndexNorWorkTree) {
   EXPECT_THAT(*t_->ListDirectory(id_, ""), ElementsAre("config"));
   EXPECT_EQ(Git({"ls-files"}, {.checkout = "topic"}), "a\nb\nc\nd");
   EXPECT_EQ(Git({"symbolic-ref", "HEAD"}), "refs/heads/main");
+  EXPECT_THAT(Git({"status"}, {.stages_changes = true, .checkout = "topic"}),
+              ::testing::HasSubstr("expected refs/heads/topic"));
   EXPECT_THAT(txn::RunGit(*t_, id_, {"status"}, {.checkout = "nothing"}),
               StatusIs(Code::kNotFound));
   t_.reset();
@@ -323,6 +325,23 @@ TEST_P(GitCommandTest, HandlesFailAfterTheirTransactionOrStore) {
   EXPECT_THAT(txn::HookDirectory::Make(staging), is_closed);
   EXPECT_THAT(staging->CompleteWithRefs(), is_closed);
   EXPECT_THAT(staging->IndexPack(objects::TextSource(""), {}), is_closed);
+}
+
+TEST_P(GitCommandTest, ASmallPushedPackGetsFilesOnlyWhenGitNeedsThem) {
+  const ObjectId pushed = Commit(base_, {Edit::Put("c", "pushed\n")});
+  ASSERT_OK_AND_ASSIGN(const txn::GitRun packed,
+                       txn::RunGit(*t_, id_, {"pack-objects", "--revs", "--stdout"},
+                                   {.input = objects::TextSource(pushed.ToHex() + "\n")}));
+  Begin();
+  ASSERT_OK_AND_ASSIGN(const auto staging,
+                       store().StageObjects(t_->id(), Path("a"), pushed.format()));
+  ASSERT_OK(staging->IndexPack(objects::TextSource(packed.output), {}));
+  ASSERT_OK(t_->AddPack(id_, staging));
+  Point("refs/heads/main", pushed);
+  EXPECT_EQ(Objects().ReadPath(pushed, "c").value(), "pushed\n");
+  EXPECT_EQ(Temporaries().empty(), GitStore::Options().small_pack_bytes_max > 0);
+  EXPECT_EQ(Git({"show", "main:c"}), "pushed");
+  CommitAndFsck();
 }
 
 TEST_P(GitCommandTest, AnExceptionFromThePackSourceReachesTheCaller) {

@@ -118,6 +118,15 @@ TEST_P(GitOperationsTest, AConflictBetweenDirectoriesNamesAPath) {
   EXPECT_THAT(result.conflicts, ElementsAre("old"));
 }
 
+TEST_P(GitOperationsTest, AFileAgainstADirectoryConflictsAtItsOwnPath) {
+  const ObjectId file = Commit(base_, {Edit::Put("d", "file\n")});
+  const ObjectId directory = Commit(base_, {Edit::Put("d/x", "x\n")});
+  EXPECT_THAT(Merged(file, directory).conflicts, ElementsAre("d"));
+  EXPECT_THAT(Merged(directory, file).conflicts, ElementsAre("d"));
+  EXPECT_THAT(txn::Rebase(*t_, id_, file, directory, {.committer = me_})->conflicts,
+              ElementsAre("d"));
+}
+
 TEST_P(GitOperationsTest, MergesFollowTheAttributesOfOurSide) {
   const ObjectId start = Commit(base_, {Edit::Put("objects/.gitattributes", "log merge=union\n"),
                                         Edit::Put("objects/log", "start\n")});

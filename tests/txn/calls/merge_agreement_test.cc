@@ -165,7 +165,8 @@ class MergeComparison {
         "cd work && git checkout -q -f --detach ", start, "\nif { ", command,
         "; } >&2; then git rev-parse HEAD; exit; fi\n"
         "if [ -d .git/rebase-merge ]; then cat .git/REBASE_HEAD; fi\n"
-        "git ls-files -u -z | cut -z -f 2- | uniq -z | tr '\\0' '\\n'\n"
+        "git ls-files -u -z | cut -z -f 2- | sed -zE 's/~(HEAD|[0-9a-f]{7}.*)$//' | "
+        "LC_ALL=C sort -uz | tr '\\0' '\\n'\n"
         "rm -rf .git/rebase-merge .git/REBASE_HEAD && git reset -q --hard && git clean -qfdx"));
     std::string own;
     for (const ObjectId& commit : {result->commit, result->stopped_at}) {
