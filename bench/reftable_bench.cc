@@ -80,9 +80,10 @@ class RefsSubject {
       REPOTXN_ASSIGN_OR_RETURN(
           const std::string listed,
           UploadPack(UploadPackCommand("ls-refs", {"peel", "ref-prefix refs/heads/main"})));
+      // The server leaves an octal depth to Git, whose snapshot this row measures.
       REPOTXN_ASSIGN_OR_RETURN(
           const std::string pack,
-          UploadPack(UploadPackCommand("fetch", {"no-progress", "include-tag", "deepen 1",
+          UploadPack(UploadPackCommand("fetch", {"no-progress", "include-tag", "deepen 01",
                                                  absl::StrCat("want ", tip), "done"})));
       return absl::StrContains(listed, tip) && absl::StrContains(pack, "PACK")
                  ? absl::OkStatus()

@@ -16,7 +16,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
       if (!request) continue;
       const auto again = protocol::ParseFetchRequest(request->canonical, version, format, false);
       if (!again || again->canonical != request->canonical || again->wants != request->wants ||
-          again->haves != request->haves || again->is_plain != request->is_plain) {
+          again->haves != request->haves || again->is_plain != request->is_plain ||
+          again->shallows != request->shallows || again->depth != request->depth ||
+          again->omits_blobs != request->omits_blobs) {
         std::abort();
       }
     }

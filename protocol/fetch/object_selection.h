@@ -42,6 +42,8 @@ class ObjectSelection {
   // The commits at which the client's history ends from now on, and no longer ends.
   const std::vector<ObjectId>& shallow() const { return shallow_; }
   const std::vector<ObjectId>& unshallow() const { return unshallow_; }
+  // The number of different paths that were walked.
+  size_t paths() const { return last_.size(); }
 
  private:
   struct LastAtPath {

@@ -56,9 +56,15 @@ class StoredPackOutput final : public FetchOutput {
     // The head waits for the first piece, so that Git can take over if that is damaged.
     if (!is_finished_ && (position_ == 0 || framed_read_ == framed_.size())) {
       framed_.erase(0, std::exchange(framed_read_, 0));
-      if (const absl::Status status = FrameNextPiece(); !status.ok())
-        return absl::UnknownError(absl::StrCat("cannot read a pack: ", status.message()));
+      if (const absl::Status status = FrameNextPiece(); !status.ok()) {
+        failure_ = absl::UnknownError(absl::StrCat("cannot read a pack: ", status.message()));
+        if (position_ == 0) return failure_;
+        AppendBand(Band::kFatal, "aborting: a pack on the server is damaged or unreadable",
+                   &framed_);
+        is_finished_ = true;
+      }
     }
+    if (framed_read_ == framed_.size()) REPOTXN_RETURN_IF_ERROR(failure_);
     const size_t size = framed_.copy(buffer.data(), buffer.size(), framed_read_);
     framed_read_ += size;
     return size;
@@ -78,10 +84,10 @@ class StoredPackOutput final : public FetchOutput {
       if (request.accepts_thin_pack && selection.known().Has(BaseOf(entry))) continue;
       whole_.emplace_back(object, nullptr);
     }
-    if (request.depth != 1 &&
-        whole_.size() > kUndeltifiedObjectsFree + selected_.size() / kUndeltifiedShareDivisor) {
+    const size_t one_tree = request.depth > 0 ? selection.paths() : 0;
+    if (whole_.size() >
+        one_tree + kUndeltifiedObjectsFree + selected_.size() / kUndeltifiedShareDivisor)
       return FetchIsLarge();
-    }
     size_t bytes = 0;
     for (auto& [object, whole] : whole_) {
       REPOTXN_ASSIGN_OR_RETURN(whole, reader.ReadCompressed(table().IdOf(object)));
@@ -198,6 +204,7 @@ class StoredPackOutput final : public FetchOutput {
   std::string framed_;
   size_t framed_read_ = 0;
   bool is_finished_ = false;
+  absl::Status failure_;
 };
 
 }  // namespace
