@@ -28,12 +28,20 @@ constexpr absl::Duration kFinalTimeout = absl::Seconds(5);
 constexpr int kAttemptsMax = 5;
 constexpr int kMemberRowsAtOnce = 16;
 
+// The payload of so many rows is fetched sooner than every node takes a checkpoint.
+constexpr uint64_t kRowsFetchedAgainMax = 64;
+
+// Returns the encoded position of the node's checkpoint; nothing from an earlier release.
+absl::StatusOr<std::string> CallForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, const wal::LogPosition& position) {
+  // A node catches up to the head, and checkpoints what is said to be trimmed.
+  const std::string both = wal::EncodeReplicaPosition(position) + wal::EncodeReplicaPosition(position);
+  return link->Call(node, kCatchUpMethod, both, {}, {}, kCatchUpTimeout);
+}
+
 }  // namespace
 
 absl::Status AskForCheckpoint(wal::PeerLink* link, const wal::NodeName& node, const wal::LogPosition& position) {
-  // A node catches up to the head, and checkpoints what is said to be trimmed.
-  const std::string both = wal::EncodeReplicaPosition(position) + wal::EncodeReplicaPosition(position);
-  return link->Call(node, kCatchUpMethod, both, {}, {}, kCatchUpTimeout).status();
+  return CallForCheckpoint(link, node, position).status();
 }
 
 Membership::Membership(StoreRoot* root, CommittedState* state, PayloadManager* payloads, Checkpointer* checkpointer,
@@ -59,7 +67,7 @@ absl::StatusOr<std::string> Membership::Answer(const wal::PeerRequest& request) 
   REPOTXN_ASSIGN_OR_RETURN(needs.head, wal::DecodeReplicaPosition(bytes.substr(0, bytes.size() / 2)));
   REPOTXN_ASSIGN_OR_RETURN(needs.trim, wal::DecodeReplicaPosition(bytes.substr(bytes.size() / 2)));
   REPOTXN_RETURN_IF_ERROR(CatchUp(needs));
-  return std::string();
+  return wal::EncodeReplicaPosition(checkpointer_->AppliedPosition());
 }
 
 absl::Status Membership::Ask(const wal::NodeName& node, const Needs& needs, absl::Duration timeout) {
@@ -103,6 +111,7 @@ absl::Status Membership::BringPayloadAbove(const wal::LogPosition& trim) {
     wal::LogPosition behind;
     {
       const storage::MutexLock lock(&payload_mutex_);
+      if (has_payload_above_ <= trim.lsn) return absl::OkStatus();
       if (!brought_ || trim.lsn < brought_->above || brought_->through.lsn < trim.lsn)
         brought_ = {trim.lsn, trim};
       if (brought_->through.lsn >= has_payload_above_) {
@@ -164,6 +173,33 @@ absl::Status Membership::CheckCanDoWithout(const wal::NodeName& node) {
   return CheckCount(std::move(others), record->majority(), {}, {log->head().position, trim}, /*is_final=*/false, &absent);
 }
 
+absl::Status Membership::ShortenLog(const wal::ReplicaRecord& record, const wal::ReplicaRecord& next) {
+  wal::SequencedReplicator* const log = replica_->log();
+  REPOTXN_ASSIGN_OR_RETURN(wal::LogPosition trim, log->ReadTrim());
+  wal::LogPosition target = state_->publisher()->committed_position();
+  if (target.lsn.value() <= trim.lsn.value() + kRowsFetchedAgainMax) return absl::OkStatus();
+  std::vector<wal::ReplicaPosition> positions;
+  for (const wal::NodeName& node : next.replicas) {
+    if (node == log->self()) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const std::string answer, CallForCheckpoint(link_, node, target));
+    REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition applied, wal::DecodeReplicaPosition(answer));
+    positions.push_back({node, applied});
+  }
+  REPOTXN_RETURN_IF_ERROR(checkpointer_->Checkpoint());
+  positions.push_back({log->self(), checkpointer_->AppliedPosition()});
+  REPOTXN_ASSIGN_OR_RETURN(trim, log->ReadTrim());
+  REPOTXN_ASSIGN_OR_RETURN(positions, log->WithoutDiverged(record, trim.lsn, std::move(positions)));
+  // As in any trim, a majority of the present members must have what goes.
+  const wal::LogPosition of_majority = wal::TrimTarget(record, std::move(positions), /*force=*/true);
+  if (of_majority.lsn < target.lsn) target = of_majority;
+  REPOTXN_ASSIGN_OR_RETURN(const auto reported, log->ReadPositions());
+  for (const wal::ReplicaPosition& told : reported) {
+    const bool is_bystander = !record.HasReplica(told.node) && !next.HasReplica(told.node);
+    if (is_bystander && told.position.lsn < target.lsn) target = told.position;
+  }
+  return log->TrimTo(record, trim, target);
+}
+
 absl::Status Membership::Change(const wal::MemberChange& change) {
   wal::SequencedReplicator* const log = replica_->log();
   absl::Status changed = absl::AbortedError("not tried");
@@ -172,7 +208,13 @@ absl::Status Membership::Change(const wal::MemberChange& change) {
     if (!log->is_owner() || !record) return absl::UnavailableError("this node does not own the store");
     REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord next, wal::ChangedRecord(*record, change));
     const wal::FormatLevel level = root_->format_level();
-    if (!change.joins.IsNone()) REPOTXN_RETURN_IF_ERROR(levels_->RaiseNodes({change.joins}, level));
+    if (!change.joins.IsNone()) {
+      REPOTXN_RETURN_IF_ERROR(levels_->RaiseNodes({change.joins}, level));
+      if (const absl::Status shortened = i == 0 ? ShortenLog(*record, next) : absl::OkStatus(); !shortened.ok()) {
+        storage::LogInfo(absl::StrCat("cannot shorten the log for node ", change.joins.plain().text(),
+                                      ", which has to fetch all its payload: ", shortened.message()));
+      }
+    }
     REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition trim_before, log->ReadTrim());
     std::vector<wal::NodeName> absent;
     REPOTXN_RETURN_IF_ERROR(CheckCount(next.replicas, next.majority(), change.joins, {log->head().position, trim_before},

@@ -170,6 +170,32 @@ TEST_F(MembershipTest, ASlowNodeGoesOnFetchingPayloadWhereItStopped) {
   EXPECT_THAT(nodes_.Follow(2), IsOk());
 }
 
+class LongLogTest : public MembershipTest {
+ protected:
+  // Node 2 is down while the log grows, and node 3 then takes the place of `leaves`. Returns the log's head.
+  wal::Lsn Replace(size_t leaves) {
+    ReportAndTrim({0, 1, 2, 0});
+    nodes_.Crash(2);
+    for (char letter = '0'; letter <= 'z'; ++letter) PutLargeFile(letter);
+    EXPECT_THAT(nodes_.Copy(3, 0), IsOk());
+    EXPECT_THAT(nodes_.Open(3), IsOk());
+    EXPECT_THAT(nodes_.replica(0).ChangeMembers({Node(3), Node(leaves)}), IsOk());
+    return nodes_.replica(0).log()->head().position.lsn;
+  }
+};
+TEST_F(LongLogTest, IsTrimmedInsteadOfFetchedByANewMember) {
+  const wal::Lsn head = Replace(2);
+  EXPECT_EQ(Trim(), head);
+}
+TEST_F(LongLogTest, StaysForAMemberThatIsDown) {
+  const wal::Lsn head = Replace(1);
+  EXPECT_LT(Trim(), head);
+  nodes_.Crash(1);
+  nodes_.Crash(0);
+  ASSERT_THAT(nodes_.Open(2), IsOk());
+  EXPECT_THAT(nodes_.Follow(2), IsOk());
+}
+
 // A20: who is joining holds the log back, and never has it trimmed.
 TEST_F(MembershipTest, KeepsTheLogForANodeThatIsJoining) {
   Set("main", 1);
