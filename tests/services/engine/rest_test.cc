@@ -313,6 +313,10 @@ TEST_P(RestWithGitTest, RemovesTemporaryFilesOnceThatWorksAgain) {
                   .is_sticky = true});
   EXPECT_OK(store().ReadSnapshot(Path("r")));
   Push(3, "refs/heads/main", 2);
+  EXPECT_OK(store()
+                .StageObjects(store().NewTransactionId(), Path("r"), GetParam())
+                .value()
+                ->MakeDirectory());
   EXPECT_OK(store().ReadSnapshot(Path("r")));
   EXPECT_EQ(left(), "staging\nsnapshots\npayload\n");
 

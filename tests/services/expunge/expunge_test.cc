@@ -223,13 +223,13 @@ TEST_P(ExpungeTest, NamesAStagingDirectoryThatCannotBeDeleted) {
   ASSERT_OK_AND_ASSIGN(const auto disk, storage::OpenPosixFileSystem(git().path() + "/store"));
   FaultFileSystem faulty(disk.get());
   world_.OpenOn(&faulty);
-  // The pack is too large to stay in memory.
   const std::string pack = git().Run(
       "cd work; seq 100000 >large; git add .; git commit -qm large\n"
       "echo leak | git pack-objects -q --revs --stdout");
   auto staging =
       store().StageObjects(store().NewTransactionId(), GitStore::Path("r"), GetParam()).value();
   EXPECT_OK(staging->IndexPack(objects::TextSource(pack), {}));
+  EXPECT_OK(staging->MakeDirectory());
   faulty.AddRule({.operation = FileOperation::kRemove,
                   .path_prefix = "staging/",
                   .path_suffix = ".pack",
