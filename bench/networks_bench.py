@@ -50,7 +50,7 @@ class Network:
             name = self.fork()
             if number % CHANGED_EVERY == 0:
                 server.push(name, self._tip, Commit([1000], self._tip, self._random))
-        self.call("POST", f"repositories/{self._pool}/-/housekeeping", {"all": True})
+        self.housekeeping(self._pool, {"all": True})
 
     def call(self, method: str, route: str, body: object = None) -> Any:
         with closing(http.client.HTTPConnection(self._server.url.removeprefix("http://"), timeout=3600)) as connection:
@@ -61,6 +61,17 @@ class Network:
         if response.status >= 300:
             raise BenchmarkError(f"{method} {route}: {text[:500]!r}")
         return json.loads(text)
+
+    def housekeeping(self, repository: str, tasks: object) -> Any:
+        # A task that the background is running is refused.
+        for _ in range(120):
+            try:
+                return self.call("POST", f"repositories/{repository}/-/housekeeping", tasks)
+            except BenchmarkError as error:
+                if "already running" not in str(error):
+                    raise
+            time.sleep(0.5)
+        raise BenchmarkError("background housekeeping did not end within a minute")
 
     def fork(self) -> str:
         self._forks += 1
@@ -78,16 +89,15 @@ class Network:
         self.values["delete"].append(seconds_of(lambda: self.call("DELETE", f"repositories/{name}")))
 
     def _prune(self) -> None:
-        reply = self.call("POST", f"repositories/{self._pool}/-/housekeeping",
-                          {"tasks": ["repack"], "grace_seconds": 0})
+        reply = self.housekeeping(self._pool, {"tasks": ["repack"], "grace_seconds": 0})
         if reply["tasks"][0]["removed"] == 0:
             raise BenchmarkError("the repack of the pool has pruned nothing")
 
     def _push_beside_prune(self) -> None:
         # A commit that is pushed, shared and then dropped gives the pool something to prune.
         self._server.push("up", self._tip, garbage := Commit([1000], self._tip, self._random))
-        self.call("POST", "repositories/up/-/housekeeping", {"tasks": ["repack"]})
-        self.call("PUT", "repositories/up/-/refs/heads/main", {"value": self._tip, "old": garbage.id})
+        self.housekeeping("up", {"tasks": ["repack"]})
+        self.call("PUT", "repositories/up/-/refs/heads/main", {"value": self._tip, "expected": garbage.id})
         with ThreadPoolExecutor(1) as executor:
             begun = time.perf_counter()
             prune = executor.submit(self._prune)
@@ -105,9 +115,14 @@ class Network:
         self.values["push"] += [seconds_of(self.push) for _ in range(SAMPLES)]
         self._push_beside_prune()
 
+    def _verify(self) -> None:
+        if not (reply := self.call("POST", "verify"))["ok"]:
+            raise BenchmarkError(f"the store is damaged: {reply['findings'][:3]}")
+
     def run_maintenance(self) -> None:
-        self.values["housekeeping"].append(seconds_of(lambda: self.call("POST", "housekeeping", {"tasks": ["repack"]})))
-        self.values["verify"].append(seconds_of(lambda: self.call("POST", "verify", {})))
+        repack = {"run": True, "tasks": ["repack"]}
+        self.values["housekeeping"].append(seconds_of(lambda: self.call("POST", "housekeeping", repack)))
+        self.values["verify"].append(seconds_of(self._verify))
 
 
 @contextmanager
