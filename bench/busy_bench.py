@@ -27,6 +27,7 @@ CLIENTS = 8
 SMALL_CLIENTS = 32
 BRANCHES = 5000
 SMALL_PUSHES = "small pushes, one repository, 32 clients"
+SMALL_PUSH_CPU = "server CPU for one small push"
 
 
 def small_steps(seed: int, count: int) -> list[Step]:
@@ -58,6 +59,7 @@ class Workload:
     def __init__(self, history: History, is_quick: bool) -> None:
         self._history = history
         self._small = [small_steps(n, 3 if is_quick else 60) for n in range(SMALL_CLIENTS)]
+        self.small_count = sum(map(len, self._small))
         self._late = [step for steps in history.steps.values() for step in steps][:30]
         self._line = git(history.source, "rev-list", "--first-parent", "--reverse", self._late[15].new).decode().split()
         self._early = [Step(history.zero, self._line[0], history.pack(self._line[0]))]
@@ -110,11 +112,12 @@ class Workload:
                        lambda n: [site.fetch("big", self._line[-1], f"have {have}") for have in haves[n::CLIENTS]])
 
 
-def run_round(binaries: Path, directory: Path, work: Workload) -> dict[str, list[float]]:
-    """Returns our rate and Git's for each row."""
-    loads: dict[str, Callable[[Site], float]] = {
+def run_round(binaries: Path, directory: Path, work: Workload, is_history_only: bool) -> dict[str, list[float]]:
+    """Returns our rate and Git's for each row, but only our value for SMALL_PUSH_CPU."""
+    loads: dict[str, Callable[[Site], float]] = {} if is_history_only else {
         SMALL_PUSHES: work.small_pushes,
-        "the same beside 5,000 branches": lambda site: work.small_pushes(site, BRANCHES),
+        "the same beside 5,000 branches": lambda site: work.small_pushes(site, BRANCHES)}
+    loads |= {
         "real commits, 8 clients, a repository each": work.own_repositories,
         "real commits, 8 clients, one repository": work.one_repository,
         "push, then a clone of depth 1": lambda site: work.clones(site, 0, 8, "deepen 1"),
@@ -127,10 +130,16 @@ def run_round(binaries: Path, directory: Path, work: Workload) -> dict[str, list
         with http_backend(directory / "git") as peer:
             ours = RepotxnSite("repotxn", server.port)
             for row, load in loads.items():
+                before = server.cpu_seconds()
                 rates[row] = [load(ours), load(peer)]
+                if row == SMALL_PUSHES:
+                    # The background work that the pushes have caused is done during Git's turn.
+                    rates[SMALL_PUSH_CPU] = [1000 * (server.cpu_seconds() - before) / work.small_count]
                 print(f"{row:44}{rates[row][0]:9.1f}/s{rates[row][1]:9.1f}/s", flush=True)
     finally:
         server.stop()
+    if is_history_only:
+        return rates
     with LocalCluster(binaries, directory / "cluster", lease="3s") as cluster:
         cluster.start()
         owner = RepotxnSite("the cluster", int(cluster.owner().url.rsplit(":", 1)[1]))
@@ -144,13 +153,15 @@ def table_of(options: argparse.Namespace) -> list[dict[str, object]]:
     rounds = defaultdict(list)
     for _ in range(options.rounds or (1 if options.quick else 3)):
         with tempfile.TemporaryDirectory(dir=options.dir) as directory:
-            for row, rates in run_round(options.binaries, Path(directory), work).items():
+            for row, rates in run_round(options.binaries, Path(directory), work, options.history_only).items():
                 rounds[row].append(rates)
     table: list[dict[str, object]] = []
     for row, pairs in rounds.items():
-        value, peer = (statistics.median(side) for side in zip(*pairs))
-        table.append({"benchmark": f"Busy/{history.label}", "question": row, "value": value, "unit": "/s",
-                      "peer": "git http-backend", "peer_value": peer, "ratio": value / peer, "runs": len(pairs)})
+        value, *peer = (statistics.median(side) for side in zip(*pairs))
+        table.append({"benchmark": f"Busy/{history.label}", "question": row, "value": value, "unit": "ms",
+                      "peer": None, "peer_value": None, "ratio": None, "runs": len(pairs)})
+        if peer:
+            table[-1] |= {"unit": "/s", "peer": "git http-backend", "peer_value": peer[0], "ratio": value / peer[0]}
     return table
 
 

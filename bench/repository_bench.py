@@ -195,6 +195,7 @@ def parse_options(description: str) -> argparse.Namespace:
     parser.add_argument("--refs", type=positive, help="refs for the rows with many refs (100000)")
     parser.add_argument("--rounds", type=positive, help="replays, of which the median is reported (3)")
     parser.add_argument("--quick", action="store_true", help="one round, and a tenth of the pushes and refs")
+    parser.add_argument("--history-only", action="store_true", help="leave out the rows that do not use the history")
     options = parser.parse_args()
     if not options.dir.is_dir():
         parser.error(f"--dir {options.dir}: expected an existing directory")
