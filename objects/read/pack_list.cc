@@ -15,9 +15,17 @@ constexpr int kReadingsMax = 100;
 struct Listed {
   std::string name;
   bool is_condemned = false;
-
-  friend bool operator==(const Listed&, const Listed&) = default;
 };
+
+// Whether the later reading differs at most by new packs that are not condemned.
+bool HasOnlyGrown(const std::vector<Listed>& before, const std::vector<Listed>& after) {
+  auto old = before.begin();
+  for (const Listed& pack : after) {
+    const bool was_condemned = old != before.end() && old->name == pack.name && (old++)->is_condemned;
+    if (pack.is_condemned != was_condemned) return false;
+  }
+  return old == before.end();
+}
 
 absl::StatusOr<std::vector<Listed>> ReadOnce(storage::FileSystem& fs, const storage::StorePath& directory,
                                              absl::FunctionRef<bool(absl::string_view)> is_condemned) {
@@ -42,11 +50,12 @@ absl::StatusOr<std::vector<Listed>> ReadOnce(storage::FileSystem& fs, const stor
 }  // namespace
 
 absl::StatusOr<std::vector<std::string>> ListPackNames(storage::FileSystem& fs, const storage::StorePath& directory,
-                                                       absl::FunctionRef<bool(absl::string_view name)> is_condemned) {
+                                                       absl::FunctionRef<bool(absl::string_view name)> is_condemned,
+                                                       LaterPacks later) {
   REPOTXN_ASSIGN_OR_RETURN(std::vector<Listed> before, ReadOnce(fs, directory, is_condemned));
   for (int reading = 0; reading < kReadingsMax; ++reading) {
     REPOTXN_ASSIGN_OR_RETURN(std::vector<Listed> listed, ReadOnce(fs, directory, is_condemned));
-    if (listed == before) {
+    if (HasOnlyGrown(before, listed) && (later == LaterPacks::kIgnored || listed.size() == before.size())) {
       std::vector<std::string> names;
       for (Listed& pack : listed) {
         if (!pack.is_condemned) names.push_back(std::move(pack.name));

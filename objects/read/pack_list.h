@@ -20,11 +20,14 @@
 
 namespace repotxn::objects {
 
+// kIgnored is for a caller that drops the packs which are linked after the call began. The list may then show any of those.
+enum class LaterPacks : bool { kConsistent, kIgnored };
+
 // Stems ("pack-<hex>") of packs in `directory` (objects/pack) that have both .pack and .idx and of which `is_condemned` is not
 // true, ascending. A missing directory holds none. kUnavailable: they change all the time.
 absl::StatusOr<std::vector<std::string>> ListPackNames(
     storage::FileSystem& fs, const storage::StorePath& directory,
-    absl::FunctionRef<bool(absl::string_view name)> is_condemned);
+    absl::FunctionRef<bool(absl::string_view name)> is_condemned, LaterPacks later = LaterPacks::kConsistent);
 
 }  // namespace repotxn::objects
 

@@ -73,7 +73,7 @@ class TreeDepthCheck {
   const ObjectFormat format_;
   const Reader read_;
   absl::flat_hash_map<ObjectId, Height> heights_;
-  // Every new commit is compared with the same stored one, so its trees are kept.
+  // Many new commits are compared with the same stored one, so its trees are kept.
   absl::flat_hash_map<ObjectId, ObjectId> stored_roots_;
   absl::flat_hash_map<ObjectId, std::string> references_;
   size_t reference_bytes_ = 0;

@@ -60,24 +60,26 @@ bool PackConnectivity::AddWhole(const ObjectId& oid, ObjectType type, absl::stri
 bool PackConnectivity::AddDelta(const ObjectId& oid, ObjectType type, absl::string_view content,
                                 absl::string_view base) {
   if (type == ObjectType::kTree) return AddTree(oid, content, base);
-  if (type == ObjectType::kCommit) return AddCommit(content);
+  if (type == ObjectType::kCommit) return AddCommit(oid, content);
   if (type == ObjectType::kBlob) return true;
   const auto target = ParseTagTarget(content, format_);
   return target.ok() && GitParsesTag(content, format_) && AddLink(target->oid, target->type);
 }
 
-bool PackConnectivity::AddCommit(absl::string_view content) {
+bool PackConnectivity::AddCommit(const ObjectId& oid, absl::string_view content) {
   RawCommit commit;
+  ObjectId first_parent;
   bool is_sound = true;
   const absl::Status parsed =
       ParseRawCommit(content, format_, &commit, [&](const ObjectId& parent) {
+        if (first_parent.empty()) first_parent = parent;
         if (is_sound && !links_.contains(parent)) parent_commits_.push_back(parent);
         is_sound = is_sound && AddLink(parent, ObjectType::kCommit);
       });
   // Git cannot parse a commit that ends with its last link.
   if (!parsed.ok() || !is_sound || commit.rest.empty()) return false;
   places_.try_emplace(commit.tree);
-  roots_.push_back(commit.tree);
+  commits_.push_back({oid, commit.tree, first_parent});
   return AddLink(commit.tree, ObjectType::kTree);
 }
 
@@ -91,7 +93,7 @@ void PackConnectivity::KeepDirectories(const ObjectId& oid, absl::string_view tr
   directory_bytes_ += std::ssize(directories_[oid] = DirectoryEntriesOf(tree, format_));
 }
 
-bool PackConnectivity::FitsDepthLimit(const ObjectId& stored_parent) const {
+bool PackConnectivity::FitsDepthLimit(PackedType packed_type, const ObjectId& stored_parent) const {
   if (directory_bytes_ > kDirectoryBytesMax) return false;
   const auto read = [this](const ObjectId& oid) -> absl::StatusOr<std::string> {
     if (const auto kept = directories_.find(oid); kept != directories_.end()) return kept->second;
@@ -101,7 +103,20 @@ bool PackConnectivity::FitsDepthLimit(const ObjectId& stored_parent) const {
     REPOTXN_ASSIGN_OR_RETURN(ObjectContent object, known_->ReadAtMost(oid, kDirectoryBytesMax));
     return std::move(object.content);
   };
-  return TreeDepthCheck(format_, read).CheckAll(roots_, new_trees_, stored_parent).ok();
+  // A topic branch has little in common with the branch that merges it, so each commit is compared
+  // with the stored one that it descends from. Git sends parents after their children.
+  TreeDepthCheck check(format_, read);
+  absl::flat_hash_map<ObjectId, ObjectId> references;
+  for (auto commit = commits_.rbegin(); commit != commits_.rend(); ++commit) {
+    ObjectId reference = commit->first_parent;
+    if (reference.empty() || packed_type(reference)) {
+      const auto inherited = references.find(reference);
+      reference = inherited != references.end() ? inherited->second : stored_parent;
+    }
+    references[commit->oid] = reference;
+    if (!check.Check(commit->tree, reference).ok()) return false;
+  }
+  return check.CheckAll({}, new_trees_, {}).ok();
 }
 
 bool PackConnectivity::AddLink(const ObjectId& oid, ObjectType type) {
@@ -184,7 +199,7 @@ bool PackConnectivity::Finish(PackedType packed_type) {
     const auto stored = known_->Type(oid);
     return stored.ok() && *stored == type;
   });
-  return is_connected && FitsDepthLimit(parent);
+  return is_connected && FitsDepthLimit(packed_type, parent);
 }
 
 }  // namespace repotxn::objects

@@ -59,13 +59,18 @@ class PackConnectivity {
     ObjectId parent;
     std::string name;
   };
+  struct NewCommit {
+    ObjectId oid;
+    ObjectId tree;
+    ObjectId first_parent;
+  };
 
   bool AddLink(const ObjectId& oid, ObjectType type);
-  bool AddCommit(absl::string_view content);
+  bool AddCommit(const ObjectId& oid, absl::string_view content);
   bool AddTree(const ObjectId& oid, absl::string_view tree, absl::string_view reference);
   void NotePlace(const ObjectId& parent, const RawTreeEntry& entry);
   void KeepDirectories(const ObjectId& oid, absl::string_view tree);
-  bool FitsDepthLimit(const ObjectId& stored_parent) const;
+  bool FitsDepthLimit(PackedType packed_type, const ObjectId& stored_parent) const;
   // The first parent commit that is not in the pack, and its tree; empty if there is none.
   ObjectId StoredParent(PackedType packed_type) const;
   ObjectId StoredRoot(const ObjectId& parent) const;
@@ -84,7 +89,7 @@ class PackConnectivity {
   int64_t reference_bytes_ = 0;  // Of stored trees, counted at each use.
 
   // For the depth check, which runs after the contents of deltas are freed.
-  std::vector<ObjectId> roots_;
+  std::vector<NewCommit> commits_;
   std::vector<ObjectId> new_trees_;
   absl::flat_hash_map<ObjectId, std::string> directories_;
   int64_t directory_bytes_ = 0;

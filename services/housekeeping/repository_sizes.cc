@@ -58,7 +58,7 @@ absl::StatusOr<absl::Time> IndexedAt(storage::FileSystem& fs, const StorePath& r
 }
 
 absl::Status CountPack(storage::FileSystem& fs, const CondemnedFiles& condemned, const RepositoryId& id,
-                       ObjectFormat format, absl::string_view name, std::vector<absl::Time>* added,
+                       ObjectFormat format, absl::string_view name, bool has_times, std::vector<absl::Time>* added,
                        RepositorySizes* sizes) {
   const auto info = fs.Stat(layout::PackFile(id, name, objects::PathKind::kPack));
   if (absl::IsNotFound(info.status())) return absl::OkStatus();
@@ -71,6 +71,8 @@ absl::Status CountPack(storage::FileSystem& fs, const CondemnedFiles& condemned,
   ++sizes->packs;
   sizes->pack_bytes += info->size;
   sizes->oldest_pack = std::min(sizes->oldest_pack, info->modified);
+  added->push_back(info->modified);
+  if (!has_times) return absl::OkStatus();
   const auto oldest = OldestCruft(fs, layout::PackFile(id, name, objects::PathKind::kCruftTimes), format);
   if (oldest.ok()) {
     ++sizes->cruft_packs;
@@ -78,7 +80,6 @@ absl::Status CountPack(storage::FileSystem& fs, const CondemnedFiles& condemned,
   } else if (!absl::IsNotFound(oldest.status())) {
     return oldest.status();
   }
-  added->push_back(info->modified);
   return absl::OkStatus();
 }
 
@@ -104,7 +105,9 @@ absl::StatusOr<RepositorySizes> MeasureRepository(storage::FileSystem& fs, const
     const objects::GitPath file = objects::ClassifyInPacks(entry.name);
     if (file.kind == objects::PathKind::kKeep) ++sizes.keep_files;
     if (file.kind != objects::PathKind::kPackIndex) continue;
-    REPOTXN_RETURN_IF_ERROR(CountPack(fs, condemned, id, format, file.pack, &added, &sizes));
+    const bool has_times = std::ranges::binary_search(entries, objects::PackFileName(file.pack, objects::PathKind::kCruftTimes),
+                                                      {}, &storage::DirectoryEntry::name);
+    REPOTXN_RETURN_IF_ERROR(CountPack(fs, condemned, id, format, file.pack, has_times, &added, &sizes));
   }
   REPOTXN_ASSIGN_OR_RETURN(sizes.indexed_at, IndexedAt(fs, directory));
   for (const absl::Time time : added) {

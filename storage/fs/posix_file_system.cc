@@ -214,6 +214,11 @@ absl::StatusOr<OwnedDescriptor> PosixFileSystem::OpenOrCreate(const StorePath& p
                                                               uint32_t permissions) const {
   if (mode == OpenMode::kCreateNew) return Create(path, permissions);
   const int flags = mode == OpenMode::kCreateTruncate ? O_RDWR | O_TRUNC : O_RDWR;
+  if (mode == OpenMode::kCreateTruncate) {
+    // Nearly all of these files are new.
+    absl::StatusOr<OwnedDescriptor> created = Create(path, permissions);
+    if (!absl::IsAlreadyExists(created.status())) return created;
+  }
   // Whoever removes and makes the file in turn can make both halves fail; give up in the end.
   for (int tries = 0;; ++tries) {
     absl::StatusOr<OwnedDescriptor> fd = OpenRegular(path, flags, "open");
@@ -293,7 +298,11 @@ absl::Status PosixFileSystem::MakeDirectory(const StorePath& path, uint32_t perm
   if (mkdirat(place.directory, place.name.c_str(), permissions & 07777) != 0) {
     return ErrnoStatus(errno, "mkdir", path);
   }
-  return SetPermissions(path, permissions);
+  // The usual umask takes nothing away, and looking costs far less than the way through /proc.
+  struct stat st = {};
+  const bool is_right = fstatat(place.directory, place.name.c_str(), &st, AT_SYMLINK_NOFOLLOW) == 0 &&
+                        (st.st_mode & 07777) == (permissions & 07777);
+  return is_right ? absl::OkStatus() : SetPermissions(path, permissions);
 }
 
 absl::Status PosixFileSystem::RemoveAt(const StorePath& path, int flags,

@@ -355,7 +355,9 @@ absl::Status Materializer::RewriteSkeleton(const wal::CreateRepository& created)
 absl::Status Materializer::LinkPack(const wal::AddPack& pack, const TransactionId& transaction_id,
                                     absl::Time created_at) {
   const storage::StorePath packs = layout::RepositoryDirectory(pack.id) / "objects/pack";
-  REPOTXN_RETURN_IF_ERROR(writer_.EnsureDirectory(layout::RepositoryDirectory(pack.id), packs));
+  if (const auto info = fs_->Stat(packs); !info.ok() || info->kind != storage::FileKind::kDirectory) {
+    REPOTXN_RETURN_IF_ERROR(writer_.EnsureDirectory(layout::RepositoryDirectory(pack.id), packs));
+  }
   for (const objects::PathKind kind : objects::kCruftPackFiles) {
     const wal::PayloadFile* const file = &layout::PayloadFileOf(pack, kind);
     if (file->sha256.empty()) {

@@ -35,7 +35,7 @@ absl::StatusOr<std::vector<std::string>> ListPacksAt(const CommittedState& commi
         const wal::Lsn removed = committed.condemned().RemovalOf(live.id(), name);
         is_removed_since |= removed > at;
         return removed > wal::Lsn::Zero() && removed <= at;
-      }));
+      }, objects::LaterPacks::kIgnored));
   if (is_removed_since) {
     return absl::AbortedError("packs of the repository were removed concurrently");
   }

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "storage/base/check.h"
 #include "storage/base/checksum.h"
+#include "storage/base/errno_status.h"
 #include "storage/fs/file_digest.h"
 #include "storage/status_macros.h"
 
@@ -147,7 +148,9 @@ absl::Status StagedPayload::Seal() {
 absl::Status StagedPayload::Discard() {
   if (state_ == State::kDiscarded) return absl::OkStatus();
   state_ = State::kDiscarded;
-  return storage::RemoveTree(*file_system_, Directory());
+  // After a commit the small files have gone to their places, and the directory is empty.
+  absl::Status removed = file_system_->RemoveDirectory(Directory());
+  return storage::HasVanished(removed) ? storage::RemoveTree(*file_system_, Directory()) : removed;
 }
 
 absl::Status PayloadStore::Initialize() {
