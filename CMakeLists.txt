@@ -91,7 +91,7 @@ if(REPOTXN_PROGRAMS)
   # Asio 1.74 misdetects coroutine support. Beast 1.74 asserts on a valid empty chunked body that
   # arrives in pieces.
   target_compile_definitions(repotxn_http PUBLIC BOOST_ASIO_DISABLE_CO_AWAIT PRIVATE BOOST_DISABLE_ASSERTS)
-  repotxn_library(admin COLD admin DEPS txn LINK nlohmann_json::nlohmann_json)
+  repotxn_library(admin COLD admin DEPS protocol LINK nlohmann_json::nlohmann_json)
   find_package(CLI11 2.1 REQUIRED)
   target_link_libraries(repotxn_admin PRIVATE CLI11::CLI11)
   # The only file that includes CLI11, which is slow to compile.
