@@ -61,6 +61,8 @@ class Server {
   void Shutdown();
 
  private:
+  friend class StagedPushes;
+
   absl::Status Admit(const Request& request) const;
 
   const std::function<absl::Status(const Request&)> authorize_;

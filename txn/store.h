@@ -314,6 +314,10 @@ class Store {
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFiles();
   // The same for one repository and its pools. kNotFound when absent.
   absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path);
+  // As ReadSnapshot() and KeepFilesOf(), but they keep the objects and not the files: a pack that was only merged may go. On a
+  // busy repository that is thousands of packs a minute. Use them between requests, and add KeepFilesOf() while Git reads.
+  absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> PinSnapshot(const RepositoryPath& path);
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> PinObjectsOf(const RepositoryPath& path);
 
   // Repositories at the newest committed LSN whose paths begin with `prefix`, sorted by path, after `after`.
   absl::StatusOr<std::vector<RepositoryInfo>> ListRepositories(absl::string_view prefix, absl::string_view after,

@@ -15,16 +15,19 @@ constexpr int kReadingsMax = 100;
 struct Listed {
   std::string name;
   bool is_condemned = false;
+
+  friend bool operator==(const Listed&, const Listed&) = default;
 };
 
-// Whether the later reading differs at most by new packs that are not condemned.
-bool HasOnlyGrown(const std::vector<Listed>& before, const std::vector<Listed>& after) {
+// Whether the readings differ at most by new packs that are not condemned, and by condemned ones that are gone.
+bool AgreeOnEarlierPacks(const std::vector<Listed>& before, const std::vector<Listed>& after) {
   auto old = before.begin();
   for (const Listed& pack : after) {
+    while (old != before.end() && old->is_condemned && old->name < pack.name) ++old;
     const bool was_condemned = old != before.end() && old->name == pack.name && (old++)->is_condemned;
     if (pack.is_condemned != was_condemned) return false;
   }
-  return old == before.end();
+  return std::all_of(old, before.end(), [](const Listed& pack) { return pack.is_condemned; });
 }
 
 absl::StatusOr<std::vector<Listed>> ReadOnce(storage::FileSystem& fs, const storage::StorePath& directory,
@@ -55,7 +58,7 @@ absl::StatusOr<std::vector<std::string>> ListPackNames(storage::FileSystem& fs, 
   REPOTXN_ASSIGN_OR_RETURN(std::vector<Listed> before, ReadOnce(fs, directory, is_condemned));
   for (int reading = 0; reading < kReadingsMax; ++reading) {
     REPOTXN_ASSIGN_OR_RETURN(std::vector<Listed> listed, ReadOnce(fs, directory, is_condemned));
-    if (HasOnlyGrown(before, listed) && (later == LaterPacks::kIgnored || listed.size() == before.size())) {
+    if (later == LaterPacks::kIgnored ? AgreeOnEarlierPacks(before, listed) : listed == before) {
       std::vector<std::string> names;
       for (Listed& pack : listed) {
         if (!pack.is_condemned) names.push_back(std::move(pack.name));

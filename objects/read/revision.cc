@@ -64,6 +64,11 @@ absl::StatusOr<Revision> ParseRevision(absl::string_view text) {
   return revision;
 }
 
+std::vector<std::string> RefsNamedBy(const std::string& name) {
+  return {name == "@" ? "HEAD" : name, "refs/" + name,         "refs/tags/" + name,
+          "refs/heads/" + name,        "refs/remotes/" + name, "refs/remotes/" + name + "/HEAD"};
+}
+
 absl::StatusOr<ObjectId> FollowRevision(ObjectSource& source, const ObjectId& start,
                                         const Revision& revision) {
   ObjectId oid = start;

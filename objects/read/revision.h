@@ -29,6 +29,10 @@ struct Revision {
 // Errors: kInvalidArgument.
 absl::StatusOr<Revision> ParseRevision(absl::string_view text);
 
+// The refs that the name of a revision may stand for, in Git's order of precedence. Some may be no
+// valid names.
+std::vector<std::string> RefsNamedBy(const std::string& name);
+
 // Applies the steps and the path to `start`, the value of the name. Errors: as in
 // objects/read/object_graph.h; kNotFound if there is no such parent.
 absl::StatusOr<ObjectId> FollowRevision(ObjectSource& source, const ObjectId& start,

@@ -102,6 +102,7 @@ GitCommand PackCommand(const std::string& snapshot, const std::string& destinati
   GitCommand command = Command(snapshot, {"pack-objects", "-q", "--delta-base-offset", destination}, options);
   command.settings = {absl::StrCat("pack.threads=", DeltaThreads(objects)), "pack.windowMemory=256m",
                       "pack.writeReverseIndex=true"};
+  if (!options.searches_deltas) command.settings.emplace_back("pack.window=0");
   return command;
 }
 

@@ -38,6 +38,8 @@ struct ObjectPackingOptions {
   std::string program = "git";
   // Whether Git parses the packed objects and requires what they refer to. Hashes are always checked.
   bool checks_links = true;
+  // Without it Git only copies the stored entries, which is many times faster.
+  bool searches_deltas = true;
 };
 
 // A pack that was made, or none.

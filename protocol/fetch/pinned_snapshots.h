@@ -43,7 +43,7 @@ class PinnedSnapshots {
   void Pin(const std::string& repository, Snapshot snapshot) ABSL_LOCKS_EXCLUDED(mutex_);
   // Those of a repository that are still pinned, youngest first.
   std::vector<Snapshot> Of(const std::string& repository) ABSL_LOCKS_EXCLUDED(mutex_);
-  // For a listing that needed no directory: pins the result of Store::KeepFilesOf(). Calls for one
+  // For a listing that needed no directory: pins the result of Store::PinObjectsOf(). Calls for one
   // path that are close in time share one pin.
   void PinFiles(std::shared_ptr<const wal::Lsn> files, const std::string& path = "") ABSL_LOCKS_EXCLUDED(mutex_);
   // Holds all that is pinned for the path, and points to the oldest LSN. Null if there is nothing.

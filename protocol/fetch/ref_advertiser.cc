@@ -211,7 +211,7 @@ std::optional<Result> RefAdvertiser::Answer(const Request& request,
   if (command && !listing) return std::nullopt;
   std::shared_ptr<const wal::Lsn> files;
   if (listing && session == nullptr) {
-    files = store_->KeepFilesOf(request.path).value_or(nullptr);
+    files = store_->PinObjectsOf(request.path).value_or(nullptr);
     if (files == nullptr) return std::nullopt;
   }
   absl::StatusOr<Reading> reading = BeginReading(request, command, session == nullptr);

@@ -28,8 +28,8 @@ namespace repotxn::protocol {
 
 class RefAdvertiser {
  public:
-  // Gets the result of Store::KeepFilesOf() from before each stateless listing, to keep the objects
-  // that the client may ask for next.
+  // Gets the result of Store::PinObjectsOf() from before each stateless listing, to keep the
+  // objects that the client may ask for next.
   using PathPinner = std::function<void(std::shared_ptr<const wal::Lsn>, const std::string& path)>;
   using FilePinner = std::function<void(std::shared_ptr<const wal::Lsn>)>;
 

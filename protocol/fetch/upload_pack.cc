@@ -173,7 +173,7 @@ absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request
   }
   absl::StatusOr<objects::ParsedConfig> config = txn::ReadSettings(*txn, id);
   txn.reset();
-  auto snapshot = store_->ReadSnapshot(request.path);
+  auto snapshot = store_->PinSnapshot(request.path);
   if (snapshot.ok() && !(config.ok() && config->CheckIsComplete().ok())) {
     // Transactions refuse such a file, but an older store may hold one that Git can read.
     config = ListSettings(**snapshot, store_->lock_descriptor());
@@ -183,7 +183,9 @@ absl::StatusOr<UploadPack::Source> UploadPack::OpenSource(const Request& request
     return snapshot.ok() ? config.status() : snapshot.status();
   }
   REPOTXN_ASSIGN_OR_RETURN(const FetchPolicy policy, FetchPolicy::Parse(*config, request.settings));
-  return Source{id.ToHex(), *std::move(snapshot), policy};
+  REPOTXN_ASSIGN_OR_RETURN(auto files, store_->KeepFilesOf(request.path));
+  const auto both = std::make_shared<std::pair<decltype(files), PinnedSnapshots::Snapshot>>(std::move(files), *snapshot);
+  return Source{id.ToHex(), {both, snapshot->get()}, *snapshot, policy};
 }
 
 std::unique_ptr<FetchOutput> UploadPack::ChildOutput(const Request& request,
@@ -323,7 +325,7 @@ Result UploadPack::Advertise(const Request& request, Stream& stream) {
   std::string prefix;
   if (request.version != Version::kV2) {
     // Version 2 shows only capabilities here.
-    Pin(source->pin_key, source->snapshot);
+    Pin(source->pin_key, source->pin);
     const RefAdvertiser::Session pinned{source->pin_key, source->snapshot->lsn()};
     if (auto result = advertiser_.Answer(request, std::nullopt, &pinned, stream)) return *result;
     AppendPkt("# service=git-upload-pack\n", &prefix);
@@ -355,7 +357,7 @@ Result UploadPack::ServeStateless(const Request& request, Stream& stream) {
 
   const bool is_v2 = request.version == Version::kV2;
   if (is_v2 && absl::StrContains(input->substr(0, 64), "command=ls-refs")) {
-    Pin(source->pin_key, source->snapshot);
+    Pin(source->pin_key, source->pin);
   }
   // Version 2 takes any object that exists. Before it a want must be a tip: if it is none any more
   // it was one in what the client was shown.

@@ -79,6 +79,8 @@ class UploadPack {
     // Key of the repository's pins: its id, so that a new repository of the same path has none.
     std::string pin_key;
     PinnedSnapshots::Snapshot snapshot;
+    // The same directory, without the hold on packs that are merged later.
+    PinnedSnapshots::Snapshot pin;
     FetchPolicy policy;
     // In a stateful session, the version of the repository before the snapshot was taken.
     std::string version = {};

@@ -136,7 +136,7 @@ absl::StatusOr<std::shared_ptr<ObjectStaging>> Store::StageObjects(const Transac
 absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::ReadSnapshot(
     const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path));
+  REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path, Held::kFiles));
   return KeepingStore(impl_, std::move(snapshot));
 }
 
@@ -147,7 +147,19 @@ absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFiles() {
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::KeepFilesOf(const RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
-  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->KeepFilesOf(path));
+  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->KeepFilesOf(path, Held::kFiles));
+  return KeepingStore(impl_, std::move(hold));
+}
+
+absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::PinSnapshot(const RepositoryPath& path) {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_ASSIGN_OR_RETURN(auto snapshot, impl_->ReadSnapshot(path, Held::kObjects));
+  return KeepingStore(impl_, std::move(snapshot));
+}
+
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::PinObjectsOf(const RepositoryPath& path) {
+  REPOTXN_RETURN_IF_ERROR(impl_->root().CheckNotClosed());
+  REPOTXN_ASSIGN_OR_RETURN(auto hold, impl_->KeepFilesOf(path, Held::kObjects));
   return KeepingStore(impl_, std::move(hold));
 }
 

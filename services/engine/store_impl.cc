@@ -355,7 +355,7 @@ absl::Status Store::Impl::Readiness() {
 }
 
 absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapshot(
-    const RepositoryPath& path) {
+    const RepositoryPath& path, Held held) {
   const ScopedSnapshot newest(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
   if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
@@ -371,19 +371,20 @@ absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> Store::Impl::ReadSnapsh
   REPOTXN_RETURN_IF_ERROR(snapshot.status());
   // The refs of an older directory are still current, so the current packs have their objects.
   REPOTXN_ASSIGN_OR_RETURN(
-      auto files, state_->HoldFilesOf(live->id(), std::max(newest.lsn(), (*snapshot)->lsn())));
+      auto files,
+      state_->HoldFilesOf(live->id(), std::max(newest.lsn(), (*snapshot)->lsn()), held));
   const auto both = std::make_shared<
       std::pair<std::shared_ptr<const wal::Lsn>, std::shared_ptr<const SnapshotDirectory>>>(
       std::move(files), *std::move(snapshot));
   return std::shared_ptr<const SnapshotDirectory>(both, both->second.get());
 }
 
-absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::Impl::KeepFilesOf(
-    const RepositoryPath& path) {
+absl::StatusOr<std::shared_ptr<const wal::Lsn>> Store::Impl::KeepFilesOf(const RepositoryPath& path,
+                                                                         Held held) {
   const ScopedSnapshot newest(state_->registry());
   REPOTXN_ASSIGN_OR_RETURN(const auto row, state_->LookUpPath(path.text(), newest.lsn()));
   if (!row || !row->repository) return absl::NotFoundError("repository does not exist");
-  return state_->HoldFilesOf(*row->repository, newest.lsn());
+  return state_->HoldFilesOf(*row->repository, newest.lsn(), held);
 }
 
 absl::StatusOr<std::set<RepositoryId>> Store::Impl::DoubtObjects(const RepositoryId& id) {

@@ -74,12 +74,14 @@ class Store::Impl {
   // The calls of Store that involve several objects.
   absl::Status RunBackgroundWork();
   absl::Status Readiness();
-  absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path);
+  absl::StatusOr<std::shared_ptr<const SnapshotDirectory>> ReadSnapshot(const RepositoryPath& path,
+                                                                        Held held);
   // Lists the repository and its borrowers as damaged until Git has checked them, and returns them.
   // An inventory cannot show which refs have lost their history with a pack.
   absl::StatusOr<std::set<RepositoryId>> DoubtObjects(const RepositoryId& id);
   std::shared_ptr<const wal::Lsn> KeepFiles();
-  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path);
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> KeepFilesOf(const RepositoryPath& path,
+                                                              Held held);
   StoreMetrics Metrics();
   absl::Status Close();
   // kFailedPrecondition in a process that was forked from the one that opened the store.

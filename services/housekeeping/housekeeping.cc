@@ -30,6 +30,11 @@ constexpr size_t kSliceRepositoriesMin = 4096;
 constexpr int kSliceBytesMin = 11;
 // While the multi-pack-index is kept, the commit-graph gets a layer after about this many merges.
 constexpr int64_t kMergesPerIndexUpdate = 16;
+// A repository counts as flooded for a while after a merge during which the next one became due.
+constexpr absl::Duration kFloodMemory = absl::Minutes(1);
+// In a flood, indexes rest so many times as long as they took, up to a limit.
+constexpr int kFloodIndexesRest = 50;
+constexpr absl::Duration kFloodIndexesPauseMax = absl::Minutes(10);
 
 size_t IndexOf(HousekeepingTask task) { return static_cast<size_t>(task); }
 
@@ -469,8 +474,11 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
     if (absl::IsNotFound(result.status)) Forget(id);
     return result;
   }
+  bool is_in_flood = false;
   {
     const storage::MutexLock lock(&mutex_);
+    const auto history = histories_.find(id);
+    is_in_flood = !run.all && history != histories_.end() && begun < history->second.flooded_until;
     TaskStatus& status = UseRecord(id).tasks[IndexOf(task)];
     if (status.is_running) {
       result.status = absl::AbortedError("this task is already running for the repository");
@@ -486,14 +494,14 @@ TaskResult Housekeeper::RunTask(const RepositoryId& id, HousekeepingTask task, c
     (*state)->NotePacksMerged();
     pipeline_->pack_pressure()->NoteMerge();
   }
-  DoTask(state->get(), run, &result);
+  DoTask(state->get(), run, is_in_flood, &result);
   if (rewrites_packs) pipeline_->pack_pressure()->NoteMerge();
   result.duration = root_->clock()->Monotonic() - begun;
   NoteResult(**state, seen, packs_seen, result);
   return result;
 }
 
-void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, TaskResult* result) {
+void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run, bool is_in_flood, TaskResult* result) {
   const RepositoryId& id = repository->id();
   if (result->task == HousekeepingTask::kPackRefs) {
     const absl::StatusOr<int64_t> packed = ref_packer_->PackLooseRefs(repository, 0);
@@ -515,6 +523,7 @@ void Housekeeper::DoTask(RepositoryState* repository, const HousekeepingRun& run
     StagedChanges* const changes = TransactionManager::ChangesOf(transaction);
     changes->record->SetActor("repotxn", "housekeeping");
     changes->is_incremental = !run.all;
+    changes->is_in_flood = is_in_flood;
     changes->collects_all_garbage = run.grace.has_value();
     switch (result->task) {
       case HousekeepingTask::kPackRefs: break;
@@ -567,6 +576,7 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
                              const TaskResult& result) {
   const storage::MutexLock lock(&mutex_);
   if (!repository.CheckNotPurged().ok()) return;
+  const absl::Duration now = root_->clock()->Monotonic();
   History& record = histories_[repository.id()];
   TaskStatus& task = UseRecord(repository.id()).tasks[IndexOf(result.task)];
   task.is_running = false;
@@ -588,12 +598,19 @@ void Housekeeper::NoteResult(const RepositoryState& repository, wal::Lsn seen, i
     case HousekeepingTask::kMergePacks:
       record.packs_owed = result.is_success() ? 0 : record.packs_owed + packs_seen;
       if (!result.did_work) break;
+      if (result.task == HousekeepingTask::kMergePacks && rules_.packs_added_max > 0 &&
+          repository.packs_added() >= rules_.packs_added_max) {
+        record.flooded_until = now + kFloodMemory;
+      }
       record.packs_rewritten_since_indexes = true;
       record.packs_merged_since_indexes += result.merge.packs_merged;
       record.are_indexes_urgent |= result.task == HousekeepingTask::kRepack || result.merge.loose_objects > 0;
       break;
     case HousekeepingTask::kIndexes:
-      record.indexes_rest_until = root_->clock()->Monotonic() + kIndexesPause;
+      record.indexes_rest_until = now + kIndexesPause;
+      if (now < record.flooded_until) {
+        record.indexes_rest_until = now + std::clamp(kFloodIndexesRest * result.duration, kIndexesPause, kFloodIndexesPauseMax);
+      }
       if (!result.is_success()) break;
       record.indexed_at = result.started_at;
       record.packs_rewritten_since_indexes = false;

@@ -12,7 +12,7 @@
 //
 // Indexes follow a merge that removed or outgrew the multi-pack-index, and otherwise only every so many merges. In the
 // background they come no sooner than kIndexesPause after the last ones, because in a flood of pushes the next merge is due by
-// then and pushes would wait for it.
+// then and pushes would wait for it. While pushes outrun the merges, the pause grows with the time that the indexes take.
 //
 // Thread-safe. Mutex: rank kLeaf, never held while something is measured or done.
 #ifndef REPOTXN_TXN_HOUSEKEEPING_H_
@@ -110,6 +110,7 @@ class Housekeeper {
     absl::Time repacked_at = absl::InfinitePast(), indexed_at = absl::InfinitePast();
     wal::Lsn repacked_lsn;  // newest change that the last repack has seen
     absl::Duration indexes_rest_until = -absl::InfiniteDuration();  // monotonic
+    absl::Duration flooded_until = -absl::InfiniteDuration();       // monotonic
   };
   // Who works: whether it goes on after a task, and how it can be called off.
   struct Work {
@@ -140,7 +141,8 @@ class Housekeeper {
   std::vector<TaskResult> RunAll(const RepositoryId& id, const HousekeepingRun& run) ABSL_LOCKS_EXCLUDED(mutex_);
   TaskResult RunTask(const RepositoryId& id, HousekeepingTask task, const HousekeepingRun& run)
       ABSL_LOCKS_EXCLUDED(mutex_);
-  void DoTask(RepositoryState* repository, const HousekeepingRun& run, TaskResult* result) ABSL_LOCKS_EXCLUDED(mutex_);
+  void DoTask(RepositoryState* repository, const HousekeepingRun& run, bool is_in_flood, TaskResult* result)
+      ABSL_LOCKS_EXCLUDED(mutex_);
   void NoteResult(const RepositoryState& repository, wal::Lsn seen, int64_t packs_seen, const TaskResult& result)
       ABSL_LOCKS_EXCLUDED(mutex_);
   // Makes the record if there is none, and may free others.

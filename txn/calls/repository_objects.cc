@@ -28,12 +28,8 @@ using objects::ObjectType;
 
 absl::StatusOr<ObjectId> ResolveShortName(Transaction& txn, const RepositoryId& id,
                                           const std::string& name) {
-  // Git's order of precedence.
-  const std::string candidates[] = {name == "@" ? "HEAD" : name, "refs/" + name,
-                                    "refs/tags/" + name,         "refs/heads/" + name,
-                                    "refs/remotes/" + name,      "refs/remotes/" + name + "/HEAD"};
   const auto read = [&](const refs::RefName& ref) { return txn.ReadRef(id, ref); };
-  for (const std::string& candidate : candidates) {
+  for (const std::string& candidate : objects::RefsNamedBy(name)) {
     const auto ref = refs::RefName::Parse(candidate);
     if (!ref.ok()) continue;
     REPOTXN_ASSIGN_OR_RETURN(const refs::ResolvedRef resolved, refs::ResolveSymbolic(*ref, read));

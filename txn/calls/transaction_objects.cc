@@ -45,6 +45,9 @@ namespace {
 constexpr int64_t kPackGrowth = 2;
 // Packs that hold no more than so many of the largest small ones together are copied in this process.
 constexpr int64_t kCopiedSmallPacks = 16;
+// In a flood, larger packs are merged by tiers. All smaller ones together can usually be copied in this process.
+constexpr int64_t kTieredPackBytesMin = 4 << 20;
+constexpr int64_t kPacksInTier = 16;
 
 // Leaves out packs that somebody wants kept where they are, and those of unreachable objects, which stay apart with their times.
 absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& directory, std::vector<std::string>* packs) {
@@ -66,7 +69,8 @@ absl::Status LeaveOutKept(storage::FileSystem& fs, const storage::StorePath& dir
 // The packs that a merge has to combine. A routine merge weighs them by bytes, which is what they cost to rewrite and to
 // replicate, and leaves out those of a multi-pack-index that is worth keeping.
 absl::StatusOr<std::vector<std::string>> ChoosePacks(storage::FileSystem& fs, const RepositoryState& live,
-                                                     std::vector<std::string> names, bool all, bool is_incremental) {
+                                                     std::vector<std::string> names, bool all, const StagedChanges& changes) {
+  const bool is_incremental = changes.is_incremental;
   std::vector<std::string> indexed;
   if (is_incremental) indexed = objects::PacksOfCurrentIndex(fs, live.directory(), names, live.format());
   REPOTXN_RETURN_IF_ERROR(LeaveOutKept(fs, live.directory() / objects::kPackDirectory, &names));
@@ -79,6 +83,7 @@ absl::StatusOr<std::vector<std::string>> ChoosePacks(storage::FileSystem& fs, co
         objects::PackFile::Open(fs, layout::PackFile(live.id(), name, objects::PathKind::kPack), live.format()));
     sizes.push_back({name, is_incremental ? pack->size() : pack->count()});
   }
+  if (changes.is_in_flood) return objects::PacksToMergeInFlood(sizes, kPackGrowth, kTieredPackBytesMin, kPacksInTier);
   return objects::PacksToMerge(sizes, kPackGrowth);
 }
 
@@ -146,7 +151,7 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
   REPOTXN_ASSIGN_OR_RETURN(std::vector<std::string> names, ListPacksAt(committed, *live, changes->snapshot_lsn));
   const int64_t packs_before = static_cast<int64_t>(names.size());
   REPOTXN_ASSIGN_OR_RETURN(const std::vector<std::string> chosen,
-                           ChoosePacks(*fs, *live, std::move(names), options.all, changes->is_incremental));
+                           ChoosePacks(*fs, *live, std::move(names), options.all, *changes));
   std::map<std::string, std::unique_ptr<objects::PackIndex>> indexes;
   for (const std::string& name : chosen) {
     REPOTXN_ASSIGN_OR_RETURN(
@@ -179,9 +184,9 @@ absl::StatusOr<PackMerge> StageMerge(CommittedState& committed, TransactionValid
     REPOTXN_RETURN_IF_ERROR(staged->StageIndexedPack(copied->name, copied->pack, copied->index, copied->reverse_index));
   } else {
     REPOTXN_ASSIGN_OR_RETURN(const std::vector<ObjectId> ids, IdsOf(indexes, chosen, loose));
-    const auto rewrite = [&] {
-      return MergeWithGit(*fs, *live, *staged, ids, chosen, PackingOptions(committed, live->format(), changes->limit));
-    };
+    objects::ObjectPackingOptions packing = PackingOptions(committed, live->format(), changes->limit);
+    packing.searches_deltas = !changes->is_in_flood || !loose.empty();
+    const auto rewrite = [&] { return MergeWithGit(*fs, *live, *staged, ids, chosen, packing); };
     REPOTXN_ASSIGN_OR_RETURN(packed, validator.RunLongStep(changes, rewrite));
   }
   REPOTXN_RETURN_IF_ERROR(

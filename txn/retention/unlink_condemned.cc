@@ -63,7 +63,10 @@ absl::Status UnlinkCondemned(CommittedState& committed, EntryApplier& applier) {
   const wal::Lsn written = applier.materialized_lsn();
   std::vector<CondemnedFiles::Pack> packs =
       committed.condemned().RemovedUpTo(std::min(written, committed.registry()->OldestReader()));
-  std::erase_if(packs, [&](const auto& pack) { return committed.registry()->OldestUseOf(pack.id) < pack.lsn; });
+  std::erase_if(packs, [&](const auto& pack) {
+    const std::shared_ptr<RepositoryState> state = committed.FindState(pack.id);
+    return committed.registry()->OldestUseOf(pack.id, state != nullptr ? state->objects_removed() : wal::Lsn::Max()) < pack.lsn;
+  });
   while (!packs.empty()) {
     // Those of one repository together, in the order of removals.
     const RepositoryId id = packs.front().id;

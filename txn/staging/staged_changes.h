@@ -126,6 +126,8 @@ struct StagedChanges {
 
   // Set by routine housekeeping: merges, repacks and indexes write in proportion to what changed.
   bool is_incremental = false;
+  // Set with it during a flood of pushes: a merge does as little as keeps the packs few.
+  bool is_in_flood = false;
   // An incremental repack still rewrites every pack that holds an unreachable object.
   bool collects_all_garbage = false;
 

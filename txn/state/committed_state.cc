@@ -354,11 +354,12 @@ absl::StatusOr<std::vector<RepositoryInfo>> CommittedState::ListDeleted(wal::Lsn
 }
 
 absl::StatusOr<std::shared_ptr<const wal::Lsn>> CommittedState::HoldFilesOf(const RepositoryId& id,
-                                                                            wal::Lsn at) {
+                                                                            wal::Lsn at,
+                                                                            Held held) {
   absl::Status failure;
   std::vector<RepositoryId> chain = ChainOf(id, at, &failure);
   REPOTXN_RETURN_IF_ERROR(failure);
-  return registry_->HoldFiles(std::move(chain), at);
+  return registry_->HoldFiles(std::move(chain), at, held);
 }
 
 int64_t CommittedState::DropReplacedVersions() {

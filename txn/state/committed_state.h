@@ -100,7 +100,8 @@ class CommittedState {
   int64_t DropReplacedVersions();
   // Keeps the files that the repository and its pools have at `at` on disk, for as long as the
   // result exists. The caller has a snapshot in use that is not newer than `at`.
-  absl::StatusOr<std::shared_ptr<const wal::Lsn>> HoldFilesOf(const RepositoryId& id, wal::Lsn at);
+  absl::StatusOr<std::shared_ptr<const wal::Lsn>> HoldFilesOf(const RepositoryId& id, wal::Lsn at,
+                                                              Held held = Held::kFiles);
   int64_t OverlayBytes() const { return overlay_bytes_.load(std::memory_order_relaxed); }
 
   wal::Lsn committed_lsn() const { return publisher_->committed_lsn(); }

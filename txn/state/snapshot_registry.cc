@@ -57,19 +57,20 @@ void SnapshotRegistry::LeaveDirectory(wal::Lsn lsn) {
   Drop(lsn, &directories_);
 }
 
-std::shared_ptr<const wal::Lsn> SnapshotRegistry::HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn) {
+std::shared_ptr<const wal::Lsn> SnapshotRegistry::HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn, Held held) {
   {
     const storage::MutexLock lock(&mutex_);
     REPOTXN_DCHECK(OldestUseOfAll() <= lsn);
-    for (const RepositoryId& id : repositories) Add(lsn, &holds_[id]);
+    for (const RepositoryId& id : repositories) Add(lsn, &(held == Held::kFiles ? holds_ : object_holds_)[id]);
   }
-  return {new wal::Lsn(lsn), [this, repositories = std::move(repositories)](const wal::Lsn* held) {
-            const std::unique_ptr<const wal::Lsn> owned(held);
+  return {new wal::Lsn(lsn), [this, held, repositories = std::move(repositories)](const wal::Lsn* kept) {
+            const std::unique_ptr<const wal::Lsn> owned(kept);
             const storage::MutexLock lock(&mutex_);
+            auto& holds = held == Held::kFiles ? holds_ : object_holds_;
             for (const RepositoryId& id : repositories) {
-              Counts& counts = holds_[id];
+              Counts& counts = holds[id];
               Drop(*owned, &counts);
-              if (counts.empty()) holds_.erase(id);
+              if (counts.empty()) holds.erase(id);
             }
           }};
 }
@@ -220,14 +221,19 @@ wal::Lsn SnapshotRegistry::OldestInUse() const {
   const storage::MutexLock lock(&mutex_);
   wal::Lsn oldest = OldestUseOfAll();
   for (const auto& [id, counts] : holds_) oldest = std::min(oldest, counts.front().first);
+  for (const auto& [id, counts] : object_holds_) oldest = std::min(oldest, counts.front().first);
   return oldest;
 }
 
-wal::Lsn SnapshotRegistry::OldestUseOf(const RepositoryId& id) const {
+wal::Lsn SnapshotRegistry::OldestUseOf(const RepositoryId& id, wal::Lsn objects_removed) const {
   if (REPOTXN_PLANT("rest.hold_whole_store")) return OldestInUse();
   const storage::MutexLock lock(&mutex_);
-  const auto held = holds_.find(id);
-  return std::min(OldestUseOfAll(), held == holds_.end() ? wal::Lsn::Max() : held->second.front().first);
+  const auto oldest_in = [&id](const auto& holds) {
+    const auto held = holds.find(id);
+    return held == holds.end() ? wal::Lsn::Max() : held->second.front().first;
+  };
+  const wal::Lsn of_objects = oldest_in(object_holds_);
+  return std::min({OldestUseOfAll(), oldest_in(holds_), of_objects < objects_removed ? of_objects : wal::Lsn::Max()});
 }
 
 }  // namespace repotxn::txn

@@ -39,6 +39,9 @@ namespace repotxn::txn {
 
 class MovableSnapshot;
 
+// What a hold keeps on disk. With kObjects, a pack may go if its repository has lost no object since the hold began.
+enum class Held : bool { kFiles, kObjects };
+
 class SnapshotRegistry {
  public:
   // `committed`: the store's committed LSN; outlives the registry.
@@ -52,7 +55,7 @@ class SnapshotRegistry {
   void LeaveDirectory(wal::Lsn lsn) ABSL_LOCKS_EXCLUDED(mutex_);
   // Keeps the files that `repositories` have at `lsn` until the result is destroyed. The caller has a snapshot in use
   // that is not newer. The result must not outlive the registry.
-  std::shared_ptr<const wal::Lsn> HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn)
+  std::shared_ptr<const wal::Lsn> HoldFiles(std::vector<RepositoryId> repositories, wal::Lsn lsn, Held held = Held::kFiles)
       ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Takes the newest committed LSN as the snapshot of a transaction. The life must outlive Close().
@@ -98,8 +101,9 @@ class SnapshotRegistry {
   wal::Lsn OldestReader() const ABSL_LOCKS_EXCLUDED(mutex_);
   // The same with the directories.
   wal::Lsn OldestInUse() const ABSL_LOCKS_EXCLUDED(mutex_);
-  // The same without the holds that do not cover this repository.
-  wal::Lsn OldestUseOf(const RepositoryId& id) const ABSL_LOCKS_EXCLUDED(mutex_);
+  // The same without the holds that do not cover this repository. A hold of objects counts only if it is older than
+  // `objects_removed`, the last entry by which the repository lost some.
+  wal::Lsn OldestUseOf(const RepositoryId& id, wal::Lsn objects_removed = wal::Lsn::Max()) const ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
   // Sorted by LSN. Snapshots are taken at the end, so a vector allocates and moves little.
@@ -116,6 +120,7 @@ class SnapshotRegistry {
   mutable storage::Mutex mutex_{storage::MutexRank::kRegistry};
   Counts readers_ ABSL_GUARDED_BY(mutex_), directories_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<RepositoryId, Counts> holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
+  absl::flat_hash_map<RepositoryId, Counts> object_holds_ ABSL_GUARDED_BY(mutex_);  // None is empty.
   std::list<TransactionLife*> open_ ABSL_GUARDED_BY(mutex_);  // I1
   std::list<TransactionLife*> spare_ ABSL_GUARDED_BY(mutex_);  // nodes for open_
   absl::flat_hash_map<TransactionId, int> children_ ABSL_GUARDED_BY(mutex_);

@@ -65,5 +65,25 @@ TEST(PackMergeTest, KeepsPacksFewAndCopiesEachObjectSeldom) {
   EXPECT_LT(copied, 20 * pushed);
 }
 
+TEST(PacksToMergeInFloodTest, KeepsPacksFewAndCopiesOncePerTier) {
+  constexpr int64_t kLarge = 4, kFanIn = 16, kPushes = 10'000;
+  std::vector<PackSize> packs;
+  int64_t copied_large = 0;
+  for (int64_t push = 0; push < kPushes; ++push) {
+    packs.push_back({std::to_string(push), 1});
+    const std::vector<std::string> chosen = PacksToMergeInFlood(packs, 2, kLarge, kFanIn);
+    PackSize merged{std::to_string(-push - 1), 0};
+    std::erase_if(packs, [&](const PackSize& pack) {
+      if (std::count(chosen.begin(), chosen.end(), pack.name) == 0) return false;
+      merged.objects += pack.objects;
+      if (pack.objects >= kLarge) copied_large += pack.objects;
+      return true;
+    });
+    if (!chosen.empty()) packs.push_back(merged);
+    ASSERT_LE(std::ssize(packs), 3 * kFanIn);
+  }
+  EXPECT_LE(copied_large, 2 * kPushes);
+}
+
 }  // namespace
 }  // namespace repotxn::objects

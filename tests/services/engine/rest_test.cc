@@ -299,6 +299,27 @@ TEST_P(RestWithGitTest, RecoversFromOneErrorWhileAnIndexIsPutInPlace) {
   EXPECT_EQ(git().Run("ls store/payload"), "");
 }
 
+TEST_P(RestWithGitTest, APinKeepsPrunedObjectsButNoMergedPacks) {
+  Push(4, "refs/heads/topic", 2);
+  auto objects = store().PinObjectsOf(Path("r")).value();
+  auto snapshot = store().PinSnapshot(Path("r")).value();
+  ASSERT_OK(world_.Do(
+      [&](txn::Transaction& txn) { return txn.MergePacks(id_, {.all = true}).status(); }));
+  EXPECT_GT(store().Metrics().packs_condemned, 0);
+  EXPECT_EQ(CondemnedAtRest(), 0);
+
+  DeleteRef("refs/heads/topic");
+  Housekeep("r");
+
+  EXPECT_FALSE(Exists(4));
+  EXPECT_EQ(CondemnedAtRest(), 1);
+  git().Run("git -C " + snapshot->absolute_path() + " rev-list --objects topic");
+  snapshot.reset();
+  EXPECT_EQ(CondemnedAtRest(), 1);
+  objects.reset();
+  EXPECT_EQ(CondemnedAtRest(), 0);
+}
+
 TEST_P(RestWithGitTest, RemovesTemporaryFilesOnceThatWorksAgain) {
   world_.Close();
   ASSERT_OK_AND_ASSIGN(const auto disk, storage::OpenPosixFileSystem(git().path() + "/store"));
