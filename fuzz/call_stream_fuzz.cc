@@ -1,5 +1,5 @@
 // Any bytes as the stream of a long call: what is read does not depend on where the input is cut,
-// and reads the same when it is written again.
+// and reads the same when it is written again. The same bytes also stand for the output of a diff.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -7,8 +7,10 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "admin/base/call_stream.h"
+#include "admin/base/diff_output.h"
 
 namespace repotxn::admin {
 namespace {
@@ -39,5 +41,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const absl::string_view bytes(reinterpret_cast<const char*>(data), size);
   const std::string whole = RewriteCallStream(bytes, size);
   if (RewriteCallStream(bytes, 3) != whole || RewriteCallStream(whole, 7) != whole) std::abort();
+  absl::string_view patch = bytes;
+  for (const auto& file : repotxn::admin::TakeChangedFiles(&patch).value_or(nullptr)) {
+    if (!absl::StrContains(bytes, file.at("path").get<std::string>())) std::abort();
+  }
   return 0;
 }

@@ -82,7 +82,8 @@ absl::StatusOr<std::string> JsonFields::Bytes(const std::string& name) {
   REPOTXN_ASSIGN_OR_RETURN(std::optional<std::string> text, OptionalString(name));
   const std::string hex_name = name + "_hex";
   REPOTXN_ASSIGN_OR_RETURN(const std::optional<std::string> hex, OptionalString(hex_name));
-  if (text.has_value() == hex.has_value()) {
+  if (!text && !hex) return FieldError("missing required field", name);
+  if (text && hex) {
     return FieldError("expected exactly one of the field and its _hex form", name);
   }
   if (text) return *std::move(text);
@@ -116,6 +117,20 @@ absl::StatusOr<std::vector<JsonFields>> JsonFields::Objects(const std::string& n
     list.push_back(JsonFields(item));
   }
   return list;
+}
+
+absl::StatusOr<JsonFields> JsonFields::Object(const std::string& name) {
+  const Json* found = Find(name);
+  if (found == nullptr) return FieldError("missing required field", name);
+  if (!found->is_object()) return FieldError("invalid field: expected an object", name);
+  return JsonFields(*found);
+}
+
+bool JsonFields::Has(const std::string& name) const {
+  for (const auto& field : object_.items()) {
+    if (absl::EqualsIgnoreCase(field.key(), name) || absl::EqualsIgnoreCase(field.key(), name + "_hex")) return true;
+  }
+  return false;
 }
 
 absl::Status JsonFields::Finish() const {

@@ -42,6 +42,12 @@ class JsonFields {
   absl::StatusOr<std::optional<std::vector<std::string>>> OptionalStrings(const std::string& name);
   // An array of objects that must be there.
   absl::StatusOr<std::vector<JsonFields>> Objects(const std::string& name);
+  // An object that must be there.
+  absl::StatusOr<JsonFields> Object(const std::string& name);
+
+  // Whether `name` or `name`_hex is there. That does not count as asking for it.
+  bool Has(const std::string& name) const;
+  const Json& object() const { return object_; }
 
   // OK when every field was asked for.
   absl::Status Finish() const;

@@ -131,6 +131,11 @@ absl::StatusOr<RepositoryId> OpenSame(const Matched& matched, txn::Transaction& 
                                       const txn::RepositoryPath& path) {
   REPOTXN_RETURN_IF_ERROR(matched.call.prefix.Check(path.text()));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, transaction.OpenRepository(path));
+  if (matched.joint != nullptr) {
+    // A repository that the batch itself creates has another id in each attempt.
+    REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryInfo info, transaction.Describe(id));
+    if (info.version == wal::Lsn::Zero()) return id;
+  }
   if (matched.opened.try_emplace(path.text(), id).first->second == id) return id;
   return absl::FailedPreconditionError(absl::StrCat("repository ", path.text(), " was replaced during the request"));
 }
@@ -140,7 +145,8 @@ const std::vector<RouteRule>& AdminRoutes() {
     auto* const all = new std::vector<RouteRule>;
     for (const auto rows : {RepositoryRoutes, RefFormatRoutes, LinkRoutes, TransferRoutes, GroupRoutes, RefRoutes,
                             RefHistoryRoutes, FileRoutes, KeyRoutes, HousekeepingRoutes, ExpungeRoutes, ScrubRoutes,
-                            NodeRoutes, ActivityRoutes, BackupRoutes, OutcomeRoutes, QuotaRoutes}) {
+                            NodeRoutes, ActivityRoutes, BackupRoutes, OutcomeRoutes, QuotaRoutes, ContentRoutes, BranchRoutes,
+                            BatchRoutes, OpenApiRoutes}) {
       for (RouteRule& rule : rows()) all->push_back(std::move(rule));
     }
     return all;
@@ -159,6 +165,11 @@ RouteMatch MatchRoute(absl::string_view method, absl::string_view path) {
   return match;
 }
 
+absl::Status CheckCall(const RouteMatch& match, const Call& call) {
+  REPOTXN_RETURN_IF_ERROR(CheckPrefixRule(match, call.prefix));
+  return CheckShape(*match.rule, call);
+}
+
 Reply AdminApi::Handle(const Call& call) const { return Handle(MatchRoute(call.method, call.path), call, BackupHost()); }
 
 Reply AdminApi::Handle(const RouteMatch& match, const Call& call, const BackupHost& backup_host) const {
@@ -169,12 +180,9 @@ Reply AdminApi::Handle(const RouteMatch& match, const Call& call, const BackupHo
     if (match.is_known_path) reply.status = 405;
     return reply;
   }
-  const absl::Status covered = CheckPrefixRule(match, call.prefix);
-  if (!covered.ok()) return ErrorReply(covered);
-  const absl::Status shape = CheckShape(*rule, call);
-  if (!shape.ok()) return ErrorReply(shape);
+  if (const absl::Status checked = CheckCall(match, call); !checked.ok()) return ErrorReply(checked);
   const auto run = [&] {
-    absl::StatusOr<Reply> result = rule->handler({*store_, call, match.owner, match.item, {}, &backup_host});
+    absl::StatusOr<Reply> result = rule->handler({*store_, call, match.owner, match.item, {}, &backup_host, git_});
     return result.ok() ? *std::move(result) : ErrorReply(result.status());
   };
   Reply reply = rule->traits.on_repeat ? RunWithRequestId(*store_, call, *rule->traits.on_repeat, run) : run();

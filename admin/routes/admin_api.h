@@ -33,11 +33,13 @@ struct RouteMatch {
 const std::vector<RouteRule>& AdminRoutes();
 // `method` and `path` as in a Call.
 RouteMatch MatchRoute(absl::string_view method, absl::string_view path);
+// Whether the caller's prefix allows the route, and the route takes the call's body and parameters. The match has a rule.
+absl::Status CheckCall(const RouteMatch& match, const Call& call);
 
 class AdminApi {
  public:
-  // `store` must outlive it.
-  explicit AdminApi(txn::Store* store) : store_(store) {}
+  // The arguments must outlive it. `git` is as in Matched.
+  explicit AdminApi(txn::Store* store, protocol::Server* git = nullptr) : store_(store), git_(git) {}
 
   // Enforces call.prefix. The caller has checked the right.
   Reply Handle(const Call& call) const;
@@ -46,6 +48,7 @@ class AdminApi {
 
  private:
   txn::Store* const store_;
+  protocol::Server* const git_;
 };
 
 }  // namespace repotxn::admin

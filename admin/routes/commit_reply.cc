@@ -2,15 +2,19 @@
 
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "absl/strings/cord.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "absl/types/optional.h"
 #include "admin/base/bounded_json.h"
 #include "admin/base/error_json.h"
 #include "admin/base/position.h"
+#include "admin/routes/routes.h"
 #include "locks/verdict.h"
+#include "protocol/session/staged_pushes.h"
 #include "storage/base/checksum.h"
 #include "txn/format/request_stamp.h"
 
@@ -44,8 +48,10 @@ std::string CanonicalRequest(const Call& call) {
 
 // Store::Run under the call's request id. Nothing if a different call has committed under that id.
 std::optional<txn::CommitResult> RunCall(txn::Store& store, const Call& call,
-                                         absl::FunctionRef<absl::Status(txn::Transaction&)> body) {
+                                         absl::FunctionRef<absl::Status(txn::Transaction&)> body,
+                                         int retries_max = txn::RunOptions().retries_max) {
   txn::RunOptions options;
+  options.retries_max = retries_max;
   options.begin.request_id = StoredRequestId(call.prefix, call.request_id);
   options.begin.deadline = call.deadline;
   const auto attempt = [&](txn::Transaction& transaction) {
@@ -65,6 +71,23 @@ Reply KeyReusedReply() {
   refused.status = absl::FailedPreconditionError(
       "Idempotency-Key was already used for a different request: expected the same request or a new key");
   return ResultReply(refused, 200);
+}
+
+Reply RunReply(txn::Store& store, const std::optional<txn::CommitResult>& ran, int committed_status) {
+  if (!ran) return KeyReusedReply();
+  const txn::CommitResult& result = *ran;
+  Reply reply = ResultReply(result, committed_status);
+  if (result.committed()) {
+    // What changed nothing has seen something, too.
+    const wal::Lsn seen = result.lsn > wal::Lsn::Zero() ? result.lsn : store.committed_lsn();
+    reply.body["position"] = PositionText(store.incarnation(), seen);
+  }
+  return reply;
+}
+
+Reply JoinedReply(JointWrite& joint, absl::Status staged, int committed_status) {
+  joint.status = std::move(staged);
+  return {joint.status.ok() ? committed_status : HttpStatusOf(joint.status)};
 }
 
 }  // namespace
@@ -101,17 +124,43 @@ Reply ResultReply(const txn::CommitResult& result, int committed_status) {
   return reply;
 }
 
-Reply Commit(txn::Store& store, const Call& call,
-             absl::FunctionRef<absl::Status(txn::Transaction&)> body, int committed_status) {
-  const std::optional<txn::CommitResult> ran = RunCall(store, call, body);
-  if (!ran) return KeyReusedReply();
-  const txn::CommitResult& result = *ran;
-  Reply reply = ResultReply(result, committed_status);
-  if (result.committed()) {
-    // What changed nothing has seen something, too.
-    const wal::Lsn seen = result.lsn > wal::Lsn::Zero() ? result.lsn : store.committed_lsn();
-    reply.body["position"] = PositionText(store.incarnation(), seen);
+Reply Commit(const Matched& matched, absl::FunctionRef<absl::Status(txn::Transaction&)> body, int committed_status) {
+  if (matched.joint != nullptr) return JoinedReply(*matched.joint, body(*matched.joint->transaction), committed_status);
+  return RunReply(matched.store, RunCall(matched.store, matched.call, body), committed_status);
+}
+
+Reply CommitWithPushes(const Matched& matched, absl::FunctionRef<absl::Status(JointWrite&, Json& details)> body,
+                       int committed_status) {
+  Json details = Json::object();
+  if (matched.joint != nullptr) {
+    Reply reply = JoinedReply(*matched.joint, body(*matched.joint, details), committed_status);
+    reply.body = std::move(details);
+    return reply;
   }
+  const Call& call = matched.call;
+  std::optional<protocol::Server> own_server;
+  protocol::StagedPushes pushes(
+      matched.git != nullptr ? matched.git : &own_server.emplace(&matched.store),
+      {.service = protocol::Service::kReceivePack, .actor = call.actor, .origin = call.origin, .deadline = call.deadline});
+  const absl::Time now = absl::Now();
+  TransactionId own_id;
+  absl::Status staged;
+  const auto attempt = [&](txn::Transaction& transaction) {
+    own_id = transaction.id();
+    details = Json::object();
+    pushes.BeginAttempt();
+    JointWrite joint{&transaction, &pushes, now};
+    staged = body(joint, details);
+    return staged.ok() ? pushes.Conclude(transaction) : staged;
+  };
+  const std::optional<txn::CommitResult> ran = RunCall(matched.store, call, attempt, pushes.retries_max());
+  // Otherwise another call with the same request id has won, and the commits that this one has made are not stored.
+  const bool is_own = ran && ran->transaction_id == own_id;
+  pushes.Finish(is_own ? *ran : txn::CommitResult());
+  if (own_server) own_server->Shutdown();
+  Reply reply = RunReply(matched.store, ran, committed_status);
+  if (is_own && (ran->committed() || !staged.ok())) reply.body.update(details);
+  if (is_own && !pushes.messages().empty()) SetBytes(reply.body, "messages", pushes.messages());
   return reply;
 }
 

@@ -22,10 +22,28 @@
 #include "admin/base/call.h"
 #include "txn/store.h"
 
+namespace repotxn::protocol {
+class StagedPushes;
+}  // namespace repotxn::protocol
+
 namespace repotxn::admin {
 
-Reply Commit(txn::Store& store, const Call& call, absl::FunctionRef<absl::Status(txn::Transaction&)> body,
-             int committed_status = 200);
+struct Matched;
+
+// One attempt of a transaction that may hold several writes.
+struct JointWrite {
+  txn::Transaction* transaction;
+  protocol::StagedPushes* pushes;
+  absl::Time time;           // Of the request, so that every attempt makes the same commits.
+  absl::Status status = {};  // Of the write that has joined last.
+};
+
+// In a batch it only stages: the reply has the status and no fields.
+Reply Commit(const Matched& matched, absl::FunctionRef<absl::Status(txn::Transaction&)> body, int committed_status = 200);
+// The same for a body that moves branches as a push does. The reply gets the `messages` of the hooks. It also gets the fields of
+// `details` if that run of the body has committed or failed.
+Reply CommitWithPushes(const Matched& matched, absl::FunctionRef<absl::Status(JointWrite&, Json& details)> body,
+                       int committed_status = 200);
 
 enum class OnRepeat : bool { kRunAgain, kReplay };
 

@@ -51,7 +51,7 @@ absl::StatusOr<Reply> PutFile(const Matched& matched) {
   if (mode) {
     REPOTXN_ASSIGN_OR_RETURN(file.mode, ParseMode(*mode));
   }
-  return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+  return Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
     if (!mode) {
       REPOTXN_ASSIGN_OR_RETURN(file.mode, CurrentFileMode(transaction, id, matched.item));
@@ -61,7 +61,7 @@ absl::StatusOr<Reply> PutFile(const Matched& matched) {
 }
 
 absl::StatusOr<Reply> DeleteFile(const Matched& matched) {
-  return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+  return Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
     const absl::Status removed = transaction.RemoveFile(id, matched.item);
     if (!absl::IsNotFound(removed)) return removed;
@@ -94,8 +94,8 @@ std::vector<RouteRule> FileRoutes() {
   return {
       {"GET", "repositories/-/files", ListFiles, kRead, kOwner, {.query = {"below"}}},
       {"GET", "repositories/-/files/*", GetFile, kRead, kOwner},
-      {"PUT", "repositories/-/files/*", PutFile, kAdmin, kOwner, {.takes_body = true}},
-      {"DELETE", "repositories/-/files/*", DeleteFile, kAdmin, kOwner},
+      {"PUT", "repositories/-/files/*", PutFile, kAdmin, kOwner, InBatch({.takes_body = true})},
+      {"DELETE", "repositories/-/files/*", DeleteFile, kAdmin, kOwner, InBatch()},
   };
 }
 

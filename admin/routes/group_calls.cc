@@ -29,7 +29,7 @@ absl::StatusOr<Reply> ListGroup(const Matched& matched) {
 
 absl::StatusOr<Reply> RemoveGroup(const Matched& matched) {
   REPOTXN_RETURN_IF_ERROR(matched.call.prefix.Check(matched.item));
-  return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) {
+  return Commit(matched, [&](txn::Transaction& transaction) {
     return transaction.RemoveGroup(matched.item);
   });
 }
@@ -42,7 +42,7 @@ std::vector<RouteRule> GroupRoutes() {
   return {
       {"GET", "groups", ListGroup, kRead, kHandler},
       {"GET", "groups/*", ListGroup, kRead, kHandler},
-      {"DELETE", "groups/*", RemoveGroup, kAdmin, kHandler},
+      {"DELETE", "groups/*", RemoveGroup, kAdmin, kHandler, InBatch()},
   };
 }
 

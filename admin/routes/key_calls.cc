@@ -49,14 +49,14 @@ absl::StatusOr<Reply> Put(const Matched& matched, SpaceOf space_of, const std::s
   REPOTXN_ASSIGN_OR_RETURN(JsonFields fields, JsonFields::Parse(matched.call.body));
   REPOTXN_ASSIGN_OR_RETURN(const std::string value, fields.Bytes("value"));
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+  return Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const txn::KeySpace space, space_of(matched, transaction));
     return transaction.PutKey(space, key, value);
   });
 }
 
 absl::StatusOr<Reply> Delete(const Matched& matched, SpaceOf space_of, const std::string& key) {
-  return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+  return Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const txn::KeySpace space, space_of(matched, transaction));
     return transaction.DeleteKey(space, key);
   });
@@ -116,14 +116,14 @@ std::vector<RouteRule> KeyRoutes() {
   const RouteTraits remove = {.query = {"key"}};
   return {
       {"GET", "keys", StoreKeys, kRead, kStore, read},
-      {"PUT", "keys", StoreKeys, kAdmin, kStore, put},
-      {"DELETE", "keys", StoreKeys, kAdmin, kStore, remove},
+      {"PUT", "keys", StoreKeys, kAdmin, kStore, InBatch(put)},
+      {"DELETE", "keys", StoreKeys, kAdmin, kStore, InBatch(remove)},
       {"GET", "partitions/-/keys", PartitionKeys, kRead, kStore, read},
-      {"PUT", "partitions/-/keys", PartitionKeys, kAdmin, kStore, put},
-      {"DELETE", "partitions/-/keys", PartitionKeys, kAdmin, kStore, remove},
+      {"PUT", "partitions/-/keys", PartitionKeys, kAdmin, kStore, InBatch(put)},
+      {"DELETE", "partitions/-/keys", PartitionKeys, kAdmin, kStore, InBatch(remove)},
       {"GET", "repositories/-/keys", RepositoryKeys, kRead, kOwner, read},
-      {"PUT", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, put},
-      {"DELETE", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, remove},
+      {"PUT", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, InBatch(put)},
+      {"DELETE", "repositories/-/keys", RepositoryKeys, kAdmin, kOwner, InBatch(remove)},
   };
 }
 

@@ -24,7 +24,7 @@ absl::StatusOr<Reply> ForkRepository(const Matched& matched) {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId source, OpenOwner(matched, transaction));
     return transaction.ForkRepository(source, path, options).status();
   };
-  Reply reply = Commit(matched.store, matched.call, body, 201);
+  Reply reply = Commit(matched, body, 201);
   AddNewRowAt(matched, path, reply);
   return reply;
 }
@@ -38,7 +38,7 @@ absl::StatusOr<Reply> CreatePool(const Matched& matched) {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId member, OpenOwner(matched, transaction));
     return transaction.CreatePool(member, path).status();
   };
-  Reply reply = Commit(matched.store, matched.call, body, 201);
+  Reply reply = Commit(matched, body, 201);
   AddRowAt(matched, path, reply);
   return reply;
 }
@@ -53,7 +53,7 @@ absl::StatusOr<Reply> LinkAlternate(const Matched& matched) {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId pool, OpenSame(matched, transaction, path));
     return transaction.LinkAlternate(member, pool);
   };
-  return Commit(matched.store, matched.call, body, 201);
+  return Commit(matched, body, 201);
 }
 
 // The pool of a network cannot be opened by its path, and is outside every prefix.
@@ -74,7 +74,7 @@ absl::StatusOr<Reply> UnlinkAlternate(const Matched& matched) {
     REPOTXN_RETURN_IF_ERROR(matched.store.ref_history()->KeepObjects(transaction, member));
     return transaction.UnlinkAlternate(member, pool);
   };
-  return Commit(matched.store, matched.call, body);
+  return Commit(matched, body);
 }
 
 absl::StatusOr<Reply> ConvertToNetwork(const Matched& matched) {
@@ -102,7 +102,7 @@ absl::StatusOr<Reply> PutSharing(const Matched& matched) {
   if (!given.ok()) return FieldError("invalid state of sharing: expected on (true) or off (false)", "sharing");
   const bool is_sharing = *given;
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  Reply reply = Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+  Reply reply = Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
     return txn::SetSharing(transaction, id, is_sharing);
   });
@@ -116,14 +116,14 @@ std::vector<RouteRule> LinkRoutes() {
   using enum Right;
   using enum PrefixRule;
   return {
-      {"POST", "repositories/-/fork", ForkRepository, kAdmin, kOwner, {.takes_body = true}},
+      {"POST", "repositories/-/fork", ForkRepository, kAdmin, kOwner, InBatch({.takes_body = true})},
       {"POST", "repositories/-/network", ConvertToNetwork, kAdmin, kStore,
        {.kind = CallKind::kLong, .on_repeat = OnRepeat::kReplay}},
       {"GET", "repositories/-/sharing", GetSharing, kRead, kOwner},
-      {"PUT", "repositories/-/sharing", PutSharing, kAdmin, kOwner, {.takes_body = true}},
-      {"POST", "repositories/-/pool", CreatePool, kAdmin, kOwner, {.takes_body = true}},
-      {"POST", "repositories/-/alternates", LinkAlternate, kAdmin, kOwner, {.takes_body = true}},
-      {"DELETE", "repositories/-/alternates", UnlinkAlternate, kAdmin, kOwner, {.query = {"pool"}}},
+      {"PUT", "repositories/-/sharing", PutSharing, kAdmin, kOwner, InBatch({.takes_body = true})},
+      {"POST", "repositories/-/pool", CreatePool, kAdmin, kOwner, InBatch({.takes_body = true})},
+      {"POST", "repositories/-/alternates", LinkAlternate, kAdmin, kOwner, InBatch({.takes_body = true})},
+      {"DELETE", "repositories/-/alternates", UnlinkAlternate, kAdmin, kOwner, InBatch({.query = {"pool"}})},
   };
 }
 

@@ -26,11 +26,10 @@ absl::StatusOr<Reply> GetQuota(const Matched& matched) {
 }
 
 Reply CommitQuota(const Matched& matched, std::optional<int64_t> bytes) {
-  Reply reply =
-      Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
-        REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
-        return txn::SetQuota(transaction, id, bytes);
-      });
+  Reply reply = Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
+    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
+    return txn::SetQuota(transaction, id, bytes);
+  });
   if (reply.ok()) reply.body["quota_bytes"] = QuotaJson(bytes);
   return reply;
 }
@@ -58,8 +57,8 @@ std::vector<RouteRule> QuotaRoutes() {
   return {
       // Pushes reserve their shares on the node that owns the log.
       {"GET", "repositories/-/quota", GetQuota, kRead, kOwner, {.prefers_owner = true}},
-      {"PUT", "repositories/-/quota", PutQuota, kAdmin, kOwner, {.takes_body = true}},
-      {"DELETE", "repositories/-/quota", DeleteQuota, kAdmin, kOwner},
+      {"PUT", "repositories/-/quota", PutQuota, kAdmin, kOwner, InBatch({.takes_body = true})},
+      {"DELETE", "repositories/-/quota", DeleteQuota, kAdmin, kOwner, InBatch()},
   };
 }
 

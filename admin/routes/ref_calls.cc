@@ -24,24 +24,6 @@ absl::StatusOr<RefName> NameOf(const Matched& matched) {
   return RefName::Parse(absl::StrCat("refs/", matched.item));
 }
 
-// "absent", "ref: <name>" or an object id in hex: as RefValue::ToString() writes it.
-absl::StatusOr<RefValue> ParseRefValue(const std::string& text) {
-  if (absl::EqualsIgnoreCase(text, "absent")) return RefValue::Absent();
-  absl::string_view rest = text;
-  if (absl::ConsumePrefix(&rest, "ref: ")) {
-    REPOTXN_ASSIGN_OR_RETURN(RefName target, RefName::Parse(rest));
-    if (target.IsHead()) {
-      return absl::InvalidArgumentError("invalid symbolic ref target: expected a name under refs/");
-    }
-    return RefValue::Symbolic(std::move(target));
-  }
-  const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(text);
-  if (!oid.ok()) {
-    return FieldError("invalid ref value: expected 'absent', 'ref: NAME' or an object id", "value");
-  }
-  return RefValue::Object(*oid);
-}
-
 Json ToJson(const RefName& name, const RefValue& value) {
   Json item;
   SetBytes(item, "name", name.text());
@@ -68,7 +50,7 @@ absl::StatusOr<RefUpdate> ReadUpdate(RefName name, JsonFields& fields) {
 }
 
 Reply Update(const Matched& matched, const std::vector<RefUpdate>& updates) {
-  return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+  return Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
     for (const RefUpdate& update : updates) {
       REPOTXN_RETURN_IF_ERROR(transaction.UpdateRef(id, update));
@@ -139,7 +121,7 @@ absl::StatusOr<Reply> DeleteRef(const Matched& matched) {
     REPOTXN_ASSIGN_OR_RETURN(update.expected, ParseRefValue(expected->second));
   }
   // Deleting what is not there changes nothing, and is told.
-  return Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+  return Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
     REPOTXN_ASSIGN_OR_RETURN(const RefValue found, transaction.ReadRef(id, update.name));
     if (found.is_absent() && !update.expected) return absl::NotFoundError("ref does not exist");
@@ -167,17 +149,34 @@ absl::StatusOr<Reply> UpdateRefs(const Matched& matched) {
 
 }  // namespace
 
+absl::StatusOr<RefValue> ParseRefValue(const std::string& text) {
+  if (absl::EqualsIgnoreCase(text, "absent")) return RefValue::Absent();
+  absl::string_view rest = text;
+  if (absl::ConsumePrefix(&rest, "ref: ")) {
+    REPOTXN_ASSIGN_OR_RETURN(RefName target, RefName::Parse(rest));
+    if (target.IsHead()) {
+      return absl::InvalidArgumentError("invalid symbolic ref target: expected a name under refs/");
+    }
+    return RefValue::Symbolic(std::move(target));
+  }
+  const absl::StatusOr<ObjectId> oid = ObjectId::FromHex(text);
+  if (!oid.ok()) {
+    return FieldError("invalid ref value: expected 'absent', 'ref: NAME' or an object id", "value");
+  }
+  return RefValue::Object(*oid);
+}
+
 std::vector<RouteRule> RefRoutes() {
   using enum Right;
   using enum PrefixRule;
   return {
       {"GET", "repositories/-/head", GetHead, kRead, kOwner},
-      {"PUT", "repositories/-/head", SetHead, kAdmin, kOwner, {.takes_body = true}},
+      {"PUT", "repositories/-/head", SetHead, kAdmin, kOwner, InBatch({.takes_body = true})},
       {"GET", "repositories/-/refs", ListRefs, kRead, kOwner, {.query = {"prefix", "after", "limit"}}},
-      {"POST", "repositories/-/refs", UpdateRefs, kAdmin, kOwner, {.takes_body = true}},
+      {"POST", "repositories/-/refs", UpdateRefs, kAdmin, kOwner, InBatch({.takes_body = true})},
       {"GET", "repositories/-/refs/*", GetRef, kRead, kOwner},
-      {"PUT", "repositories/-/refs/*", PutRef, kAdmin, kOwner, {.takes_body = true}},
-      {"DELETE", "repositories/-/refs/*", DeleteRef, kAdmin, kOwner, {.query = {"expected"}}},
+      {"PUT", "repositories/-/refs/*", PutRef, kAdmin, kOwner, InBatch({.takes_body = true})},
+      {"DELETE", "repositories/-/refs/*", DeleteRef, kAdmin, kOwner, InBatch({.query = {"expected"}})},
   };
 }
 

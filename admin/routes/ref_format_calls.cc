@@ -31,7 +31,7 @@ absl::StatusOr<Reply> MigrateRepository(const Matched& matched) {
     is_changed = before != format;
     return transaction.SetRefFormat(id, format);
   };
-  Reply reply = Commit(matched.store, matched.call, body);
+  Reply reply = Commit(matched, body);
   if (!reply.ok() || !reply.body.contains("lsn")) return reply;
   reply.body["path"] = path.text();
   reply.body["ref_format"] = std::string(RefFormatName(format));

@@ -147,7 +147,7 @@ absl::StatusOr<Reply> RestoreRefs(const Matched& matched) {
           absl::StrCat("repository ", matched.owner, " is read-only"));
     return Reply{200, {{"dry_run", true}, {"changes", RefTransitionsToJson(changes)}}};
   }
-  Reply reply = Commit(matched.store, matched.call, stage);
+  Reply reply = Commit(matched, stage);
   if (reply.body.value("outcome", "") != "committed") return reply;
   if (!matched.call.request_id.empty()) {
     // The call may repeat an earlier one, whose changes only the history knows.

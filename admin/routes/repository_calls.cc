@@ -120,7 +120,7 @@ absl::StatusOr<Reply> CreateRepository(const Matched& matched) {
     return ensure ? transaction.EnsureRepository(path, options).status()
                   : transaction.CreateRepository(path, options).status();
   };
-  Reply reply = Commit(matched.store, matched.call, body, 201);
+  Reply reply = Commit(matched, body, 201);
   AddNewRowAt(matched, path, reply);
   return reply;
 }
@@ -165,7 +165,7 @@ absl::StatusOr<Reply> DeleteRepository(const Matched& matched) {
     const absl::Status deleted = transaction.DeleteRepository(id);
     return absl::IsFailedPrecondition(deleted) ? WithBorrowers(deleted, transaction, id, matched.call.prefix) : deleted;
   };
-  Reply reply = Commit(matched.store, matched.call, body);
+  Reply reply = Commit(matched, body);
   if (reply.ok() && !id_text.empty()) reply.body["id"] = id_text;
   return reply;
 }
@@ -177,7 +177,7 @@ absl::StatusOr<Reply> UndeleteRepository(const Matched& matched) {
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, RepositoryId::FromHex(id_text));
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, path_text));
-  Reply reply = Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+  Reply reply = Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     // This reads a state no older than the snapshot. If the row has changed since the snapshot, the commit conflicts.
     REPOTXN_RETURN_IF_ERROR(CheckDeletedIsCovered(matched, id));
     return transaction.UndeleteRepository(id, path);
@@ -223,7 +223,7 @@ absl::StatusOr<Reply> MoveRepository(const Matched& matched) {
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
   REPOTXN_ASSIGN_OR_RETURN(const txn::RepositoryPath path, NewPath(matched, to));
   Reply reply =
-      Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+      Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
         REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
         return transaction.MoveRepository(id, path);
       });
@@ -245,7 +245,7 @@ absl::StatusOr<Reply> PutReadOnly(const Matched& matched) {
   if (!given.ok()) return FieldError("invalid state of the read-only switch: expected on (true) or off (false)", "read_only");
   const bool read_only = *given;
   REPOTXN_RETURN_IF_ERROR(fields.Finish());
-  Reply reply = Commit(matched.store, matched.call, [&](txn::Transaction& transaction) -> absl::Status {
+  Reply reply = Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
     return txn::SetReadOnly(transaction, id, read_only);
   });
@@ -293,15 +293,15 @@ std::vector<RouteRule> RepositoryRoutes() {
   using enum PrefixRule;
   return {
       {"GET", "repositories", ListRepositories, kRead, kHandler, {.query = {"prefix", "after", "limit", "ref_formats"}}},
-      {"POST", "repositories", CreateRepository, kAdmin, kHandler, {.takes_body = true}},
+      {"POST", "repositories", CreateRepository, kAdmin, kHandler, InBatch({.takes_body = true})},
       {"GET", "repositories/*", ShowRepository, kRead, kItem},
-      {"DELETE", "repositories/*", DeleteRepository, kAdmin, kItem},
+      {"DELETE", "repositories/*", DeleteRepository, kAdmin, kItem, InBatch()},
       {"GET", "deleted", ListDeletedRepositories, kRead, kHandler},
       {"POST", "purge", PurgeRepository, kAdmin, kHandler, {.takes_body = true, .on_repeat = OnRepeat::kReplay}},
-      {"POST", "undelete", UndeleteRepository, kAdmin, kHandler, {.takes_body = true}},
-      {"POST", "repositories/-/move", MoveRepository, kAdmin, kOwner, {.takes_body = true}},
+      {"POST", "undelete", UndeleteRepository, kAdmin, kHandler, InBatch({.takes_body = true})},
+      {"POST", "repositories/-/move", MoveRepository, kAdmin, kOwner, InBatch({.takes_body = true})},
       {"GET", "repositories/-/read-only", GetReadOnly, kRead, kOwner},
-      {"PUT", "repositories/-/read-only", PutReadOnly, kAdmin, kOwner, {.takes_body = true}},
+      {"PUT", "repositories/-/read-only", PutReadOnly, kAdmin, kOwner, InBatch({.takes_body = true})},
   };
 }
 

@@ -19,6 +19,10 @@
 #include "txn/repository_path.h"
 #include "txn/store.h"
 
+namespace repotxn::protocol {
+class Server;
+}  // namespace repotxn::protocol
+
 namespace repotxn::admin {
 
 struct BackupHost;
@@ -33,6 +37,10 @@ struct Matched {
   // What each path named when OpenSame() first opened it.
   mutable std::map<std::string, RepositoryId> opened = {};
   const BackupHost* backup_host = nullptr;
+  // The server whose hooks commits and merges pass. Null: one with the default options.
+  protocol::Server* git = nullptr;
+  // The batch that the call is a part of, or null.
+  JointWrite* joint = nullptr;
 };
 
 // How a call travels. All but kShort can report progress and be cancelled, and have no time limit.
@@ -64,14 +72,23 @@ struct RouteTraits {
   bool prefers_owner = false;
   // A cluster node adds the nodes and risks of the cluster to the reply.
   bool shows_cluster = false;
+  // It is limited like a fetch or a push, even if it is a download.
+  bool is_content = false;
+  // It can be part of a batch. Its handler has no effect but one call of Commit(), and may run again.
+  bool joins_batch = false;
 };
+
+inline RouteTraits InBatch(RouteTraits traits = {}) {
+  traits.joins_batch = true;
+  return traits;
+}
 
 struct RouteRule {
   const char* method;
   // The path without what stands before "/-/". It ends in "/*" if an item follows.
   const char* resource;
   absl::StatusOr<Reply> (*handler)(const Matched& matched);
-  // A write runs no hook and ignores the repository's push settings, so each one needs kAdmin.
+  // A write needs kAdmin, unless it passes the hooks and the repository's push settings.
   Right needs;
   PrefixRule prefix_rule;
   RouteTraits traits = {};
@@ -95,11 +112,17 @@ std::vector<RouteRule> NodeRoutes();
 std::vector<RouteRule> ActivityRoutes();
 std::vector<RouteRule> BackupRoutes();
 std::vector<RouteRule> OutcomeRoutes();
+std::vector<RouteRule> ContentRoutes();
+std::vector<RouteRule> BranchRoutes();
+std::vector<RouteRule> BatchRoutes();
+std::vector<RouteRule> OpenApiRoutes();
 
 // A query parameter; `fallback` when absent.
 std::string QueryOr(const Call& call, const std::string& name, const std::string& fallback);
 // `limit`, from 1 to 1000; 100 when absent.
 absl::StatusOr<int> LimitOf(const Call& call);
+// "absent", "ref: <name>" or an object id in hex: as RefValue::ToString() writes it.
+absl::StatusOr<refs::RefValue> ParseRefValue(const std::string& text);
 // Path of a repository that is to be made: "api" and what is below it belong to this interface.
 absl::StatusOr<txn::RepositoryPath> NewPath(const std::string& text);
 // The same; kPermissionDenied outside the caller's prefix.

@@ -33,7 +33,7 @@ absl::StatusOr<Reply> SendPages(VerbContext& context, const AdminVerb& verb, adm
     REPOTXN_ASSIGN_OR_RETURN(Reply page, context.Send(call));
     if (!page.ok()) return page;
     for (Json& item : page.body[verb.output.list]) all.body[verb.output.list].push_back(std::move(item));
-    left -= kPageMax;
+    left -= static_cast<int>(page.body[verb.output.list].size());
     if (!page.body.contains("next") || (is_bounded && left <= 0)) {
       if (page.body.contains("next")) all.body["next"] = page.body["next"];
       return all;
@@ -70,25 +70,30 @@ absl::StatusOr<Reply> Send(VerbContext& context, const CommandLine& command) {
 absl::Status ReadContent(AdminArguments& arguments) {
   const auto option = arguments.options.find(std::string(kContentOf));
   if (option == arguments.options.end()) return absl::OkStatus();
-  std::ifstream file(option->second, std::ios::binary);
-  // The bound also ends the reading of a device such as /dev/zero.
-  std::string content(admin::kBodyBytesMax + 1, '\0');
-  if (file.is_open()) file.read(content.data(), std::ssize(content));
-  if (!file.is_open() || file.bad()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("cannot read ", option->second, ": ", std::generic_category().message(errno)));
-  }
-  content.resize(static_cast<size_t>(file.gcount()));
-  if (content.size() > admin::kBodyBytesMax) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(option->second, " is too large: expected at most ", admin::kBodyBytesMax, " bytes"));
-  }
+  REPOTXN_ASSIGN_OR_RETURN(std::string content, ReadLocalFile(option->second));
   arguments.options.erase(option);
   arguments.operands.push_back(std::move(content));
   return absl::OkStatus();
 }
 
 }  // namespace
+
+absl::StatusOr<std::string> ReadLocalFile(const std::string& path) {
+  std::ifstream file(path, std::ios::binary);
+  // The bound also ends the reading of a device such as /dev/zero.
+  std::string content(admin::kBodyBytesMax + 1, '\0');
+  if (file.is_open()) file.read(content.data(), std::ssize(content));
+  if (!file.is_open() || file.bad()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("cannot read ", path, ": ", std::generic_category().message(errno)));
+  }
+  content.resize(static_cast<size_t>(file.gcount()));
+  if (content.size() > admin::kBodyBytesMax) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(path, " is too large: expected at most ", admin::kBodyBytesMax, " bytes"));
+  }
+  return content;
+}
 
 Outcome RunAdminVerb(CommandLine command, const std::string& root, std::ostream& out, std::ostream& err) {
   if (absl::Status read = ReadContent(command.arguments); !read.ok()) return {ExitCode::kUsage, read};

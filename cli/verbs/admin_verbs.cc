@@ -31,14 +31,6 @@ using CallOr = absl::StatusOr<Call>;
 
 constexpr int64_t kGraceDaysMax = 36'500;
 
-// Bytes as a field of a body: what is not UTF-8 travels as hex.
-Json BytesField(const std::string& name, const std::string& bytes) {
-  Json field;
-  admin::SetBytes(field, name, bytes);
-  if (field.contains(name + "_hex")) field.erase(name);
-  return field;
-}
-
 Call Of(const std::string& method, const std::string& path, const Arguments& arguments) {
   Call call;
   call.method = method;
@@ -309,6 +301,13 @@ absl::Status CheckOption(const std::string& name, std::string& value) {
 }
 
 }  // namespace
+
+Json BytesField(const std::string& name, const std::string& bytes) {
+  Json field;
+  admin::SetBytes(field, name, bytes);
+  if (field.contains(name + "_hex")) field.erase(name);
+  return field;
+}
 
 std::string AdminArguments::Operand(size_t index) const {
   return index < operands.size() ? operands[index] : "";

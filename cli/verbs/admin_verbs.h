@@ -35,6 +35,9 @@ struct AdminArguments {
   std::string Option(const std::string& name) const;
 };
 
+// Bytes as a field of a body: what is not UTF-8 travels as hex.
+admin::Json BytesField(const std::string& name, const std::string& bytes);
+
 class VerbContext;
 struct Outcome;
 

@@ -72,6 +72,10 @@ class VerbContext {
 Outcome RunAdminVerb(CommandLine command, const std::string& root, std::ostream& out,
                      std::ostream& err);
 
+// Reads a file of this machine for the body of a call. kInvalidArgument if it cannot be read or is
+// too large for one.
+absl::StatusOr<std::string> ReadLocalFile(const std::string& path);
+
 // Where a verb keeps scratch data on this machine.
 std::string TemporaryDirectory();
 

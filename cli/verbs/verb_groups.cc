@@ -13,8 +13,8 @@ namespace {
 // The groups merged into one.
 VerbGroup MergeVerbGroups() {
   VerbGroup all = {{}, CommonVerbOptions()};
-  for (const auto rows : {BasicVerbs, SetupVerbs, TransferVerbs, RefHistoryVerbs, ExpungeVerbs,
-                          BackupVerbs, ActivityVerbs}) {
+  for (const auto rows : {BasicVerbs, ContentVerbs, SetupVerbs, TransferVerbs, RefHistoryVerbs,
+                          ExpungeVerbs, BackupVerbs, ActivityVerbs}) {
     VerbGroup group = rows();
     for (const admin::OptionSpec& option : group.options) {
       for (AdminVerb& verb : group.verbs) {

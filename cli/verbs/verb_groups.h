@@ -22,6 +22,9 @@ struct VerbGroup {
 // Repositories, refs, files, keys, housekeeping and the cluster.
 VerbGroup BasicVerbs();
 
+// Reading and writing commits, and batches.
+VerbGroup ContentVerbs();
+
 // Setting a cluster up.
 VerbGroup SetupVerbs();
 

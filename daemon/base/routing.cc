@@ -70,7 +70,8 @@ Route RestRouteOf(absl::string_view method, absl::string_view path,
       rule.needs > Right::kRead && !traits.is_local && traits.kind != admin::CallKind::kDownload;
   route.is_node_local = traits.is_local;
   route.prefers_owner = traits.prefers_owner;
-  route.is_long = traits.kind != admin::CallKind::kShort;
+  route.is_long = traits.kind != admin::CallKind::kShort && !traits.is_content;
+  route.is_content = traits.is_content;
   route.streams_body = traits.kind == admin::CallKind::kUpload;
   if (rule.prefix_rule == admin::PrefixRule::kOwner) route.repository = route.match.owner;
   if (rule.prefix_rule == admin::PrefixRule::kItem) route.repository = route.match.item;

@@ -60,6 +60,8 @@ struct Route {
   bool prefers_owner = false;
   // It may take any time, and its request or response may be a stream (daemon/routes/long_call.h).
   bool is_long = false;
+  // It reads or writes commits through the API, and is limited like a fetch or a push.
+  bool is_content = false;
   // Its body is not JSON, and is read while it arrives.
   bool streams_body = false;
   // The repository that the URL names, or empty. Not validated. For a Git route it is as in the

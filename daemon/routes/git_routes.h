@@ -26,6 +26,7 @@ class GitRoutes {
   // Answers POST git-receive-pack. `actor` is who pushes, for the log; may be empty.
   void Push(const txn::RepositoryPath& path, absl::string_view actor, const HttpRequest& request,
             const BodyReader& body, ResponseWriter& out);
+  protocol::Server* server() { return &server_; }
   protocol::FetchMetrics Metrics() const { return server_.Metrics(); }
   // Commits what the background jobs of hooks have written, and lets go of all pinned snapshots;
   // before the store closes.

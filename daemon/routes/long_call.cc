@@ -60,11 +60,17 @@ bool LongCall::IsLineDue(absl::Duration period) const {
 absl::Status LongCall::Send(absl::string_view bytes) {
   if (!is_started_) {
     // The header keeps nginx from holding back the lines.
-    out_.Start(200, stream_type_.empty() ? "application/octet-stream" : stream_type_,
-               {{"Cache-Control", "no-store"}, {"X-Accel-Buffering", "no"}});
+    HeaderList headers = {{"Cache-Control", "no-store"}, {"X-Accel-Buffering", "no"}};
+    if (kind_ == admin::CallKind::kDownload) {
+      // Whoever may push has chosen these bytes, so a browser must never run them.
+      headers.insert(headers.end(), {{"X-Content-Type-Options", "nosniff"},
+                                     {"Content-Security-Policy", "default-src 'none'; sandbox"},
+                                     {"Content-Disposition", "attachment"}});
+    }
+    out_.Start(200, stream_type_.empty() ? "application/octet-stream" : stream_type_, headers);
     is_started_ = true;
   }
-  return out_.Write(bytes);
+  return bytes.empty() ? absl::OkStatus() : out_.Write(bytes);
 }
 
 void LongCall::Report(const storage::Progress& progress) {
@@ -120,7 +126,9 @@ void LongCall::Watch() {
 void LongCall::Finish(const admin::Reply& reply) {
   watcher_.Stop();
   const storage::MutexLock lock(&mutex_);
-  if (!is_started_) return ReplyJson(reply, out_);
+  // A download may be empty.
+  if (!is_started_ && !(kind_ == admin::CallKind::kDownload && reply.ok() && Send("").ok()))
+    return ReplyJson(reply, out_);
   // The access log cannot tell a failure from the status, which is 200 by now.
   if (!reply.ok()) out_.notes().result = reply.status >= 500 ? "error" : kResultRefused;
   NoteReply(reply.body, &out_.notes());

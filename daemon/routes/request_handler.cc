@@ -76,7 +76,7 @@ admin::BackupHost BackupHostOf(const ServerOptions& options, ClusterRole* cluste
   return host;
 }
 
-std::string RepositoryForLog(const Route& route) {
+std::string RepositoryPathOf(const Route& route) {
   if (!route.is_git()) return route.repository;
   const auto path = txn::RepositoryPath::ParseUrl(route.repository);
   return path.ok() ? path->text() : "";
@@ -100,8 +100,8 @@ RequestHandler::RequestHandler(const ServerOptions& options, const Authorizer* a
       body_bytes_max_(options.http.body_bytes_max),
       packing_timeout_(options.packing_timeout),
       append_metrics_(std::move(append_metrics)),
-      rest_(store, BackupHostOf(options, cluster), cluster),
-      git_(store, {.push = ReceiveOptions(options), .fetch = options.fetch}, cluster) {}
+      git_(store, {.push = ReceiveOptions(options), .fetch = options.fetch}, cluster),
+      rest_(store, git_.server(), BackupHostOf(options, cluster), cluster) {}
 
 std::vector<LaneLimits> RequestHandler::Lanes(const ServerOptions& options) {
   return {{.running_max = options.pushes_max},
@@ -142,6 +142,8 @@ Admission RequestHandler::Schedule(const Route& route, const HttpRequest& reques
       // Git starts a request of unknown length once its buffer is full, and may only then pack.
       if (request.Header("content-length").empty()) admission.body_pause_max = packing_timeout_;
     }
+  } else if (route.is_content) {
+    admission.lane = route.is_read ? kFetchLane : kPushLane;
   } else if (route.is_long) {
     admission = {.lane = kLongLane,
                  .buffered_bytes = route.streams_body ? 0 : admission.buffered_bytes,
@@ -174,7 +176,7 @@ void RequestHandler::Handle(const HttpRequest& request, const BodyReader& body,
   const Authorization authorization = authorizer_->Authorize(request, route);
   const Caller& caller = authorization.caller;
   out.notes().user = caller.name;
-  out.notes().repository = RepositoryForLog(route);
+  out.notes().repository = RepositoryPathOf(route);
   if (!authorization.status.ok()) {
     out.notes().detail = std::string(authorization.status.message());
     ReplyDenied(authorization.status, out);
@@ -199,10 +201,10 @@ void RequestHandler::Serve(const Route& route, const Caller& caller, const HttpR
     Dispatch(route, caller, request, input, output);
   };
   if (!route.is_read) return dispatch(body, out);
-  if (route.kind == RequestKind::kFetch) {
+  if (route.kind == RequestKind::kFetch || route.is_content) {
     // A response in the spool has copies of objects, even if another node made it. An expunge must
     // see it as a reader.
-    const auto path = txn::RepositoryPath::ParseUrl(route.repository);
+    const auto path = txn::RepositoryPath::Parse(RepositoryPathOf(route));
     if (path.ok()) out.KeepUntilSent(store_->KeepFilesOf(*path).value_or(nullptr));
   }
   if (const absl::Status read = Read(route, request, body, out, dispatch); !read.ok()) {

@@ -58,8 +58,8 @@ class RequestHandler {
   const int64_t body_bytes_max_;
   const absl::Duration packing_timeout_;
   const std::function<void(std::string*)> append_metrics_;
-  RestApi rest_;
   GitRoutes git_;
+  RestApi rest_;
   RequestMetrics requests_;
 };
 

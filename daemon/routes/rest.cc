@@ -3,11 +3,13 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "admin/base/bounded_json.h"
+#include "admin/routes/openapi.h"
 #include "daemon/base/error_reply.h"
 #include "daemon/routes/long_call.h"
 #include "http/url.h"
@@ -76,6 +78,15 @@ void RestApi::Handle(const admin::RouteMatch& match, const Caller& caller, const
     if (reply.ok()) cluster_->AddToStatus(reply.body);
     return ReplyJson(reply, out);
   }
+  if (cluster_ != nullptr && call.path == admin::kOpenApiResource) {
+    std::vector<admin::RouteRule> rules;
+    for (const ClusterRoute& route : cluster_->routes()) {
+      rules.push_back({route.method, route.path, nullptr, route.needs, admin::PrefixRule::kStore});
+    }
+    admin::Reply reply = api_.Handle(match, call, backup_host_);
+    if (reply.ok()) admin::DescribeRoutes(rules, reply.body);
+    return ReplyJson(reply, out);
+  }
   const admin::CallKind kind = match.rule != nullptr ? match.rule->traits.kind : admin::CallKind::kShort;
   if (request.has_body && kind != admin::CallKind::kUpload) {
     absl::StatusOr<std::string> text = ReadText(body, admin::kBodyBytesMax);
@@ -83,7 +94,8 @@ void RestApi::Handle(const admin::RouteMatch& match, const Caller& caller, const
     call.body = *std::move(text);
   }
   if (kind == admin::CallKind::kShort) return ReplyJson(api_.Handle(match, call, backup_host_), out);
-  LongCall running(kind, request, &body, &out, stop_.get_token());
+  // Like a fetch, a download of content may finish while the server stops.
+  LongCall running(kind, request, &body, &out, match.rule->traits.is_content ? storage::CancellationToken() : stop_.get_token());
   running.Attach(&call);
   admin::BackupHost host = backup_host_;
   if (cluster_ != nullptr) {

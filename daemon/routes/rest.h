@@ -26,8 +26,8 @@ namespace repotxn::daemon {
 class RestApi {
  public:
   // `cluster` is null outside a cluster. The pointers must outlive it.
-  RestApi(txn::Store* store, admin::BackupHost backup_host, ClusterRole* cluster)
-      : api_(store), backup_host_(std::move(backup_host)), cluster_(cluster) {}
+  RestApi(txn::Store* store, protocol::Server* git, admin::BackupHost backup_host, ClusterRole* cluster)
+      : api_(store, git), backup_host_(std::move(backup_host)), cluster_(cluster) {}
 
   // Answers a request below /api/, limited to the caller's path prefix. Its right has been checked.
   void Handle(const admin::RouteMatch& match, const Caller& caller, const HttpRequest& request, const BodyReader& body,

@@ -93,7 +93,7 @@ void PushHooks::RunProcReceive(PushReport* report) {
     if (IsDelegated(report->refs[i])) open.push_back(i);
   }
   if (!open.empty() && !hooks_.has(Hook::kProcReceive)) {
-    context_.out->Progress("error: cannot find hook 'proc-receive'\n");
+    context_.print("error: cannot find hook 'proc-receive'\n");
     return RefuseDelegated(reason::kProcReceiveFailed, report);
   }
   Delegate(ServerPrograms(Hook::kProcReceive), &open, report);
@@ -114,7 +114,7 @@ void PushHooks::Delegate(absl::Span<const std::string> programs, std::vector<siz
         CallOne(Hook::kProcReceive, {.program = program, .exchange = &exchange});
     if (is_ok.has_value()) {
       for (const std::string& error : exchange.Conclude(*is_ok, report)) {
-        context_.out->Progress(absl::StrCat("error: ", error, "\n"));
+        context_.print(absl::StrCat("error: ", error, "\n"));
       }
     } else {
       // Killed or never started, so whatever it has answered may not have been done.
@@ -147,7 +147,7 @@ void PushHooks::AskUpdate(absl::Span<const std::string> programs, size_t index,
     return;
   }
   report->refs[index].refusal = std::string(reason::kUpdateHookDeclined);
-  context_.out->Progress(absl::StrCat("error: hook declined to update ", command.name, "\n"));
+  context_.print(absl::StrCat("error: hook declined to update ", command.name, "\n"));
 }
 
 absl::StatusOr<txn::HookWrites> PushHooks::Collect(PushReport* report) {
@@ -319,11 +319,10 @@ HookPlace PushHooks::PlaceOf(Hook hook) const {
 std::optional<bool> PushHooks::CallOne(Hook hook, const HookCall& call) {
   if (!is_finishing_ && context_.cancellation.stop_requested()) return std::nullopt;
   const absl::StatusOr<bool> is_ok =
-      workspace_->Call(PlaceOf(hook), call, context_.options->hook_timeout,
-                       [this](absl::string_view text) { context_.out->Progress(text); });
+      workspace_->Call(PlaceOf(hook), call, context_.options->hook_timeout, context_.print);
   if (is_ok.ok()) return *is_ok;
   const std::string why = CleanLine(is_ok.status().message());
-  context_.out->Progress(absl::StrCat("hook ", HookName(hook), ": ", why, "\n"));
+  context_.print(absl::StrCat("hook ", HookName(hook), ": ", why, "\n"));
   storage::LogWarning(absl::StrCat("hook ", HookName(hook), " failed in transaction ",
                                    context_.transaction_id.ToHex(), ": ", why));
   return std::nullopt;
@@ -342,7 +341,7 @@ void PushHooks::Tell(Hook hook, absl::Span<const std::string> programs,
 }
 
 void PushHooks::Warn(absl::string_view text) const {
-  context_.out->Progress(absl::StrCat("warning: ", CleanLine(text), "\n"));
+  context_.print(absl::StrCat("warning: ", CleanLine(text), "\n"));
 }
 
 }  // namespace repotxn::protocol

@@ -5,6 +5,7 @@
 #ifndef REPOTXN_PROTOCOL_PUSH_HOOKS_H_
 #define REPOTXN_PROTOCOL_PUSH_HOOKS_H_
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,7 +21,6 @@
 #include "protocol/hooks/hook_turns.h"
 #include "protocol/hooks/hook_workspace.h"
 #include "protocol/options.h"
-#include "protocol/push/band_writer.h"
 #include "protocol/push/push_report.h"
 #include "protocol/push/push_request.h"
 #include "protocol/request.h"
@@ -41,7 +41,8 @@ class PushHooks {
     const PushRequest* request = nullptr;
     const HookSet* hooks = nullptr;
     const HookSet* server_hooks = nullptr;  // Its programs come first in `hooks`.
-    BandWriter* out = nullptr;
+    // Shows text to the user.
+    std::function<void(absl::string_view)> print = nullptr;
     TransactionId transaction_id = {};
     // Kills the hooks that decide about the push.
     storage::CancellationToken cancellation = {};

@@ -16,6 +16,7 @@
 #include "refs/ref_name.h"
 #include "storage/base/check.h"
 #include "storage/status_macros.h"
+#include "txn/ref_selection.h"
 #include "txn/repository_settings.h"
 
 namespace repotxn::protocol {
@@ -239,6 +240,20 @@ absl::Status PushJudge::Stage(txn::Transaction& txn, const RepositoryId& id,
     }
   }
   return absl::OkStatus();
+}
+
+absl::Status PushJudge::StageHead(txn::Transaction& txn, const RepositoryId& id, const PushReport& report) const {
+  REPOTXN_ASSIGN_OR_RETURN(const RefValue head, txn.ReadRef(id, RefName::Head()));
+  if (!head.is_symbolic()) return absl::OkStatus();
+  const std::string target = NewHeadTarget(head.target().text(), report);
+  if (target.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const RefValue current, txn.ReadRef(id, head.target()));
+  if (!current.is_absent()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn.SelectRefs(id, {std::string(kBranchPrefix)}));
+  if (!branches.refs.empty()) return absl::OkStatus();
+  REPOTXN_ASSIGN_OR_RETURN(const RefName name, RefName::Parse(target));
+  return txn.UpdateRef(id, refs::RefUpdate{RefName::Head(), std::nullopt, RefValue::Symbolic(name),
+                                           /*no_deref=*/true});
 }
 
 std::string PushJudge::NewHeadTarget(absl::string_view head_target,

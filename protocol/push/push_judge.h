@@ -61,6 +61,8 @@ class PushJudge {
   // a directory of refs. A command that cannot be staged is refused in `report`.
   absl::Status Stage(txn::Transaction& txn, const RepositoryId& id, PushReport* report) const;
 
+  // Points HEAD of a repository without branches to NewHeadTarget(). Call it before Stage().
+  absl::Status StageHead(txn::Transaction& txn, const RepositoryId& id, const PushReport& report) const;
   // The branch that HEAD of an empty repository is set to, given HEAD's target: none when that
   // target is among the created branches or no branch is created.
   std::string NewHeadTarget(absl::string_view head_target, const PushReport& report) const;

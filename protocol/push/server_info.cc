@@ -34,4 +34,17 @@ absl::Status StageServerInfo(txn::Transaction& txn, const RepositoryId& id) {
   return txn.PutFile(id, "info/refs", std::move(file));
 }
 
+std::string UpdateServerInfo(txn::Store& store, const RepositoryId& id, const Request& client,
+                             int retries_max) {
+  txn::RunOptions run;
+  run.retries_max = retries_max;
+  const txn::CommitResult result = store.Run(run, [&](txn::Transaction& txn) {
+    txn.SetActor(client.actor, client.origin);
+    return StageServerInfo(txn, id);
+  });
+  if (result.committed()) return "";
+  return absl::StrCat("warning: the push is committed, but info/refs was not updated: ",
+                      CleanLine(result.status.message()), "\n");
+}
+
 }  // namespace repotxn::protocol

@@ -319,7 +319,8 @@ std::vector<PushedRef> PushSession::PushedRefs(const PushReport& report) const {
 PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Result* result) {
   push_hooks_.emplace(PushHooks::Context{context_.store, context_.options, context_.hook_turns,
                                          context_.hook_jobs, context_.client, &request_, &hooks_,
-                                         &server_hooks_, &out, transaction_id_, tracked_->cancellation()});
+                                         &server_hooks_, [&out](absl::string_view text) { out.Progress(text); },
+                                         transaction_id_, tracked_->cancellation()});
   const txn::ByteSource abortable = [&](absl::Span<char> buffer) -> absl::StatusOr<size_t> {
     REPOTXN_RETURN_IF_ERROR(tracked_->Check());
     return pack(buffer);
@@ -345,7 +346,9 @@ PushReport PushSession::Execute(const txn::ByteSource& pack, BandWriter& out, Re
   push_hooks_->Finish(result->commit ? &*result->commit : nullptr, repository_, attempt_);
   push_hooks_.reset();
   if (const absl::Status aborted = tracked_->End(); !aborted.ok()) result->status = aborted;
-  if (result->committed() && policy_.update_server_info) UpdateServerInfo(out);
+  if (result->committed() && policy_.update_server_info) {
+    out.Progress(UpdateServerInfo(*context_.store, repository_, *context_.client, context_.options->retries_max));
+  }
   result->refs = PushedRefs(attempt_);
   return std::move(attempt_);
 }
@@ -408,18 +411,6 @@ void PushSession::Commit(BandWriter& out, Result* result) {
   result->status.Update(commit.status);
 }
 
-void PushSession::UpdateServerInfo(BandWriter& out) const {
-  txn::RunOptions run;
-  run.retries_max = context_.options->retries_max;
-  const txn::CommitResult result = context_.store->Run(run, [this](txn::Transaction& txn) {
-    txn.SetActor(context_.client->actor, context_.client->origin);
-    return StageServerInfo(txn, repository_);
-  });
-  if (result.committed()) return;
-  out.Progress(absl::StrCat("warning: the push is committed, but info/refs was not updated: ",
-                            CleanLine(result.status.message()), "\n"));
-}
-
 absl::StatusOr<RepositoryId> PushSession::OpenOrCreate(txn::Transaction& txn) {
   absl::StatusOr<RepositoryId> id = txn.OpenRepository(context_.client->path);
   if (existing_ && (id.ok() ? *id != *existing_ : absl::IsNotFound(id.status()))) {
@@ -461,7 +452,7 @@ absl::Status PushSession::Body(txn::Transaction& txn, BandWriter& out) {
     REPOTXN_RETURN_IF_ERROR(RunCallback(context_.options->policy, txn, out));
   }
   if (Narrow(&attempt_)) {
-    if (may_be_empty_) REPOTXN_RETURN_IF_ERROR(StageHead(txn, repository_));
+    if (may_be_empty_) REPOTXN_RETURN_IF_ERROR(judge_.StageHead(txn, repository_, attempt_));
     REPOTXN_RETURN_IF_ERROR(judge_.Stage(txn, repository_, &attempt_));
   }
   if (context_.options->before_commit && Narrow(&attempt_)) {
@@ -505,20 +496,6 @@ absl::Status PushSession::StageContent(txn::Transaction& txn) const {
     REPOTXN_RETURN_IF_ERROR(txn.AddPack(repository_, staging_));
   }
   return txn::StageHookWrites(txn, repository_, hook_writes_);
-}
-
-absl::Status PushSession::StageHead(txn::Transaction& txn, const RepositoryId& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const RefValue head, txn.ReadRef(id, RefName::Head()));
-  if (!head.is_symbolic()) return absl::OkStatus();
-  const std::string target = judge_.NewHeadTarget(head.target().text(), attempt_);
-  if (target.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const RefValue current, txn.ReadRef(id, head.target()));
-  if (!current.is_absent()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const auto branches, txn.SelectRefs(id, {std::string(kBranches)}));
-  if (!branches.refs.empty()) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(const RefName name, RefName::Parse(target));
-  return txn.UpdateRef(id, refs::RefUpdate{RefName::Head(), std::nullopt, RefValue::Symbolic(name),
-                                           /*no_deref=*/true});
 }
 
 void PushSession::NoteChanges(const RepositoryId& id, wal::Lsn lsn) const {

@@ -70,7 +70,6 @@ class PushSession {
   absl::Status Receive(const txn::ByteSource& pack, BandWriter& out);
   // Step 5.
   void Commit(BandWriter& out, Result* result);
-  void UpdateServerInfo(BandWriter& out) const;
   std::vector<PushedRef> PushedRefs(const PushReport& report) const;
   // Whether something is left to commit in `report`; with `atomic` one refusal refuses all.
   bool Narrow(PushReport* report) const { return report->Narrow(request_.capabilities.atomic); }
@@ -101,7 +100,6 @@ class PushSession {
   // Everything but the pushed refs.
   absl::Status StageContent(txn::Transaction& txn) const;
   absl::Status RunCallback(const PushCallback& callback, txn::Transaction& txn, BandWriter& out);
-  absl::Status StageHead(txn::Transaction& txn, const RepositoryId& id);
   absl::StatusOr<RepositoryId> OpenOrCreate(txn::Transaction& txn);
   void NoteChanges(const RepositoryId& id, wal::Lsn lsn) const;
   void ReportOutcome(const txn::CommitResult& result);

@@ -55,6 +55,8 @@ class ReceivePack {
   void Shutdown() { hook_jobs_.Shutdown(); }
 
  private:
+  friend class StagedPushes;
+
   txn::Store* const store_;
   const ReceivePackOptions options_;
   RecentChanges recent_changes_;

@@ -10,6 +10,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
+#include "admin/routes/route_shapes.h"
 #include "daemon/base/access.h"
 #include "daemon/base/routing.h"
 #include "daemon/cluster/cluster_api.h"
@@ -17,6 +18,7 @@
 #include "gtest/gtest.h"
 #include "nlohmann/json.hpp"
 #include "storage/log.h"
+#include "tests/daemon/openapi_check.h"
 #include "tests/daemon/served_store.h"
 
 namespace repotxn::daemon {
@@ -137,6 +139,11 @@ std::vector<RouteCase> RouteCases() {
   const std::string put_ref = "PUT" + r + R"(/-/refs/heads/s {"value":"ref: refs/heads/main"})";
   const std::string put_file = "PUT" + r + R"(/-/files/hooks/update {"content":"#!/bin/sh\n"})";
   const std::string make_pool = "POST" + r + R"(/-/pool {"path":"$/pool"})";
+  const std::string commit =
+      R"({"branch":"main","message":"m","author":{"name":"A","email":"a@b"},)"
+      R"("changes":[{"path":"f","content":"text\n"}]})";
+  const std::string post_commit = "POST" + r + "/-/commits " + commit;
+  const std::string batch = R"(POST /api/batch {"operations":[)";
   const std::string now = absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::Now(), absl::UTCTimeZone());
   std::vector<RouteCase> cases = {
       {"/healthz", kNone, kAllowed, "GET /healthz"},
@@ -180,6 +187,26 @@ std::vector<RouteCase> RouteCases() {
        201, R"(POST /api/repositories {"path":"$/b"})"},
       {"repositories/-/alternates", kAdmin, kInside, remove + "/-/alternates?pool=$/pool", 200,
        make_pool},
+      {"repositories/-/raw", kRead, kInside, "GET" + r + "/-/raw?path=f", 200, post_commit},
+      {"repositories/-/tree", kRead, kInside, "GET" + r + "/-/tree", 200, post_commit},
+      {"repositories/-/log", kRead, kInside, "GET" + r + "/-/log", 200, post_commit},
+      {"repositories/-/diff", kRead, kInside, "GET" + r + "/-/diff", 200, post_commit},
+      {"repositories/-/archive", kRead, kInside, "GET" + r + "/-/archive", 200, post_commit},
+      {"repositories/-/commits", kPush, kInside, post_commit, 201,
+       "PUT" + r + R"(/-/files/hooks/update {"content":"#!/bin/sh\necho hi","mode":"755"})"},
+      {"repositories/-/merge", kPush, kInside,
+       "POST" + r + R"(/-/merge {"from":"main","into":"main"})", 200, post_commit},
+      {"batch", kPush, kInside,
+       batch + R"({"method":"POST","path":"repositories/$/a/-/commits","body":)" + commit + "}]}"},
+      {"batch", kAdmin, kInside, batch + R"({"method":"DELETE","path":"repositories/$/a"}]})"},
+      {"batch", kAdmin, kInside,
+       batch + R"({"method":"POST","path":"repositories","body":{"path":"$/b"}}]})"},
+      {"batch", kAdmin, kRefused,
+       batch + R"({"method":"DELETE","path":"keys","query":{"key":"k"}}]})"},
+      {"batch", kPush, kInside,
+       batch + R"(],"preconditions":[{"repository":"$/a","key":"k","absent":true}]})"},
+      {"batch", kPush, kRefused, batch + R"(],"preconditions":[{"key":"k","absent":true}]})"},
+      {"openapi.json", kRead, kAllowed, "GET /api/openapi.json"},
       {"groups", kRead, kAllowed, "GET /api/groups"},
       {"groups/*", kRead, kInside, "GET /api/groups/$"},
       {"groups/*", kAdmin, kInside, "DELETE /api/groups/$", 200, remove},
@@ -253,6 +280,18 @@ TEST(RouteTableTest, EveryRouteHasACase) {
   EXPECT_THAT(covered, ::testing::UnorderedElementsAreArray(RouteNames(ClusterApi::Routes())));
 }
 
+TEST(RouteTableTest, EveryRouteOfTheApiHasAShapeAndANameOfItsOwn) {
+  std::vector<std::string> routes = RouteNames(ClusterApi::Routes());
+  std::erase_if(routes, [](const std::string& name) { return !absl::StrContains(name, " /api/"); });
+  std::set<std::string> shaped;
+  std::set<std::string> operations;
+  for (const auto& [name, shape] : admin::RouteShapes()) {
+    shaped.insert(absl::StrReplaceAll(name, {{" ", " /api/"}}));
+    EXPECT_TRUE(operations.insert(shape.operation).second) << shape.operation;
+  }
+  EXPECT_THAT(shaped, ::testing::UnorderedElementsAreArray(routes));
+}
+
 TEST(RouteTableTest, OnlyWritesToTheLogAreForwarded) {
   for (const RouteCase& test : RouteCases()) {
     const std::vector<std::string> parts = absl::StrSplit(test.request, absl::ByAnyChar(" ?="));
@@ -275,6 +314,7 @@ TEST(RouteTableTest, OnlyWritesToTheLogAreForwarded) {
 
 TEST_F(RouteRightsTest, EveryRouteWithEveryRightInsideAndOutsideThePrefix) {
   int groups = 0;
+  const testing::OpenApiCheck described(Must("root", "GET /api/openapi.json"));
   for (const RouteCase& test : RouteCases()) {
     for (const std::string top : {"team", "team2"}) {
       std::string request;
@@ -289,6 +329,9 @@ TEST_F(RouteRightsTest, EveryRouteWithEveryRightInsideAndOutsideThePrefix) {
         }
         SCOPED_TRACE(holder.name + ": " + request);
         const Response response = Send(holder.name, request);
+        if (test.route[0] != '/' && !absl::StartsWith(test.route, "cluster")) {
+          described.Expect(request, response.status, response.text);
+        }
         const bool is_covered = !holder.has_prefix || test.limit == Limit::kAllowed ||
                                 (test.limit == Limit::kInside && top == "team");
         if (holder.right >= test.needs && is_covered) {

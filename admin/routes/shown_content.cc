@@ -1,0 +1,186 @@
+#include "admin/routes/shown_content.h"
+
+#include <array>
+#include <map>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "objects/format/input_errors.h"
+#include "objects/read/object_graph.h"
+#include "objects/read/revision.h"
+#include "protocol/fetch/fetch_policy.h"
+#include "protocol/push/push_judge.h"
+#include "storage/status_macros.h"
+#include "txn/ref_selection.h"
+#include "txn/repository_settings.h"
+
+namespace repotxn::admin {
+namespace {
+
+// Counts what differs between two trees, and stops at the limits.
+class ChangeCount {
+ public:
+  // The entries of one name in both trees. An absent one has an empty id.
+  using Pair = std::array<objects::TreeEntry, 2>;
+
+  ChangeCount(objects::ObjectLookup* lookup, const ChangeLimits& limits)
+      : lookup_(*lookup), limits_(limits) {}
+
+  absl::Status Run(const Pair& roots) {
+    for (open_ = {roots}; !open_.empty();) {
+      const Pair pair = std::move(open_.back());
+      open_.pop_back();
+      REPOTXN_RETURN_IF_ERROR(Visit(pair));
+      if (entries_ > limits_.entries || bytes_ > limits_.bytes) {
+        return absl::ResourceExhaustedError(absl::StrCat(
+            "the ", limits_.what, " is too large: expected at most ", limits_.entries,
+            " files and directories of ", limits_.bytes >> 20, " MiB; ask for a path, or clone"));
+      }
+    }
+    return absl::OkStatus();
+  }
+
+ private:
+  absl::Status Visit(const Pair& pair) {
+    std::map<std::string, Pair> children;
+    for (size_t side = 0; side < pair.size(); ++side) {
+      const objects::TreeEntry& entry = pair[side];
+      if (entry.oid.empty() || entry.mode == objects::EntryMode::kSubmodule) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo info,
+                               objects::MustExist(lookup_.Info(entry.oid)));
+      bytes_ += info.size;
+      if (entry.mode != objects::EntryMode::kDirectory) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectContent tree,
+                               lookup_.ReadAtMost(entry.oid, objects::kObjectBytesMax));
+      REPOTXN_ASSIGN_OR_RETURN(const auto entries,
+                               objects::ParseTree(tree.content, lookup_.format()));
+      for (const objects::TreeEntry& child : entries) {
+        // A pushed tree may have a name twice, and Git then visits both.
+        objects::TreeEntry twin = std::exchange(children[child.name][side], child);
+        if (!twin.oid.empty()) Add({std::move(twin), objects::TreeEntry()});
+      }
+    }
+    for (auto& [name, child] : children) {
+      if (child[0] != child[1]) Add(std::move(child));
+    }
+    return absl::OkStatus();
+  }
+
+  void Add(Pair pair) {
+    ++entries_;
+    open_.push_back(std::move(pair));
+  }
+
+  objects::ObjectLookup& lookup_;
+  const ChangeLimits& limits_;
+  std::vector<Pair> open_;
+  int64_t entries_ = 0;
+  int64_t bytes_ = 0;
+};
+
+}  // namespace
+
+absl::StatusOr<ShownContent> ShownContent::Open(const Matched& matched,
+                                                txn::Transaction& transaction) {
+  ShownContent shown(&matched, &transaction);
+  REPOTXN_ASSIGN_OR_RETURN(shown.id_, OpenOwner(matched, transaction));
+  REPOTXN_ASSIGN_OR_RETURN(shown.git_, txn::StoredObjects::Of(transaction, shown.id_));
+  REPOTXN_ASSIGN_OR_RETURN(const objects::ParsedConfig config,
+                           txn::ReadSettings(transaction, shown.id_));
+  REPOTXN_RETURN_IF_ERROR(config.CheckIsComplete());
+  REPOTXN_ASSIGN_OR_RETURN(const protocol::FetchPolicy policy,
+                           protocol::FetchPolicy::Parse(config));
+  shown.hidden_ = policy.hidden();
+  shown.fetchable_ = policy.AdmitStateless(0);
+  return shown;
+}
+
+absl::StatusOr<ObjectId> ShownContent::Resolve(const std::string& revision) const {
+  if (hidden_.empty()) return git_->Resolve(revision);
+  REPOTXN_ASSIGN_OR_RETURN(const objects::Revision parsed, objects::ParseRevision(revision));
+  if (const auto oid = ObjectId::FromHex(absl::AsciiStrToLower(parsed.name), git_->format());
+      oid.ok()) {
+    REPOTXN_ASSIGN_OR_RETURN(const bool is_reached, IsReached(*oid));
+    if (is_reached) return git_->Resolve(revision);
+  } else {
+    for (const std::string& candidate : objects::RefsNamedBy(parsed.name)) {
+      const absl::StatusOr<refs::RefName> name = refs::RefName::Parse(candidate);
+      if (!name.ok() || objects::IsRefHidden(hidden_, candidate)) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value,
+                               protocol::ReadResolved(*transaction_, id_, *name));
+      if (value.is_object()) return git_->Resolve(candidate + revision.substr(parsed.name.size()));
+    }
+  }
+  return absl::NotFoundError(absl::StrCat(
+      "unknown revision ", objects::QuoteInput(parsed.name),
+      ": expected a ref that fetches show, or the full id of a commit that one reaches"));
+}
+
+absl::StatusOr<ObjectId> ShownContent::ResolveCommit(const std::string& revision) const {
+  REPOTXN_ASSIGN_OR_RETURN(const ObjectId oid, Resolve(revision));
+  return git_->Resolve(oid.ToHex() + "^{commit}");
+}
+
+absl::StatusOr<bool> ShownContent::IsReached(const ObjectId& oid) const {
+  // A write that read all refs itself would conflict with every push.
+  REPOTXN_ASSIGN_OR_RETURN(const auto reader, BeginRead(matched_->store, matched_->call));
+  REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection all, reader->SelectRefs(id_, {""}));
+  const std::string hex = oid.ToHex();
+  std::string revisions = hex + "\n";
+  bool is_tip = false;
+  const auto add = [&](absl::string_view name, absl::string_view tip) {
+    if (tip.size() != hex.size() || objects::IsRefHidden(hidden_, name)) return;
+    is_tip = is_tip || tip == hex;
+    absl::StrAppend(&revisions, "^", tip, "\n");
+  };
+  REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue head,
+                           protocol::ReadResolved(*reader, id_, refs::RefName::Head()));
+  if (head.is_object()) add("HEAD", head.oid().ToHex());
+  all.refs.ForEach([&](const refs::RefList::Ref& ref) {
+    add(ref.name, ref.hex);
+    return !is_tip;
+  });
+  if (is_tip) return true;
+
+  const absl::StatusOr<objects::ObjectInfo> info = git_->Info(oid);
+  if (!absl::IsNotFound(info.status())) REPOTXN_RETURN_IF_ERROR(info.status());
+  if (!info.ok() || info->type != objects::ObjectType::kCommit) return false;
+  REPOTXN_ASSIGN_OR_RETURN(const txn::GitRun unreached,
+                           txn::RunGit(*reader, id_, {"rev-list", "--max-count=1", "--stdin"},
+                                       {.input = objects::TextSource(std::move(revisions)),
+                                        .environment = {{"GIT_NO_REPLACE_OBJECTS", "1"}}}));
+  return unreached.output.empty();
+}
+
+absl::StatusOr<std::string> ShownContent::RunGit(std::vector<std::string> arguments,
+                                                 const std::string& path,
+                                                 txn::GitOptions options) const {
+  arguments.emplace_back("--");
+  if (!path.empty()) arguments.push_back(path);
+  options.environment = {{"GIT_LITERAL_PATHSPECS", "1"}, {"GIT_NO_REPLACE_OBJECTS", "1"}};
+  // With `true`, a repository could turn replace refs on again in Git 2.39.
+  options.settings.emplace_back("core.useReplaceRefs=false");
+  REPOTXN_ASSIGN_OR_RETURN(txn::GitRun run,
+                           txn::RunGit(*transaction_, id_, std::move(arguments), options));
+  return std::move(run.output);
+}
+
+absl::Status ShownContent::CheckChanges(const ObjectId& from, const ObjectId& to,
+                                        const std::string& path, const ChangeLimits& limits) const {
+  ChangeCount::Pair roots;
+  for (size_t side = 0; side < roots.size(); ++side) {
+    absl::StatusOr<objects::TreeEntry> entry = git_->FindPath(side == 0 ? from : to, path);
+    if (absl::IsNotFound(entry.status())) continue;
+    REPOTXN_ASSIGN_OR_RETURN(roots[side], std::move(entry));
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const auto lookup, git_->Lookup());
+  return ChangeCount(lookup.get(), limits).Run(roots);
+}
+
+absl::Status WithSizeCode(absl::Status status) {
+  return absl::IsOutOfRange(status) ? absl::ResourceExhaustedError(status.message())
+                                    : std::move(status);
+}
+
+}  // namespace repotxn::admin
