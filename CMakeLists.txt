@@ -86,6 +86,7 @@ if(REPOTXN_CLUSTER)
     LINK repotxn_cluster_grpc $<BUILD_INTERFACE:nlohmann_json::nlohmann_json>)
   repotxn_grpc(cluster etcd.proto peer.proto)
 endif()
+include(cmake/c_library.cmake)
 if(REPOTXN_PROGRAMS)
   repotxn_library(http DEPS storage LINK Boost::headers OpenSSL::SSL)
   # Asio 1.74 misdetects coroutine support. Beast 1.74 asserts on a valid empty chunked body that

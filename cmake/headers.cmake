@@ -73,7 +73,8 @@ function(repotxn_stage_headers)
   repotxn_read_header_list(compat installed_headers)
 
   configure_file(${PROJECT_SOURCE_DIR}/cmake/version.h.in ${repotxn_include_dir}/repotxn/version.h @ONLY)
-  set(staged version.h)
+  configure_file(${PROJECT_SOURCE_DIR}/capi/c.h ${repotxn_include_dir}/repotxn/c.h COPYONLY)
+  set(staged version.h c.h)
 
   set(pending ${public_headers})
   foreach(row ${installed_headers})

@@ -1,4 +1,5 @@
-# Install rules. The component `programs` has repotxnd and repotxn; `development` has the rest.
+# Install rules. The component `programs` has repotxnd and repotxn, `c` the C interface and the Go
+# package, and `development` the C++ libraries.
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
@@ -28,8 +29,15 @@ install(DIRECTORY ${repotxn_include_dir}/repotxn TYPE INCLUDE)
 
 configure_file(cmake/repotxnConfig.cmake.in repotxnConfig.cmake @ONLY)
 write_basic_package_version_file(repotxnConfigVersion.cmake COMPATIBILITY SameMajorVersion)
-install(FILES ${PROJECT_BINARY_DIR}/repotxnConfig.cmake ${PROJECT_BINARY_DIR}/repotxnConfigVersion.cmake
-  DESTINATION ${repotxn_config_dir})
+foreach(component development c)
+  install(FILES ${PROJECT_BINARY_DIR}/repotxnConfig.cmake ${PROJECT_BINARY_DIR}/repotxnConfigVersion.cmake
+    DESTINATION ${repotxn_config_dir} COMPONENT ${component})
+endforeach()
+
+install(TARGETS repotxn_c EXPORT repotxnCTargets COMPONENT c INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+install(EXPORT repotxnCTargets NAMESPACE repotxn:: DESTINATION ${repotxn_config_dir} COMPONENT c)
+install(FILES capi/c.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/repotxn COMPONENT c)
+install(DIRECTORY bindings/go DESTINATION ${CMAKE_INSTALL_DATADIR}/repotxn COMPONENT c)
 
 include(${CMAKE_CURRENT_LIST_DIR}/pkg_config.cmake)
 

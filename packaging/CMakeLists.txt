@@ -1,4 +1,4 @@
-# The Debian package: both programs and a systemd service. See docs/installing.md.
+# The Debian package: both programs, the C interface and a systemd service. See docs/installing.md.
 
 # EXCLUDE_FROM_ALL keeps `cmake --install` from writing outside its prefix.
 set(service COMPONENT service EXCLUDE_FROM_ALL)
@@ -13,19 +13,23 @@ install(DIRECTORY ../docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR} ${service})
 set(CPACK_GENERATOR DEB)
 set(CPACK_INSTALL_CMAKE_PROJECTS
   ${PROJECT_BINARY_DIR} repotxn programs /
+  ${PROJECT_BINARY_DIR} repotxn c /
   ${PROJECT_BINARY_DIR} repotxn service /)
 set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS
   OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
 set(CPACK_STRIP_FILES ON)
 set(CPACK_PACKAGE_CONTACT "repotxn maintainers <root@localhost>" CACHE STRING "Maintainer of the .deb")
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "Git server in which every push is a transaction")
-set(CPACK_DEBIAN_PACKAGE_DESCRIPTION "Contains the server repotxnd and its command-line tool repotxn.")
+set(CPACK_DEBIAN_PACKAGE_DESCRIPTION
+  "Contains the server repotxnd, its command-line tool repotxn, and the C library.")
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION vcs)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PACKAGE_GENERATE_SHLIBS ON)
+set(CPACK_DEBIAN_PACKAGE_GENERATE_SHLIBS_POLICY ">=")
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "git (>= 1:2.39), adduser, procps")
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS etcd-server)
-set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA conffiles postinst prerm postrm)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA conffiles postinst prerm postrm triggers)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/debian/)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 include(CPack)

@@ -63,7 +63,7 @@ foreach(suites queue_neutral small_pack_neutral format_neutral)
   list(JOIN ${suites} ":" ${suites})
 endforeach()
 
-foreach(folder storage wal locks refs objects txn protocol cluster admin daemon cli)
+foreach(folder storage wal locks refs objects txn protocol cluster capi admin daemon cli)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/*_test.cc)
   if(folder STREQUAL "txn")
     file(GLOB_RECURSE of_services CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/services/*_test.cc)
@@ -168,6 +168,15 @@ add_test(NAME Install.SubprojectBringsNoDevelopmentSettings
   COMMAND ${CMAKE_SOURCE_DIR}/tests/install/subproject_settings)
 set_tests_properties(Install.ConsumerBuildsAndRuns Install.SubprojectBringsNoDevelopmentSettings
   PROPERTIES LABELS install TIMEOUT 300)
+# Go and Python cannot load a library that needs a sanitizer's runtime.
+if(NOT REPOTXN_SANITIZE)
+  set(other_languages ${CMAKE_SOURCE_DIR}/tests/install/other_languages ${CMAKE_BINARY_DIR})
+  add_test(NAME Install.CAndPythonUseTheSharedLibrary COMMAND ${other_languages} CTest)
+  add_test(NAME Install.GoPackagePassesAndHostsGit COMMAND ${other_languages} GoTest)
+  set_tests_properties(Install.CAndPythonUseTheSharedLibrary Install.GoPackagePassesAndHostsGit
+    PROPERTIES LABELS install TIMEOUT 600 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
+  set_tests_properties(Install.GoPackagePassesAndHostsGit PROPERTIES PROCESSORS 2)
+endif()
 
 # Upgrades: a program written for each release, and the data that each stored.
 set(released ${CMAKE_SOURCE_DIR}/tests/released)

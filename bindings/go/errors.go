@@ -1,0 +1,130 @@
+package repotxn
+
+// #include "bridge.h"
+import "C"
+
+import (
+	"context"
+	"errors"
+	"strconv"
+)
+
+// A Code is the kind of an Error, for errors.Is. The numbers are those of gRPC. A callback chooses
+// the code of its error by wrapping one, as in fmt.Errorf("%w: ask Ann", ErrPermissionDenied).
+type Code int32
+
+// ErrCanceled and ErrDeadlineExceeded also match the errors of package context.
+const (
+	ErrCanceled Code = iota + 1
+	ErrUnknown
+	ErrInvalidArgument
+	ErrDeadlineExceeded
+	ErrNotFound
+	ErrAlreadyExists
+	ErrPermissionDenied   // Also a write in a read-only transaction.
+	ErrResourceExhausted  // A full disk or queue, or another limit.
+	ErrFailedPrecondition // An unexpected old value, a missing object, or an ended transaction.
+	ErrAborted            // A conflict, or the store ended the transaction. Run retries these.
+	ErrOutOfRange
+	ErrUnimplemented
+	ErrInternal
+	ErrUnavailable // The store is closed, in use or failing, or this node is not the owner.
+	ErrDataLoss
+	ErrUnauthenticated
+)
+
+var codeNames = [...]string{
+	"canceled", "unknown", "invalid argument", "deadline exceeded", "not found", "already exists",
+	"permission denied", "resource exhausted", "failed precondition", "aborted", "out of range",
+	"unimplemented", "internal error", "unavailable", "data loss", "unauthenticated",
+}
+
+func (c Code) Error() string {
+	if c < 1 || int(c) > len(codeNames) {
+		return "code " + strconv.Itoa(int(c))
+	}
+	return codeNames[c-1]
+}
+
+var (
+	// ErrOutcomeUnknown matches the error of a commit that may still have taken effect. Pass
+	// Error.Transaction to Store.OutcomeOf. After any other error, nothing was committed.
+	ErrOutcomeUnknown = errors.New("the outcome is unknown")
+	// ErrClosed is returned by a store or server after its Close. It matches ErrUnavailable.
+	ErrClosed error = &Error{Code: ErrUnavailable, Message: "the store or server is closed"}
+	// ErrTxDone is returned by a transaction that has ended. It matches ErrFailedPrecondition.
+	ErrTxDone error = &Error{Code: ErrFailedPrecondition, Message: "the transaction has ended"}
+)
+
+// An Error is an error of the library, for errors.As.
+type Error struct {
+	Code        Code
+	Message     string
+	Conflict    *Conflict // Nil unless the error is a conflict.
+	Transaction ID        // Set in the error of a commit.
+	unknown     bool
+}
+
+// A Conflict tells why a transaction lost against a concurrent one.
+type Conflict struct {
+	Rule, Key              string // For people: why the two met, and on what.
+	SnapshotLSN, WinnerLSN uint64
+	Winner                 ID
+}
+
+func (e *Error) Error() string { return e.Message }
+
+// Unwrap returns the code.
+func (e *Error) Unwrap() error { return e.Code }
+
+// Is matches ErrOutcomeUnknown and the errors of package context.
+func (e *Error) Is(target error) bool {
+	return target == ErrOutcomeUnknown && e.unknown ||
+		target == context.Canceled && e.Code == ErrCanceled ||
+		target == context.DeadlineExceeded && e.Code == ErrDeadlineExceeded
+}
+
+func takeError(failure *C.repotxn_error) error {
+	return take(failure, func(e C.repotxn_error) error {
+		err := &Error{Code: Code(e.code), Message: goString(e.message)}
+		if c := e.conflict; c != nil {
+			err.Conflict = &Conflict{goString(c.rule), goString(c.key),
+				uint64(c.snapshot_lsn), uint64(c.winner_lsn), goID(c.winner)}
+		}
+		return err
+	})
+}
+
+func codeOf(err error, fallback Code) Code {
+	var code Code
+	switch {
+	case errors.As(err, &code):
+		return code
+	case errors.Is(err, context.Canceled):
+		return ErrCanceled
+	case errors.Is(err, context.DeadlineExceeded):
+		return ErrDeadlineExceeded
+	}
+	return fallback
+}
+
+func cError(code Code, message string) *C.repotxn_error {
+	var a arena
+	defer a.free()
+	return C.repotxn_error_new(C.int32_t(code), a.text(message))
+}
+
+func contextError(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return &Error{Code: codeOf(err, ErrCanceled), Message: err.Error()}
+	}
+	return nil
+}
+
+// inContext names the cause of a cancellation, since the library is not told of deadlines.
+func inContext(ctx context.Context, err error) error {
+	if err != nil && errors.Is(err, ErrCanceled) && ctx.Err() != nil {
+		return contextError(ctx)
+	}
+	return err
+}

@@ -1,0 +1,3 @@
+module repotxn
+
+go 1.19

@@ -1,0 +1,149 @@
+package repotxn
+
+// #include "bridge.h"
+import "C"
+
+import (
+	"context"
+	"sync"
+)
+
+// TxOptions configure a transaction.
+type TxOptions struct {
+	ReadOnly      bool
+	Actor, Origin string // Who and from where, for the log.
+	RequestID     string // A second commit with it returns the outcome of the first.
+	Transaction   ID     // From Store.NewTransactionID.
+	AtLeastLSN    uint64 // Begins once this entry is visible on this node.
+	Retries       int    // The least that RunWith allows. The default is 3, and -1 is none.
+}
+
+func (o TxOptions) c(a *arena, cancel *C.repotxn_cancel) *C.repotxn_tx_options {
+	return &C.repotxn_tx_options{
+		size:           C.sizeof_repotxn_tx_options,
+		read_only:      C.bool(o.ReadOnly),
+		retries:        cCount(o.Retries),
+		cancel:         cancel,
+		actor:          a.text(o.Actor),
+		origin:         a.text(o.Origin),
+		request_id:     a.text(o.RequestID),
+		transaction_id: cID(o.Transaction),
+		at_least_lsn:   C.uint64_t(o.AtLeastLSN),
+	}
+}
+
+// A Tx reads one snapshot, together with its own changes, and commits all of them or none. A call
+// that fails changes nothing. One that overlaps another returns ErrFailedPrecondition.
+type Tx struct {
+	ctx    context.Context
+	id     ID
+	isLent bool // To a callback, which must not end it.
+
+	mutex   sync.Mutex
+	c       *C.repotxn_tx // Nil once it has ended.
+	lasting arena
+}
+
+// Begin starts a transaction without retries, which ctx can cancel. Call Commit or Abort to free it.
+func (s *Store) Begin(ctx context.Context, options *TxOptions) (*Tx, error) {
+	tx := &Tx{ctx: ctx}
+	err := s.call(ctx, func(a *arena) *C.repotxn_error {
+		var handle *C.repotxn_tx
+		var id C.repotxn_id
+		failure := C.repotxn_begin(s.c, orZero(options).c(a, tx.lasting.cancel(ctx)), &handle, &id)
+		tx.c, tx.id = handle, goID(id)
+		return failure
+	})
+	if err != nil {
+		tx.end()
+		return nil, err
+	}
+	return tx, nil
+}
+
+func (tx *Tx) call(f func(*arena, *C.repotxn_tx) *C.repotxn_error) error {
+	// Waiting would deadlock if the running call's own reader or writer made this one.
+	if !tx.mutex.TryLock() {
+		return &Error{Code: ErrFailedPrecondition, Message: "the transaction is in use: expected one call at a time"}
+	}
+	defer tx.mutex.Unlock()
+	if tx.c == nil {
+		return ErrTxDone
+	}
+	if err := contextError(tx.ctx); err != nil {
+		return err
+	}
+	var a arena
+	defer a.free()
+	return inContext(tx.ctx, takeError(f(&a, tx.c)))
+}
+
+// stream is call for a function that uses the reader or writer of b.
+func (tx *Tx) stream(b *bridge, f func(*arena, *C.repotxn_tx) *C.repotxn_error) error {
+	return b.explain(tx.call(func(a *arena, handle *C.repotxn_tx) *C.repotxn_error {
+		return b.call(func() *C.repotxn_error { return f(a, handle) })
+	}))
+}
+
+func (tx *Tx) end() {
+	tx.mutex.Lock()
+	defer tx.mutex.Unlock()
+	if tx.c != nil {
+		C.repotxn_tx_free(tx.c)
+		tx.c = nil
+	}
+	tx.lasting.free()
+}
+
+// Abort discards a transaction from Begin. It does nothing after Commit, so defer it. A callback
+// aborts the transaction that it was given by returning an error instead.
+func (tx *Tx) Abort() {
+	if !tx.isLent {
+		tx.end()
+	}
+}
+
+// A CommitResult holds the results of Commit.
+type CommitResult struct {
+	Outcome
+	Err error
+}
+
+// Commit ends a transaction from Begin. It is durable if the error is nil.
+func (tx *Tx) Commit() (Outcome, error) { return tx.await(tx.CommitAsync()) }
+
+// CommitAsync is Commit without the wait for the disk. The channel gets one result, which need not
+// be read. The commits of one goroutine enter the log in the order of their calls.
+func (tx *Tx) CommitAsync() <-chan CommitResult {
+	if !tx.isLent {
+		return tx.submit()
+	}
+	result := make(chan CommitResult, 1)
+	result <- CommitResult{Err: &Error{Code: ErrFailedPrecondition,
+		Message: "cannot commit the transaction of a callback: return nil instead"}}
+	return result
+}
+
+func (tx *Tx) submit() <-chan CommitResult {
+	defer tx.end()
+	p := &pendingCommit{ctx: tx.ctx, result: make(chan CommitResult, 1)}
+	if err := tx.call(p.start); err != nil {
+		p.finish(Outcome{}, err)
+	}
+	return p.result
+}
+
+func (tx *Tx) await(results <-chan CommitResult) (Outcome, error) {
+	var result CommitResult
+	select {
+	case result = <-results:
+	case <-tx.ctx.Done():
+		select {
+		case result = <-results:
+		default:
+			result.Outcome = Outcome{State: Unknown, Transaction: tx.id, Attempts: 1}
+			result.Err = result.annotate(contextError(tx.ctx))
+		}
+	}
+	return result.Outcome, result.Err
+}

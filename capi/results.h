@@ -1,0 +1,99 @@
+// Builds the results and errors that the C interface hands out. Thread-compatible.
+#ifndef REPOTXN_CAPI_RESULTS_H_
+#define REPOTXN_CAPI_RESULTS_H_
+
+#include <cstddef>
+#include <cstring>
+#include <memory>
+#include <memory_resource>
+#include <string>
+#include <type_traits>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "capi/c.h"
+#include "refs/ref_value.h"
+#include "storage/base/check.h"
+#include "storage/id128.h"
+#include "storage/object_id.h"
+#include "txn/outcome.h"
+
+namespace repotxn::capi {
+
+// All the memory of one result. Its address stands directly before the structure that the caller
+// gets, which is how a single repotxn_free() serves every type.
+struct ResultMemory {
+  std::pmr::monotonic_buffer_resource arena;
+  // Of an error, so that one which a callback passes on keeps its payloads.
+  absl::Status status;
+};
+
+// What it returns lives as long as it does, or after Release() until repotxn_free().
+class Output {
+ public:
+  repotxn_bytes Bytes(absl::string_view bytes);
+  repotxn_strings Strings(const std::vector<std::string>& strings);
+  repotxn_oids Oids(const std::vector<ObjectId>& oids);
+  repotxn_ref_value RefValue(const refs::RefValue& value);
+
+  template <typename T>
+  T* Copy(const T& value) {
+    return new (Allocate(sizeof(T))) T(value);
+  }
+
+  template <typename From, typename Convert>
+  auto* Array(const std::vector<From>& from, Convert convert) {
+    using T = std::invoke_result_t<Convert, const From&>;
+    T* const items = std::pmr::polymorphic_allocator<T>(&memory_->arena).allocate(from.size());
+    for (size_t i = 0; i < from.size(); ++i) new (items + i) T(convert(from[i]));
+    return items;
+  }
+
+  // Gives everything to the caller. Nothing may be added afterwards.
+  template <typename T>
+  T* Release(const T& root) {
+    static_assert(std::is_trivial_v<T> && alignof(T) <= alignof(void*));
+    auto** const owner = static_cast<ResultMemory**>(Allocate(sizeof(void*) + sizeof(T)));
+    *owner = memory_.release();
+    return new (owner + 1) T(root);
+  }
+
+ private:
+  void* Allocate(size_t bytes) {
+    REPOTXN_DCHECK(memory_ != nullptr);
+    return memory_->arena.allocate(bytes, alignof(void*));
+  }
+
+  std::unique_ptr<ResultMemory> memory_ = std::make_unique<ResultMemory>();
+};
+
+template <typename Tag>
+repotxn_id ToC(const Id128<Tag>& id) {
+  repotxn_id result;
+  static_assert(sizeof(result.bytes) == Id128<Tag>::kBytes);
+  std::memcpy(result.bytes, id.bytes().data(), sizeof(result.bytes));
+  return result;
+}
+// The zero id becomes none.
+repotxn_oid ToC(const ObjectId& oid);
+repotxn_outcome ToC(const txn::CommitResult& result);
+inline repotxn_bytes Borrow(absl::string_view bytes) { return {bytes.data(), bytes.size()}; }
+
+// Stores an id in `*result`, or returns the error.
+template <typename Id, typename Result>
+absl::Status Deliver(const absl::StatusOr<Id>& id, Result* result) {
+  if (id.ok()) *result = ToC(*id);
+  return id.status();
+}
+
+// Null for OK.
+repotxn_error* NewError(const absl::Status& status) noexcept;
+// Allocates nothing.
+repotxn_error* OutOfMemory() noexcept;
+// Frees what a callback has returned.
+absl::Status TakeError(repotxn_error* error);
+
+}  // namespace repotxn::capi
+
+#endif  // REPOTXN_CAPI_RESULTS_H_
