@@ -212,6 +212,7 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(RandomHistoriesAgreeWithGit git_rules/histories --seed 2 --seeds 2 --steps 6)
   repotxn_e2e(OddObjectsAreJudgedAsByGit git_rules/pushes --seed 1 --seeds 1 --sample 20)
   repotxn_e2e(GitIsToldWhyAPushIsRefused git_rules/clients)
+  repotxn_e2e(ContentRoutesAgreeWithGit git_rules/content)
   repotxn_e2e(TlsWorksDirectlyAndThroughNginx network)
   repotxn_e2e(LongCommandsCanBeInterrupted long_commands)
   repotxn_e2e(StatusPageAndAbortsWork status_page)
@@ -250,7 +251,7 @@ if(TARGET repotxnd AND TARGET repotxn)
     EndToEnd.UnattendedStoreComesToRest EndToEnd.ClusterIsSetUpMovedAndRejoined PROPERTIES PROCESSORS 1)
   # These run one command at a time.
   set_tests_properties(EndToEnd.RandomHistoriesAgreeWithGit EndToEnd.OddObjectsAreJudgedAsByGit
-    EndToEnd.GitIsToldWhyAPushIsRefused PROPERTIES PROCESSORS 1)
+    EndToEnd.GitIsToldWhyAPushIsRefused EndToEnd.ContentRoutesAgreeWithGit PROPERTIES PROCESSORS 1)
   add_test(NAME EndToEnd.HistoryCheckerFindsPlantedViolations
     COMMAND ${CMAKE_SOURCE_DIR}/tests/e2e/cluster_history_test)
   set_tests_properties(EndToEnd.HistoryCheckerFindsPlantedViolations PROPERTIES LABELS e2e

@@ -48,6 +48,8 @@ class Precondition {
       REPOTXN_ASSIGN_OR_RETURN(value_, fields.Bytes("expected"));
     }
     if (is_ref) {
+      if (!refs::RefName::Parse(name_).ok())
+        return objects::InvalidInput("ref", name_, "a full name, such as refs/heads/main");
       REPOTXN_ASSIGN_OR_RETURN(ref_value_, ParseRefValue(value_.value_or("absent")));
     }
     return fields.Finish();

@@ -1,6 +1,7 @@
 // Commits and merges that the server makes. Both move a branch as a push would.
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -13,6 +14,7 @@
 #include "admin/base/json_fields.h"
 #include "admin/routes/routes.h"
 #include "admin/routes/shown_content.h"
+#include "objects/format/input_errors.h"
 #include "objects/read/object_graph.h"
 #include "protocol/session/staged_pushes.h"
 #include "refs/ref_error.h"
@@ -109,16 +111,16 @@ using TipMaker = absl::FunctionRef<absl::StatusOr<NewTip>(
     const ShownContent& shown, const ObjectId& tip, absl::Time now, Json& details)>;
 
 // A repeated request runs nothing, but the ref history knows what the first one has committed.
-absl::Status AddLoggedTip(const Matched& matched, const refs::RefName& branch, Json& body) {
+absl::StatusOr<Json> LoggedTips(const Matched& matched, const refs::RefName& branch,
+                                const Json& body) {
   const wal::Lsn lsn(body.at("lsn").get<uint64_t>());
   REPOTXN_ASSIGN_OR_RETURN(const auto reader, BeginRead(matched.store, matched.call));
   REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, *reader));
   REPOTXN_ASSIGN_OR_RETURN(const txn::RefLogPage page,
                            matched.store.ref_history()->Log(id, {branch, {lsn}, /*limit=*/1}));
-  if (page.entries.empty() || page.entries.front().lsn != lsn) return absl::OkStatus();
+  if (page.entries.empty() || page.entries.front().lsn != lsn) return Json::object();
   const txn::RefTransition& change = page.entries.front().change;
-  body.update({{"commit", change.new_value.ToString()}, {"old", change.old_value.ToString()}});
-  return absl::OkStatus();
+  return Json{{"commit", change.new_value.ToString()}, {"old", change.old_value.ToString()}};
 }
 
 Reply MoveBranch(const Matched& matched, const BranchWrite& write, int64_t bytes, TipMaker make,
@@ -137,6 +139,7 @@ Reply MoveBranch(const Matched& matched, const BranchWrite& write, int64_t bytes
     const absl::StatusOr<NewTip> made = make(shown, tip, joint.time, details);
     REPOTXN_RETURN_IF_ERROR(WithSizeCode(made.status()));
     if (made->commit != tip) {
+      joint.with_changed_refs.insert(shown.id());
       REPOTXN_RETURN_IF_ERROR(joint.pushes->Move(
           transaction, shown.id(), {tip, made->commit, write.branch.text()}, made->bases));
     }
@@ -144,8 +147,9 @@ Reply MoveBranch(const Matched& matched, const BranchWrite& write, int64_t bytes
     return absl::OkStatus();
   };
   Reply reply = CommitWithPushes(matched, body, committed_status);
+  // The outcome stands even if the repository has been deleted since.
   if (reply.body.contains("lsn") && !reply.body.contains("commit"))
-    IgnoreBecause(AddLoggedTip(matched, write.branch, reply.body), "the outcome stands without it");
+    reply.body.update(LoggedTips(matched, write.branch, reply.body).value_or(Json::object()));
   return reply;
 }
 
@@ -164,13 +168,41 @@ absl::StatusOr<objects::TreeEdit> ReadTreeEdit(JsonFields& fields) {
       {"120000", objects::EntryMode::kSymlink}};
   if (!modes.contains(mode))
     return FieldError("invalid mode: expected 100644, 100755 or 120000", "mode");
+  if (mode == "120000" && (content.empty() || absl::StrContains(content, '\0')))
+    return FieldError("invalid target of a symbolic link: expected a path", "content");
   return objects::TreeEdit::Put(std::move(path), std::move(content), modes.at(mode));
+}
+
+// An editor that saves what `raw` gave it must not silently turn a link or submodule into a file.
+absl::Status CheckKindsAreKept(txn::RepositoryObjects& git, const ObjectId& parent,
+                               const std::vector<objects::TreeEdit>& edits) {
+  std::map<std::string, std::set<std::string>> names_by_directory;
+  for (const objects::TreeEdit& edit : edits) {
+    if (edit.kind != objects::TreeEdit::Kind::kPut || edit.mode) continue;
+    const size_t name_at = edit.path.rfind('/') + 1;
+    names_by_directory[edit.path.substr(0, name_at)].insert(edit.path.substr(name_at));
+  }
+  for (const auto& [directory, names] : names_by_directory) {
+    const absl::StatusOr<objects::TreeEntry> tree = git.FindPath(parent, directory);
+    // EditTree() has read the same trees, so this is a directory that the commit creates.
+    if (!tree.ok() || tree->mode != objects::EntryMode::kDirectory) continue;
+    REPOTXN_ASSIGN_OR_RETURN(const auto entries, git.ReadTree(tree->oid));
+    for (const objects::TreeEntry& entry : entries) {
+      const bool is_link = entry.mode == objects::EntryMode::kSymlink;
+      if ((is_link || entry.mode == objects::EntryMode::kSubmodule) && names.contains(entry.name)) {
+        return absl::FailedPreconditionError(absl::StrCat(
+            objects::QuoteInput(directory + entry.name), " is a ",
+            is_link ? "symbolic link" : "submodule", ": expected a `mode` to replace it"));
+      }
+    }
+  }
+  return absl::OkStatus();
 }
 
 // The parent of a new branch's first commit, or no id.
 absl::StatusOr<ObjectId> StartOfBranch(const ShownContent& shown, const BranchWrite& write,
                                        const std::optional<std::string>& start) {
-  if (start) return shown.ResolveCommit(*start);
+  if (start) return shown.ResolveUnambiguous(*start);
   if (write.expected) return ObjectId();
   // A mistyped name must not silently begin an unrelated history.
   REPOTXN_ASSIGN_OR_RETURN(const txn::RefSelection branches,
@@ -209,6 +241,7 @@ absl::StatusOr<Reply> CommitFiles(const Matched& matched) {
                               .message = write.message};
     if (!parent.empty()) commit.parents = {parent};
     REPOTXN_ASSIGN_OR_RETURN(commit.tree, shown.git().EditTree(parent, edits));
+    if (!parent.empty()) REPOTXN_RETURN_IF_ERROR(CheckKindsAreKept(shown.git(), parent, edits));
     REPOTXN_ASSIGN_OR_RETURN(const ObjectId written, shown.git().WriteCommit(commit));
     return NewTip{written, commit.parents};
   };
@@ -249,7 +282,7 @@ absl::StatusOr<Reply> MergeBranches(const Matched& matched) {
     // Merge() would peel a tag, and the result would then replace it.
     REPOTXN_ASSIGN_OR_RETURN(const objects::ObjectInfo ours, shown.git().Info(tip));
     REPOTXN_RETURN_IF_ERROR(objects::CheckObjectType(tip, ours.type, objects::ObjectType::kCommit));
-    REPOTXN_ASSIGN_OR_RETURN(const ObjectId theirs, shown.ResolveCommit(from));
+    REPOTXN_ASSIGN_OR_RETURN(const ObjectId theirs, shown.ResolveUnambiguous(from));
     REPOTXN_ASSIGN_OR_RETURN(const txn::MergeResult merge,
                              txn::Merge(shown.transaction(), shown.id(), tip, theirs,
                                         {methods.at(method), write.message, write.author.At(now),

@@ -14,6 +14,7 @@
 #define REPOTXN_ADMIN_COMMIT_REPLY_H_
 
 #include <memory>
+#include <set>
 #include <string>
 
 #include "absl/functional/function_ref.h"
@@ -36,6 +37,8 @@ struct JointWrite {
   protocol::StagedPushes* pushes;
   absl::Time time;           // Of the request, so that every attempt makes the same commits.
   absl::Status status = {};  // Of the write that has joined last.
+  // The repositories in which a write has changed refs.
+  std::set<RepositoryId> with_changed_refs = {};
 };
 
 // In a batch it only stages: the reply has the status and no fields.

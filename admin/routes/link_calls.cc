@@ -22,6 +22,10 @@ absl::StatusOr<Reply> ForkRepository(const Matched& matched) {
   if (prefixes) options.ref_prefixes = *std::move(prefixes);
   const auto body = [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId source, OpenOwner(matched, transaction));
+    // A fork gets the committed refs, so it would silently lack those changes.
+    if (matched.joint != nullptr && matched.joint->with_changed_refs.contains(source)) {
+      return absl::FailedPreconditionError("cannot fork a repository whose refs the batch has changed: fork first, or afterwards");
+    }
     return transaction.ForkRepository(source, path, options).status();
   };
   Reply reply = Commit(matched, body, 201);

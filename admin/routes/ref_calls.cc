@@ -49,11 +49,16 @@ absl::StatusOr<RefUpdate> ReadUpdate(RefName name, JsonFields& fields) {
   return update;
 }
 
+absl::Status StageRefUpdate(const Matched& matched, txn::Transaction& transaction, const RepositoryId& id, const RefUpdate& update) {
+  if (matched.joint != nullptr) matched.joint->with_changed_refs.insert(id);
+  return transaction.UpdateRef(id, update);
+}
+
 Reply Update(const Matched& matched, const std::vector<RefUpdate>& updates) {
   return Commit(matched, [&](txn::Transaction& transaction) -> absl::Status {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
     for (const RefUpdate& update : updates) {
-      REPOTXN_RETURN_IF_ERROR(transaction.UpdateRef(id, update));
+      REPOTXN_RETURN_IF_ERROR(StageRefUpdate(matched, transaction, id, update));
     }
     return absl::OkStatus();
   });
@@ -125,7 +130,7 @@ absl::StatusOr<Reply> DeleteRef(const Matched& matched) {
     REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, transaction));
     REPOTXN_ASSIGN_OR_RETURN(const RefValue found, transaction.ReadRef(id, update.name));
     if (found.is_absent() && !update.expected) return absl::NotFoundError("ref does not exist");
-    return transaction.UpdateRef(id, update);
+    return StageRefUpdate(matched, transaction, id, update);
   });
 }
 

@@ -13,6 +13,7 @@
 #include "cli/verbs/verb_context.h"
 #include "cli/verbs/verb_groups.h"
 #include "storage/os/standard_streams.h"
+#include "storage/posix_file_system.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::cli {
@@ -86,17 +87,35 @@ absl::StatusOr<Json> BranchFields(const AdminArguments& arguments) {
   return body;
 }
 
-absl::StatusOr<Json> ChangeOfOperand(absl::string_view operand) {
-  if (absl::ConsumePrefix(&operand, "delete:")) {
-    Json deletion = BytesField("path", std::string(operand));
-    deletion["delete"] = true;
-    return deletion;
-  }
-  const size_t sign = operand.find('=');
-  Json change = BytesField("path", std::string(operand.substr(0, sign)));
-  if (sign != absl::string_view::npos) operand.remove_prefix(sign + 1);
-  REPOTXN_ASSIGN_OR_RETURN(const std::string content, ReadLocalFile(std::string(operand)));
+// A file that has the same path here and in the commit gets its kind too, as from `git add`.
+absl::Status AddLocalFile(const std::string& path, Json& change) {
+  REPOTXN_ASSIGN_OR_RETURN(const storage::StorePath file, storage::StorePath::Parse(path));
+  REPOTXN_ASSIGN_OR_RETURN(const auto here, storage::OpenPosixFileSystem("."));
+  REPOTXN_ASSIGN_OR_RETURN(const storage::FileInfo info, here->Stat(file));
+  const bool is_link = info.kind == storage::FileKind::kSymlink;
+  REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                           is_link ? here->ReadLink(file) : ReadLocalFile(path));
   change.update(BytesField("content", content));
+  change["mode"] = is_link ? "120000" : (info.mode & 0100) != 0 ? "100755" : "100644";
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Json> ChangeOfOperand(absl::string_view operand) {
+  const bool is_deletion = absl::ConsumePrefix(&operand, "delete:");
+  const size_t sign = is_deletion ? absl::string_view::npos : operand.find('=');
+  const std::string path(absl::StripPrefix(operand.substr(0, sign), "./"));
+  Json change = BytesField("path", path);
+  if (is_deletion) {
+    change["delete"] = true;
+  } else if (sign != absl::string_view::npos) {
+    REPOTXN_ASSIGN_OR_RETURN(const std::string content,
+                             ReadLocalFile(std::string(operand.substr(sign + 1))));
+    change.update(BytesField("content", content));
+  } else if (const absl::Status added = AddLocalFile(path, change); !added.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("cannot add ", path, " (", added.message(),
+                     "): expected a file below the working directory, or FILE=LOCAL-FILE"));
+  }
   return change;
 }
 

@@ -21,13 +21,13 @@ namespace {
 constexpr size_t kPushMessageBytesMax = 64 << 10;
 constexpr int64_t kPackForHooksBytesMax = 512 << 20;
 
-absl::Status BranchRefused(absl::string_view name, absl::string_view why) {
-  return absl::PermissionDeniedError(absl::StrCat(name, " was refused: ", why));
+absl::Status BranchRefused(absl::string_view path, absl::string_view name, absl::string_view why) {
+  return absl::PermissionDeniedError(absl::StrCat(name, " of ", path, " was refused: ", why));
 }
 
-absl::Status FirstRefusalOf(const PushReport& report) {
+absl::Status FirstRefusalOf(absl::string_view path, const PushReport& report) {
   for (const RefReport& ref : report.refs) {
-    if (!ref.ok()) return BranchRefused(ref.name, ref.refusal);
+    if (!ref.ok()) return BranchRefused(path, ref.name, ref.refusal);
   }
   return absl::OkStatus();
 }
@@ -70,13 +70,16 @@ absl::StatusOr<ObjectId> StagedPushes::Admit(txn::Transaction& txn, const Reposi
   REPOTXN_ASSIGN_OR_RETURN(const bool is_read_only, txn::IsReadOnly(txn, id));
   if (is_read_only)
     return absl::FailedPreconditionError(absl::StrCat("repository ", info.path, " is read-only"));
-  if (policy.IsHidden(branch.text())) return BranchRefused(branch.text(), reason::kHidden);
+  if (policy.IsHidden(branch.text()))
+    return BranchRefused(info.path, branch.text(), reason::kHidden);
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue tip, ReadResolved(txn, id, branch));
   // That hook moves other refs instead, so there would be no tip to report or to build on.
   if (policy.IsForProcReceive(branch.text(), tip.is_absent(), /*is_delete=*/false))
-    return BranchRefused(branch.text(), "the proc-receive hook handles it, so push it with Git");
+    return BranchRefused(info.path, branch.text(),
+                         "the proc-receive hook handles it, so push it with Git");
 
   Push& push = pushes_[id];
+  push.path = info.path;
   push.request.capabilities.object_format = info.format;
   push.request.capabilities.atomic = true;
   push.updates_server_info = policy.update_server_info;
@@ -98,7 +101,7 @@ absl::Status StagedPushes::Move(txn::Transaction& txn, const RepositoryId& id,
   const PushJudge judge(request, /*changes=*/nullptr);
   REPOTXN_ASSIGN_OR_RETURN(const PushPolicy policy, ReadPushPolicy(txn, id, client_.settings));
   REPOTXN_RETURN_IF_ERROR(judge.Judge(txn, id, policy, &report));
-  REPOTXN_RETURN_IF_ERROR(FirstRefusalOf(report));
+  REPOTXN_RETURN_IF_ERROR(FirstRefusalOf(push.path, report));
   if (command.is_create()) REPOTXN_RETURN_IF_ERROR(judge.StageHead(txn, id, report));
   REPOTXN_ASSIGN_OR_RETURN(const refs::RefName name, refs::RefName::Parse(command.name));
   REPOTXN_RETURN_IF_ERROR(txn.UpdateRef(id, {name, refs::RefValue::Object(command.old_value),
@@ -116,8 +119,34 @@ absl::Status StagedPushes::Move(txn::Transaction& txn, const RepositoryId& id,
   return absl::OkStatus();
 }
 
-absl::Status StagedPushes::Conclude(txn::Transaction& txn) {
+// A branch that the transaction has created and then deleted is never seen by anybody.
+absl::Status StagedPushes::ForgetDeletedBranches(txn::Transaction& txn) {
+  for (auto& [id, push] : pushes_) {
+    std::vector<PushCommand>& commands = push.request.commands;
+    REPOTXN_DCHECK(commands.size() == push.report.refs.size());
+    for (auto at = std::ssize(commands) - 1; at >= 0; --at) {
+      const auto command = commands.begin() + at;
+      if (!command->is_create()) continue;
+      REPOTXN_ASSIGN_OR_RETURN(const refs::RefValue value,
+                               txn.ReadRef(id, *refs::RefName::Parse(command->name)));
+      if (!value.is_absent()) continue;
+      commands.erase(command);
+      push.report.refs.erase(push.report.refs.begin() + at);
+    }
+  }
   std::erase_if(pushes_, [](const auto& push) { return push.second.request.commands.empty(); });
+  return absl::OkStatus();
+}
+
+absl::Status StagedPushes::ReserveQuota(txn::Transaction& txn, const RepositoryId& id) {
+  txn::QuotaReservation& share = reservations_.try_emplace(id, server_.store_).first->second;
+  absl::Status reserved = share.ReserveStaged(txn, id);
+  if (!txn::IsOverQuota(reserved)) return reserved;
+  return {reserved.code(), absl::StrCat(pushes_.at(id).path, ": ", reserved.message())};
+}
+
+absl::Status StagedPushes::Conclude(txn::Transaction& txn) {
+  REPOTXN_RETURN_IF_ERROR(ForgetDeletedBranches(txn));
   std::erase_if(reservations_, [&](const auto& share) { return !pushes_.contains(share.first); });
   for (auto next = runs_.begin(); next != runs_.end();) {
     const auto& [id, run] = *next++;
@@ -127,21 +156,19 @@ absl::Status StagedPushes::Conclude(txn::Transaction& txn) {
     if (!is_current) Abandon(id);
   }
   // No hook runs for a transaction that one of the quotas refuses.
-  for (const auto& [id, push] : pushes_) {
-    txn::QuotaReservation& share = reservations_.try_emplace(id, server_.store_).first->second;
-    REPOTXN_RETURN_IF_ERROR(share.ReserveStaged(txn, id));
-  }
+  for (const auto& [id, push] : pushes_) REPOTXN_RETURN_IF_ERROR(ReserveQuota(txn, id));
   for (const auto& [id, push] : pushes_) REPOTXN_RETURN_IF_ERROR(AskHooks(txn, id, push));
   for (const auto& [id, run] : runs_) {
     if (run->writes.empty()) continue;
     // The hooks have seen the newest state, in which the previous hooks' writes are committed.
     REPOTXN_RETURN_IF_ERROR(txn.Extend());
     REPOTXN_RETURN_IF_ERROR(txn::StageHookWrites(txn, id, run->writes));
-    REPOTXN_RETURN_IF_ERROR(reservations_.at(id).ReserveStaged(txn, id));
+    REPOTXN_RETURN_IF_ERROR(ReserveQuota(txn, id));
   }
   for (const auto& [id, run] : runs_) {
     if (!run->hooks->Prepare(run->report))
-      return BranchRefused(run->report.refs.front().name, reason::kAbortedByHook);
+      return BranchRefused(pushes_.at(id).path, run->report.refs.front().name,
+                           reason::kAbortedByHook);
   }
   return absl::OkStatus();
 }
@@ -216,7 +243,7 @@ absl::Status StagedPushes::RunHooksBefore(txn::Transaction& txn, txn::Transactio
   hooks.RunPreReceive(&run->report);
   hooks.RunUpdate(&run->report);
   REPOTXN_ASSIGN_OR_RETURN(run->writes, hooks.Collect(&run->report));
-  return FirstRefusalOf(run->report);
+  return FirstRefusalOf(push.path, run->report);
 }
 
 void StagedPushes::Abandon(const RepositoryId& id) {

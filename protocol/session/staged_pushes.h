@@ -57,6 +57,7 @@ class StagedPushes {
  private:
   // The moves of this attempt in one repository.
   struct Push {
+    std::string path;
     PushRequest request;
     PushReport report;
     std::vector<ObjectId> bases;
@@ -65,6 +66,8 @@ class StagedPushes {
   };
   struct HookRun;
 
+  absl::Status ForgetDeletedBranches(txn::Transaction& txn);
+  absl::Status ReserveQuota(txn::Transaction& txn, const RepositoryId& id);
   absl::Status AskHooks(txn::Transaction& txn, const RepositoryId& id, const Push& push);
   // `stored` reads the committed repository, or is null if the transaction creates it.
   absl::Status RunHooksBefore(txn::Transaction& txn, txn::Transaction* stored,

@@ -67,7 +67,7 @@ TEST_F(RepeatedCallsTest, AKeyWithoutAFingerprintReplays) {
 TEST_F(RepeatedCallsTest, TheLoserOfARaceForAKeyIsRefused) {
   Call call;
   call.request_id = "k";
-  const Reply loser = Commit(world_.store(), call, [&](txn::Transaction& txn) {
+  const Reply loser = Commit({world_.store(), call, "", ""}, [&](txn::Transaction& txn) {
     EXPECT_EQ(Send("k", "DELETE", "keys", "", "one").status, 200);
     return txn.PutKey(txn::KeySpace::OfStore(), "two", "");
   });
@@ -79,14 +79,15 @@ TEST_F(RepeatedCallsTest, NeitherARetryNorAReplayTurnsToANewRepositoryOfTheSameP
   ASSERT_EQ(Send("k", "POST", "repositories", R"({"path":"a"})").status, 201);
   const Call call;
   const Matched matched{world_.store(), call, "a", ""};
-  const Reply reply = Commit(world_.store(), call, [&](txn::Transaction& txn) -> absl::Status {
-    REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, txn));
-    if (txn.previous_conflict().ok()) {
-      EXPECT_EQ(Send("", "DELETE", "repositories/a").status, 200);
-      world_.Create("a");
-    }
-    return txn.DeleteRepository(id);
-  });
+  const Reply reply =
+      Commit({world_.store(), call, "", ""}, [&](txn::Transaction& txn) -> absl::Status {
+        REPOTXN_ASSIGN_OR_RETURN(const RepositoryId id, OpenOwner(matched, txn));
+        if (txn.previous_conflict().ok()) {
+          EXPECT_EQ(Send("", "DELETE", "repositories/a").status, 200);
+          world_.Create("a");
+        }
+        return txn.DeleteRepository(id);
+      });
   EXPECT_EQ(reply.status, 409);
   EXPECT_EQ(Send("", "GET", "repositories/a").status, 200);
   EXPECT_FALSE(Send("k", "POST", "repositories", R"({"path":"a"})").body.contains("id"));
