@@ -327,6 +327,7 @@ const std::vector<VerbInfo>& AllVerbs() {
       {kCopyCommits, "copy-commits", kWrite, {kRepository, kRepository, kObject}, kGit},
       {kSetQuota, "set-quota", kWrite, {kRepository, kSwitch}},
       {kReserve, "reserve", kRead, {kRepository}},
+      {kPin, "pin", kStore, {kRepository}, kGit},
   };
   return *all;
 }

@@ -124,6 +124,7 @@ enum class Verb : uint8_t {
   kCopyCommits,
   kSetQuota,
   kReserve,
+  kPin,
 };
 
 enum class VerbKind : uint8_t {

@@ -230,7 +230,9 @@ TEST_F(ConflictScenarioTest, EveryPublicMethodOfStoreIsCalledOrExempt) {
       // A repository of a scenario has an inventory from the start.
       "EstablishInventories",
       // An open transaction has the same hold.
-      "KeepFiles"};
+      "KeepFiles",
+      // PinSnapshot() has the same hold, and a directory in which to check it.
+      "PinObjectsOf"};
   std::string driver = TextOf("tests/support/intact_store.h");
   for (const fs::path& source : FilesIn("fuzz/scenario", ".cc")) driver += TextOf(source);
   const std::set<std::string> methods = PublicMethods("txn/store.h", "Store");

@@ -11,15 +11,17 @@ namespace repotxn::scenario {
 
 std::string Readers::Add(const Call& call, const std::string& path, wal::Lsn seen_at) {
   const std::string& name = call.arguments[0];
+  const txn::RepositoryPath parsed = *txn::RepositoryPath::Parse(path);
   Reader reader;
   reader.id = recorder_.names().IdOf(name);
   absl::Status status;
-  if (call.verb == Verb::kReadSnapshot) {
-    const auto directory = store_.ReadSnapshot(*txn::RepositoryPath::Parse(path));
+  if (call.verb != Verb::kHold) {
+    const auto directory =
+        call.verb == Verb::kPin ? store_.PinSnapshot(parsed) : store_.ReadSnapshot(parsed);
     status = directory.status();
     if (status.ok()) reader = {*directory, directory->get(), reader.id};
   } else {
-    const auto files = store_.KeepFilesOf(*txn::RepositoryPath::Parse(path));
+    const auto files = store_.KeepFilesOf(parsed);
     status = files.status();
     if (status.ok()) reader.hold = *files;
   }

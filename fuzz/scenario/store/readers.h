@@ -19,7 +19,7 @@ class Readers {
   Readers(txn::Store* store, const Disk* disk, Recorder* recorder)
       : store_(*store), disk_(*disk), recorder_(*recorder) {}
 
-  // Performs `hold` or `read-snapshot`. `path` was that of the repository at the LSN `seen_at`.
+  // Performs `hold`, `read-snapshot` or `pin`. `path` was that of the repository at `seen_at`.
   std::string Add(const Call& call, const std::string& path, wal::Lsn seen_at);
   // Each snapshot directory must still show what it did at first, with all its objects.
   void Drop(int line);

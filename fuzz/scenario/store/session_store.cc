@@ -44,6 +44,7 @@ std::string Session::PerformOnStore(const Call& call) {
       return Accept(call);
     case Verb::kHold:
     case Verb::kReadSnapshot:
+    case Verb::kPin:
       return Hold(call);
     case Verb::kPurge:
       return PurgeNow(call);

@@ -84,6 +84,10 @@ class StepInserter {
       case 6:
         if (OneIn(4)) Insert(After(at), {0, kRelease});
         if (OneIn(2)) Insert(After(at), {0, kBackground});
+        if (with_git && OneIn(2)) {
+          Insert(After(at), {0, kBackground});
+          return Insert(at, Paused({0, kPin, {letter}}));
+        }
         return Insert(at, Paused({0, with_git ? kReadSnapshot : kHold, {letter}}));
       default:
         // Together they have more keys than one record can delete.
