@@ -25,6 +25,10 @@ absl::StatusOr<T> ReadWith(absl::StatusOr<T> (txn::RepositoryObjects::*read)(con
 }
 
 objects::TreeEdit EditOf(Input& in, const repotxn_edit& given) {
+  // Someone who means to change only the mode must not empty the file.
+  const bool has_source = given.content.data != nullptr || given.oid.hex[0] != 0;
+  in.Expect(given.mode == 0 || has_source || given.remove, "edit",
+            "content or an object together with the mode");
   using enum objects::TreeEdit::Kind;
   objects::TreeEdit edit{kPut, in.Text("path", given.path), in.Text("content", given.content),
                          in.Oid("oid", given.oid)};

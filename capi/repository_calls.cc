@@ -51,6 +51,10 @@ extern "C" repotxn_error* repotxn_repository_fork(repotxn_tx* tx, repotxn_id sou
     if (given.ref_format != 0) fork.ref_format = in.RefFormatOf(given.ref_format);
     if (given.ref_prefixes.count > 0) {
       fork.ref_prefixes = in.Strings("ref prefixes", given.ref_prefixes);
+      for (const std::string& prefix : fork.ref_prefixes) {
+        in.Expect(prefix.empty() || prefix.starts_with("refs/"), "ref prefix",
+                  "one that begins with refs/");
+      }
     }
     REPOTXN_RETURN_IF_ERROR(in.status());
     return Deliver(tx->transaction.ForkRepository(RepositoryOf(source), parsed, fork), id);

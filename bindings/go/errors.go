@@ -6,6 +6,7 @@ import "C"
 import (
 	"context"
 	"errors"
+	"regexp"
 	"strconv"
 )
 
@@ -50,11 +51,14 @@ var (
 	// ErrOutcomeUnknown matches the error of a commit that may still have taken effect. Pass
 	// Error.Transaction to Store.OutcomeOf. After any other error, nothing was committed.
 	ErrOutcomeUnknown = errors.New("the outcome is unknown")
-	// ErrClosed is returned by a store or server after its Close. It matches ErrUnavailable.
+	// ErrClosed matches the errors of a store or server during and after Close. It matches ErrUnavailable.
 	ErrClosed error = &Error{Code: ErrUnavailable, Message: "the store or server is closed"}
 	// ErrTxDone is returned by a transaction that has ended. It matches ErrFailedPrecondition.
 	ErrTxDone error = &Error{Code: ErrFailedPrecondition, Message: "the transaction has ended"}
 )
+
+// The library has no code of its own for work that Close has interrupted.
+var closedMessage = regexp.MustCompile(`store is clos(ed|ing)$`)
 
 // An Error is an error of the library, for errors.As.
 type Error struct {
@@ -77,9 +81,10 @@ func (e *Error) Error() string { return e.Message }
 // Unwrap returns the code.
 func (e *Error) Unwrap() error { return e.Code }
 
-// Is matches ErrOutcomeUnknown and the errors of package context.
+// Is matches ErrOutcomeUnknown, ErrClosed and the errors of package context.
 func (e *Error) Is(target error) bool {
 	return target == ErrOutcomeUnknown && e.unknown ||
+		target == ErrClosed && e.Code == ErrUnavailable && closedMessage.MatchString(e.Message) ||
 		target == context.Canceled && e.Code == ErrCanceled ||
 		target == context.DeadlineExceeded && e.Code == ErrDeadlineExceeded
 }

@@ -8,11 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
 	"path"
+	"runtime/debug"
 	"strings"
 )
 
@@ -35,7 +37,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var client Client
 	var err error
 	if s.options.Authenticate != nil {
-		if client, err = s.options.Authenticate(r); err != nil {
+		err = recovered(r, func() (err error) {
+			client, err = s.options.Authenticate(r)
+			return err
+		})
+		if err != nil {
 			replyError(w, err, ErrUnauthenticated)
 			return
 		}
@@ -100,11 +106,38 @@ func (s *Server) respond(w http.ResponseWriter, r *http.Request, client Client, 
 	default:
 		return badBody(errors.New("expected no Content-Encoding, or gzip"))
 	}
-	if _, err = s.serve(r.Context(), &e, client, t); err != nil && !e.hasBegun {
+	err = recovered(r, func() error {
+		_, err := s.serve(r.Context(), &e, client, t)
+		return err
+	})
+	if err != nil && !e.hasBegun {
 		return err
 	}
 	e.begin()
 	return nil
+}
+
+// recovered turns a panic of f into an error. Otherwise net/http would cut the connection, which Git
+// reports as a wrong password or as "Everything up-to-date".
+func recovered(r *http.Request, f func() error) (err error) {
+	hasReturned := false
+	defer func() {
+		if hasReturned {
+			return
+		}
+		value, to := recover(), log.Default()
+		if value == http.ErrAbortHandler {
+			panic(value)
+		}
+		if server, ok := r.Context().Value(http.ServerContextKey).(*http.Server); ok && server.ErrorLog != nil {
+			to = server.ErrorLog
+		}
+		to.Printf("repotxn: panic serving %q: %v\n%s", r.URL.Path, value, debug.Stack())
+		err = ErrInternal
+	}()
+	err = f()
+	hasReturned = true
+	return err
 }
 
 func badBody(err error) error {

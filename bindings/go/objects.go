@@ -62,7 +62,8 @@ type TreeEntry struct {
 	Object ObjectID
 }
 
-// An Edit changes one path of a tree. Set at most one of Content, Object and Remove.
+// An Edit changes one path of a tree. Set at most one of Content, Object and Remove. With none,
+// it writes an empty file. A Mode needs an Object, or Content that is not nil.
 type Edit struct {
 	Path    string
 	Content []byte
@@ -140,6 +141,7 @@ func (r *Repository) ReadBlob(id ObjectID, w io.Writer) error {
 }
 
 // WriteBlob stages a blob of any size. Inside Run, open or rewind the reader in each attempt.
+// The context does not interrupt a blocked read.
 func (r *Repository) WriteBlob(content io.Reader) (ObjectID, error) {
 	var oid C.repotxn_oid
 	b := &bridge{reader: content}
@@ -191,7 +193,11 @@ func (r *Repository) EditTree(base ObjectID, edits ...Edit) (ObjectID, error) {
 	var oid C.repotxn_oid
 	err := r.tx.call(func(a *arena, tx *C.repotxn_tx) *C.repotxn_error {
 		items, count := cArray(a, edits, func(e Edit) C.repotxn_edit {
-			return C.repotxn_edit{path: a.text(e.Path), content: cBytes(a, e.Content),
+			content := cBytes(a, e.Content)
+			if e.Content != nil && len(e.Content) == 0 {
+				content.data = (*C.char)(a.alloc(0))
+			}
+			return C.repotxn_edit{path: a.text(e.Path), content: content,
 				oid: cOID(e.Object), remove: C.bool(e.Remove), mode: C.uint32_t(e.Mode)}
 		})
 		return C.repotxn_tree_edit(tx, cID(r.ID), pointer(cOID(base)), items, count, &oid)

@@ -65,7 +65,8 @@ func (p *Push) index(ref PushedRef) C.size_t {
 	return ^C.size_t(0)
 }
 
-// Refuse rejects one of Refs. The others go on, unless the push is atomic or this call fails.
+// Refuse rejects one of Refs. The others go on, unless the push is atomic or this call fails. In
+// BeforeCommit it rejects them all.
 func (p *Push) Refuse(ref PushedRef, why string) {
 	err := p.Tx.call(func(a *arena, _ *C.repotxn_tx) *C.repotxn_error {
 		return C.repotxn_push_refuse(p.c, p.index(ref), a.text(why))

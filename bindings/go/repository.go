@@ -81,7 +81,8 @@ func (tx *Tx) Create(path string, options *CreateOptions) (*Repository, error) {
 	})
 }
 
-// Fork makes a repository that starts with the committed refs of r and borrows its objects.
+// Fork makes a repository that starts with the committed refs of r and borrows its objects. It
+// cannot fork one that this transaction has created.
 func (r *Repository) Fork(path string, options *ForkOptions) (*Repository, error) {
 	o := orZero(options)
 	return r.tx.find(func(a *arena, tx *C.repotxn_tx, id *C.repotxn_id) *C.repotxn_error {

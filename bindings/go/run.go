@@ -94,5 +94,8 @@ func lend(ctx context.Context, handle *C.repotxn_tx, body func(*Tx) error) error
 	if err := body(tx); err != nil {
 		return err
 	}
+	if tx.isAborted.Load() {
+		return ErrTxDone
+	}
 	return contextError(ctx)
 }

@@ -101,6 +101,20 @@ func TestPanicInAPolicyRefusesThePushAndReachesTheCaller(t *testing.T) {
 	equal(t, must(store.Repositories(background, "", "", 1)), nil)
 }
 
+func TestGitIsToldOfAPanicOrAnAbortOverHTTP(t *testing.T) {
+	store, work := newStore(t), newWorkTree(t)
+	for want, options := range map[string]*ServerOptions{
+		"error: 500":      {Authenticate: func(*http.Request) (Client, error) { panic(7) }},
+		"internal error":  {Authorize: func(context.Context, Request) error { panic(7) }},
+		"remote rejected": {Policy: func(context.Context, *Push) error { panic(7) }},
+		"has ended":       {Policy: func(_ context.Context, push *Push) error { push.Tx.Abort(); return nil }},
+	} {
+		options.CreateOnPush = true
+		contains(t, work.fails("push", host(t, must(store.NewServer(options))), "main"), want)
+	}
+	equal(t, must(store.Repositories(background, "", "", 1)), nil)
+}
+
 func TestSSHSessionReportsWhatItDid(t *testing.T) {
 	store := newStore(t)
 	var tip ObjectID

@@ -6,6 +6,7 @@ import "C"
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 )
 
 // TxOptions configure a transaction.
@@ -39,6 +40,8 @@ type Tx struct {
 	id     ID
 	isLent bool // To a callback, which must not end it.
 
+	isAborted atomic.Bool // By that callback.
+
 	mutex   sync.Mutex
 	c       *C.repotxn_tx // Nil once it has ended.
 	lasting arena
@@ -67,7 +70,7 @@ func (tx *Tx) call(f func(*arena, *C.repotxn_tx) *C.repotxn_error) error {
 		return &Error{Code: ErrFailedPrecondition, Message: "the transaction is in use: expected one call at a time"}
 	}
 	defer tx.mutex.Unlock()
-	if tx.c == nil {
+	if tx.c == nil || tx.isAborted.Load() {
 		return ErrTxDone
 	}
 	if err := contextError(tx.ctx); err != nil {
@@ -95,10 +98,12 @@ func (tx *Tx) end() {
 	tx.lasting.free()
 }
 
-// Abort discards a transaction from Begin. It does nothing after Commit, so defer it. A callback
-// aborts the transaction that it was given by returning an error instead.
+// Abort discards a transaction. It does nothing after Commit, so defer it after Begin. If a callback
+// calls it and returns nil, its Run or push fails with ErrTxDone.
 func (tx *Tx) Abort() {
-	if !tx.isLent {
+	if tx.isLent {
+		tx.isAborted.Store(true)
+	} else {
 		tx.end()
 	}
 }

@@ -39,6 +39,16 @@ func TestBodyThatFailsPanicsOrExitsCommitsNothing(t *testing.T) {
 	})
 }
 
+func TestAbortInABodyCommitsNothing(t *testing.T) {
+	bothWays(t, func(t *testing.T, store *Store, options *TxOptions) {
+		is(t, errorOf(store.RunWith(background, options, func(tx *Tx) error {
+			defer tx.Abort()
+			return put("k", "v")(tx)
+		})), ErrTxDone)
+		equal(t, get(store, "k"), "")
+	})
+}
+
 func TestConflictIsRetriedOrDescribed(t *testing.T) {
 	bothWays(t, func(t *testing.T, store *Store, options *TxOptions) {
 		var winner Outcome
@@ -161,7 +171,8 @@ func TestCloseEndsEveryUserAndKeepsEveryCommit(t *testing.T) {
 	is(t, err, ErrUnavailable)
 	ok(t, store.Close())
 	is(t, store.Check(background), ErrClosed)
-	is(t, put("k", "v")(tx), ErrUnavailable)
+	is(t, put("k", "v")(tx), ErrClosed)
+	is(t, errorOf(tx.Commit()), ErrClosed)
 	reopened := must(Open(directory, &Options{ReserveBytes: -1}))
 	defer reopened.Close()
 	for i := 0; i < 8; i++ {
