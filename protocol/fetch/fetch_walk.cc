@@ -75,7 +75,10 @@ absl::StatusOr<bool> FetchWalk::IsReady() {
   }
   const auto is_goal = [&goals](const ObjectId& oid) { return goals.contains(oid); };
   int steps = 0;
-  for (const Commit* want : wants_) {
+  // A want that reaches a goal becomes one, so like Git this takes the oldest first.
+  std::vector<const Commit*> wants(wants_.begin(), wants_.end());
+  absl::c_stable_sort(wants, [](const Commit* a, const Commit* b) { return a->time < b->time; });
+  for (const Commit* want : wants) {
     // Breadth first, and like Git not beyond the time of the oldest have.
     std::vector<const Commit*> reached = {want};
     absl::flat_hash_set<const Commit*> seen;
