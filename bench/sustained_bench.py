@@ -47,7 +47,7 @@ def run_period(server: Repotxnd, clients: list[Client], seconds: float) -> list[
     """Returns the values of UNITS."""
     begun = time.monotonic()
     with ThreadPoolExecutor(len(clients)) as pool:
-        pushes = sum(pool.map(lambda client: client.push_until(begun + seconds), clients))
+        pushes = sum(pool.map(Client.push_until, clients, [begun + seconds] * len(clients)))
     values = [pushes / (time.monotonic() - begun)]
     values += [statistics.median(client.fetch_ms(is_clone) for client in clients[:PROBES])
                for is_clone in (True, False)]

@@ -129,7 +129,7 @@ class Deriver {
   void PassGroup(absl::string_view path) {
     if (!REPOTXN_PLANT("derive.parent_groups")) Push(Lock::Passed(LockKey::PathEntry(path)));
   }
-  void TakePath(absl::string_view path);
+  void TakePath(const RepositoryId& id, absl::string_view path);
   void EnsureGroup(absl::string_view path);
   void EnsureGroupsAbove(absl::string_view path);
   void ReadAlternatesOfChain(const RepositoryId& id);
@@ -159,8 +159,13 @@ void Deriver::WriteEntry(const RepositoryId& id, absl::string_view path, Effect 
   }
 }
 
-void Deriver::TakePath(absl::string_view path) {
-  if (!REPOTXN_PLANT("derive.path_take")) Push(Lock::Exclusive(LockKey::PathEntry(path), Effect::kCreate));
+// No group lists the pool of a network, so its path is locked under its id.
+LockKey KeyOfPath(const RepositoryId& id, absl::string_view path) {
+  return IsNetworkPool(id, path) ? LockKey::PathEntry(PathOfId(id)) : LockKey::PathEntry(path);
+}
+
+void Deriver::TakePath(const RepositoryId& id, absl::string_view path) {
+  if (!REPOTXN_PLANT("derive.path_take")) Push(Lock::Exclusive(KeyOfPath(id, path), Effect::kCreate));
   EnsureGroupsAbove(path);
 }
 
@@ -194,14 +199,14 @@ void Deriver::LeavePath(const RepositoryId& id) {
   if (REPOTXN_PLANT("derive.path_leave")) return;
   const std::optional<std::string> path = facts_.path_of(id);
   if (!path.has_value()) return;
-  Push(Lock::Exclusive(LockKey::PathEntry(*path), Effect::kDelete));
+  Push(Lock::Exclusive(KeyOfPath(id, *path), Effect::kDelete));
   ForEachGroupAbove(*path, [this](absl::string_view group) {
     PassGroup(group);
   });
 }
 
 void Deriver::Add(const wal::CreateRepository& op) {
-  TakePath(op.path);
+  TakePath(op.id, op.path);
   if (REPOTXN_PLANT("derive.repository_create")) return;
   Push(Lock::Exclusive(LockKey::Root(op.id), Effect::kCreate));
   Push(Lock::Exclusive(LockKey::PathEntry(PathOfId(op.id)), Effect::kCreate));
@@ -220,7 +225,7 @@ void Deriver::Add(const wal::RemoveRepository& op) {
 void Deriver::Add(const wal::SetPath& op) {
   if (!REPOTXN_PLANT("derive.repository_move")) Push(Lock::Exclusive(LockKey::Subtree(op.id, "")));
   LeavePath(op.id);
-  TakePath(op.path);
+  TakePath(op.id, op.path);
   if (!op.old_path.empty()) return;
   // It was removed: the links that went with it come back, to pools that must still be there.
   for (const RepositoryId& pool : op.facts.alternates) {
@@ -357,6 +362,9 @@ void Deriver::AddReads(const DeclaredReads& reads) {
   for (const std::string& path : reads.repository_paths) {
     if (REPOTXN_PLANT("derive.path_read")) continue;
     Push(Lock::Shared(LockKey::PathEntry(path)));
+    if (!absl::StartsWith(path, kNetworkPathPrefix)) continue;
+    const absl::StatusOr<RepositoryId> pool = RepositoryId::FromHex(path.substr(kNetworkPathPrefix.size()));
+    if (pool.ok()) Push(Lock::Shared(KeyOfPath(*pool, path)));
   }
   for (const std::string& group : reads.groups) {
     PassGroup(group);

@@ -85,6 +85,8 @@ bool RowView::OverlapsCoarsely(const RowWrites& writes) const {
     // The keys of a partition escalate together, and a fork shares the partition of its source.
     const bool is_whole_repository = key.find(':') + 1 == key.size() && key != "path:";
     if (is_whole_repository || key.find(":key:") != std::string::npos) scopes->insert("key");
+    // The pool of a network has a path too, though the model has no row for it.
+    if (key.ends_with(":repository")) scopes->insert("path");
   };
   // Most calls read a path, which the model does not record.
   std::set<std::string> own = {"path"};
