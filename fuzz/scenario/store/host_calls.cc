@@ -48,6 +48,10 @@ absl::StatusOr<std::string> Combine(txn::Transaction& txn, const RepositoryId& i
                            txn::Merge(txn, id, ours, theirs, {.only_checks = true}));
   REPOTXN_ASSIGN_OR_RETURN(const auto rebase,
                            txn::Rebase(txn, id, ours, theirs, {.only_checks = true}));
+  // Like Git, a rebase tries even without a merge base.
+  if (bases.empty() && merge.outcome == txn::MergeOutcome::kUnrelated &&
+      rebase.outcome == txn::MergeOutcome::kConflict)
+    return "ok unrelated";
   if (merge.outcome != rebase.outcome || bases.size() != 1) return "the calls disagree";
   return absl::StrCat("ok ", SampleName(bases.front().ToHex()),
                       merge.succeeded() ? "" : " conflict");

@@ -56,7 +56,8 @@ std::string ModelTransaction::Combine(const Context& c) {
   Names ours;
   AddReachable(c[1], &ours);
   std::string base = CommitOfSample(c[2]);
-  while (!ours.contains(base)) base = FindSample(base)->parent;
+  while (!base.empty() && !ours.contains(base)) base = FindSample(base)->parent;
+  if (base.empty()) return "ok unrelated";
   const bool is_linear = base == CommitOfSample(c[1]) || base == CommitOfSample(c[2]);
   return absl::StrCat("ok ", base, is_linear ? "" : " conflict");
 }
