@@ -1,6 +1,6 @@
-# Each fuzz/<format>_fuzz.cc defines LLVMFuzzerTestOneInput. With REPOTXN_FUZZ it becomes a libFuzzer
+# Each <format>_fuzz.cc below fuzz/ defines LLVMFuzzerTestOneInput. With REPOTXN_FUZZ it becomes a libFuzzer
 # program; otherwise a part of corpus_replay, which runs fuzz/corpus/<format>/ as an ordinary test.
-file(GLOB targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_fuzz.cc)
+file(GLOB_RECURSE targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_fuzz.cc)
 
 set(pch repotxn_pch)
 if(REPOTXN_RELEASE_TESTS AND NOT REPOTXN_FUZZ)
