@@ -24,6 +24,8 @@
 #include "daemon/routes/request_handler.h"
 #include "objects/git_child.h"
 #include "services/backup.h"
+#include "services/backup/directory_session.h"
+#include "storage/bucket.h"
 #include "storage/clock.h"
 #include "storage/lock_order.h"
 #include "storage/log.h"
@@ -80,16 +82,17 @@ absl::StatusOr<std::string> AbsoluteHooksDirectory(const std::string& path) {
   return storage::AbsoluteHostPath(path);
 }
 
-// Returns the absolute path of the backup directory, or "". A backup disk that fails must not keep the server from starting.
+// Returns the absolute path or URL of the backup directory, or "". A backup disk that fails must not keep the server from starting.
 absl::StatusOr<std::string> PrepareBackups(const ServerOptions& options, txn::StoreOptions& store_options) {
   REPOTXN_RETURN_IF_ERROR(CheckBackupOptions(options));
   if (options.backup_directory.empty()) return std::string();
-  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, storage::AbsoluteHostPath(options.backup_directory));
+  REPOTXN_ASSIGN_OR_RETURN(const std::string directory, txn::backup::AbsoluteLocation(options.backup_directory));
+  if (options.archive_log) store_options.archive_directory = directory;
+  if (storage::IsBucketUrl(directory)) return directory;
   if (const absl::Status made = storage::MakeRootDirectoryLike(directory, options.store); !made.ok()) {
     storage::LogError(absl::StrCat("cannot create the backup directory ", directory, ": ",
                                    absl::StripPrefix(made.message(), "cannot create the store's root directory: ")));
   }
-  if (options.archive_log) store_options.archive_directory = directory;
   return directory;
 }
 
@@ -332,6 +335,7 @@ absl::StatusOr<std::unique_ptr<Server>> Server::Start(const ServerOptions& optio
                                                       storage::CancellationToken cancellation) {
   REPOTXN_RETURN_IF_ERROR(CheckHasTokens(options));
   REPOTXN_ASSIGN_OR_RETURN(Prerequisites prerequisites, LoadPrerequisites(options));
+  if (!options.bucket_endpoint.empty()) storage::SetDefaultBucketEndpoint(options.bucket_endpoint);
   ServerOptions resolved = options;
   if (!options.push.hooks_directory.empty()) {
     REPOTXN_ASSIGN_OR_RETURN(resolved.push.hooks_directory, AbsoluteHooksDirectory(options.push.hooks_directory));

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/backup/backup_format.h"
+#include "services/backup/directory_session.h"
 #include "services/backup/entry_stream.h"
 #include "services/backup/history_claims.h"
 #include "txn/format/layout.h"
@@ -39,6 +40,8 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   if (name && backup::SegmentPath({}, *name).Name() != bytes) std::abort();
   const auto id = backup::ParseDescriptorName(bytes);
   if (id && backup::DescriptorPath(*id).Name() != bytes) std::abort();
+  const auto purpose = backup::ParseSessionName(bytes);
+  if (purpose && backup::NewSessionName(*purpose).size() != size) std::abort();
   const auto claim = backup::ParseClaimName(bytes);
   if (claim && absl::StrCat(claim->first, "-", claim->second.ToHex()) != bytes) std::abort();
 

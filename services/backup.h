@@ -8,6 +8,10 @@
 // is rooted at it. All are thread-safe, and several processes may use one directory at once.
 // Killing any of them harms neither the store nor an existing backup.
 //
+// The URL of a bucket (storage/bucket.h) may stand for the path of a backup directory, here and in
+// StoreOptions::archive_directory. If the bucket fails, the call fails with its error and reports
+// no damage. A killed call holds up conflicting ones there for two minutes.
+//
 // Restoring an archived LSN takes an earlier backup and every entry since. If the directory has
 // backups but the archive continues none of them (after an adoption, a long outage, a restore or a
 // rebuild of the catalogue), the archiving store writes a backup by itself.
@@ -108,6 +112,8 @@ struct BackupStatus {
   absl::Time newest_backup_time = absl::InfinitePast();
   // That is longer ago than Backups::Watch() allows.
   bool is_overdue = false;
+  // Empty, or why the bucket did not answer. The fields above are then from an earlier look.
+  std::string unreachable{};
 };
 
 // The part of a store that writes backups; see Store::backups().
@@ -171,6 +177,8 @@ struct BackupListing {
 // Reads the descriptions of backups and archive files, and checks that the files they need exist
 // with the right sizes.
 absl::StatusOr<BackupListing> ListBackups(const std::string& directory);
+absl::StatusOr<BackupListing> ListBackups(const std::string& directory,
+                                          const BackupControl& control);
 absl::StatusOr<BackupListing> ListBackups(storage::FileSystem* directory);
 
 struct BackupFinding {

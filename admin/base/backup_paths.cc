@@ -7,8 +7,11 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "objects/error_detail.h"
+#include "services/backup/directory_session.h"
 #include "storage/base/store_path.h"
+#include "storage/bucket/bucket_rules.h"
 #include "storage/os/host_paths.h"
 #include "storage/os/host_programs.h"
 #include "storage/posix_file_system.h"
@@ -61,6 +64,31 @@ absl::Status CheckNoLinkBelow(const std::string& root, const storage::StorePath&
   return absl::IsNotFound(info.status()) ? absl::OkStatus() : info.status();
 }
 
+// It compares text only, so that no URL of a caller is ever opened.
+absl::StatusOr<std::string> ResolveInBucket(const std::string& root, absl::string_view name,
+                                            const absl::Status& outside) {
+  namespace backup = txn::backup;
+  while (name.size() > 1 && name.back() == '/') name.remove_suffix(1);
+  if (name.empty() || name == "." || name == root) return root;
+  name = absl::StripPrefix(name, root + "/");
+  if (!storage::CheckObjectName(name).ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(outside.message(), ", made of letters, digits and . _ - @"));
+  }
+  // A listing of one of these folders would also return all that is nested in it.
+  const absl::string_view first = name.substr(0, name.find('/'));
+  for (const storage::StorePath& folder :
+       {backup::BackupsDirectory(), backup::CompletedDirectory(), backup::DataDirectory(),
+        backup::ArchiveDirectory(), backup::DamagedDirectory(), backup::ClaimsDirectory(),
+        backup::LocksDirectory(), backup::TemporaryDirectory(),
+        storage::StorePath::Literal(backup::kPackCacheFolder)}) {
+    if (first != folder.text()) continue;
+    return absl::InvalidArgumentError(
+        absl::StrCat("the name ", first, " is reserved in ", root, ": expected another one"));
+  }
+  return absl::StrCat(root, "/", name);
+}
+
 }  // namespace
 
 BackupPaths BackupPaths::Anywhere() {
@@ -71,7 +99,8 @@ BackupPaths BackupPaths::Anywhere() {
 
 absl::StatusOr<BackupPaths> BackupPaths::Below(const std::string& root, const std::string& store) {
   BackupPaths paths;
-  REPOTXN_ASSIGN_OR_RETURN(paths.root_, storage::AbsoluteHostPath(root));
+  REPOTXN_ASSIGN_OR_RETURN(paths.root_, txn::backup::AbsoluteLocation(root));
+  if (storage::IsBucketUrl(paths.root_)) return paths;
   REPOTXN_ASSIGN_OR_RETURN(paths.store_, storage::AbsoluteHostPath(store));
   if (IsBackupPathWithin(RealBackupPath(paths.root_), RealBackupPath(paths.store_))) {
     return absl::InvalidArgumentError(
@@ -83,9 +112,20 @@ absl::StatusOr<BackupPaths> BackupPaths::Below(const std::string& root, const st
 absl::StatusOr<std::string> BackupPaths::Resolve(const std::string& name,
                                                  const std::string& field) const {
   absl::StatusOr<std::string> path =
-      is_unlimited_ ? storage::AbsoluteHostPath(name) : ResolveBelowRoot(name);
+      is_unlimited_ ? txn::backup::AbsoluteLocation(name) : ResolveBelowRoot(name);
   if (path.ok()) return path;
   return objects::WithDetail(path.status(), "field", field);
+}
+
+absl::StatusOr<std::string> BackupPaths::ResolveOnDisk(const std::string& name,
+                                                       const std::string& field) const {
+  const bool has_bucket = storage::IsBucketUrl(root_);
+  if (!has_bucket && txn::backup::HostPathOf(name)) return Resolve(name, field);
+  return objects::WithDetail(
+      absl::InvalidArgumentError(absl::StrCat(
+          "the ", field, " directory must be on a disk, ",
+          has_bucket ? "but the server's --backup-directory is a bucket" : "not in a bucket")),
+      "field", field);
 }
 
 absl::StatusOr<std::string> BackupPaths::ResolveBelowRoot(const std::string& name) const {
@@ -96,9 +136,12 @@ absl::StatusOr<std::string> BackupPaths::ResolveBelowRoot(const std::string& nam
   const absl::Status outside = absl::InvalidArgumentError(
       absl::StrCat("the path is not allowed: expected the server's --backup-directory, ", root_,
                    ", or a path below it without \"..\""));
+  if (storage::IsBucketUrl(root_)) return ResolveInBucket(root_, name, outside);
+  const auto path = txn::backup::HostPathOf(name);
+  if (!path) return outside;
   const BackupPathParts real_root = RealBackupPath(root_);
-  BackupPathParts parts = SplitBackupPath(name);
-  if (absl::StartsWith(name, "/")) {
+  BackupPathParts parts = SplitBackupPath(*path);
+  if (absl::StartsWith(*path, "/")) {
     const BackupPathParts given_root = SplitBackupPath(root_);
     const BackupPathParts& start = IsBackupPathWithin(parts, given_root) ? given_root : real_root;
     if (!IsBackupPathWithin(parts, start)) return outside;

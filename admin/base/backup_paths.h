@@ -15,15 +15,19 @@ class BackupPaths {
   // For a command that runs with its user's own rights.
   static BackupPaths Anywhere();
   // For a server: only `root` and what is below it, except for the store. Neither needs to exist.
-  // kInvalidArgument if `root` is inside the store.
+  // kInvalidArgument if `root` is inside the store. It may be the URL of a bucket, with the
+  // errors of storage::OpenBucket().
   static absl::StatusOr<BackupPaths> Below(const std::string& root, const std::string& store);
 
-  // The absolute path of `name`, which is absolute or relative to the root; "" is the root. The
-  // root may be reached through symbolic links, but there may be none below it.
+  // The absolute path or the URL of `name`, which is one of these or relative to the root; "" is
+  // the root. The root may be reached through symbolic links, but there may be none below it.
   //
   // Errors: kFailedPrecondition without a root; kInvalidArgument for a name that is not allowed.
   // Their detail "field" is `field`.
   absl::StatusOr<std::string> Resolve(const std::string& name, const std::string& field) const;
+  // The same for a directory that cannot be in a bucket.
+  absl::StatusOr<std::string> ResolveOnDisk(const std::string& name,
+                                            const std::string& field) const;
 
  private:
   absl::StatusOr<std::string> ResolveBelowRoot(const std::string& name) const;

@@ -17,6 +17,7 @@
 #include "services/backup.h"
 #include "services/restore_repository.h"
 #include "storage/base/check.h"
+#include "storage/bucket.h"
 #include "storage/status_macros.h"
 #include "storage/text/setting_value.h"
 
@@ -33,7 +34,7 @@ absl::StatusOr<JsonFields> BackupFieldsOf(const Call& call) {
 absl::StatusOr<std::string> ExistingBackupDirectory(const BackupHost& host,
                                                     const std::string& name) {
   REPOTXN_ASSIGN_OR_RETURN(std::string directory, host.paths.Resolve(name, "directory"));
-  if (storage::IsPathPresent(directory)) return directory;
+  if (storage::IsBucketUrl(directory) || storage::IsPathPresent(directory)) return directory;
   return objects::WithDetail(
       absl::NotFoundError(absl::StrCat("the backup directory ", directory, " does not exist")),
       "field", "directory");
@@ -136,7 +137,7 @@ absl::StatusOr<std::optional<std::string>> ProofScratchOf(const BackupHost& host
   REPOTXN_ASSIGN_OR_RETURN(const auto scratch, fields.OptionalString("scratch"));
   if (!scratch) return restores ? std::optional(host.scratch_directory) : std::nullopt;
   if (!restores) return FieldError("scratch requires restore", "scratch");
-  REPOTXN_ASSIGN_OR_RETURN(std::string directory, host.paths.Resolve(*scratch, "scratch"));
+  REPOTXN_ASSIGN_OR_RETURN(std::string directory, host.paths.ResolveOnDisk(*scratch, "scratch"));
   return directory;
 }
 
@@ -266,7 +267,8 @@ absl::StatusOr<Reply> ServeBackupList(txn::Store* /*store*/, const BackupHost& h
                                       const Call& call) {
   REPOTXN_ASSIGN_OR_RETURN(const std::string directory,
                            ExistingBackupDirectory(host, QueryOr(call, "directory", "")));
-  REPOTXN_ASSIGN_OR_RETURN(Reply reply, BackupReply(txn::ListBackups(directory)));
+  REPOTXN_ASSIGN_OR_RETURN(Reply reply,
+                           BackupReply(txn::ListBackups(directory, BackupControlOf(call))));
   const auto with_repositories = storage::ParseSwitch(QueryOr(call, "repositories", "false"));
   if (!with_repositories.ok()) {
     return FieldError(with_repositories.status().message(), "repositories");
@@ -293,8 +295,8 @@ absl::StatusOr<Reply> ServeBackupVerify(txn::Store* store, const BackupHost& hos
   if (proof.ok() && proof->verified.ok() && hid_gaps && hides_gaps()) {
     AddUnreportedGaps(store->incarnation(), proof->verified);
   }
-  // A run that was cancelled, turned away by pruning or left without scratch space says nothing
-  // about the directory.
+  // A run that was cancelled, turned away by pruning or an outage, or left without scratch space
+  // says nothing about the directory.
   const absl::Status& status = proof.status();
   const bool lacks_scratch =
       scratch && (absl::IsInvalidArgument(status) || absl::IsResourceExhausted(status));
@@ -355,8 +357,9 @@ absl::StatusOr<Reply> ServeBackupRestore(txn::Store* store, const BackupHost& ho
   if (store != nullptr) point.own_incarnation = store->incarnation();
   const Json warnings = CatchUpArchive(store, host);
   if (target) {
-    const absl::StatusOr<std::string> root = host.paths.Resolve(*target, "target");
+    const absl::StatusOr<std::string> root = host.paths.ResolveOnDisk(*target, "target");
     if (!root.ok()) {
+      if (store == nullptr) return root.status();
       return FieldError(absl::StrCat(root.status().message(),
                                      "; to restore elsewhere, run repotxn without --server"),
                         "target");

@@ -62,6 +62,8 @@ const std::vector<admin::OptionSpec>& GlobalOptions() {
       {"token-file", "FILE", "with --server, send the first token in FILE", kGroup},
       {"tls-ca", "FILE", "with --server, trust the PEM authorities in FILE", kGroup},
       {"git-program", "FILE", "with --store, the Git program to run (git on PATH)", kGroup},
+      {"bucket-endpoint", "URL", "the S3 service of the s3:// URLs that this command opens",
+       kGroup},
       {"json", "", "print the result as one JSON document", kGroup},
       {"help", "", "print help for the command", kGroup},
       {"version", "", "print the version", kGroup},

@@ -18,6 +18,7 @@
 #include "cli/verbs/show_reply.h"
 #include "cli/verbs/verb_context.h"
 #include "cli/verbs/verb_groups.h"
+#include "storage/bucket.h"
 #include "storage/text/setting_value.h"
 #include "storage/text/text_file.h"
 #include "txn/format/layout.h"
@@ -188,7 +189,9 @@ Outcome RestoreRepositoryToServer(VerbContext& context) {
   if (!call.ok()) return {ExitCode::kUsage, call.status()};
   const absl::StatusOr<admin::Reply> reply = context.Send(*call);
   const std::string directory = context.arguments().Operand(0);
-  if (!reply.ok() || directory.empty() || !storage::IsPathPresent(directory) ||
+  const bool is_usable_here = storage::IsBucketUrl(directory) ? storage::OpenBucket(directory).ok()
+                                                              : storage::IsPathPresent(directory);
+  if (!reply.ok() || directory.empty() || !is_usable_here ||
       reply->body.value(Json::json_pointer("/error/detail/field"), "") != "directory") {
     return context.Show(reply);
   }

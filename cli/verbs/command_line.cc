@@ -152,6 +152,7 @@ absl::Status ReadVerb(const std::vector<std::string>& words, GivenOptions option
   command.store = TakePathOption(options, "store");
   command.server = TakeOption(options, "server");
   command.git_program = TakePathOption(options, "git-program");
+  command.bucket_endpoint = TakeOption(options, "bucket-endpoint");
   if (!command.store.empty() && !command.server.empty()) {
     return Usage("--store and --server are mutually exclusive");
   }

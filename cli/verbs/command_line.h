@@ -40,6 +40,8 @@ struct CommandLine {
   std::string tls_ca;
   // With a store; empty: the first `git` on PATH.
   std::string git_program;
+  // Empty: as storage::BucketOptions::endpoint describes.
+  std::string bucket_endpoint;
   // Of kAdmin. A flag among the options has an empty value.
   const AdminVerb* admin = nullptr;
   AdminArguments arguments;

@@ -15,6 +15,7 @@
 #include "cli/verbs/store_verbs.h"
 #include "cli/verbs/verb_context.h"
 #include "objects/git_child.h"
+#include "storage/bucket.h"
 #include "storage/log.h"
 #include "storage/os/standard_streams.h"
 
@@ -22,6 +23,7 @@ namespace repotxn::cli {
 namespace {
 
 Outcome Dispatch(const CommandLine& command, std::ostream& out, std::ostream& err) {
+  if (!command.bucket_endpoint.empty()) storage::SetDefaultBucketEndpoint(command.bucket_endpoint);
   if (!command.git_program.empty()) {
     const absl::Status chosen = objects::SetGitProgram(command.git_program);
     if (!chosen.ok()) return {ExitCode::kUsage, chosen};

@@ -306,6 +306,7 @@ void AppendBackupMetrics(const txn::BackupStatus& status, std::string* out) {
   const Sample backups[] = {
       {"backup_last_timestamp_seconds", "gauge", "Time of this node's last backup; 0 if there is none.", seconds(last.time)},
       {"backup_last_lsn", "gauge", "LSN of that backup.", number(last.lsn.value())},
+      {"backup_unreachable", "gauge", "1 if the bucket of the backups does not answer.", number(!status.unreachable.empty())},
       {"backup_missing", "gauge", "1 if the backup directory has no backup to restore from.", number(!status.missing_backup.empty())},
       {"backup_overdue", "gauge", "1 if the newest backup is older than --backup-max-age.", number(status.is_overdue)},
       {"backup_displaced", "gauge", "1 if restores take the history of another incarnation.", number(status.displaced_by.has_value())},

@@ -51,6 +51,18 @@ OptionValue WebhookValue(std::string* url) {
           }};
 }
 
+// The rest of the URL is checked when a bucket is opened.
+OptionValue EndpointValue(std::string* url) {
+  return {"URL", *url, [url](const std::string& text) {
+            if (!absl::StartsWithIgnoreCase(text, "http://") &&
+                !absl::StartsWithIgnoreCase(text, "https://")) {
+              return absl::InvalidArgumentError("expected an http:// or https:// URL");
+            }
+            *url = text;
+            return absl::OkStatus();
+          }};
+}
+
 OptionValue ObjectFormatValue(ObjectFormat* field) {
   return {"FORMAT", std::string(ObjectFormatName(*field)), [field](const std::string& text) {
             const auto format = ParseObjectFormat(absl::AsciiStrToLower(text));
@@ -104,8 +116,10 @@ std::vector<ServeOption> ServeOptions(OptionDraft* draft) {
        "give repositories an inventory; `--inventories=off` keeps a downgrade possible"},
   });
   add_group("backups", {
-      {"backup-directory", DirectoryValue(&o.backup_directory),
-       "where `repotxn backup` may write; must be outside the store"},
+      {"backup-directory", DirectoryOrBucketValue(&o.backup_directory),
+       "where `repotxn backup` may write: a path outside the store, or a bucket URL"},
+      {"bucket-endpoint", EndpointValue(&o.bucket_endpoint),
+       "the S3 service of `s3://` URLs, instead of that in the AWS settings"},
       {"backup-max-age", LongTimeValue(&o.backup_age_max, kOff),
        "the status is unhealthy while the newest backup is older, or `off`"},
       {"archive-log", SwitchValue(&o.archive_log),

@@ -128,6 +128,12 @@ OptionValue FileValue(std::string* field) { return BindPath(field, /*is_director
 
 OptionValue DirectoryValue(std::string* field) { return BindPath(field, /*is_directory=*/true); }
 
+OptionValue DirectoryOrBucketValue(std::string* field) {
+  OptionValue value = DirectoryValue(field);
+  value.kind = OptionValue::Kind::kPathOrUrl;
+  return value;
+}
+
 OptionValue LogDestinationValue(std::string* field) {
   const auto set = [field](const std::string& text) {
     if (text.empty() || text.back() == '/') {

@@ -16,7 +16,7 @@
 namespace repotxn::daemon {
 
 struct OptionValue {
-  enum class Kind : uint8_t { kPlain, kPath, kLogDestination };
+  enum class Kind : uint8_t { kPlain, kPath, kLogDestination, kPathOrUrl };
 
   std::string name;  // Such as "SIZE". Empty for a switch.
   // What the field held when it was bound, as `set` reads it. Empty if the field was unset.
@@ -47,6 +47,7 @@ OptionValue RetentionValue(std::optional<absl::Duration>* field, ZeroValue zero)
 
 OptionValue FileValue(std::string* field);
 OptionValue DirectoryValue(std::string* field);
+OptionValue DirectoryOrBucketValue(std::string* field);
 // A file, "-" for standard error, or "" for no log.
 OptionValue LogDestinationValue(std::string* field);
 

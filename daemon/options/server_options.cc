@@ -13,7 +13,9 @@
 #include "admin/base/backup_paths.h"
 #include "daemon/options/config_file.h"
 #include "daemon/options/option_table.h"
+#include "services/backup/directory_session.h"
 #include "storage/base/clean_text.h"
+#include "storage/bucket.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "storage/text/setting_value.h"
@@ -65,13 +67,16 @@ bool NamesInputFile(absl::string_view key) {
   return key == "cluster" || key == "token-file" || absl::StartsWith(key, "tls-");
 }
 
+bool NamesPath(OptionValue::Kind kind, const absl::StatusOr<std::string>& value) {
+  if (kind == OptionValue::Kind::kLogDestination) return value.ok() && !IsLogKeyword(*value);
+  if (kind == OptionValue::Kind::kPathOrUrl) return !value.ok() || !storage::IsBucketUrl(*value);
+  return kind == OptionValue::Kind::kPath;
+}
+
 absl::Status ApplySetting(const ServeOption& option, const Setting& setting,
                           absl::string_view file) {
   absl::StatusOr<std::string> value = ConfigValue(setting.value);
-  const bool is_path = option.value.kind == OptionValue::Kind::kLogDestination
-                           ? value.ok() && !IsLogKeyword(*value)
-                           : option.value.kind == OptionValue::Kind::kPath;
-  if (is_path) value = ReadPathSetting(setting);
+  if (NamesPath(option.value.kind, value)) value = ReadPathSetting(setting);
   if (value.ok() && NamesInputFile(setting.key)) value = storage::FindBesideFile(*value, file);
   return value.ok() ? option.value.set(*value) : value.status();
 }
@@ -154,6 +159,11 @@ absl::Status CheckBackupOptions(const ServerOptions& options) {
     return options.archive_log
                ? absl::InvalidArgumentError("--archive-log needs --backup-directory DIR")
                : absl::OkStatus();
+  }
+  if (!txn::backup::HostPathOf(options.backup_directory)) {
+    const auto bucket =
+        storage::OpenBucket(options.backup_directory, {.endpoint = options.bucket_endpoint});
+    return bucket.ok() ? absl::OkStatus() : BadValue("backup-directory", bucket.status().message());
   }
   const auto paths = admin::BackupPaths::Below(options.backup_directory, options.store);
   return paths.ok() ? absl::OkStatus() : BadValue("backup-directory", paths.status().message());

@@ -34,6 +34,7 @@ struct ServerOptions {
   std::string git_program;
   std::string events_file;
   std::string webhook;
+  std::string bucket_endpoint;
   std::string backup_directory;
   absl::Duration backup_age_max;  // Zero: a backup is never overdue.
   bool archive_log = false;

@@ -9,9 +9,10 @@
 //   damaged/<file id>                       verification found that file damaged; empty
 //   claims/<n>-<incarnation>                services/backup/history_claims.h; empty
 //   locks/, tmp/                            of running or killed commands; need not be copied
+//   packs/                                  left to a pack cache that has the same URL
 //
-// A file is written in tmp/, synced, renamed, and never changed. A descriptor is renamed after the
-// data files that it names are durable, so a backup exists entirely or not at all. It gives their
+// A file appears whole (services/backup/directory.h) and never changes. A descriptor follows the
+// data files that it names, once they are durable, so a backup is whole or absent. It gives their
 // sizes, so that an incomplete copy of the directory is detected. File ids are random.
 //
 // Integers are little-endian. A *record* is a length (4 bytes) and that many bytes. A *frame* is a
@@ -154,11 +155,13 @@ absl::StatusOr<BackupStatus> DecodeBackupStatus(absl::string_view bytes);
 std::string GapReasonText(GapReason reason);
 
 inline constexpr absl::string_view kFamilyFilePrefix = "store-";
+inline constexpr absl::string_view kPackCacheFolder = "packs";
 inline storage::StorePath BackupsDirectory() { return storage::StorePath::Literal("backups"); }
 inline storage::StorePath CompletedDirectory() { return storage::StorePath::Literal("completed"); }
 inline storage::StorePath DataDirectory() { return storage::StorePath::Literal("data"); }
 inline storage::StorePath ArchiveDirectory() { return storage::StorePath::Literal("archive"); }
 inline storage::StorePath DamagedDirectory() { return storage::StorePath::Literal("damaged"); }
+inline storage::StorePath ClaimsDirectory() { return storage::StorePath::Literal("claims"); }
 inline storage::StorePath LocksDirectory() { return storage::StorePath::Literal("locks"); }
 inline storage::StorePath TemporaryDirectory() { return storage::StorePath::Literal("tmp"); }
 

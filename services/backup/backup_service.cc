@@ -18,6 +18,8 @@ namespace repotxn::txn {
 namespace {
 
 constexpr absl::Duration kStartingPointRetryDelay = absl::Minutes(10);
+// How long a bucket that does not answer delays closing the store.
+constexpr absl::Duration kLastArchivePatience = absl::Seconds(3);
 
 std::string DamagedPathsText(CommittedState* state, const std::vector<RepositoryId>& ids) {
   constexpr size_t kShownMax = 10;
@@ -83,14 +85,16 @@ void BackupService::Stop() {
   worker_.Stop();
   if (!is_archiving()) return;
   const storage::MutexLock lock(&archive_mutex_);
-  backup::WarnOnFailure("the end of the log will be archived at the next start", Archive());
+  backup::WarnOnFailure("the end of the log will be archived at the next start",
+                        Archive(/*is_last=*/true));
 }
 
 void BackupService::ArchiveLastEntries() {
   if (!is_archiving()) return;
   const storage::MutexLock lock(&archive_mutex_);
   if (!source_.status().archive_error.empty()) return;
-  backup::WarnOnFailure("the last entries will be archived at the next start", Archive());
+  backup::WarnOnFailure("the last entries will be archived at the next start",
+                        Archive(/*is_last=*/true));
 }
 
 absl::Status BackupService::RunBackgroundWork() {
@@ -106,11 +110,11 @@ absl::StatusOr<BackupInfo> BackupService::Create(const std::string& directory,
 
 absl::StatusOr<BackupInfo> BackupService::Create(storage::FileSystem* directory,
                                                  const CreateBackupOptions& options) {
-  return RunBackup("", directory, options, /*is_requested=*/true);
+  return RunBackup("", backup::DirectoryOnDisk(directory).get(), options, /*is_requested=*/true);
 }
 
 absl::StatusOr<BackupInfo> BackupService::RunBackup(const std::string& path,
-                                                    storage::FileSystem* directory,
+                                                    backup::Directory* directory,
                                                     const CreateBackupOptions& options,
                                                     bool is_requested) {
   {
@@ -132,9 +136,9 @@ absl::StatusOr<BackupInfo> BackupService::RunBackup(const std::string& path,
   const std::stop_callback on_request(options.control.cancellation, cancel);
   const CreateBackupOptions limited{options.full, {options.control.progress, either.get_token()}};
   const absl::StatusOr<BackupInfo> written = [&]() -> absl::StatusOr<BackupInfo> {
-    std::unique_ptr<storage::FileSystem> opened;
+    std::unique_ptr<backup::Directory> opened;
     if (directory == nullptr) {
-      REPOTXN_ASSIGN_OR_RETURN(opened, source_.OpenDirectory(path));
+      REPOTXN_ASSIGN_OR_RETURN(opened, source_.OpenDirectory(path, either.get_token()));
       directory = opened.get();
     }
     REPOTXN_RETURN_IF_ERROR(source_.ClaimHistory(directory, is_requested).status());
@@ -183,36 +187,40 @@ void BackupService::NoteVerification(const std::string& error) {
 }
 
 absl::Status BackupService::CheckOwnsDirectory(const std::string& directory) const {
-  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(directory));
-  REPOTXN_RETURN_IF_ERROR(source_.RecoverFamily(fs.get()));
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened,
+                           backup::OpenBackupDirectory(directory, closing_.get_token()));
+  REPOTXN_RETURN_IF_ERROR(source_.RecoverFamily(opened.get()));
   REPOTXN_ASSIGN_OR_RETURN(const auto identity, source_.ReadIdentity());
-  return backup::CheckMayClaimDirectory(fs.get(), identity.family);
+  return backup::CheckMayClaimDirectory(opened.get(), identity.family);
 }
 
 void BackupService::SetArchiveFileSystem(storage::FileSystem* directory) {
   archive_file_system_.store(directory);
 }
 
-absl::StatusOr<std::shared_ptr<storage::FileSystem>> BackupService::OpenArchive() {
+absl::StatusOr<std::unique_ptr<backup::Directory>> BackupService::OpenArchive(bool is_last) {
   if (storage::FileSystem* const given = archive_file_system_.load()) {
-    return std::shared_ptr<storage::FileSystem>(given, [](storage::FileSystem*) {});
+    return backup::DirectoryOnDisk(given);
   }
-  return source_.OpenDirectory(source_.root()->options().archive_directory);
+  const std::string& location = source_.root()->options().archive_directory;
+  return is_last ? source_.OpenDirectory(location, {}, {.patience = kLastArchivePatience})
+                 : source_.OpenDirectory(location, closing_.get_token());
 }
 
 absl::Status BackupService::ArchiveNow() {
   if (!is_archiving()) return absl::FailedPreconditionError("log archiving is off");
   const storage::MutexLock lock(&archive_mutex_);
   if (closing_.stop_requested()) return absl::UnavailableError("store is closed");
-  return Archive();
+  return Archive(/*is_last=*/false);
 }
 
-absl::Status BackupService::Archive() {
+absl::Status BackupService::Archive(bool is_last) {
   const absl::Time now = source_.root()->clock()->Now();
-  const auto directory = OpenArchive();
+  const auto directory = OpenArchive(is_last);
   absl::Status result = directory.status();
   if (result.ok()) result = source_.ClaimHistory(directory->get(), /*insists=*/false).status();
   if (result.ok()) result = archiver_.Archive(directory->get());
+  if (absl::IsCancelled(result) && !is_last) return absl::UnavailableError("store is closing");
   bool is_new_error = false;
   source_.UpdateStatus([&](BackupStatus& status) {
     is_new_error = !result.ok() && status.archive_error.empty();
@@ -231,9 +239,10 @@ void BackupService::LookAtDirectory(bool is_thorough) {
   const std::string path = watch_.directory();
   if (path.empty() || closing_.stop_requested()) return;
   // Unlike OpenArchive(), this must not create a directory that is gone.
-  watch_.Look(
-      archive_file_system_.load() != nullptr ? OpenArchive() : backup::OpenBackupDirectory(path),
-      is_thorough);
+  watch_.Look(archive_file_system_.load() != nullptr
+                  ? OpenArchive()
+                  : backup::OpenBackupDirectory(path, closing_.get_token()),
+              is_thorough);
 }
 
 void BackupService::RunRound() {
@@ -265,7 +274,7 @@ absl::Status BackupService::EnsureStartingPoint() {
   REPOTXN_ASSIGN_OR_RETURN(const auto directory, OpenArchive());
   {
     REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                             DirectoryIndex::Load(directory.get(), DirectoryIndex::Scope::kAll));
+                             DirectoryIndex::Load(directory.get(), DirectoryIndex::Scope::kRecent));
     if (index.backups().empty()) {
       if (source_.status().last_backup) {
         storage::LogWarning("the archive cannot be restored, because its directory has no backup");
@@ -284,6 +293,7 @@ absl::Status BackupService::EnsureStartingPoint() {
       }
     }
   }
+  REPOTXN_RETURN_IF_ERROR(directory->outage());
   storage::LogInfo("writing a backup, because the archive continues none of the existing ones");
   return RunBackup("", directory.get(), {}, /*is_requested=*/false).status();
 }

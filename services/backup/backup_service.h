@@ -54,13 +54,14 @@ class BackupService final : public Backups {
   bool is_archiving() const { return !source_.root()->options().archive_directory.empty(); }
   void StartWorker();
   // Only a backup that `is_requested` takes the directory from an earlier store that is in use.
-  absl::StatusOr<BackupInfo> RunBackup(const std::string& path, storage::FileSystem* directory,
+  absl::StatusOr<BackupInfo> RunBackup(const std::string& path, backup::Directory* directory,
                                        const CreateBackupOptions& options, bool is_requested);
   void NoteResult(const absl::StatusOr<BackupInfo>& written, const absl::Status& result);
   void RemoveBackupHolds();
   // Opened for each use, so that a directory that is mounted again is found.
-  absl::StatusOr<std::shared_ptr<storage::FileSystem>> OpenArchive();
-  absl::Status Archive() ABSL_EXCLUSIVE_LOCKS_REQUIRED(archive_mutex_);
+  absl::StatusOr<std::unique_ptr<backup::Directory>> OpenArchive(bool is_last = false);
+  // Closing the store cancels the requests to a bucket, except those of a round that `is_last`.
+  absl::Status Archive(bool is_last) ABSL_EXCLUSIVE_LOCKS_REQUIRED(archive_mutex_);
   void LookAtDirectory(bool is_thorough);
   void RunRound();
   // Writes a backup if the directory has some, but the archive continues none of them.

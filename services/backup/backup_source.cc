@@ -38,8 +38,12 @@ absl::StatusOr<BackupSource::Identity> BackupSource::ReadIdentity() const {
   return identity;
 }
 
-absl::StatusOr<std::unique_ptr<storage::FileSystem>> BackupSource::OpenDirectory(
-    const std::string& path) const {
+absl::StatusOr<std::unique_ptr<Directory>> BackupSource::OpenDirectory(
+    const std::string& location, const storage::CancellationToken& cancel,
+    const storage::BucketOptions& options) const {
+  const std::optional<std::string> host_path = HostPathOf(location);
+  if (!host_path) return OpenBackupDirectory(location, cancel, options);
+  const std::string& path = *host_path;
   if (path.empty()) return absl::InvalidArgumentError("the path of the backup directory is empty");
   const auto store = root_->file_system()->AbsolutePath(storage::StorePath());
   if (store.ok() && IsHostPathWithin(path, *store)) {
@@ -55,7 +59,7 @@ wal::Lsn BackupSource::NewestStarted() const {
   return std::max({state_->committed_lsn(), pipeline_->queue()->durable_lsn(), role_->LogHead()});
 }
 
-absl::StatusOr<std::optional<StoreId>> BackupSource::ClaimHistory(storage::FileSystem* directory,
+absl::StatusOr<std::optional<StoreId>> BackupSource::ClaimHistory(Directory* directory,
                                                                   bool insists) const {
   REPOTXN_RETURN_IF_ERROR(RecoverFamily(directory));
   REPOTXN_ASSIGN_OR_RETURN(const Identity identity, ReadIdentity());
@@ -82,7 +86,7 @@ bool BackupSource::PredatesRebuild(const BackupInfo& backup) const {
          std::pair(backup.lsn, backup.time) < std::pair(last_rebuild_->lsn, last_rebuild_->time);
 }
 
-absl::Status BackupSource::RecoverFamily(storage::FileSystem* directory) const {
+absl::Status BackupSource::RecoverFamily(Directory* directory) const {
   if (!last_rebuild_) return absl::OkStatus();
   REPOTXN_ASSIGN_OR_RETURN(const Identity identity, ReadIdentity());
   if (identity.is_restored ||

@@ -9,6 +9,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "services/backup.h"
+#include "services/backup/directory.h"
 #include "services/repair/rebuild_mark.h"
 #include "storage/base/sync.h"
 #include "txn/apply/copy_view.h"
@@ -48,23 +49,24 @@ class BackupSource {
         positions_(positions) {}
 
   absl::StatusOr<Identity> ReadIdentity() const;
-  // Creates the directory if it is missing, no more readable than the store. kInvalidArgument if it
-  // is inside the store.
-  absl::StatusOr<std::unique_ptr<storage::FileSystem>> OpenDirectory(const std::string& path) const;
+  // As OpenBackupDirectory(), but creates a missing path, no more readable than the store.
+  // kInvalidArgument if it is inside the store.
+  absl::StatusOr<std::unique_ptr<Directory>> OpenDirectory(
+      const std::string& location, const storage::CancellationToken& cancel,
+      const storage::BucketOptions& options = {}) const;
   // No later entry has touched a repository so far. It may not be visible yet.
   wal::Lsn NewestStarted() const;
 
   // Renews the claim of the store's history to `directory` (services/backup/history_claims.h).
   // Returns the history that it yields to. kFailedPrecondition if the directory is another store's.
-  absl::StatusOr<std::optional<StoreId>> ClaimHistory(storage::FileSystem* directory,
-                                                      bool insists) const;
+  absl::StatusOr<std::optional<StoreId>> ClaimHistory(Directory* directory, bool insists) const;
 
   // Set by LoadStatus(), before any other thread uses the object.
   const std::optional<RebuildMark>& last_rebuild() const { return last_rebuild_; }
   // Whether a backup of the store's own history has the catalogue from before a rebuild.
   bool PredatesRebuild(const BackupInfo& backup) const;
   // A rebuild loses kFamilyKey. This takes it from a backup of the store's own history.
-  absl::Status RecoverFamily(storage::FileSystem* directory) const;
+  absl::Status RecoverFamily(Directory* directory) const;
 
   absl::Status LoadStatus();
   BackupStatus status() const ABSL_LOCKS_EXCLUDED(status_mutex_);

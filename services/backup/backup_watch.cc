@@ -7,7 +7,6 @@
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
 #include "services/scan/copy_walk.h"
-#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::backup {
@@ -33,16 +32,25 @@ std::string BackupWatch::directory() const {
   return directory_.empty() ? source_->root()->options().archive_directory : directory_;
 }
 
-void BackupWatch::Look(const absl::StatusOr<std::shared_ptr<storage::FileSystem>>& opened,
-                       bool is_thorough) {
+void BackupWatch::Look(const absl::StatusOr<std::unique_ptr<Directory>>& opened, bool is_thorough) {
   const storage::MutexLock looking(&look_mutex_);
   const absl::StatusOr<Content> content =
       opened.ok() ? ReadContent(opened->get(), is_thorough) : opened.status();
+  // A bucket that does not answer is taken to hold what it did before.
+  const auto note_outage = [this](const absl::Status& cause) {
+    const storage::MutexLock lock(&mutex_);
+    if (!absl::IsCancelled(cause)) findings_.unreachable = std::string(cause.message());
+  };
+  const bool is_bucket = !HostPathOf(directory());
+  if (is_bucket && (!opened.ok() || !(*opened)->outage().ok()))
+    return note_outage(content.status());
   Findings found = Judge(content);
   if (content.ok() && content->has_start) {
     const auto other = source_->ClaimHistory(opened->get(), /*insists=*/false);
     if (other.ok()) {
       found.displaced_by = *other;
+    } else if (is_bucket && !absl::IsFailedPrecondition(other.status())) {
+      return note_outage(other.status());
     } else {
       found.missing = absl::StrCat("cannot make this store's history the current one in ",
                                    directory(), ": ", other.status().message());
@@ -52,21 +60,22 @@ void BackupWatch::Look(const absl::StatusOr<std::shared_ptr<storage::FileSystem>
   findings_ = std::move(found);
 }
 
-absl::StatusOr<BackupWatch::Content> BackupWatch::ReadContent(storage::FileSystem* fs,
+absl::StatusOr<BackupWatch::Content> BackupWatch::ReadContent(Directory* directory,
                                                               bool is_thorough) {
   std::vector<std::string> names;
   for (const storage::StorePath& path : {BackupsDirectory(), DamagedDirectory()}) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs, path));
-    for (const storage::DirectoryEntry& entry : entries) names.push_back(entry.name);
+    REPOTXN_ASSIGN_OR_RETURN(const auto listed, directory->List(path, ""));
+    names.insert(names.end(), listed.begin(), listed.end());
   }
   const absl::Duration now = source_->root()->clock()->Monotonic();
-  // A bad verdict may come from a passing error, so only a good one is kept.
-  if (!is_thorough && content_.has_start && names == names_ && now < read_again_at_)
-    return content_;
+  // On a disk a bad verdict may come from a passing error, so only a good one is kept.
+  const bool is_trusted = content_.has_start || directory->is_bucket();
+  if (!is_thorough && is_trusted && names == names_ && now < read_again_at_) return content_;
   content_ = {};
+  read_again_at_ = now;
   REPOTXN_ASSIGN_OR_RETURN(const auto identity, source_->ReadIdentity());
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                           DirectoryIndex::Load(fs, DirectoryIndex::Scope::kBackups));
+                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kBackups));
   for (const Descriptor& backup : index.backups()) {
     const BackupInfo info = index.InfoOf(backup);
     const bool is_own = info.incarnation == identity.incarnation;
@@ -108,8 +117,8 @@ BackupWatch::Findings BackupWatch::Judge(const absl::StatusOr<Content>& content)
   } else if (found.awaits_first) {
     found.missing = "the archive cannot be restored until the first backup is taken";
   } else {
-    found.missing =
-        absl::StrCat(path, " has no backup to restore from; mount its disk, or take a backup");
+    found.missing = absl::StrCat(path, " has no backup to restore from; ",
+                                 HostPathOf(path) ? "mount its disk, or " : "", "take a backup");
   }
   return found;
 }
@@ -118,14 +127,16 @@ void BackupWatch::Describe(BackupStatus* status) const {
   const absl::Time now = source_->root()->clock()->Now();
   const storage::MutexLock lock(&mutex_);
   status->missing_backup = findings_.missing;
+  status->unreachable = findings_.unreachable;
   status->awaits_first_backup = findings_.awaits_first;
   status->displaced_by = findings_.displaced_by;
   status->newest_backup_time = findings_.newest;
   if (const auto& last = status->last_backup; last && last->damaged_source.empty()) {
     status->newest_backup_time = std::max(findings_.newest, last->time);
   }
-  status->is_overdue =
-      age_max_ > absl::ZeroDuration() && now - status->newest_backup_time > age_max_;
+  // Another node may have written a newer backup to a bucket that cannot be seen.
+  status->is_overdue = findings_.unreachable.empty() && age_max_ > absl::ZeroDuration() &&
+                       now - status->newest_backup_time > age_max_;
 }
 
 }  // namespace repotxn::txn::backup

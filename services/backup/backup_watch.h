@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "services/backup.h"
 #include "services/backup/backup_source.h"
+#include "services/backup/directory.h"
 #include "storage/base/sync.h"
 
 namespace repotxn::txn::backup {
@@ -27,7 +28,7 @@ class BackupWatch {
 
   // `opened` is directory(). The descriptions of its backups are read again only if `is_thorough`,
   // if their names have changed, or after some minutes. Also renews the store's claim to it.
-  void Look(const absl::StatusOr<std::shared_ptr<storage::FileSystem>>& opened, bool is_thorough)
+  void Look(const absl::StatusOr<std::unique_ptr<Directory>>& opened, bool is_thorough)
       ABSL_LOCKS_EXCLUDED(look_mutex_, mutex_);
 
   // Fills in the fields about the directory. `status` must have its last backup.
@@ -41,13 +42,13 @@ class BackupWatch {
     absl::Time newest = absl::InfinitePast();
   };
   struct Findings {
-    std::string missing;
+    std::string missing, unreachable;
     bool awaits_first = false;
     std::optional<StoreId> displaced_by;
     absl::Time newest = absl::InfinitePast();
   };
 
-  absl::StatusOr<Content> ReadContent(storage::FileSystem* fs, bool is_thorough)
+  absl::StatusOr<Content> ReadContent(Directory* directory, bool is_thorough)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(look_mutex_);
   Findings Judge(const absl::StatusOr<Content>& content);
 

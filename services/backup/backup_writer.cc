@@ -1,5 +1,6 @@
 #include "services/backup/backup_writer.h"
 
+#include <algorithm>
 #include <atomic>
 #include <memory>
 #include <optional>
@@ -48,7 +49,7 @@ bool IsCopiedPackFile(absl::string_view name) {
 // Looks up the bulk files of the previous backup, in the order in which they were written.
 class PreviousBulkFiles {
  public:
-  void Open(storage::FileSystem* directory, const Descriptor& previous) {
+  void Open(Directory* directory, const Descriptor& previous) {
     in_ = DataReader::OpenStream(directory, previous.bulk);
     item_ = {};
   }
@@ -75,19 +76,20 @@ class PreviousBulkFiles {
 // One attempt: a checkpoint, the rows, the files, and the entries since the checkpoint.
 class BackupPass {
  public:
-  BackupPass(BackupSource* source, DirectorySession* session, ProgressMeter* meter)
+  BackupPass(BackupSource* source, Directory* directory, DirectorySession* session,
+             ProgressMeter* meter)
       : source_(source),
         store_(source->root()->file_system()),
-        session_(session),
+        directory_(directory),
         meter_(meter),
-        data_(session),
+        data_(directory, session),
         files_(&data_),
         bulk_(&data_),
         check_(source->state()) {}
 
   void ShareWith(const Descriptor& previous, std::map<FileId, DataFileUse> files) {
     expected_bytes_ = previous.info.bytes;
-    previous_.Open(session_->file_system(), previous);
+    previous_.Open(directory_, previous);
     WarnOnFailure("cannot read the previous backup", data_.ShareWith(previous, std::move(files)));
   }
 
@@ -286,7 +288,7 @@ class BackupPass {
           AdoptsDirectory(entry.manifest)
               ? absl::AbortedError(
                     "repositories are being adopted or their damage accepted; try again afterwards")
-              : WriteEntry(store_, entry, [&](absl::string_view piece) {
+              : WriteEntry(store_, EncodeStoredEntry(entry), [&](absl::string_view piece) {
                   REPOTXN_RETURN_IF_ERROR(out->Append(piece));
                   return Count(std::ssize(piece));
                 });
@@ -300,7 +302,7 @@ class BackupPass {
 
   BackupSource* const source_;
   storage::FileSystem* const store_;
-  DirectorySession* const session_;
+  Directory* const directory_;
   ProgressMeter* const meter_;
   DataWriter data_;
   StreamWriter files_, bulk_;
@@ -323,17 +325,20 @@ std::map<FileId, DataFileUse> ShareableFiles(const DirectoryIndex& index,
   return files;
 }
 
-absl::StatusOr<Descriptor> RunPasses(BackupSource* source, DirectorySession* session,
-                                     const DirectoryIndex& index,
+absl::StatusOr<Descriptor> RunPasses(BackupSource* source, Directory* directory,
+                                     DirectorySession* session, const DirectoryIndex& index,
                                      const CreateBackupOptions& options) {
   ProgressMeter meter(options.control);
+  const auto previous =
+      std::find_if(index.backups().rbegin(), index.backups().rend(),
+                   [&index](const auto& each) { return index.IsConfirmed(each); });
   std::optional<Descriptor> attempt;
   for (int passes = 1;; ++passes) {
-    BackupPass pass(source, session, &meter);
+    BackupPass pass(source, directory, session, &meter);
     if (attempt) {
       pass.ShareWith(*attempt, attempt->data);
-    } else if (!options.full && !index.backups().empty()) {
-      pass.ShareWith(index.backups().back(), ShareableFiles(index, index.backups().back()));
+    } else if (!options.full && previous != index.backups().rend()) {
+      pass.ShareWith(*previous, ShareableFiles(index, *previous));
     }
     REPOTXN_ASSIGN_OR_RETURN(Descriptor result, pass.Run());
     if (attempt) result.info.bytes_written += attempt->info.bytes_written;
@@ -343,29 +348,47 @@ absl::StatusOr<Descriptor> RunPasses(BackupSource* source, DirectorySession* ses
   }
 }
 
-absl::Status WriteDescriptor(DirectorySession* session, const Descriptor& descriptor) {
-  const std::string content = EncodeDescriptor(descriptor);
-  const FileId id = NewFileId();
+absl::Status NoteCompleted(Directory* directory, const std::string& id) {
+  const absl::Status noted = directory->Mark(CompletedDirectory() / id);
+  if (!directory->is_bucket()) {
+    WarnOnFailure("the backup is complete, but cannot be noted in completed/", noted);
+    return absl::OkStatus();
+  }
+  REPOTXN_RETURN_IF_ERROR(noted);  // DirectoryIndex::IsConfirmed() needs the note.
+  // A note that follows the pruning of its backup would look like the loss of a descriptor.
+  REPOTXN_ASSIGN_OR_RETURN(const bool remains, HasFile(directory, DescriptorPath(id)));
+  if (remains) return absl::OkStatus();
+  REPOTXN_RETURN_IF_ERROR(directory->Remove(CompletedDirectory() / id));
+  return absl::UnavailableError(
+      "the backup was stalled, and has been pruned in favor of newer ones");
+}
+
+absl::Status WriteDescriptor(Directory* directory, DirectorySession* session,
+                             const Descriptor& descriptor) {
+  const storage::StorePath path = DescriptorPath(descriptor.info.id);
+  REPOTXN_RETURN_IF_ERROR(session->Confirm());
+  REPOTXN_ASSIGN_OR_RETURN(auto output, session->Create(path));
   // Its name is no file id, so its checksum has no seed.
-  REPOTXN_ASSIGN_OR_RETURN(const auto file, session->CreateFile(id, /*seed=*/0));
-  REPOTXN_RETURN_IF_ERROR(file->AppendFrame(content).status());
-  REPOTXN_RETURN_IF_ERROR(file->Close());
-  REPOTXN_RETURN_IF_ERROR(session->Publish({{id, DescriptorPath(descriptor.info.id)}}));
-  storage::FileSystem& fs = *session->file_system();
-  absl::Status noted = storage::MakeDirectories(fs, CompletedDirectory());
-  noted.Update(storage::WriteFile(fs, CompletedDirectory() / descriptor.info.id, ""));
-  WarnOnFailure("the backup is complete, but cannot be noted in completed/", noted);
-  return absl::OkStatus();
+  FrameWriter file(std::move(output), /*id=*/0);
+  REPOTXN_RETURN_IF_ERROR(file.AppendFrame(EncodeDescriptor(descriptor)).status());
+  REPOTXN_RETURN_IF_ERROR(file.Close());
+  REPOTXN_RETURN_IF_ERROR(session->Publish());
+  // Only this second check proves that every prune which can see the data also sees the descriptor.
+  if (absl::Status confirmed = session->Confirm(); !confirmed.ok()) {
+    WarnOnFailure("cannot remove the unfinished backup", directory->Remove(path));
+    return confirmed;
+  }
+  return NoteCompleted(directory, descriptor.info.id);
 }
 
 }  // namespace
 
-absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, storage::FileSystem* directory,
+absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, Directory* directory,
                                        const CreateBackupOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const BackupSource::Identity identity, source->ReadIdentity());
   REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, identity.family));
   REPOTXN_ASSIGN_OR_RETURN(const auto session,
-                           DirectorySession::Begin(directory, DirectorySession::Purpose::kBackup));
+                           directory->Begin(DirectorySession::Purpose::kBackup));
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
                            DirectoryIndex::Load(directory, DirectoryIndex::Scope::kBackups));
 
@@ -375,7 +398,8 @@ absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, storage::FileSystem
     WarnOnFailure("the log is kept until the next backup or restart",
                   source->positions()->Remove(hold));
   });
-  REPOTXN_ASSIGN_OR_RETURN(Descriptor descriptor, RunPasses(source, session.get(), index, options));
+  REPOTXN_ASSIGN_OR_RETURN(Descriptor descriptor,
+                           RunPasses(source, directory, session.get(), index, options));
   REPOTXN_ASSIGN_OR_RETURN(const BackupSource::Identity after, source->ReadIdentity());
   if (after.incarnation != identity.incarnation) {
     return absl::UnavailableError("the cluster accepted a loss during the backup; take it again");
@@ -387,7 +411,7 @@ absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, storage::FileSystem
   descriptor.info.id = MakeBackupId(descriptor.info.time, static_cast<uint32_t>(NewFileId() >> 32));
   descriptor.info.bytes_written += std::ssize(EncodeDescriptor(descriptor));
   descriptor.info.bytes_written += static_cast<int64_t>(kFrameHeaderBytes);
-  REPOTXN_RETURN_IF_ERROR(WriteDescriptor(session.get(), descriptor));
+  REPOTXN_RETURN_IF_ERROR(WriteDescriptor(directory, session.get(), descriptor));
   return descriptor.info;
 }
 

@@ -5,12 +5,12 @@
 #include "absl/status/statusor.h"
 #include "services/backup.h"
 #include "services/backup/backup_source.h"
-#include "storage/file_system.h"
+#include "services/backup/directory.h"
 
 namespace repotxn::txn::backup {
 
 // As Backups::Create(), except that damage in the store is only reported in the result.
-absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, storage::FileSystem* directory,
+absl::StatusOr<BackupInfo> WriteBackup(BackupSource* source, Directory* directory,
                                        const CreateBackupOptions& options);
 
 }  // namespace repotxn::txn::backup

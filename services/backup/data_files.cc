@@ -21,6 +21,9 @@ constexpr size_t kChunkBytesMax = 64 << 10;
 constexpr int kChunkBoundaryBits = 13;
 // Bounds the table of known chunks to about 60 MiB, which covers 14 GB of streams.
 constexpr size_t kKnownChunksMax = 900'000;
+// The read-ahead of a file grows with what is read from it, so these bound a reader's memory.
+constexpr size_t kOpenDataFilesMax = 32;
+constexpr int64_t kSelectedBytesMax = 16 << 20;
 
 // For a Gear hash, which depends on the last 64 bytes. The values are those of SplitMix64.
 constexpr std::array<uint64_t, 256> kGearTable = [] {
@@ -45,36 +48,46 @@ absl::StatusOr<std::optional<ChunkRef>> NextChunkRef(PieceReader* list) {
 
 }  // namespace
 
-absl::Status DataReader::Select(FileId id) {
-  if (file_ != nullptr && file_->id() == id) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(file_, FrameReader::Open(fs_, DataPath(id), id));
+absl::Status DataReader::Select(const Extent& extent) {
+  const FileId id = extent.file;
+  if (open_.size() >= kOpenDataFilesMax || selected_bytes_ > kSelectedBytesMax) {
+    std::erase_if(open_, [id](const auto& each) { return each.first != id; });
+    selected_bytes_ = 0;
+  }
+  selected_bytes_ += extent.bytes;
+  std::shared_ptr<FrameReader>& file = open_[id];
+  if (file == nullptr) {
+    REPOTXN_ASSIGN_OR_RETURN(file, FrameReader::Open(directory_, DataPath(id), id));
+  }
+  file_ = file;
   return absl::OkStatus();
 }
 
 absl::StatusOr<std::unique_ptr<PieceReader>> DataReader::Open(const Extent& extent) {
-  if (extent.bytes > 0) REPOTXN_RETURN_IF_ERROR(Select(extent.file));
+  if (extent.bytes > 0) REPOTXN_RETURN_IF_ERROR(Select(extent));
   return std::make_unique<PieceReader>(file_, extent);
 }
 
 absl::StatusOr<absl::string_view> DataReader::ReadChunk(Extent extent, std::string* buffer) {
-  REPOTXN_RETURN_IF_ERROR(Select(extent.file));
+  REPOTXN_RETURN_IF_ERROR(Select(extent));
   return file_->ReadFrame(&extent, buffer);
 }
 
-std::unique_ptr<PieceReader> DataReader::OpenChunks(storage::FileSystem* fs,
+std::unique_ptr<PieceReader> DataReader::OpenChunks(Directory* directory,
                                                     std::vector<ChunkRef> chunks) {
   return std::make_unique<PieceReader>(
-      [data = DataReader(fs), chunks = std::move(chunks),
+      [data = DataReader(directory), chunks = std::move(chunks),
        next = size_t{0}](std::string* buffer) mutable -> absl::StatusOr<absl::string_view> {
         if (next == chunks.size()) return absl::string_view();
         return data.ReadChunk(chunks[next++].extent, buffer);
       });
 }
 
-std::unique_ptr<PieceReader> DataReader::OpenStream(storage::FileSystem* fs,
+std::unique_ptr<PieceReader> DataReader::OpenStream(Directory* directory,
                                                     std::vector<ChunkRef> list) {
   return std::make_unique<PieceReader>(
-      [data = DataReader(fs), refs = std::shared_ptr(OpenChunks(fs, std::move(list)))](
+      [data = DataReader(directory),
+       refs = std::shared_ptr(OpenChunks(directory, std::move(list)))](
           std::string* buffer) mutable -> absl::StatusOr<absl::string_view> {
         REPOTXN_ASSIGN_OR_RETURN(const auto chunk, NextChunkRef(refs.get()));
         if (!chunk) return absl::string_view();
@@ -86,7 +99,7 @@ absl::Status DataWriter::ShareWith(const Descriptor& previous,
                                    std::map<FileId, DataFileUse> files) {
   shareable_ = std::move(files);
   for (const std::vector<ChunkRef>* list : {&previous.bulk, &previous.files, &previous.rows}) {
-    const auto refs = DataReader::OpenChunks(session_->file_system(), *list);
+    const auto refs = DataReader::OpenChunks(directory_, *list);
     while (true) {
       REPOTXN_ASSIGN_OR_RETURN(const auto chunk, NextChunkRef(refs.get()));
       if (!chunk) break;
@@ -116,7 +129,9 @@ bool DataWriter::Share(const Extent& extent) {
 absl::Status DataWriter::EnsureOpen(std::unique_ptr<FrameWriter>* file) {
   if (*file != nullptr && (*file)->size() >= kBundleBytes) REPOTXN_RETURN_IF_ERROR(Close(file));
   if (*file != nullptr) return absl::OkStatus();
-  REPOTXN_ASSIGN_OR_RETURN(*file, session_->CreateFile(NewFileId()));
+  const FileId id = NewFileId();
+  REPOTXN_ASSIGN_OR_RETURN(auto output, session_->Create(DataPath(id)));
+  *file = std::make_unique<FrameWriter>(std::move(output), id);
   return absl::OkStatus();
 }
 
@@ -124,7 +139,6 @@ absl::Status DataWriter::Close(std::unique_ptr<FrameWriter>* file) {
   const std::unique_ptr<FrameWriter> closing = std::move(*file);
   if (closing == nullptr || closing->size() == 0) return absl::OkStatus();
   needed_[closing->id()] = {closing->size(), closing->size()};
-  finished_.push_back({closing->id(), DataPath(closing->id())});
   bytes_written_ += closing->size();
   return closing->Close();
 }
@@ -156,7 +170,7 @@ absl::StatusOr<ChunkRef> DataWriter::AddChunk(absl::string_view content) {
 absl::StatusOr<std::map<FileId, DataFileUse>> DataWriter::Publish() {
   REPOTXN_RETURN_IF_ERROR(Close(&chunk_bundle_));
   REPOTXN_RETURN_IF_ERROR(Close(&extent_bundle_));
-  REPOTXN_RETURN_IF_ERROR(session_->Publish(finished_));
+  REPOTXN_RETURN_IF_ERROR(session_->Publish());
   return needed_;
 }
 

@@ -12,6 +12,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "services/backup/backup_format.h"
+#include "services/backup/directory.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/frame_io.h"
 
@@ -20,30 +21,33 @@ namespace repotxn::txn::backup {
 // A larger data file holds a single extent.
 inline constexpr int64_t kBundleFileBytesMax = 40 << 20;
 
-// Keeps the data file that was read last open.
+// Keeps the data files that it has read lately open. A stream alternates between the files of
+// several backups, and opening one again would lose what was read ahead from a bucket.
 class DataReader {
  public:
-  explicit DataReader(storage::FileSystem* fs) : fs_(fs) {}
+  explicit DataReader(Directory* directory) : directory_(directory) {}
   absl::StatusOr<std::unique_ptr<PieceReader>> Open(const Extent& extent);
   // Reads a list of chunks as one sequence of bytes. The result does not depend on a DataReader.
-  static std::unique_ptr<PieceReader> OpenChunks(storage::FileSystem* fs,
+  static std::unique_ptr<PieceReader> OpenChunks(Directory* directory,
                                                  std::vector<ChunkRef> chunks);
   // The same for a stream, given the chunks of its chunk list.
-  static std::unique_ptr<PieceReader> OpenStream(storage::FileSystem* fs,
-                                                 std::vector<ChunkRef> list);
+  static std::unique_ptr<PieceReader> OpenStream(Directory* directory, std::vector<ChunkRef> list);
 
  private:
-  absl::Status Select(FileId id);
+  absl::Status Select(const Extent& extent);
   absl::StatusOr<absl::string_view> ReadChunk(Extent extent, std::string* buffer);
 
-  storage::FileSystem* const fs_;
+  Directory* const directory_;
   std::shared_ptr<FrameReader> file_;
+  std::map<FileId, std::shared_ptr<FrameReader>> open_;
+  int64_t selected_bytes_ = 0;  // Since files were last closed.
 };
 
 // Collects the data of one backup, and tracks which data files it needs.
 class DataWriter {
  public:
-  explicit DataWriter(DirectorySession* session) : session_(session) {}
+  DataWriter(Directory* directory, DirectorySession* session)
+      : directory_(directory), session_(session) {}
 
   // Allows sharing the data of `previous` that is in `files`. After an error less may be shared.
   absl::Status ShareWith(const Descriptor& previous, std::map<FileId, DataFileUse> files);
@@ -63,12 +67,12 @@ class DataWriter {
   absl::Status Close(std::unique_ptr<FrameWriter>* file);
   void Remember(const ChunkRef& chunk);
 
+  Directory* const directory_;
   DirectorySession* const session_;
   std::map<FileId, DataFileUse> shareable_, needed_;
   absl::flat_hash_map<ChunkDigest, Extent> chunks_;
   // Chunks are replaced more often than packs, so the two are kept apart.
   std::unique_ptr<FrameWriter> chunk_bundle_, extent_bundle_;
-  std::vector<DirectorySession::Finished> finished_;
   int64_t bytes_written_ = 0;
 };
 

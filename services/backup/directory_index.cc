@@ -1,6 +1,8 @@
 #include "services/backup/directory_index.h"
 
 #include <algorithm>
+#include <atomic>
+#include <future>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -8,13 +10,15 @@
 #include "absl/strings/str_cat.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/frame_io.h"
-#include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::backup {
 namespace {
 
 constexpr int64_t kDescriptorBytesMax = 128 << 20;
+// Each segment in a bucket costs a round trip, so a long archive is read by several threads.
+constexpr size_t kSegmentReadersMax = 16;
+constexpr size_t kSegmentsPerReaderMin = 8;
 constexpr auto kSegmentFrameBytes = static_cast<int64_t>(kFrameHeaderBytes + kSegmentBytes);
 
 Extent MarksExtent(const SegmentFile& file) {
@@ -25,9 +29,9 @@ Extent MarksExtent(const SegmentFile& file) {
           segment.gap == GapReason::kNone ? static_cast<int64_t>(bytes) : 0};
 }
 
-absl::Status ReadSegmentEnd(storage::FileSystem* fs, const StoreId& incarnation,
-                            SegmentFile* file) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto reader, FrameReader::Open(fs, file->path, file->name.id));
+absl::Status ReadSegmentEnd(Directory* directory, const StoreId& incarnation, SegmentFile* file) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto reader,
+                           FrameReader::Open(directory, file->path, file->name.id));
   const int64_t offset = std::max<int64_t>(0, reader->size() - kSegmentFrameBytes);
   Extent extent{file->name.id, offset, kSegmentFrameBytes};
   std::string buffer;
@@ -43,29 +47,54 @@ absl::Status ReadSegmentEnd(storage::FileSystem* fs, const StoreId& incarnation,
   return absl::OkStatus();
 }
 
-absl::StatusOr<Descriptor> ReadDescriptor(storage::FileSystem* fs, const std::string& id) {
-  REPOTXN_ASSIGN_OR_RETURN(const std::string frame,
-                           storage::ReadFile(*fs, DescriptorPath(id), kDescriptorBytesMax));
+absl::StatusOr<Descriptor> ReadDescriptor(Directory* directory, const std::string& id) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, directory->OpenForRead(DescriptorPath(id)));
+  REPOTXN_ASSIGN_OR_RETURN(const int64_t size, file->Size());
+  if (size > kDescriptorBytesMax) return absl::DataLossError("file is too large");
+  std::string frame(static_cast<size_t>(size), '\0');
+  REPOTXN_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(0, absl::MakeSpan(frame)));
+  frame.resize(read);
   REPOTXN_ASSIGN_OR_RETURN(const absl::string_view bytes, DecodeFrame(0, 0, frame));
   REPOTXN_ASSIGN_OR_RETURN(Descriptor descriptor, DecodeDescriptor(bytes));
   if (descriptor.info.id != id) return absl::DataLossError("content does not match the name");
   return descriptor;
 }
 
+// Completes `files`, which have only their names.
+absl::Status LoadSegmentFiles(Directory* directory, const StoreId& incarnation,
+                              std::vector<SegmentFile>& files) {
+  std::atomic<size_t> next = 0;
+  const auto load = [&]() -> absl::Status {
+    for (size_t i = next++; i < files.size(); i = next++) {
+      REPOTXN_ASSIGN_OR_RETURN(files[i], LoadSegmentFile(directory, incarnation, files[i].name));
+    }
+    return absl::OkStatus();
+  };
+  std::vector<std::future<absl::Status>> helpers(
+      directory->is_bucket()
+          ? std::min(kSegmentReadersMax - 1, files.size() / kSegmentsPerReaderMin)
+          : 0);
+  for (auto& helper : helpers) helper = std::async(std::launch::async, load);
+  absl::Status status = load();
+  for (auto& helper : helpers) status.Update(helper.get());
+  return status;
+}
+
 }  // namespace
 
-absl::StatusOr<SegmentFile> LoadSegmentFile(storage::FileSystem* fs, const StoreId& incarnation,
+absl::StatusOr<SegmentFile> LoadSegmentFile(Directory* directory, const StoreId& incarnation,
                                             const SegmentName& name) {
   SegmentFile file{SegmentPath(incarnation, name), name, {}, ""};
-  const absl::Status read = ReadSegmentEnd(fs, incarnation, &file);
+  const absl::Status read = ReadSegmentEnd(directory, incarnation, &file);
   if (absl::IsUnimplemented(read)) return read;
+  REPOTXN_RETURN_IF_ERROR(directory->outage());
   file.problem = std::string(read.message());
   return file;
 }
 
-absl::StatusOr<std::vector<SegmentMark>> ReadSegmentMarks(storage::FileSystem* fs,
+absl::StatusOr<std::vector<SegmentMark>> ReadSegmentMarks(Directory* directory,
                                                           const SegmentFile& file) {
-  REPOTXN_ASSIGN_OR_RETURN(auto reader, FrameReader::Open(fs, file.path, file.name.id));
+  REPOTXN_ASSIGN_OR_RETURN(auto reader, FrameReader::Open(directory, file.path, file.name.id));
   const Extent extent = MarksExtent(file);
   PieceReader in(std::move(reader), extent);
   REPOTXN_ASSIGN_OR_RETURN(const std::string bytes,
@@ -73,36 +102,38 @@ absl::StatusOr<std::vector<SegmentMark>> ReadSegmentMarks(storage::FileSystem* f
   return DecodeSegmentMarks(bytes);
 }
 
-absl::StatusOr<DirectoryIndex> DirectoryIndex::Load(storage::FileSystem* fs, Scope scope) {
-  DirectoryIndex index(fs);
-  std::set<std::string> ids;
-  for (const auto& [directory, suffix] :
-       {std::pair(CompletedDirectory(), ".backup"), std::pair(BackupsDirectory(), "")}) {
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs, directory));
-    for (const storage::DirectoryEntry& entry : entries) {
-      if (const auto id = ParseDescriptorName(entry.name + suffix)) ids.insert(*id);
-    }
+absl::StatusOr<DirectoryIndex> DirectoryIndex::Load(Directory* directory, Scope scope) {
+  DirectoryIndex index(directory);
+  REPOTXN_ASSIGN_OR_RETURN(auto names, directory->List(CompletedDirectory(), ""));
+  for (const std::string& name : names) {
+    if (const auto id = ParseDescriptorName(name + ".backup")) index.completed_.insert(*id);
+  }
+  std::set<std::string> ids = index.completed_;
+  REPOTXN_ASSIGN_OR_RETURN(names, directory->List(BackupsDirectory(), ""));
+  for (const std::string& name : names) {
+    if (const auto id = ParseDescriptorName(name)) ids.insert(*id);
+  }
+  // This listing also spares a bucket a request for the size of each file.
+  REPOTXN_ASSIGN_OR_RETURN(names, directory->List(DataDirectory(), ""));
+  for (const std::string& name : names) {
+    if (const auto id = ParseDataName(name)) index.data_files_.push_back(*id);
   }
   for (const std::string& id : ids) REPOTXN_RETURN_IF_ERROR(index.LoadBackup(id));
   std::sort(index.backups_.begin(), index.backups_.end(), [](const auto& a, const auto& b) {
     return std::tie(a.sequence, a.info.id) < std::tie(b.sequence, b.info.id);
   });
-  REPOTXN_ASSIGN_OR_RETURN(const auto marks, storage::ListOrEmpty(*fs, DamagedDirectory()));
-  for (const storage::DirectoryEntry& entry : marks) {
-    if (const auto id = ParseFileId(entry.name)) index.marks_.emplace(*id, "");
+  REPOTXN_ASSIGN_OR_RETURN(names, directory->List(DamagedDirectory(), ""));
+  for (const std::string& name : names) {
+    if (const auto id = ParseFileId(name)) index.marks_.emplace(*id, "");
   }
-  REPOTXN_ASSIGN_OR_RETURN(index.claims_, HistoryClaims::Load(fs));
-  if (scope == Scope::kBackups) return index;
-  REPOTXN_ASSIGN_OR_RETURN(const auto histories, storage::ListOrEmpty(*fs, ArchiveDirectory()));
-  for (const storage::DirectoryEntry& entry : histories) {
-    const auto incarnation = StoreId::FromHex(entry.name);
-    if (incarnation.ok()) REPOTXN_RETURN_IF_ERROR(index.LoadHistory(*incarnation));
-  }
+  REPOTXN_ASSIGN_OR_RETURN(index.claims_, HistoryClaims::Load(directory));
+  if (scope != Scope::kBackups) REPOTXN_RETURN_IF_ERROR(index.LoadArchive(scope));
+  REPOTXN_RETURN_IF_ERROR(directory->outage());
   return index;
 }
 
 absl::Status DirectoryIndex::LoadBackup(const std::string& id) {
-  absl::StatusOr<Descriptor> descriptor = ReadDescriptor(fs_, id);
+  absl::StatusOr<Descriptor> descriptor = ReadDescriptor(directory_, id);
   absl::Status status = AboutFile(DescriptorPath(id), descriptor.status());
   if (absl::IsUnimplemented(status)) return status;
   if (!status.ok()) {
@@ -111,31 +142,44 @@ absl::Status DirectoryIndex::LoadBackup(const std::string& id) {
   }
   for (const auto& [file, use] : descriptor->data) {
     if (data_sizes_.contains(file)) continue;
-    const auto info = fs_->Stat(DataPath(file));
-    data_sizes_.emplace(file, info.ok() ? absl::StatusOr<int64_t>(info->size) : info.status());
+    data_sizes_.emplace(file, directory_->SizeOf(DataPath(file)));
   }
   backups_.push_back(*std::move(descriptor));
   return absl::OkStatus();
 }
 
-absl::Status DirectoryIndex::LoadHistory(const StoreId& incarnation) {
-  const storage::StorePath directory = ArchiveDirectory() / incarnation.ToHex();
-  REPOTXN_ASSIGN_OR_RETURN(const auto buckets, storage::ListOrEmpty(*fs_, directory));
-  std::vector<SegmentFile> files;
-  for (const storage::DirectoryEntry& bucket : buckets) {
-    if (bucket.kind != storage::FileKind::kDirectory) continue;
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries,
-                             storage::ListOrEmpty(*fs_, directory / bucket.name));
-    for (const storage::DirectoryEntry& entry : entries) {
-      const auto name = ParseSegmentName(entry.name);
-      if (!name) continue;
-      REPOTXN_ASSIGN_OR_RETURN(files.emplace_back(), LoadSegmentFile(fs_, incarnation, *name));
-    }
+absl::Status DirectoryIndex::LoadArchive(Scope scope) {
+  std::map<StoreId, wal::Lsn> starts;
+  for (const Descriptor& backup : backups_) {
+    if (scope == Scope::kAll || !ProblemOf(backup, Marked::kAvoid).empty()) continue;
+    starts[backup.info.incarnation] = backup.end.lsn;
   }
-  std::sort(files.begin(), files.end(),
-            [](const auto& a, const auto& b) { return a.name.first < b.name.first; });
-  if (!files.empty()) archive_[incarnation] = std::move(files);
+  const auto add = [&](const storage::StorePath& path) {
+    const auto name = ParseSegmentName(path.Name());
+    const storage::StorePath history = path.Parent().Parent();
+    const auto incarnation = StoreId::FromHex(history.Name());
+    if (!name || !incarnation.ok() || history.Parent() != ArchiveDirectory()) {
+      return absl::OkStatus();
+    }
+    const auto start = starts.find(*incarnation);
+    if (scope == Scope::kAll || (start != starts.end() && name->last > start->second)) {
+      archive_[*incarnation].emplace_back().name = *name;
+    }
+    return absl::OkStatus();
+  };
+  REPOTXN_RETURN_IF_ERROR(directory_->Walk(ArchiveDirectory(), add));
+  for (auto& [incarnation, files] : archive_) {
+    std::sort(files.begin(), files.end(), [](const auto& a, const auto& b) {
+      return std::tie(a.name.first, a.name.last, a.name.id) <
+             std::tie(b.name.first, b.name.last, b.name.id);
+    });
+    REPOTXN_RETURN_IF_ERROR(LoadSegmentFiles(directory_, incarnation, files));
+  }
   return absl::OkStatus();
+}
+
+bool DirectoryIndex::IsConfirmed(const Descriptor& backup) const {
+  return !directory_->is_bucket() || completed_.contains(backup.info.id);
 }
 
 bool DirectoryIndex::has_several_families() const {
@@ -188,7 +232,7 @@ BackupInfo DirectoryIndex::InfoOf(const Descriptor& backup) const {
 bool DirectoryIndex::Continues(const SegmentFile& file, const wal::LogPosition& position) const {
   const wal::LogPosition& before = file.segment.before;
   if (before.lsn == position.lsn) return before == position;
-  const auto marks = ReadSegmentMarks(fs_, file);
+  const auto marks = ReadSegmentMarks(directory_, file);
   return marks.ok() &&
          (*marks)[position.lsn.value() - file.name.first.value()].chain == position.chain;
 }

@@ -1,18 +1,19 @@
 // What a backup directory holds, and which LSNs can be restored from it.
-// Thread-compatible. The file system must outlive the index.
+// Thread-compatible. The directory must outlive the index.
 #ifndef REPOTXN_TXN_BACKUP_DIRECTORY_INDEX_H_
 #define REPOTXN_TXN_BACKUP_DIRECTORY_INDEX_H_
 
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "services/backup.h"
 #include "services/backup/backup_format.h"
+#include "services/backup/directory.h"
 #include "services/backup/history_claims.h"
-#include "storage/file_system.h"
 
 namespace repotxn::txn::backup {
 
@@ -26,9 +27,9 @@ struct SegmentFile {
 };
 
 // Reads the end of a segment. A failure is reported in `problem`.
-absl::StatusOr<SegmentFile> LoadSegmentFile(storage::FileSystem* fs, const StoreId& incarnation,
+absl::StatusOr<SegmentFile> LoadSegmentFile(Directory* directory, const StoreId& incarnation,
                                             const SegmentName& name);
-absl::StatusOr<std::vector<SegmentMark>> ReadSegmentMarks(storage::FileSystem* fs,
+absl::StatusOr<std::vector<SegmentMark>> ReadSegmentMarks(Directory* directory,
                                                           const SegmentFile& file);
 
 // The archive that follows a backup without a gap.
@@ -48,12 +49,13 @@ struct Obstacle {
 
 class DirectoryIndex {
  public:
-  enum class Scope : uint8_t { kBackups, kAll };
+  // kRecent adds to the backups only the archive after the newest complete one of each history.
+  enum class Scope : uint8_t { kBackups, kRecent, kAll };
   // Whether files that verification has marked as damaged may be used as a last resort.
   enum class Marked : uint8_t { kAvoid, kTry };
 
-  // A file that cannot be read is recorded as such, and is no error.
-  static absl::StatusOr<DirectoryIndex> Load(storage::FileSystem* fs, Scope scope);
+  // A file that cannot be read is recorded as such, and is no error. An outage is one.
+  static absl::StatusOr<DirectoryIndex> Load(Directory* directory, Scope scope);
 
   // Oldest first.
   const std::vector<Descriptor>& backups() const { return backups_; }
@@ -64,6 +66,11 @@ class DirectoryIndex {
   const std::vector<SegmentFile>& SegmentsOf(const StoreId& incarnation) const;
   const std::map<FileId, std::string>& marks() const { return marks_; }
   void set_marks(std::map<FileId, std::string> marks) { marks_ = std::move(marks); }
+  // Also those that no backup needs.
+  const std::vector<FileId>& data_files() const { return data_files_; }
+  // False if its writer may have lost its lease. A stalled prune may then still remove its data, so
+  // no backup may share that data or make way for it.
+  bool IsConfirmed(const Descriptor& backup) const;
   bool has_several_families() const;
   const HistoryClaims& claims() const { return claims_; }
 
@@ -81,15 +88,17 @@ class DirectoryIndex {
   BackupListing List() const;
 
  private:
-  explicit DirectoryIndex(storage::FileSystem* fs) : fs_(fs) {}
+  explicit DirectoryIndex(Directory* directory) : directory_(directory) {}
   absl::Status LoadBackup(const std::string& id);
-  absl::Status LoadHistory(const StoreId& incarnation);
+  absl::Status LoadArchive(Scope scope);
   std::string ProblemOfSegment(const SegmentFile& file) const;
   std::string MarkOf(FileId id, const storage::StorePath& path) const;
   bool Continues(const SegmentFile& file, const wal::LogPosition& position) const;
 
-  storage::FileSystem* fs_;
+  Directory* directory_;
   std::vector<Descriptor> backups_;
+  std::set<std::string> completed_;
+  std::vector<FileId> data_files_;
   std::map<std::string, std::string> unreadable_;
   std::map<FileId, absl::StatusOr<int64_t>> data_sizes_;
   std::map<StoreId, std::vector<SegmentFile>> archive_;

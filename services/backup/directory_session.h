@@ -1,78 +1,40 @@
-// Coordinates the processes that use a backup directory.
-//
-// Each command holds a file lock of its own in locks/, and names its temporary files after it.
-// Pruning holds locks/gate throughout, and does not start while a backup is written or read. Those
-// take their lock under the gate. Archiving shares no data with backups, and runs beside pruning.
-// Not thread-safe. The file system must outlive a session.
+// What every command on a backup directory needs: opening and claiming the directory, the name of
+// its session, and progress. The functions are thread-safe.
 #ifndef REPOTXN_TXN_BACKUP_DIRECTORY_SESSION_H_
 #define REPOTXN_TXN_BACKUP_DIRECTORY_SESSION_H_
 
-#include <future>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
-#include <vector>
 
 #include "absl/status/statusor.h"
 #include "services/backup.h"
+#include "services/backup/directory.h"
 #include "services/backup/frame_io.h"
-#include "storage/file_system.h"
 
 namespace repotxn::txn::backup {
 
-class DirectorySession {
- public:
-  enum class Purpose : uint8_t { kBackup, kRead, kArchive, kPrune };
+// A *location* is a path or the URL of a bucket. This returns the path if it is on this machine. A
+// file:// URL counts as its path, so that commands exclude each other however they spell it.
+std::optional<std::string> HostPathOf(const std::string& location);
+// An absolute path, or a URL in its usual spelling. Errors: those of storage::OpenBucket().
+absl::StatusOr<std::string> AbsoluteLocation(const std::string& location);
+// Sends no request. `cancel` and `options` apply to a bucket. kNotFound if a path does not exist.
+absl::StatusOr<std::unique_ptr<Directory>> OpenBackupDirectory(
+    const std::string& location, const storage::CancellationToken& cancel = {},
+    const storage::BucketOptions& options = {});
 
-  // kUnavailable if a conflicting command is running. Reading works without a lock if the directory
-  // is read-only, full or on a file system without locks.
-  static absl::StatusOr<std::unique_ptr<DirectorySession>> Begin(storage::FileSystem* fs,
-                                                                 Purpose purpose);
-  // Removes its lock and its temporary files.
-  ~DirectorySession();
-
-  // Creates a temporary file, which must not outlive the session. Its checksums are seeded with
-  // `seed`, or else with `id`.
-  absl::StatusOr<std::unique_ptr<FrameWriter>> CreateFile(FileId id,
-                                                          std::optional<FileId> seed = {});
-  storage::StorePath TemporaryPath(FileId id) const;
-  // Gives closed temporary files their names, which must be in one directory. Durable on return.
-  struct Finished {
-    FileId id = 0;
-    storage::StorePath path;
-  };
-  absl::Status Publish(const std::vector<Finished>& files);
-  // The temporary files and locks of commands that were killed. For kPrune.
-  absl::StatusOr<std::vector<storage::StorePath>> ListLeftovers();
-
-  storage::FileSystem* file_system() const { return fs_; }
-
- private:
-  explicit DirectorySession(storage::FileSystem* fs) : fs_(fs) {}
-  absl::Status Lock(Purpose purpose);
-  absl::StatusOr<bool> IsRunning(absl::string_view name);
-  absl::Status NoteWritten(FileId id, size_t bytes);
-  absl::Status AwaitSync();
-
-  storage::FileSystem* const fs_;
-  std::string name_;
-  std::unique_ptr<storage::FileLock> lock_;
-  std::vector<FileId> temporary_;
-  std::set<FileId> unsynced_;
-  size_t unsynced_bytes_ = 0;
-  std::future<absl::Status> syncing_;
-  absl::Status sync_status_;
-};
-
-// Makes `fs` a backup directory of `family`, durably. kFailedPrecondition if it is another's.
-absl::Status ClaimDirectory(storage::FileSystem* fs, const StoreId& family);
+// Makes it a backup directory of `family`, durably. kFailedPrecondition if it is another's.
+absl::Status ClaimDirectory(Directory* directory, const StoreId& family);
 // Only checks whether it is another's.
-absl::Status CheckMayClaimDirectory(storage::FileSystem* fs, const StoreId& family);
-// kFailedPrecondition unless it is empty or a backup directory.
-absl::Status CheckBackupDirectory(storage::FileSystem* fs);
-// The same for a path.
-absl::StatusOr<std::unique_ptr<storage::FileSystem>> OpenBackupDirectory(const std::string& path);
+absl::Status CheckMayClaimDirectory(Directory* directory, const StoreId& family);
+absl::StatusOr<bool> HasFile(Directory* directory, const storage::StorePath& path);
+
+// The name of a session's lock or lease. That of a reader is parsed as kBackup.
+std::string NewSessionName(DirectorySession::Purpose purpose);
+std::optional<DirectorySession::Purpose> ParseSessionName(absl::string_view name);
+absl::Status DirectoryBusyError(bool is_pruned);
+
 // Whether `path`, which need not exist, is `directory` or below it. Follows symbolic links.
 bool IsHostPathWithin(const std::string& path, const std::string& directory);
 // A file id. It never comes from the store's seeded generator: two stores may share a directory.

@@ -12,7 +12,6 @@
 #include "services/backup/directory_index.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/restore_sources.h"
-#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -23,13 +22,15 @@ namespace {
 using Marked = DirectoryIndex::Marked;
 
 // Returns what is wrong with the file, or "".
-absl::StatusOr<std::string> CheckAllFrames(storage::FileSystem* fs, const storage::StorePath& path,
+absl::StatusOr<std::string> CheckAllFrames(Directory* directory, const storage::StorePath& path,
                                            FileId id, ProgressMeter* meter, int64_t* bytes) {
-  const auto reader = FrameReader::Open(fs, path, id);
+  const auto reader = FrameReader::Open(directory, path, id);
+  REPOTXN_RETURN_IF_ERROR(directory->outage());
   if (!reader.ok()) return std::string(reader.status().message());
   std::string buffer;
   for (Extent left{id, 0, (*reader)->size()}; left.bytes > 0;) {
     const auto frame = (*reader)->ReadFrame(&left, &buffer);
+    REPOTXN_RETURN_IF_ERROR(directory->outage());
     if (!frame.ok()) return std::string(frame.status().message());
     *bytes += std::ssize(buffer);
     REPOTXN_RETURN_IF_ERROR(meter->Add(std::ssize(buffer)));
@@ -38,39 +39,40 @@ absl::StatusOr<std::string> CheckAllFrames(storage::FileSystem* fs, const storag
 }
 
 // Makes damaged/ hold exactly `marks`.
-absl::Status StoreMarks(storage::FileSystem* fs, const std::map<FileId, std::string>& old,
+absl::Status StoreMarks(Directory* directory, const std::map<FileId, std::string>& old,
                         const std::map<FileId, std::string>& marks) {
   if (old.empty() && marks.empty()) return absl::OkStatus();
-  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs, DamagedDirectory()));
   for (const auto& [id, problem] : marks) {
     if (old.contains(id)) continue;
-    REPOTXN_RETURN_IF_ERROR(storage::WriteFile(*fs, DamagedDirectory() / FileIdText(id), ""));
+    REPOTXN_RETURN_IF_ERROR(directory->Mark(DamagedDirectory() / FileIdText(id)));
   }
   for (const auto& [id, problem] : old) {
     if (marks.contains(id)) continue;
-    REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs, DamagedDirectory() / FileIdText(id)));
+    REPOTXN_RETURN_IF_ERROR(directory->Remove(DamagedDirectory() / FileIdText(id)));
   }
-  REPOTXN_RETURN_IF_ERROR(fs->SyncDirectory(DamagedDirectory()));
-  return fs->SyncDirectory(storage::StorePath());
+  return directory->Sync(DamagedDirectory());
 }
 
 class DirectoryVerifier {
  public:
-  DirectoryVerifier(storage::FileSystem* fs, DirectoryIndex index, const BackupControl& control)
-      : fs_(fs), index_(std::move(index)), meter_(control) {}
+  DirectoryVerifier(Directory* directory, DirectoryIndex index, const BackupControl& control)
+      : directory_(directory), index_(std::move(index)), meter_(control) {}
 
-  absl::StatusOr<BackupVerifyReport> Run() {
+  absl::StatusOr<BackupVerifyReport> Run(DirectorySession* session) {
     for (const auto& [id, problem] : index_.unreadable()) {
       AddFinding(DescriptorPath(id), problem).backups.push_back(id);
     }
     report_.files = std::ssize(index_.backups()) + std::ssize(index_.unreadable());
     REPOTXN_RETURN_IF_ERROR(CheckData());
     REPOTXN_RETURN_IF_ERROR(CheckArchive());
-    const absl::Status stored = StoreMarks(fs_, index_.marks(), marks_);
+    // Files that were pruned after the lease ran out are not damage.
+    REPOTXN_RETURN_IF_ERROR(session->Confirm());
+    const absl::Status stored = StoreMarks(directory_, index_.marks(), marks_);
     index_.set_marks(marks_);
     FindMissingSegments();
     if (report_.ok()) CheckNewestState();
     report_.listing = index_.List();
+    REPOTXN_RETURN_IF_ERROR(report_.ok() ? directory_->outage() : session->Confirm());
     if (!stored.ok()) {
       report_.listing.problems.push_back(
           absl::StrCat("damaged/: cannot record the result, so make the next backup a full one: ",
@@ -92,7 +94,8 @@ class DirectoryVerifier {
                                            std::string problem) {
     ++report_.files;
     if (problem.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(problem, CheckAllFrames(fs_, path, id, &meter_, &report_.bytes));
+      REPOTXN_ASSIGN_OR_RETURN(problem,
+                               CheckAllFrames(directory_, path, id, &meter_, &report_.bytes));
       if (problem.empty()) return nullptr;
       marks_[id] = problem;
     } else if (index_.marks().contains(id)) {
@@ -137,9 +140,9 @@ class DirectoryVerifier {
 
   // Intact files do not help if what they hold was damaged in the store.
   void CheckNewestState() {
-    const auto plan = PlanRestore(fs_, index_, {});
+    const auto plan = PlanRestore(directory_, index_, {});
     if (!plan.ok()) return;  // The listing shows what the directory covers.
-    const absl::Status chosen = ChooseSources(fs_, index_, *plan, {}).status();
+    const absl::Status chosen = ChooseSources(directory_, index_, *plan, {}).status();
     if (chosen.ok()) return;
     const std::string& id = plan->route.backup->info.id;
     AddFinding(DescriptorPath(id), chosen.message()).backups.push_back(id);
@@ -156,7 +159,7 @@ class DirectoryVerifier {
     }
   }
 
-  storage::FileSystem* const fs_;
+  Directory* const directory_;
   DirectoryIndex index_;
   ProgressMeter meter_;
   std::map<FileId, int64_t> data_;
@@ -164,13 +167,14 @@ class DirectoryVerifier {
   BackupVerifyReport report_;
 };
 
-// Removes descriptors first, durably, so that no remaining backup ever lacks a file.
+// Removes descriptors first, durably, so that no remaining backup ever lacks a file. It removes
+// only what its index lists, and names are never reused, so a removal may take effect at any time.
 class DirectoryPruner {
  public:
-  DirectoryPruner(DirectorySession* session, DirectoryIndex index,
+  DirectoryPruner(Directory* directory, DirectorySession* session, DirectoryIndex index,
                   const PruneBackupsOptions& options)
       : session_(session),
-        fs_(session->file_system()),
+        directory_(directory),
         index_(std::move(index)),
         options_(options),
         meter_(options.control) {}
@@ -186,6 +190,7 @@ class DirectoryPruner {
       if (!report_.removed.empty()) REPOTXN_RETURN_IF_ERROR(CheckIntact(*backup));
     }
     REPOTXN_RETURN_IF_ERROR(meter_.Begin("removing files"));
+    REPOTXN_RETURN_IF_ERROR(session_->Confirm());
     for (const BackupInfo& info : report_.removed) {
       REPOTXN_RETURN_IF_ERROR(Remove(CompletedDirectory() / info.id));
     }
@@ -195,6 +200,8 @@ class DirectoryPruner {
     }
     // Also if none was removed now: an earlier run may have died before this sync.
     REPOTXN_RETURN_IF_ERROR(Sync(BackupsDirectory()));
+    // No backup that begins after this can share the data of a removed one.
+    REPOTXN_RETURN_IF_ERROR(session_->Confirm());
     // What an unreadable descriptor needs is unknown, and another copy may repair it. The same goes
     // for a copy of the directory that has no descriptor yet.
     if (!keeps_unreadable_ && !kept_.empty()) {
@@ -203,6 +210,8 @@ class DirectoryPruner {
     }
     REPOTXN_ASSIGN_OR_RETURN(const auto leftovers, session_->ListLeftovers());
     for (const storage::StorePath& path : leftovers) REPOTXN_RETURN_IF_ERROR(Remove(path));
+    if (!options_.dry_run)
+      WarnOnFailure("cannot free abandoned uploads", session_->DropUnfinished());
     return std::move(report_);
   }
 
@@ -226,7 +235,8 @@ class DirectoryPruner {
     absl::Time oldest_kept = absl::InfiniteFuture();
     for (auto it = index_.backups().rbegin(); it != index_.backups().rend(); ++it) {
       const BackupInfo info = index_.InfoOf(*it);
-      const bool is_good = info.problem.empty() && info.damaged_source.empty();
+      const bool is_good =
+          info.problem.empty() && info.damaged_source.empty() && index_.IsConfirmed(*it);
       bool is_kept = IsKeptByCount(std::ranges::count_if(good_, [&](const Descriptor* newer) {
         return newer->info.incarnation == info.incarnation || !IsInUse(info.incarnation);
       }));
@@ -308,8 +318,9 @@ class DirectoryPruner {
     int64_t bytes = 0;
     for (const auto& [id, use] : backup.data) {
       REPOTXN_ASSIGN_OR_RETURN(const std::string problem,
-                               CheckAllFrames(fs_, DataPath(id), id, &meter_, &bytes));
+                               CheckAllFrames(directory_, DataPath(id), id, &meter_, &bytes));
       if (problem.empty()) continue;
+      REPOTXN_RETURN_IF_ERROR(session_->Confirm());
       return absl::DataLossError(absl::StrCat("nothing was pruned, because backup ", backup.info.id,
                                               " is damaged: ", problem,
                                               ". Verify the directory, then create a backup"));
@@ -318,18 +329,18 @@ class DirectoryPruner {
   }
 
   absl::Status Remove(const storage::StorePath& path) {
-    const auto info = fs_->Stat(path);
-    if (absl::IsNotFound(info.status())) return absl::OkStatus();
-    REPOTXN_RETURN_IF_ERROR(info.status());
-    REPOTXN_RETURN_IF_ERROR(meter_.Add(info->size));
-    if (!options_.dry_run) REPOTXN_RETURN_IF_ERROR(storage::RemoveTree(*fs_, path));
+    const auto size = directory_->SizeOf(path);
+    if (absl::IsNotFound(size.status())) return absl::OkStatus();
+    REPOTXN_RETURN_IF_ERROR(size.status());
+    REPOTXN_RETURN_IF_ERROR(meter_.Add(*size));
+    if (!options_.dry_run) REPOTXN_RETURN_IF_ERROR(directory_->Remove(path));
     ++report_.files_removed;
-    report_.bytes_freed += info->size;
+    report_.bytes_freed += *size;
     return absl::OkStatus();
   }
 
-  absl::Status Sync(const storage::StorePath& directory) {
-    const absl::Status synced = options_.dry_run ? absl::OkStatus() : fs_->SyncDirectory(directory);
+  absl::Status Sync(const storage::StorePath& folder) {
+    const absl::Status synced = options_.dry_run ? absl::OkStatus() : directory_->Sync(folder);
     return absl::IsNotFound(synced) ? absl::OkStatus() : synced;
   }
 
@@ -344,10 +355,8 @@ class DirectoryPruner {
     for (const Descriptor* backup : kept_) {
       for (const auto& [id, use] : backup->data) needed.insert(id);
     }
-    REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs_, DataDirectory()));
-    for (const storage::DirectoryEntry& entry : entries) {
-      const auto id = ParseDataName(entry.name);
-      if (id && !needed.contains(*id)) REPOTXN_RETURN_IF_ERROR(RemoveWithMark(DataPath(*id), *id));
+    for (const FileId id : index_.data_files()) {
+      if (!needed.contains(id)) REPOTXN_RETURN_IF_ERROR(RemoveWithMark(DataPath(id), id));
     }
     return absl::OkStatus();
   }
@@ -365,17 +374,16 @@ class DirectoryPruner {
       for (const SegmentFile& file : files) {
         if (file.name.last > oldest) continue;
         REPOTXN_RETURN_IF_ERROR(RemoveWithMark(file.path, file.name.id));
-        // The newest bucket stays, since an archiver may be about to use it.
+        // The newest folder stays, since an archiver may be about to use it.
         if (options_.dry_run || file.path.Parent() == files.back().path.Parent()) continue;
-        const absl::Status removed = fs_->RemoveDirectory(file.path.Parent());
-        if (!absl::IsFailedPrecondition(removed)) REPOTXN_RETURN_IF_ERROR(removed);  // Not empty.
+        REPOTXN_RETURN_IF_ERROR(directory_->RemoveIfEmpty(file.path.Parent()));
       }
     }
     return absl::OkStatus();
   }
 
   DirectorySession* const session_;
-  storage::FileSystem* const fs_;
+  Directory* const directory_;
   const DirectoryIndex index_;
   const PruneBackupsOptions& options_;
   ProgressMeter meter_;
@@ -386,56 +394,76 @@ class DirectoryPruner {
   PruneBackupsReport report_;
 };
 
+absl::StatusOr<BackupListing> ListDirectory(Directory* directory) {
+  REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
+  REPOTXN_ASSIGN_OR_RETURN(const auto index,
+                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
+  BackupListing listing = index.List();
+  REPOTXN_RETURN_IF_ERROR(directory->outage());
+  return listing;
+}
+
+absl::StatusOr<BackupVerifyReport> VerifyDirectory(Directory* directory,
+                                                   const BackupControl& control) {
+  REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
+  REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kRead));
+  REPOTXN_ASSIGN_OR_RETURN(auto index,
+                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
+  return DirectoryVerifier(directory, std::move(index), control).Run(session.get());
+}
+
+absl::StatusOr<PruneBackupsReport> PruneDirectory(Directory* directory,
+                                                  const PruneBackupsOptions& options) {
+  if (options.keep_last.value_or(1) < 1) {
+    return absl::InvalidArgumentError("invalid number of backups to keep: expected at least 1");
+  }
+  REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
+  REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kPrune));
+  REPOTXN_ASSIGN_OR_RETURN(auto index,
+                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
+  return DirectoryPruner(directory, session.get(), std::move(index), options).Run();
+}
+
 }  // namespace
 }  // namespace backup
 
 absl::StatusOr<BackupListing> ListBackups(storage::FileSystem* directory) {
-  REPOTXN_RETURN_IF_ERROR(backup::CheckBackupDirectory(directory));
-  REPOTXN_ASSIGN_OR_RETURN(const auto index, backup::DirectoryIndex::Load(
-                                                 directory, backup::DirectoryIndex::Scope::kAll));
-  return index.List();
+  return backup::ListDirectory(backup::DirectoryOnDisk(directory).get());
 }
 
 absl::StatusOr<BackupListing> ListBackups(const std::string& directory) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(directory));
-  return ListBackups(fs.get());
+  return ListBackups(directory, {});
+}
+
+absl::StatusOr<BackupListing> ListBackups(const std::string& directory,
+                                          const BackupControl& control) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened,
+                           backup::OpenBackupDirectory(directory, control.cancellation));
+  return backup::ListDirectory(opened.get());
 }
 
 absl::StatusOr<BackupVerifyReport> VerifyBackups(storage::FileSystem* directory,
                                                  const BackupControl& control) {
-  REPOTXN_RETURN_IF_ERROR(backup::CheckBackupDirectory(directory));
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto session,
-      backup::DirectorySession::Begin(directory, backup::DirectorySession::Purpose::kRead));
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto index, backup::DirectoryIndex::Load(directory, backup::DirectoryIndex::Scope::kAll));
-  return backup::DirectoryVerifier(directory, std::move(index), control).Run();
+  return backup::VerifyDirectory(backup::DirectoryOnDisk(directory).get(), control);
 }
 
 absl::StatusOr<BackupVerifyReport> VerifyBackups(const std::string& directory,
                                                  const BackupControl& control) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(directory));
-  return VerifyBackups(fs.get(), control);
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened,
+                           backup::OpenBackupDirectory(directory, control.cancellation));
+  return backup::VerifyDirectory(opened.get(), control);
 }
 
 absl::StatusOr<PruneBackupsReport> PruneBackups(storage::FileSystem* directory,
                                                 const PruneBackupsOptions& options) {
-  if (options.keep_last.value_or(1) < 1) {
-    return absl::InvalidArgumentError("invalid number of backups to keep: expected at least 1");
-  }
-  REPOTXN_RETURN_IF_ERROR(backup::CheckBackupDirectory(directory));
-  REPOTXN_ASSIGN_OR_RETURN(
-      const auto session,
-      backup::DirectorySession::Begin(directory, backup::DirectorySession::Purpose::kPrune));
-  REPOTXN_ASSIGN_OR_RETURN(
-      auto index, backup::DirectoryIndex::Load(directory, backup::DirectoryIndex::Scope::kAll));
-  return backup::DirectoryPruner(session.get(), std::move(index), options).Run();
+  return backup::PruneDirectory(backup::DirectoryOnDisk(directory).get(), options);
 }
 
 absl::StatusOr<PruneBackupsReport> PruneBackups(const std::string& directory,
                                                 const PruneBackupsOptions& options) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(directory));
-  return PruneBackups(fs.get(), options);
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened,
+                           backup::OpenBackupDirectory(directory, options.control.cancellation));
+  return backup::PruneDirectory(opened.get(), options);
 }
 
 }  // namespace repotxn::txn

@@ -55,16 +55,19 @@ bool AdoptsDirectory(const wal::Manifest& manifest) {
                      });
 }
 
-absl::Status WriteEntry(storage::FileSystem* store, const wal::DecodedEntry& entry,
-                        PieceSink sink) {
+EncodedEntry EncodeStoredEntry(const wal::DecodedEntry& entry) {
   std::string position, records;
   wal::Append64(entry.lsn.value(), &position);
   wal::AppendBytes(entry.chain.view(), &position);
   AppendRecord(position, &records);
   AppendRecord(wal::EncodeManifest(entry.manifest), &records);
   AppendRecord(wal::EncodeDropped(entry.dropped), &records);
-  REPOTXN_RETURN_IF_ERROR(sink(records));
-  for (const wal::PayloadFile& file : PayloadFilesBeside(entry.manifest)) {
+  return {std::move(records), entry.transaction_id, PayloadFilesBeside(entry.manifest)};
+}
+
+absl::Status WriteEntry(storage::FileSystem* store, const EncodedEntry& entry, PieceSink sink) {
+  REPOTXN_RETURN_IF_ERROR(sink(entry.records));
+  for (const wal::PayloadFile& file : entry.payload) {
     REPOTXN_RETURN_IF_ERROR(WritePayloadFile(store, entry.transaction_id, file, sink));
   }
   return absl::OkStatus();

@@ -6,6 +6,7 @@
 #ifndef REPOTXN_TXN_BACKUP_ENTRY_STREAM_H_
 #define REPOTXN_TXN_BACKUP_ENTRY_STREAM_H_
 
+#include <string>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -22,9 +23,15 @@ std::vector<wal::PayloadFile> PayloadFilesBeside(const wal::Manifest& manifest);
 // have.
 bool AdoptsDirectory(const wal::Manifest& manifest);
 
+struct EncodedEntry {
+  std::string records;
+  TransactionId transaction_id;
+  std::vector<wal::PayloadFile> payload;
+};
+EncodedEntry EncodeStoredEntry(const wal::DecodedEntry& entry);
 // Reads the payload from `store`. kDataLoss if it is missing or damaged; part of the entry may have
 // gone to `sink` by then.
-absl::Status WriteEntry(storage::FileSystem* store, const wal::DecodedEntry& entry, PieceSink sink);
+absl::Status WriteEntry(storage::FileSystem* store, const EncodedEntry& entry, PieceSink sink);
 // Reads and validates an entry, up to its payload.
 absl::StatusOr<wal::DecodedEntry> ReadEntry(PieceReader* in);
 

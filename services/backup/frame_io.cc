@@ -32,11 +32,6 @@ absl::Status ReadPieces(const storage::ReadableFile& file, int64_t size, PieceSi
   return absl::OkStatus();
 }
 
-absl::Status FrameWriter::Write(absl::string_view bytes) {
-  REPOTXN_RETURN_IF_ERROR(file_->Append(bytes));
-  return on_written_(bytes.size());
-}
-
 absl::Status FrameWriter::Append(absl::string_view bytes) {
   while (!bytes.empty()) {
     const absl::string_view piece = bytes.substr(0, kFrameBytesMax - pending_.size());
@@ -71,14 +66,14 @@ absl::Status FrameWriter::WriteFrame(absl::string_view content) {
   size_ += static_cast<int64_t>(kFrameHeaderBytes + content.size());
   if (content.size() >= kBufferedFrameBytes) {
     REPOTXN_RETURN_IF_ERROR(Flush());
-    return Write(content);
+    return file_->Append(content);
   }
   wal::AppendBytes(content, &buffer_);
   return buffer_.size() >= kBufferedFrameBytes ? Flush() : absl::OkStatus();
 }
 
 absl::Status FrameWriter::Flush() {
-  if (!buffer_.empty()) REPOTXN_RETURN_IF_ERROR(Write(buffer_));
+  if (!buffer_.empty()) REPOTXN_RETURN_IF_ERROR(file_->Append(buffer_));
   buffer_.clear();
   return absl::OkStatus();
 }
@@ -86,13 +81,13 @@ absl::Status FrameWriter::Flush() {
 absl::Status FrameWriter::Close() {
   REPOTXN_DCHECK(pending_.empty());
   REPOTXN_RETURN_IF_ERROR(Flush());
-  return file_->Close();
+  return file_->Finish();
 }
 
-absl::StatusOr<std::shared_ptr<FrameReader>> FrameReader::Open(storage::FileSystem* fs,
+absl::StatusOr<std::shared_ptr<FrameReader>> FrameReader::Open(Directory* directory,
                                                                const storage::StorePath& path,
                                                                FileId id) {
-  auto file = fs->OpenForRead(path);
+  auto file = directory->OpenForRead(path);
   const absl::StatusOr<int64_t> size = file.ok() ? (*file)->Size() : file.status();
   if (!size.ok()) return AboutFile(path, size.status());
   return std::shared_ptr<FrameReader>(new FrameReader(*std::move(file), path, id, *size));

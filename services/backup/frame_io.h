@@ -1,5 +1,5 @@
 // Writes and reads the frames of services/backup/backup_format.h. Errors about a file begin with
-// its name, and a missing file is kDataLoss. Not thread-safe. The file system must outlive the
+// its name, and a missing file is kDataLoss. Not thread-safe. The directory must outlive the
 // objects.
 #ifndef REPOTXN_TXN_BACKUP_FRAME_IO_H_
 #define REPOTXN_TXN_BACKUP_FRAME_IO_H_
@@ -12,7 +12,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "services/backup/backup_format.h"
-#include "storage/file_system.h"
+#include "services/backup/directory.h"
 
 namespace repotxn::txn::backup {
 
@@ -25,10 +25,8 @@ absl::Status ReadPieces(const storage::ReadableFile& file, int64_t size, PieceSi
 
 class FrameWriter {
  public:
-  // `on_written` is told the size of each write to `file`.
-  FrameWriter(std::unique_ptr<storage::WritableFile> file, FileId id,
-              std::function<absl::Status(size_t)> on_written)
-      : file_(std::move(file)), id_(id), on_written_(std::move(on_written)) {}
+  // The checksums are seeded with `id`.
+  FrameWriter(std::unique_ptr<FileOutput> file, FileId id) : file_(std::move(file)), id_(id) {}
 
   // Adds bytes to the current extent.
   absl::Status Append(absl::string_view bytes);
@@ -36,20 +34,18 @@ class FrameWriter {
   absl::StatusOr<Extent> EndExtent();
   // Writes one frame of any size as an extent of its own.
   absl::StatusOr<Extent> AppendFrame(absl::string_view content);
-  // Does not sync.
+  // DirectorySession::Publish() must follow.
   absl::Status Close();
 
   FileId id() const { return id_; }
   int64_t size() const { return size_ + std::ssize(pending_); }
 
  private:
-  absl::Status Write(absl::string_view bytes);
   absl::Status WriteFrame(absl::string_view content);
   absl::Status Flush();
 
-  const std::unique_ptr<storage::WritableFile> file_;
+  const std::unique_ptr<FileOutput> file_;
   const FileId id_;
-  const std::function<absl::Status(size_t)> on_written_;
   std::string pending_;  // Content that is not in a frame yet.
   std::string buffer_;   // Frames that are not in the file yet.
   int64_t size_ = 0;
@@ -58,7 +54,7 @@ class FrameWriter {
 
 class FrameReader {
  public:
-  static absl::StatusOr<std::shared_ptr<FrameReader>> Open(storage::FileSystem* fs,
+  static absl::StatusOr<std::shared_ptr<FrameReader>> Open(Directory* directory,
                                                            const storage::StorePath& path,
                                                            FileId id);
 

@@ -5,7 +5,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "storage/fs/tree_walk.h"
+#include "services/backup/backup_format.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::txn::backup {
@@ -13,8 +13,6 @@ namespace {
 
 // Keeps the next number from overflowing.
 constexpr uint32_t kClaimNumberMax = uint32_t{1} << 31;
-
-storage::StorePath ClaimsDirectory() { return storage::StorePath::Literal("claims"); }
 
 std::string ClaimName(const HistoryClaim& claim) {
   return absl::StrCat(claim.first, "-", claim.second.ToHex());
@@ -33,11 +31,11 @@ std::optional<HistoryClaim> ParseClaimName(absl::string_view name) {
   return ClaimName(claim) == name ? std::optional(claim) : std::nullopt;
 }
 
-absl::StatusOr<HistoryClaims> HistoryClaims::Load(storage::FileSystem* fs) {
+absl::StatusOr<HistoryClaims> HistoryClaims::Load(Directory* directory) {
   HistoryClaims loaded;
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs, ClaimsDirectory()));
-  for (const storage::DirectoryEntry& entry : entries) {
-    if (const auto claim = ParseClaimName(entry.name)) loaded.claims_.insert(*claim);
+  REPOTXN_ASSIGN_OR_RETURN(const auto names, directory->List(ClaimsDirectory(), ""));
+  for (const std::string& name : names) {
+    if (const auto claim = ParseClaimName(name)) loaded.claims_.insert(*claim);
   }
   return loaded;
 }
@@ -54,23 +52,20 @@ std::optional<HistoryClaim> HistoryClaims::FirstOf(const StoreId& incarnation) c
   return std::nullopt;
 }
 
-absl::Status HistoryClaims::Renew(storage::FileSystem* fs, const Claimant& claimant) {
+absl::Status HistoryClaims::Renew(Directory* directory, const Claimant& claimant) {
   const StoreId& own = claimant.incarnation;
   if (current() == own || (claims_.empty() && !claimant.is_restored)) return absl::OkStatus();
   const uint32_t next = claims_.empty() ? 1 : claims_.rbegin()->first + 1;
   if (!Includes(own)) {
-    if (!claimant.is_restored) REPOTXN_RETURN_IF_ERROR(Add(fs, {0, own}));
+    if (!claimant.is_restored) REPOTXN_RETURN_IF_ERROR(Add(directory, {0, own}));
   } else if (!claimant.insists && FirstOf(claims_.rbegin()->second) < FirstOf(own)) {
     return absl::OkStatus();
   }
-  return Add(fs, {next, own});
+  return Add(directory, {next, own});
 }
 
-absl::Status HistoryClaims::Add(storage::FileSystem* fs, const HistoryClaim& claim) {
-  REPOTXN_RETURN_IF_ERROR(storage::MakeDirectories(*fs, ClaimsDirectory()));
-  REPOTXN_RETURN_IF_ERROR(storage::WriteFileSynced(*fs, ClaimsDirectory() / ClaimName(claim), ""));
-  REPOTXN_RETURN_IF_ERROR(fs->SyncDirectory(ClaimsDirectory()));
-  REPOTXN_RETURN_IF_ERROR(fs->SyncDirectory(storage::StorePath()));
+absl::Status HistoryClaims::Add(Directory* directory, const HistoryClaim& claim) {
+  REPOTXN_RETURN_IF_ERROR(directory->Mark(ClaimsDirectory() / ClaimName(claim)));
   claims_.insert(claim);
   return absl::OkStatus();
 }

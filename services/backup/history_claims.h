@@ -19,7 +19,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "storage/file_system.h"
+#include "services/backup/directory.h"
 #include "storage/id128.h"
 
 namespace repotxn::txn::backup {
@@ -37,8 +37,8 @@ class HistoryClaims {
     bool insists = false;  // It also takes the directory from an earlier store.
   };
 
-  // Errors: those of the file system.
-  static absl::StatusOr<HistoryClaims> Load(storage::FileSystem* fs);
+  // Errors: those of the directory.
+  static absl::StatusOr<HistoryClaims> Load(Directory* directory);
 
   // Unset if no restored store has written.
   std::optional<StoreId> current() const;
@@ -46,12 +46,12 @@ class HistoryClaims {
   bool Includes(const StoreId& incarnation) const { return FirstOf(incarnation).has_value(); }
 
   // Makes the claimant's history the current one, durably, unless it has to yield.
-  // Errors: those of the file system.
-  absl::Status Renew(storage::FileSystem* fs, const Claimant& claimant);
+  // Errors: those of the directory.
+  absl::Status Renew(Directory* directory, const Claimant& claimant);
 
  private:
   std::optional<HistoryClaim> FirstOf(const StoreId& incarnation) const;
-  absl::Status Add(storage::FileSystem* fs, const HistoryClaim& claim);
+  absl::Status Add(Directory* directory, const HistoryClaim& claim);
 
   std::set<HistoryClaim> claims_;
 };

@@ -31,12 +31,11 @@ const Descriptor* BackupBefore(const DirectoryIndex& index, const Descriptor& la
 // Walks back through the backups of each history, and notes the ranges that it cannot read.
 class PresenceSearch {
  public:
-  PresenceSearch(storage::FileSystem* fs, const DirectoryIndex& index,
-                 const RestoreOptions& options)
-      : fs_(fs), index_(index), options_(options), meter_(options.control) {}
+  PresenceSearch(Directory* directory, const DirectoryIndex& index, const RestoreOptions& options)
+      : directory_(directory), index_(index), options_(options), meter_(options.control) {}
 
   absl::StatusOr<LastPresence> Run() {
-    REPOTXN_ASSIGN_OR_RETURN(const RestorePlan newest, PlanRestore(fs_, index_, options_));
+    REPOTXN_ASSIGN_OR_RETURN(const RestorePlan newest, PlanRestore(directory_, index_, options_));
     std::vector<StoreId> histories = {newest.route.backup->info.incarnation};
     for (auto it = index_.backups().rbegin(); it != index_.backups().rend(); ++it) {
       if (options_.incarnation || absl::c_linear_search(histories, it->info.incarnation)) continue;
@@ -61,10 +60,10 @@ class PresenceSearch {
     point.incarnation = history;
     while (true) {
       REPOTXN_RETURN_IF_ERROR(meter_.Begin("looking for the repository"));
-      REPOTXN_ASSIGN_OR_RETURN(const RestorePlan plan, PlanRestore(fs_, index_, point));
+      REPOTXN_ASSIGN_OR_RETURN(const RestorePlan plan, PlanRestore(directory_, index_, point));
       const Descriptor& backup = *plan.route.backup;
       REPOTXN_ASSIGN_OR_RETURN(const auto spans,
-                               ReadPathSpans(fs_, plan, point.only_repository, &meter_));
+                               ReadPathSpans(directory_, plan, point.only_repository, &meter_));
       point.backup = backup.info.id;
       if (!spans.empty()) {
         point.lsn = spans.back().last;
@@ -112,7 +111,7 @@ class PresenceSearch {
                         history.ToHex());
   }
 
-  storage::FileSystem* const fs_;
+  Directory* const directory_;
   const DirectoryIndex& index_;
   const RestoreOptions& options_;
   ProgressMeter meter_;
@@ -121,15 +120,17 @@ class PresenceSearch {
 
 }  // namespace
 
-absl::StatusOr<LastPresence> FindLastPresence(const std::string& directory,
+absl::StatusOr<LastPresence> FindLastPresence(const std::string& location,
                                               const RestoreOptions& options) {
   REPOTXN_DCHECK(options.backup.empty() && !options.lsn && !options.time);
-  REPOTXN_ASSIGN_OR_RETURN(const auto fs, OpenBackupDirectory(directory));
-  REPOTXN_ASSIGN_OR_RETURN(const auto session,
-                           DirectorySession::Begin(fs.get(), DirectorySession::Purpose::kRead));
+  REPOTXN_ASSIGN_OR_RETURN(const auto directory,
+                           OpenBackupDirectory(location, options.control.cancellation));
+  REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kRead));
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                           DirectoryIndex::Load(fs.get(), DirectoryIndex::Scope::kAll));
-  return PresenceSearch(fs.get(), index, options).Run();
+                           DirectoryIndex::Load(directory.get(), DirectoryIndex::Scope::kAll));
+  absl::StatusOr<LastPresence> found = PresenceSearch(directory.get(), index, options).Run();
+  REPOTXN_RETURN_IF_ERROR(session->Confirm());
+  return found;
 }
 
 }  // namespace repotxn::txn::backup

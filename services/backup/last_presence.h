@@ -20,7 +20,7 @@ struct LastPresence {
 //
 // Errors: kNotFound if there is none; kDataLoss or kOutOfRange if the archive lacks later entries,
 // which may have changed the repository; those of RestoreBackup() for any backup on the way back.
-absl::StatusOr<LastPresence> FindLastPresence(const std::string& directory,
+absl::StatusOr<LastPresence> FindLastPresence(const std::string& location,
                                               const RestoreOptions& options);
 
 }  // namespace repotxn::txn::backup

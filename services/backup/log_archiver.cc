@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/entry_stream.h"
-#include "storage/fs/tree_walk.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 #include "txn/retention/log_holds.h"
@@ -16,6 +16,8 @@ namespace repotxn::txn::backup {
 namespace {
 
 constexpr int64_t kSegmentFileBytes = 64 << 20;
+// The records of a segment are held in memory, unlike its payload.
+constexpr int64_t kSegmentRecordBytes = 16 << 20;
 // A store that is open this long without an archive directory has stopped archiving.
 constexpr absl::Duration kUnusedHoldLifetime = absl::Hours(24);
 // Bounds the time that measuring takes from the background work.
@@ -25,10 +27,26 @@ bool IsLostFromLog(const absl::Status& status) {
   return absl::IsDataLoss(status) || absl::IsNotFound(status) || absl::IsOutOfRange(status);
 }
 
+// What the names of the segments that start between `newest` and `next` begin with. Another node's
+// segment that starts earlier was seen before, and listing it again would cost a bucket many pages.
+std::string SegmentPrefixSince(const std::optional<storage::StorePath>& newest, wal::Lsn next) {
+  const auto name = newest ? ParseSegmentName(newest->Name()) : std::nullopt;
+  if (!name) return "";
+  const std::string from = absl::StrCat(name->first.value()), to = absl::StrCat(next.value());
+  if (from.size() != to.size()) return "";
+  return {from.begin(), std::mismatch(from.begin(), from.end(), to.begin()).first};
+}
+
 }  // namespace
 
+struct LogArchiver::Batch {
+  Segment segment;
+  std::vector<std::pair<wal::LogPosition, EncodedEntry>> entries;
+  std::string marks;
+};
+
 struct LogArchiver::Round {
-  storage::FileSystem* directory = nullptr;
+  Directory* directory = nullptr;
   std::unique_ptr<DirectorySession> session;
   BackupSource::Identity identity;
   wal::LogPosition end;
@@ -53,7 +71,7 @@ absl::StatusOr<wal::LogPosition> LogArchiver::EnsureHold() {
   return applied;
 }
 
-absl::Status LogArchiver::Archive(storage::FileSystem* directory) {
+absl::Status LogArchiver::Archive(Directory* directory) {
   Round round;
   round.directory = directory;
   round.end = source_->state()->publisher()->committed_position();
@@ -67,11 +85,11 @@ absl::Status LogArchiver::Archive(storage::FileSystem* directory) {
                                   gap->reason == GapReasonText(GapReason::kLag);
   if (is_claimed_ && !has_unrecorded_gap && held.lsn >= round.end.lsn) return absl::OkStatus();
 
-  is_claimed_ = false;
+  // A directory that still has the newest segment is the one that was claimed.
+  const bool was_claimed = std::exchange(is_claimed_, false) && newest_file_.has_value();
   REPOTXN_ASSIGN_OR_RETURN(round.identity, source_->ReadIdentity());
-  REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, round.identity.family));
-  REPOTXN_ASSIGN_OR_RETURN(round.session,
-                           DirectorySession::Begin(directory, DirectorySession::Purpose::kArchive));
+  if (!was_claimed) REPOTXN_RETURN_IF_ERROR(ClaimDirectory(directory, round.identity.family));
+  REPOTXN_ASSIGN_OR_RETURN(round.session, directory->Begin(DirectorySession::Purpose::kArchive));
   if (has_unrecorded_gap) {
     REPOTXN_RETURN_IF_ERROR(WriteGap(&round, gap->first, gap->last, GapReason::kLag));
   }
@@ -86,9 +104,9 @@ absl::Status LogArchiver::Archive(storage::FileSystem* directory) {
 
 // The directory may have been unmounted for a while, replaced by an older copy, or pruned by
 // another incarnation. Writing then succeeds, but continues no backup.
-absl::Status LogArchiver::CheckNewestFile(storage::FileSystem* directory, bool has_entries) {
+absl::Status LogArchiver::CheckNewestFile(Directory* directory, bool has_entries) {
   if (newest_file_) {
-    REPOTXN_ASSIGN_OR_RETURN(const bool exists, storage::Exists(*directory, *newest_file_));
+    REPOTXN_ASSIGN_OR_RETURN(const bool exists, HasFile(directory, *newest_file_));
     if (exists) return absl::OkStatus();
   }
   if (newest_file_ || has_entries) is_interrupted_.store(true);
@@ -106,11 +124,11 @@ absl::Status LogArchiver::ArchiveFrom(Round* round, const wal::LogPosition& held
   REPOTXN_ASSIGN_OR_RETURN(
       wal::LogPosition written,
       WriteSegment(round, held, std::min(bucket_end, round->end.lsn), &skipped));
-  if (skipped && skipped->first > first) {
-    // The next call meets the obstacle again, as its first entry.
+  while (skipped && skipped->first > first) {
+    // The next call meets the obstacle again, as its first entry. A damaged payload before it shows
+    // only now, when the entries are written.
     const wal::Lsn last = std::exchange(skipped, std::nullopt)->first.Previous();
     REPOTXN_ASSIGN_OR_RETURN(written, WriteSegment(round, held, last, &skipped));
-    if (skipped) return absl::UnavailableError("the log changed while it was archived");
   }
   if (!skipped) return MoveHold(written);
   REPOTXN_RETURN_IF_ERROR(WriteGap(round, first, skipped->last.lsn, skipped->reason));
@@ -120,19 +138,21 @@ absl::Status LogArchiver::ArchiveFrom(Round* round, const wal::LogPosition& held
 
 absl::StatusOr<std::optional<wal::LogPosition>> LogArchiver::FindArchived(
     Round* round, const wal::LogPosition& held) {
-  storage::FileSystem* const fs = round->directory;
+  Directory* const directory = round->directory;
   const StoreId& incarnation = round->identity.incarnation;
-  const storage::StorePath bucket = BucketPath(incarnation, held.lsn.Next());
-  REPOTXN_ASSIGN_OR_RETURN(const auto entries, storage::ListOrEmpty(*fs, bucket));
-  for (const storage::DirectoryEntry& entry : entries) {
-    const auto name = ParseSegmentName(entry.name);
+  const storage::StorePath folder = BucketPath(incarnation, held.lsn.Next());
+  REPOTXN_ASSIGN_OR_RETURN(
+      const auto names, directory->List(folder, SegmentPrefixSince(newest_file_, held.lsn.Next())));
+  for (const std::string& text : names) {
+    const auto name = ParseSegmentName(text);
     if (!name || name->first > held.lsn.Next() || name->last <= held.lsn) continue;
     REPOTXN_ASSIGN_OR_RETURN(const bool is_marked,
-                             storage::Exists(*fs, DamagedDirectory() / FileIdText(name->id)));
-    REPOTXN_ASSIGN_OR_RETURN(const SegmentFile file, LoadSegmentFile(fs, incarnation, *name));
+                             HasFile(directory, DamagedDirectory() / FileIdText(name->id)));
+    REPOTXN_ASSIGN_OR_RETURN(const SegmentFile file,
+                             LoadSegmentFile(directory, incarnation, *name));
     if (is_marked || !file.has_entries()) continue;
     const wal::Lsn last = std::min(name->last, round->end.lsn);
-    const auto marks = ReadSegmentMarks(fs, file);
+    const auto marks = ReadSegmentMarks(directory, file);
     const auto ours = ReadLogEntry(last);
     if (!marks.ok() || !ours.ok()) continue;
     if ((*marks)[last.value() - name->first.value()].chain != ours->chain) {
@@ -141,10 +161,8 @@ absl::StatusOr<std::optional<wal::LogPosition>> LogArchiver::FindArchived(
     }
     newest_file_ = file.path;
     // Its writer may have died right after the rename.
-    for (storage::StorePath at = bucket;; at = at.Parent()) {
-      REPOTXN_RETURN_IF_ERROR(fs->SyncDirectory(at));
-      if (at.IsRoot()) return wal::LogPosition{last, ours->chain};
-    }
+    REPOTXN_RETURN_IF_ERROR(directory->Sync(folder));
+    return wal::LogPosition{last, ours->chain};
   }
   return std::nullopt;
 }
@@ -160,49 +178,67 @@ absl::StatusOr<wal::DecodedEntry> LogArchiver::ReadLogEntry(wal::Lsn lsn) {
   return entry;
 }
 
-absl::StatusOr<wal::LogPosition> LogArchiver::WriteSegment(Round* round,
-                                                           const wal::LogPosition& held,
-                                                           wal::Lsn last,
-                                                           std::optional<Skipped>* skipped) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto file, round->session->CreateFile(NewFileId()));
-  Segment segment;
+absl::StatusOr<LogArchiver::Batch> LogArchiver::ReadBatch(const Round& round,
+                                                          const wal::LogPosition& held,
+                                                          wal::Lsn last,
+                                                          std::optional<Skipped>* skipped) {
+  Batch batch;
+  Segment& segment = batch.segment;
   segment.before = segment.last = held;
-  std::string marks;
-  while (segment.last.lsn < last && file->size() < kSegmentFileBytes) {
+  int64_t record_bytes = 0, payload_bytes = 0;
+  while (segment.last.lsn < last && record_bytes < kSegmentRecordBytes &&
+         record_bytes + payload_bytes < kSegmentFileBytes) {
     const wal::Lsn lsn = segment.last.lsn.Next();
     const auto entry = ReadLogEntry(lsn);
     if (IsLostFromLog(entry.status())) {
       // The chain of the entry is unknown, so the archive resumes at the end of the log.
-      *skipped = Skipped{round->end, lsn, GapReason::kUnreadable};
-      return held;
+      *skipped = Skipped{round.end, lsn, GapReason::kUnreadable};
+      break;
     }
     REPOTXN_RETURN_IF_ERROR(entry.status());
     segment.last = {lsn, entry->chain};
     if (AdoptsDirectory(entry->manifest)) {
       *skipped = Skipped{segment.last, lsn, GapReason::kAdoption};
-      return held;
+      break;
     }
-    REPOTXN_ASSIGN_OR_RETURN(const bool bridges_rebuild, BridgesRebuild(*round, lsn));
+    REPOTXN_ASSIGN_OR_RETURN(const bool bridges_rebuild, BridgesRebuild(round, lsn));
     if (bridges_rebuild) {
       *skipped = Skipped{segment.last, lsn, GapReason::kUnreadable};
-      return held;
+      break;
     }
+    EncodedEntry encoded = EncodeStoredEntry(*entry);
+    record_bytes += std::ssize(encoded.records);
+    for (const wal::PayloadFile& file : encoded.payload) payload_bytes += file.size;
+    batch.entries.emplace_back(segment.last, std::move(encoded));
+    segment.last_time = entry->manifest.created_at;
+    AppendSegmentMark({entry->chain, segment.last_time}, &batch.marks);
+  }
+  return batch;
+}
+
+absl::StatusOr<wal::LogPosition> LogArchiver::WriteSegment(Round* round,
+                                                           const wal::LogPosition& held,
+                                                           wal::Lsn last,
+                                                           std::optional<Skipped>* skipped) {
+  REPOTXN_ASSIGN_OR_RETURN(Batch batch, ReadBatch(*round, held, last, skipped));
+  if (*skipped) return held;
+  Segment& segment = batch.segment;
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, BeginSegment(round, segment));
+  for (const auto& [position, entry] : batch.entries) {
     const absl::Status written =
-        WriteEntry(source_->root()->file_system(), *entry,
+        WriteEntry(source_->root()->file_system(), entry,
                    [&file](absl::string_view piece) { return file->Append(piece); });
     if (absl::IsDataLoss(written)) {
       storage::LogError(
-          absl::StrCat("cannot archive entry ", lsn.value(), ": ", written.message()));
-      *skipped = Skipped{segment.last, lsn, GapReason::kUnreadable};
+          absl::StrCat("cannot archive entry ", position.lsn.value(), ": ", written.message()));
+      *skipped = Skipped{position, position.lsn, GapReason::kUnreadable};
       return held;
     }
     REPOTXN_RETURN_IF_ERROR(written);
-    segment.last_time = entry->manifest.created_at;
-    AppendSegmentMark({entry->chain, segment.last_time}, &marks);
   }
   REPOTXN_ASSIGN_OR_RETURN(const Extent extent, file->EndExtent());
   segment.entry_bytes = extent.bytes;
-  REPOTXN_RETURN_IF_ERROR(file->AppendFrame(marks).status());
+  REPOTXN_RETURN_IF_ERROR(file->AppendFrame(batch.marks).status());
   REPOTXN_RETURN_IF_ERROR(FinishSegment(round, file.get(), segment));
   return segment.last;
 }
@@ -222,14 +258,22 @@ absl::StatusOr<bool> LogArchiver::BridgesRebuild(const Round& round, wal::Lsn ls
 }
 
 absl::Status LogArchiver::WriteGap(Round* round, wal::Lsn first, wal::Lsn last, GapReason reason) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto file, round->session->CreateFile(NewFileId()));
   Segment segment;
   segment.before.lsn = first.Previous();
   segment.last.lsn = last;
   segment.gap = reason;
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, BeginSegment(round, segment));
   REPOTXN_RETURN_IF_ERROR(FinishSegment(round, file.get(), segment));
   recorded_gap_end_ = last;
   return absl::OkStatus();
+}
+
+absl::StatusOr<std::unique_ptr<FrameWriter>> LogArchiver::BeginSegment(Round* round,
+                                                                       const Segment& segment) {
+  const SegmentName name{segment.before.lsn.Next(), segment.last.lsn, NewFileId()};
+  REPOTXN_ASSIGN_OR_RETURN(auto output,
+                           round->session->Create(SegmentPath(round->identity.incarnation, name)));
+  return std::make_unique<FrameWriter>(std::move(output), name.id);
 }
 
 absl::Status LogArchiver::FinishSegment(Round* round, FrameWriter* file, Segment segment) {
@@ -241,7 +285,7 @@ absl::Status LogArchiver::FinishSegment(Round* round, FrameWriter* file, Segment
   REPOTXN_RETURN_IF_ERROR(file->Close());
   const SegmentName name{segment.before.lsn.Next(), segment.last.lsn, file->id()};
   newest_file_ = SegmentPath(segment.incarnation, name);
-  return round->session->Publish({{file->id(), *newest_file_}});
+  return round->session->Publish();
 }
 
 absl::Status LogArchiver::MoveHold(const wal::LogPosition& position) {

@@ -16,6 +16,7 @@
 #include "absl/status/statusor.h"
 #include "services/backup/backup_format.h"
 #include "services/backup/backup_source.h"
+#include "services/backup/directory.h"
 #include "services/backup/directory_session.h"
 #include "storage/base/sync.h"
 
@@ -28,7 +29,7 @@ class LogArchiver {
   // Returns the position of the hold. Creates it at the checkpoint if there is none.
   absl::StatusOr<wal::LogPosition> EnsureHold();
   // Archives the entries that are committed now. One call at a time.
-  absl::Status Archive(storage::FileSystem* directory);
+  absl::Status Archive(Directory* directory);
   // Gives up entries if too much is kept for the archive. Never touches the backup directory.
   absl::Status LimitLag() ABSL_LOCKS_EXCLUDED(lag_mutex_);
 
@@ -38,8 +39,9 @@ class LogArchiver {
 
  private:
   struct Round;
+  struct Batch;
 
-  absl::Status CheckNewestFile(storage::FileSystem* directory, bool has_entries);
+  absl::Status CheckNewestFile(Directory* directory, bool has_entries);
   absl::Status ArchiveFrom(Round* round, const wal::LogPosition& held);
   // Returns the end of an existing segment that has the entry after `held`.
   absl::StatusOr<std::optional<wal::LogPosition>> FindArchived(Round* round,
@@ -52,9 +54,15 @@ class LogArchiver {
   };
   absl::StatusOr<wal::LogPosition> WriteSegment(Round* round, const wal::LogPosition& held,
                                                 wal::Lsn last, std::optional<Skipped>* skipped);
+  // Reads the entries of that segment. Its name has the last LSN, and is needed before it is
+  // written.
+  absl::StatusOr<Batch> ReadBatch(const Round& round, const wal::LogPosition& held, wal::Lsn last,
+                                  std::optional<Skipped>* skipped);
   // Whether the entry would continue only backups from before a rebuild of the catalogue.
   absl::StatusOr<bool> BridgesRebuild(const Round& round, wal::Lsn lsn);
   absl::Status WriteGap(Round* round, wal::Lsn first, wal::Lsn last, GapReason reason);
+  static absl::StatusOr<std::unique_ptr<FrameWriter>> BeginSegment(Round* round,
+                                                                   const Segment& segment);
   absl::Status FinishSegment(Round* round, FrameWriter* file, Segment segment);
   absl::StatusOr<wal::DecodedEntry> ReadLogEntry(wal::Lsn lsn);
   absl::Status MoveHold(const wal::LogPosition& position);

@@ -113,18 +113,19 @@ void ContinueSpans(std::vector<RepositorySpan> next,
 
 // The session keeps the directory from being pruned while it is read.
 struct DirectoryForPaths {
-  std::unique_ptr<storage::FileSystem> fs;
+  std::unique_ptr<Directory> directory;
   std::unique_ptr<DirectorySession> session;
   DirectoryIndex index;
 };
 
-absl::StatusOr<DirectoryForPaths> OpenForPathHistory(const std::string& directory) {
-  REPOTXN_ASSIGN_OR_RETURN(auto fs, OpenBackupDirectory(directory));
-  REPOTXN_RETURN_IF_ERROR(CheckBackupDirectory(fs.get()));
-  REPOTXN_ASSIGN_OR_RETURN(auto session,
-                           DirectorySession::Begin(fs.get(), DirectorySession::Purpose::kRead));
-  REPOTXN_ASSIGN_OR_RETURN(auto index, DirectoryIndex::Load(fs.get(), DirectoryIndex::Scope::kAll));
-  return DirectoryForPaths{std::move(fs), std::move(session), std::move(index)};
+absl::StatusOr<DirectoryForPaths> OpenForPathHistory(const std::string& location,
+                                                     const BackupControl& control) {
+  REPOTXN_ASSIGN_OR_RETURN(auto directory, OpenBackupDirectory(location, control.cancellation));
+  REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
+  REPOTXN_ASSIGN_OR_RETURN(auto session, directory->Begin(DirectorySession::Purpose::kRead));
+  REPOTXN_ASSIGN_OR_RETURN(auto index,
+                           DirectoryIndex::Load(directory.get(), DirectoryIndex::Scope::kAll));
+  return DirectoryForPaths{std::move(directory), std::move(session), std::move(index)};
 }
 
 // Skips the archive between two points at which the restored repository had the path, so that the
@@ -132,14 +133,15 @@ absl::StatusOr<DirectoryForPaths> OpenForPathHistory(const std::string& director
 absl::StatusOr<std::optional<RepositorySpan>> FindEarlierHolder(const std::string& directory,
                                                                 const RestoreOptions& options,
                                                                 const RestoreReport& restored) {
-  REPOTXN_ASSIGN_OR_RETURN(const DirectoryForPaths opened, OpenForPathHistory(directory));
+  REPOTXN_ASSIGN_OR_RETURN(const DirectoryForPaths opened,
+                           OpenForPathHistory(directory, options.control));
   const std::vector<RestorePlan> plans =
       PlansOfHistory(opened.index, restored.source_incarnation, restored.lsn);
   ProgressMeter meter(options.control);
   REPOTXN_RETURN_IF_ERROR(meter.Begin("looking for earlier repositories at the path"));
   std::optional<RepositoryId> id;
   const auto read = [&](const RestorePlan& plan) {
-    return ReadPathSpans(opened.fs.get(), plan, options.only_repository, &meter);
+    return ReadPathSpans(opened.directory.get(), plan, options.only_repository, &meter);
   };
   const auto has_it_at_start = [&](RestorePlan plan) {
     plan.lsn = plan.route.backup->end.lsn;
@@ -155,12 +157,13 @@ absl::StatusOr<std::optional<RepositorySpan>> FindEarlierHolder(const std::strin
     }
     if (plan == plans.rbegin() && plans.size() > 1 && has_it_at_start(plans.front())) break;
   }
+  REPOTXN_RETURN_IF_ERROR(opened.session->Confirm());
   return std::nullopt;
 }
 
 }  // namespace
 
-absl::StatusOr<std::vector<RepositorySpan>> ReadPathSpans(storage::FileSystem* directory,
+absl::StatusOr<std::vector<RepositorySpan>> ReadPathSpans(Directory* directory,
                                                           const RestorePlan& plan,
                                                           const std::string& path,
                                                           ProgressMeter* meter) {
@@ -207,7 +210,7 @@ std::vector<std::string> EarlierHolderWarnings(const std::string& directory,
 
 absl::StatusOr<RepositoryListing> ListBackedUpRepositories(const std::string& directory,
                                                            const BackupControl& control) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto opened, backup::OpenForPathHistory(directory));
+  REPOTXN_ASSIGN_OR_RETURN(const auto opened, backup::OpenForPathHistory(directory, control));
   backup::ProgressMeter meter(control);
   REPOTXN_RETURN_IF_ERROR(meter.Begin("listing repositories"));
   RepositoryListing listing;
@@ -217,7 +220,7 @@ absl::StatusOr<RepositoryListing> ListBackedUpRepositories(const std::string& di
     if (!listed.insert(history).second) continue;
     std::map<std::string, std::vector<RepositorySpan>> by_path;
     for (const auto& plan : backup::PlansOfHistory(opened.index, history, wal::Lsn::Max())) {
-      auto spans = backup::ReadPathSpans(opened.fs.get(), plan, "", &meter);
+      auto spans = backup::ReadPathSpans(opened.directory.get(), plan, "", &meter);
       if (absl::IsCancelled(spans.status())) return spans.status();
       if (spans.ok()) {
         backup::ContinueSpans(*std::move(spans), &by_path);
@@ -231,6 +234,7 @@ absl::StatusOr<RepositoryListing> ListBackedUpRepositories(const std::string& di
       listing.spans.insert(listing.spans.end(), spans.begin(), spans.end());
     }
   }
+  REPOTXN_RETURN_IF_ERROR(opened.session->Confirm());
   return listing;
 }
 

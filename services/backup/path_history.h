@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "services/backup/directory.h"
 #include "services/backup/directory_session.h"
 #include "services/backup/restore_plan.h"
 #include "services/restore_repository.h"
@@ -14,7 +15,7 @@ namespace repotxn::txn::backup {
 
 // The spans from the plan's backup to its LSN, by path and then oldest first. They are those of
 // `path`, or of all paths if it is empty. Errors: those of reading the backup and the archive.
-absl::StatusOr<std::vector<RepositorySpan>> ReadPathSpans(storage::FileSystem* directory,
+absl::StatusOr<std::vector<RepositorySpan>> ReadPathSpans(Directory* directory,
                                                           const RestorePlan& plan,
                                                           const std::string& path,
                                                           ProgressMeter* meter);

@@ -54,7 +54,7 @@ const RepositoryId* RepositoryOfFiles(const wal::Operation& operation) {
 }  // namespace
 
 absl::Status VisitBackupRows(
-    storage::FileSystem* directory, const Descriptor& backup,
+    Directory* directory, const Descriptor& backup,
     absl::FunctionRef<absl::Status(absl::string_view key, absl::string_view value)> visit) {
   const auto in = DataReader::OpenStream(directory, backup.rows);
   while (true) {
@@ -66,7 +66,7 @@ absl::Status VisitBackupRows(
   }
 }
 
-absl::StatusOr<PlannedCatalogue> ReadPlannedCatalogue(storage::FileSystem* directory,
+absl::StatusOr<PlannedCatalogue> ReadPlannedCatalogue(Directory* directory,
                                                       const RestorePlan& plan) {
   PlannedCatalogue catalogue{plan.lsn, {}, {}};
   const auto is_wanted = [](absl::string_view key) {

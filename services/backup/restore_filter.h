@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "services/backup/directory.h"
 #include "services/backup/restore_plan.h"
 #include "txn/format/catalogue.h"
 
@@ -22,7 +23,7 @@ struct PlannedCatalogue {
   std::map<RepositoryId, RepositoryRow> rows;
   std::map<RepositoryId, std::vector<RepositoryId>> pools;
 };
-absl::StatusOr<PlannedCatalogue> ReadPlannedCatalogue(storage::FileSystem* directory,
+absl::StatusOr<PlannedCatalogue> ReadPlannedCatalogue(Directory* directory,
                                                       const RestorePlan& plan);
 
 class RestoreFilter {
@@ -46,7 +47,7 @@ class RestoreFilter {
 
 // Visits the rows of a backup in key order.
 absl::Status VisitBackupRows(
-    storage::FileSystem* directory, const Descriptor& backup,
+    Directory* directory, const Descriptor& backup,
     absl::FunctionRef<absl::Status(absl::string_view key, absl::string_view value)> visit);
 
 }  // namespace repotxn::txn::backup

@@ -22,9 +22,8 @@ std::string RestoreTimeText(absl::Time time) {
 
 class RestorePlanner {
  public:
-  RestorePlanner(storage::FileSystem* fs, const DirectoryIndex& index,
-                 const RestoreOptions& options)
-      : fs_(fs), index_(index), options_(options) {}
+  RestorePlanner(Directory* directory, const DirectoryIndex& index, const RestoreOptions& options)
+      : directory_(directory), index_(index), options_(options) {}
 
   absl::StatusOr<RestorePlan> Run() {
     REPOTXN_ASSIGN_OR_RETURN(const Descriptor* const backup,
@@ -227,7 +226,7 @@ class RestorePlanner {
   absl::StatusOr<bool> WalkArchive() {
     for (const SegmentFile* file : plan_.route.segments) {
       if (plan_.lsn == options_.lsn) break;
-      REPOTXN_ASSIGN_OR_RETURN(const auto marks, ReadSegmentMarks(fs_, *file));
+      REPOTXN_ASSIGN_OR_RETURN(const auto marks, ReadSegmentMarks(directory_, *file));
       while (plan_.lsn < file->name.last && plan_.lsn != options_.lsn) {
         const SegmentMark& next = marks[plan_.lsn.Next().value() - file->name.first.value()];
         if (options_.time && next.time > *options_.time) return true;
@@ -265,7 +264,7 @@ class RestorePlanner {
     return absl::OkStatus();
   }
 
-  storage::FileSystem* const fs_;
+  Directory* const directory_;
   const DirectoryIndex& index_;
   const RestoreOptions& options_;
   RestorePlan plan_;
@@ -295,7 +294,7 @@ std::string BackupOnlyWarning(const BackupInfo& backup) {
                       "); no archive follows that backup, so later changes are not in it");
 }
 
-absl::StatusOr<RestorePlan> PlanRestore(storage::FileSystem* directory, const DirectoryIndex& index,
+absl::StatusOr<RestorePlan> PlanRestore(Directory* directory, const DirectoryIndex& index,
                                         const RestoreOptions& options) {
   if (options.lsn && options.time) {
     return absl::InvalidArgumentError("expected either an LSN or a time to restore, not both");
@@ -303,7 +302,7 @@ absl::StatusOr<RestorePlan> PlanRestore(storage::FileSystem* directory, const Di
   return RestorePlanner(directory, index, options).Run();
 }
 
-absl::Status VisitPlannedEntries(storage::FileSystem* directory, const RestorePlan& plan,
+absl::Status VisitPlannedEntries(Directory* directory, const RestorePlan& plan,
                                  EntryVisitor visit) {
   const Descriptor& backup = *plan.route.backup;
   wal::Lsn done = backup.base.lsn;

@@ -8,6 +8,7 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "services/backup.h"
+#include "services/backup/directory.h"
 #include "services/backup/directory_index.h"
 #include "services/backup/frame_io.h"
 
@@ -25,13 +26,13 @@ struct RestorePlan {
 std::string BackupOnlyWarning(const BackupInfo& backup);
 
 // Errors as for RestoreBackup().
-absl::StatusOr<RestorePlan> PlanRestore(storage::FileSystem* directory, const DirectoryIndex& index,
+absl::StatusOr<RestorePlan> PlanRestore(Directory* directory, const DirectoryIndex& index,
                                         const RestoreOptions& options);
 
 // Visits the entries after the backup's checkpoint, up to the plan's LSN. `visit` must consume the
 // entry's PayloadFilesBeside() from `payload`.
 absl::Status VisitPlannedEntries(
-    storage::FileSystem* directory, const RestorePlan& plan,
+    Directory* directory, const RestorePlan& plan,
     absl::FunctionRef<absl::Status(wal::DecodedEntry entry, PieceReader* payload)> visit);
 absl::Status SkipPayload(const wal::Manifest& manifest, PieceReader* payload);
 

@@ -19,19 +19,19 @@ namespace {
 
 constexpr size_t kDamagedRepositoriesShownMax = 5;
 
-absl::StatusOr<wal::LogPosition> PlannedPosition(storage::FileSystem* fs, const RestorePlan& plan) {
+absl::StatusOr<wal::LogPosition> PlannedPosition(Directory* directory, const RestorePlan& plan) {
   if (plan.lsn == plan.route.backup->end.lsn) return plan.route.backup->end;
   const auto file = absl::c_find_if(
       plan.route.segments, [&](const SegmentFile* each) { return each->name.last >= plan.lsn; });
   REPOTXN_DCHECK(file != plan.route.segments.end());
-  REPOTXN_ASSIGN_OR_RETURN(const auto marks, ReadSegmentMarks(fs, **file));
+  REPOTXN_ASSIGN_OR_RETURN(const auto marks, ReadSegmentMarks(directory, **file));
   return wal::LogPosition{plan.lsn, marks[plan.lsn.value() - (*file)->name.first.value()].chain};
 }
 
 class SourceChooser {
  public:
-  SourceChooser(storage::FileSystem* fs, const DirectoryIndex& index, const FoundDamage& found)
-      : fs_(fs), index_(index), found_(found) {}
+  SourceChooser(Directory* directory, const DirectoryIndex& index, const FoundDamage& found)
+      : directory_(directory), index_(index), found_(found) {}
 
   // `plans` is empty if every backup that reaches the LSN is incomplete.
   absl::StatusOr<RestoreSources> Choose(const RestorePlan& plan, const RestoreOptions& options) {
@@ -74,7 +74,7 @@ class SourceChooser {
     for (const wal::Lsn lsn : ends) {
       const RestoreOptions at = {
           .lsn = lsn, .incarnation = incarnation, .only_repository = options.only_repository};
-      const auto earlier = PlanRestore(fs_, index_, at);
+      const auto earlier = PlanRestore(directory_, index_, at);
       const auto sources = earlier.ok() ? Choose(*earlier, at) : earlier.status();
       if (!sources.ok() || sources->plans.empty() || !Lost(*sources).empty()) continue;
       const std::string point =
@@ -117,7 +117,7 @@ class SourceChooser {
     const Descriptor& planned = *plan.route.backup;
     std::vector<RestorePlan> plans = {plan};
     if (options.backup.empty()) {
-      REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, PlannedPosition(fs_, plan));
+      REPOTXN_ASSIGN_OR_RETURN(const wal::LogPosition position, PlannedPosition(directory_, plan));
       for (auto it = index_.backups().rbegin(); it != index_.backups().rend(); ++it) {
         if (&*it == &planned || it->info.incarnation != planned.info.incarnation ||
             it->end.lsn > plan.lsn || it->format_level > wal::kNewestFormatLevel) {
@@ -148,14 +148,14 @@ class SourceChooser {
   absl::StatusOr<PlannedCatalogue> ReadCatalogue(const std::vector<RestorePlan>& plans) const {
     absl::Status failure;
     for (const RestorePlan& plan : plans) {
-      absl::StatusOr<PlannedCatalogue> catalogue = ReadPlannedCatalogue(fs_, plan);
+      absl::StatusOr<PlannedCatalogue> catalogue = ReadPlannedCatalogue(directory_, plan);
       if (!absl::IsDataLoss(catalogue.status())) return catalogue;
       failure.Update(catalogue.status());
     }
     return failure;
   }
 
-  storage::FileSystem* const fs_;
+  Directory* const directory_;
   const DirectoryIndex& index_;
   const FoundDamage& found_;
 };
@@ -172,8 +172,8 @@ std::string RecordedDamage(const BackupInfo& backup, const RepositoryId& id) {
                       " was already damaged in the store");
 }
 
-absl::StatusOr<RestoreSources> ChooseSources(storage::FileSystem* directory,
-                                             const DirectoryIndex& index, const RestorePlan& plan,
+absl::StatusOr<RestoreSources> ChooseSources(Directory* directory, const DirectoryIndex& index,
+                                             const RestorePlan& plan,
                                              const RestoreOptions& options) {
   const FoundDamage none;
   SourceChooser chooser(directory, index, none);
@@ -189,7 +189,7 @@ absl::StatusOr<RestoreSources> ChooseSources(storage::FileSystem* directory,
   return NoIntactCopyError(directory, index, plan, options, lost, none);
 }
 
-absl::Status NoIntactCopyError(storage::FileSystem* directory, const DirectoryIndex& index,
+absl::Status NoIntactCopyError(Directory* directory, const DirectoryIndex& index,
                                const RestorePlan& plan, const RestoreOptions& options,
                                const std::vector<RestoredRepository>& damaged,
                                const FoundDamage& found) {

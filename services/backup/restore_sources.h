@@ -10,6 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "services/backup.h"
+#include "services/backup/directory.h"
 #include "services/backup/restore_filter.h"
 #include "services/backup/restore_plan.h"
 
@@ -27,14 +28,14 @@ struct RestoreSources {
 
 // Goes by what the backups have recorded, and reads none of their packs. Errors as for
 // RestoreBackup().
-absl::StatusOr<RestoreSources> ChooseSources(storage::FileSystem* directory,
-                                             const DirectoryIndex& index, const RestorePlan& plan,
+absl::StatusOr<RestoreSources> ChooseSources(Directory* directory, const DirectoryIndex& index,
+                                             const RestorePlan& plan,
                                              const RestoreOptions& options);
 
 // The kDataLoss for a restore that has no intact copy of `damaged`. It names the newest LSN that
 // works. `found` says which repositories turned out to be damaged in which backups.
 using FoundDamage = std::map<const Descriptor*, std::set<RepositoryId>>;
-absl::Status NoIntactCopyError(storage::FileSystem* directory, const DirectoryIndex& index,
+absl::Status NoIntactCopyError(Directory* directory, const DirectoryIndex& index,
                                const RestorePlan& plan, const RestoreOptions& options,
                                const std::vector<RestoredRepository>& damaged,
                                const FoundDamage& found);

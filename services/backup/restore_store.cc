@@ -79,16 +79,15 @@ RestoreReport PredictRestore(const RestoreSources& sources) {
 // Builds the store from the best backup, and takes what is damaged there from the others.
 class StoreAssembler {
  public:
-  StoreAssembler(storage::FileSystem* directory, const DirectoryIndex& index,
-                 const RestoreSources& sources, const RestoreOptions& options,
-                 RestoreTarget* output)
+  StoreAssembler(Directory* directory, const DirectoryIndex& index, const RestoreSources& sources,
+                 const RestoreOptions& options, RestoreTarget* output)
       : directory_(directory),
         index_(index),
         sources_(sources),
         options_(options),
         output_(output) {}
 
-  absl::StatusOr<RestoreReport> Run(const RestorePlan& wanted) {
+  absl::StatusOr<RestoreReport> Run(const RestorePlan& wanted, DirectorySession* session) {
     REPOTXN_RETURN_IF_ERROR(output_->Begin());
     REPOTXN_ASSIGN_OR_RETURN(const size_t first, BuildFirst());
     // A backup that has recorded damage comes last. The replay may replace the damaged file.
@@ -102,6 +101,7 @@ class StoreAssembler {
       lost.push_back(repository);
       built_.set_aside.erase(id);
     }
+    if (!lost.empty()) REPOTXN_RETURN_IF_ERROR(session->Confirm());
     if (!lost.empty() && !options_.allow_damaged) {
       return NoIntactCopyError(directory_, index_, wanted, options_, lost, found_);
     }
@@ -176,7 +176,7 @@ class StoreAssembler {
     return storage::RemoveTree(*store, other);
   }
 
-  storage::FileSystem* const directory_;
+  Directory* const directory_;
   const DirectoryIndex& index_;
   const RestoreSources& sources_;
   const RestoreOptions& options_;
@@ -187,26 +187,38 @@ class StoreAssembler {
   RestoreReport report_;
 };
 
-// `output` may be null in a dry run.
-absl::StatusOr<RestoreReport> RunRestore(storage::FileSystem* directory, RestoreTarget* output,
-                                         const RestoreOptions& options) {
-  REPOTXN_DCHECK(output != nullptr || options.dry_run);
-  if (output != nullptr) REPOTXN_RETURN_IF_ERROR(output->Check());
-  REPOTXN_RETURN_IF_ERROR(CheckBackupDirectory(directory));
-  REPOTXN_ASSIGN_OR_RETURN(const auto session,
-                           DirectorySession::Begin(directory, DirectorySession::Purpose::kRead));
+absl::StatusOr<RestoreReport> RestoreInSession(Directory* directory, DirectorySession* session,
+                                               RestoreTarget* output,
+                                               const RestoreOptions& options) {
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
                            DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
   REPOTXN_ASSIGN_OR_RETURN(const auto plan, PlanRestore(directory, index, options));
   REPOTXN_ASSIGN_OR_RETURN(const auto sources, ChooseSources(directory, index, plan, options));
+  // A plan from an incomplete view of the directory might stop short of the newest state.
+  REPOTXN_RETURN_IF_ERROR(session->Confirm());
   absl::StatusOr<RestoreReport> report =
-      options.dry_run ? PredictRestore(sources)
-                      : StoreAssembler(directory, index, sources, options, output).Run(plan);
+      options.dry_run
+          ? PredictRestore(sources)
+          : StoreAssembler(directory, index, sources, options, output).Run(plan, session);
   if (report.ok()) {
     CompleteReport(index, plan, &*report);
   } else {
     WarnOnFailure("cannot remove the unfinished restore", output->Abandon());
   }
+  return report;
+}
+
+// `output` may be null in a dry run.
+absl::StatusOr<RestoreReport> RunRestore(Directory* directory, RestoreTarget* output,
+                                         const RestoreOptions& options) {
+  REPOTXN_DCHECK(output != nullptr || options.dry_run);
+  if (output != nullptr) REPOTXN_RETURN_IF_ERROR(output->Check());
+  REPOTXN_RETURN_IF_ERROR(directory->CheckHoldsBackups());
+  REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kRead));
+  absl::StatusOr<RestoreReport> report =
+      RestoreInSession(directory, session.get(), output, options);
+  // After an outage or the loss of the lease, a failure says nothing about the backups.
+  if (!report.ok()) REPOTXN_RETURN_IF_ERROR(session->Confirm());
   return report;
 }
 
@@ -227,13 +239,18 @@ absl::StatusOr<RestoreReport> RestoreBackup(storage::FileSystem* directory,
                                             storage::FileSystem* target,
                                             const RestoreOptions& options) {
   backup::RestoreTarget output(target);
-  return backup::RunRestore(directory, &output, options);
+  return backup::RunRestore(backup::DirectoryOnDisk(directory).get(), &output, options);
 }
 
 absl::StatusOr<RestoreReport> RestoreBackup(const std::string& directory, const std::string& target,
                                             const RestoreOptions& options) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto source, backup::OpenBackupDirectory(directory));
-  if (target.empty() || backup::IsHostPathWithin(target, directory)) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto source,
+                           backup::OpenBackupDirectory(directory, options.control.cancellation));
+  if (storage::IsBucketUrl(target)) {
+    return absl::InvalidArgumentError("invalid target: expected a path, not a URL");
+  }
+  const std::optional<std::string> path = backup::HostPathOf(directory);
+  if (target.empty() || (path && backup::IsHostPathWithin(target, *path))) {
     return absl::InvalidArgumentError(
         "invalid target: expected a directory outside the backup directory");
   }
@@ -241,7 +258,8 @@ absl::StatusOr<RestoreReport> RestoreBackup(const std::string& directory, const 
   if (is_new && options.dry_run) return backup::RunRestore(source.get(), nullptr, options);
   REPOTXN_RETURN_IF_ERROR(storage::MakeRootDirectory(target));
   REPOTXN_ASSIGN_OR_RETURN(const auto fs, storage::OpenPosixFileSystem(target));
-  absl::StatusOr<RestoreReport> report = RestoreBackup(source.get(), fs.get(), options);
+  backup::RestoreTarget output(fs.get());
+  absl::StatusOr<RestoreReport> report = backup::RunRestore(source.get(), &output, options);
   if (!report.ok() && is_new) {
     backup::WarnOnFailure("cannot remove the target directory",
                           backup::RemoveHostDirectory(target));

@@ -34,7 +34,7 @@ constexpr int kInspectedRowsMax = 1000;
 
 class StoreBuilder {
  public:
-  StoreBuilder(storage::FileSystem* directory, storage::FileSystem* store, const RestorePlan& plan,
+  StoreBuilder(Directory* directory, storage::FileSystem* store, const RestorePlan& plan,
                const RestoreFilter& filter, const BackupControl& control)
       : directory_(directory),
         store_(store),
@@ -255,7 +255,7 @@ class StoreBuilder {
     return absl::OkStatus();
   }
 
-  storage::FileSystem* const directory_;
+  Directory* const directory_;
   storage::FileSystem* const store_;
   const RestorePlan& plan_;
   const Descriptor& backup_;
@@ -271,7 +271,7 @@ class StoreBuilder {
 
 }  // namespace
 
-absl::StatusOr<BuiltStore> BuildStore(storage::FileSystem* directory, storage::FileSystem* store,
+absl::StatusOr<BuiltStore> BuildStore(Directory* directory, storage::FileSystem* store,
                                       const StoreId& incarnation, const RestorePlan& plan,
                                       const RestoreFilter& filter, const BackupControl& control) {
   return StoreBuilder(directory, store, plan, filter, control).Run(incarnation);

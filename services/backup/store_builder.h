@@ -9,6 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "services/backup.h"
+#include "services/backup/directory.h"
 #include "services/backup/restore_filter.h"
 #include "services/backup/restore_plan.h"
 #include "storage/file_system.h"
@@ -23,8 +24,8 @@ struct BuiltStore {
 };
 
 // `store` must be empty. A pack that cannot be read from the backup only damages its repository.
-// Errors: kDataLoss if anything else cannot; kCancelled; those of the file systems.
-absl::StatusOr<BuiltStore> BuildStore(storage::FileSystem* directory, storage::FileSystem* store,
+// Errors: kDataLoss if anything else cannot; kCancelled; those of the directorys.
+absl::StatusOr<BuiltStore> BuildStore(Directory* directory, storage::FileSystem* store,
                                       const StoreId& incarnation, const RestorePlan& plan,
                                       const RestoreFilter& filter, const BackupControl& control);
 

@@ -73,6 +73,9 @@ void CheckBackupHealth(const BackupStatus& backup, std::vector<HealthReason>& re
   if (!backup.missing_backup.empty()) {
     reasons.push_back({"backup_missing", backup.missing_backup, backup.awaits_first_backup});
   }
+  if (!backup.unreachable.empty()) {
+    reasons.push_back({"backup_unreachable", "cannot reach the backups: " + backup.unreachable});
+  }
   if (backup.is_overdue) {
     const absl::Time newest = backup.newest_backup_time;
     reasons.push_back(

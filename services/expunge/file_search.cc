@@ -28,18 +28,53 @@ constexpr size_t kSearchedPieceBytes = 256 << 10;
 // A large pack is a file of its own, and reading it would find no index.
 bool BeginsPack(absl::string_view bytes) { return absl::StartsWith(bytes, "PACK"); }
 
+bool IsLooseObjectOf(const std::vector<ObjectId>& objects, const storage::StorePath& path) {
+  const auto oid = ObjectId::FromHex(absl::StrCat(path.Parent().Name(), path.Name()));
+  return oid.ok() && std::ranges::binary_search(objects, *oid);
+}
+
+absl::StatusOr<bool> FramesHold(backup::Directory* directory, const std::vector<ObjectId>& objects,
+                                const FileSearch::Pace& pace, const storage::StorePath& path,
+                                backup::FileId id) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto file, backup::FrameReader::Open(directory, path, id));
+  objects::IndexSearch search(objects);
+  std::string buffer;
+  for (backup::Extent rest{id, 0, file->size()}; rest.bytes > 0 && !search.found();) {
+    REPOTXN_RETURN_IF_ERROR(pace());
+    const bool is_first = rest.offset == 0;
+    REPOTXN_ASSIGN_OR_RETURN(const absl::string_view content, file->ReadFrame(&rest, &buffer));
+    if (is_first && BeginsPack(content) && file->size() > backup::kBundleFileBytesMax) break;
+    search.Feed(content);
+  }
+  return search.found();
+}
+
+absl::StatusOr<bool> HasLooseObject(backup::Directory* directory,
+                                    const std::vector<ObjectId>& objects,
+                                    const FileSearch::Pace& pace,
+                                    const backup::Descriptor& backup) {
+  for (const bool is_bulk : {false, true}) {
+    const auto in = backup::DataReader::OpenStream(directory, is_bulk ? backup.bulk : backup.files);
+    while (true) {
+      REPOTXN_RETURN_IF_ERROR(pace());
+      REPOTXN_ASSIGN_OR_RETURN(const bool at_end, in->AtEnd());
+      if (at_end) break;
+      REPOTXN_ASSIGN_OR_RETURN(const std::string record, in->ReadRecord());
+      REPOTXN_ASSIGN_OR_RETURN(const backup::Item item, backup::DecodeItem(record));
+      if (IsLooseObjectOf(objects, item.file.path)) return true;
+      REPOTXN_RETURN_IF_ERROR(in->Skip(is_bulk ? 0 : item.file.size));
+    }
+  }
+  return false;
+}
+
 }  // namespace
 
 FileSearch::FileSearch(storage::FileSystem* fs, const std::vector<ObjectId>* objects, Pace pace)
     : fs_(fs), objects_(*objects), pace_(std::move(pace)) {}
 
-bool FileSearch::IsLooseObject(const storage::StorePath& path) const {
-  const auto oid = ObjectId::FromHex(absl::StrCat(path.Parent().Name(), path.Name()));
-  return oid.ok() && std::ranges::binary_search(objects_, *oid);
-}
-
 absl::StatusOr<bool> FileSearch::FileHolds(const storage::StorePath& path) {
-  if (IsLooseObject(path)) return true;
+  if (IsLooseObjectOf(objects_, path)) return true;
   const auto file = fs_->OpenForRead(path);
   if (absl::IsNotFound(file.status())) return false;
   REPOTXN_RETURN_IF_ERROR(file.status());
@@ -125,43 +160,14 @@ absl::StatusOr<std::vector<storage::StorePath>> FileSearch::InObjects(
   return found;
 }
 
-absl::StatusOr<bool> FileSearch::FramesHold(const storage::StorePath& path, backup::FileId id) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto file, backup::FrameReader::Open(fs_, path, id));
-  objects::IndexSearch search(objects_);
-  std::string buffer;
-  for (backup::Extent rest{id, 0, file->size()}; rest.bytes > 0 && !search.found();) {
-    REPOTXN_RETURN_IF_ERROR(pace_());
-    const bool is_first = rest.offset == 0;
-    REPOTXN_ASSIGN_OR_RETURN(const absl::string_view content, file->ReadFrame(&rest, &buffer));
-    if (is_first && BeginsPack(content) && file->size() > backup::kBundleFileBytesMax) break;
-    search.Feed(content);
-  }
-  return search.found();
-}
-
-absl::StatusOr<bool> FileSearch::HasLooseObject(const backup::Descriptor& backup) {
-  for (const bool is_bulk : {false, true}) {
-    const auto in = backup::DataReader::OpenStream(fs_, is_bulk ? backup.bulk : backup.files);
-    while (true) {
-      REPOTXN_RETURN_IF_ERROR(pace_());
-      REPOTXN_ASSIGN_OR_RETURN(const bool at_end, in->AtEnd());
-      if (at_end) break;
-      REPOTXN_ASSIGN_OR_RETURN(const std::string record, in->ReadRecord());
-      REPOTXN_ASSIGN_OR_RETURN(const backup::Item item, backup::DecodeItem(record));
-      if (IsLooseObject(item.file.path)) return true;
-      REPOTXN_RETURN_IF_ERROR(in->Skip(is_bulk ? 0 : item.file.size));
-    }
-  }
-  return false;
-}
-
-absl::StatusOr<std::vector<std::string>> FileSearch::InBackups() {
+absl::StatusOr<std::vector<std::string>> SearchBackups(backup::Directory* directory,
+                                                       const std::vector<ObjectId>& objects,
+                                                       const FileSearch::Pace& pace) {
   using backup::DirectoryIndex;
   using backup::DirectorySession;
-  REPOTXN_ASSIGN_OR_RETURN(const auto session,
-                           DirectorySession::Begin(fs_, DirectorySession::Purpose::kRead));
+  REPOTXN_ASSIGN_OR_RETURN(const auto session, directory->Begin(DirectorySession::Purpose::kRead));
   REPOTXN_ASSIGN_OR_RETURN(const auto index,
-                           DirectoryIndex::Load(fs_, DirectoryIndex::Scope::kAll));
+                           DirectoryIndex::Load(directory, DirectoryIndex::Scope::kAll));
   // What is damaged may still hold the objects.
   const auto may_hold = [](const absl::StatusOr<bool>& holds) {
     return absl::IsDataLoss(holds.status()) ? absl::StatusOr<bool>(true) : holds;
@@ -170,11 +176,12 @@ absl::StatusOr<std::vector<std::string>> FileSearch::InBackups() {
   // A backup counts even if it needs only other parts of a data file, since it keeps that file.
   std::map<backup::FileId, bool> data;
   for (const backup::Descriptor& each : index.backups()) {
-    REPOTXN_ASSIGN_OR_RETURN(bool holds, may_hold(HasLooseObject(each)));
+    REPOTXN_ASSIGN_OR_RETURN(bool holds, may_hold(HasLooseObject(directory, objects, pace, each)));
     for (auto use = each.data.begin(); use != each.data.end() && !holds; ++use) {
       const backup::FileId id = use->first;
       if (!data.contains(id)) {
-        REPOTXN_ASSIGN_OR_RETURN(data[id], may_hold(FramesHold(backup::DataPath(id), id)));
+        REPOTXN_ASSIGN_OR_RETURN(
+            data[id], may_hold(FramesHold(directory, objects, pace, backup::DataPath(id), id)));
       }
       holds = data[id];
     }
@@ -183,12 +190,14 @@ absl::StatusOr<std::vector<std::string>> FileSearch::InBackups() {
   for (const auto& [id, problem] : index.unreadable()) found.push_back(id);
   for (const auto& [incarnation, segments] : index.archive()) {
     for (const backup::SegmentFile& file : segments) {
-      REPOTXN_ASSIGN_OR_RETURN(const bool holds, may_hold(FramesHold(file.path, file.name.id)));
+      REPOTXN_ASSIGN_OR_RETURN(const bool holds, may_hold(FramesHold(directory, objects, pace,
+                                                                     file.path, file.name.id)));
       if (holds)
         found.push_back(
             absl::StrCat("archive ", file.name.first.value(), "-", file.name.last.value()));
     }
   }
+  REPOTXN_RETURN_IF_ERROR(session->Confirm());
   return found;
 }
 

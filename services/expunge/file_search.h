@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "services/backup/backup_format.h"
+#include "services/backup/directory.h"
 #include "storage/file_system.h"
 #include "storage/object_id.h"
 
@@ -32,20 +32,20 @@ class FileSearch {
   // pack it gives the index, of which it reads only a little. It also gives each pack that has no
   // index.
   absl::StatusOr<std::vector<storage::StorePath>> InObjects(const storage::StorePath& directory);
-  // If the file system is a backup directory: the backups and archived entries that hold any.
-  absl::StatusOr<std::vector<std::string>> InBackups();
 
  private:
-  bool IsLooseObject(const storage::StorePath& path) const;
   absl::StatusOr<bool> HasUnnamedObjects(const storage::StorePath& path);
   absl::StatusOr<bool> IndexLists(const storage::StorePath& path);
-  absl::StatusOr<bool> FramesHold(const storage::StorePath& path, backup::FileId id);
-  absl::StatusOr<bool> HasLooseObject(const backup::Descriptor& backup);
 
   storage::FileSystem* const fs_;
   const std::vector<ObjectId>& objects_;
   const Pace pace_;
 };
+
+// The backups and archived entries that hold any of `objects`.
+absl::StatusOr<std::vector<std::string>> SearchBackups(backup::Directory* directory,
+                                                       const std::vector<ObjectId>& objects,
+                                                       const FileSearch::Pace& pace);
 
 }  // namespace repotxn::txn::expunge
 

@@ -26,19 +26,19 @@ namespace {
 using Kind = ExpungeHolder::Kind;
 
 // A server also writes backups into directories below its own.
-absl::StatusOr<std::set<std::string>> ListBackupDirectories(const std::string& path) {
-  REPOTXN_ASSIGN_OR_RETURN(const auto fs, backup::OpenBackupDirectory(path));
+absl::StatusOr<std::set<std::string>> ListBackupDirectories(const std::string& path,
+                                                            const FileSearch::Pace& pace) {
+  REPOTXN_ASSIGN_OR_RETURN(const auto directory, backup::OpenBackupDirectory(path));
   std::set<std::string> found;
-  storage::TreeWalk walk(*fs, storage::StorePath(), {.vanished = storage::Vanished::kMissing});
-  while (walk.Next()) {
-    // Only root may list it.
-    if (walk.path().Name() == "lost+found") walk.Prune();
-    if (walk.kind() != storage::FileKind::kRegular ||
-        !absl::StartsWith(walk.path().Name(), backup::kFamilyFilePrefix))
-      continue;
-    found.insert(walk.depth() == 1 ? path : absl::StrCat(path, "/", walk.path().Parent().text()));
-  }
-  REPOTXN_RETURN_IF_ERROR(walk.status());
+  const auto add = [&](const storage::StorePath& file) {
+    if (absl::StartsWith(file.Name(), backup::kFamilyFilePrefix)) {
+      found.insert(file.Parent().IsRoot() ? path : absl::StrCat(path, "/", file.Parent().text()));
+    }
+    return pace();
+  };
+  REPOTXN_RETURN_IF_ERROR(directory->Walk(storage::StorePath(), add));
+  // A mistyped prefix looks like an empty one.
+  if (found.empty() && directory->is_bucket()) return absl::NotFoundError("there are none");
   return found;
 }
 
@@ -298,11 +298,11 @@ void SearchBackupDirectory(const std::string& path, const std::vector<ObjectId>&
     answer->warnings.push_back(
         absl::StrCat("cannot search the backups in ", where, ": ", why.message()));
   };
-  const auto directories = ListBackupDirectories(path);
+  const auto directories = ListBackupDirectories(path, pace);
   if (!directories.ok()) return warn(path, directories.status());
   for (const std::string& directory : *directories) {
-    const auto fs = backup::OpenBackupDirectory(directory);
-    const auto found = fs.ok() ? FileSearch(fs->get(), &objects, pace).InBackups() : fs.status();
+    const auto opened = backup::OpenBackupDirectory(directory);
+    const auto found = opened.ok() ? SearchBackups(opened->get(), objects, pace) : opened.status();
     if (!found.ok()) {
       warn(directory, found.status());
       continue;

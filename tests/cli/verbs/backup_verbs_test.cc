@@ -107,6 +107,20 @@ TEST_F(BackupVerbsTest, RejectsBadCommandLines) {
   EXPECT_TRUE(std::filesystem::is_empty(At("")));
 }
 
+TEST_F(BackupVerbsTest, AFileUrlIsItsPathAndOtherUrlsAreChecked) {
+  Serve("s", "b");
+  Play({{"SERVER backup create file://$/b/sub", kOk, "created backup"},
+        {"SERVER backup create file://$/other", kUsage, "not allowed"},
+        {"SERVER backup create gs://other", kUsage, "not allowed"},
+        {"backup verify $/b/sub", kOk, "problems: 0"},
+        {"backup restore file://$/b/sub gs://a", kUsage, "must be on a disk"},
+        {"backup restore file://$/b/sub $/b/sub/t", kUsage, "outside the backup directory"},
+        {"backup restore file://$/b/sub $/t", kOk, "restored"},
+        {"--store $/t backup create file://$/t/b", kUsage, "inside the store"},
+        {"backup list file://b", kUsage, "absolute path"},
+        {"backup list gs://a", kRefused, "not supported"}});
+}
+
 TEST_F(BackupVerbsTest, RestoresWithoutTheStoreAndNamesDamage) {
   Play({{"--store $/s init"},
         {"--store $/s repo create a"},
@@ -347,6 +361,9 @@ TEST_F(BackupVerbsTest, ServerOptionsAreChecked) {
   const std::pair<const char*, const char*> cases[] = {
       {"--archive-log", "needs --backup-directory"},
       {"--backup-directory $/s", "inside the store"},
+      {"--backup-directory file://$/s/b", "inside the store"},
+      {"--backup-directory gs://b", "not supported"},
+      {"--bucket-endpoint localhost", "http://"},
       {"--backup-directory $/link/new", "inside the store"},
       {"--backup-directory $/new/../s/b", "inside the store"},
       {"--backup-directory $/s2 --archive-log --archive-interval 1m", "OK"}};

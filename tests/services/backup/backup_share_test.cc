@@ -61,8 +61,7 @@ TEST(BackupShareTest, BackupsAndExportsNeedNoChmod) {
     if (!is_refused) return;
     const auto file = storage::StorePath::Literal("data/file");
     const auto share = txn::backup::OpenBackupDirectory(top + "/b").value();
-    EXPECT_OK(storage::MakeDirectories(*share, file.Parent()));
-    EXPECT_OK(storage::WriteFile(*share, file, "text"));
+    EXPECT_OK(share->Mark(file));
     // The modes of a store are data.
     EXPECT_THAT(storage::OpenPosixFileSystem(top + "/b").value()->SetPermissions(file, 0755),
                 StatusIs(absl::StatusCode::kPermissionDenied));

@@ -239,7 +239,9 @@ TEST_F(RestoreSourcesTest, DamageThatNoDescriptorRecordsIsFoundAfterTheReplay) {
   const BackupInfo damaged = BackupWithoutPacks(app_);
   const auto fs = storage::OpenPosixFileSystem(directory_).value();
   backup::Descriptor descriptor =
-      backup::DirectoryIndex::Load(fs.get(), backup::DirectoryIndex::Scope::kBackups)->backups()[1];
+      backup::DirectoryIndex::Load(backup::DirectoryOnDisk(fs.get()).get(),
+                                   backup::DirectoryIndex::Scope::kBackups)
+          ->backups()[1];
   descriptor.info.damaged_source.clear();
   descriptor.info.damaged_repositories.clear();
   const std::string content = backup::EncodeDescriptor(descriptor);
