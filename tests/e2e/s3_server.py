@@ -146,9 +146,11 @@ class S3Server(S3Client):
             pathlib.Path(f"/tmp/seaweedfs-{part}-grpc-{self.ports[part + '.port.grpc']}.sock").unlink(missing_ok=True)
 
     def make_bucket(self, bucket):
-        """Waits until it has a volume. A young server delays the second by 15 seconds, so prefer prefixes."""
+        """Waits until the bucket takes writes promptly."""
         super().make_bucket(bucket)
-        self.wait_for(lambda: self.put(bucket, "probe", bytes(4096)))
+        # SeaweedFS 4.18 takes one write and then stalls until it is 15 seconds old. See its pull request 9092.
+        for _ in range(2):
+            self.wait_for(lambda: self.put(bucket, "probe", bytes(4096)))
         self.delete(bucket, "probe")
 
     def wait_for(self, request):
