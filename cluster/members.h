@@ -5,6 +5,7 @@
 //
 // A node that has been started with an empty disk copies the store and follows; it counts for nothing until it is added. One that comes
 // back under its old name with another disk is put in the place of the old one by the owner, when it has everything.
+// A reader follows in the same way, and is never added.
 //
 // Changes are made by the node that owns the log (services/membership.h). All of them may be asked for again: what is done already is OK.
 //
@@ -39,6 +40,7 @@ struct MemberStatus {
   bool is_owner = false;
   bool is_drained = false;
   std::optional<wal::Lsn> applied_lsn;  // durable there without the log, as it told last
+  bool is_reader = false;               // See NodeOptions::is_reader.
 };
 
 // The names that an operator uses, sorted and without duplicates: "a, b, c".
@@ -67,7 +69,9 @@ class Members {
 
   // Nodes that have announced themselves, members or not, as far as was learned.
   std::vector<wal::NodeName> Announced() const;
-  // Members, then those that live and are none, then those that stand in the configuration alone.
+  // The readers, as far as was learned. One that has fallen silent is among them for twenty leases.
+  std::vector<wal::NodeName> Readers() const ABSL_LOCKS_EXCLUDED(mutex_);
+  // Members, then those that live and are none, then silent readers, then those that stand in the configuration alone.
   absl::StatusOr<std::vector<MemberStatus>> List(const std::optional<wal::ReplicaRecord>& record) ABSL_LOCKS_EXCLUDED(mutex_);
   // The same in steps. Describe() uses what was learned last, and asks nobody.
   absl::StatusOr<Positions> ReadPositions(absl::Duration timeout);
@@ -82,6 +86,7 @@ class Members {
   // started, is somewhere else, or has the name of a member. Else as txn::Membership::Change(), also below.
   absl::Status Add(const wal::NodeName& node, const NodeAddresses& expected);
   // OK for a former member. The sequencer keeps a row for each, which tells it from a mistyped name (kNotFound).
+  // It also ends the wait for a silent reader; kFailedPrecondition for one that runs.
   absl::Status Remove(const wal::NodeName& node);
   // Whether a member of this name was removed or replaced, and no member has the name now.
   absl::StatusOr<bool> IsFormer(const wal::NodeName& node);
@@ -100,12 +105,17 @@ class Members {
  private:
   // Gives the link the address of each node that is known.
   absl::Status UpdateLink() ABSL_LOCKS_EXCLUDED(mutex_);
-  // The node of this name that lives and is no member.
+  // The node of this name that lives and is neither a member nor a reader.
   std::optional<wal::NodeName> FindJoining(const wal::ReplicaRecord& record, const wal::NodeName& node) const
       ABSL_LOCKS_EXCLUDED(mutex_);
   bool IsAlive(const wal::NodeName& node) const ABSL_LOCKS_EXCLUDED(mutex_);
   absl::StatusOr<wal::ReplicaRecord> Record();
   absl::StatusOr<std::map<std::string, std::string>> RowsBelow(const std::string& prefix, absl::Duration timeout);
+  // Deletes the rows of a node that is no member, unless it has come back. A reader's stay unless `is_removed`. Returns whether it did.
+  absl::StatusOr<bool> Forget(const wal::ReplicaRecord& record, const wal::NodeName& node, bool is_removed);
+  // Forgets the silent disks of a reader, which may run again on a new one.
+  absl::Status RemoveReader(const wal::ReplicaRecord& record, const wal::NodeName& node);
+  bool NamesReader(const wal::NodeName& node) const;
   // Records the leaving member as a former one, then makes the change.
   absl::Status Dismiss(const wal::MemberChange& change);
   // For a former member, the name of the node that replaced it, or an empty text if it was removed. Otherwise nothing.
@@ -123,6 +133,7 @@ class Members {
   mutable storage::Mutex mutex_{storage::MutexRank::kLeaf};
   std::map<wal::NodeName, NodeAddresses> announced_ ABSL_GUARDED_BY(mutex_);
   std::map<wal::NodeName, NodeAddresses> remembered_ ABSL_GUARDED_BY(mutex_);
+  std::map<wal::NodeName, NodeAddresses> readers_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace repotxn::cluster

@@ -16,7 +16,7 @@
 //   * bounds its use of etcd (cluster/health/etcd_upkeep.h), and removes payload that nobody will commit;
 //   * begins with a copy of another node's store when it has none, its own is too damaged to open, or it was away for longer
 //     than the log is kept;
-//   * follows also when it is no member of the store, or not yet; it says so, and takes no writes.
+//   * follows also when it is no member of the store, or not yet; it says so, and takes no writes unless it is a reader.
 //
 // Leases decide when somebody tries, never who may write: that is the epoch in the sequencer.
 //
@@ -62,6 +62,7 @@ class Node {
   //
   // Errors: those of CheckNodeOptions(), txn::Store::Open() and txn::CopyStore(), and of the address for the other nodes. kNotFound
   // or kInvalidArgument if the node's certificate cannot be read, or the other nodes would refuse it. kCancelled.
+  // kFailedPrecondition for a reader that has the name of a member.
   static absl::StatusOr<std::unique_ptr<Node>> Open(const std::string& root, const txn::StoreOptions& store_options,
                                                     const NodeOptions& options, std::function<void()> restart);
   // As Stop().
@@ -80,6 +81,11 @@ class Node {
 
   // Whether it is one of the replicas, as far as it knows.
   bool is_member() const;
+  // NodeOptions::is_reader, unless it is a member after all: an owner of an earlier release adds any node when it is told to.
+  bool is_reader() const;
+  // False for a reader that the cluster may have stopped waiting for, until it is listed again and has caught up. Its state may show
+  // objects that were expunged, so serve a read only after waiting for a point of reads() that is not isolated.
+  bool may_serve_stale_reads() const;
   bool is_owner() const;
   // The node that is believed to own the log; none while nobody does.
   wal::NodeName owner() const;
@@ -89,7 +95,8 @@ class Node {
   absl::Duration FailOverTime() const;
   // Waits until another node than `known` is believed to own it, or nobody, or `timeout` has passed.
   void AwaitOtherOwner(const wal::NodeName& known, absl::Duration timeout);
-  // OK: it follows, or owns. Else why reads may be old here, or why it has stopped. kFailedPrecondition: it is no member.
+  // OK: it follows, or owns. Else why reads may be old here, or why it has stopped. kFailedPrecondition: it is neither a member
+  // nor a reader.
   absl::Status Health() const;
   // Whether a write that is sent to this node would find an owner that commits, as of a moment ago. Does not block. kUnavailable.
   absl::Status CheckWritable() const;

@@ -8,6 +8,7 @@
 //     "etcd": {"endpoints": ["10.0.0.1:2379", …], "ca": "FILE", "certificate": "FILE", "key": "FILE",
 //              "user": "NAME", "password_file": "FILE", "prefix": "/repotxn/"},        or "password"; only endpoints are required
 //     "certificates": {"ca": "FILE", "certificate": "FILE", "key": "FILE"},            of the nodes among themselves
+//     "reader": true,                          optional: see `is_reader`
 //     "lease": "3s"                            an owner that is not heard of for so long is replaced; [1s, 5min]
 //   }
 //
@@ -71,6 +72,10 @@ struct NodeOptions {
   // Called while Open() copies the store, with words such as "is copying the store of node a: 3 of 70 repositories, 12 MiB received".
   // It runs on one thread at a time, not always the caller's, and must return soon.
   std::function<void(const std::string& progress)> on_progress = nullptr;
+
+  // The node serves reads and forwards writes without ever becoming a member. Its `nodes` are the members and itself, and the
+  // members' `nodes` do not have it.
+  bool is_reader = false;
 
   std::vector<wal::NodeName> names() const;
 };

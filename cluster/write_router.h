@@ -59,7 +59,7 @@ class WriteRouter {
   // request was served or sent; the callback learns whether it committed.
   //
   // Errors, after which the request was neither served nor sent:
-  //   kFailedPrecondition  this node is not a member.
+  //   kFailedPrecondition  this node is neither a member nor a reader.
   //   kUnavailable         no owner was reached.
   absl::Status Write(Serve serve, Forward forward);
   // The same with a key, such as the repository. If overlapping slow writes keep a handover

@@ -126,6 +126,7 @@ class LocalCluster:
         self.route = route or (lambda caller, callee, address: address)
         self.binary = os.path.join(os.path.abspath(binary_dir), "repotxnd")
         os.makedirs(self.directory, exist_ok=True)
+        self.readers = set()
         self.etcd = self._etcd(etcd_members)
         self.nodes = self._nodes(nodes, lease)
 
@@ -176,17 +177,21 @@ class LocalCluster:
 
     def _node(self, name, store_id, lease):
         config = os.path.join(self.directory, f"{name}.json")
+        known = {one: address for one, address in self.addresses.items() if one == name or one not in self.readers}
+        role = {"reader": True} if name in self.readers else {}  # Earlier releases refuse the key.
         with open(config, "w", encoding="ascii") as file:
-            json.dump({"store": store_id, "node": name, "nodes": self._seen_by(name, self.addresses), "lease": lease,
+            json.dump({"store": store_id, "node": name, "nodes": self._seen_by(name, known), "lease": lease, **role,
                        "etcd": {"endpoints": [self.route(name, "etcd", e) for e in self.endpoints]}}, file, indent=1)
         url, store = self.addresses[name]["url"], os.path.join(self.directory, f"store-{name}")
         command = [self.binary, "serve", "--store", store, "--listen", url[len("http://"):], "--create-on-push",
                    "--cluster", config]
         return Node(name, command, os.path.join(self.directory, f"{name}.log"), url, store)
 
-    def grow(self):
+    def grow(self, reader=False):
         """One more node, not started yet: it knows the others, they do not know it. The caller adds it to `nodes`."""
         name = chr(ord(max(self.addresses)) + 1)
+        if reader:
+            self.readers.add(name)
         url, peer = free_ports(2)
         self.addresses[name] = {"peer": f"127.0.0.1:{peer}", "url": f"http://127.0.0.1:{url}"}
         with open(os.path.join(self.directory, "a.json"), encoding="ascii") as file:

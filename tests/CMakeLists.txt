@@ -233,6 +233,7 @@ if(TARGET repotxnd AND TARGET repotxn)
   repotxn_e2e(ClusterIsSetUpMovedAndRejoined identity/edges)
   repotxn_e2e(SlowOrSecuredEtcdWorks cluster_etcd --only secure,etcd-1s)
   repotxn_e2e(EtcdStaysWithinItsQuota cluster_space)
+  repotxn_e2e(ReaderServesWithoutVoting cluster_readers)
   repotxn_e2e(DamagedNodeRepairsItself cluster_damage --sweep bytes
     --only "clean.(delete.meta/CURRENT|flip.NODE|delete.*packed-refs)")
   repotxn_e2e(WellFormedDamageLosesNoPush cluster_damage --sweep well-formed

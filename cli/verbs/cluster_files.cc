@@ -1,5 +1,6 @@
 #include "cli/verbs/cluster_files.h"
 
+#include <algorithm>
 #include <fstream>
 #include <map>
 #include <set>
@@ -61,9 +62,12 @@ bool ReadPort(absl::string_view digits, int* port) {
 }
 
 absl::Status CheckPlannedNodes(const std::vector<PlannedNode>& nodes) {
-  if (nodes.size() > wal::kReplicasMax)
+  const auto members =
+      static_cast<size_t>(std::ranges::count(nodes, false, &PlannedNode::is_reader));
+  if (members == 0) return absl::InvalidArgumentError("expected a node that is not a reader");
+  if (members > wal::kReplicasMax)
     return absl::InvalidArgumentError(
-        absl::StrCat("expected at most ", wal::kReplicasMax, " nodes"));
+        absl::StrCat("expected at most ", wal::kReplicasMax, " nodes, apart from readers"));
   std::set<std::string> used;
   for (const PlannedNode& node : nodes) {
     for (const std::string& part :
@@ -191,6 +195,10 @@ absl::Status CheckNamesOldNodes(storage::FileSystem& root, const ClusterPlan& pl
   return absl::OkStatus();
 }
 
+admin::Json PlannedAddresses(const PlannedNode& node) {
+  return {{"peer", HostAndPort(node.host, node.peer_port)}, {"url", node.url()}};
+}
+
 // `cluster` has the fields that are equal for all nodes. Names in the working directory come before
 // those beside a configuration, so the files that differ between nodes have the node's name.
 absl::StatusOr<FileTexts> PlanNode(const PlannedNode& node, admin::Json cluster, FileTexts files,
@@ -203,6 +211,10 @@ absl::StatusOr<FileTexts> PlanNode(const PlannedNode& node, admin::Json cluster,
   REPOTXN_ASSIGN_OR_RETURN(const KeyPair server,
                            IssueCertificate(authority, CertificateUse::kHttps, node.host, now));
   cluster["node"] = name;
+  if (node.is_reader) {
+    cluster["nodes"][name] = PlannedAddresses(node);
+    cluster["reader"] = true;
+  }
   cluster["listen"] = ListenAddress(node, node.peer_port);
   cluster["certificates"] = {
       {"ca", "ca.pem"}, {"certificate", own + ".pem"}, {"key", own + ".key"}};
@@ -260,6 +272,16 @@ absl::StatusOr<ClusterPlan> ReadClusterPlan(const AdminArguments& arguments) {
   for (size_t i = 1; i < arguments.operands.size(); ++i) {
     REPOTXN_ASSIGN_OR_RETURN(plan.nodes.emplace_back(), ParsePlannedNode(arguments.operands[i]));
   }
+  const std::vector<std::string> readers =
+      absl::StrSplit(arguments.Option("readers"), absl::ByAnyChar(", "), absl::SkipEmpty());
+  for (const std::string& name : readers) {
+    const auto node = std::ranges::find(plan.nodes, name, &PlannedNode::name);
+    if (node == plan.nodes.end()) {
+      return absl::InvalidArgumentError(
+          "invalid value for --readers: expected names of the given nodes");
+    }
+    node->is_reader = true;
+  }
   const std::string endpoints = arguments.Option("etcd");
   plan.endpoints = absl::StrSplit(endpoints, absl::ByAnyChar(", "), absl::SkipEmpty());
   plan.etcd_user = arguments.Option("etcd-user");
@@ -281,8 +303,7 @@ absl::StatusOr<std::vector<std::string>> WriteClusterFiles(const ClusterPlan& pl
   FileTexts shared;
   admin::Json cluster = {{"store", ""}, {"node", ""}};
   for (const PlannedNode& node : plan.nodes) {
-    cluster["nodes"][node.name] = {{"peer", HostAndPort(node.host, node.peer_port)},
-                                   {"url", node.url()}};
+    if (!node.is_reader) cluster["nodes"][node.name] = PlannedAddresses(node);
   }
   REPOTXN_ASSIGN_OR_RETURN(cluster["etcd"], PlanEtcd(plan, &shared));
   REPOTXN_ASSIGN_OR_RETURN(const std::string path, storage::AbsoluteHostPath(plan.directory));

@@ -19,6 +19,7 @@ struct PlannedNode {
   std::string host;  // An IPv6 address has no brackets.
   int peer_port = 7400;
   int http_port = 8470;
+  bool is_reader = false;
 
   std::string url() const;
 };

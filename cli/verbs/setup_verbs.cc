@@ -117,7 +117,7 @@ VerbGroup SetupVerbs() {
         {"DIR", "NAME=HOST..."},
         2,
         {"etcd", "etcd-ca", "etcd-certificate", "etcd-key", "etcd-user", "etcd-password-file",
-         "etcd-prefix", "store-id"}},
+         "etcd-prefix", "store-id", "readers"}},
        CheckInitArguments,
        {.write = WriteInitReport},
        VerbTarget::kLocal,
@@ -132,15 +132,17 @@ VerbGroup SetupVerbs() {
        {.write = WriteCheckReport},
        VerbTarget::kLocal,
        RunClusterCheck}};
-  return {std::move(verbs),
-          {{"etcd", "ENDPOINTS", "a comma-separated list of etcd's client addresses; required"},
-           {"etcd-ca", "FILE", "the authority of etcd's certificates"},
-           {"etcd-certificate", "FILE", "the client certificate that the nodes show to etcd"},
-           {"etcd-key", "FILE", "the key of that certificate"},
-           {"etcd-user", "NAME", "the nodes' user in etcd"},
-           {"etcd-password-file", "FILE", "that user's password"},
-           {"etcd-prefix", "PREFIX", "the prefix of the keys in etcd (/repotxn/)"},
-           {"store-id", "ID", "the id of an existing store that the first node will serve"}}};
+  return {
+      std::move(verbs),
+      {{"etcd", "ENDPOINTS", "a comma-separated list of etcd's client addresses; required"},
+       {"etcd-ca", "FILE", "the authority of etcd's certificates"},
+       {"etcd-certificate", "FILE", "the client certificate that the nodes show to etcd"},
+       {"etcd-key", "FILE", "the key of that certificate"},
+       {"etcd-user", "NAME", "the nodes' user in etcd"},
+       {"etcd-password-file", "FILE", "that user's password"},
+       {"etcd-prefix", "PREFIX", "the prefix of the keys in etcd (/repotxn/)"},
+       {"readers", "NAMES", "a comma-separated list of the nodes that serve reads and do not vote"},
+       {"store-id", "ID", "the id of an existing store that the first node will serve"}}};
 }
 
 }  // namespace repotxn::cli

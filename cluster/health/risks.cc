@@ -43,16 +43,24 @@ bool HasProbed(const NodeReport* report) {
   return report != nullptr && (report->etcd_latency_ms || !report->etcd_error.empty());
 }
 
+bool IsReader(const Survey& survey, const wal::NodeName& node) {
+  return absl::c_any_of(survey.members, [&node](const MemberStatus& member) { return member.name == node && member.is_reader; });
+}
+
+void AddEtcdLinkRisks(const Survey& survey, const wal::NodeName& node, const NodeReport& report, std::vector<std::string>* risks) {
+  const absl::Duration latency = absl::Milliseconds(report.etcd_latency_ms.value_or(0));
+  if (!report.etcd_error.empty()) {
+    risks->push_back(absl::StrCat("etcd is unreachable from node ", node.text(), ", or too slow: ", absl::CHexEscape(report.etcd_error)));
+  } else if (latency * kSlowEtcdPartsOfLease > survey.lease) {
+    risks->push_back(absl::StrCat("etcd is slow: it answered node ", node.text(), " in ", absl::FormatDuration(latency),
+                                  "; the lease of ", absl::FormatDuration(survey.lease), " allows at most ",
+                                  absl::FormatDuration(absl::Trunc(survey.lease / 3, absl::Milliseconds(1)))));
+  }
+}
+
 void AddEtcdRisks(const Survey& survey, std::vector<std::string>* risks) {
   for (const auto& [node, report] : survey.reports) {
-    const absl::Duration latency = absl::Milliseconds(report.etcd_latency_ms.value_or(0));
-    if (!report.etcd_error.empty()) {
-      risks->push_back(absl::StrCat("etcd is unreachable from node ", node.text(), ", or too slow: ", absl::CHexEscape(report.etcd_error)));
-    } else if (latency * kSlowEtcdPartsOfLease > survey.lease) {
-      risks->push_back(absl::StrCat("etcd is slow: it answered node ", node.text(), " in ", absl::FormatDuration(latency),
-                                    "; the lease of ", absl::FormatDuration(survey.lease), " allows at most ",
-                                    absl::FormatDuration(absl::Trunc(survey.lease / 3, absl::Milliseconds(1)))));
-    }
+    if (!IsReader(survey, node)) AddEtcdLinkRisks(survey, node, report, risks);
   }
   for (const MemberStatus& member : survey.members) {
     if (!member.is_replica || member.is_alive || !Answers(survey, member.name) || HasProbed(FindReport(survey, member.name))) continue;
@@ -94,11 +102,20 @@ void AddNodeRisks(const Survey& survey, const wal::NodeName& node, std::vector<s
   if (lags) add("lags ", missing, " entries behind the log");
 }
 
+// No data depends on a reader, so what would be a risk on a member is a warning.
+void AddReaderWarnings(const Survey& survey, const wal::NodeName& node, std::vector<std::string>* warnings) {
+  if (!CopyOf(survey, node).empty()) return;
+  if (!Answers(survey, node)) warnings->push_back(absl::StrCat("reader ", node.text(), " does not answer"));
+  if (const NodeReport* const report = FindReport(survey, node)) AddEtcdLinkRisks(survey, node, *report, warnings);
+  AddNodeRisks(survey, node, warnings);
+}
+
 // Before initialization, or after the sequencer has lost its rows.
 void AddRisksWithoutRecord(const Survey& survey, std::vector<std::string>* risks) {
   risks->emplace_back(survey.are_rows_remembered ? "no node that answers knows the members of the cluster"
                                                  : "the cluster is not initialized: the store has no replicas yet, or the sequencer has lost them");
   for (const MemberStatus& member : survey.members) {
+    if (member.is_reader) continue;
     if (!Answers(survey, member.name)) risks->push_back(absl::StrCat("node ", member.name.text(), " does not answer"));
     AddNodeRisks(survey, member.name, risks);
   }
@@ -169,6 +186,9 @@ std::vector<std::string> WarningsOf(const Survey& survey, absl::Time now) {
     if (!report.certificate_expiry) continue;
     const std::string expiry = ExpiryWarning(absl::FromUnixSeconds(*report.certificate_expiry), now);
     if (!expiry.empty()) warnings.push_back(absl::StrCat("node ", node.plain().text(), " ", expiry));
+  }
+  for (const MemberStatus& member : survey.members) {
+    if (member.is_reader) AddReaderWarnings(survey, member.name, &warnings);
   }
   for (const auto& [name, values] : settings) {
     if (values.size() == 1) continue;

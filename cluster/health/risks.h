@@ -46,8 +46,8 @@ std::optional<size_t> LeastPayloadCopies(const wal::ReplicaRecord& record, const
 // Includes whatever keeps writes from working. The sentences are printable.
 std::vector<std::string> RisksOf(const Survey& survey);
 
-// What needs attention although nothing is at risk yet: certificates that expire soon, settings that differ between nodes, and
-// joining nodes that still copy the store. The sentences are printable.
+// What needs attention although nothing is at risk yet: certificates that expire soon, settings that differ between nodes,
+// joining nodes that still copy the store, and every problem of a reader. The sentences are printable.
 std::vector<std::string> WarningsOf(const Survey& survey, absl::Time now);
 
 // Whether a push would succeed: an owner commits, and it reaches the sequencer and a majority that can store payload.

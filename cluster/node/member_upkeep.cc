@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "services/replica.h"
+#include "storage/clock.h"
 #include "storage/log.h"
 #include "storage/status_macros.h"
 
@@ -31,6 +32,8 @@ void MemberUpkeep::Start(absl::Duration round_time) {
       if ((--rounds_left > 0 && !has_changed) || !store_->Health().ok()) continue;
       rounds_left = kMemberRounds;
       absl::Status done = log->is_owner() ? members_->TidyUp() : members_->Learn();
+      if (done.ok() && log->is_owner())
+        done = reader_trim_.Run(members_->Readers(), storage::MonotonicNow());
       // NodeRounds reports an etcd that fails.
       if (absl::IsUnavailable(done) || absl::IsPermissionDenied(done)) done = absl::OkStatus();
       done.Update(SaveAddresses());

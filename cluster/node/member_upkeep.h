@@ -1,5 +1,6 @@
 // The thread that keeps the members' addresses on disk and, on the owner, admits a member that has
 // come back with a new disk. It may wait many seconds for such a node, which NodeRounds must not.
+// On the owner it also trims the log past readers that lag.
 //
 // Thread-safe. The arguments of the constructor must outlive it.
 #ifndef REPOTXN_CLUSTER_NODE_MEMBER_UPKEEP_H_
@@ -10,6 +11,8 @@
 #include "absl/time/time.h"
 #include "cluster/members.h"
 #include "cluster/node/address_book.h"
+#include "cluster/node/reader_rows.h"
+#include "cluster/node/reader_trim.h"
 #include "storage/base/worker.h"
 #include "storage/file_system.h"
 #include "txn/store.h"
@@ -18,10 +21,12 @@ namespace repotxn::cluster {
 
 class MemberUpkeep {
  public:
-  MemberUpkeep(txn::Store* store, storage::FileSystem* file_system, Members* members)
+  MemberUpkeep(txn::Store* store, storage::FileSystem* file_system, Members* members,
+               absl::Duration lease)
       : store_(store),
         file_system_(file_system),
         members_(members),
+        reader_trim_(store->replica()->log(), ReaderPatience(lease)),
         saved_(ReadAddressBook(*file_system)) {}
 
   void Start(absl::Duration round_time);
@@ -35,7 +40,8 @@ class MemberUpkeep {
   txn::Store* const store_;
   storage::FileSystem* const file_system_;
   Members* const members_;
-  // Only the thread uses these three.
+  // Only the thread uses these four.
+  ReaderTrim reader_trim_;
   AddressBook saved_;
   uint64_t configuration_ = 0;
   absl::Status reported_;

@@ -4,10 +4,12 @@
 #include <set>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "cluster/node/reader_rows.h"
 #include "storage/base/check.h"
 #include "storage/kv/metadata_store.h"
 #include "storage/log.h"
@@ -61,15 +63,18 @@ absl::Status Members::Learn() { return Learn(kMemberTimeout); }
 
 absl::Status Members::Learn(absl::Duration timeout) {
   REPOTXN_ASSIGN_OR_RETURN(const auto rows, RowsBelow(keys_.nodes(), timeout));
-  std::map<wal::NodeName, NodeAddresses> announced;
-  for (const auto& [text, value] : rows) {
+  std::map<wal::NodeName, NodeAddresses> announced, readers;
+  for (const auto& [key, value] : rows) {
+    absl::string_view text = key;
+    const bool is_reader = absl::ConsumeSuffix(&text, kReaderKeySuffix);
     const auto name = wal::NodeName::Parse(text);
     const std::pair<std::string, std::string> addresses = absl::StrSplit(value, absl::MaxSplits(' ', 1));
-    if (name.ok()) announced[*name] = {addresses.first, addresses.second};
+    if (name.ok()) (is_reader ? readers : announced)[*name] = {addresses.first, addresses.second};
   }
   {
     const storage::MutexLock lock(&mutex_);
     announced_ = std::move(announced);
+    readers_ = std::move(readers);
   }
   return UpdateLink();
 }
@@ -88,6 +93,7 @@ absl::Status Members::UpdateLink() {
   GrpcPeerLink::Addresses peers;
   {
     const storage::MutexLock lock(&mutex_);
+    for (const auto& [name, addresses] : readers_) peers[name.plain()] = addresses.peer;
     for (const auto& [name, addresses] : remembered_) peers[name] = addresses.peer;
     for (const auto& [name, addresses] : announced_) peers[name.plain()] = addresses.peer;
   }
@@ -101,6 +107,7 @@ std::optional<NodeAddresses> Members::AddressesOf(const wal::NodeName& node) con
   if (const auto known = options_.nodes.find(node.plain()); known != options_.nodes.end()) return known->second;
   const storage::MutexLock lock(&mutex_);
   if (const auto told = announced_.find(node); told != announced_.end()) return told->second;
+  if (const auto told = readers_.find(node); told != readers_.end()) return told->second;
   const auto last = remembered_.find(node.plain());
   return last == remembered_.end() ? std::nullopt : std::make_optional(last->second);
 }
@@ -110,6 +117,17 @@ std::vector<wal::NodeName> Members::Announced() const {
   std::vector<wal::NodeName> names;
   for (const auto& [name, addresses] : announced_) names.push_back(name);
   return names;
+}
+
+std::vector<wal::NodeName> Members::Readers() const {
+  const storage::MutexLock lock(&mutex_);
+  std::vector<wal::NodeName> names;
+  for (const auto& [name, addresses] : readers_) names.push_back(name);
+  return names;
+}
+
+bool Members::NamesReader(const wal::NodeName& node) const {
+  return absl::c_any_of(Readers(), [&node](const wal::NodeName& name) { return name == node || name.plain() == node; });
 }
 
 bool Members::IsAlive(const wal::NodeName& node) const {
@@ -142,6 +160,10 @@ std::vector<MemberStatus> Members::Describe(const std::optional<wal::ReplicaReco
       if (!record || !record->HasReplica(name)) names.push_back(name);
     }
   }
+  const std::vector<wal::NodeName> readers = Readers();
+  for (const wal::NodeName& name : readers) {
+    if (!absl::c_linear_search(names, name)) names.push_back(name);
+  }
   for (const auto& [name, addresses] : options_.nodes) {
     const bool is_known = std::any_of(names.begin(), names.end(), [&name = name](const auto& one) { return one.plain() == name; });
     if (!is_known) names.push_back(name);
@@ -151,6 +173,7 @@ std::vector<MemberStatus> Members::Describe(const std::optional<wal::ReplicaReco
     MemberStatus member{.name = name, .addresses = AddressesOf(name).value_or(NodeAddresses()), .applied_lsn = std::nullopt};
     member.is_alive = IsAlive(name);
     member.is_replica = record && record->HasReplica(name);
+    member.is_reader = !member.is_replica && absl::c_linear_search(readers, name);
     member.is_owner = record && record->owner == name;
     member.is_drained = record && record->IsDrained(name);
     if (const auto told = positions.find(name.text()); told != positions.end()) member.applied_lsn = told->second;
@@ -174,7 +197,7 @@ absl::StatusOr<wal::NodeName> Members::Find(const wal::NodeName& node) {
 std::optional<wal::NodeName> Members::FindJoining(const wal::ReplicaRecord& record, const wal::NodeName& node) const {
   const storage::MutexLock lock(&mutex_);
   for (const auto& [name, addresses] : announced_) {
-    if ((name == node || name.plain() == node) && !record.HasReplica(name)) return name;
+    if ((name == node || name.plain() == node) && !record.HasReplica(name) && !readers_.contains(name)) return name;
   }
   return std::nullopt;
 }
@@ -200,8 +223,9 @@ absl::Status Members::Add(const wal::NodeName& node, const NodeAddresses& expect
 }
 
 absl::Status Members::NotRunning(const wal::ReplicaRecord& record, const wal::NodeName& node, absl::string_view why) const {
+  if (NamesReader(node)) return Refused(node, "is a reader: restart it without \"reader\" in its cluster file first");
   std::vector<wal::NodeName> joining = Announced();
-  std::erase_if(joining, [&record](const wal::NodeName& name) { return record.HasReplica(name); });
+  std::erase_if(joining, [&](const wal::NodeName& name) { return record.HasReplica(name) || NamesReader(name); });
   return Refused(node, absl::StrCat(why, "; the members are ", PlainNames(record.replicas),
                                     joining.empty() ? "" : "; waiting to join: ", PlainNames(joining)));
 }
@@ -231,11 +255,37 @@ absl::Status Members::Dismiss(const wal::MemberChange& change) {
   return DoneOr(replica_->ChangeMembers(change));
 }
 
+absl::StatusOr<bool> Members::Forget(const wal::ReplicaRecord& record, const wal::NodeName& node, bool is_removed) {
+  REPOTXN_DCHECK(!record.HasReplica(node));
+  wal::Proposal proposal;
+  proposal.expectations = {{keys_.record(), wal::EncodeRecord(record)}, {keys_.node(node), std::nullopt}};
+  proposal.changes = {{keys_.position(node), std::nullopt, ""}};
+  if (is_removed) {
+    proposal.changes.push_back({ReaderKey(keys_, node), std::nullopt, ""});
+    proposal.changes.push_back({FormerKey(node), "", ""});
+  } else {
+    proposal.expectations.push_back({ReaderKey(keys_, node), std::nullopt});
+  }
+  REPOTXN_ASSIGN_OR_RETURN(const wal::Decision decision, sequencer_->Propose(proposal, kMemberTimeout));
+  return decision.is_applied;
+}
+
+absl::Status Members::RemoveReader(const wal::ReplicaRecord& record, const wal::NodeName& node) {
+  bool is_removed = false;
+  for (const wal::NodeName& name : Readers()) {
+    if ((name != node && name.plain() != node) || IsAlive(name)) continue;
+    REPOTXN_ASSIGN_OR_RETURN(is_removed, Forget(record, name, /*is_removed=*/true));
+    if (!is_removed) return absl::UnavailableError("the nodes changed concurrently; try again");
+  }
+  return is_removed ? absl::OkStatus() : Refused(node, "is a reader that still runs: stop it, or wait a lease if it has just died");
+}
+
 absl::Status Members::Remove(const wal::NodeName& node) {
   REPOTXN_ASSIGN_OR_RETURN(const wal::ReplicaRecord record, Record());
   const auto member = FindIn(record, node);
   if (member.ok()) return Dismiss({{}, *member});
   if (FindIn(record, node.plain()).ok()) return member.status();  // With another disk.
+  if (NamesReader(node)) return RemoveReader(record, node);
   REPOTXN_ASSIGN_OR_RETURN(const auto successor, SuccessorOf(node));
   return successor ? absl::OkStatus() : member.status();
 }
@@ -295,7 +345,7 @@ absl::Status Members::TidyUp() {
   for (const auto& [text, position] : positions) {
     const auto name = wal::NodeName::Parse(text);
     if (!name.ok() || record.HasReplica(*name) || IsAlive(*name)) continue;
-    REPOTXN_RETURN_IF_ERROR(replica_->log()->HoldLogFor(*name, std::nullopt));
+    REPOTXN_RETURN_IF_ERROR(Forget(record, *name, /*is_removed=*/false).status());
   }
   return absl::OkStatus();
 }

@@ -21,6 +21,7 @@
 #include "cluster/node/node_signal.h"
 #include "cluster/node/ownership.h"
 #include "cluster/node/peer_epochs.h"
+#include "cluster/node/reader_listing.h"
 #include "cluster/node/surveyor.h"
 #include "cluster/peers/grpc_peer_link.h"
 #include "cluster/peers/owner_watch.h"
@@ -65,12 +66,17 @@ class Node::Impl {
     members_ = std::make_unique<Members>(options_, self_, sequencer_.get(), link_.get());
     members_->Remember(ReadAddressBook(*file_system_));
     replication_ = {options_.store, self_, sequencer_.get(), link_.get()};
+    if (options_.is_reader) {
+      listing_ = std::make_unique<ReaderListing>(options_, self_, sequencer_.get(), storage::Clock::System());
+      REPOTXN_RETURN_IF_ERROR(listing_->Start());
+    }
     REPOTXN_RETURN_IF_ERROR(OpenStore(root, store_options));
     if (const absl::Status saved = SaveDiskName(file_system_.get(), self_); !saved.ok()) {
       storage::LogWarning(absl::StrCat("cannot save the disk's name; the next start tries again: ", saved.message()));
     }
     damage_ = std::make_unique<DamageReports>(store_.get(), link_.get());
     members_->Attach(store_->replica());
+    if (listing_) listing_->Attach(store_->replica());
     condition_ = std::make_unique<LocalCondition>(store_.get(), file_system_.get(), storage::Clock::System(), options_.lease);
     faults_ = std::make_unique<FaultWatch>(condition_.get(), store_->replica()->log(), link_.get(), storage::Clock::System(), options_.lease);
     binding_ = std::make_unique<EtcdBinding>(file_system_.get(), sequencer_.get(), store_->replica()->log(), link_.get());
@@ -101,7 +107,7 @@ class Node::Impl {
                                            condition_.get(), faults_.get(), hearsay_.get(), ownership_.get(), recovery_.get(),
                                            binding_.get(), &signal_, restart);
     failover_ = std::make_unique<FailoverWatch>(store_.get(), sequencer_.get(), link_.get(), condition_.get(), ownership_.get(), &signal_);
-    member_upkeep_ = std::make_unique<MemberUpkeep>(store_.get(), file_system_.get(), members_.get());
+    member_upkeep_ = std::make_unique<MemberUpkeep>(store_.get(), file_system_.get(), members_.get(), options_.lease);
     signal_.Attach(Workers());
     member_upkeep_->Start(RoundTime(options_));
     rounds_->Start();
@@ -140,7 +146,9 @@ class Node::Impl {
     recovery_.reset();
     binding_.reset();
     IgnoreBecause(members_->Withdraw(), "it lapses by itself");
+    if (listing_) listing_->Stop();
     const absl::Status closed = store_->Close();
+    if (listing_) IgnoreBecause(listing_->Withdraw(), "it lapses by itself");
     link_->Stop();
     return closed;
   }
@@ -163,8 +171,10 @@ class Node::Impl {
   }
   bool is_member() const {
     const auto record = store_->replica()->log()->record();
-    return !record || record->HasReplica(self_);
+    return record ? record->HasReplica(self_) : !options_.is_reader;
   }
+  bool is_reader() const { return options_.is_reader && !is_member(); }
+  bool may_serve_stale_reads() const { return !is_reader() || listing_->Covers(store_->committed_lsn()); }
 
   wal::NodeName owner() const {
     if (ownership_->is_owner()) return self_;
@@ -197,7 +207,8 @@ class Node::Impl {
 
   absl::Status Health() const {
     REPOTXN_RETURN_IF_ERROR(rounds_->health());
-    return is_member()
+    if (!may_serve_stale_reads()) return absl::UnavailableError("the reader is not listed in etcd yet, or is catching up");
+    return is_member() || is_reader()
                ? absl::OkStatus()
                : absl::FailedPreconditionError("node is not currently a member of the cluster");
   }
@@ -276,12 +287,13 @@ class Node::Impl {
 
   // The owner's values decide what is kept, so the effect of a difference would change with the owner.
   void DeclareRetention(const txn::StoreOptions& store) {
+    profile_.SetSetting("lease", absl::FormatDuration(options_.lease));
+    if (options_.is_reader) return;
     profile_.SetSetting("undelete-retention", absl::FormatDuration(store.undelete_retention));
     profile_.SetSetting("outcome-retention", absl::FormatDuration(store.outcome_retention));
     profile_.SetSetting("unreachable-grace", absl::FormatDuration(store.unreachable_grace));
     profile_.SetSetting("ref-history-retention", absl::FormatDuration(store.ref_history_retention));
     profile_.SetSetting("ref-history-objects", absl::FormatDuration(store.ref_history_objects_kept.value_or(store.unreachable_grace)));
-    profile_.SetSetting("lease", absl::FormatDuration(options_.lease));
     profile_.SetSetting("etcd.retention", absl::StrCat(options_.etcd_space.retention_bytes >> 10, "KiB"));
   }
 
@@ -291,6 +303,8 @@ class Node::Impl {
   }
 
   absl::StatusOr<std::string> AnswerPing(const wal::PeerRequest& request) {
+    // The founder makes a member of every node in its file, once all of them answer.
+    if (is_reader()) return absl::FailedPreconditionError("it is a reader, and must not be in the cluster file of a member");
     if (request.header == kPingBothWays && !link_->CanReach(request.from, kPingTimeout)) {
       return absl::UnavailableError("the node cannot call back");
     }
@@ -325,6 +339,7 @@ class Node::Impl {
   std::unique_ptr<NodeRounds> rounds_;
   std::unique_ptr<FailoverWatch> failover_;
   std::unique_ptr<MemberUpkeep> member_upkeep_;
+  std::unique_ptr<ReaderListing> listing_;  // Only a reader has one.
   storage::Worker expiry_watch_;
 };
 
@@ -354,6 +369,8 @@ Members* Node::members() { return impl_->members(); }
 ReadIndex* Node::reads() { return impl_->reads(); }
 GrpcPeerLink* Node::link() { return impl_->link(); }
 bool Node::is_member() const { return impl_->is_member(); }
+bool Node::is_reader() const { return impl_->is_reader(); }
+bool Node::may_serve_stale_reads() const { return impl_->may_serve_stale_reads(); }
 bool Node::is_owner() const { return impl_->ownership()->is_owner(); }
 wal::NodeName Node::owner() const { return impl_->owner(); }
 wal::NodeName Node::AwaitOwner(absl::Duration timeout) { return impl_->AwaitOwner(timeout); }

@@ -101,12 +101,15 @@ absl::StatusOr<NodeAddresses> AddressesOf(const JsonFileValue& node) {
   return addresses;
 }
 
+// A reader lists itself beside the members.
+size_t ListedNodesMax(const NodeOptions& options) { return wal::kReplicasMax + (options.is_reader ? 1 : 0); }
+
 absl::Status ReadNodes(const JsonFileValue& file, NodeOptions* options) {
   const JsonFileValue* const nodes = file.Find("nodes");
   if (nodes == nullptr || nodes->kind != JsonKind::kObject || nodes->items.empty() ||
-      nodes->items.size() > wal::kReplicasMax) {
+      nodes->items.size() > ListedNodesMax(*options)) {
     return FieldError(file, "nodes",
-                      absl::StrCat("expected an object with 1 to ", wal::kReplicasMax, " entries"));
+                      absl::StrCat("expected an object with 1 to ", ListedNodesMax(*options), " entries"));
   }
   for (const JsonFileValue& node : nodes->items) {
     const auto name = wal::NodeName::Parse(node.name);
@@ -209,12 +212,17 @@ absl::Status ReadLease(const JsonFileValue& file, NodeOptions* options) {
 
 absl::StatusOr<NodeOptions> ReadNodeFile(absl::string_view text) {
   REPOTXN_ASSIGN_OR_RETURN(const JsonFileValue file, ParseJsonFile(text));
-  REPOTXN_RETURN_IF_ERROR(CheckFields(file, "the file", {"store", "node", "nodes", "listen", "etcd", "certificates", "lease"}));
+  REPOTXN_RETURN_IF_ERROR(CheckFields(file, "the file", {"store", "node", "nodes", "listen", "etcd", "certificates", "lease", "reader"}));
   NodeOptions options;
   REPOTXN_ASSIGN_OR_RETURN(const std::string store, TextOf(file, "store"));
   const auto id = StoreId::FromHex(store);
   if (!id.ok()) return FieldError(file, "store", "expected 32 hex digits, the same on every node");
   options.store = *id;
+  if (const JsonFileValue* const reader = file.Find("reader")) {
+    const auto is_on = storage::ParseSwitch(reader->text + reader->literal);
+    if (!is_on.ok()) return FieldError(file, "reader", "expected true or false");
+    options.is_reader = *is_on;
+  }
   REPOTXN_RETURN_IF_ERROR(ReadNodes(file, &options));
   REPOTXN_ASSIGN_OR_RETURN(options.listen_address, TextOf(file, "listen"));
   if (!options.listen_address.empty() &&
@@ -258,7 +266,7 @@ EtcdOptions EtcdOptionsOf(const NodeOptions& options) {
 
 absl::Status CheckNodeOptions(const NodeOptions& options) {
   if (!options.nodes.contains(options.self)) return Wrong("self must be one of nodes");
-  if (options.nodes.size() > wal::kReplicasMax) return Wrong(absl::StrCat("expected at most ", wal::kReplicasMax, " nodes"));
+  if (options.nodes.size() > ListedNodesMax(options)) return Wrong(absl::StrCat("expected at most ", ListedNodesMax(options), " nodes"));
   for (const auto& [name, addresses] : options.nodes) {
     if (name.IsNone() || name != name.plain()) return Wrong("a node name must have 1 to 23 characters of [a-z0-9-]");
     if (addresses.peer.empty()) return Wrong(absl::StrCat("node ", name.text(), " needs a peer address (HOST:PORT)"));

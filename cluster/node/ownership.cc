@@ -197,7 +197,7 @@ absl::Status Ownership::KeepOnlyWithMajority() {
 // The first by name does: the others have no log of their own to begin with. Their disks are those
 // that the record will name.
 absl::Status Ownership::FoundWithAll() {
-  if (options_.nodes.begin()->first != options_.self) {
+  if (options_.is_reader || options_.nodes.begin()->first != options_.self) {
     return absl::UnavailableError(
         absl::StrCat("cluster is not initialized yet: etcd has no record of this store under ",
                      options_.etcd_prefix));

@@ -187,11 +187,14 @@ Survey Surveyor::Run() {
   const wal::NodeName& self = replica_->log()->self();
   std::vector<wal::NodeName> nodes = recovery_->NodesAndOthers();
   if (!absl::c_linear_search(nodes, self)) nodes.push_back(self);
+  for (const wal::NodeName& reader : members_->Readers()) {
+    if (!absl::c_linear_search(nodes, reader)) nodes.push_back(reader);
+  }
   Survey survey = RunWith(nodes);
   // Members and joining nodes that this node has only now heard of.
   const size_t asked = nodes.size();
   for (const MemberStatus& member : survey.members) {
-    if (!member.is_replica && !member.is_alive) continue;
+    if (!member.is_replica && !member.is_alive && !member.is_reader) continue;
     if (!absl::c_linear_search(nodes, member.name)) nodes.push_back(member.name);
   }
   return nodes.size() == asked ? survey : RunWith(nodes);

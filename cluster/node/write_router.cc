@@ -44,7 +44,7 @@ std::optional<NodeAddresses> LookUpAddresses(Members& members, const wal::NodeNa
 absl::Status WriteRouter::Write(Serve serve, Forward forward) { return Write("", serve, forward); }
 
 absl::Status WriteRouter::Write(absl::string_view key, Serve serve, Forward forward) {
-  if (!node_->is_member()) {
+  if (!node_->is_member() && !node_->is_reader()) {
     return absl::FailedPreconditionError("this node is not a cluster member; use another node");
   }
   const uint64_t ticket = drain_.Enter(key);

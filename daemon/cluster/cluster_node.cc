@@ -67,7 +67,8 @@ class ClusterNode final : public ClusterRole {
       out.Reply(503, "text/plain", text, {{"Retry-After", retry_after}});
       return true;
     };
-    if (!node_->is_member()) return reply("the node is not a member of the cluster\n", "5");
+    if (!node_->is_member() && !node_->is_reader())
+      return reply("the node is not a member of the cluster\n", "5");
     // A node that does not follow would show old refs as new ones, and forward to nobody.
     if (!node_->Health().ok()) return reply("the node is not following the log\n", "1");
     if (!node_->CheckFit().ok())
@@ -139,6 +140,11 @@ absl::StatusOr<std::unique_ptr<ClusterRole>> OpenClusterRole(const ServerOptions
                                                              const ClusterHost& host) {
   REPOTXN_ASSIGN_OR_RETURN(cluster::NodeOptions node_options,
                            ReadClusterFile(options.cluster_file));
+  if (node_options.is_reader && !options.events_file.empty()) {
+    return absl::InvalidArgumentError(
+        "a reader cannot have --events-file: the members would keep their log for it when it is "
+        "gone");
+  }
   // The node keeps its options, but calls this only while it is being opened.
   StartingServer starting(options.http, host, node_options.self.text());
   node_options.on_progress = [&starting](const std::string& progress) { starting.Show(progress); };

@@ -20,6 +20,7 @@ Json MemberJson(const cluster::MemberStatus& member, uint64_t head) {
   const char* const role = member.is_owner     ? "owner"
                            : member.is_drained ? "drained"
                            : member.is_replica ? "member"
+                           : member.is_reader  ? "reader"
                            : member.is_alive   ? "joining"
                                                : "absent";
   // `id` tells one disk of a node from the next.

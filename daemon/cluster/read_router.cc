@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/time/clock.h"
 #include "admin/base/position.h"
 #include "daemon/base/metrics.h"
@@ -43,6 +44,10 @@ bool IsUploadAdvertisement(const Route& route) {
   return route.kind == RequestKind::kAdvertise && route.is_upload;
 }
 
+absl::Status NodeIsIsolated() {
+  return absl::UnavailableError("the node reaches neither etcd nor another node");
+}
+
 }  // namespace
 
 absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
@@ -50,19 +55,22 @@ absl::Status ReadRouter::Serve(const Route& route, const HttpRequest& request,
                                ResponseWriter& out, Local local) {
   const absl::Time deadline = ReadDeadline(request, node_->options().lease);
   cluster::ReadPoint point = {.lsn = wal::Lsn::Zero(), .is_confirmed = true};
+  const bool must_be_current = !node_->may_serve_stale_reads();
   // The only long read is an export, whose source may be deleted next: it must lack no write.
   if (demand.is_strict.value_or(route.is_long && !request.is_delegated)) {
     REPOTXN_ASSIGN_OR_RETURN(point, node_->reads()->Confirm(deadline - absl::Now()));
-  } else if (!demand.is_strict.has_value() && !reads_locally_ && !request.is_delegated) {
+  } else if (must_be_current ||
+             (!demand.is_strict.has_value() && !reads_locally_ && !request.is_delegated)) {
     REPOTXN_ASSIGN_OR_RETURN(point, node_->reads()->Locate(deadline - absl::Now()));
   }
+  if (must_be_current && point.is_isolated) return NodeIsIsolated();
   if (!point.is_confirmed) ++unconfirmed_;
   UnconfirmedResponse marked(&out);
   Read read = {.route = route,
                .request = request,
                .body = ReplayableBody(&body, protocol::UploadPackOptions().request_bytes_max),
                .out = point.is_confirmed ? out : marked,
-               .at_least = demand.at_least,
+               .at_least = must_be_current ? std::max(demand.at_least, point.lsn) : demand.at_least,
                .point = point,
                .deadline = deadline};
   if (route.prefers_owner && !request.is_delegated && point.is_confirmed && !node_->is_owner()) {
@@ -123,6 +131,7 @@ void ReadRouter::ServeOrRetry(Read& read, Local local) {
     read.deadline = ReadDeadline(read.request, node_->options().lease);
     // A node that lags must not serve a ref that is gone here and that it never advertised.
     read.at_least = std::max(read.at_least, store_->committed_lsn());
+    read.asks_readers = failure == HeldResponse::Failure::kUnknownWant;
     if (Delegate(read, /*takes_refusal=*/false)) return;
   } else if (read.out.notes().result == "error") {
     NoteBrokenFetch(read.route);
@@ -143,6 +152,13 @@ bool ReadRouter::Delegate(Read& read, bool takes_refusal) {
   std::vector<wal::NodeName> peers = node_->reads()->Peers();
   std::stable_partition(peers.begin(), peers.end(),
                         [&](const wal::NodeName& peer) { return peer == read.point.source; });
+  if (read.asks_readers) {
+    const cluster::Members& members = *node_->members();
+    const std::vector<wal::NodeName> alive = members.Announced();
+    for (const wal::NodeName& reader : members.Readers()) {
+      if (reader != members.self() && absl::c_linear_search(alive, reader)) peers.push_back(reader);
+    }
+  }
   const RequestNotes notes = read.out.notes();
   std::unique_ptr<HeldResponse> answer;
   for (const wal::NodeName& peer : peers) {
@@ -201,17 +217,19 @@ void ReadRouter::NoteBrokenFetch(const Route& route) {
 }
 
 absl::Status ReadRouter::Readiness() {
-  if (!node_->is_member()) return absl::UnavailableError("the node is not a member of the cluster");
+  if (!node_->is_member() && !node_->is_reader())
+    return absl::UnavailableError("the node is not a member of the cluster");
   const absl::StatusOr<cluster::ReadPoint> point = node_->reads()->Locate(kCatchUpWait);
+  const bool must_be_current = !node_->may_serve_stale_reads();
   // etcd is slow, or an outage has just begun. Reads wait for the outcome.
-  if (!point.ok()) return absl::OkStatus();
+  if (!point.ok()) return must_be_current ? point.status() : absl::OkStatus();
   if (point->is_confirmed && point->lsn == wal::Lsn::Zero() &&
       !store_->replica()->log()->record()) {
     return absl::UnavailableError("the cluster is not initialized");
   }
-  if (point->is_isolated) {
-    return absl::UnavailableError("the node reaches neither etcd nor another node");
-  }
+  if (point->is_isolated) return NodeIsIsolated();
+  if (must_be_current && !CatchUp(point->lsn))
+    return absl::UnavailableError("the reader is catching up");
   // A node that lags still serves its reads through the node that has just answered.
   if (!point->source.IsNone() || CatchUp(point->lsn) || node_->reads()->CanCatchUp()) {
     return absl::OkStatus();

@@ -66,6 +66,8 @@ class ReadRouter {
     wal::Lsn at_least;         // From the header.
     cluster::ReadPoint point;  // From the read index.
     absl::Time deadline;       // For the start of a response.
+    // A reader may be the only node that has advertised the wanted object.
+    bool asks_readers = false;
   };
 
   absl::Status ServeInCluster(Read& read, Local local);

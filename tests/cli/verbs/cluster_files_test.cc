@@ -50,5 +50,23 @@ TEST(ClusterFilesTest, AddsANodeToTheSameStoreAndOverwritesNothing) {
   EXPECT_TRUE(absl::IsAlreadyExists(WriteClusterFiles(plan, now).status()));
 }
 
+TEST(ClusterFilesTest, NamesAReaderOnlyInItsOwnFileAndBesideSevenMembers) {
+  const testing::TempDirectory scratch;
+  ClusterPlan plan;
+  plan.directory = scratch.path() + "/files";
+  for (const char* name : {"a", "b", "c", "d", "e", "f", "g", "r", "s"}) {
+    plan.nodes.push_back({.name = name, .host = name, .is_reader = name[0] >= 'r'});
+  }
+  plan.endpoints = {"etcd.example.org:2379"};
+  ASSERT_OK(WriteClusterFiles(plan, absl::FromUnixSeconds(1'800'000'000)));
+
+  const auto read = [&](const char* name) { return testing::BytesOfFile(plan.directory + name); };
+  ASSERT_OK_AND_ASSIGN(const auto member, cluster::ParseNodeOptions(read("/a/a.json")));
+  ASSERT_OK_AND_ASSIGN(const auto reader, cluster::ParseNodeOptions(read("/r/r.json")));
+  EXPECT_TRUE(reader.is_reader && !member.is_reader);
+  EXPECT_EQ(member.nodes.size(), 7U);
+  EXPECT_EQ(reader.nodes.size(), 8U);
+}
+
 }  // namespace
 }  // namespace repotxn::cli

@@ -46,6 +46,19 @@ TEST_F(RisksTest, ShowsTheCopyOfAMemberWithANewDiskAndOfAJoiningNode) {
   EXPECT_THAT(WarningsOf(survey_, absl::UnixEpoch()), ElementsAre("node d is copying"));
 }
 
+TEST_F(RisksTest, OnlyWarnsOfTheProblemsOfAReader) {
+  MemberStatus& reader = survey_.members.emplace_back();
+  reader.name = *wal::NodeName::Parse("d");
+  reader.is_reader = true;
+  EXPECT_THAT(WarningsOf(survey_, absl::UnixEpoch()), ElementsAre("reader d does not answer"));
+  NodeReport& report = survey_.reports[reader.name];
+  EXPECT_THAT(WarningsOf(survey_, absl::UnixEpoch()), IsEmpty());
+  report.etcd_error = "refused";
+  report.fault = "has a full disk";
+  EXPECT_THAT(WarningsOf(survey_, absl::UnixEpoch()), ElementsAre(HasSubstr("unreachable from node d"), "node d has a full disk"));
+  EXPECT_THAT(RisksOf(survey_), IsEmpty());
+}
+
 TEST_F(RisksTest, WarnsOfExpiryAndOfSettingsThatDifferWithoutShowingHiddenOnes) {
   const absl::Time now = absl::UnixEpoch();
   constexpr int64_t kDay = 86400;

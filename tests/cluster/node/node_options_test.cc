@@ -44,7 +44,7 @@ TEST(NodeOptionsTest, RefusesWhatItDoesNotUnderstand) {
       {"0123456789abcdef01", "xyz"},              {"\"a\":", "\"A\":"},     {"http://10.0.0.1", "ftp://10.0.0.1"},
       {"\"peer\"", "\"pear\""},                   {"[\"10.0.0.1:2379\"]", "[]"}, {"[\"10.0.0.1:2379\"]", "[1]"},
       {", \"key\": \"b.key\"", ""},               {"{", ""},                {"\"a\":", "\"a.01234567\":"},
-      {"10.0.0.1:2379", "http://10.0.0.1"},
+      {"10.0.0.1:2379", "http://10.0.0.1"},       {"\"lease\"", "\"reader\""},
   };
   for (const auto& [from, to] : changes) {
     const std::string text = absl::StrReplaceAll(kValid, {{from, to}});
