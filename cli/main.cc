@@ -6,8 +6,12 @@
 #include "cli/base/interruption.h"
 #include "cli/verbs/commands.h"
 #include "storage/os/standard_streams.h"
+#include "storage/s3.h"
 
 int main(int argc, char** argv) {
+#ifdef REPOTXN_S3
+  repotxn::storage::EnableS3();
+#endif
   using repotxn::cli::ExitCode;
   if (!repotxn::storage::OccupyClosedStandardStreams()) return static_cast<int>(ExitCode::kUsage);
   // A closed pipe must not end the process while the store is open. Unlike SIG_IGN, a handler is

@@ -25,6 +25,9 @@ repotxn_export(repotxnTargets ${repotxn_installed} wal_proto)
 if(REPOTXN_CLUSTER)
   repotxn_export(repotxnClusterTargets cluster cluster_grpc)
 endif()
+if(REPOTXN_S3)
+  repotxn_export(repotxnS3Targets s3)
+endif()
 install(DIRECTORY ${repotxn_include_dir}/repotxn TYPE INCLUDE)
 
 configure_file(cmake/repotxnConfig.cmake.in repotxnConfig.cmake @ONLY)
@@ -41,8 +44,8 @@ install(DIRECTORY bindings/go DESTINATION ${CMAKE_INSTALL_DATADIR}/repotxn COMPO
 
 include(${CMAKE_CURRENT_LIST_DIR}/pkg_config.cmake)
 
-# A build with planted bugs or without cluster support is never packaged.
-if(PROJECT_IS_TOP_LEVEL AND REPOTXN_PROGRAMS AND REPOTXN_CLUSTER AND NOT REPOTXN_TESTING)
+# A build with planted bugs, or without cluster or S3 support, is never packaged.
+if(PROJECT_IS_TOP_LEVEL AND REPOTXN_PROGRAMS AND REPOTXN_CLUSTER AND REPOTXN_S3 AND NOT REPOTXN_TESTING)
   add_subdirectory(packaging)
 elseif(PROJECT_IS_TOP_LEVEL)
   file(REMOVE ${PROJECT_BINARY_DIR}/CPackConfig.cmake)

@@ -1,4 +1,4 @@
-# Installs repotxn.pc, repotxn-cluster.pc and repotxn-c.pc. The C++ libraries are static, so their
+# Installs repotxn.pc and a module for each optional part. The C++ libraries are static, so their
 # dependencies are listed as public.
 
 function(repotxn_install_pc name component)
@@ -37,4 +37,11 @@ if(REPOTXN_CLUSTER)
     DESCRIPTION "Replication for repotxn"
     REQUIRES repotxn grpc++
     LIBS -lrepotxn_cluster -lrepotxn_cluster_grpc)
+endif()
+
+if(REPOTXN_S3)
+  repotxn_install_pc(repotxn-s3 development
+    DESCRIPTION "S3 buckets for repotxn"
+    REQUIRES repotxn libcurl pugixml
+    LIBS -lrepotxn_s3)
 endif()

@@ -86,7 +86,7 @@ foreach(folder storage wal locks refs objects txn protocol cluster capi admin da
       REPOTXN_SOURCE_DIR="${CMAKE_SOURCE_DIR}" REPOTXN_BINARY_DIR="${CMAKE_BINARY_DIR}")
     repotxn_use_pch(${folder}_tests repotxn_test_pch)
     repotxn_use_optimized_strings(${folder}_tests)
-    gtest_discover_tests(${folder}_tests TEST_FILTER "-${cluster_filter}:${unsupported}"
+    gtest_discover_tests(${folder}_tests TEST_FILTER "-${cluster_filter}:S3Service/*:${unsupported}"
       DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
       PROPERTIES TIMEOUT 300 LABELS ${folder})
   endif()
@@ -97,6 +97,13 @@ if(TARGET cluster_tests)
     set_tests_properties(${suite}.WholeSuite PROPERTIES LABELS cluster TIMEOUT 300
       SKIP_REGULAR_EXPRESSION "\\[  SKIPPED \\]")
   endforeach()
+endif()
+if(TARGET storage_tests)
+  target_link_libraries(storage_tests PRIVATE repotxn_s3)
+  add_test(NAME S3.SeaweedFsKeepsTheContract
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/storage/s3/with_seaweedfs $<TARGET_FILE:storage_tests>)
+  set_tests_properties(S3.SeaweedFsKeepsTheContract PROPERTIES LABELS s3 TIMEOUT 300 SKIP_RETURN_CODE 77
+    ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endif()
 # For tests/support/current_git.h.
 if(TARGET refs_tests)

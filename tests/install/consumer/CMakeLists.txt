@@ -13,7 +13,7 @@ elseif(SUBDIRECTORY)
   # The binary directory of FetchContent, so that a check of both compiles the library once.
   add_subdirectory(${SUBDIRECTORY} _deps/repotxn-build)
 else()
-  find_package(repotxn 0.1 REQUIRED OPTIONAL_COMPONENTS cluster)
+  find_package(repotxn 0.1 REQUIRED OPTIONAL_COMPONENTS cluster s3)
 endif()
 
 add_executable(demo demo.cc)
@@ -27,4 +27,9 @@ endif()
 if(EXISTS ${PROJECT_SOURCE_DIR}/three_nodes.cc AND TARGET repotxn::cluster)
   add_executable(three_nodes three_nodes.cc)
   target_link_libraries(three_nodes PRIVATE repotxn::cluster)
+endif()
+
+if(TARGET repotxn::s3)
+  add_executable(bucket bucket.cc)
+  target_link_libraries(bucket PRIVATE repotxn::s3)
 endif()
