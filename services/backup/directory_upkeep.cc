@@ -245,6 +245,10 @@ class DirectoryPruner {
       } else if (options_.keep_since && is_good && has_start.insert(info.incarnation).second) {
         is_kept = is_kept || info.time == *options_.keep_since || StartsArchive(*it);
       }
+      // The descriptor of a failed backup may arrive after its data was pruned. It would fail every
+      // verification for as long as the rules kept it.
+      if (!index_.IsConfirmed(*it) && !info.problem.empty() && newest.contains(info.incarnation))
+        continue;
       if (is_good) {
         good_.push_back(&*it);
         const Descriptor*& best = newest[info.incarnation];

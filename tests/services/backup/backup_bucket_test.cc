@@ -20,6 +20,7 @@
 #include "storage/fs/tree_walk.h"
 #include "storage/status_macros.h"
 #include "tests/support/memory_bucket.h"
+#include "tests/support/sampling.h"
 #include "tests/support/temp_directory.h"
 #include "tests/txn/world.h"
 
@@ -119,7 +120,7 @@ class BackupBucketTest : public ::testing::Test {
     enum Fault : uint8_t { kOnce, kOutage, kLostReply };
     const Objects before = bucket().objects();
     for (const Fault fault : {kOnce, kOutage, kLostReply}) {
-      for (int at = 1; !HasFailure(); ++at) {
+      for (int at = 1; !HasFailure(); at += testing::SweepStride()) {
         SCOPED_TRACE(absl::StrCat("fault ", fault, " at request ", at));
         if (starts_afresh) Fill(before);
         std::atomic<int> requests = 0;
@@ -149,7 +150,7 @@ class BackupBucketTest : public ::testing::Test {
   // Before each request of `work` in turn, its lease runs out and `meanwhile` runs.
   void SweepPauses(const std::function<void()>& work, const std::function<void()>& meanwhile) {
     const Objects before = bucket().objects();
-    for (int at = 1; !HasFailure(); ++at) {
+    for (int at = 1; !HasFailure(); at += testing::SweepStride()) {
       SCOPED_TRACE(at);
       Fill(before);
       std::atomic<int> requests = 0;
@@ -310,6 +311,8 @@ TEST_F(BackupBucketTest, NothingReliesOnADescriptorThatCameLate) {
   ASSERT_OK_AND_ASSIGN(const auto next, backups().Create(kUrl, {}));
   for (const auto& [name, bytes] : doomed) ASSERT_OK(bucket().Delete(name, {}));
   EXPECT_TRUE(IsComplete(next));
+  EXPECT_EQ(PruneBackups(kUrl, {}).value().removed.at(0).id, late.id);
+  ExpectWhole();
 }
 
 TEST_F(BackupBucketTest, ALeaseLastsWhileItIsRenewed) {
