@@ -148,7 +148,7 @@ class Node::Impl {
     IgnoreBecause(members_->Withdraw(), "it lapses by itself");
     if (listing_) listing_->Stop();
     const absl::Status closed = store_->Close();
-    if (listing_) IgnoreBecause(listing_->Withdraw(), "it lapses by itself");
+    if (listing_ && !listing_->Withdraw().ok()) storage::LogWarning("cannot tell etcd that the reader has stopped; its listing will expire");
     link_->Stop();
     return closed;
   }

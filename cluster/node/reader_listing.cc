@@ -8,6 +8,7 @@
 #include "cluster/node/ownership.h"
 #include "cluster/node/reader_rows.h"
 #include "storage/base/check.h"
+#include "storage/log.h"
 #include "storage/status_macros.h"
 
 namespace repotxn::cluster {
@@ -35,7 +36,11 @@ absl::Status ReaderListing::Start() {
     }
   }
   // A row that the last process has left would lapse, so it is announced in any case.
-  if (Announce().ok()) IgnoreBecause(PutPositionIfAbsent(), "the thread tries again");
+  absl::Status listed = Announce();
+  if (listed.ok()) listed = PutPositionIfAbsent();
+  if (!listed.ok()) {
+    storage::LogWarning(absl::StrCat("cannot list the reader; trying again: ", listed.message()));
+  }
   worker_.Start([this] {
     absl::Duration pause;
     while (worker_.Sleep(pause)) pause = Renew().ok() ? options_.lease : RoundTime(options_);
