@@ -62,7 +62,7 @@ absl::Status RemoveObjectFile(FileSystem& fs, const StorePath& path) {
     REPOTXN_RETURN_IF_ERROR(removed);
   }
   for (StorePath directory = path.Parent(); !directory.IsRoot(); directory = directory.Parent()) {
-    if (const absl::Status synced = fs.SyncDirectory(directory); !absl::IsNotFound(synced)) {
+    if (absl::Status synced = fs.SyncDirectory(directory); !absl::IsNotFound(synced)) {
       if (!synced.ok() || !fs.RemoveDirectory(directory).ok()) return synced;
     }
   }
@@ -246,10 +246,9 @@ class DirectoryBucket final : public Bucket {
 }  // namespace
 
 std::shared_ptr<Bucket> NewDirectoryBucket(FileSystem* fs) {
-  const std::shared_ptr<FileSystem> borrowed(fs, [](FileSystem*) {});
   return std::make_shared<DirectoryBucket>(
       absl::StrCat("file://", fs->AbsolutePath(StorePath()).value_or("/")),
-      [borrowed] { return borrowed; });
+      [fs] { return std::shared_ptr<FileSystem>(fs, [](FileSystem*) {}); });
 }
 
 std::shared_ptr<Bucket> NewHostDirectoryBucket(const std::string& root) {

@@ -89,9 +89,13 @@ void S3Attempt::ConfigureConnection() {
   Set(CURLOPT_HTTP_VERSION, static_cast<long>(CURL_HTTP_VERSION_1_1));
   Set(CURLOPT_MAXAGE_CONN, kIdleConnectionSeconds);
   if (request_.size > kCurlBufferBytes) Set(CURLOPT_BUFFERSIZE, kCurlBufferBytes);
-  if (!client_.ca_bundle().empty()) {
-    Set(CURLOPT_CAINFO, client_.ca_bundle().c_str());
-    // The bundle replaces the system's authorities. A TLS library without this option has none.
+  const bool has_bundle = !client_.ca_bundle().empty();
+  if (has_bundle) Set(CURLOPT_CAINFO, client_.ca_bundle().c_str());
+  char* system_bundle = nullptr;
+  curl_easy_getinfo(easy_, CURLINFO_CAINFO, &system_bundle);
+  if (has_bundle || system_bundle != nullptr) {
+    // A bundle holds all authorities. With a directory as well, libcurl would parse the bundle anew
+    // for each connection. A TLS library that refuses this option has no directory.
     curl_easy_setopt(easy_, CURLOPT_CAPATH, nullptr);
   }
 }

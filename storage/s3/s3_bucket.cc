@@ -16,7 +16,8 @@
 namespace repotxn::storage {
 namespace {
 
-constexpr int64_t kS3RangeBytes = 4 << 20;
+// A server has least work with ranges that are the parts of the upload.
+constexpr int64_t kS3RangeBytes = 8 << 20;
 // The sink gets no more at once, so that a slow one notices a cancellation soon.
 constexpr size_t kS3SinkBytes = 256 << 10;
 

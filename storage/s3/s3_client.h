@@ -18,7 +18,7 @@
 namespace repotxn::storage {
 
 // The number of requests that one call has under way, at most.
-inline constexpr size_t kS3ConnectionsPerCall = 8;
+inline constexpr size_t kS3ConnectionsPerCall = 4;
 
 class S3Client {
  public:

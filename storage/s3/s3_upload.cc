@@ -120,6 +120,7 @@ size_t S3PartBytes(size_t earlier_parts) {
   constexpr size_t kPartsMax = 10'000;
   constexpr size_t kSmallBytes = 8 << 20;
   static_assert(kPartsMax / 2 * kSmallBytes % kS3BatchBytes == 0, "a batch has parts of one size");
+  static_assert(kS3BatchBytes <= kS3ConnectionsPerCall * kSmallBytes);
   if (earlier_parts >= kPartsMax) return 0;
   return earlier_parts < kPartsMax / 2 ? kSmallBytes : 8 * kSmallBytes;
 }

@@ -1,7 +1,6 @@
 // What storage/bucket.h promises, for every implementation. tests/storage/s3/with_seaweedfs runs
 // the cases for S3.
 #include <cstdlib>
-#include <map>
 #include <thread>
 #include <vector>
 

@@ -143,15 +143,15 @@ TEST_F(S3BucketTest, DownloadResumesAfterACutAnErrorAndAStall) {
 }
 
 TEST_F(S3BucketTest, RangesRunSideBySideAndArriveInOrder) {
-  const std::string first = Pattern(4 << 20);
+  const std::string first = Pattern(8 << 20);
   ServeBy([&, has_second = false](const std::string& head, size_t) mutable {
     if (absl::StrContains(head, "bytes=0-")) {
-      return has_second ? Range("0-4194303/4194305", first) : Error(503, "SlowDown");
+      return has_second ? Range("0-8388607/8388609", first) : Error(503, "SlowDown");
     }
     has_second = true;
-    return Range("4194304-4194304/4194305", "!");
+    return Range("8388608-8388608/8388609", "!");
   });
-  EXPECT_TRUE(Read(*bucket_, "a", 0, (4 << 20) + 1).value_or("") == first + "!");
+  EXPECT_TRUE(Read(*bucket_, "a", 0, (8 << 20) + 1).value_or("") == first + "!");
 }
 
 TEST_F(S3BucketTest, ListingIsCompleteOrFails) {
