@@ -110,14 +110,14 @@ TEST_F(BackupVerbsTest, RejectsBadCommandLines) {
 TEST_F(BackupVerbsTest, AFileUrlIsItsPathAndOtherUrlsAreChecked) {
   Serve("s", "b");
   Play({{"SERVER backup create file://$/b/sub", kOk, "created backup"},
-        {"SERVER backup create file://$/other", kUsage, "not allowed"},
-        {"SERVER backup create gs://other", kUsage, "not allowed"},
+        {"SERVER backup create file://$/other", kRefused, "not allowed"},
+        {"SERVER backup create gs://other", kRefused, "not allowed"},
         {"backup verify $/b/sub", kOk, "problems: 0"},
-        {"backup restore file://$/b/sub gs://a", kUsage, "must be on a disk"},
-        {"backup restore file://$/b/sub $/b/sub/t", kUsage, "outside the backup directory"},
+        {"backup restore file://$/b/sub gs://a", kRefused, "must be on a disk"},
+        {"backup restore file://$/b/sub $/b/sub/t", kRefused, "outside the backup directory"},
         {"backup restore file://$/b/sub $/t", kOk, "restored"},
-        {"--store $/t backup create file://$/t/b", kUsage, "inside the store"},
-        {"backup list file://b", kUsage, "absolute path"},
+        {"--store $/t backup create file://$/t/b", kRefused, "inside the store"},
+        {"backup list file://b", kRefused, "absolute path"},
         {"backup list gs://a", kRefused, "not supported"}});
 }
 
